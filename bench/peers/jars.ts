@@ -9,24 +9,13 @@ const fetchSecondsMax = 600;
  * By Maven, whose settings say from where: `folder` holds a pom.xml, which pins what is fetched, and checksums.txt, which pins what
  * came. A line if they are not there in the end, each with the right checksum.
  */
-export function fetchJars(folder: string, jars: string): string | undefined {
-  return fetched(folder, jars, ['dependency:copy-dependencies']);
-}
-
-/** The same of files that lie in jars, by a pattern for their names. */
-export function fetchFromJars(folder: string, files: string, pattern: string): string | undefined {
-  // Maven remembers what it took out, but not whether it is still there.
-  const anew = [`-DmarkersDirectory=${files}-taken-out`, '-DoverWriteReleases=true'];
-  return fetched(folder, files, ['dependency:unpack-dependencies', `-Dmdep.unpack.includes=${pattern}`, ...anew]);
-}
-
-function fetched(folder: string, into: string, goal: readonly string[]): string | undefined {
+export function fetchJars(folder: string, into: string): string | undefined {
   const lines = readFileSync(join(folder, 'checksums.txt'), 'utf8').trim().split('\n');
   const wanted = new Map(lines.map((line) => [line.slice(66), line.slice(0, 64)]));
   if (!existsSync(into) || readdirSync(into).length !== wanted.size) {
     mkdirSync(into, { recursive: true });
     const options = ['--batch-mode', '--quiet', '--strict-checksums', '--file', join(folder, 'pom.xml')];
-    const args = [...options, ...goal, '-DincludeScope=runtime', `-DoutputDirectory=${into}`];
+    const args = [...options, 'dependency:copy-dependencies', '-DincludeScope=runtime', `-DoutputDirectory=${into}`];
     const complaint = runTool('mvn', args, { secondsMax: fetchSecondsMax });
     if (complaint !== undefined) return complaint;
   }

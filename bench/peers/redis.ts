@@ -1,8 +1,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { type Server, startServer } from '../child-server.js';
-import { fetchFromJars } from './jars.js';
+import { type CondaPackage, condaProgram } from './conda.js';
 import { freePort } from './kafka.js';
 import { isThere, type Peer } from './outcome.js';
 import { toolVersion } from './tool.js';
@@ -15,23 +14,20 @@ export interface RedisServer extends Server {
 /** When it syncs its log: before it answers, or once a second. */
 export type Appendfsync = 'always' | 'everysec';
 
-// What is fetched is pinned by bench/peers/redis/pom.xml, and what came by checksums.txt. Compiled, this file lies in
-// dist/bench/peers.
-const folder = fileURLToPath(new URL('../../../bench/peers/redis', import.meta.url));
-/** By Node's names of processors. */
-const programs: Readonly<Record<string, string>> = {
-  x64: 'redis-server-6.2.6-v5-linux-amd64',
-  arm64: 'redis-server-6.2.7-linux-arm64',
+/** Of conda-forge, for linux-64. */
+const pinned: CondaPackage = {
+  name: 'redis-server',
+  version: '8.8.0',
+  build: 'h9a70dda_0',
+  sha256: '5b3e688329464e616cb933e24486ddb267390a742d37a4a72be98ddf586f51a7',
 };
 
-/** With its log. */
+/** With its log. Where the pinned one cannot be had, the machine's own: figures say which version it was. */
 export async function startRedis(cache: string, directory: string, appendfsync: Appendfsync): Promise<Peer<RedisServer>> {
-  const programsFolder = join(cache, 'redis');
-  const complaint = fetchFromJars(folder, programsFolder, 'redis-server-*-linux-*64');
-  if (complaint !== undefined) return { lacks: `no Redis: ${complaint}` };
-  const file = join(programsFolder, programs[process.arch] ?? `redis-server-${process.arch}`);
+  const fetched = condaProgram(pinned, join(cache, `redis-${pinned.version}`));
+  const file = isThere(fetched) ? fetched.value : pinned.name;
   const version = toolVersion(file, '--version');
-  if (!isThere(version)) return { lacks: `no Redis: ${version.lacks}` };
+  if (!isThere(version)) return { lacks: `no Redis: ${isThere(fetched) ? '' : `${fetched.lacks}, and `}${version.lacks}` };
   mkdirSync(directory, { recursive: true });
   const port = await freePort();
   // It would rewrite a log that has grown in the laps of others.

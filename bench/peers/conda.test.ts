@@ -1,0 +1,15 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { condaProgram } from './conda.js';
+
+test('a program that lies there is taken only if its package had the checksum that was pinned', () => {
+  const prefix = mkdtempSync(join(tmpdir(), 'millrace-conda-'));
+  onTestFinished(() => rmSync(prefix, { recursive: true }));
+  mkdirSync(join(prefix, 'conda-meta'));
+  writeFileSync(join(prefix, 'conda-meta/server-1.0-b_0.json'), JSON.stringify({ sha256: 'right' }));
+  const pinnedAs = (sha256: string) => condaProgram({ name: 'server', version: '1.0', build: 'b_0', sha256 }, prefix);
+  expect(pinnedAs('right')).toEqual({ value: join(prefix, 'bin/server') });
+  expect(pinnedAs('wrong')).toEqual({ lacks: 'not what was pinned: server 1.0' });
+});
