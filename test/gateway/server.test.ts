@@ -150,20 +150,15 @@ describe.each<Carrier>(['library', 'native'])('by sockets: %s', (carrier) => {
     return answer.body === 'produce' ? answer.produce.results[0]?.error : undefined;
   }
 
-  test('acks all is refused where fewer replicas are in sync than the topic asks for, and nothing is stored', async () => {
+  test('a topic that asks for more replicas in sync than it has takes batches with any acks', async () => {
     const server = await start();
     server.cluster.add('t', 1, 'fsync', { 'min.insync.replicas': '2' });
     const client = await open(server);
     const produced = (acks: number, value: string) => refusalOf(client, batchOf([value]), acks);
-    const refused = await produced(0, 'a');
-    expect(errorNamed(refused?.code ?? 0)).toBe('not-enough-replicas');
-    expect(refused?.text).toContain('min.insync.replicas');
-    // There is no second replica that could come: who waits, waits in vain.
-    expect(refused?.retry).toBe(retries.never);
-    expect([await produced(1, 'b'), await produced(2, 'c')]).toEqual([null, null]);
+    expect([await produced(0, 'a'), await produced(1, 'b'), await produced(2, 'c')]).toEqual([null, null, null]);
     await subscribe(client, {});
-    await client.until(() => client.records.length === 2);
-    expect(client.values).toEqual(['b', 'c']);
+    await client.until(() => client.records.length === 3);
+    expect(client.values).toEqual(['a', 'b', 'c']);
   });
 
   test('timestamps that a topic does not take are refused with the record and the limit', async () => {

@@ -35,7 +35,6 @@ const topics: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   small: { 'max.message.bytes': '200' },
   keyed: { 'cleanup.policy': 'compact' },
   packed: { 'compression.type': 'zstd' },
-  demanding: { 'min.insync.replicas': '2' },
   silent: {},
   crowded: {},
 };
@@ -338,7 +337,6 @@ test('what its topic, its partition or its size stands against is answered in th
     ['usual', [[0, new Uint8Array(20)]]],
     ['small', [[0, batchOf(['x'.repeat(500)])]]],
     ['keyed', [[0, batchOf(['without a key'])]]],
-    ['demanding', [[0, batchOf(['a'])]]],
     ['__consumer_offsets', [[0, batchOf(['a'])]]],
   ];
   for (const [topic, batches] of refused) expect(await producing(topic, batches)).toMatchObject({ isExpress: false });

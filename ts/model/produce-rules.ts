@@ -2,8 +2,6 @@ import { effectiveConfig, listOf, type TopicConfigKey, type TopicConfigs, type T
 
 /** What a topic asks of those who write to it, looked at where requests come in: its log knows nothing of it. */
 export interface ProduceRules {
-  /** With fewer replicas in sync, a batch that all of them shall have is refused. */
-  readonly insyncReplicasMin: number;
   /** How far behind and ahead of the clock a producer's timestamps may be. Infinite: no limit, and where the log stamps, both. */
   readonly timestampBeforeMaxMs: number;
   readonly timestampAfterMaxMs: number;
@@ -28,7 +26,6 @@ export function produceRulesOf(configs: TopicConfigs, defaults: TopicDefaults): 
   const isStamped = text('message.timestamp.type') === 'LogAppendTime';
   const limit = (key: TopicConfigKey) => (isStamped ? Number.POSITIVE_INFINITY : limitOf(text(key)));
   return {
-    insyncReplicasMin: Number(text('min.insync.replicas')),
     timestampBeforeMaxMs: limit('message.timestamp.before.max.ms'),
     timestampAfterMaxMs: limit('message.timestamp.after.max.ms'),
     needsKeys: listOf(text('cleanup.policy')).includes('compact'),

@@ -253,9 +253,10 @@ export const topicConfigs = {
     type: 'int',
     min: 1n,
     default: '1',
-    reader: 'produce',
+    reader: 'nobody',
+    why: oneReplica,
     synonym: 'min.insync.replicas',
-    doc: 'With fewer replicas in sync, what is sent with acks=all is refused. A partition has one replica: above 1 all of it is.',
+    doc: 'With fewer replicas in sync, what is sent with acks=all is refused. As in Kafka, it asks for no more than a partition has.',
   },
   preallocate: {
     type: 'boolean',

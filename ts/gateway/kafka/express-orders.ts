@@ -15,9 +15,9 @@ export function orderOf(topic: TopicRoute, batchSizeMax: number): TopicOrder | u
 function produceOrderOf(topic: TopicRoute, nodeMax: number): ProduceOrder | undefined {
   const { name, batchSizeMax, isLogAppendTime, rules, partitions } = topic;
   if (partitions.some(({ produceRefusal }) => produceRefusal !== undefined)) return undefined;
-  const { needsKeys, insyncReplicasMin, timestampBeforeMaxMs, timestampAfterMaxMs, compression } = rules;
+  const { needsKeys, timestampBeforeMaxMs, timestampAfterMaxMs, compression } = rules;
   const looksAtRecords = needsKeys || timestampBeforeMaxMs !== Number.POSITIVE_INFINITY;
-  if (looksAtRecords || insyncReplicasMin > 1 || isInternalTopic(name)) return undefined;
+  if (looksAtRecords || isInternalTopic(name)) return undefined;
   const order = { batchSizeMax: Math.min(batchSizeMax, nodeMax), timestampAfterMaxMs, isLogAppendTime };
   return compression === undefined ? order : { ...order, compression: compression.id };
 }

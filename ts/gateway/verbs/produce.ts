@@ -1,6 +1,6 @@
 import type { ErrorName } from '../../model/errors.js';
 import { isInternalTopic } from '../../model/internal-topics.js';
-import type { Appended, CivilClock, Durability, Failure, NodeView, RecordWork, TopicRoute } from '../../model/ports.js';
+import type { Appended, CivilClock, Durability, Failure, NodeView, RecordWork } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Ticket } from '../call-queue.js';
 import type { Deadline, Deadlines } from '../deadlines.js';
@@ -92,8 +92,6 @@ const noAnswer: Failure = { error: 'timed-out', message: 'the batch may or may n
 const internalTopic: Failure = { error: 'invalid-topic', message: 'the cluster alone writes to its own topics' };
 const noBytes = new Uint8Array(0);
 const noBatch: Failure = { error: 'invalid-batch', message: 'there is no batch in it' };
-/** Of a partition that is served here: its leader is all there is. */
-const insyncReplicas = 1;
 const promisesLess: Failure = { error: 'durability-unavailable' };
 
 /** One request. Its entries are known by their index. */
@@ -210,9 +208,7 @@ class Production implements Deadline {
     if (batch.length === 0) return noBatch;
     const closed = this.#verb.node.produceRefusal() ?? route.produceRefusal;
     if (closed !== undefined) return closed;
-    const { acks, durabilityMin } = this.#request;
-    if (acks === 'all' && topic.rules.insyncReplicasMin > insyncReplicas) return tooFewReplicas(topic);
-    if (durabilityMin === 'fsync' && topic.durability !== 'fsync') return promisesLess;
+    if (this.#request.durabilityMin === 'fsync' && topic.durability !== 'fsync') return promisesLess;
     const { clock, recordWork } = this.#verb;
     return timestampRefusal(batch, topic.rules, clock) ?? recordRefusal(batch, topic.rules, clock, recordWork);
   }
@@ -265,15 +261,6 @@ class Production implements Deadline {
     if (this.#hasWaited) this.#verb.count.took(this.#verb.clock.monotonicMs() - this.#startedMs);
     this.#done(this.#results as readonly ProduceResult[]);
   }
-}
-
-/** To wait for more would be in vain: there are none that could come to be in sync. */
-function tooFewReplicas({ rules }: TopicRoute): Failure {
-  return {
-    error: 'not-enough-replicas',
-    retry: 'never',
-    message: `${insyncReplicas} replica is in sync where the topic asks for ${rules.insyncReplicasMin}: lower min.insync.replicas, or produce with acks=1`,
-  };
 }
 
 function tooLarge(batch: Uint8Array, who: string, sizeMax: number): Failure {

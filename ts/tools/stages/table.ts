@@ -130,6 +130,7 @@ export const conformanceStages: readonly Stage[] = [
   conformanceStage('kafka-python', pythonClients, 'python311'),
   conformanceStage('kafka-go', goClients, 'go'),
   conformanceStage('kafka-tools', kafkaTools, 'jvm'),
+  conformanceStage('beside-kafka', [testFile('beside-kafka')], 'jvm'),
   conformanceStage('kafka-static-members', [testFile('static-members')], 'jvm'),
   conformanceStage('kafka-frameworks', ['kafka-streams', 'kafka-connect', 'mirror-maker'].map(testFile), 'jvm'),
   conformanceStage('prometheus', [testFile('prometheus')], 'prometheus'),

@@ -1,5 +1,5 @@
 import type { Failure } from '../../../model/ports.js';
-import type { Result } from '../../../model/result.js';
+import { ok, type Result } from '../../../model/result.js';
 import type { Encodable } from '../../../wire/kafka/field.js';
 import { offsetForLeaderEpoch } from '../../../wire/kafka/schema/23-offset-for-leader-epoch.js';
 import { type EpochEnd, endOfEpoch } from '../../verbs/end-of-epoch.js';
@@ -15,6 +15,8 @@ export const offsetForLeaderEpochRow = row(offsetForLeaderEpoch, ({ verbs }, { t
       if (!found.ok) return tell({ partition, errorCode: codeOf(found.error) });
       const refusal = epochRefusal({ asked: currentLeaderEpoch, known: found.value.route.leaderEpoch });
       if (refusal !== 0) return tell({ partition, errorCode: refusal });
+      // Who knows no epoch would take the beginning of the log for the end of what it has read.
+      if (leaderEpoch < 0) return tell(responseOf(partition, ok(undefined)));
       endOfEpoch(found.value, leaderEpoch, (result) => tell(responseOf(partition, result)));
     },
     (answers) => answer({ topics: topics.map(({ topic }, index) => ({ topic, partitions: answers[index] ?? [] })) }),

@@ -24,13 +24,13 @@ export const describeTopicPartitionsRow = row(describeTopicPartitions, ({ verbs 
 function pageOf(routing: Routing, { topics: asked, cursor, responsePartitionLimit }: Request): Response {
   const all = asked.length === 0 ? [...routing.view.topics()] : asked;
   const names = [...new Set(all.map(({ name }) => name))].sort();
-  if (cursor !== null && asked.length > 0 && !names.includes(cursor.topicName)) {
+  if (cursor !== null && (cursor.partitionIndex < 0 || (asked.length > 0 && !names.includes(cursor.topicName)))) {
     return { topics: names.map((name) => withoutPartitions(name, kafkaErrors.INVALID_REQUEST.code)) };
   }
   const topics: Topic[] = [];
   let left = Math.max(1, Math.min(partitionsMax, responsePartitionLimit));
   for (const name of cursor === null ? names : names.filter((each) => each >= cursor.topicName)) {
-    const first = name === cursor?.topicName ? Math.max(0, cursor.partitionIndex) : 0;
+    const first = name === cursor?.topicName ? cursor.partitionIndex : 0;
     if (left === 0) return { topics, nextCursor: { topicName: name, partitionIndex: first } };
     const topic = routing.topic(name);
     if (topic === undefined) {

@@ -51,10 +51,11 @@ export function topicEntries(
       const key = keyOf(name);
       const row: TopicConfigRow = topicConfigs[key];
       const isPlain = !isView(name);
-      const { default: fallback, synonym = name } = row;
+      const { default: fallback, synonym } = row;
       const ofTopic = from === 'topic' ? [{ name, value, source: source.topic }] : [];
       const given = (defaults[key]?.given ?? []).map((setting) => ({ ...setting, source: source.node }));
-      const beyondTopic = isPlain ? [...given, { name: synonym, value: fallback, source: source.default }] : [];
+      const beyondTopic =
+        isPlain && synonym !== undefined ? [...given, { name: synonym, value: fallback, source: source.default }] : [];
       return {
         name,
         value,
