@@ -248,7 +248,7 @@ pub trait Io {
     }
     /// Operations submitted and not yet returned by `poll` or `wait`.
     fn in_flight(&self) -> usize;
-    /// Readable when completions wait; None where there is nothing to poll (the simulator).
+    /// Readable when completions wait, and now and then behind a signal that came late, which is for its sleeper to take. None where there is nothing to poll (the simulator).
     fn wakeup_fd(&self) -> Option<RawFd>;
     /// "uring", "fallback", "sim": what doctor and the ready line print.
     fn name(&self) -> &'static str;

@@ -10,6 +10,7 @@ use crate::lap::AckLatencies;
 use crate::node::{log_config, partition_ids, store_config, Node};
 use crate::plan::{Plan, Spinning};
 use crate::system;
+use millrace_native::io::EventFd;
 use millrace_native::journal::entry::Durability;
 use millrace_native::store::{Catalog, Event};
 use std::time::{Duration, Instant};
@@ -70,6 +71,7 @@ impl Writer {
         let mut due_at: Vec<Instant> = Vec::new();
         let mut answered = 0;
         let wakeup = self.node.store.io().wakeup_fd().expect("real io has one");
+        let signals = EventFd::duplicate(wakeup).expect("a descriptor more");
         loop {
             while let Some(due) = arrivals.take_due() {
                 let claim = self.node.ring.claim(batch.len()).expect("room for a few small batches");
@@ -93,6 +95,7 @@ impl Writer {
                     self.node.store.deadline_ms().map(|due| Duration::from_millis(due.saturating_sub(now.monotonic_ms)));
                 let sleep = [next, deadline].into_iter().flatten().min().unwrap_or(Duration::from_millis(100));
                 system::await_readable(wakeup, sleep);
+                signals.drain();
             }
         }
     }

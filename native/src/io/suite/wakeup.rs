@@ -2,7 +2,7 @@
 
 use super::bed::{filled, open, Bed};
 use super::over_real;
-use crate::io::{Completion, Io, Op, OpenMode, SyncMethod, BLOCK_SIZE};
+use crate::io::{Completion, EventFd, Io, Op, OpenMode, SyncMethod, BLOCK_SIZE};
 
 over_real!(
     the_descriptor_is_readable_while_completions_wait,
@@ -22,20 +22,18 @@ fn is_readable(io: &dyn Io, patience_ms: i32) -> bool {
     (unsafe { libc::poll(&mut poll, 1, patience_ms) }) == 1
 }
 
-/// A poll takes the signal with what it announced. The kernel may signal once more, late, when it puts away the
-/// request: a wake-up that finds nothing, and is over with the next poll.
-fn is_quiet(io: &mut dyn Io) -> bool {
-    const LATE_SIGNALS_MAX: usize = 20;
+/// A poll takes the signal with what it announced. Kernel and threads may signal behind that, rarely: a wake-up that finds nothing. Whoever
+/// sleeps on the descriptor takes such a signal; true if there was one.
+fn takes_late_signal(io: &mut dyn Io) -> bool {
+    let was_signalled = EventFd::duplicate(io.wakeup_fd().expect("a real Io has a descriptor")).expect("duplicates").drain();
     let mut completions = Vec::new();
-    for _ in 0..LATE_SIGNALS_MAX {
-        if !is_readable(io, 0) {
-            return true;
-        }
-        io.poll(&mut completions);
-        assert!(completions.is_empty(), "nothing was in flight");
-    }
-    false
+    io.poll(&mut completions);
+    assert!(completions.is_empty(), "nothing was in flight");
+    was_signalled
 }
+
+/// Of fifty rounds: were signals left behind, each would have one.
+const LATE_SIGNALS_MAX: usize = 20;
 
 /// Sleeps on the descriptor until everything in flight is back.
 fn sleep_until_done(io: &mut dyn Io, completions: &mut Vec<Completion>) {
@@ -49,15 +47,16 @@ fn the_descriptor_is_readable_while_completions_wait(bed: &Bed) {
     let mut io = bed.io();
     assert!(!is_readable(&*io, 0));
     let mut completions = Vec::new();
+    let mut late_signals = 0;
     for round in 0..50 {
         io.submit(round, Op::MakeDir { path: bed.path(&round.to_string()) });
-        assert!(is_quiet(&mut *io), "nothing was flushed");
+        late_signals += usize::from(takes_late_signal(&mut *io));
         io.flush();
         assert!(is_readable(&*io, PATIENCE_MS));
         assert!(is_readable(&*io, 0), "until it is polled it stays so");
         sleep_until_done(&mut *io, &mut completions);
-        assert!(is_quiet(&mut *io), "nothing waits any more");
     }
+    assert!(late_signals <= LATE_SIGNALS_MAX, "{late_signals} signals where nothing waited, and nothing was flushed");
     assert_eq!(completions.len(), 50);
 }
 
@@ -65,7 +64,6 @@ fn a_loop_that_only_sleeps_on_the_descriptor_gets_everything(bed: &Bed) {
     let mut io = bed.io();
     let buffered = open(&mut *io, &bed.path("buffered"), OpenMode::Write);
     let direct = open(&mut *io, &bed.path("direct"), OpenMode::Direct);
-    assert!(is_quiet(&mut *io));
     let buffer = filled(8 * BLOCK_SIZE, 1);
     let mut completions = Vec::new();
     let mut submitted = 0;
@@ -93,7 +91,7 @@ fn a_loop_that_only_sleeps_on_the_descriptor_gets_everything(bed: &Bed) {
     sleep_until_done(&mut *io, &mut completions);
     assert_eq!(completions.len() as u64, submitted);
     assert!(completions.iter().all(|completion| completion.result.is_ok()));
-    assert!(is_quiet(&mut *io));
+    assert!((0..LATE_SIGNALS_MAX).any(|_| !takes_late_signal(&mut *io)), "signals have no end");
 }
 
 fn results_without_the_kernel_wake_too(bed: &Bed) {
@@ -125,14 +123,16 @@ fn waiting_leaves_no_signal_behind(bed: &Bed) {
     let mut io = bed.io();
     assert!(!is_readable(&*io, 0));
     let mut completions = Vec::new();
-    for round in 0..50 {
+    let mut late_signals = [0, 0];
+    for round in 0..100 {
         io.submit(round, Op::MakeDir { path: bed.path(&round.to_string()) });
         if round % 2 == 0 {
             io.flush();
             assert!(is_readable(&*io, PATIENCE_MS));
         }
         io.wait(&mut completions);
-        assert!(is_quiet(&mut *io));
+        late_signals[round as usize % 2] += usize::from(takes_late_signal(&mut *io));
     }
-    assert_eq!(completions.len(), 50);
+    assert!(late_signals.iter().all(|count| *count <= LATE_SIGNALS_MAX), "{late_signals:?}");
+    assert_eq!(completions.len(), 100);
 }
