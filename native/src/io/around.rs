@@ -1,25 +1,11 @@
-//! Whole blocks of a buffered file, written around the page cache: a second descriptor with O_DIRECT, and memory aligned for it
-//! (docs/decisions/0023-whole-blocks-go-around-the-page-cache.md).
+//! Whole blocks of a buffered file, written around the page cache: a second descriptor with O_DIRECT. Threads write by it, from
+//! memory of theirs (docs/decisions/0023-whole-blocks-go-around-the-page-cache.md).
 
 use super::calls::c_string;
-use super::{AlignedBuffer, FileId, Piece};
+use super::{FileId, Piece};
 use std::collections::{HashMap, HashSet};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::path::Path;
-
-/// The largest write that is staged.
-const STAGED_SIZE_MAX: usize = 1 << 20;
-/// At once, by one Io: two keep a device busy, and the fewer they are the warmer is their memory.
-const STAGED_COUNT_MAX: usize = 2;
-
-pub(super) enum Staged {
-    /// Copied to where the device can read it; the descriptor to write it by.
-    Here(RawFd, Piece),
-    /// When what is staged has been written.
-    Later,
-    /// As any other.
-    Never,
-}
 
 /// Lives on: the Io's thread. A file's second descriptor is open from its first such write until the file closes.
 #[derive(Default)]
@@ -27,45 +13,15 @@ pub(super) struct Around {
     descriptors: HashMap<FileId, OwnedFd>,
     /// Open files that cannot be written so.
     refused: HashSet<FileId>,
-    /// All that is staged, in one large page: a device takes that in one piece. From the first such write on.
-    memory: Option<AlignedBuffer>,
-    /// Parts of it. The last one given back is taken first: it is warm.
-    free: Vec<Piece>,
     staged_size: u64,
 }
 
 impl Around {
-    pub fn stage(&mut self, file: FileId, descriptor: RawFd, pieces: &[Piece]) -> Staged {
-        let size: usize = pieces.iter().map(|piece| piece.size()).sum();
-        if size > STAGED_SIZE_MAX || self.refused.contains(&file) {
-            return Staged::Never;
-        }
-        if self.memory.is_none() {
-            let memory = AlignedBuffer::new(STAGED_COUNT_MAX * STAGED_SIZE_MAX);
-            self.free = (0..STAGED_COUNT_MAX).map(|part| memory.piece(part * STAGED_SIZE_MAX, STAGED_SIZE_MAX)).collect();
-            self.memory = Some(memory);
-        }
-        let Some(part) = self.free.last().copied() else { return Staged::Later };
-        let Some(descriptor) = self.descriptor_of(file, descriptor) else { return Staged::Never };
-        self.free.pop();
-        self.staged_size += size as u64;
-        let mut at = 0;
-        for piece in pieces {
-            part.write(at, piece.bytes());
-            at += piece.size();
-        }
-        Staged::Here(descriptor, part)
-    }
-
-    /// By which somebody else writes these whole blocks, from aligned memory that he brings. None if the file cannot be written so.
-    pub fn deposit(&mut self, file: FileId, descriptor: RawFd, pieces: &[Piece]) -> Option<RawFd> {
+    /// By which a thread is to write these whole blocks. None if the file cannot be written so.
+    pub fn descriptor_for(&mut self, file: FileId, descriptor: RawFd, pieces: &[Piece]) -> Option<RawFd> {
         let descriptor = self.descriptor_of(file, descriptor).filter(|_| !self.refused.contains(&file))?;
         self.staged_size += pieces.iter().map(|piece| piece.size() as u64).sum::<u64>();
         Some(descriptor)
-    }
-
-    pub fn take_back(&mut self, part: Piece) {
-        self.free.push(part);
     }
 
     /// No more of this file's. Others may be on their way by its descriptor, which stays open.

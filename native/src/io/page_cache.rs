@@ -35,8 +35,6 @@ pub(super) enum Purpose {
     Fill { is_awaited: bool },
 }
 
-const LAZY: Purpose = Purpose::Fill { is_awaited: false };
-
 /// How a buffered write gets into its file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WriteWay {
@@ -58,6 +56,13 @@ pub(super) struct WriteShape {
     pub size: u64,
 }
 
+impl WriteShape {
+    /// Nobody waits for it.
+    pub fn is_lazy(self) -> bool {
+        self.purpose == Purpose::Fill { is_awaited: false }
+    }
+}
+
 impl PageCache {
     /// One that is synced as it is written has a way of its own.
     pub(super) fn way_of(self, write: WriteShape) -> WriteWay {
@@ -67,7 +72,7 @@ impl PageCache {
             None if write.is_direct => WriteWay::Plain(0),
             None if !self.lets_pass(write) && write.size >= STRIPED_SIZE_MIN => WriteWay::Striped,
             // Memory for it is scarce, and whoever has some waits for the device.
-            None if self == Self::Direct && write.purpose == LAZY && self.lets_pass(write) && is_whole(write) => WriteWay::Direct,
+            None if self == Self::Direct && write.is_lazy() && self.lets_pass(write) && is_whole(write) => WriteWay::Direct,
             None => WriteWay::Plain(self.flags_of(write)),
         }
     }
@@ -139,6 +144,8 @@ fn try_in(directory: &Path, open_flags: libc::c_int, write_flags: libc::c_int) -
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const LAZY: Purpose = Purpose::Fill { is_awaited: false };
 
     const BLOCK: u64 = BLOCK_SIZE as u64;
 

@@ -27,6 +27,7 @@ impl Scale {
             Self::Dense => StoreConfig {
                 journal: JournalConfig { size_max: 1 << 20, ..small.journal },
                 write_size: 16 << 10,
+                parted_size_min: 6 << 10,
                 deposit_size_min: 4 << 10,
                 write_age_max_ms: 50,
                 checkpoint_age_max_ms: 50,
@@ -41,6 +42,7 @@ impl Scale {
                     ..small.journal
                 },
                 write_size: 128 << 10,
+                parted_size_min: 128 << 10,
                 deposit_size_min: 32 << 10,
                 write_age_max_ms: 100,
                 unwritten_size_max: 2 << 20,

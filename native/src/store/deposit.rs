@@ -148,7 +148,7 @@ fn gather(state: &Partition, share: &Share) -> Option<(Gathered, Vec<Piece>)> {
         return None;
     }
     let first = state.unwritten.partition_point(|batch| batch.segment == segment && batch.after.position <= from);
-    let mut gathered = Gathered { position: from, size: (until - from) as usize, batches: 0, sent: 0 };
+    let mut gathered = Gathered { position: from, size: (until - from) as usize, batches: 0, sent: 0, is_part: false };
     let mut pieces = Vec::new();
     for batch in state.unwritten.range(first..).take_while(|batch| batch.segment == segment && batch.position < until) {
         let (begin, end) = (batch.position.max(from), batch.after.position.min(until));

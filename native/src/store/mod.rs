@@ -90,6 +90,8 @@ pub struct StoreConfig {
     pub slots_per_turn: usize,
     /// Of one segment write, and what a partition gathers for one until they are old: whole blocks.
     pub write_size: usize,
+    /// Of a segment write of this size or more, edges that are no whole blocks go by themselves: the rest can go around the page cache.
+    pub parted_size_min: usize,
     /// What a partition has in a commit from this size on is written to its segment, as far as it is whole blocks, and not to the journal.
     pub deposit_size_min: usize,
     /// Unwritten batches become at most this old before they are written.
@@ -115,6 +117,7 @@ impl Default for StoreConfig {
             open_files_max: 4096,
             slots_per_turn: 4096,
             write_size: 1 << 20,
+            parted_size_min: 256 << 10,
             deposit_size_min: 384 << 10,
             write_age_max_ms: 1000,
             writes_max: 16,

@@ -72,6 +72,14 @@ impl Store {
         }
     }
 
+    /// It has had its turn for a part of what was due: a ring or a checkpoint may wait for the rest.
+    fn make_due_first(&mut self, handle: u32) {
+        self.make_due(handle);
+        if self.write_due.patient.back() == Some(&handle) {
+            self.write_due.patient.rotate_right(1);
+        }
+    }
+
     /// Due, and somebody waits for it since now.
     pub(super) fn expedite(&mut self, handle: u32) {
         self.make_due(handle);
@@ -186,6 +194,8 @@ impl Store {
         let stable_only = self.journal.failed().is_some();
         let is_for_room = !is_awaited && self.fenced.is_none() && !self.checkpointer.is_running();
         let old_ms = self.now.monotonic_ms.checked_sub(self.config.write_age_max_ms);
+        // Where nothing goes around the page cache, more writes would only be more.
+        let parted_size_min = if is_awaited || !self.io.deposits() { usize::MAX } else { self.config.parted_size_min };
         let state = self.live(handle);
         let is_old = state.unwritten.front().is_some_and(|batch| Some(batch.since_ms) <= old_ms);
         let limits = Limits {
@@ -194,6 +204,7 @@ impl Store {
             // Nobody waits for the write: the journal has acknowledged, or will.
             may_cut: state.durability == Durability::Fsync,
             may_leave_rest: is_for_room && !is_old,
+            parted_size_min,
             offset_max: if stable_only { state.stable.offset } else { u64::MAX },
         };
         let mut pieces = Vec::new();
@@ -229,6 +240,9 @@ impl Store {
         self.settle_written(&write, stays);
         // Now it is known that the file has something to sync.
         self.evict_files();
+        if write.gathered.is_part {
+            self.make_due_first(write.partition);
+        }
         self.go_on_behind(write.partition);
     }
 
@@ -331,6 +345,8 @@ struct Limits {
     may_cut: bool,
     /// It is written for the memory that its batches take: what of the last one lies behind a block can go with what comes.
     may_leave_rest: bool,
+    /// If there is so much, an edge that is no whole block goes by itself.
+    parted_size_min: usize,
     /// Of the log behind a batch.
     offset_max: u64,
 }
@@ -344,13 +360,16 @@ pub(super) struct Gathered {
     pub batches: usize,
     /// Bytes of the batch behind them.
     pub sent: usize,
+    /// More was to go with it, and is as urgent.
+    pub is_part: bool,
 }
 
 /// What is unwritten of the segment. Where there is more than one write takes, or more will come, it ends with a block, within a batch if it may:
-/// else the next one would begin in a page that has left memory, or is on its way to the disk.
+/// else the next one would begin in a page that has left memory, or is on its way to the disk. A large one is whole blocks, or the rest of the block in
+/// which the one before it had to end, as for a checkpoint.
 fn gather(unwritten: &VecDeque<Unwritten>, limits: &Limits, pieces: &mut Vec<Piece>) -> Gathered {
     let position = unwritten.front().map_or(0, |batch| batch.position + batch.sent as u64);
-    let mut gathered = Gathered { position, size: 0, batches: 0, sent: 0 };
+    let mut gathered = Gathered { position, size: 0, batches: 0, sent: 0, is_part: false };
     let mut is_more = false;
     for batch in unwritten {
         if batch.segment != limits.segment || batch.after.offset > limits.offset_max {
@@ -374,10 +393,20 @@ fn gather(unwritten: &VecDeque<Unwritten>, limits: &Limits, pieces: &mut Vec<Pie
         // The first one at least leaves memory: it may hold up all behind it in its ring.
         gathered.end_with_a_block(limits.size_max, pieces.first().map_or(1, |piece| piece.size()), pieces);
     }
+    if limits.may_cut && gathered.size >= limits.parted_size_min {
+        gathered.part(pieces);
+    }
     gathered
 }
 
 impl Gathered {
+    /// To the end of the block within which it begins, or else to that of its last whole one.
+    fn part(&mut self, pieces: &mut Vec<Piece>) {
+        let size = self.size;
+        self.end_with_a_block(if self.position.is_multiple_of(BLOCK_SIZE as u64) { size } else { BLOCK_SIZE }, 1, pieces);
+        self.is_part = self.size < size;
+    }
+
     /// Unless that would leave less than the least.
     fn end_with_a_block(&mut self, size_max: usize, size_min: usize, pieces: &mut Vec<Piece>) {
         let end = self.position + self.size.min(size_max) as u64;
@@ -385,7 +414,8 @@ impl Gathered {
         while size >= size_min && self.size > size {
             let last = pieces.pop().expect("what was gathered");
             self.size -= last.size();
-            self.batches -= 1;
+            // One that was cut before is not among them.
+            self.batches -= usize::from(std::mem::take(&mut self.sent) == 0);
             if self.size < size {
                 self.sent = size - self.size;
                 self.size = size;
@@ -441,7 +471,7 @@ mod tests {
     }
 
     fn limits(segment: u64, may_cut: bool) -> Limits {
-        Limits { segment, size_max: SIZE_MAX, may_cut, may_leave_rest: false, offset_max: u64::MAX }
+        Limits { segment, size_max: SIZE_MAX, may_cut, may_leave_rest: false, parted_size_min: usize::MAX, offset_max: u64::MAX }
     }
 
     proptest! {
@@ -482,6 +512,30 @@ mod tests {
                 }
             }
             prop_assert_eq!(next, memory.piece(0, 0).address() + batches.iter().map(|(size, _)| size).sum::<usize>());
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn of_much_only_the_edges_are_no_whole_blocks(position in 0u64..10_000, sizes in prop::collection::vec(20usize..20_000, 1..40)) {
+            let total: usize = sizes.iter().sum();
+            let memory = Rc::new(AlignedBuffer::new(total));
+            let mut unwritten = listed(&memory, position, &sizes.iter().map(|size| (*size, false)).collect::<Vec<_>>());
+            let limits = Limits { parted_size_min: 2 * BLOCK_SIZE, ..limits(0, true) };
+            let mut written = 0;
+            while !unwritten.is_empty() {
+                let mut pieces = Vec::new();
+                let gathered = gather(&unwritten, &limits, &mut pieces);
+                prop_assert_eq!(gathered.size, pieces.iter().map(|piece| piece.size()).sum::<usize>());
+                prop_assert_eq!(gathered.position, position + written as u64);
+                let is_whole = (gathered.position | gathered.size as u64).is_multiple_of(BLOCK_SIZE as u64);
+                let is_rest = gathered.size < limits.parted_size_min && written + gathered.size == total;
+                let is_lead_in = written == 0 && gathered.size < BLOCK_SIZE && gathered.is_part;
+                prop_assert!(is_whole || is_rest || is_lead_in, "{:?}", gathered);
+                written += gathered.size;
+                settle(&mut unwritten, &gathered);
+            }
+            prop_assert_eq!(written, total);
         }
     }
 

@@ -1,4 +1,4 @@
-use super::deposit::{write_around, Stages};
+use super::stages::{write_around, Stages};
 use crate::io::calls::{c_string, iovec, open_flags, DIRECTORY_PERMISSIONS, FILE_PERMISSIONS};
 use crate::io::page_cache::{Purpose, WriteShape, WriteWay};
 use crate::io::strips::{cut_strips, write_strips};
@@ -13,6 +13,7 @@ pub(in crate::io) enum Call {
     Read { descriptor: RawFd, position: u64, target: Piece },
     Write { descriptor: RawFd, position: u64, iovecs: Vec<libc::iovec>, is_linked: bool, flags: libc::c_int },
     WriteStrips { descriptor: RawFd, position: u64, pieces: Vec<Piece> },
+    WriteAround { descriptor: RawFd, position: u64, pieces: Vec<Piece> },
     Deposit { descriptor: RawFd, around: Option<RawFd>, position: u64, pieces: Vec<Piece> },
     Sync { descriptor: RawFd, is_directory: bool },
     StartWriteback { descriptor: RawFd, position: u64, size: u64 },
@@ -117,6 +118,7 @@ impl Call {
                 }
                 Ok(written)
             }
+            Self::WriteAround { descriptor, position, pieces } => write_around(stages, *descriptor, *position, pieces, &mut call),
             Self::Deposit { descriptor, around, position, pieces } => {
                 let written = match around.map(|around| write_around(stages, around, *position, pieces, &mut call)) {
                     // Nothing of it is there: it was tried when the node started, and is not possible with this file.

@@ -1,5 +1,5 @@
 use super::call::Call;
-use super::deposit::Stages;
+use super::stages::Stages;
 use crate::io::core::leave_core;
 use crate::io::{EventFd, FileId, IoResult, OpenMode, Token};
 use std::collections::VecDeque;
@@ -29,6 +29,8 @@ struct Queues {
     /// Bounded by what the owner has in flight.
     jobs: VecDeque<Job>,
     finished: Vec<Finished>,
+    /// Threads that sleep, by their numbers. The last one is woken first: the processor's caches still know it.
+    idle: Vec<usize>,
     is_stopping: bool,
     has_watcher: bool,
     is_owner_waiting: bool,
@@ -36,7 +38,8 @@ struct Queues {
 
 struct Shared {
     queues: Mutex<Queues>,
-    job_came: Condvar,
+    /// One for each thread.
+    job_came: Vec<Condvar>,
     job_ended: Condvar,
     stages: Stages,
     event_fd: Arc<EventFd>,
@@ -53,7 +56,7 @@ impl Pool {
     pub fn new(name: &str, threads: usize, event_fd: Arc<EventFd>) -> IoResult<Self> {
         let shared = Shared {
             queues: Mutex::new(Queues::default()),
-            job_came: Condvar::new(),
+            job_came: (0..threads).map(|_| Condvar::new()).collect(),
             job_ended: Condvar::new(),
             stages: Stages::default(),
             event_fd,
@@ -63,7 +66,7 @@ impl Pool {
             let shared = Arc::clone(&pool.shared);
             let work = move || {
                 leave_core();
-                shared.work();
+                shared.work(number);
             };
             match Builder::new().name(format!("{name}-{number}")).spawn(work) {
                 Ok(thread) => pool.threads.push(thread),
@@ -80,8 +83,10 @@ impl Pool {
         }
         let count = jobs.len();
         self.shared.lock().jobs.extend(jobs.drain(..));
-        for _ in 0..count.min(self.threads.len()) {
-            self.shared.job_came.notify_one();
+        for _ in 0..count {
+            // Who is at work looks for more before it sleeps.
+            let Some(number) = self.shared.lock().idle.pop() else { return };
+            self.shared.job_came[number].notify_one();
         }
     }
 
@@ -116,7 +121,7 @@ impl Pool {
 impl Drop for Pool {
     fn drop(&mut self) {
         self.shared.lock().is_stopping = true;
-        self.shared.job_came.notify_all();
+        self.shared.job_came.iter().for_each(Condvar::notify_one);
         for thread in self.threads.drain(..) {
             // A thread that panicked left its job unfinished; there is no owner left to tell.
             let _ = thread.join();
@@ -129,8 +134,8 @@ impl Shared {
         self.queues.lock().expect("no thread panics with the queues")
     }
 
-    fn work(&self) {
-        while let Some(job) = self.next() {
+    fn work(&self, number: usize) {
+        while let Some(job) = self.next(number) {
             let mut system_calls = 0;
             let result = job.call.run(&self.stages, &mut system_calls);
             self.finish(Finished { job, result, system_calls });
@@ -138,7 +143,7 @@ impl Shared {
     }
 
     /// None when the pool ends.
-    fn next(&self) -> Option<Job> {
+    fn next(&self, number: usize) -> Option<Job> {
         let mut queues = self.lock();
         loop {
             if let Some(job) = queues.jobs.pop_front() {
@@ -147,7 +152,10 @@ impl Shared {
             if queues.is_stopping {
                 return None;
             }
-            queues = self.job_came.wait(queues).expect("no thread panics with the queues");
+            queues.idle.push(number);
+            queues = self.job_came[number].wait(queues).expect("no thread panics with the queues");
+            // It may have been woken by nobody.
+            queues.idle.retain(|idle| *idle != number);
         }
     }
 

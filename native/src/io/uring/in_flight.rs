@@ -1,14 +1,11 @@
-use crate::io::page_cache::WriteShape;
 use crate::io::strips::StripedWrite;
-use crate::io::{FileId, Piece, Token};
+use crate::io::{FileId, Token};
 use std::ffi::CString;
 
 /// What the kernel reads while an operation is under way, kept where it is until the completion.
 #[derive(Default)]
 pub(super) struct Kept {
     pub iovecs: Vec<libc::iovec>,
-    /// What is written instead of the submitter's memory.
-    pub staged: Option<Piece>,
     /// Held, never read: the kernel does.
     pub _strings: [Option<CString>; 2],
 }
@@ -16,8 +13,6 @@ pub(super) struct Kept {
 pub(super) enum Stage {
     /// One entry, one completion; the result is the kernel's.
     Plain,
-    /// Of whole blocks, from staged memory, by the descriptor that goes around the page cache.
-    Around(WriteShape),
     Syncing,
     /// Into this slot of the ring's file table; None is an ordinary descriptor.
     Opening {

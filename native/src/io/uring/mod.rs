@@ -1,12 +1,12 @@
-//! io_uring. `ring` knows entries and waking up, `in_flight` what the kernel still reads, `writes` the ways of a write, this file what
+//! io_uring. `ring` knows entries and waking up, `in_flight` what the kernel still reads, `writes` the ways of a write, `threaded` those that threads make, this file what
 //! every other operation is in entries and what their completions mean.
 
-mod durable;
 mod in_flight;
 mod ring;
 pub(super) mod setup;
 #[cfg(test)]
 mod tests;
+mod threaded;
 mod writes;
 
 use super::around::Around;
@@ -16,11 +16,10 @@ use super::cold::{self, Locks};
 use super::file_table::FileTable;
 use super::inline::InlineWrites;
 use super::page_cache::Purpose;
-use super::threads::On;
+use super::threads::{Call, Finished, Job, On};
 use super::{
     descriptors_max, Completion, DirEntry, FileId, Io, IoError, IoResult, Op, OpenMode, PageCache, Piece, SharedFile, Token,
 };
-use durable::DurableWrites;
 use in_flight::{InFlight, InFlightTable, Kept, Stage};
 use io_uring::squeue::{Entry, Flags};
 use io_uring::types::{DestinationSlot, Fd, FsyncFlags};
@@ -31,7 +30,8 @@ use std::ffi::CString;
 use std::os::fd::RawFd;
 use std::path::Path;
 use std::time::{Duration, Instant};
-use writes::{InlineWrite, Unstaged};
+use threaded::ThreadedWrites;
+use writes::{InlineWrite, WholeBlocks};
 
 /// At most so many files live in the ring's own table; further ones are ordinary descriptors.
 const SLOTS_MAX: u32 = 4096;
@@ -67,14 +67,13 @@ pub struct UringIo {
     inline: InlineWrites,
     inline_writes: Vec<InlineWrite>,
     born: Instant,
-    durable_writes: DurableWrites,
+    threaded: ThreadedWrites,
     /// Completed and not yet given to the caller.
     done: Vec<Completion>,
     reaped: Vec<CompletedEntry>,
     page_cache: PageCache,
     around: Around,
-    /// Whole blocks that wait for memory to be staged in.
-    unstaged: VecDeque<Unstaged>,
+    whole_blocks: VecDeque<WholeBlocks>,
     spare_iovecs: Vec<Vec<libc::iovec>>,
     in_flight: usize,
     locks: Locks,
@@ -98,7 +97,7 @@ impl UringIo {
         let mut ring = Ring::new(made.ring, made.is_deferred)?;
         // Without a ftruncate in the ring we need descriptors that we can truncate ourselves.
         let slots = if made.can_set_size { register_slots(&mut ring) } else { 0 };
-        let durable_writes = DurableWrites::new(ring.event_fd());
+        let threaded = ThreadedWrites::new(ring.event_fd());
         Ok(Self {
             ring,
             files: FileTable::new(),
@@ -109,12 +108,12 @@ impl UringIo {
             inline: InlineWrites::new(),
             inline_writes: Vec::new(),
             born: Instant::now(),
-            durable_writes,
+            threaded,
             done: Vec::new(),
             reaped: Vec::new(),
             page_cache: PageCache::Keep,
             around: Around::default(),
-            unstaged: VecDeque::new(),
+            whole_blocks: VecDeque::new(),
             spare_iovecs: Vec::new(),
             in_flight: 0,
             locks: Locks::default(),
@@ -201,11 +200,13 @@ impl UringIo {
         let Target::Descriptor(descriptor) = self.files.target(file) else { return Err(IoError::BAD_FILE) };
         let (is_direct, is_directory) = (self.files.is_direct(file), self.files.is_directory(file));
         let around = match &op {
-            Op::Deposit { pieces, .. } if self.deposits() => self.around.deposit(file, descriptor, pieces),
+            Op::Deposit { pieces, .. } if self.deposits() => self.around.descriptor_for(file, descriptor, pieces),
             _ => None,
         };
         let on = On { descriptor, around, is_direct, is_directory, page_cache: self.page_cache };
-        self.durable_writes.start(token, file, op, on)?;
+        let call = Call::new(op, Some(on))?;
+        self.threaded.begin()?;
+        self.threaded.start(token, file, call);
         self.files.begin(file);
         Ok(())
     }
@@ -214,7 +215,7 @@ impl UringIo {
         let path = c_string(path)?;
         if mode == OpenMode::Direct {
             // A journal. A machine without threads for its commits has to say so now: the first one that failed would be the end of all writing.
-            self.durable_writes.begin()?;
+            self.threaded.begin()?;
         }
         // What is written may be written inline or by a thread, which needs a descriptor.
         let is_written = matches!(mode, OpenMode::Write | OpenMode::CreateNew | OpenMode::Direct);
@@ -312,17 +313,30 @@ impl UringIo {
         self.ring.reap(&mut reaped);
         reaped.drain(..).for_each(|entry| self.complete(&entry));
         self.reaped = reaped;
-        self.reap_durable();
+        self.reap_threaded();
     }
 
-    fn reap_durable(&mut self) {
-        let mut finished = self.durable_writes.take_finished();
-        for write in finished.drain(..) {
-            self.cold_calls += write.system_calls;
-            self.done.push(Completion { token: write.job.token, result: write.result });
-            self.end(write.job.file.expect("a write names its file"));
+    fn reap_threaded(&mut self) {
+        let mut finished = self.threaded.take_finished();
+        let had_any = !finished.is_empty();
+        finished.drain(..).for_each(|write| self.complete_threaded(write));
+        self.threaded.recycle(finished);
+        if had_any && !self.whole_blocks.is_empty() {
+            self.send_threaded();
         }
-        self.durable_writes.recycle(finished);
+    }
+
+    fn complete_threaded(&mut self, Finished { job, result, system_calls }: Finished) {
+        let Job { token, file, call, .. } = job;
+        let file = file.expect("a write names its file");
+        self.cold_calls += system_calls;
+        // The filesystem took such a write when the way was tried, and refuses this one.
+        if let (Call::WriteAround { position, pieces, .. }, Err(IoError(libc::EINVAL | libc::EOPNOTSUPP))) = (call, result) {
+            self.around.refuse(file);
+            return self.pass_instead(token, file, position, &pieces);
+        }
+        self.done.push(Completion { token, result });
+        self.end(file);
     }
 
     fn complete(&mut self, entry: &CompletedEntry) {
@@ -334,10 +348,6 @@ impl UringIo {
             result = whole;
         }
         let operation = self.operations.remove(index);
-        if let (Stage::Around(shape), Err(IoError(libc::EINVAL | libc::EOPNOTSUPP))) = (&operation.stage, result) {
-            let shape = *shape;
-            return self.write_refused(operation, shape);
-        }
         let result = match operation.stage {
             Stage::Opening { slot, is_direct, is_directory } => self.opened(slot, result, is_direct, is_directory),
             Stage::Closing { slot } => {
@@ -348,15 +358,9 @@ impl UringIo {
                 self.inline.sync_ended();
                 result
             }
-            Stage::Plain | Stage::Around(_) | Stage::Striped(_) => result,
+            Stage::Plain | Stage::Striped(_) => result,
         };
         self.recycle(operation.kept.iovecs);
-        if let Some(part) = operation.kept.staged {
-            self.around.take_back(part);
-            while self.stage_next() {
-                self.ring.flush_newest();
-            }
-        }
         self.done.push(Completion { token: operation.token, result });
         if let Some(file) = operation.file {
             self.end(file);
@@ -393,11 +397,16 @@ impl UringIo {
 
     /// Everything that was submitted. What is synced takes longest, and begins first.
     fn send(&mut self) {
-        self.durable_writes.send();
+        self.send_threaded();
         self.ring.flush();
         self.cut_files();
         self.write_inline();
         self.ring.submit();
+    }
+
+    fn send_threaded(&mut self) {
+        self.start_whole_blocks();
+        self.threaded.send();
     }
 
     fn cut_files(&mut self) {
@@ -415,9 +424,9 @@ impl UringIo {
         self.ring.submit();
         self.reap();
         while self.done.is_empty() {
-            match (self.durable_writes.is_busy(), self.ring.is_busy()) {
+            match (self.threaded.is_busy(), self.ring.is_busy()) {
                 (true, true) => self.wait_for_either(),
-                (true, false) => self.durable_writes.wait(),
+                (true, false) => self.threaded.wait(),
                 (false, true) => self.ring.wait(),
                 (false, false) => unreachable!("an operation is in flight that nothing will complete"),
             }
@@ -428,7 +437,7 @@ impl UringIo {
     /// Threads and ring signal the same eventfd.
     fn wait_for_either(&mut self) {
         self.ring.submit();
-        self.durable_writes.watch();
+        self.threaded.watch();
         self.ring.watch(false);
         if self.ring.end_reaping() {
             self.ring.sleep();
@@ -450,7 +459,7 @@ impl UringIo {
     }
 
     fn has_news(&mut self) -> bool {
-        !self.done.is_empty() || self.ring.has_news() || self.durable_writes.have_finished()
+        !self.done.is_empty() || self.ring.has_news() || self.threaded.have_finished()
     }
 
     fn give(&mut self, completions: &mut Vec<Completion>) {
@@ -513,7 +522,7 @@ impl Io for UringIo {
         if self.in_flight == 0 {
             return;
         }
-        self.durable_writes.send();
+        self.send_threaded();
         self.ring.flush();
         self.ring.begin_reaping();
         self.cut_files();
@@ -540,7 +549,7 @@ impl Io for UringIo {
     }
 
     fn wakeup_fd(&self) -> Option<RawFd> {
-        self.durable_writes.watch();
+        self.threaded.watch();
         Some(self.ring.watch(!self.done.is_empty()))
     }
 
@@ -553,7 +562,7 @@ impl Io for UringIo {
     }
 
     fn synced_time(&self) -> Duration {
-        self.durable_writes.time()
+        self.threaded.synced_time()
     }
 
     fn staged_size(&self) -> u64 {

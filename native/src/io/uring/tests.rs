@@ -186,3 +186,28 @@ fn whoever_waits_hears_of_what_ends_first_be_it_of_a_thread_or_of_the_ring() {
     }
     assert!(reads_alone > 0, "a read never ended before a write that is synced");
 }
+
+/// A thread that is given whole blocks sleeps until it has memory for them.
+#[test]
+fn whole_blocks_however_many_leave_threads_for_commits() {
+    let bed = Bed::uring();
+    if !PageCache::Direct.is_possible_in(&bed.root) {
+        return;
+    }
+    let mut io = UringIo::new().expect("io_uring").with_page_cache(PageCache::Direct);
+    let path = bed.path("f");
+    let file = Blocking::new(&mut io).open(&path, OpenMode::Write).expect("opens");
+    let (count, size) = (32, 128 << 10);
+    let buffer = patterned(count * size, 7);
+    for index in 0..count {
+        let pieces = vec![buffer.piece(index * size, size)];
+        io.submit(index as u64, Op::Fill { file, position: (index * size) as u64, pieces, is_awaited: false });
+    }
+    io.submit(count as u64, Op::Close { file });
+    io.flush();
+    assert_eq!(io.staged_size(), 2 * size as u64, "so many have a thread");
+    let completions = finish(&mut io);
+    assert_eq!(completions.last().map(|last| (last.token, last.result)), Some((count as u64, Ok(0))));
+    assert_eq!(io.synced_time(), Duration::ZERO, "none of them is a commit");
+    assert!(std::fs::read(&path).expect("reads") == buffer.bytes());
+}

@@ -2,13 +2,12 @@
 
 use super::in_flight::{InFlight, Kept, Stage};
 use super::{Target, UringIo};
-use crate::io::around::Staged;
 use crate::io::calls::iovec;
 use crate::io::page_cache::{Purpose, WriteShape, WriteWay};
 use crate::io::strips::{cut_strips, StripedWrite};
-use crate::io::{Completion, FileId, IoError, IoResult, Piece, Token};
+use crate::io::threads::Call;
+use crate::io::{Completion, FileId, IoError, IoResult, Piece, Token, BLOCK_SIZE};
 use io_uring::opcode;
-use io_uring::types::Fd;
 use std::os::fd::RawFd;
 
 /// A small buffered write that `flush` does itself.
@@ -21,12 +20,12 @@ pub(super) struct InlineWrite {
     size: u64,
 }
 
-/// A write of whole blocks, on its way around the page cache.
-pub(super) struct Unstaged {
+/// A write of whole blocks that waits for its turn to go around the page cache.
+pub(super) struct WholeBlocks {
     token: Token,
     file: FileId,
+    position: u64,
     pieces: Vec<Piece>,
-    shape: WriteShape,
 }
 
 impl UringIo {
@@ -38,8 +37,7 @@ impl UringIo {
             WriteWay::Striped => self.start_striped(token, id, position, &pieces),
             WriteWay::Direct => {
                 self.files.begin(id);
-                self.unstaged.push_back(Unstaged { token, file: id, pieces, shape });
-                self.stage_next();
+                self.whole_blocks.push_back(WholeBlocks { token, file: id, position, pieces });
             }
         }
     }
@@ -63,50 +61,38 @@ impl UringIo {
         self.push(InFlight { token, file: Some(id), stage: Stage::Plain, kept }, write);
     }
 
-    /// In order: whoever came first is staged first.
-    pub(super) fn stage_next(&mut self) -> bool {
-        let Some(Unstaged { token, file, pieces, shape }) = self.unstaged.pop_front() else { return false };
-        let staged = match self.files.target(file) {
-            Target::Descriptor(descriptor) => self.around.stage(file, descriptor, &pieces),
-            Target::Slot(_) => Staged::Never,
-        };
-        let (descriptor, part) = match staged {
-            Staged::Later => {
-                self.unstaged.push_front(Unstaged { token, file, pieces, shape });
-                return false;
+    /// In the order in which they came, as many as threads have memory for.
+    pub(super) fn start_whole_blocks(&mut self) {
+        while self.threaded.has_room_for_around() {
+            let Some(WholeBlocks { token, file, position, pieces }) = self.whole_blocks.pop_front() else { return };
+            let around = match self.files.target(file) {
+                Target::Descriptor(own) if self.threaded.begin().is_ok() => self.around.descriptor_for(file, own, &pieces),
+                _ => None,
+            };
+            match around {
+                Some(descriptor) => self.threaded.start(token, file, Call::WriteAround { descriptor, position, pieces }),
+                None => self.pass_instead(token, file, position, &pieces),
             }
-            Staged::Never => {
-                self.start_plain(token, file, &pieces, shape, self.page_cache.flags_of(shape));
-                self.end(file);
-                return true;
-            }
-            Staged::Here(descriptor, part) => (descriptor, part),
-        };
-        let memory = part.cut(0, shape.size as usize);
-        let write = opcode::Write::new(Fd(descriptor), memory.pointer(), memory.size() as u32).offset(shape.position).build();
-        let kept = Kept { staged: Some(part), ..Kept::default() };
-        self.push(InFlight { token, file: Some(file), stage: Stage::Around(shape), kept }, write);
-        true
+        }
     }
 
-    /// The filesystem took such a write when the way was tried, and refuses this one. Its bytes are where they were staged: they go by way of
-    /// the page cache, and so does all that the file gets from now on.
-    pub(super) fn write_refused(&mut self, operation: InFlight, shape: WriteShape) {
-        let file = operation.file.expect("a write names its file");
-        self.around.refuse(file);
-        let memory = operation.kept.staged.expect("it was staged").cut(0, shape.size as usize);
-        let flags = self.page_cache.flags_of(shape);
-        let write = self.on(file, |fd| {
-            opcode::Write::new(fd, memory.pointer(), memory.size() as u32).offset(shape.position).rw_flags(flags).build()
-        });
-        self.push(InFlight { stage: Stage::Plain, ..operation }, write);
+    /// Whole blocks that cannot go around the page cache go by way of it, at once.
+    pub(super) fn pass_instead(&mut self, token: Token, file: FileId, position: u64, pieces: &[Piece]) {
+        let size = pieces.iter().map(|piece| piece.size() as u64).sum();
+        let shape = WriteShape { is_direct: false, durable: None, purpose: Purpose::Fill { is_awaited: false }, position, size };
+        self.start_plain(token, file, pieces, shape, self.page_cache.flags_of(shape));
         self.ring.flush_newest();
+        self.end(file);
     }
 
     fn goes_inline(&mut self, id: FileId, shape: WriteShape) -> Option<RawFd> {
         let Target::Descriptor(descriptor) = self.files.target(id) else { return None };
         // One that passes begins its way to the disk at once, which is a worker's to do.
         if shape.durable.is_some() || shape.is_direct || self.page_cache.lets_pass(shape) {
+            return None;
+        }
+        // The rest of a block, whose beginning may have left memory and would be read back first.
+        if shape.size < BLOCK_SIZE as u64 && (shape.position + shape.size).is_multiple_of(BLOCK_SIZE as u64) && shape.is_lazy() {
             return None;
         }
         self.inline.admits(shape.size, self.born.elapsed()).then_some(descriptor)

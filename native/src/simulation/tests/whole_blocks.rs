@@ -155,6 +155,47 @@ fn many_partitions_that_share_little_memory_are_written_in_whole_blocks_too() {
     assert!(around * 10 > writes * 4, "{around} of {writes} went around the page cache");
 }
 
+/// Each has to have what is stable in its segment, to the byte, and the next write begins there.
+#[test]
+fn checkpoints_cost_a_busy_partition_no_more_than_its_edges() {
+    let mut bed = bed_with_large_writes(600_000);
+    for round in 0..10 {
+        let around = bed.disk.writes_around();
+        bed.append_each(id(10), round * 20..round * 20 + 20, 29_989);
+        bed.checkpoint();
+        assert_eq!(bed.disk.writes_around() - around, 1, "round {round}");
+    }
+    bed.reopen_after_power_loss(1);
+    assert_eq!(bed.contents(id(10)), (0..200).collect::<Vec<_>>());
+}
+
+/// Behind a partition whose batch is younger, which would decide when the queue is looked at again.
+#[test]
+fn what_is_old_is_written_to_its_end_though_in_parts() {
+    let mut bed = bed_with_large_writes(100_000);
+    bed.create(id(11), Scale::Large.log());
+    bed.append(id(10), &batch_of(0, 100));
+    bed.settle();
+    bed.append_each(id(10), 1..10, 29_989);
+    bed.disk.advance(60_000 * 1_000_000);
+    bed.append(id(11), &batch_of(0, 100));
+    bed.disk.advance(60_000 * 1_000_000);
+    assert!(bed.run_until(|bed| bed.partition(id(10)).written.offset == 10));
+    assert_eq!((bed.disk.writes_around(), bed.partition(id(11)).written.offset), (1, 0));
+}
+
+/// With a partition, number 10, that nothing but a full write or its age makes due.
+fn bed_with_large_writes(write_age_max_ms: u64) -> Bed {
+    let mut bed = Bed::large(1);
+    let ages = StoreConfig { write_age_max_ms, checkpoint_age_max_ms: 600_000, ..Scale::Large.config() };
+    bed.rig.config = StoreConfig { write_size: 1 << 20, deposit_size_min: usize::MAX, ..ages };
+    bed.rig.config.journal.size_max = 64 << 20;
+    bed.rig.ring_capacity = 8 << 20;
+    bed.reopen_after_close();
+    bed.create(id(10), LogConfig { segment_size_max: 64 << 20, ..Scale::Large.log() });
+    bed
+}
+
 /// Eight of them, which many batches went through.
 fn bed_with_many_partitions(seed: u64) -> Bed {
     let mut bed = Bed::large(seed);

@@ -1,31 +1,34 @@
-//! Writes that are synced, by threads that wait for the device.
+//! Writes by threads that wait for the device: those that are synced, and those that go around the page cache.
 //!
 //! io_uring can link a write and its sync, but then our thread has to wake between the two, and workers of the kernel take part that a busy
-//! machine lets wait: docs/decisions/0028-commits-have-threads.md.
+//! machine lets wait: docs/decisions/0028-commits-have-threads.md. What goes around has to be copied first, and no ack shall wait for that:
+//! docs/decisions/0039-segments-are-written-by-threads.md.
 
-use crate::io::threads::{Call, Finished, Job, On, Pool};
+use crate::io::threads::{Call, Finished, Job, Pool, STAGES_COUNT};
 use crate::io::under_way::UnderWay;
-use crate::io::{EventFd, FileId, IoResult, Op, Token};
+use crate::io::{EventFd, FileId, IoResult, Token};
 use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// As many as a journal has commits in flight at most (`commits-max`), one for what makes it longer meanwhile, and some for deposits, which wait for
-/// each other: a device gains nothing by more.
+/// As many as a journal has commits in flight at most (`commits-max`), one for what makes it longer meanwhile, and some for deposits and
+/// what goes around, which wait for each other: a device gains nothing by more.
 const THREADS: usize = 8;
 
 /// Lives on: the Io's thread. The threads begin with the first journal that is opened, or the first such write, and end with the Io.
-pub(super) struct DurableWrites {
+pub(super) struct ThreadedWrites {
     pool: Option<Pool>,
     event_fd: Arc<EventFd>,
     is_watched: Cell<bool>,
     staged: Vec<Job>,
     finished: Vec<Finished>,
     /// With a thread, or waiting for one.
-    under_way: UnderWay,
+    synced: UnderWay,
+    /// As above, or staged here.
+    around_count: usize,
 }
 
-impl DurableWrites {
+impl ThreadedWrites {
     /// The end of a write signals the eventfd once somebody watches it.
     pub fn new(event_fd: Arc<EventFd>) -> Self {
         Self {
@@ -34,7 +37,8 @@ impl DurableWrites {
             is_watched: Cell::new(false),
             staged: Vec::new(),
             finished: Vec::new(),
-            under_way: UnderWay::default(),
+            synced: UnderWay::default(),
+            around_count: 0,
         }
     }
 
@@ -50,16 +54,20 @@ impl DurableWrites {
         Ok(())
     }
 
-    pub fn start(&mut self, token: Token, file: FileId, op: Op, on: On) -> IoResult<()> {
-        let call = Call::new(op, Some(on))?;
-        self.begin()?;
+    /// Behind `begin`.
+    pub fn start(&mut self, token: Token, file: FileId, call: Call) {
+        self.around_count += usize::from(goes_around(&call));
         self.staged.push(Job { token, file: Some(file), opens: None, call });
-        Ok(())
+    }
+
+    /// More would take the memory that is left for a deposit, and then wait for some, each in a thread that a commit may need.
+    pub fn has_room_for_around(&self) -> bool {
+        self.around_count < STAGES_COUNT - 1
     }
 
     pub fn send(&mut self) {
         if let Some(pool) = self.pool.as_ref().filter(|_| !self.staged.is_empty()) {
-            self.under_way.begin(self.staged.len());
+            self.synced.begin(self.staged.iter().filter(|job| !goes_around(&job.call)).count());
             pool.send(&mut self.staged);
         }
     }
@@ -71,9 +79,11 @@ impl DurableWrites {
     /// What has ended since.
     pub fn take_finished(&mut self) -> Vec<Finished> {
         let mut finished = std::mem::take(&mut self.finished);
-        if let Some(pool) = self.pool.as_ref().filter(|_| self.under_way.count() > 0) {
+        if let Some(pool) = self.pool.as_ref().filter(|_| self.is_busy()) {
             pool.take_finished(&mut finished);
-            self.under_way.end(finished.len());
+            let around_count = finished.iter().filter(|write| goes_around(&write.job.call)).count();
+            self.around_count -= around_count;
+            self.synced.end(finished.len() - around_count);
         }
         finished
     }
@@ -84,11 +94,11 @@ impl DurableWrites {
     }
 
     pub fn is_busy(&self) -> bool {
-        self.under_way.count() > 0
+        self.synced.count() + self.around_count > 0
     }
 
-    pub fn time(&self) -> Duration {
-        self.under_way.time()
+    pub fn synced_time(&self) -> Duration {
+        self.synced.time()
     }
 
     /// Blocks until one of those under way has ended.
@@ -103,4 +113,8 @@ impl DurableWrites {
         }
         self.is_watched.set(true);
     }
+}
+
+fn goes_around(call: &Call) -> bool {
+    matches!(call, Call::WriteAround { .. })
 }

@@ -5,10 +5,10 @@ use std::sync::{Condvar, Mutex};
 /// Written at a time.
 const STAGE_SIZE: usize = 2 << 20;
 
-/// Two keep a device busy, however many threads there are.
-const STAGES_COUNT: usize = 2;
+/// However many threads there are: two keep a device busy, and a commit shall find one more. Each is made when it is first needed.
+pub(in crate::io) const STAGES_COUNT: usize = 3;
 
-/// Memory that the device can read, for deposits on their way to it.
+/// Memory that the device can read, for whole blocks on their way to it.
 pub(super) struct Stages {
     /// The one given back last is taken first, as it is warm. None has yet to be made.
     free: Mutex<Vec<Option<AlignedBuffer>>>,
@@ -94,7 +94,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn any_number_of_threads_shares_two_stages_and_one_alone_has_the_same_again() {
+    fn any_number_of_threads_shares_a_few_stages_and_one_alone_has_the_same_again() {
         let stages = Stages::default();
         let use_one = |_| {
             stages.lend(|stage| {
