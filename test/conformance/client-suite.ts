@@ -117,8 +117,10 @@ export function testClient({ open, codecs, refusals, lacks = [] }: ClientUnderTe
     await createTopic(node.gateway, codec);
     expect(await produce(codec, { codec })).toEqual([0, 1, 2, 3]);
     expect(await read(codec, 'beginning')).toEqual(numbered);
-    const [batch] = await webSocketBatches(node.gateway, codec);
-    expect(batch && headerOf(batch).compression).toBe(codec);
+    // A client may send the first records ahead, and librdkafka leaves as it is what would not become smaller.
+    const found = (await webSocketBatches(node.gateway, codec)).map((batch) => headerOf(batch).compression);
+    expect(found).toContain(codec);
+    expect(found.filter((each) => each !== codec && each !== 'none')).toEqual([]);
     expect(await pushedRecords(node.gateway, codec, records.length)).toEqual(stored);
   });
 
