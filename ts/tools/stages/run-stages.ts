@@ -37,7 +37,7 @@ async function runStage(stage: Stage, { filter }: Selection): Promise<Tally> {
   const begin = performance.now();
   const { name, env, secondsMax = secondsMaxDefault } = stage;
   const ended = await spawnStage(commandOf(stage, filter), { name, env, secondsMax, isLive: false });
-  const tally = stage.count(ended);
+  const tally = stage.count(ended, filter !== undefined);
   const seconds = ((performance.now() - begin) / 1000).toFixed(1);
   // Under a filter most stages have nothing to do, and say so by failing to find a test.
   const isEmptyByFilter = filter !== undefined && ended.exitCode === 0 && tally.passed === 0;

@@ -16,6 +16,11 @@ test('vitest: passed, failed, skipped and todo', () => {
   expect(byVitest({ exitCode: 1, output })).toEqual(counts(12, 4));
 });
 
+test('vitest: what a filter has left out has not failed', () => {
+  const output = '      Tests  1 failed | 15 passed | 41 skipped (57)\n';
+  expect(byVitest({ exitCode: 1, output }, true)).toEqual(counts(15, 1));
+});
+
 test('vitest: a file that does not load fails the stage although no test failed', () => {
   const output = ' Test Files  1 failed | 2 passed (3)\n      Tests  12 passed (12)\n';
   expect(byVitest({ exitCode: 1, output })).toEqual(counts(12, 1));

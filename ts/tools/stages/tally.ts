@@ -11,7 +11,7 @@ export interface Ended {
 }
 
 /** Reads a tool's outcome. Nothing recognised counts as a failure: silence is not a pass. */
-export type Count = (ended: Ended) => Tally;
+export type Count = (ended: Ended, isFiltered?: boolean) => Tally;
 
 const onePassed: Tally = { passed: 1, failed: 0, skipped: 0 };
 export const oneFailed: Tally = { passed: 0, failed: 1, skipped: 0 };
@@ -38,10 +38,12 @@ export const byCargo: Count = ({ exitCode, output }) => {
 };
 
 /** Vitest's total line, "Tests  1 failed | 12 passed | 2 skipped (15)", and its count of files that did not even load. */
-export const byVitest: Count = ({ exitCode, output }) => {
+export const byVitest: Count = ({ exitCode, output }, isFiltered = false) => {
   const line = /^\s*Tests\s+(.*)$/m.exec(output)?.[1] ?? '';
   const countOf = (word: string) => Number(new RegExp(`(\\d+) ${word}`).exec(line)?.[1] ?? 0);
-  return unlessSilent(exitCode, tally(countOf('passed'), countOf('failed') + countOf('skipped') + countOf('todo')));
+  // It calls skipped, too, what a filter leaves out.
+  const switchedOff = isFiltered ? 0 : countOf('skipped');
+  return unlessSilent(exitCode, tally(countOf('passed'), countOf('failed') + switchedOff + countOf('todo')));
 };
 
 /** "N run, N failed", as sim and fuzz end. However many seeds it ran, it is one test of ours. */
