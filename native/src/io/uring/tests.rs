@@ -205,8 +205,9 @@ fn whole_blocks_however_many_leave_threads_for_commits() {
     }
     io.submit(count as u64, Op::Close { file });
     io.flush();
-    assert_eq!(io.staged_size(), 2 * size as u64, "so many have a thread");
+    let staged_size = io.staged_size();
     let completions = finish(&mut io);
+    assert_eq!(staged_size, 2 * size as u64, "so many have a thread");
     assert_eq!(completions.last().map(|last| (last.token, last.result)), Some((count as u64, Ok(0))));
     assert_eq!(io.synced_time(), Duration::ZERO, "none of them is a commit");
     assert!(std::fs::read(&path).expect("reads") == buffer.bytes());
