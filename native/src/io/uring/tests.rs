@@ -110,6 +110,15 @@ fn whole_blocks_never_enter_the_page_cache_and_their_descriptor_closes_with_the_
     }
 }
 
+/// None where nothing goes around the page cache.
+fn open_for_whole_blocks(bed: &Bed, path: &Path) -> Option<(UringIo, FileId)> {
+    PageCache::Direct.is_possible_in(&bed.root).then(|| {
+        let mut io = UringIo::new().expect("io_uring").with_page_cache(PageCache::Direct);
+        let file = Blocking::new(&mut io).open(path, OpenMode::Write).expect("opens");
+        (io, file)
+    })
+}
+
 /// Answers EINVAL to whatever is no number, as a filesystem that takes O_DIRECT when a file is opened, and no write by it.
 fn refusing_descriptor() -> OwnedFd {
     std::fs::File::options().write(true).open("/proc/self/oom_score_adj").expect("opens").into()
@@ -118,12 +127,8 @@ fn refusing_descriptor() -> OwnedFd {
 #[test]
 fn whole_blocks_that_are_refused_around_the_page_cache_pass_it() {
     let bed = Bed::uring();
-    if !PageCache::Direct.is_possible_in(&bed.root) {
-        return;
-    }
-    let mut io = UringIo::new().expect("io_uring").with_page_cache(PageCache::Direct);
     let path = bed.path("f");
-    let file = Blocking::new(&mut io).open(&path, OpenMode::Write).expect("opens");
+    let Some((mut io, file)) = open_for_whole_blocks(&bed, &path) else { return };
     io.around.put_descriptor(file, refusing_descriptor());
     let size = 128 << 10;
     let buffer = patterned(8 * size, 5);
@@ -191,12 +196,8 @@ fn whoever_waits_hears_of_what_ends_first_be_it_of_a_thread_or_of_the_ring() {
 #[test]
 fn whole_blocks_however_many_leave_threads_for_commits() {
     let bed = Bed::uring();
-    if !PageCache::Direct.is_possible_in(&bed.root) {
-        return;
-    }
-    let mut io = UringIo::new().expect("io_uring").with_page_cache(PageCache::Direct);
     let path = bed.path("f");
-    let file = Blocking::new(&mut io).open(&path, OpenMode::Write).expect("opens");
+    let Some((mut io, file)) = open_for_whole_blocks(&bed, &path) else { return };
     let (count, size) = (32, 128 << 10);
     let buffer = patterned(count * size, 7);
     for index in 0..count {
