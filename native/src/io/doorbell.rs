@@ -2,6 +2,18 @@ use super::{IoError, IoResult};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+/// A signal to the thread ends the wait, and is no answer: the question is asked again.
+pub(super) fn is_readable_within(fd: RawFd, bound_ms: i32) -> bool {
+    let mut poll = libc::pollfd { fd, events: libc::POLLIN, revents: 0 };
+    loop {
+        // SAFETY: one pollfd.
+        let count = unsafe { libc::poll(&raw mut poll, 1, bound_ms) };
+        if count >= 0 || IoError::last() != IoError(libc::EINTR) {
+            return count == 1;
+        }
+    }
+}
+
 /// An eventfd: a counter that makes a descriptor readable.
 pub struct EventFd(OwnedFd);
 
@@ -38,9 +50,7 @@ impl EventFd {
     /// Blocks until signalled, at most so long; true if it is. For threads without an event loop.
     #[must_use]
     pub fn wait(&self, bound_ms: i32) -> bool {
-        let mut poll = libc::pollfd { fd: self.0.as_raw_fd(), events: libc::POLLIN, revents: 0 };
-        // SAFETY: one pollfd.
-        unsafe { libc::poll(&raw mut poll, 1, bound_ms) == 1 }
+        is_readable_within(self.0.as_raw_fd(), bound_ms)
     }
 
     /// Resets the counter; true if it had been signalled.

@@ -2,6 +2,7 @@
 
 use super::bed::{filled, open, Bed};
 use super::over_real;
+use crate::io::doorbell::is_readable_within;
 use crate::io::{Completion, EventFd, Io, Op, OpenMode, SyncMethod, BLOCK_SIZE};
 
 over_real!(
@@ -16,10 +17,7 @@ over_real!(
 const PATIENCE_MS: i32 = 20_000;
 
 fn is_readable(io: &dyn Io, patience_ms: i32) -> bool {
-    let fd = io.wakeup_fd().expect("a real Io has a descriptor");
-    let mut poll = libc::pollfd { fd, events: libc::POLLIN, revents: 0 };
-    // SAFETY: one pollfd.
-    (unsafe { libc::poll(&mut poll, 1, patience_ms) }) == 1
+    is_readable_within(io.wakeup_fd().expect("a real Io has a descriptor"), patience_ms)
 }
 
 /// A poll takes the signal with what it announced. Kernel and threads may signal behind that, rarely: a wake-up that finds nothing. Whoever

@@ -1,3 +1,4 @@
+use crate::io::doorbell::is_readable_within;
 use crate::io::{EventFd, IoResult};
 use io_uring::{squeue, IoUring};
 use std::cell::Cell;
@@ -9,8 +10,6 @@ use std::sync::Arc;
 pub(super) const QUEUE_ENTRIES: u32 = 256;
 pub(super) const COMPLETION_ENTRIES: u32 = 2048;
 const ENTER_GETEVENTS: u32 = 1;
-/// Pieces of deferred work that the kernel does in one enter, if there are so many.
-const NOTES_PER_ENTER: usize = 20;
 
 /// One io_uring and its wake-up descriptor: what goes in, what comes out, and when to wake. Knows entries, not
 /// operations.
@@ -37,6 +36,9 @@ pub(super) struct Ring {
     /// As if the kernel had noted what it did already.
     #[cfg(test)]
     pub has_empty_note: bool,
+    /// So many enters do nothing, as if the kernel could not reach its work yet.
+    #[cfg(test)]
+    pub futile_enters: usize,
 }
 
 #[derive(Clone, Copy)]
@@ -63,6 +65,8 @@ impl Ring {
             system_calls: 4,
             #[cfg(test)]
             has_empty_note: false,
+            #[cfg(test)]
+            futile_enters: 0,
         };
         this.ring.completion().disable_eventfd();
         Ok(this)
@@ -162,23 +166,36 @@ impl Ring {
         self.owed -= completed.len() - before;
     }
 
-    /// Lets finished operations appear, without blocking. The kernel sets its note behind the work that it announces:
-    /// an enter on another core can do the work in between, and then the note stands for nothing, until the next
-    /// operation ends. So what no longer brings anything is no note: an enter does at least `NOTES_PER_ENTER` pieces of work,
-    /// and there are no more of them than completions owed.
+    /// Lets finished operations appear, without blocking. If none waits afterwards, the next one that finishes signals.
+    ///
+    /// A note may stand for nothing: the kernel sets it behind the work that it announces, and an enter on another core can do the work in
+    /// between. Or it stands for work that no enter reaches yet: Linux 7.3 lets a worker join its queue in two steps, and whoever sleeps
+    /// between them sleeps for ever, for only the first of a queue signals. An enter that brings nothing does not tell the two apart.
     pub fn collect(&mut self) {
-        let mut idle_enters = 0;
-        while self.has_notes() && idle_enters * NOTES_PER_ENTER <= self.owed {
+        while self.has_notes() {
             let before = self.ring.completion().len();
             self.enter_for_notes();
-            idle_enters += 1;
-            if self.ring.completion().len() > before {
-                idle_enters = 0;
+            let count = self.ring.completion().len();
+            if count == 0 && self.is_readable() {
+                std::thread::yield_now();
+            } else if count == before {
+                return;
             }
         }
     }
 
+    /// The ring's own descriptor is, exactly while it has completions or deferred work.
+    fn is_readable(&mut self) -> bool {
+        self.system_calls += 1;
+        is_readable_within(self.ring.as_raw_fd(), 0)
+    }
+
     fn enter_for_notes(&mut self) {
+        #[cfg(test)]
+        if self.futile_enters > 0 {
+            self.futile_enters -= 1;
+            return;
+        }
         self.system_calls += 1;
         // SAFETY: submits nothing. Whatever fails here is found again by the next look at the notes.
         let _ = unsafe { self.ring.submitter().enter::<libc::sigset_t>(0, 0, ENTER_GETEVENTS, None) };

@@ -1,6 +1,6 @@
 use super::*;
 use crate::io::suite::{finish, patterned, run_again, Bed};
-use crate::io::{AlignedBuffer, Blocking, SyncMethod, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, Blocking, EventFd, SyncMethod, BLOCK_SIZE};
 use std::os::fd::OwnedFd;
 
 const BLOCK: u64 = BLOCK_SIZE as u64;
@@ -53,6 +53,21 @@ fn a_note_of_work_that_is_done_already_holds_nobody_up() {
         blocking.sync(file).expect("syncs");
         blocking.close(file).expect("closes");
     }
+}
+
+/// No signal comes for it any more, nor for anything that ends behind it.
+#[test]
+fn work_that_the_kernel_cannot_reach_yet_is_not_slept_on() {
+    let bed = Bed::uring();
+    let mut io = UringIo::new().expect("io_uring");
+    let signals = EventFd::duplicate(io.wakeup_fd().expect("a descriptor")).expect("duplicates");
+    io.submit(1, Op::MakeDir { path: bed.path("d") });
+    io.flush();
+    assert!(signals.wait(20_000));
+    io.ring.futile_enters = 10;
+    let mut completions = Vec::new();
+    io.poll(&mut completions);
+    assert_eq!(completions.len(), 1);
 }
 
 #[test]
