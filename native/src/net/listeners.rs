@@ -14,12 +14,15 @@ const LISTENER: SocketNumber = 1 << 53;
 const ACCEPTS_MAX: usize = 128;
 /// After running out of descriptors.
 const PAUSE_MS: u64 = 100;
+/// A listener that fails again and again says so this seldom: each time is a line in the log.
+const QUIET_MS: u64 = 10_000;
 
 struct Listener {
     /// None once it was closed.
     socket: Option<SocketId>,
     has_waiting: bool,
     again_ms: Option<u64>,
+    quiet_until_ms: u64,
 }
 
 /// In the order in which they were made, which is how events name them.
@@ -59,7 +62,7 @@ impl<S: Sockets> Net<S> {
     pub fn listen(&mut self, address: SocketAddr, shares_port: bool) -> IoResult<(u32, SocketAddr)> {
         let index = self.listeners.listeners.len();
         let (socket, bound) = self.sockets.listen(address, shares_port, LISTENER | index as u64)?;
-        self.listeners.listeners.push(Listener { socket: Some(socket), has_waiting: false, again_ms: None });
+        self.listeners.listeners.push(Listener { socket: Some(socket), has_waiting: false, again_ms: None, quiet_until_ms: 0 });
         Ok((index as u32, bound))
     }
 
@@ -106,7 +109,10 @@ impl<S: Sockets> Net<S> {
         }
         // Nobody tells again of those that wait behind it.
         listener.again_ms = Some(self.now_ms + PAUSE_MS);
-        self.refuse(index as u32, RefuseReason::Io(error));
+        if self.now_ms >= listener.quiet_until_ms {
+            listener.quiet_until_ms = self.now_ms + QUIET_MS;
+            self.refuse(index as u32, RefuseReason::Io(error));
+        }
     }
 
     fn refuse(&mut self, listener: u32, reason: RefuseReason) {

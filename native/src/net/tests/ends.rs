@@ -305,3 +305,18 @@ fn whatever_an_accept_fails_of_it_pauses_and_goes_on() {
         assert_eq!(world.accepted.len(), 1);
     }
 }
+
+#[test]
+fn a_listener_that_fails_for_good_tries_often_and_says_so_seldom() {
+    let mut world = World::new(1, settings(), 64);
+    (0..150).for_each(|_| world.sim.fail_next_accept(IoError(libc::EMFILE)));
+    let _peer = world.connect();
+    let began_ms = world.now_ms;
+    world.turns(10);
+    while world.accepted.is_empty() {
+        world.now_ms = world.net.deadline_ms().expect("it tries again");
+        world.turn();
+    }
+    assert_eq!(world.now_ms - began_ms, 15_000);
+    assert_eq!(world.events.iter().filter(|event| matches!(event, NetEvent::Refused { .. })).count(), 2);
+}
