@@ -137,23 +137,24 @@ fn a_segment_that_no_record_knows_takes_none() {
 
 #[test]
 fn what_a_killed_process_left_unsynced_is_taken_only_when_it_is_durable() {
-    for seed in 0..40 {
+    let mut taken_unsynced = 0;
+    for seed in 0..80 {
         let mut bed = begin(seed);
         append(&mut bed, 2..4);
-        let segment = bed.paths().log(&id(1), 0);
         bed.offer(id(1), &batch_of(4, BATCH));
-        while !bed.disk.has_unsynced(&segment) || !bed.disk.has_unsynced(&bed.journal_path()) {
-            bed.turn();
-            if !bed.disk.step() {
-                break;
-            }
-        }
-        bed.reopen_after_kill();
+        bed.turn();
+        // Up to here journal and segment may have got any part of the commit.
+        (0..seed % 3).for_each(|_| _ = bed.disk.step());
+        bed.die();
+        let was_unsynced = bed.disk.has_unsynced(&bed.paths().log(&id(1), 0));
+        bed.open();
         let found = bed.contents(id(1));
         assert!(found == [0, 1, 2, 3] || found == [0, 1, 2, 3, 4], "seed {seed}: {found:?}");
+        taken_unsynced += usize::from(was_unsynced && found.len() == 5);
         bed.reopen_after_power_loss(seed);
         assert_eq!(bed.contents(id(1)), found, "seed {seed}");
     }
+    assert!(taken_unsynced > 3, "{taken_unsynced} starts found a commit that was whole and not durable");
 }
 
 #[test]
