@@ -2,7 +2,7 @@
 // number of deliveries to more and more of them.
 //   node dist/bench/scenarios/fan-out.js --directory DIR --case "1000 at 50" --native PROGRAM [--quick]
 import { join } from 'node:path';
-import { lowerUntilBorne } from '../borne-rate.js';
+import { highestBorne, lowerUntilBorne } from '../borne-rate.js';
 import type { Fields, Numbers } from '../figure.js';
 import { type Lap, Load, latenciesOf, pacedNumbers, type WatchedLap, watch } from '../load.js';
 import { copiedAt, createTopic, guarantees, metricOf, startMillrace, webSocketsOf } from '../node.js';
@@ -110,34 +110,18 @@ interface Highest {
   readonly clientShare: number;
 }
 
-/** The highest rate at which everybody gets everything in time: doubled until it is too much, then narrowed down. */
+/** The highest rate at which everybody gets everything in time. */
 async function highestRate({ pid, load }: Side, rateMin: number): Promise<Highest> {
-  const rateMax = rateMin * searchedRange;
-  let [borne, tooMuch, clientShare] = [0, rateMax, 0];
-  const isBearable = async (rate: number, attempts: number) => {
-    for (let attempt = 0; attempt < attempts; attempt++) {
-      const lap = await watch(pid, load, () => load.deliver(rate, 1));
-      if (isBorne(lap)) return true;
-      clientShare = lap.client.cpuSeconds / lap.wall_s;
-      // What is on its way still is no part of the next attempt; and the machine may have been busy with others.
-      await sleep(settleMs);
-    }
+  const clientShares = new Map<number, number>();
+  const { rate, tooMuch } = await highestBorne(rateMin, rateMin * searchedRange, async (tried) => {
+    const lap = await watch(pid, load, () => load.deliver(tried, 1));
+    if (isBorne(lap)) return true;
+    clientShares.set(tried, lap.client.cpuSeconds / lap.wall_s);
+    // What is on its way still is no part of the next attempt.
+    await sleep(settleMs);
     return false;
-  };
-  for (let rate = rateMin; rate < rateMax; rate *= 2) {
-    // One that is not borne may have met other work on the machine.
-    if (await isBearable(rate, 2)) borne = rate;
-    else {
-      tooMuch = rate;
-      break;
-    }
-  }
-  for (let step = 0; step < 2; step++) {
-    const rate = (borne + tooMuch) / 2;
-    if (await isBearable(rate, 1)) borne = rate;
-    else tooMuch = rate;
-  }
-  return { rate: borne, clientShare };
+  });
+  return { rate, clientShare: clientShares.get(tooMuch) ?? 0 };
 }
 
 interface Measured {
