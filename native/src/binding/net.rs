@@ -246,7 +246,8 @@ impl BindingNet {
             let refused = lane.map(|lane| lane.express.borrow().refusals_count());
             let refused = refused.or_else(|| messages_lane.map(|lane| lane.express.borrow().messages.refusals_count()));
             header[5] = exact(refused.unwrap_or(0) as u64);
-            self.events.drain(..).zip(room.chunks_exact_mut(NET_EVENT_WORDS)).for_each(|(event, words)| encode(event, words));
+            let events = self.events.drain(..).map(|event| net.unmasked(event));
+            events.zip(room.chunks_exact_mut(NET_EVENT_WORDS)).for_each(|(event, words)| encode(event, words));
         });
     }
 

@@ -95,7 +95,7 @@ pub(super) fn encode(event: NetEvent, words: &mut [f64]) {
     };
     match event {
         NetEvent::Accepted { connection, listener } => put(1, connection, &[u64::from(listener)]),
-        NetEvent::Frame { connection, place, memory, position, size, head } => {
+        NetEvent::Frame { connection, place, memory, position, size, head, .. } => {
             put(2, connection, &[place.0, memory, position as u64, size as u64, u64::from(head)]);
         }
         NetEvent::Breach { connection, broken } => {

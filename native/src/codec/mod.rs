@@ -1,4 +1,4 @@
-//! Pure functions on byte slices: checksums, the record batch and its records, compression, the envelope of our own
+//! Pure functions on byte slices: checksums, the record batch and its records, compression, masks, the envelope of our own
 //! state files. Nothing here does I/O or keeps state between calls.
 
 pub mod batch;
@@ -7,6 +7,7 @@ pub mod compression;
 pub mod crc32c;
 #[cfg(test)]
 mod golden;
+pub mod masked;
 pub mod recompress;
 pub mod records;
 pub mod sealed;

@@ -2,6 +2,7 @@
 
 use super::asked::asker_of;
 use super::mailbox::{Mailbox, Told};
+use crate::codec::masked::Masked;
 use crate::ring::{Claim, RingWriter};
 use std::sync::Arc;
 
@@ -45,8 +46,8 @@ impl Link {
         self.ring.abort(claim);
     }
 
-    pub fn publish(&mut self, claim: Claim, batch: &[u8], handle: u32, ticket: u64) {
-        claim.payload().write(0, batch);
+    pub fn publish(&mut self, claim: Claim, batch: Masked, handle: u32, ticket: u64) {
+        claim.payload().change(|slot| _ = batch.copy_to(slot));
         self.is_awaited |= self.ring.publish(claim, handle, 0, ticket);
     }
 }

@@ -8,6 +8,8 @@
 //! ```
 //! Answers of a connection may come in any order, so those of both sides mix. Batches may not: what JavaScript has begun for a connection, and
 //! might not have given to the log yet, comes first.
+//!
+//! A frame stays under its mask here. That of a batch comes off on the way into its ring slot.
 
 use super::asked::{Asked, Question};
 use super::budget::Share;
@@ -18,8 +20,8 @@ use super::posting::Outgoing;
 use super::produce::{are_distinct, entry_of, Entry};
 use super::refusal::Outcome;
 use super::Express;
+use crate::codec::masked::Masked;
 use crate::io::sockets::Sockets;
-use crate::io::Piece;
 use crate::kafka::TopicName;
 use crate::messages::{write_produce_reply, ProduceMessage, StoredBatch};
 use crate::net::frame::websocket::WHOLE_MESSAGE;
@@ -30,6 +32,8 @@ use std::collections::{HashMap, VecDeque};
 /// As ts/gateway/websocket/messages/produce.ts has them.
 const TIMEOUT_MS_DEFAULT: u32 = 30_000;
 const TIMEOUT_MS_MAX: u32 = 300_000;
+/// More than the name of any topic has.
+const NAME_SIZE_MAX: usize = 256;
 
 /// What one connection may have; beyond it TypeScript has the words.
 #[derive(Clone, Copy, Debug, Default)]
@@ -282,11 +286,13 @@ impl Express {
         &mut self,
         net: &Net<S>,
         event: &NetEvent,
-        act: impl FnOnce(&mut Self, &[u8], &ProduceMessage) -> Option<T>,
+        act: impl FnOnce(&mut Self, Masked, &ProduceMessage) -> Option<T>,
     ) -> Option<T> {
-        let piece = message_in(net, event)?;
+        let NetEvent::Frame { memory: 0, position, size, head: WHOLE_MESSAGE, mask, .. } = *event else { return None };
+        let piece = net.frame(position, size);
+        let bytes = Masked::new(piece.bytes(), mask);
         let mut message = std::mem::take(&mut self.messages.message);
-        let found = if message.read(piece.bytes()) { act(self, piece.bytes(), &message) } else { None };
+        let found = if message.read(bytes) { act(self, bytes, &message) } else { None };
         self.messages.message = message;
         found
     }
@@ -295,7 +301,7 @@ impl Express {
     fn begin_message<S: Sockets>(&mut self, net: &mut Net<S>, event: &NetEvent) -> bool {
         let NetEvent::Frame { connection, place, size, .. } = *event else { return false };
         let append =
-            |express: &mut Self, bytes: &[u8], message: &ProduceMessage| express.append_message(connection, bytes, message);
+            |express: &mut Self, bytes: Masked, message: &ProduceMessage| express.append_message(connection, bytes, message);
         if self.is_stopping || self.read_message(net, event, append).is_none() {
             return false;
         }
@@ -306,15 +312,15 @@ impl Express {
         true
     }
 
-    fn append_message(&mut self, connection: ConnectionNumber, bytes: &[u8], message: &ProduceMessage) -> Option<()> {
-        let size = bytes.len();
+    fn append_message(&mut self, connection: ConnectionNumber, bytes: Masked, message: &ProduceMessage) -> Option<()> {
+        let size = bytes.size();
         if size > self.messages.limits.size_max || !self.messages.takes(connection, message.request_id, size) {
             return None;
         }
         let entries = self.plain_entries(bytes, message)?;
         let share = self.memory.take(entries.len() * size_of::<Entry>())?;
         let key = self.messages.next;
-        let batches = message.entries.iter().map(|entry| &bytes[entry.batch.clone()]);
+        let batches = message.entries.iter().map(|entry| bytes.cut(entry.batch.clone()));
         self.append_batches(&entries, batches, |express, entry| {
             express.messages.asked.ask(Question { connection, request: key, entry })
         })?;
@@ -340,16 +346,18 @@ impl Express {
     }
 
     /// None: it, or one of its batches, needs a second look.
-    fn plain_entries(&self, bytes: &[u8], message: &ProduceMessage) -> Option<Vec<Entry>> {
+    fn plain_entries(&self, bytes: Masked, message: &ProduceMessage) -> Option<Vec<Entry>> {
         // Acks of all or of the leader, from a topic that promises what it likes.
         let is_plain = message.acks <= 1 && message.durability_min <= 1 && !message.entries.is_empty();
         if !is_plain || !self.orders.takes_writes {
             return None;
         }
         let entries = message.entries.iter().map(|entry| {
-            let order = self.orders.topic(bytes, &TopicName::Text(entry.topic.clone()))?;
+            let mut room = [0; NAME_SIZE_MAX];
+            let name = bytes.cut(entry.topic.clone()).copy_to(room.get_mut(..entry.topic.len())?);
+            let order = self.orders.topic(name, &TopicName::Text(0..name.len()))?;
             let place = order.partition(i32::try_from(entry.partition).ok()?)?;
-            entry_of(place, order.produce?, &bytes[entry.batch.clone()], self.now)
+            entry_of(place, order.produce?, bytes.cut(entry.batch.clone()), self.now)
         });
         let entries: Vec<Entry> = entries.collect::<Option<_>>()?;
         are_distinct(&entries).then_some(entries)
@@ -408,13 +416,6 @@ impl Express {
                 net.release(place);
             }
         }
-    }
-}
-
-fn message_in<S: Sockets>(net: &Net<S>, event: &NetEvent) -> Option<Piece> {
-    match *event {
-        NetEvent::Frame { memory: 0, position, size, head: WHOLE_MESSAGE, .. } => Some(net.frame(position, size)),
-        _ => None,
     }
 }
 

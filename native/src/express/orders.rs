@@ -1,7 +1,8 @@
 //! What TypeScript has decided about requests to come: which partitions are served here, and what they take without being looked at.
 //! Whatever no order names is TypeScript's affair.
 
-use crate::codec::batch::{BatchHeader, NO_TIMESTAMP};
+use crate::codec::batch::{BatchHeader, HEADER_SIZE, NO_TIMESTAMP};
+use crate::codec::masked::Masked;
 use crate::kafka::TopicName;
 use crate::log::ids::TopicId;
 use crate::store::Now;
@@ -80,11 +81,11 @@ impl TopicOrder {
 impl ProduceOrder {
     /// The batch needs no second look.
     #[must_use]
-    pub fn takes(&self, batch: &[u8], now: Now) -> bool {
-        if batch.len() > self.batch_size_max {
+    pub fn takes(&self, batch: Masked, now: Now) -> bool {
+        if batch.size() > self.batch_size_max {
             return false;
         }
-        let Ok(header) = BatchHeader::parse(batch) else { return false };
+        let Ok(header) = BatchHeader::parse(batch.copy_to(&mut [0; HEADER_SIZE])) else { return false };
         if self.compression.is_some_and(|wanted| wanted != header.attributes.compression_id()) {
             return false;
         }
@@ -129,15 +130,15 @@ mod tests {
     fn batches_out_of_their_time_or_size_are_looked_at() {
         let batch =
             BatchBuilder::new().record(&NewRecord { timestamp: 10_000, value: Some(b"v"), ..NewRecord::default() }).finish();
-        let batch_size_max = batch.len();
+        let (batch, batch_size_max) = (Masked::clear(&batch), batch.len());
         let order =
             |after| ProduceOrder { batch_size_max, timestamp_after_max_ms: after, is_log_append_time: false, compression: None };
         let at = |wall_ms| Now { monotonic_ms: 0, wall_ms };
-        assert!(order(5).takes(&batch, at(9_995)) && order(5).takes(&batch, at(i64::MAX)));
-        assert!(!order(5).takes(&batch, at(9_994)) && order(i64::MAX).takes(&batch, at(0)));
-        let smaller = ProduceOrder { batch_size_max: batch.len() - 1, ..order(5) };
-        assert!(!smaller.takes(&batch, at(10_000)) && !order(5).takes(&batch[..20], at(10_000)));
+        assert!(order(5).takes(batch, at(9_995)) && order(5).takes(batch, at(i64::MAX)));
+        assert!(!order(5).takes(batch, at(9_994)) && order(i64::MAX).takes(batch, at(0)));
+        let smaller = ProduceOrder { batch_size_max: batch.size() - 1, ..order(5) };
+        assert!(!smaller.takes(batch, at(10_000)) && !order(5).takes(batch.cut(0..20), at(10_000)));
         let of = |compression| ProduceOrder { compression: Some(compression), ..order(5) };
-        assert!(of(0).takes(&batch, at(10_000)) && !of(4).takes(&batch, at(10_000)));
+        assert!(of(0).takes(batch, at(10_000)) && !of(4).takes(batch, at(10_000)));
     }
 }

@@ -8,6 +8,7 @@ use super::mailbox::Told;
 use super::orders::{PartitionOrder, ProduceOrder};
 use super::refusal::{Outcome, Refusal};
 use super::Express;
+use crate::codec::masked::Masked;
 use crate::kafka::{write_produce_answer, ProduceRequest, Stored};
 use crate::log::partition::Ack;
 use crate::net::ConnectionNumber;
@@ -114,7 +115,8 @@ impl Express {
         let records_size: usize = request.partitions.iter().filter_map(|one| one.records.as_ref().map(Range::len)).sum();
         let outline_size = frame.len() - records_size;
         let share = self.memory.take(outline_size + entries.len() * size_of::<Entry>())?;
-        let batches = request.partitions.iter().map(|partition| &frame[partition.records.clone().expect("looked at")]);
+        let batches =
+            request.partitions.iter().map(|partition| Masked::clear(&frame[partition.records.clone().expect("looked at")]));
         let question = |entry| Question { connection: number, request: request_number, entry };
         self.append_batches(&entries, batches, |express, entry| express.asked.ask(question(entry)))?;
         let mut outline = Vec::with_capacity(outline_size);
@@ -143,7 +145,7 @@ impl Express {
             let rules = order.produce?;
             for partition in &request.partitions[topic.partitions.clone()] {
                 let place = order.partition(partition.index)?;
-                entries.push(entry_of(place, rules, &frame[partition.records.clone()?], self.now)?);
+                entries.push(entry_of(place, rules, Masked::clear(&frame[partition.records.clone()?]), self.now)?);
             }
         }
         are_distinct(&entries).then_some(entries)
@@ -153,15 +155,15 @@ impl Express {
     pub(super) fn append_batches<'frame>(
         &mut self,
         entries: &[Entry],
-        batches: impl Iterator<Item = &'frame [u8]> + Clone,
+        batches: impl Iterator<Item = Masked<'frame>> + Clone,
         ask: impl Fn(&mut Self, usize) -> u64,
     ) -> Option<()> {
-        let claims = self.claim_all(entries, batches.clone().map(<[u8]>::len))?;
+        let claims = self.claim_all(entries, batches.clone().map(Masked::size))?;
         for (index, ((batch, claim), entry)) in batches.zip(claims).zip(entries).enumerate() {
             let ticket = ask(self, index);
             self.links.to(entry.shard).publish(claim, batch, entry.handle, ticket);
             self.has_appended |= entry.shard == self.links.own;
-            self.counters.copied_size += batch.len() as u64;
+            self.counters.copied_size += batch.size() as u64;
         }
         Some(())
     }
@@ -257,7 +259,7 @@ impl Express {
 }
 
 /// None: the batch needs a second look.
-pub(super) fn entry_of(place: PartitionOrder, rules: ProduceOrder, batch: &[u8], now: Now) -> Option<Entry> {
+pub(super) fn entry_of(place: PartitionOrder, rules: ProduceOrder, batch: Masked, now: Now) -> Option<Entry> {
     let entry = Entry {
         shard: place.shard,
         handle: place.handle,

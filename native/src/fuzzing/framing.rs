@@ -48,7 +48,7 @@ fn run_as(framing: Framing, bytes: &[u8]) {
     for _ in 0..TURNS_MAX {
         net.turn(0, 8, &mut events);
         for event in events.drain(..) {
-            match event {
+            match net.unmasked(event) {
                 NetEvent::Frame { connection, place, memory, position, size, .. } => {
                     let memory = if memory == 0 { &pool } else { &rooms[&memory] };
                     frames.push(memory.bytes()[position..position + size].to_vec());

@@ -1,11 +1,12 @@
 //! Messages that produce: what is read lies inside the message, and written again it is the same one.
 
 use super::{seed, Seed};
+use crate::codec::masked::{Mask, Masked};
 use crate::messages::{write_client_message, ProduceMessage};
 
 pub fn run(bytes: &[u8]) {
     let mut message = ProduceMessage::default();
-    if !message.read(bytes) {
+    if !message.read(Masked::clear(bytes)) {
         return;
     }
     for entry in &message.entries {
@@ -13,7 +14,9 @@ pub fn run(bytes: &[u8]) {
     }
     let again = write_client_message(bytes, &message);
     let mut known = ProduceMessage::default();
-    assert!(known.read(&again), "what was read is written as it is read");
+    let (mut masked, mask) = (again.clone(), Mask([0x37, 0xfa, 0x21, 0x3d]));
+    mask.toggle(&mut masked);
+    assert!(known.read(Masked::new(&masked, mask)), "what was read is written as it is read, and a mask changes nothing");
     assert_eq!(write_client_message(&again, &known), again);
     let fields = |message: &ProduceMessage| (message.request_id, message.acks, message.timeout_ms, message.durability_min);
     assert_eq!(fields(&known), fields(&message));
@@ -48,7 +51,7 @@ mod tests {
     #[test]
     fn plain_seeds_are_read_and_odd_ones_are_not() {
         let mut message = ProduceMessage::default();
-        let read: Vec<bool> = seeds().iter().map(|(_, bytes)| message.read(bytes)).collect();
+        let read: Vec<bool> = seeds().iter().map(|(_, bytes)| message.read(Masked::clear(bytes))).collect();
         assert_eq!(read, [true, true, true, false, false, false]);
     }
 }

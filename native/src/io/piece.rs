@@ -65,14 +65,10 @@ impl Piece {
         unsafe { std::ptr::copy_nonoverlapping(bytes.as_ptr(), self.pointer.add(at), bytes.len()) }
     }
 
-    /// Takes a mask off in place: the key's four bytes in turn.
-    pub fn unmask(self, key: [u8; 4]) {
+    /// Lends the bytes to be changed in place. Nothing else that `change` reads may lie among them.
+    pub fn change(self, change: impl FnOnce(&mut [u8])) {
         // SAFETY: promised by the constructor; the slice does not leave this call.
-        let bytes = unsafe { std::slice::from_raw_parts_mut(self.pointer, self.size()) };
-        let wide = u64::from_ne_bytes([key, key].concat().try_into().expect("eight bytes"));
-        let (words, rest) = bytes.as_chunks_mut::<8>();
-        words.iter_mut().for_each(|word| *word = (u64::from_ne_bytes(*word) ^ wide).to_ne_bytes());
-        rest.iter_mut().zip(key.iter().cycle()).for_each(|(byte, key)| *byte ^= key);
+        change(unsafe { std::slice::from_raw_parts_mut(self.pointer, self.size()) });
     }
 }
 

@@ -1,11 +1,12 @@
 //! Fields of protobuf, as far as plain messages have them: numbers, and bytes that may be a message of their own.
 
+use crate::codec::masked::Masked;
 use std::ops::Range;
 
 /// In the order in which a message has them; positions are those of the whole message.
 pub(super) struct Fields<'message> {
     /// Cut where the part ends that is being read.
-    message: &'message [u8],
+    message: Masked<'message>,
     position: usize,
 }
 
@@ -33,13 +34,13 @@ impl Value {
 }
 
 impl<'message> Fields<'message> {
-    pub fn of(message: &'message [u8], part: Range<usize>) -> Self {
-        Self { message: &message[..part.end], position: part.start }
+    pub fn of(message: Masked<'message>, part: Range<usize>) -> Self {
+        Self { message: message.cut(0..part.end), position: part.start }
     }
 
     /// Calls `read` for each field. None: something is odd, or `read` finds it so.
     pub fn each(mut self, mut read: impl FnMut(u64, Value) -> Option<()>) -> Option<()> {
-        while self.position < self.message.len() {
+        while self.position < self.message.size() {
             let tag = self.number()?;
             let value = match tag & 7 {
                 0 => Value::Number(self.number()?),
@@ -54,7 +55,7 @@ impl<'message> Fields<'message> {
     fn bytes(&mut self) -> Option<Range<usize>> {
         let size = usize::try_from(self.number()?).ok()?;
         let from = self.position;
-        let end = from.checked_add(size).filter(|end| *end <= self.message.len())?;
+        let end = from.checked_add(size).filter(|end| *end <= self.message.size())?;
         self.position = end;
         Some(from..end)
     }
@@ -63,7 +64,7 @@ impl<'message> Fields<'message> {
     fn number(&mut self) -> Option<u64> {
         let mut value = 0;
         for shift in (0..63).step_by(7) {
-            let byte = *self.message.get(self.position)?;
+            let byte = self.message.get(self.position)?;
             self.position += 1;
             value |= u64::from(byte & 0x7f) << shift;
             if byte < 0x80 {

@@ -5,6 +5,7 @@
 //! ```
 
 use super::fields::{Fields, Written};
+use crate::codec::masked::Masked;
 use std::ops::Range;
 
 /// Reused from message to message: once its vector has grown, reading allocates nothing.
@@ -30,16 +31,16 @@ const ENTRIES_MAX: usize = 4096;
 
 impl ProduceMessage {
     /// False: it is no such message, or an odd one, and what stands here means nothing.
-    pub fn read(&mut self, message: &[u8]) -> bool {
+    pub fn read(&mut self, message: Masked) -> bool {
         (self.request_id, self.acks, self.timeout_ms, self.durability_min) = (0, 0, 0, 0);
         self.entries.clear();
         self.read_message(message).is_some() && self.request_id != 0
     }
 
-    fn read_message(&mut self, message: &[u8]) -> Option<()> {
+    fn read_message(&mut self, message: Masked) -> Option<()> {
         let mut body = None;
         let mut known = Once::default();
-        Fields::of(message, 0..message.len()).each(|field, value| {
+        Fields::of(message, 0..message.size()).each(|field, value| {
             known.see(field)?;
             match field {
                 1 => self.request_id = value.u32()?,
@@ -51,7 +52,7 @@ impl ProduceMessage {
         self.read_body(message, body?)
     }
 
-    fn read_body(&mut self, message: &[u8], body: Range<usize>) -> Option<()> {
+    fn read_body(&mut self, message: Masked, body: Range<usize>) -> Option<()> {
         let mut known = Once::default();
         Fields::of(message, body).each(|field, value| {
             if field == 4 {
@@ -91,7 +92,7 @@ pub fn write_client_message(bytes: &[u8], message: &ProduceMessage) -> Vec<u8> {
     [head.as_slice(), &body].concat()
 }
 
-fn read_entry(message: &[u8], part: Range<usize>) -> Option<ProduceEntry> {
+fn read_entry(message: Masked, part: Range<usize>) -> Option<ProduceEntry> {
     let mut entry = ProduceEntry::default();
     let mut known = Once::default();
     Fields::of(message, part).each(|field, value| {

@@ -3,6 +3,7 @@
 use super::frame::Broken;
 use super::pool::PlaceId;
 use super::posting::ChannelNumber;
+use crate::codec::masked::Mask;
 use crate::io::IoError;
 
 /// By which a connection is named on both sides. Never used twice.
@@ -14,8 +15,8 @@ pub enum NetEvent {
     Accepted { connection: ConnectionNumber, listener: u32 },
     /// A whole frame, its prefix left out: `size` bytes from `position` on, in the pool (`memory` 0) or in a room. Its bytes stay
     /// until `release(place)`; the connection counts it as under way until `answered`. `head`: of RFC 6455 the frame's first byte, or that
-    /// it is the greeting; else nothing.
-    Frame { connection: ConnectionNumber, place: PlaceId, memory: u64, position: usize, size: usize, head: u16 },
+    /// it is the greeting; else nothing. `mask`: what they still lie under, until `Net::unmasked`.
+    Frame { connection: ConnectionNumber, place: PlaceId, memory: u64, position: usize, size: usize, head: u16, mask: Mask },
     /// What came is no frame of RFC 6455, and nothing more is read. The connection ends when this is answered, as a frame is.
     Breach { connection: ConnectionNumber, broken: Broken },
     /// The frame that comes, with its prefix, is too large for the pool: `grant_room` or `refuse_room`, now or later.

@@ -4,8 +4,9 @@ use super::event::{ConnectionNumber, NetEvent};
 use super::frame::{websocket, Framing, Look, Total};
 use super::pool::{Kind, Pool};
 use super::{Current, Net, Phase, PlaceId, Wanting};
+use crate::codec::masked::Mask;
 use crate::io::sockets::{Receive, Sockets};
-use crate::io::{IoError, IoResult, Piece};
+use crate::io::{IoError, IoResult};
 
 /// Connections that receive with one call of `Sockets`.
 const BATCH_MAX: usize = 64;
@@ -95,7 +96,7 @@ impl<S: Sockets> Net<S> {
                     return false;
                 }
                 Look::Whole { prefix, total } => {
-                    let head = head_of(self.settings.framing, bytes.cut(0, total), prefix, !connection.has_had_frame);
+                    let (head, mask) = head_of(self.settings.framing, &bytes.bytes()[..prefix], !connection.has_had_frame);
                     let (memory, at) = self.pool.address(current.place);
                     let (place, position) = (current.place, at + current.start + prefix);
                     current.start += total;
@@ -108,7 +109,7 @@ impl<S: Sockets> Net<S> {
                     self.pool.hand_out(place);
                     self.counters.frames += 1;
                     let size = total - prefix;
-                    self.events.push_back(NetEvent::Frame { connection: number, place, memory, position, size, head });
+                    self.events.push_back(NetEvent::Frame { connection: number, place, memory, position, size, head, mask });
                 }
             }
         }
@@ -360,16 +361,12 @@ impl<S: Sockets> Net<S> {
     }
 }
 
-/// What a whole frame says of itself before its content, whose mask comes off where it lies.
-fn head_of(framing: Framing, frame: Piece, prefix: usize, is_first: bool) -> u16 {
+/// What a frame says of itself before its content.
+fn head_of(framing: Framing, prefix: &[u8], is_first: bool) -> (u16, Mask) {
     match framing {
-        Framing::Kafka => 0,
-        Framing::WebSocket if is_first => websocket::GREETING,
-        Framing::WebSocket => {
-            let (first, key) = (frame.bytes()[0], websocket::key_of(&frame.bytes()[..prefix]));
-            frame.cut(prefix, frame.size() - prefix).unmask(key);
-            u16::from(first)
-        }
+        Framing::Kafka => (0, Mask::NONE),
+        Framing::WebSocket if is_first => (websocket::GREETING, Mask::NONE),
+        Framing::WebSocket => (u16::from(prefix[0]), Mask(websocket::key_of(prefix))),
     }
 }
 

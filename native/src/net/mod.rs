@@ -295,6 +295,16 @@ impl<S: Sockets> Net<S> {
         self.pool.memory().cut(position, size)
     }
 
+    /// For whoever wants a frame in the clear where it lies, as JavaScript does. Any other event stays as it is.
+    #[must_use]
+    pub fn unmasked(&self, mut event: NetEvent) -> NetEvent {
+        if let NetEvent::Frame { place, position, size, mask, .. } = &mut event {
+            let (_, start) = self.pool.address(*place);
+            self.pool.piece(*place).cut(*position - start, *size).change(|bytes| std::mem::take(mask).toggle(bytes));
+        }
+        event
+    }
+
     /// Nothing of earlier answers is on its way, and nothing is to be told of them.
     #[must_use]
     pub fn is_clear(&self, number: ConnectionNumber) -> bool {

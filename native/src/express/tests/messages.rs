@@ -1,6 +1,7 @@
 //! WebSocket clients whose messages JavaScript does not see, and what it is told of the others.
 
 use super::bed::{Bed, TOPIC};
+use crate::codec::masked::Mask;
 use crate::express::feeds::Feed;
 use crate::express::{MessageLimits, Outcome};
 use crate::io::sockets::sim::{SimPeer, SimSockets};
@@ -54,7 +55,7 @@ impl Door {
         let mut left = Vec::new();
         self.bed.express.messages.take_events(&self.net, 1000, &mut left);
         for event in left {
-            match event {
+            match self.net.unmasked(event) {
                 NetEvent::Frame { connection, place, position, size, .. } => {
                     self.handed.push((connection, place, self.net.frame(position, size).bytes()[1]));
                 }
@@ -108,10 +109,12 @@ fn message(request_id: u32, batches: &[(u32, Vec<u8>)]) -> Vec<u8> {
 }
 
 impl Visitor {
-    /// A whole message, under a mask that changes nothing.
+    /// A whole message, under a mask that has no two bytes alike.
     fn send(&self, message: &[u8]) {
         let size = (message.len() as u16).to_be_bytes();
-        self.peer.write(&[&[0x82, 0xfe][..], &size, &[0; 4], message].concat());
+        let (mut content, mask) = (message.to_vec(), Mask([0x37, 0xfa, 0x21, 0x3d]));
+        mask.toggle(&mut content);
+        self.peer.write(&[&[0x82, 0xfe][..], &size, &mask.0, &content].concat());
     }
 
     /// What came since, frame by frame: the bytes of each message.

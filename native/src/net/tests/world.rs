@@ -95,7 +95,7 @@ impl World {
         let has_more = self.net.turn(self.now_ms, events_max, &mut events);
         assert!(events.len() <= events_max);
         for &event in &events {
-            self.learn(event);
+            self.learn(self.net.unmasked(event));
         }
         self.events.extend(events);
         has_more
@@ -104,7 +104,7 @@ impl World {
     fn learn(&mut self, event: NetEvent) {
         match event {
             NetEvent::Accepted { connection, .. } => self.accepted.push(connection),
-            NetEvent::Frame { connection, place, memory, position, size, head } => {
+            NetEvent::Frame { connection, place, memory, position, size, head, .. } => {
                 assert!(!self.closed.contains_key(&connection), "a frame behind the last word");
                 let bytes = match memory {
                     0 => self.memory.bytes()[BEFORE + position..][..size].to_vec(),

@@ -1,0 +1,112 @@
+//! Bytes under a mask of RFC 6455, read without taking it off: whoever copies them anyway does both in one pass.
+
+use std::ops::Range;
+
+/// Four bytes that were added to the content in turn, bit by bit without carry.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Mask(pub [u8; 4]);
+
+impl Mask {
+    pub const NONE: Self = Self([0; 4]);
+
+    /// Takes it off in place, or puts it on.
+    pub fn toggle(self, bytes: &mut [u8]) {
+        if self == Self::NONE {
+            return;
+        }
+        let (words, rest) = bytes.as_chunks_mut();
+        words.iter_mut().for_each(|word| *word = self.toggled(*word));
+        rest.iter_mut().zip(self.0.iter().cycle()).for_each(|(byte, key)| *byte ^= key);
+    }
+
+    fn toggled(self, word: [u8; 8]) -> [u8; 8] {
+        let half = u64::from(u32::from_ne_bytes(self.0));
+        (u64::from_ne_bytes(word) ^ (half << 32 | half)).to_ne_bytes()
+    }
+
+    /// Of what begins so many bytes later.
+    fn behind(mut self, size: usize) -> Self {
+        self.0.rotate_left(size % 4);
+        self
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Masked<'bytes> {
+    bytes: &'bytes [u8],
+    mask: Mask,
+}
+
+impl<'bytes> Masked<'bytes> {
+    #[must_use]
+    pub fn new(bytes: &'bytes [u8], mask: Mask) -> Self {
+        Self { bytes, mask }
+    }
+
+    /// Bytes that have none.
+    #[must_use]
+    pub fn clear(bytes: &'bytes [u8]) -> Self {
+        Self::new(bytes, Mask::NONE)
+    }
+
+    #[must_use]
+    pub fn size(self) -> usize {
+        self.bytes.len()
+    }
+
+    #[must_use]
+    pub fn get(self, position: usize) -> Option<u8> {
+        Some(self.bytes.get(position)? ^ self.mask.0[position % 4])
+    }
+
+    #[must_use]
+    pub fn cut(self, part: Range<usize>) -> Self {
+        Self { mask: self.mask.behind(part.start), bytes: &self.bytes[part] }
+    }
+
+    /// As many of the first bytes as there is room for, in the clear.
+    pub fn copy_to(self, room: &mut [u8]) -> &[u8] {
+        let size = self.size().min(room.len());
+        let (source, target) = (&self.bytes[..size], &mut room[..size]);
+        if self.mask == Mask::NONE {
+            target.copy_from_slice(source);
+            return target;
+        }
+        let ((words, rest), (target_words, target_rest)) = (source.as_chunks(), target.as_chunks_mut());
+        target_words.iter_mut().zip(words).for_each(|(target, word)| *target = self.mask.toggled(*word));
+        target_rest.copy_from_slice(rest);
+        self.mask.toggle(target_rest);
+        target
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Section 5.7 of the RFC.
+    #[test]
+    fn the_example_of_the_standard() {
+        let (mut bytes, mask) = ([0x7f, 0x9f, 0x4d, 0x51, 0x58], Mask([0x37, 0xfa, 0x21, 0x3d]));
+        assert_eq!(Masked::new(&bytes, mask).copy_to(&mut [0; 9]), b"Hello");
+        mask.toggle(&mut bytes);
+        assert_eq!(&bytes, b"Hello");
+    }
+
+    #[test]
+    fn every_part_reads_as_it_was_before_the_mask() {
+        let clear: Vec<u8> = (0..45).collect();
+        for mask in [Mask::NONE, Mask([0x80, 0, 0x37, 0xff])] {
+            let bytes: Vec<u8> = clear.iter().enumerate().map(|(at, byte)| byte ^ mask.0[at % 4]).collect();
+            let mut toggled = bytes.clone();
+            mask.toggle(&mut toggled);
+            assert_eq!(toggled, clear);
+            for (start, end) in (0..=45).flat_map(|start| (start..=45).map(move |end| (start, end))) {
+                let (part, expected) = (Masked::new(&bytes, mask).cut(start..end), &clear[start..end]);
+                assert_eq!(part.copy_to(&mut [0; 64]), expected);
+                assert_eq!(part.copy_to(&mut [0; 11]), &expected[..expected.len().min(11)]);
+                assert!((0..50).all(|position| part.get(position) == expected.get(position).copied()));
+            }
+        }
+    }
+}
