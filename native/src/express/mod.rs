@@ -54,6 +54,7 @@ use deadlines::Deadlines;
 use line::Line;
 use mailbox::Told;
 use orders::Orders;
+use rustc_hash::FxHashMap;
 use sending::Sending;
 use std::collections::{HashMap, HashSet, VecDeque};
 
@@ -121,7 +122,7 @@ pub struct Express {
     /// Used from call to call.
     told: Vec<Told>,
     /// Fetches that wait, by partition.
-    waiting: HashMap<u32, Vec<ConnectionNumber>>,
+    waiting: FxHashMap<u32, Vec<ConnectionNumber>>,
     deadlines: Deadlines,
     /// For what is read, and for what is remembered of requests.
     budget: Budget,
@@ -142,9 +143,9 @@ pub struct Express {
     left: VecDeque<NetEvent>,
     refusals: VecDeque<Refusal>,
     /// Partitions whose end has moved by what was written here, and up to where.
-    advances: HashMap<u32, u64>,
+    advances: FxHashMap<u32, u64>,
     /// Partitions of which it wants to know that at once, and how many do.
-    watched: HashMap<u32, u32>,
+    watched: FxHashMap<u32, u32>,
     has_watched_news: bool,
     pub times: Times,
     pub counters: ExpressCounters,
@@ -167,7 +168,7 @@ impl Express {
             guarded: HashSet::new(),
             behind: Vec::new(),
             stirred: VecDeque::new(),
-            waiting: HashMap::new(),
+            waiting: FxHashMap::default(),
             deadlines: Deadlines::default(),
             budget: Budget::new(settings.read_size_max),
             memory: Budget::new(settings.request_size_max),
@@ -181,8 +182,8 @@ impl Express {
             fetch: FetchRequest::default(),
             left: VecDeque::new(),
             refusals: VecDeque::new(),
-            advances: HashMap::new(),
-            watched: HashMap::new(),
+            advances: FxHashMap::default(),
+            watched: FxHashMap::default(),
             has_watched_news: false,
             times,
             counters: ExpressCounters::default(),

@@ -68,6 +68,10 @@ impl LeaderEpochs {
         self.entries.last().copied()
     }
 
+    pub fn prefetch(&self) {
+        self.entries.last().into_iter().for_each(crate::io::prefetch);
+    }
+
     /// Offsets from `start_offset` on belong to `leader_epoch`. Says whether the history changed (and must be saved):
     /// the epoch that is already the latest one changes nothing. An epoch that wrote nothing before the next one began
     /// disappears.

@@ -3,6 +3,7 @@
 pub mod config;
 pub mod identity;
 pub mod ids;
+mod last_writers;
 pub mod leader_epochs;
 pub mod offset_index;
 pub mod open_files;

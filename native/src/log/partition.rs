@@ -12,7 +12,7 @@ use super::leader_epochs::{EpochEnd, LeaderEpochs};
 use super::producer_state::{ProducerState, PRODUCERS_MAX};
 use super::refused_firsts::RefusedFirsts;
 use super::segment::Segment;
-use crate::io::{AlignedBuffer, IoError, Piece, BLOCK_SIZE};
+use crate::io::{prefetch, prefetch_behind, AlignedBuffer, IoError, Piece, BLOCK_SIZE};
 use crate::journal::checkpoint::PartitionRecord;
 use crate::journal::entry::Durability;
 use std::collections::VecDeque;
@@ -258,6 +258,14 @@ impl Partition {
             is_arriving: false,
             is_settling: false,
         }
+    }
+
+    /// What an append looks at and adds to, behind the pointers of this.
+    pub fn prefetch_ends(&self) {
+        self.epochs.prefetch();
+        self.segments.last().into_iter().for_each(prefetch);
+        prefetch_behind(&self.unwritten);
+        prefetch_behind(&self.hot);
     }
 
     /// What the ring had below this position has left it. So does, for readers, what came before that by way of other rings: they may be silent

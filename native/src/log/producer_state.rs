@@ -14,8 +14,10 @@
 //!   settled ones out: a snapshot plus a replay of what follows equals the state that never stopped.
 //! - **Bounded**: at most `count_max` producers; one more evicts the one that wrote longest ago.
 
+use super::last_writers::LastWriters;
 use crate::codec::batch::{BatchHeader, OFFSET_MAX};
 use crate::codec::sealed::{open, seal, Fields, FormatError};
+use crate::io::prefetch;
 use std::collections::BTreeMap;
 
 /// How many batches of a producer can be recognised as duplicates.
@@ -179,8 +181,7 @@ impl Producer {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProducerState {
     producers: BTreeMap<i64, Producer>,
-    /// Producer id by the last offset of its last batch: who wrote longest ago comes first.
-    by_last_offset: BTreeMap<i64, i64>,
+    by_last_offset: LastWriters,
     count_max: usize,
     /// The state covers the log up to here.
     end_offset: i64,
@@ -201,7 +202,7 @@ impl ProducerState {
         assert!(count_max > 0, "a partition remembers at least one producer");
         Self {
             producers: BTreeMap::new(),
-            by_last_offset: BTreeMap::new(),
+            by_last_offset: LastWriters::default(),
             count_max,
             end_offset: log_start,
             settled_to: log_start,
@@ -210,7 +211,7 @@ impl ProducerState {
 
     /// Whoever wrote last comes first.
     pub fn latest(&self) -> impl Iterator<Item = KnownProducer> + '_ {
-        self.by_last_offset.values().rev().map(|&producer_id| {
+        self.by_last_offset.newest_first().map(|(_, producer_id)| {
             let last = self.producers[&producer_id].last();
             KnownProducer {
                 producer_id,
@@ -235,6 +236,13 @@ impl ProducerState {
     #[must_use]
     pub fn end_offset(&self) -> i64 {
         self.end_offset
+    }
+
+    /// What `check` and `append` will look at.
+    pub fn prefetch(&self, producer_id: i64) {
+        if let Some(producer) = self.producers.get(&producer_id) {
+            prefetch(producer.batches.as_slice());
+        }
     }
 
     /// Judges a batch of a producer before it is given an offset. Changes nothing. A batch without producer id is not
@@ -276,19 +284,19 @@ impl ProducerState {
             if batch.base_sequence == NO_SEQUENCE && !raises_epoch {
                 return;
             }
-            self.by_last_offset.remove(&producer.last().last_offset());
+            self.by_last_offset.renew(producer.last().last_offset(), batch.last_offset(), header.producer_id);
             producer.push(batch, settled_to);
         } else {
             self.evict_to(self.count_max - 1);
             let producer = Producer { batches: vec![batch], seen_at: now, has_forgotten: false };
             self.producers.insert(header.producer_id, producer);
+            self.by_last_offset.insert(batch.last_offset(), header.producer_id);
         }
-        self.by_last_offset.insert(batch.last_offset(), header.producer_id);
     }
 
     fn evict_to(&mut self, count: usize) {
         while self.producers.len() > count {
-            let (_, producer_id) = self.by_last_offset.pop_first().expect("every producer has a last offset");
+            let producer_id = self.by_last_offset.pop_oldest().expect("every producer has a last offset");
             self.producers.remove(&producer_id);
         }
     }
@@ -300,7 +308,7 @@ impl ProducerState {
         producers.retain(|_, producer| {
             let is_kept = now.saturating_sub(producer.seen_at) < expiration_ms;
             if !is_kept {
-                by_last_offset.remove(&producer.last().last_offset());
+                by_last_offset.remove(producer.last().last_offset());
             }
             is_kept
         });
@@ -309,9 +317,9 @@ impl ProducerState {
     /// The log now ends at this offset.
     pub fn truncate_to(&mut self, offset: i64) -> Truncated {
         let mut truncated = Truncated::Exact;
-        let cut: Vec<(i64, i64)> = self.by_last_offset.range(offset..).map(|(&last, &id)| (last, id)).collect();
+        let cut: Vec<(i64, i64)> = self.by_last_offset.newest_first().take_while(|(last, _)| *last >= offset).collect();
         for (last_offset, producer_id) in cut {
-            self.by_last_offset.remove(&last_offset);
+            self.by_last_offset.remove(last_offset);
             let producer = self.producers.get_mut(&producer_id).expect("both maps hold the same producers");
             let kept = producer.batches.partition_point(|batch| batch.last_offset() < offset);
             producer.batches.truncate(kept);
@@ -319,7 +327,7 @@ impl ProducerState {
                 truncated = Truncated::NeedsReplay;
             }
             match producer.batches.last() {
-                Some(last) => drop(self.by_last_offset.insert(last.last_offset(), producer_id)),
+                Some(last) => self.by_last_offset.insert(last.last_offset(), producer_id),
                 None => drop(self.producers.remove(&producer_id)),
             }
         }

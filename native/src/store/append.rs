@@ -5,7 +5,7 @@
 
 use super::{AppendError, Event, FencedBy, Finished, Listed, Store, StoreError};
 use crate::codec::batch::{stamp_assigned, stamp_log_append_time, validate, BatchHeader, BatchRules, OFFSET_MAX};
-use crate::io::{FileId, IoResult, Op, OpenMode, Piece};
+use crate::io::{prefetch, FileId, IoResult, Op, OpenMode, Piece};
 use crate::journal::entry::{Durability, Entry, EntryKind};
 use crate::log::config::LogConfig;
 use crate::log::open_files::FileKey;
@@ -20,6 +20,9 @@ const RESERVATIONS_MAX: usize = 64;
 
 /// While too many files are open, an append waits for so long for its segment. Its client still hears of it.
 const FILES_WAIT_MAX_MS: u64 = 5000;
+
+/// Slots whose partitions are fetched together: some 2 KiB each, and all have to fit into the nearest cache.
+const GROUP_MAX: usize = 16;
 
 /// The flags of a ring slot say who appends.
 const FLAG_COORDINATOR: u32 = 1;
@@ -59,23 +62,54 @@ impl Store {
         for index in 0..self.rings.len() {
             let mut left = self.config.slots_per_turn;
             while left > 0 {
-                let Some(slot) = self.rings[index].reader.next() else { break };
-                let number = self.rings[index].add(&slot, slot.target);
-                let origin = match slot.flags & 3 {
-                    FLAG_COORDINATOR => AppendOrigin::Coordinator,
-                    FLAG_FOLLOWER => AppendOrigin::Follower,
-                    _ => AppendOrigin::Leader,
-                };
-                let memory = Memory::Ring { ring: index as u32, slot: number };
-                self.offer(
-                    slot.target,
-                    Append { ticket: slot.ticket, piece: slot.payload, memory, origin, since_ms: self.now.monotonic_ms },
-                );
-                left -= 1;
+                let count = self.read_group(index, left.min(GROUP_MAX));
+                if count == 0 {
+                    break;
+                }
+                left -= count;
             }
             has_more |= left == 0;
         }
         has_more
+    }
+
+    /// At most so many slots of one ring; how many there were.
+    fn read_group(&mut self, index: usize, count_max: usize) -> usize {
+        let mut group = std::mem::take(&mut self.group);
+        let (ring, since_ms) = (&mut self.rings[index], self.now.monotonic_ms);
+        while group.len() < count_max {
+            let Some(slot) = ring.reader.next() else { break };
+            let memory = Memory::Ring { ring: index as u32, slot: ring.add(&slot, slot.target) };
+            let origin = match slot.flags & 3 {
+                FLAG_COORDINATOR => AppendOrigin::Coordinator,
+                FLAG_FOLLOWER => AppendOrigin::Follower,
+                _ => AppendOrigin::Leader,
+            };
+            group.push((slot.target, Append { ticket: slot.ticket, piece: slot.payload, memory, origin, since_ms }));
+        }
+        let count = group.len();
+        if group.windows(2).any(|pair| pair[0].0 != pair[1].0) {
+            self.prefetch_for(&group);
+        }
+        group.drain(..).for_each(|(partition, append)| self.offer(partition, append));
+        self.group = group;
+        count
+    }
+
+    /// Thousands of partitions do not stay in the processor's caches, and an append waits for memory ten times, one behind the other. Here
+    /// all of a group wait together, one step of pointers at a time: docs/decisions/0041-appends-are-prefetched-in-groups.md.
+    fn prefetch_for(&self, group: &[(u32, Append)]) {
+        let states = || group.iter().filter_map(|(partition, append)| Some((*partition, self.partition(*partition)?, append)));
+        states().for_each(|(_, state, _)| prefetch(state));
+        states().for_each(|(_, state, _)| state.prefetch_ends());
+        for (partition, state, append) in states() {
+            if let Ok(header) = BatchHeader::parse(append.piece.bytes()) {
+                state.producers.prefetch(header.producer_id);
+            }
+            if let Some(index) = state.active().and_then(|active| self.indexes.get(&FileKey { partition, base: active.base })) {
+                prefetch(index);
+            }
+        }
     }
 
     /// Takes everything that the rings hold now, for an append that must not overtake it.

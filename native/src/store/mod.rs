@@ -57,6 +57,7 @@ use crate::log::verified::{Step, Verified};
 use crate::ring::RingReader;
 use crate::times::Times;
 use rings::ShardRing;
+use rustc_hash::FxHashMap;
 use std::collections::{HashMap, VecDeque};
 use std::rc::Rc;
 
@@ -236,7 +237,9 @@ pub struct Store {
     open_files: OpenFiles,
     /// Who waits for a file to be opened.
     opening: HashMap<FileKey, Vec<files::Waiter>>,
-    indexes: HashMap<FileKey, OffsetIndex>,
+    indexes: FxHashMap<FileKey, OffsetIndex>,
+    /// Used from turn to turn: slots that were read, on their way to their partitions.
+    group: Vec<(u32, Append)>,
     partitions: partitions::Partitions,
     by_id: HashMap<PartitionId, u32>,
     rings: Vec<ShardRing>,
@@ -299,7 +302,8 @@ impl Store {
             tasks,
             open_files: OpenFiles::new(config.open_files_max),
             opening: HashMap::new(),
-            indexes: HashMap::new(),
+            indexes: FxHashMap::default(),
+            group: Vec::new(),
             partitions: partitions::Partitions::default(),
             by_id: HashMap::new(),
             rings: Vec::new(),

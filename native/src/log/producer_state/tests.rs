@@ -157,7 +157,7 @@ fn silent_producers_expire() {
     assert_eq!(state.producers_count(), 1);
     assert_eq!(state.check(&batch(1, 0, 50, 0, 1)), Verdict::Accept);
     state.expire(i64::MAX, 1_000);
-    assert_eq!(state.by_last_offset.len(), 0);
+    assert_eq!(state.latest().count(), 0);
 }
 
 #[test]
