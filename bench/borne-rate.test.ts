@@ -14,7 +14,7 @@ test('a rate is lowered until it is borne, and not for ever', async () => {
   expect(await from(1024, 0)).toBe(324);
 });
 
-test('the highest rate is found behind one that is missed by chance, and little is tried beyond it', async () => {
+test('the highest rate is found behind one that is missed, and little is tried beyond it', async () => {
   const tried: number[] = [];
   const upTo = (limit: number, missed = 0) =>
     highestBorne(5, 1280, async (rate) => {
@@ -23,6 +23,9 @@ test('the highest rate is found behind one that is missed by chance, and little 
     });
   expect(await upTo(110, 20)).toEqual({ rate: 100, tooMuch: 120 });
   expect(Math.max(...tried)).toBe(320);
+  let chances = 1;
+  const once = await highestBorne(5, 1280, async (rate) => rate <= 150 && !(rate === 80 && chances-- > 0));
+  expect(once.rate).toBe(140);
   expect(await upTo(0)).toEqual({ rate: 0, tooMuch: 1.25 });
   expect(await upTo(5000)).toEqual({ rate: 1120, tooMuch: 1280 });
 });

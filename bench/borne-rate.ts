@@ -8,7 +8,7 @@ export async function lowerUntilBorne(rate: number, isBorneAt: (rate: number) =>
   return lowered;
 }
 
-/** One rate that is not borne may have met other work on the machine, or lie where a server gathers nothing yet. */
+/** A rate that is not borne may lie where a server gathers nothing yet. */
 const missesInARowMax = 2;
 const narrowingSteps = 2;
 
@@ -19,7 +19,7 @@ export interface Borne {
   readonly tooMuch: number;
 }
 
-/** Doubled until it is too much, then narrowed down. */
+/** Doubled until it is too much, each tried twice as it may have met other work on the machine, then narrowed down. */
 export async function highestBorne(
   rateMin: number,
   rateMax: number,
@@ -27,7 +27,7 @@ export async function highestBorne(
 ): Promise<Borne> {
   let [borne, tooMuch] = [0, rateMin];
   for (let rate = rateMin, misses = 0; rate < rateMax && misses < missesInARowMax; rate *= 2) {
-    if (await isBorneAt(rate)) [borne, tooMuch, misses] = [rate, Math.min(rate * 2, rateMax), 0];
+    if ((await isBorneAt(rate)) || (await isBorneAt(rate))) [borne, tooMuch, misses] = [rate, Math.min(rate * 2, rateMax), 0];
     else misses++;
   }
   for (let step = 0; step < narrowingSteps; step++) {

@@ -80,8 +80,8 @@ const costs = /_(s|ms|us|kib|mib|per_(gb|million|thousand|mb|byte|batch|commit))
 /** A few events make them: fourfold between two runs of the same build is nothing, and one lap does not tell it. */
 const tails = /_(p99|max)_/;
 
-/** How late the clients were and what they took, how many laps there were, and how many of them all sides bore. */
-const ofBench = /_behind_|_client_per_|^laps/;
+/** How late the clients were and what they took, how many laps there were, how many of them all sides bore, and how many the host stopped. */
+const ofBench = /_behind_|_client_per_|^laps|_laps_stopped$/;
 
 /** Of what has a target its bound says it, of what is ours its unit. What peers and the bench itself do is nobody's progress. */
 function betterOf({ targets, shown, laps }: Result, metric: string): 'more' | 'less' | undefined {

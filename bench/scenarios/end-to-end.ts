@@ -12,6 +12,7 @@ import { startUws } from '../peers/uws.js';
 import { lapsOf, printFigure, type ScenarioRun, scenarioRun } from '../scenario.js';
 import { inEachMode } from '../spinners.js';
 import { byLap, ratiosByLap, takeTurns } from '../statistics.js';
+import { type Retaken, stoppedNumbers, unlessStopped } from '../stopped-laps.js';
 import { millraceWire, natsWire, uwsWire, type Wire } from '../wires.js';
 
 const ratesScenario = 'end-to-end-rates';
@@ -25,7 +26,7 @@ interface Side {
   readonly name: string;
   readonly pid: number;
   readonly load: Load;
-  readonly laps: WatchedLap[];
+  readonly laps: Retaken<WatchedLap>[];
   end(): Promise<void>;
 }
 
@@ -101,7 +102,7 @@ async function measure(run: ScenarioRun, sides: readonly Side[], rate = usualRat
   await takeTurns(sides, lapsOf(run), async ({ load, laps, pid }) => {
     // Neighbours have the same arrivals.
     seed = laps.length + 2;
-    laps.push(await watch(pid, load, () => load.deliver(rate, seconds, seed)));
+    laps.push(await unlessStopped(() => watch(pid, load, () => load.deliver(rate, seconds, seed))));
   });
 }
 
@@ -113,6 +114,7 @@ function numbersOf({ name, laps }: Side): Numbers {
     [`${name}_max_ms`]: Math.max(...laps.map(({ max_ms }) => max_ms)),
     [`${name}_cpu_ms_per_thousand`]: byLap(laps, cpuPerThousand),
     ...pacedNumbers(name, laps),
+    ...stoppedNumbers(name, laps),
     [`${name}_missing`]: missing,
   };
 }

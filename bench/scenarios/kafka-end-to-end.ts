@@ -11,8 +11,9 @@ import { isThere } from '../peers/outcome.js';
 import { lapsOf, printFigure, type ScenarioRun, scenarioRun } from '../scenario.js';
 import { inEachMode } from '../spinners.js';
 import { byLap, ratiosByLap, takeTurns } from '../statistics.js';
+import { type Retaken, stoppedNumbers, unlessStopped } from '../stopped-laps.js';
 
-interface LoadedSide extends Side<WatchedLap> {
+interface LoadedSide extends Side<Retaken<WatchedLap>> {
   readonly load: Load;
 }
 
@@ -45,7 +46,8 @@ async function measure(run: ScenarioRun, sides: readonly LoadedSide[], rate: num
   for (const { laps } of sides) laps.splice(0);
   await takeTurns(sides, lapsOf(run, 5), async ({ load, laps, broker }) => {
     // Neighbours have the same arrivals.
-    laps.push(await watch(broker.pid, load, () => load.deliver(rate, run.isQuick ? 2 : 6, laps.length + 2)));
+    const deliver = () => load.deliver(rate, run.isQuick ? 2 : 6, laps.length + 2);
+    laps.push(await unlessStopped(() => watch(broker.pid, load, deliver)));
   });
 }
 
@@ -56,6 +58,7 @@ function numbersOf({ name, laps }: LoadedSide): Numbers {
     [`${name}_max_ms`]: Math.max(...laps.map(({ max_ms }) => max_ms)),
     [`${name}_cpu_ms_per_thousand`]: byLap(laps, cpuPerThousand),
     ...pacedNumbers(name, laps),
+    ...stoppedNumbers(name, laps),
     [`${name}_missing`]: laps.reduce((sum, { expected, delivered }) => sum + expected - delivered, 0),
   };
 }

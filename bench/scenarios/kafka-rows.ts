@@ -23,6 +23,8 @@ const latency: Pick<Scenario, 'program' | 'shown' | 'targets' | 'remarks' | 'sec
     words('p99_ratio', 'of its p99'),
     words('kafka_missing', 'missing of Kafka’s'),
     words('ours_behind_ms', 'ms it was late at worst'),
+    words('ours_laps_stopped', 'laps stopped by the host'),
+    words('kafka_laps_stopped', 'of Kafka’s'),
   ],
   secondsMax: 900,
 };

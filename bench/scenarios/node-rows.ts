@@ -205,6 +205,7 @@ export const nodeScenarios: readonly Scenario[] = [
       words('jetstream_p50_ms', 'ms p50 JetStream'),
       words('uws_p50_ms', 'uWebSockets.js'),
       words('ours_behind_ms', 'ms the client was late at worst'),
+      words('ours_laps_stopped', 'laps stopped by the host'),
     ],
     // The peer is built the first time.
     secondsMax: 900,
@@ -240,8 +241,9 @@ export const nodeScenarios: readonly Scenario[] = [
       words('ours_p99_ms', 'ms p99'),
       words('bare_p99_ms', 'bare'),
       words('ours_behind_ms', 'ms the client was late at worst'),
+      words('ours_laps_stopped', 'laps stopped by the host'),
     ],
-    secondsMax: 180,
+    secondsMax: 480,
   },
   {
     name: 'kafka-catch-up',
