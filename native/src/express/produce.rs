@@ -14,6 +14,7 @@ use crate::log::partition::Ack;
 use crate::net::ConnectionNumber;
 use crate::ring::Claim;
 use crate::store::Now;
+use rustc_hash::{FxBuildHasher, FxHashSet};
 use std::ops::Range;
 
 /// Older ones may have consumers that do not know zstd, which is looked at.
@@ -275,9 +276,8 @@ pub(super) fn are_distinct(entries: &[Entry]) -> bool {
     if entries.len() < 2 {
         return true;
     }
-    let mut places: Vec<(u32, u32)> = entries.iter().map(|entry| (entry.shard, entry.handle)).collect();
-    places.sort_unstable();
-    places.windows(2).all(|pair| pair[0] != pair[1])
+    let mut places = FxHashSet::with_capacity_and_hasher(entries.len(), FxBuildHasher);
+    entries.iter().all(|entry| places.insert((entry.shard, entry.handle)))
 }
 
 fn refusal_of(connection: ConnectionNumber, request: u64, produce: &Produce) -> Refusal {

@@ -114,6 +114,8 @@ pub struct Journal<T> {
     durable_with_entries: u64,
     witnessed: u64,
     acknowledged: VecDeque<T>,
+    /// Empty, with the memory of one before it: the next group does not grow piece by piece, into pages that the system has to give.
+    spare: Group<T>,
     failed: Option<IoError>,
     extension: Extension,
     zeros: Option<AlignedBuffer>,
@@ -137,6 +139,8 @@ pub struct JournalStart {
 /// Written at a time when the journal grows.
 const ZEROS_SIZE: u64 = 64 << 10;
 const EXTENSION: u64 = 0;
+/// As many as one request may have batches: about a megabyte.
+const SPARE_ENTRIES_MAX: usize = 4096;
 
 impl<T> Journal<T> {
     /// Tokens of this journal are `token_base` plus a commit number, or plus zero for its extension.
@@ -158,6 +162,7 @@ impl<T> Journal<T> {
             durable_with_entries: start.number - 1,
             witnessed: start.number - 1,
             acknowledged: VecDeque::new(),
+            spare: Group::default(),
             failed: None,
             extension: Extension::Idle,
             zeros: None,
@@ -178,7 +183,7 @@ impl<T> Journal<T> {
             if let Some(group) = self.groups.back_mut() {
                 group.is_closed = true;
             }
-            self.groups.push_back(Group::default());
+            self.groups.push_back(std::mem::take(&mut self.spare));
         }
         self.groups.back_mut().expect("just made").add(entry, payload, tag);
         sequence
@@ -257,6 +262,7 @@ impl<T> Journal<T> {
             is_exclusive,
             submitted: Instant::now(),
         });
+        keep_memory(group.entries, &mut self.spare.entries);
         place.number
     }
 
@@ -329,7 +335,12 @@ impl<T> Journal<T> {
                 self.durable_with_entries = commit.number;
                 self.times.observe(commit.submitted.elapsed().as_secs_f64());
             }
-            self.acknowledged.extend(commit.tags);
+            if self.acknowledged.is_empty() {
+                let given = std::mem::replace(&mut self.acknowledged, commit.tags.into());
+                keep_memory(given.into(), &mut self.spare.tags);
+            } else {
+                self.acknowledged.extend(commit.tags);
+            }
             self.memory.give_back(commit.memory);
         }
     }
@@ -337,6 +348,11 @@ impl<T> Journal<T> {
     /// The next tag of the commits that became durable, in commit order.
     pub fn next_acknowledged(&mut self) -> Option<T> {
         self.acknowledged.pop_front()
+    }
+
+    /// The one that comes behind so many more.
+    pub fn acknowledged_later(&self, count: usize) -> Option<&T> {
+        self.acknowledged.get(count)
     }
 
     /// All tags that nobody has been given back, in the order of their entries.
@@ -490,6 +506,14 @@ impl<T> Journal<T> {
     #[must_use]
     pub fn file(&self) -> FileId {
         self.file
+    }
+}
+
+/// The larger of the two is the spare one, unless it is too large to lie idle.
+fn keep_memory<T>(mut used: Vec<T>, spare: &mut Vec<T>) {
+    if (spare.capacity()..=SPARE_ENTRIES_MAX).contains(&used.capacity()) {
+        used.clear();
+        *spare = used;
     }
 }
 

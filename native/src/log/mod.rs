@@ -3,7 +3,7 @@
 pub mod config;
 pub mod identity;
 pub mod ids;
-mod last_writers;
+mod last_apart;
 pub mod leader_epochs;
 pub mod offset_index;
 pub mod open_files;

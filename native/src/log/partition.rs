@@ -263,9 +263,17 @@ impl Partition {
     /// What an append looks at and adds to, behind the pointers of this.
     pub fn prefetch_ends(&self) {
         self.epochs.prefetch();
+        self.producers.prefetch();
         self.segments.last().into_iter().for_each(prefetch);
         prefetch_behind(&self.unwritten);
         prefetch_behind(&self.hot);
+    }
+
+    /// What an ack looks at and changes.
+    pub fn prefetch_stable(&self) {
+        prefetch(&self.stable);
+        prefetch(&self.duplicates);
+        prefetch(&self.log_start);
     }
 
     /// What the ring had below this position has left it. So does, for readers, what came before that by way of other rings: they may be silent

@@ -14,11 +14,10 @@
 //!   settled ones out: a snapshot plus a replay of what follows equals the state that never stopped.
 //! - **Bounded**: at most `count_max` producers; one more evicts the one that wrote longest ago.
 
-use super::last_writers::LastWriters;
+use super::last_apart::LastApart;
 use crate::codec::batch::{BatchHeader, OFFSET_MAX};
 use crate::codec::sealed::{open, seal, Fields, FormatError};
 use crate::io::prefetch;
-use std::collections::BTreeMap;
 
 /// How many batches of a producer can be recognised as duplicates.
 pub const BATCHES_REMEMBERED: usize = 5;
@@ -170,8 +169,9 @@ impl Producer {
 
     /// Keeps the last five settled batches and all that are not settled.
     fn settle(&mut self, settled_to: i64) {
-        let settled = self.batches.partition_point(|batch| batch.last_offset() < settled_to);
-        let forgotten = settled.saturating_sub(BATCHES_REMEMBERED);
+        // From the front, where it mostly ends at once: a second of batches may lie behind.
+        let beyond = self.batches.iter().skip(BATCHES_REMEMBERED);
+        let forgotten = beyond.take_while(|batch| batch.last_offset() < settled_to).count();
         self.batches.drain(..forgotten);
         self.has_forgotten |= forgotten > 0;
     }
@@ -180,8 +180,10 @@ impl Producer {
 /// Lives on: the shard thread. Owned by: one partition's log. Empty, it owns no memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProducerState {
-    producers: BTreeMap<i64, Producer>,
-    by_last_offset: LastWriters,
+    /// By their ids.
+    producers: LastApart<Producer>,
+    /// Their ids, by the last offset of their last batch.
+    by_last_offset: LastApart<i64>,
     count_max: usize,
     /// The state covers the log up to here.
     end_offset: i64,
@@ -201,8 +203,8 @@ impl ProducerState {
     pub fn new(log_start: i64, count_max: usize) -> Self {
         assert!(count_max > 0, "a partition remembers at least one producer");
         Self {
-            producers: BTreeMap::new(),
-            by_last_offset: LastWriters::default(),
+            producers: LastApart::new(),
+            by_last_offset: LastApart::new(),
             count_max,
             end_offset: log_start,
             settled_to: log_start,
@@ -211,8 +213,8 @@ impl ProducerState {
 
     /// Whoever wrote last comes first.
     pub fn latest(&self) -> impl Iterator<Item = KnownProducer> + '_ {
-        self.by_last_offset.newest_first().map(|(_, producer_id)| {
-            let last = self.producers[&producer_id].last();
+        self.by_last_offset.descending().map(|(_, &producer_id)| {
+            let last = self.producers.get(producer_id).expect("both maps hold the same producers").last();
             KnownProducer {
                 producer_id,
                 producer_epoch: last.producer_epoch,
@@ -224,7 +226,7 @@ impl ProducerState {
 
     #[must_use]
     pub fn knows(&self, producer_id: i64) -> bool {
-        self.producers.contains_key(&producer_id)
+        self.producers.get(producer_id).is_some()
     }
 
     #[must_use]
@@ -238,10 +240,11 @@ impl ProducerState {
         self.end_offset
     }
 
-    /// What `check` and `append` will look at.
-    pub fn prefetch(&self, producer_id: i64) {
-        if let Some(producer) = self.producers.get(&producer_id) {
-            prefetch(producer.batches.as_slice());
+    /// What `check` and `append` will most likely look at.
+    pub fn prefetch(&self) {
+        if let Some((_, Producer { batches, .. })) = self.producers.last() {
+            prefetch(&batches[batches.len().saturating_sub(BATCHES_REMEMBERED)..]);
+            batches.get(BATCHES_REMEMBERED).into_iter().for_each(prefetch);
         }
     }
 
@@ -249,7 +252,7 @@ impl ProducerState {
     /// asked about, nor is what a leader or a coordinator wrote.
     #[must_use]
     pub fn check(&self, header: &BatchHeader) -> Verdict {
-        match self.producers.get(&header.producer_id) {
+        match self.producers.get(header.producer_id) {
             Some(producer) => producer.check(header.producer_epoch, header.base_sequence, header.last_offset_delta),
             None => Verdict::Accept,
         }
@@ -277,14 +280,14 @@ impl ProducerState {
     fn note(&mut self, header: &BatchHeader, now: i64) {
         let settled_to = self.settled_to;
         let batch = Remembered::of(header);
-        if let Some(producer) = self.producers.get_mut(&header.producer_id) {
+        if let Some(producer) = self.producers.get_mut(header.producer_id) {
             producer.seen_at = producer.seen_at.max(now);
             let raises_epoch = batch.producer_epoch > producer.last().producer_epoch;
             // The marker that ends a transaction under the present epoch leaves the sequence where it is.
             if batch.base_sequence == NO_SEQUENCE && !raises_epoch {
                 return;
             }
-            self.by_last_offset.renew(producer.last().last_offset(), batch.last_offset(), header.producer_id);
+            self.by_last_offset.replace(producer.last().last_offset(), batch.last_offset(), header.producer_id);
             producer.push(batch, settled_to);
         } else {
             self.evict_to(self.count_max - 1);
@@ -296,8 +299,8 @@ impl ProducerState {
 
     fn evict_to(&mut self, count: usize) {
         while self.producers.len() > count {
-            let producer_id = self.by_last_offset.pop_oldest().expect("every producer has a last offset");
-            self.producers.remove(&producer_id);
+            let producer_id = self.by_last_offset.pop_first().expect("every producer has a last offset");
+            self.producers.remove(producer_id);
         }
     }
 
@@ -305,7 +308,7 @@ impl ProducerState {
     /// Costs a look at every producer: call it now and then.
     pub fn expire(&mut self, now: i64, expiration_ms: i64) {
         let Self { producers, by_last_offset, .. } = self;
-        producers.retain(|_, producer| {
+        producers.retain(|producer| {
             let is_kept = now.saturating_sub(producer.seen_at) < expiration_ms;
             if !is_kept {
                 by_last_offset.remove(producer.last().last_offset());
@@ -317,10 +320,11 @@ impl ProducerState {
     /// The log now ends at this offset.
     pub fn truncate_to(&mut self, offset: i64) -> Truncated {
         let mut truncated = Truncated::Exact;
-        let cut: Vec<(i64, i64)> = self.by_last_offset.newest_first().take_while(|(last, _)| *last >= offset).collect();
+        let newest_first = self.by_last_offset.descending().map(|(last, producer_id)| (last, *producer_id));
+        let cut: Vec<(i64, i64)> = newest_first.take_while(|(last, _)| *last >= offset).collect();
         for (last_offset, producer_id) in cut {
             self.by_last_offset.remove(last_offset);
-            let producer = self.producers.get_mut(&producer_id).expect("both maps hold the same producers");
+            let producer = self.producers.get_mut(producer_id).expect("both maps hold the same producers");
             let kept = producer.batches.partition_point(|batch| batch.last_offset() < offset);
             producer.batches.truncate(kept);
             if producer.has_forgotten {
@@ -328,7 +332,7 @@ impl ProducerState {
             }
             match producer.batches.last() {
                 Some(last) => self.by_last_offset.insert(last.last_offset(), producer_id),
-                None => drop(self.producers.remove(&producer_id)),
+                None => self.producers.remove(producer_id),
             }
         }
         self.end_offset = self.end_offset.min(offset);
@@ -344,7 +348,7 @@ impl ProducerState {
         assert!(offset <= self.end_offset, "snapshot at {offset} behind the end {}", self.end_offset);
         self.settled_to = offset;
         let mut body = offset.to_le_bytes().to_vec();
-        for (&producer_id, producer) in &mut self.producers {
+        for (producer_id, producer) in self.producers.ascending_mut() {
             producer.settle(offset);
             producer.batches.shrink_to(BATCHES_REMEMBERED + 1);
             let settled = producer.batches.partition_point(|batch| batch.last_offset() < offset);
@@ -368,7 +372,7 @@ impl ProducerState {
         let mut claimed: Vec<(i64, i64)> = Vec::new();
         while fields.remaining() > 0 {
             let (producer_id, producer) = decode_producer(&mut fields, state.end_offset)?;
-            let ascends = state.producers.last_key_value().is_none_or(|(&last, _)| last < producer_id);
+            let ascends = state.producers.last().is_none_or(|(last, _)| last < producer_id);
             if producer_id < 0 || !ascends {
                 return Err(FormatError::Invalid("order of producer ids"));
             }

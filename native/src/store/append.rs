@@ -99,13 +99,10 @@ impl Store {
     /// Thousands of partitions do not stay in the processor's caches, and an append waits for memory ten times, one behind the other. Here
     /// all of a group wait together, one step of pointers at a time: docs/decisions/0041-appends-are-prefetched-in-groups.md.
     fn prefetch_for(&self, group: &[(u32, Append)]) {
-        let states = || group.iter().filter_map(|(partition, append)| Some((*partition, self.partition(*partition)?, append)));
-        states().for_each(|(_, state, _)| prefetch(state));
-        states().for_each(|(_, state, _)| state.prefetch_ends());
-        for (partition, state, append) in states() {
-            if let Ok(header) = BatchHeader::parse(append.piece.bytes()) {
-                state.producers.prefetch(header.producer_id);
-            }
+        let states = || group.iter().filter_map(|(partition, _)| Some((*partition, self.partition(*partition)?)));
+        states().for_each(|(_, state)| prefetch(state));
+        states().for_each(|(_, state)| state.prefetch_ends());
+        for (partition, state) in states() {
             if let Some(index) = state.active().and_then(|active| self.indexes.get(&FileKey { partition, base: active.base })) {
                 prefetch(index);
             }

@@ -66,6 +66,9 @@ const VERIFIED_MARKS_MAX: usize = 128 << 10;
 /// Memory kept for reads from segments.
 const READ_BUFFERS_SIZE_MAX: usize = 16 << 20;
 
+/// A partition is fetched from memory while so many acks before its own are given.
+const ACKS_AHEAD: usize = 8;
+
 const KIND_SHIFT: u32 = 56;
 const JOURNAL: Token = 1 << KIND_SHIFT;
 const SEGMENT_WRITE: Token = 2 << KIND_SHIFT;
@@ -436,6 +439,8 @@ impl Store {
             self.io.flush();
         }
         self.completions = completions;
+        // Last: the commit is on its way meanwhile.
+        self.reclaim_rings();
         has_more
     }
 
@@ -449,6 +454,7 @@ impl Store {
         self.read_rings();
         self.proceed();
         self.io.flush();
+        self.reclaim_rings();
     }
 
     /// Gives the kernel what was begun since the last turn.
@@ -467,7 +473,6 @@ impl Store {
         self.advance_controls();
         self.advance_checkpoint();
         self.witness_when_idle();
-        self.reclaim_rings();
         self.finish_tasks();
         self.commit();
     }
@@ -547,6 +552,9 @@ impl Store {
     fn acknowledge(&mut self) {
         while let Some(listed) = self.journal.next_acknowledged() {
             self.last_commit_ms = self.now.monotonic_ms;
+            if let Some(Listed::Batch { partition, .. }) = self.journal.acknowledged_later(ACKS_AHEAD) {
+                self.partition(*partition).into_iter().for_each(Partition::prefetch_stable);
+            }
             match listed {
                 Listed::Batch { partition, ack, after, memory } => {
                     self.unpin(&memory);
