@@ -9,7 +9,9 @@ import { createTopic, deleteTopic, recordCounts } from './topics.js';
 /** One run of the producer tool into a topic of its own. */
 export interface ProduceLap extends Used {
   readonly recordCount: number;
+  /** Behind the client's warm-up, and for how long that was. */
   readonly recordsPerSecond: number;
+  readonly steadySeconds: number;
   readonly p99Ms: number;
   /** Of the client. */
   readonly busiestThreadShare: number;
@@ -22,7 +24,7 @@ export interface ProduceLoad {
   readonly payloads: string;
   readonly partitions: number;
   readonly properties?: Readonly<Record<string, string>>;
-  /** The first run of each side, in which brokers compile; from its rate follows how many records a lap of so long takes. */
+  /** The first run of each side, in which brokers compile. */
   readonly warmUpCount: number;
   /** Of which the client warms up for a third: it is a new one each time. */
   readonly lapSeconds: number;
@@ -45,18 +47,25 @@ export const spread = {
 
 const settleMs = 1000;
 
-/** By side, how many records a lap of it has. */
-type LapCounts = ReadonlyMap<ProduceSide, number>;
+/** By side, its newest rate: from it follows how many records its next lap has. */
+type Rates = Map<ProduceSide, number>;
 
-/** Brokers compile for the first time. */
-export async function warmUp(sides: readonly ProduceSide[], load: ProduceLoad): Promise<LapCounts> {
-  const counts = new Map<ProduceSide, number>();
+/**
+ * Brokers compile for the first time, and so does each client: while it does, it sends a third of what it will. Laps that went by that rate would
+ * be over before it is done, the sooner the quicker a side is. So a second, longer run tells the rate of its second half.
+ */
+export async function warmUp(sides: readonly ProduceSide[], load: ProduceLoad): Promise<Rates> {
+  const rates: Rates = new Map();
   for (const side of sides) {
-    const { recordsPerSecond } = await produceLap(side, load, load.warmUpCount, 0);
-    counts.set(side, Math.min(Math.ceil(recordsPerSecond * load.lapSeconds), load.countMax));
+    const cold = await produceLap(side, load, load.warmUpCount, 0);
+    const count = countOf(load, rate(cold) / 2);
+    rates.set(side, rate(await produceLap(side, load, count, Math.floor(count / 2))));
   }
-  return counts;
+  return rates;
 }
+
+const countOf = ({ lapSeconds, countMax }: ProduceLoad, recordsPerSecond: number) =>
+  Math.min(Math.ceil(recordsPerSecond * lapSeconds), countMax);
 
 /**
  * Sides take turns, in place of the laps that they have; what was acknowledged has to be there. `others`: a lap of each of those who are
@@ -65,13 +74,15 @@ export async function warmUp(sides: readonly ProduceSide[], load: ProduceLoad): 
 export async function measureProduce(
   sides: readonly ProduceSide[],
   load: ProduceLoad,
-  counts: LapCounts,
+  rates: Rates,
   others: readonly (() => Promise<void>)[] = [],
 ): Promise<void> {
   for (const { laps } of sides) laps.splice(0);
   const turns = sides.map((side) => async () => {
-    const count = counts.get(side) ?? 0;
-    side.laps.push(await produceLap(side, load, count, Math.floor(count / 3)));
+    const count = countOf(load, rates.get(side) ?? 0);
+    const lap = await produceLap(side, load, count, Math.floor(count / 3));
+    side.laps.push(lap);
+    rates.set(side, rate(lap));
   });
   await takeTurns([...turns, ...others], load.laps, (turn) => turn());
 }
@@ -91,7 +102,8 @@ async function produceLap(side: ProduceSide, load: ProduceLoad, count: number, w
   // Files go after the answer.
   await sleep(settleMs);
   const { recordsPerSecond, p99Ms, busiestThreadShare } = result;
-  return { ...spent, client: result, recordCount: count, recordsPerSecond, p99Ms, busiestThreadShare };
+  const steadySeconds = (count - warmUpCount) / recordsPerSecond;
+  return { ...spent, client: result, recordCount: count, recordsPerSecond, steadySeconds, p99Ms, busiestThreadShare };
 }
 
 const millions = ({ recordCount }: ProduceLap) => recordCount / 1e6;
@@ -103,6 +115,7 @@ export function numbersOf({ name, laps }: ProduceSide): Numbers {
   return {
     [`${name}_records_per_s`]: byLap(laps, rate),
     [`${name}_krecords_per_s`]: byLap(laps, (lap) => rate(lap) / 1000),
+    [`${name}_steady_s`]: byLap(laps, ({ steadySeconds }) => steadySeconds),
     [`${name}_cpu_per_million`]: byLap(laps, cpuPerMillion),
     ...usedNumbers(name, laps, 'million', millions),
     [`${name}_p99_ms`]: byLap(laps, ({ p99Ms }) => p99Ms),

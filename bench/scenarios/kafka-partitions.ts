@@ -70,10 +70,10 @@ async function measureBoth(run: ScenarioRun, jars: string, partitions: number): 
   const theirs: ProduceSide = { name: 'kafka', broker: kafka.value, configs: {}, laps: [] };
   const sides = [ours, theirs];
   const load = loadOf(run, jars, partitions);
-  const counts = await warmUp(sides, load);
+  const rates = await warmUp(sides, load);
   await inEachMode(run.native, run.spinners, async (spinners) => {
     const creations = await measureCreations(run, sides, partitions);
-    await measureProduce(sides, load, counts);
+    await measureProduce(sides, load, rates);
     printFigure('kafka-partitions', run.case, {
       spinners,
       ack: guarantees.fsync,

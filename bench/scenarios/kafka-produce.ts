@@ -110,10 +110,10 @@ async function measure(run: ScenarioRun, load: Load): Promise<void> {
     countMax: Math.floor(lapSizeMax / recordSize),
     laps: lapsOf(run),
   };
-  const counts = await warmUp(sides, produceLoad);
+  const rates = await warmUp(sides, produceLoad);
   await inEachMode(run.native, run.spinners, async (spinners) => {
     const others = await otherLogsOf(run, load);
-    await measureProduce(sides, produceLoad, counts, others.turns);
+    await measureProduce(sides, produceLoad, rates, others.turns);
     printFigure(scenario, run.case, {
       spinners,
       ack: guarantees.fsync,
