@@ -576,23 +576,6 @@ impl Store {
         }
     }
 
-    fn unpin(&mut self, memory: &Memory) {
-        if let Memory::Ring { ring, slot } = memory {
-            self.rings[*ring as usize].unpin(*slot);
-        }
-    }
-
-    fn reclaim_rings(&mut self) {
-        let partitions = &mut self.partitions;
-        for (index, ring) in self.rings.iter_mut().enumerate() {
-            ring.reclaim(|partition, end| {
-                if let Some(state) = partitions.get_mut(partition) {
-                    state.forget_hot(index as u32, end);
-                }
-            });
-        }
-    }
-
     #[must_use]
     pub fn has_events(&self) -> bool {
         !self.events.is_empty()

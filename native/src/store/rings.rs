@@ -3,6 +3,8 @@
 //! A slot is pinned once for the journal write that covers it and once for its segment write (DURABILITY.md rule 7).
 //! The floor follows the oldest pinned slot, but not closer than the tail that live readers are served from.
 
+use super::Store;
+use crate::log::partition::Memory;
 use crate::ring::{RingReader, Slot};
 use std::collections::VecDeque;
 
@@ -107,6 +109,25 @@ impl ShardRing {
         }
         if floor_at > self.reader.floor() {
             self.reader.advance_floor(floor_at);
+        }
+    }
+}
+
+impl Store {
+    pub(super) fn unpin(&mut self, memory: &Memory) {
+        if let Memory::Ring { ring, slot } = memory {
+            self.rings[*ring as usize].unpin(*slot);
+        }
+    }
+
+    pub(super) fn reclaim_rings(&mut self) {
+        let partitions = &mut self.partitions;
+        for (index, ring) in self.rings.iter_mut().enumerate() {
+            ring.reclaim(|partition, end| {
+                if let Some(state) = partitions.get_mut(partition) {
+                    state.forget_hot(index as u32, end);
+                }
+            });
         }
     }
 }
