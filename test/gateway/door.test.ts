@@ -88,6 +88,26 @@ test('who keeps the memory for messages in parts for too long gives way to other
   ]);
 });
 
+test('who stands within a frame while others wait for its memory is ended, counted and logged', async () => {
+  const server = await start('native');
+  const nearlyWhole = frame(0x02, new Uint8Array(1 << 20)).subarray(0, -1);
+  const hello = frame(0x82, encodeClientMessage({ requestId: 1, hello: { version: 1, client: 'slow' } }));
+  const slow = await Promise.all(Array.from({ length: 24 }, () => RawWebSocket.open(server.port)));
+  ends.push(...slow.map((one) => () => one.destroy()));
+  for (const one of slow) one.send(hello, nearlyWhole);
+  // These sockets have no timer: they look at the time when somebody comes.
+  const knocking = setInterval(() => {
+    const socket = createConnection(server.port, '127.0.0.1').on('error', () => undefined);
+    socket.end();
+  }, 200);
+  ends.push(() => clearInterval(knocking));
+  await Promise.race(slow.map((one) => one.until(() => one.isEnded)));
+  for (const one of slow) one.destroy();
+  const metrics = await (await fetch(`${server.url}/metrics`)).text();
+  expect(metrics).toMatch(/millrace_gateway_connections_closed_total\{reason="memory"\} [1-9]/);
+  expect(server.logged).toContainEqual([expect.anything(), expect.stringContaining('frames that are not whole')]);
+});
+
 test.each(carriers)('pings of RFC 6455 show that somebody is there, by sockets: %s', async (carrier) => {
   const server = await start(carrier);
   const client = await Client.open(server.port);

@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import { Gateway, receivedSizeMax } from '../../ts/gateway/gateway.js';
 import { decodeRecords } from '../../ts/gateway/http/record-views.js';
 import { defaultSettings, type GatewaySettings } from '../../ts/gateway/settings.js';
+import { slowFrameMs } from '../../ts/gateway/websocket/hearing.js';
 import type { WebSocketDoor, WebSocketSockets } from '../../ts/gateway/websocket/native/door.js';
 import { MetricsRegistry } from '../../ts/metrics/registry.js';
 import type { LogLevel } from '../../ts/model/log-level.js';
@@ -69,7 +70,7 @@ class OwnSockets implements WebSocketSockets {
     this.#clock = clock;
     const pool = new Uint8Array(new SharedArrayBuffer(16 << 20));
     const frameSizeMax = receivedSizeMax(messageSizeMax);
-    const opened = Net.open({ pool, guests, framing: 'websocket', frameSizeMax });
+    const opened = Net.open({ pool, guests, framing: 'websocket', frameSizeMax, slowFrameMs });
     if (!opened.ok) throw new Error(opened.error.message);
     this.net = opened.value;
     this.#watch = this.net.watch(() => {

@@ -44,11 +44,25 @@ async function produceUntilTaken(client: Client, topic: string, batch: Uint8Arra
   }
 }
 
+/**
+ * On a busy machine this process takes seconds to mask all that it sends, and stands within a frame meanwhile. A node ends such a connection while
+ * others wait for its memory: then it comes again, too.
+ */
+async function floodBy(port: number, topic: string, batch: Uint8Array, partition: number): Promise<void> {
+  for (let left = 32; left > 0; ) {
+    const client = await Client.open(port);
+    const produce = async () => {
+      await produceUntilTaken(client, topic, batch, partition);
+      left -= 1;
+    };
+    await Promise.race([Promise.all(many(left, produce)), client.until(() => client.closed !== undefined)]);
+    client.close();
+  }
+}
+
 async function produceFlood(port: number, topic: string): Promise<void> {
   const batch = batchOf(['x'.repeat(MiB - 200)]);
-  const clients = await Promise.all(many(8, () => Client.open(port)));
-  await Promise.all(clients.flatMap((client, index) => many(32, () => produceUntilTaken(client, topic, batch, index % 4))));
-  for (const client of clients) client.close();
+  await Promise.all(many(8, (index) => floodBy(port, topic, batch, index % 4)));
 }
 
 /** They want everything, and take nothing of it. */

@@ -47,7 +47,7 @@ export const gatewayProbe = {
   connectionsClosed: counter(
     'gateway_connections_closed',
     'none',
-    'Connections that this side closed, by reason. memory: there was not enough for messages in parts.',
+    'Connections that this side closed, by reason. memory: there was not enough for messages in parts or frames that are not whole.',
     valuesOf('reason', ['protocol', 'limit', 'idle', 'stalled', 'restart', 'memory']),
   ),
   requests: counter('gateway_requests', 'none', 'Requests that began, by kind.', valuesOf('request', requestNames)),

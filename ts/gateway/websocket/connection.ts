@@ -166,7 +166,7 @@ export class Connection implements Exchange, FlowOwner, Subscriber, Answering {
 
   onCutOff(code: number): void {
     this.#ports.count.closed(code);
-    const text = 'a connection is ended: there is not enough memory for messages in parts';
+    const text = 'a connection is ended: there is not enough memory for messages in parts or frames that are not whole';
     if (code === closeCodes.tryLater) this.#ports.log.info({ address: this.#socket.address }, text);
   }
 

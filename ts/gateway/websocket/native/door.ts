@@ -328,10 +328,11 @@ export class WebSocketDoor implements Entrance, NetEvents, Carrier {
     if (this.#sockets.get(number)?.events !== undefined) this.#sender.abort(number);
   }
 
-  closed(number: number, _code: CloseCode, _errno: number, _first: string | undefined, _partial: PartialFrame | undefined): void {
+  closed(number: number, code: CloseCode, _errno: number, _first: string | undefined, _partial: PartialFrame | undefined): void {
     this.#silent.delete(number);
     const socket = this.#sockets.get(number);
     this.#sockets.delete(number);
+    if (code === 'slow-frame') this.#guard(() => socket?.events?.onCutOff?.(closeCodes.tryLater));
     this.#guard(() => socket?.onGone());
     if (this.#sockets.size === 0) this.#onEmpty?.();
   }
