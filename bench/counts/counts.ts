@@ -20,7 +20,7 @@ const keptFile = fileURLToPath(new URL('../../../bench/counts/kept.json', import
 /** The node's threads tell what they have counted every five seconds. */
 const tellMs = 5500;
 
-type Totals = Readonly<Record<'copied' | 'journal' | 'segments' | 'systemCalls' | 'crossings' | 'wakes', number>>;
+type Totals = Readonly<Record<'copied' | 'staged' | 'journal' | 'segments' | 'systemCalls' | 'crossings' | 'wakes', number>>;
 
 async function totalsOf(node: MillraceNode): Promise<Totals> {
   await sleep(tellMs);
@@ -32,6 +32,7 @@ async function totalsOf(node: MillraceNode): Promise<Totals> {
   };
   return {
     copied: copied.reduce((all, size) => all + size, await sum('shard_read_copied_bytes')),
+    staged: await sum('shard_segment_staged_bytes'),
     journal: await sum('shard_journal_written_bytes'),
     segments: await sum('shard_segment_written_bytes'),
     systemCalls: await sum('shard_system_calls'),
@@ -46,6 +47,7 @@ function countsBetween(before: All, after: All, { batches, bytes }: Done): Count
   const grown = (name: keyof All) => after[name] - before[name];
   const counts = {
     copies_per_byte: grown('copied') / bytes,
+    staged_per_byte: grown('staged') / bytes,
     written_per_byte: (grown('journal') + grown('segments')) / bytes,
     system_calls_per_batch: grown('systemCalls') / batches,
     crossings_per_batch: grown('crossings') / batches,

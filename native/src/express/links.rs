@@ -2,14 +2,19 @@
 
 use super::asked::asker_of;
 use super::mailbox::{Mailbox, Told};
+use super::steps::{Sent, Steps};
 use crate::codec::masked::Masked;
+use crate::io::prefetch;
+use crate::ring::layout::payload_size_max;
 use crate::ring::{Claim, RingWriter};
+use crate::store::flags_of_lead;
 use std::sync::Arc;
 
 /// To the shard and the connections of one thread.
 pub struct Link {
     /// Into the shard. JavaScript of this thread writes into it as well, and the two take turns.
     ring: RingWriter,
+    pub(super) steps: Steps,
     mailbox: Arc<Mailbox>,
     /// What the connections there are told next.
     told: Vec<Told>,
@@ -22,7 +27,7 @@ pub struct Link {
 impl Link {
     #[must_use]
     pub fn new(ring: RingWriter, mailbox: Arc<Mailbox>) -> Self {
-        Self { ring, mailbox, told: Vec::new(), is_awaited: false, is_held: false }
+        Self { ring, steps: Steps::default(), mailbox, told: Vec::new(), is_awaited: false, is_held: false }
     }
 
     pub fn hold(&mut self, is_held: bool) {
@@ -30,11 +35,13 @@ impl Link {
     }
 
     /// None: it has no room now, or JavaScript waits for that and comes first.
-    pub fn claim(&mut self, size: usize) -> Option<Claim> {
+    pub fn claim(&mut self, handle: u32, size: usize) -> Option<Claim> {
         if self.is_held || !self.ring.resume() {
             return None;
         }
-        let claim = self.ring.claim(size);
+        let lead = self.steps.place_of(handle, size).map_or(0, |place| self.ring.lead_for(size, place));
+        let fits = lead + size <= payload_size_max(self.ring.memory().capacity() as usize);
+        let claim = self.ring.claim(if fits { lead + size } else { size });
         if claim.is_err() {
             // Who waits for room does so by JavaScript's writer.
             self.ring.stop_waiting();
@@ -46,9 +53,24 @@ impl Link {
         self.ring.abort(claim);
     }
 
-    pub fn publish(&mut self, claim: Claim, batch: Masked, handle: u32, ticket: u64) {
-        claim.payload().change(|slot| _ = batch.copy_to(slot));
-        self.is_awaited |= self.ring.publish(claim, handle, 0, ticket);
+    /// The batch goes to the end of its claim.
+    pub fn publish(&mut self, claim: Claim, batch: Masked, handle: u32, ticket: u64) -> Sent {
+        let lead = claim.payload().size() - batch.size();
+        claim.payload().cut(lead, batch.size()).change(|slot| copy_to_cold(batch, slot));
+        self.is_awaited |= self.ring.publish(claim, handle, flags_of_lead(lead), ticket);
+        self.steps.send(handle, batch.size())
+    }
+}
+
+/// A slot was last touched a whole ring ago. Left to itself the processor asks for too little of it at a time, and begins anew with each page.
+fn copy_to_cold(batch: Masked, slot: &mut [u8]) {
+    const STRIDE: usize = 512;
+    const AHEAD: usize = 2048;
+    let size = slot.len();
+    let stride_at = |at: usize| at.min(size)..(at + STRIDE).min(size);
+    for at in (0..size).step_by(STRIDE) {
+        prefetch(&slot[stride_at(at + AHEAD)]);
+        batch.cut(stride_at(at)).copy_to(&mut slot[at..]);
     }
 }
 

@@ -11,6 +11,8 @@ pub struct Told {
     pub outcome: Outcome,
     /// As it was then.
     pub log_start: u64,
+    /// Where it ends in its segment, if it is the last one that is stable.
+    pub end_position: Option<u64>,
 }
 
 /// Owned by: its thread, which alone takes. Anybody puts. It has as much as requests of its thread are under way at most.

@@ -317,11 +317,11 @@ impl Express {
         if size > self.messages.limits.size_max || !self.messages.takes(connection, message.request_id, size) {
             return None;
         }
-        let entries = self.plain_entries(bytes, message)?;
+        let mut entries = self.plain_entries(bytes, message)?;
         let share = self.memory.take(entries.len() * size_of::<Entry>())?;
         let key = self.messages.next;
         let batches = message.entries.iter().map(|entry| bytes.cut(entry.batch.clone()));
-        self.append_batches(&entries, batches, |express, entry| {
+        self.append_batches(&mut entries, batches, |express, entry| {
             express.messages.asked.ask(Question { connection, request: key, entry })
         })?;
         let timeout_ms = if message.timeout_ms == 0 { TIMEOUT_MS_DEFAULT } else { message.timeout_ms.min(TIMEOUT_MS_MAX) };
@@ -363,14 +363,10 @@ impl Express {
         are_distinct(&entries).then_some(entries)
     }
 
-    pub(super) fn message_appended(&mut self, Told { ticket, outcome, log_start }: Told) {
-        let Question { request: key, entry, .. } = self.messages.asked.answered(ticket);
+    pub(super) fn message_appended(&mut self, told: Told) {
+        let Question { request: key, entry, .. } = self.messages.asked.answered(told.ticket);
         let Some(begun) = self.messages.begun.get_mut(&key) else { return };
-        let entry = &mut begun.entries[entry];
-        if entry.outcome.is_none() {
-            (entry.outcome, entry.log_start) = (Some(outcome), log_start);
-            begun.missing -= 1;
-        }
+        begun.missing -= usize::from(begun.entries[entry].hear(&mut self.links, told));
         if begun.missing == 0 {
             self.messages.done.push(key);
         }

@@ -33,6 +33,7 @@ mod reading;
 mod refusal;
 mod sending;
 mod sorting;
+mod steps;
 #[cfg(test)]
 mod tests;
 
@@ -44,6 +45,7 @@ pub use refusal::{Outcome, Refusal};
 
 use crate::io::sockets::Sockets;
 use crate::kafka::{FetchRequest, ProduceRequest};
+use crate::log::partition::Mark;
 use crate::net::{ConnectionNumber, Net, NetEvent};
 use crate::store::{Event, Now, ReadError, Store};
 use crate::times::Times;
@@ -277,8 +279,11 @@ impl Express {
     }
 
     fn tell_asker(&mut self, store: &Store, partition: u32, ticket: u64, outcome: Outcome) {
-        let log_start = store.partition(partition).map_or(0, |partition| partition.log_start);
-        let told = Told { ticket, outcome, log_start };
+        let state = store.partition(partition);
+        let log_start = state.map_or(0, |state| state.log_start);
+        let is_last = |stable: &Mark| matches!(&outcome, Outcome::Stored(ack) if !ack.is_duplicate && ack.next == stable.offset);
+        let end_position = state.map(|state| state.stable).filter(is_last).map(|stable| stable.position);
+        let told = Told { ticket, outcome, log_start, end_position };
         if asker_of(ticket) == self.links.own {
             self.appended(told);
         } else {

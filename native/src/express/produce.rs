@@ -4,9 +4,11 @@ use super::answer::Answer;
 use super::asked::{is_of_message, Question};
 use super::budget::Share;
 use super::client::{Client, Request};
+use super::links::Links;
 use super::mailbox::Told;
 use super::orders::{PartitionOrder, ProduceOrder};
 use super::refusal::{Outcome, Refusal};
+use super::steps::Sent;
 use super::Express;
 use crate::codec::masked::Masked;
 use crate::kafka::{write_produce_answer, ProduceRequest, Stored};
@@ -43,9 +45,22 @@ pub struct Entry {
     is_log_append_time: bool,
     pub outcome: Option<Outcome>,
     pub log_start: u64,
+    sent: Sent,
 }
 
 impl Entry {
+    /// False: its time was over before.
+    pub(super) fn hear(&mut self, links: &mut Links, Told { outcome, log_start, end_position, .. }: Told) -> bool {
+        if let Some(position) = end_position {
+            links.to(self.shard).steps.ended(self.handle, self.sent, position);
+        }
+        let is_news = self.outcome.is_none();
+        if is_news {
+            (self.outcome, self.log_start) = (Some(outcome), log_start);
+        }
+        is_news
+    }
+
     /// For TypeScript: what became of it, and the log start there.
     pub fn told(&self) -> (Outcome, u64) {
         let mut outcome = self.outcome.clone().expect("all are known");
@@ -112,14 +127,14 @@ impl Express {
         frame: &[u8],
         request: &ProduceRequest,
     ) -> Option<(Produce, Share)> {
-        let entries = self.entries_of(frame, request)?;
+        let mut entries = self.entries_of(frame, request)?;
         let records_size: usize = request.partitions.iter().filter_map(|one| one.records.as_ref().map(Range::len)).sum();
         let outline_size = frame.len() - records_size;
         let share = self.memory.take(outline_size + entries.len() * size_of::<Entry>())?;
         let batches =
             request.partitions.iter().map(|partition| Masked::clear(&frame[partition.records.clone().expect("looked at")]));
         let question = |entry| Question { connection: number, request: request_number, entry };
-        self.append_batches(&entries, batches, |express, entry| express.asked.ask(question(entry)))?;
+        self.append_batches(&mut entries, batches, |express, entry| express.asked.ask(question(entry)))?;
         let mut outline = Vec::with_capacity(outline_size);
         request.write_outline(frame, &mut outline);
         let produce = Produce {
@@ -155,14 +170,14 @@ impl Express {
     /// All batches on their way to their logs, or none: then there is no room.
     pub(super) fn append_batches<'frame>(
         &mut self,
-        entries: &[Entry],
+        entries: &mut [Entry],
         batches: impl Iterator<Item = Masked<'frame>> + Clone,
         ask: impl Fn(&mut Self, usize) -> u64,
     ) -> Option<()> {
         let claims = self.claim_all(entries, batches.clone().map(Masked::size))?;
         for (index, ((batch, claim), entry)) in batches.zip(claims).zip(entries).enumerate() {
             let ticket = ask(self, index);
-            self.links.to(entry.shard).publish(claim, batch, entry.handle, ticket);
+            entry.sent = self.links.to(entry.shard).publish(claim, batch, entry.handle, ticket);
             self.has_appended |= entry.shard == self.links.own;
             self.counters.copied_size += batch.size() as u64;
         }
@@ -173,7 +188,7 @@ impl Express {
     fn claim_all(&mut self, entries: &[Entry], sizes: impl Iterator<Item = usize>) -> Option<Vec<Claim>> {
         let mut claims = Vec::with_capacity(entries.len());
         for (entry, size) in entries.iter().zip(sizes) {
-            let Some(claim) = self.links.to(entry.shard).claim(size) else {
+            let Some(claim) = self.links.to(entry.shard).claim(entry.handle, size) else {
                 entries.iter().zip(claims).for_each(|(entry, claim)| self.links.to(entry.shard).abort(claim));
                 return None;
             };
@@ -187,15 +202,10 @@ impl Express {
         if is_of_message(told.ticket) {
             return self.message_appended(told);
         }
-        let Told { ticket, outcome, log_start } = told;
-        let Question { connection, request, entry } = self.asked.answered(ticket);
+        let Question { connection, request, entry } = self.asked.answered(told.ticket);
         let Some(client) = self.clients.get_mut(&connection) else { return };
         let Some(Request::Produce(produce)) = client.request(request) else { return };
-        let entry = &mut produce.entries[entry];
-        if entry.outcome.is_none() {
-            (entry.outcome, entry.log_start) = (Some(outcome), log_start);
-            produce.missing -= 1;
-        }
+        produce.missing -= usize::from(produce.entries[entry].hear(&mut self.links, told));
         if produce.missing == 0 {
             self.stir(connection);
         }
@@ -267,6 +277,7 @@ pub(super) fn entry_of(place: PartitionOrder, rules: ProduceOrder, batch: Masked
         is_log_append_time: rules.is_log_append_time,
         outcome: None,
         log_start: 0,
+        sent: Sent::default(),
     };
     rules.takes(batch, now).then_some(entry)
 }

@@ -1,11 +1,26 @@
 //! Whole blocks of a buffered file, written around the page cache: a second descriptor with O_DIRECT. Threads write by it, from
-//! memory of theirs (docs/decisions/0023-whole-blocks-go-around-the-page-cache.md).
+//! memory of theirs (docs/decisions/0023-whole-blocks-go-around-the-page-cache.md) or, what lies in step, from where it is (0042).
 
 use super::calls::c_string;
-use super::{FileId, Piece};
+use super::{FileId, Piece, BLOCK_SIZE};
 use std::collections::{HashMap, HashSet};
+use std::ops::Range;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::path::Path;
+
+/// Less is copied: each piece more costs the kernel and the device.
+const IN_PLACE_SIZE_MIN: usize = 16 << 10;
+
+/// The blocks of a piece that the device can read where they lie, if it is written so far behind the start of a block. Empty at its end: none.
+pub(super) fn in_place(piece: Piece, at: usize) -> Range<usize> {
+    let from = at.next_multiple_of(BLOCK_SIZE) - at;
+    let size = piece.size().saturating_sub(from) / BLOCK_SIZE * BLOCK_SIZE;
+    if piece.address() % BLOCK_SIZE == at % BLOCK_SIZE && size >= IN_PLACE_SIZE_MIN {
+        from..from + size
+    } else {
+        piece.size()..piece.size()
+    }
+}
 
 /// Lives on: the Io's thread. A file's second descriptor is open from its first such write until the file closes.
 #[derive(Default)]
@@ -20,7 +35,11 @@ impl Around {
     /// By which a thread is to write these whole blocks. None if the file cannot be written so.
     pub fn descriptor_for(&mut self, file: FileId, descriptor: RawFd, pieces: &[Piece]) -> Option<RawFd> {
         let descriptor = self.descriptor_of(file, descriptor).filter(|_| !self.refused.contains(&file))?;
-        self.staged_size += pieces.iter().map(|piece| piece.size() as u64).sum::<u64>();
+        let mut at = 0;
+        for piece in pieces {
+            self.staged_size += (piece.size() - in_place(*piece, at).len()) as u64;
+            at += piece.size();
+        }
         Some(descriptor)
     }
 

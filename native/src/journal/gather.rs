@@ -11,7 +11,8 @@
 
 use crate::io::{AlignedBuffer, Piece, BLOCK_SIZE};
 
-/// Batches further apart than this in memory start a new run: between neighbours lies only a slot header and padding.
+/// Batches further apart than this in memory start a new run: between neighbours lies only a slot header and padding, and the
+/// lead of the upper one.
 const NEIGHBOUR_GAP: usize = 64;
 
 /// A stretch of memory that holds neighbouring batches of one commit.
@@ -19,6 +20,8 @@ const NEIGHBOUR_GAP: usize = 64;
 struct Run {
     start: Piece,
     size: usize,
+    /// Of its first batch.
+    lead: usize,
 }
 
 impl Run {
@@ -34,9 +37,10 @@ impl Run {
         self.end().div_ceil(BLOCK_SIZE) - self.address() / BLOCK_SIZE
     }
 
-    /// True if `next`, further up in memory, belongs to the same run.
-    fn reaches(&self, next: usize) -> bool {
-        next >= self.end() && next - self.end() <= NEIGHBOUR_GAP
+    /// True if `next`, further up in memory, belongs to the same run. No block is written for a lead alone.
+    fn reaches(&self, next: &Self) -> bool {
+        let is_near = next.address() >= self.end() && next.address() - self.end() <= NEIGHBOUR_GAP + next.lead;
+        is_near && next.address() / BLOCK_SIZE <= self.end().div_ceil(BLOCK_SIZE)
     }
 }
 
@@ -56,11 +60,16 @@ pub struct Gather {
 
 impl Gather {
     pub fn add(&mut self, payload: Piece) {
+        self.add_behind(0, payload);
+    }
+
+    /// Nobody touches `lead` bytes before it.
+    pub fn add_behind(&mut self, lead: usize, payload: Piece) {
         self.payloads.push(payload);
         self.payload_size += payload.size();
         let at = self.place_of(payload.address());
-        let run = Run { start: payload, size: payload.size() };
-        if at > 0 && self.runs[at - 1].reaches(run.address()) {
+        let run = Run { start: payload, size: payload.size(), lead };
+        if at > 0 && self.runs[at - 1].reaches(&run) {
             self.last = at - 1;
             self.join(run);
         } else {
@@ -68,7 +77,7 @@ impl Gather {
             self.last = at;
             self.block_count += run.block_count();
         }
-        if self.runs.get(self.last + 1).is_some_and(|above| self.runs[self.last].reaches(above.address())) {
+        if self.runs.get(self.last + 1).is_some_and(|above| self.runs[self.last].reaches(above)) {
             let above = self.runs.remove(self.last + 1);
             self.block_count -= above.block_count();
             self.join(above);
@@ -244,6 +253,24 @@ mod tests {
         // 64 slots of 352 bytes, one after the other.
         assert_eq!(gather.size(), (64usize * 352).div_ceil(BLOCK_SIZE) * BLOCK_SIZE);
         assert_eq!(gather.piece_bound(), 3);
+    }
+
+    #[test]
+    fn a_lead_is_written_with_its_neighbours_unless_it_holds_a_whole_block_and_a_gap_as_wide_is_not() {
+        let memory = AlignedBuffer::new(64 << 10);
+        let runs = |end: usize, gap: usize, lead: usize| {
+            let (lower, upper) = (memory.piece(32, end - 32), memory.piece(end + gap, 9000));
+            let (mut up, mut down) = (Gather::default(), Gather::default());
+            up.add(lower);
+            up.add_behind(lead, upper);
+            down.add_behind(lead, upper);
+            down.add(lower);
+            assert_eq!((up.size(), up.piece_bound()), (down.size(), down.piece_bound()));
+            up.piece_bound() / 3
+        };
+        assert_eq!(runs(9000, 4096, 4040), 1);
+        assert_eq!(runs(9000, 4096, 4000), 2, "another slot may lie between");
+        assert_eq!(runs(8192, 4096, 4064), 2);
     }
 
     proptest! {

@@ -32,10 +32,10 @@ impl<T> Default for Group<T> {
 }
 
 impl<T> Group<T> {
-    pub fn add(&mut self, entry: Entry, payload: Option<Piece>, tag: T) {
+    pub fn add(&mut self, entry: Entry, payload: Option<Piece>, lead: usize, tag: T) {
         debug_assert_eq!(payload.is_some(), entry.kind == EntryKind::Batch);
         if let Some(payload) = payload {
-            self.gather.add(payload);
+            self.gather.add_behind(lead, payload);
         }
         self.entries.push(entry);
         self.tags.push(tag);
@@ -124,7 +124,7 @@ mod tests {
             memory.bytes_mut()[at..at + batch.len()].copy_from_slice(&batch);
             let id = PartitionId { topic: TopicId([1; 16]), index: index as u32 % 2 };
             let entry = Entry { size: batch.len() as u32, ..Entry::control(EntryKind::Batch, id, 0, 0) };
-            group.add(entry, Some(memory.piece(at, batch.len())), ());
+            group.add(entry, Some(memory.piece(at, batch.len())), 0, ());
             if index % 2 == 0 {
                 deposits.push((index, Deposit { segment: 0, written_from: 0, position: 0, size: batch.len() as u32 }));
             }

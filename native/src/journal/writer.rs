@@ -174,7 +174,16 @@ impl<T> Journal<T> {
     }
 
     /// Lists an entry; its sequence is given here. The payload stays untouched until the tag comes back.
-    pub fn stage(&mut self, mut entry: Entry, payload: Option<Piece>, tag: T) -> u64 {
+    pub fn stage(&mut self, entry: Entry, payload: Option<Piece>, tag: T) -> u64 {
+        self.list(entry, payload, 0, tag)
+    }
+
+    /// As `stage`; `lead` bytes before the batch stay untouched with it.
+    pub fn stage_batch(&mut self, entry: Entry, batch: Piece, lead: usize, tag: T) -> u64 {
+        self.list(entry, Some(batch), lead, tag)
+    }
+
+    fn list(&mut self, mut entry: Entry, payload: Option<Piece>, lead: usize, tag: T) -> u64 {
         let sequence = self.sequence_next;
         self.sequence_next += 1;
         entry.sequence = sequence;
@@ -185,7 +194,7 @@ impl<T> Journal<T> {
             }
             self.groups.push_back(std::mem::take(&mut self.spare));
         }
-        self.groups.back_mut().expect("just made").add(entry, payload, tag);
+        self.groups.back_mut().expect("just made").add(entry, payload, lead, tag);
         sequence
     }
 

@@ -102,6 +102,8 @@ pub struct HotBatch {
 pub struct Append {
     pub ticket: u64,
     pub piece: Piece,
+    /// Bytes right before it that are nobody else's.
+    pub lead: usize,
     pub memory: Memory,
     pub origin: AppendOrigin,
     pub since_ms: u64,

@@ -5,7 +5,7 @@ use super::layout::{
 use super::memory::RingMemory;
 use super::sync::full_fence;
 use super::{ClaimError, RingError};
-use crate::io::{Doorbell, Piece};
+use crate::io::{Doorbell, Piece, BLOCK_SIZE};
 use std::sync::Arc;
 
 /// The producer's side of a ring.
@@ -107,6 +107,14 @@ impl RingWriter {
         }
         let position = self.take(payload_size, STATE_CLAIMED);
         Ok(Claim { position, payload: self.memory.piece_at(position + SLOT_HEADER_SIZE as u64, payload_size) })
+    }
+
+    /// How much more than `size` the next claim has to be for its last `size` bytes to begin at this place within a block.
+    #[must_use]
+    pub fn lead_for(&self, size: usize, in_block: usize) -> usize {
+        let lead_at = |position: u64| in_block.wrapping_sub(position as usize + SLOT_HEADER_SIZE) % BLOCK_SIZE;
+        let lead = lead_at(self.claimed);
+        lead_at(self.claimed + self.pad_before(slot_size(lead + size) as u64))
     }
 
     /// The rest of the data area, if a slot of this size would cross its end.

@@ -8,12 +8,12 @@ use super::scale::Scale;
 use crate::codec::batch::{split_batches, BatchHeader};
 use crate::codec::build::BatchBuilder;
 use crate::io::sim::Random;
-use crate::io::AlignedBuffer;
+use crate::io::{AlignedBuffer, BLOCK_SIZE};
 use crate::journal::entry::Durability;
 use crate::log::ids::{PartitionId, TopicId};
 use crate::log::partition::{Ack, AppendOrigin};
 use crate::ring::ClaimError;
-use crate::store::{AppendError, Control, Event, HandoverStep, OpenError};
+use crate::store::{flags_of_lead, AppendError, Control, Event, HandoverStep, OpenError};
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
@@ -299,10 +299,12 @@ impl Workload {
 
     fn offer(&mut self, life: &mut Life, id: PartitionId, handle: u32, content: Content, bytes: &[u8]) {
         let ticket = self.ticket(Asked::Append { id, content });
-        match life.ring.claim(bytes.len()) {
+        // As of a batch that lies in step.
+        let lead = if ticket.is_multiple_of(4) { ticket as usize * 977 % BLOCK_SIZE } else { 0 };
+        match life.ring.claim(lead + bytes.len()) {
             Ok(claim) => {
-                claim.payload().write(0, bytes);
-                life.ring.publish(claim, handle, 0, ticket);
+                claim.payload().write(lead, bytes);
+                life.ring.publish(claim, handle, flags_of_lead(lead), ticket);
             }
             Err(ClaimError::TooLarge) => {
                 let mut buffer = AlignedBuffer::new(bytes.len());

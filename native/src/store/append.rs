@@ -27,6 +27,14 @@ const GROUP_MAX: usize = 16;
 /// The flags of a ring slot say who appends.
 const FLAG_COORDINATOR: u32 = 1;
 const FLAG_FOLLOWER: u32 = 2;
+/// Their upper half is its lead: so many bytes of its payload lie before the batch, and mean nothing.
+const LEAD_SHIFT: u32 = 16;
+
+/// Of a slot of the leader's.
+#[must_use]
+pub fn flags_of_lead(lead: usize) -> u32 {
+    u32::from(u16::try_from(lead).expect("less than a block")) << LEAD_SHIFT
+}
 
 /// Segments that wait for their space, and how many get it now.
 #[derive(Default)]
@@ -85,7 +93,9 @@ impl Store {
                 FLAG_FOLLOWER => AppendOrigin::Follower,
                 _ => AppendOrigin::Leader,
             };
-            group.push((slot.target, Append { ticket: slot.ticket, piece: slot.payload, memory, origin, since_ms }));
+            let lead = (slot.flags >> LEAD_SHIFT) as usize;
+            let piece = slot.payload.cut(lead, slot.payload.size() - lead);
+            group.push((slot.target, Append { ticket: slot.ticket, piece, lead, memory, origin, since_ms }));
         }
         let count = group.len();
         if group.windows(2).any(|pair| pair[0].0 != pair[1].0) {
@@ -266,7 +276,7 @@ impl Store {
             };
             after.sequence = self.journal.sequence_next();
             let listed = Listed::Batch { partition: handle, ack, after, memory: append.memory.clone() };
-            self.journal.stage(entry, Some(append.piece), listed);
+            self.journal.stage_batch(entry, append.piece, append.lead, listed);
         }
         let is_assigned = state.epochs.assign(plan.leader_epoch, plan.base as i64).is_ok();
         assert!(is_assigned, "a leader epoch that goes back was refused before");

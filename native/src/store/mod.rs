@@ -35,6 +35,7 @@ mod walk;
 mod witness;
 mod writeback;
 
+pub use append::flags_of_lead;
 pub use control::{Control, NO_TICKET};
 pub use event::{AppendError, Event, FencedBy, Found, ReadBytes, ReadError, StoreError};
 pub use handover::{Handover, HandoverStep};
@@ -406,7 +407,7 @@ impl Store {
     pub fn append(&mut self, partition: u32, ticket: u64, buffer: Rc<AlignedBuffer>, size: usize, origin: AppendOrigin) {
         let piece = buffer.piece(0, size);
         let since_ms = self.now.monotonic_ms;
-        self.offer(partition, Append { ticket, piece, memory: Memory::Owned(buffer), origin, since_ms });
+        self.offer(partition, Append { ticket, piece, lead: 0, memory: Memory::Owned(buffer), origin, since_ms });
     }
 
     /// One round: what completed, what arrived, what may go out. Returns true if there is more to do at once.

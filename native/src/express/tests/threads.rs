@@ -6,10 +6,12 @@ use crate::codec::batch::BatchError;
 use crate::express::orders::PartitionOrder;
 use crate::express::{Link, Links, Mailbox, Outcome};
 use crate::io::sim::{Random, SimDisk};
+use crate::io::BLOCK_SIZE;
+use crate::log::config::LogConfig;
 use crate::ring::OwnedRing;
 use crate::simulation::rig::{small_config, small_log, Rig};
 use crate::simulation::tests::bed::{batch_of, contents_of};
-use crate::store::AppendError;
+use crate::store::{AppendError, Look};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -21,11 +23,15 @@ struct Pair([Bed; 2]);
 
 impl Pair {
     fn seeded(seed: u64) -> Self {
+        Self::sized(seed, RING, small_log())
+    }
+
+    fn sized(seed: u64, ring_size: usize, config: LogConfig) -> Self {
         let mailboxes = [0, 1].map(|_| Arc::new(Mailbox::new().expect("an eventfd")));
         let mut ways_in = [Vec::new(), Vec::new()];
         let links = [0, 1].map(|own| {
             let by_shard = mailboxes.iter().zip(&mut ways_in).map(|(mailbox, ways_in)| {
-                let (ring, reader) = OwnedRing::new(RING, 1).expect("a legal capacity").split();
+                let (ring, reader) = OwnedRing::new(ring_size, 1).expect("a legal capacity").split();
                 ways_in.push(reader);
                 Link::new(ring, Arc::clone(mailbox))
             });
@@ -34,8 +40,7 @@ impl Pair {
         let mut entrances = ways_in.into_iter().zip(mailboxes);
         let beds = links.map(|links| {
             let rig = Rig::over_sim(&SimDisk::seeded(seed), small_config());
-            Bed::linked(rig, seed, SETTINGS, links, entrances.next().expect("one for each"))
-                .with_topic(PARTITIONS as u32, small_log())
+            Bed::linked(rig, seed, SETTINGS, links, entrances.next().expect("one for each")).with_topic(PARTITIONS as u32, config)
         });
         let mut pair = Self(beds);
         let handles = pair.0.each_ref().map(|bed| bed.handles.clone());
@@ -85,6 +90,25 @@ impl Pair {
             contents.extend(more);
         }
     }
+}
+
+#[test]
+fn large_batches_lie_in_step_with_their_segment_on_either_thread_and_again_behind_what_others_wrote() {
+    let mut pair = Pair::sized(1, 2 << 20, LogConfig { segment_size_max: 4 << 20, ..small_log() });
+    let mut clients = pair.0.each_mut().map(Bed::connect);
+    // By which thread, how large, and whether it lies in step. Only the first behind another thread's cannot know.
+    let story =
+        [(0, 50_001, true), (0, 300, false), (0, 60_003, true), (1, 55_555, false), (1, 52_000, true), (0, 51_000, false)];
+    let mut position = 0;
+    for ((thread, size, is_in_step), offset) in story.into_iter().chain([(0, 53_000, true)]).zip(0..) {
+        clients[thread].send(&produce(1, -1, "t", &[(0, batch_of(offset, size))]));
+        pair.produced(&mut clients[thread]);
+        let handle = pair.0[0].handles[0];
+        let Look::Hot(slices) = pair.0[0].store().look(handle, offset, u64::MAX, 1, false) else { panic!("in its ring") };
+        assert_eq!(slices[0].piece.address() % BLOCK_SIZE == position % BLOCK_SIZE, is_in_step, "{offset}");
+        position += slices[0].piece.size();
+    }
+    assert_eq!(pair.contents(0), (0..7).collect::<Vec<_>>());
 }
 
 #[test]

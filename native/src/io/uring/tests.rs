@@ -119,7 +119,7 @@ fn whole_blocks_never_enter_the_page_cache_and_their_descriptor_closes_with_the_
         let shared = SharedFile::open(&path).expect("opens");
         assert!((0..288).all(|page| !shared.is_resident(page * BLOCK, BLOCK_SIZE)));
         assert_eq!(io.around.open_count(), 1);
-        assert_eq!(io.staged_size(), (128 << 10) + (1 << 20));
+        assert_eq!(io.staged_size(), 0, "they lay in step");
         Blocking::new(&mut io).call(Op::Close { file }).expect("closes");
         assert_eq!(io.around.open_count(), 0);
     }
@@ -134,6 +134,33 @@ fn open_for_whole_blocks(bed: &Bed, path: &Path) -> Option<(UringIo, FileId)> {
     })
 }
 
+/// All but a block of it. What goes around the page cache from there is copied, and so counted.
+fn out_of_step(buffer: &AlignedBuffer) -> Piece {
+    buffer.piece(1, buffer.size() - BLOCK_SIZE)
+}
+
+#[test]
+fn of_pieces_in_step_only_the_edges_are_copied() {
+    let bed = Bed::uring();
+    let path = bed.path("f");
+    let Some((mut io, file)) = open_for_whole_blocks(&bed, &path) else { return };
+    let buffer = patterned(1 << 20, 9);
+    // As in a ring: each a block behind the one before it, but for the third, of which all is copied.
+    let (mut pieces, mut expected) = (Vec::new(), Vec::new());
+    for (index, size) in [70_001, 65_000, 50_000, 77_143].into_iter().enumerate() {
+        pieces.push(buffer.piece(expected.len() + index * BLOCK_SIZE + usize::from(index == 2), size));
+        expected.extend_from_slice(pieces[index].bytes());
+    }
+    let fill = Op::Fill { file, position: 0, pieces: pieces.clone(), is_awaited: false };
+    assert_eq!(Blocking::new(&mut io).call(fill), Ok(64 * BLOCK));
+    assert_eq!(Blocking::new(&mut io).call(Op::Deposit { file, position: 64 * BLOCK, pieces }), Ok(64 * BLOCK));
+    // The block that the first two share, and those that the third touches.
+    assert_eq!(io.staged_size(), 2 * (1 + 14) * BLOCK);
+    let shared = SharedFile::open(&path).expect("opens");
+    assert!((0..128).all(|page| !shared.is_resident(page * BLOCK, BLOCK_SIZE)), "the device has refused them");
+    assert!(std::fs::read(&path).expect("reads") == expected.repeat(2));
+}
+
 /// Answers EINVAL to whatever is no number, as a filesystem that takes O_DIRECT when a file is opened, and no write by it.
 fn refusing_descriptor() -> OwnedFd {
     std::fs::File::options().write(true).open("/proc/self/oom_score_adj").expect("opens").into()
@@ -146,17 +173,18 @@ fn whole_blocks_that_are_refused_around_the_page_cache_pass_it() {
     let Some((mut io, file)) = open_for_whole_blocks(&bed, &path) else { return };
     io.around.put_descriptor(file, refusing_descriptor());
     let size = 128 << 10;
-    let buffer = patterned(8 * size, 5);
+    let buffer = patterned(8 * size + BLOCK_SIZE, 5);
+    let whole = out_of_step(&buffer);
     for round in 0..2 {
         for token in round * 4..round * 4 + 4 {
-            let pieces = vec![buffer.piece(token * size, size)];
+            let pieces = vec![whole.cut(token * size, size)];
             io.submit(token as u64, Op::Fill { file, position: (token * size) as u64, pieces, is_awaited: false });
         }
         for completion in finish(&mut io) {
             assert_eq!(completion.result, Ok(size as u64), "{}", completion.token);
         }
     }
-    assert!(std::fs::read(&path).expect("reads") == buffer.bytes());
+    assert!(std::fs::read(&path).expect("reads") == whole.bytes());
     // Those of the first round that had begun; nothing was tried again.
     assert_eq!(io.staged_size(), 2 * size as u64);
     Blocking::new(&mut io).call(Op::Close { file }).expect("closes");
@@ -214,9 +242,10 @@ fn whole_blocks_however_many_leave_threads_for_commits() {
     let path = bed.path("f");
     let Some((mut io, file)) = open_for_whole_blocks(&bed, &path) else { return };
     let (count, size) = (32, 128 << 10);
-    let buffer = patterned(count * size, 7);
+    let buffer = patterned(count * size + BLOCK_SIZE, 7);
+    let whole = out_of_step(&buffer);
     for index in 0..count {
-        let pieces = vec![buffer.piece(index * size, size)];
+        let pieces = vec![whole.cut(index * size, size)];
         io.submit(index as u64, Op::Fill { file, position: (index * size) as u64, pieces, is_awaited: false });
     }
     io.submit(count as u64, Op::Close { file });
@@ -226,5 +255,5 @@ fn whole_blocks_however_many_leave_threads_for_commits() {
     assert_eq!(staged_size, 2 * size as u64, "so many have a thread");
     assert_eq!(completions.last().map(|last| (last.token, last.result)), Some((count as u64, Ok(0))));
     assert_eq!(io.synced_time(), Duration::ZERO, "none of them is a commit");
-    assert!(std::fs::read(&path).expect("reads") == buffer.bytes());
+    assert!(std::fs::read(&path).expect("reads") == whole.bytes());
 }

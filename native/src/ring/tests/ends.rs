@@ -31,6 +31,22 @@ fn a_slot_carries_all_its_fields() {
 }
 
 #[test]
+fn behind_its_lead_a_payload_begins_where_it_was_asked_to_also_where_the_ring_begins_anew() {
+    let (mut writer, mut reader) = ring();
+    for round in 0..500 {
+        let (size, in_block) = (5000 + round * 7, round * 977 % BLOCK_SIZE);
+        let (lead, before) = (writer.lead_for(size, in_block), reader.read_position());
+        let claim = writer.claim(lead + size).unwrap();
+        // Its lead for the ring's beginning may be so much shorter that it fits before the end after all.
+        let is_squeezed = claim.position() == before && CAPACITY - (before as usize % CAPACITY) < size + BLOCK_SIZE + 64;
+        assert!(lead < BLOCK_SIZE && (is_squeezed || (claim.payload().address() + lead) % BLOCK_SIZE == in_block), "{round}");
+        writer.publish(claim, 0, 0, 0);
+        reader.next().unwrap();
+        free_all(&mut reader);
+    }
+}
+
+#[test]
 fn an_empty_payload_is_a_slot() {
     let (mut writer, mut reader) = ring();
     put(&mut writer, 0, 5);
