@@ -8,12 +8,13 @@ use crate::io::BLOCK_SIZE;
 
 /// A lead is up to a block more in ring and journal: for smaller batches that is more than the copy is worth.
 const SIZE_MIN: usize = 48 << 10;
-/// Partitions of one shard that are told apart. Where more are busy, little is written in whole blocks anyway.
+/// Partitions of one shard that are followed, by the rest of their handles: the last one to have a large batch has the place.
 const STEPS_COUNT: usize = 256;
 
 /// Counts that wrap, as a block's size divides their range.
 #[derive(Clone, Copy, Default)]
 struct Step {
+    handle: u32,
     /// Bytes that this thread has sent.
     sent: u16,
     /// What the segment has beside them: by other writers, less what was refused or lies in segments before it.
@@ -42,13 +43,21 @@ impl Steps {
 
     pub fn send(&mut self, handle: u32, size: usize) -> Sent {
         let step = &mut self.0[handle as usize % STEPS_COUNT];
-        step.sent = step.sent.wrapping_add(size as u16);
+        if size >= SIZE_MIN {
+            step.handle = handle;
+        }
+        if step.handle == handle {
+            step.sent = step.sent.wrapping_add(size as u16);
+        }
         Sent(step.sent)
     }
 
     /// That batch ends at this position of its segment. Those that were sent behind it may still be under way.
     pub fn ended(&mut self, handle: u32, Sent(sent): Sent, position: u64) {
-        self.0[handle as usize % STEPS_COUNT].beside = (position as u16).wrapping_sub(sent);
+        let step = &mut self.0[handle as usize % STEPS_COUNT];
+        if step.handle == handle {
+            step.beside = (position as u16).wrapping_sub(sent);
+        }
     }
 }
 
@@ -67,5 +76,14 @@ mod tests {
         }
         assert_eq!(steps.place_of(8, size), Some(0));
         assert_eq!(steps.place_of(7, SIZE_MIN - 1), None);
+    }
+
+    #[test]
+    fn small_batches_of_a_partition_with_the_same_place_disturb_nobody() {
+        let (mut steps, other) = (Steps::default(), 7 + STEPS_COUNT as u32);
+        steps.send(7, SIZE_MIN + 5);
+        let sent = steps.send(other, 100);
+        steps.ended(other, sent, 100);
+        assert_eq!(steps.place_of(7, SIZE_MIN), Some(5));
     }
 }

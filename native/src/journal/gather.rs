@@ -52,8 +52,8 @@ pub struct Gather {
     runs: Vec<Run>,
     /// The run of the last payload: the next one usually continues it.
     last: usize,
-    /// In the order of their entries.
-    payloads: Vec<Piece>,
+    /// In the order of their entries, each behind its lead.
+    payloads: Vec<(usize, Piece)>,
     payload_size: usize,
     block_count: usize,
 }
@@ -65,7 +65,7 @@ impl Gather {
 
     /// Nobody touches `lead` bytes before it.
     pub fn add_behind(&mut self, lead: usize, payload: Piece) {
-        self.payloads.push(payload);
+        self.payloads.push((lead, payload));
         self.payload_size += payload.size();
         let at = self.place_of(payload.address());
         let run = Run { start: payload, size: payload.size(), lead };
@@ -101,9 +101,9 @@ impl Gather {
         self.block_count += run.block_count();
     }
 
-    /// In the order of their entries.
+    /// In the order of their entries, each behind its lead.
     #[must_use]
-    pub fn payloads(&self) -> &[Piece] {
+    pub fn payloads(&self) -> &[(usize, Piece)] {
         &self.payloads
     }
 
@@ -149,7 +149,7 @@ impl Gather {
     /// Instead of a plan: every payload copied to `out`, the commit's whole memory, from `at` on and one behind the other.
     pub fn pack(&self, at: usize, out: &mut [u8]) -> Vec<u32> {
         let mut end = at;
-        let place = |payload: &Piece| {
+        let place = |(_, payload): &(usize, Piece)| {
             let position = end;
             end += payload.size();
             out[position..end].copy_from_slice(payload.bytes());
@@ -162,7 +162,7 @@ impl Gather {
 
     fn payload_positions(&self, run_positions: &[usize]) -> Vec<u32> {
         let mut at = 0;
-        let position_of = |payload: &Piece| {
+        let position_of = |(_, payload): &(usize, Piece)| {
             let address = payload.address();
             let is_inside = self.runs[at].address() <= address && address < self.runs[at].end();
             if !is_inside {

@@ -56,9 +56,9 @@ impl<T> Group<T> {
         let batches = self.entries.iter().enumerate().filter(|(_, entry)| entry.kind == EntryKind::Batch);
         let mut left = deposits.iter().peekable();
         let (mut gather, mut at) = (Gather::default(), 0);
-        for ((index, _), batch) in batches.zip(self.gather.payloads()) {
+        for ((index, _), (lead, batch)) in batches.zip(self.gather.payloads()) {
             let Some((_, deposit)) = left.next_if(|(entry, _)| *entry == index) else {
-                gather.add(*batch);
+                gather.add_behind(*lead, *batch);
                 continue;
             };
             let size = deposit.note_size(batch.size());
@@ -143,6 +143,17 @@ mod tests {
             assert_eq!(group.entries[0].is_deposited, is_smaller);
             assert!(group.size() <= before.0 && (is_smaller || group.gather.piece_bound() == before.1));
         }
+    }
+
+    #[test]
+    fn neighbours_with_leads_stay_one_run_beside_a_deposit() {
+        let mut memory = AlignedBuffer::new(1 << 20);
+        let (mut group, deposits) = group_of(&mut memory, &[400_000]);
+        for index in 0..5 {
+            group.add(group.entries[0], Some(memory.piece(500_000 + index * 53_000, 50_000)), 2990, ());
+        }
+        assert!(group.deposit(&deposits));
+        assert_eq!(group.gather.piece_bound(), 2 * 3, "theirs, and the note's");
     }
 
     #[test]

@@ -33,6 +33,8 @@
 //!  slot:  0 size u32 │ 4 state u32 │ 8 target u32 │ 12 flags u32 │ 16 ticket u64 │ 24 reserved u64 │ 32 payload … │ padding to 32
 //! ```
 //!
+//! What `flags` mean is between the two ends: store/append.rs has those of batches, which may begin within their payload.
+//!
 //! `size` counts payload bytes. Slots lie one behind the other and never cross the end of the data area: a slot of state
 //! PAD fills the rest. HOLE is an aborted claim. The writer of every slot is the producer, until it moves `tail` past it;
 //! then the consumer may stamp the payload, until it moves `head` past it. Behind the tail come the slots from the oldest
