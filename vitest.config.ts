@@ -3,7 +3,7 @@ import { configDefaults, defineConfig } from 'vitest/config';
 
 export default defineConfig({
   test: {
-    include: ['ts/**/*.test.ts', 'test/**/*.test.ts', 'bench/*.test.ts', 'bench/{counts,doors,html,peers,soak}/*.test.ts'],
+    include: ['ts/**/*.test.ts', 'test/**/*.test.ts', 'bench/*.test.ts', 'bench/{counts,doors,html,kafka,peers,soak}/*.test.ts'],
     // Stages of their own: they need a browser, a Python or the right to mount, see vitest.browser.config.ts and its likes.
     exclude: [...configDefaults.exclude, 'test/browser/**', 'test/conformance/**', 'test/disk/**'],
     // One for each core: the default leaves one of two idle while commands and nodes are waited for.

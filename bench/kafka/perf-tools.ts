@@ -1,6 +1,6 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { runJava, type ToolRun } from './java.js';
+import { LastingTool, runJava, type ToolRun } from './java.js';
 
 // Kafka's own perf tools, which drive both brokers.
 
@@ -8,7 +8,7 @@ export interface PerfProduce {
   readonly address: string;
   readonly topic: string;
   readonly count: number;
-  /** So many of them, the first ones, are not in the figures: the client's virtual machine compiles for ten seconds and more. */
+  /** So many of them, the first ones, are not in its rate and latencies: it connects, and partitions get their first files. */
   readonly warmUpCount?: number;
   /** Lines, of which it takes one at random for each record. */
   readonly payloads: string;
@@ -25,14 +25,15 @@ const secondsMax = 600;
 /** Of P1 and P2; idempotence is what the client's default is. */
 const usual = { acks: 'all', 'batch.size': String(64 << 10), 'linger.ms': '5' } as const;
 
-export async function perfProduce(jars: string, wanted: PerfProduce): Promise<PerfProduced> {
+/** Who starts it ends it. */
+export const startProducer = (jars: string) => LastingTool.start(jars, 'org.apache.kafka.tools.ProducerPerformance');
+
+export async function perfProduce(producer: LastingTool, wanted: PerfProduce): Promise<PerfProduced> {
   const { address, topic, count, warmUpCount = 0, payloads, properties } = wanted;
   const settings = Object.entries({ 'bootstrap.servers': address, ...usual, ...properties });
   const args = ['--topic', topic, '--num-records', String(count), '--throughput', '-1', '--payload-file', payloads];
   if (warmUpCount > 0) args.push('--warmup-records', String(warmUpCount));
-  const run = await runJava(
-    jars,
-    'org.apache.kafka.tools.ProducerPerformance',
+  const run = await producer.run(
     [...args, '--command-property', ...settings.map(([key, value]) => `${key}=${value}`)],
     secondsMax,
   );

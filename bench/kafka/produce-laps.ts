@@ -1,7 +1,10 @@
+import { randomUUID } from 'node:crypto';
 import type { Numbers } from '../figure.js';
 import { sleep } from '../scenario.js';
 import { byLap, takeTurns } from '../statistics.js';
 import { serverSeconds, type Used, usedNumbers } from '../used.js';
+import type { LastingTool } from './java.js';
+import { type Counts, type LapLength, Pace } from './pace.js';
 import { perfProduce } from './perf-tools.js';
 import { type Side, spentBy } from './side.js';
 import { createTopic, deleteTopic, recordCounts } from './topics.js';
@@ -9,7 +12,7 @@ import { createTopic, deleteTopic, recordCounts } from './topics.js';
 /** One run of the producer tool into a topic of its own. */
 export interface ProduceLap extends Used {
   readonly recordCount: number;
-  /** Behind the client's warm-up, and for how long that was. */
+  /** Behind its run-up, and for how long that was. */
   readonly recordsPerSecond: number;
   readonly steadySeconds: number;
   readonly p99Ms: number;
@@ -17,18 +20,16 @@ export interface ProduceLap extends Used {
   readonly busiestThreadShare: number;
 }
 
-export interface ProduceLoad {
-  readonly jars: string;
+export interface ProduceLoad extends LapLength {
+  /** The same for all sides. */
+  readonly producer: LastingTool;
   /** On the disk that is measured. */
   readonly directory: string;
   readonly payloads: string;
   readonly partitions: number;
   readonly properties?: Readonly<Record<string, string>>;
-  /** The first run of each side, in which brokers compile. */
-  readonly warmUpCount: number;
-  /** Of which the client warms up for a third: it is a new one each time. */
-  readonly lapSeconds: number;
-  readonly countMax: number;
+  /** The first run of each side, of whose rate nothing is known. */
+  readonly firstCount: number;
   readonly laps: number;
   /** Right before a lap: the state of memory that it is to find. */
   prepare?(): void;
@@ -47,54 +48,39 @@ export const spread = {
 
 const settleMs = 1000;
 
-/** By side, its newest rate: from it follows how many records its next lap has. */
-type Rates = Map<ProduceSide, number>;
+type Paces = ReadonlyMap<ProduceSide, Pace>;
 
-/**
- * Brokers compile for the first time, and so does each client: while it does, it sends a third of what it will. Laps that went by that rate would
- * be over before it is done, the sooner the quicker a side is. So a second, longer run tells the rate of its second half.
- */
-export async function warmUp(sides: readonly ProduceSide[], load: ProduceLoad): Promise<Rates> {
-  const rates: Rates = new Map();
-  for (const side of sides) {
-    const cold = await produceLap(side, load, load.warmUpCount, 0);
-    const count = countOf(load, rate(cold) / 2);
-    rates.set(side, rate(await produceLap(side, load, count, Math.floor(count / 2))));
-  }
-  return rates;
+/** Brokers and client compile. */
+export async function warmUp(sides: readonly ProduceSide[], load: ProduceLoad): Promise<Paces> {
+  const paces = new Map<ProduceSide, Pace>();
+  for (const side of sides) paces.set(side, await Pace.found(load, load.firstCount, (counts) => produceLap(side, load, counts)));
+  return paces;
 }
-
-const countOf = ({ lapSeconds, countMax }: ProduceLoad, recordsPerSecond: number) =>
-  Math.min(Math.ceil(recordsPerSecond * lapSeconds), countMax);
 
 /**
  * Sides take turns, in place of the laps that they have; what was acknowledged has to be there. `others`: a lap of each of those who are
  * measured in another way, and take turns with them.
  */
 export async function measureProduce(
-  sides: readonly ProduceSide[],
+  paces: Paces,
   load: ProduceLoad,
-  rates: Rates,
   others: readonly (() => Promise<void>)[] = [],
 ): Promise<void> {
-  for (const { laps } of sides) laps.splice(0);
-  const turns = sides.map((side) => async () => {
-    const count = countOf(load, rates.get(side) ?? 0);
-    const lap = await produceLap(side, load, count, Math.floor(count / 3));
-    side.laps.push(lap);
-    rates.set(side, rate(lap));
+  for (const { laps } of paces.keys()) laps.splice(0);
+  const turns = [...paces].map(([side, pace]) => async () => {
+    side.laps.push(await pace.wholeLap((counts) => produceLap(side, load, counts)));
   });
   await takeTurns([...turns, ...others], load.laps, (turn) => turn());
 }
 
-async function produceLap(side: ProduceSide, load: ProduceLoad, count: number, warmUpCount: number): Promise<ProduceLap> {
-  const { jars, directory, payloads, partitions, properties = {} } = load;
+async function produceLap(side: ProduceSide, load: ProduceLoad, { count, warmUpCount }: Counts): Promise<ProduceLap> {
+  const { producer, directory, payloads, partitions, properties = {} } = load;
   const { address } = side.broker;
-  const topic = `produced-${side.name}-${side.laps.length}-${count}`;
+  const topic = `produced-${side.name}-${randomUUID()}`;
   await createTopic(address, { name: topic, partitions, configs: side.configs });
   load.prepare?.();
   const { result, ...spent } = await spentBy(side.broker.pid, directory, () =>
-    perfProduce(jars, { address, topic, count, warmUpCount, payloads, properties }),
+    perfProduce(producer, { address, topic, count, warmUpCount, payloads, properties }),
   );
   const stored = (await recordCounts(address, topic, partitions)).reduce((sum, one) => sum + one, 0);
   if (stored !== count) throw new Error(`${side.name} acknowledged ${count} records and has ${stored}`);

@@ -26,7 +26,8 @@ const readySecondsMax = 300;
 /** The folder with the classes of its server and its tools. */
 export function kafkaJars(cache: string): Peer<string> {
   const jars = join(cache, 'kafka');
-  const complaint = fetchJars(folder, jars) ?? runTool('java', ['-version'], { secondsMax: toolSecondsMax });
+  // A whole JDK: kafka/RunAgain.java is compiled as it starts.
+  const complaint = fetchJars(folder, jars) ?? runTool('javac', ['-version'], { secondsMax: toolSecondsMax });
   return complaint === undefined ? { value: jars } : { lacks: `no Kafka: ${complaint}` };
 }
 

@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import type { Numbers } from '../figure.js';
 import { fetchedNumbers, workOf } from '../kafka/copies.js';
-import { type PerfConsumed, perfConsume, perfProduce, writePayloads } from '../kafka/perf-tools.js';
+import { type PerfConsumed, perfConsume, perfProduce, startProducer, writePayloads } from '../kafka/perf-tools.js';
 import { rateRatioUnlessBound, type Side, spentBy, unsynced } from '../kafka/side.js';
 import { createTopic } from '../kafka/topics.js';
 import { startMillrace } from '../node.js';
@@ -67,10 +67,12 @@ async function measure(run: ScenarioRun, { recordSize, partitions }: Written): P
   const theirs: ConsumeSide = { name: 'kafka', broker: kafka.value, configs: {}, laps: [] };
   const payloads = writePayloads(run.directory, recordSize);
   const count = Math.floor((run.isQuick ? quickWrittenSize : writtenSize) / recordSize);
+  const producer = await startProducer(jars.value);
   for (const { broker, configs } of [ours, theirs]) {
     await createTopic(broker.address, { name: topic, partitions, configs });
-    await perfProduce(jars.value, { address: broker.address, topic, count, payloads });
+    await perfProduce(producer, { address: broker.address, topic, count, payloads });
   }
+  producer.end();
   const before = await workOf(node);
   // The first of each finds what was just written, and both sides compile for about half a minute.
   const warmUps = run.isQuick ? 0 : 4;

@@ -2,7 +2,7 @@
 //   node dist/bench/scenarios/kafka-partitions.js --directory DIR --case 2000 --cache DIR [--quick]
 import { join } from 'node:path';
 import type { Numbers } from '../figure.js';
-import { perfProduce, writePayloads } from '../kafka/perf-tools.js';
+import { perfProduce, startProducer, writePayloads } from '../kafka/perf-tools.js';
 import {
   cpuPerMillion,
   measureProduce,
@@ -29,15 +29,15 @@ const quietMs = 2000;
 /** Kafka syncs a file for each partition that it creates. */
 const quickPart = 10;
 
-function loadOf(run: ScenarioRun, jars: string, partitions: number): ProduceLoad {
+async function loadOf(run: ScenarioRun, jars: string, partitions: number): Promise<ProduceLoad> {
   return {
-    jars,
+    producer: await startProducer(jars),
     directory: run.directory,
     payloads: writePayloads(run.directory, recordSize),
     partitions,
     properties: spread,
-    warmUpCount: run.isQuick ? 5000 : 200_000,
-    lapSeconds: run.isQuick ? 2 : 45,
+    firstCount: run.isQuick ? 5000 : 200_000,
+    lapSeconds: run.isQuick ? 1 : 30,
     countMax: 50e6,
     laps: lapsOf(run),
   };
@@ -69,11 +69,11 @@ async function measureBoth(run: ScenarioRun, jars: string, partitions: number): 
   const ours: ProduceSide = { name: 'ours', broker: { pid: node.pid, address: node.kafka }, configs: synced, laps: [] };
   const theirs: ProduceSide = { name: 'kafka', broker: kafka.value, configs: {}, laps: [] };
   const sides = [ours, theirs];
-  const load = loadOf(run, jars, partitions);
-  const rates = await warmUp(sides, load);
+  const load = await loadOf(run, jars, partitions);
+  const paces = await warmUp(sides, load);
   await inEachMode(run.native, run.spinners, async (spinners) => {
     const creations = await measureCreations(run, sides, partitions);
-    await measureProduce(sides, load, rates);
+    await measureProduce(paces, load);
     printFigure('kafka-partitions', run.case, {
       spinners,
       ack: guarantees.fsync,
@@ -84,6 +84,7 @@ async function measureBoth(run: ScenarioRun, jars: string, partitions: number): 
       ...comparedCreations(creations),
     });
   });
+  load.producer.end();
   await Promise.all([node.end(), kafka.value.end()]);
 }
 
@@ -113,9 +114,9 @@ function comparedCreations([ours = [], theirs = []]: readonly (readonly Creation
 /** Ours alone: that so many work, and what memory each takes. */
 async function measureMany(run: ScenarioRun, jars: string, partitions: number): Promise<void> {
   const node = await startMillrace(join(run.directory, 'data'));
-  const { payloads } = loadOf(run, jars, partitions);
+  const { producer, payloads } = await loadOf(run, jars, partitions);
   const count = partitions * 10;
-  const produce = (topic: string) => perfProduce(jars, { address: node.kafka, topic, count, payloads, properties: spread });
+  const produce = (topic: string) => perfProduce(producer, { address: node.kafka, topic, count, payloads, properties: spread });
   // Rings and heaps are touched by work, not by partitions.
   await createTopic(node.kafka, { name: 'few', partitions: 8, configs: synced });
   await produce('few');
@@ -140,6 +141,7 @@ async function measureMany(run: ScenarioRun, jars: string, partitions: number): 
     records_missing: count - counts.reduce((sum, one) => sum + one, 0),
     partitions_used: counts.filter((one) => one > 0).length,
   });
+  producer.end();
   await node.end();
 }
 

@@ -1,9 +1,10 @@
 // P1, P2, P4: Kafka's own producer tool against our Kafka door and against Apache Kafka, acks=all, batches of 64 KiB.
 //   node dist/bench/scenarios/kafka-produce.js --directory DIR --case "100 B" --cache DIR [--quick]
+import { statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Numbers } from '../figure.js';
 import { producedNumbers, workOf } from '../kafka/copies.js';
-import { writePayloads } from '../kafka/perf-tools.js';
+import { startProducer, writePayloads } from '../kafka/perf-tools.js';
 import {
   cpuPerMillion,
   measureProduce,
@@ -24,10 +25,8 @@ import { lapsOf, printFigure, printLack, type ScenarioRun, scenarioRun } from '.
 import { inEachMode } from '../spinners.js';
 import { ratiosByLap } from '../statistics.js';
 
-/** Of the disk, for a lap of one side. */
-const lapSizeMax = 9 * 2 ** 30;
 const quickFillSize = 1 << 30;
-const quickWarmUpSize = 16 << 20;
+const quickFirstSize = 16 << 20;
 
 interface Load {
   readonly scenario: 'kafka-produce' | 'kafka-produce-synced';
@@ -38,8 +37,8 @@ interface Load {
   readonly peer: string;
   /** What the row asks of the rate. */
   readonly rateEnough: number;
-  /** About as many bytes as the slowest side takes in half a minute. */
-  readonly warmUpSize: number;
+  /** About as many bytes as the slowest side takes in some seconds. */
+  readonly firstSize: number;
 }
 
 const usual = {
@@ -49,7 +48,7 @@ const usual = {
   theirs: {},
   peer: 'Apache Kafka: page cache, 1 of 1 replicas',
   rateEnough: 0.95,
-  warmUpSize: 1 << 30,
+  firstSize: 1 << 28,
 } as const;
 const bothSynced = {
   scenario: 'kafka-produce-synced',
@@ -58,7 +57,7 @@ const bothSynced = {
   theirs: synced,
   peer: 'Apache Kafka with flush.messages=1: stable media, 1 of 1 replicas',
   rateEnough: 5,
-  warmUpSize: 1 << 28,
+  firstSize: 1 << 27,
 } as const;
 
 const loads = new Map<string, Load>([
@@ -85,6 +84,12 @@ async function otherLogsOf(run: ScenarioRun, { scenario, recordSize, memory }: L
   return memory === 'full' ? noOtherLogs : startOtherLogs(run, { recordSize, isSynced: scenario === 'kafka-produce-synced' });
 }
 
+/** Half of what is free: a node refuses records long before its disk is full. */
+function lapSizeMax(directory: string): number {
+  const { bavail, bsize } = statfsSync(directory);
+  return (bavail * bsize) / 2;
+}
+
 async function measure(run: ScenarioRun, load: Load): Promise<void> {
   const { scenario, recordSize, partitions } = load;
   const jars = kafkaJars(run.cache);
@@ -100,20 +105,20 @@ async function measure(run: ScenarioRun, load: Load): Promise<void> {
   const theirs: ProduceSide = { name: 'kafka', broker: kafka.value, configs: load.theirs, laps: [] };
   const sides = [ours, unsyncedSide, theirs] as const;
   const produceLoad: ProduceLoad = {
-    jars: jars.value,
+    producer: await startProducer(jars.value),
     directory: run.directory,
     payloads: writePayloads(run.directory, recordSize),
     partitions,
     ...(memory.prepare === undefined ? {} : { prepare: memory.prepare }),
-    warmUpCount: Math.ceil((run.isQuick ? quickWarmUpSize : load.warmUpSize) / (recordSize + 100)),
-    lapSeconds: run.isQuick ? 2 : 45,
-    countMax: Math.floor(lapSizeMax / recordSize),
+    firstCount: Math.ceil((run.isQuick ? quickFirstSize : load.firstSize) / (recordSize + 100)),
+    lapSeconds: run.isQuick ? 1 : 30,
+    countMax: Math.floor(lapSizeMax(run.directory) / recordSize),
     laps: lapsOf(run),
   };
-  const rates = await warmUp(sides, produceLoad);
+  const paces = await warmUp(sides, produceLoad);
   await inEachMode(run.native, run.spinners, async (spinners) => {
     const others = await otherLogsOf(run, load);
-    await measureProduce(sides, produceLoad, rates, others.turns);
+    await measureProduce(paces, produceLoad, others.turns);
     printFigure(scenario, run.case, {
       spinners,
       ack: guarantees.fsync,
@@ -126,6 +131,7 @@ async function measure(run: ScenarioRun, load: Load): Promise<void> {
     });
     await others.end();
   });
+  produceLoad.producer.end();
   await Promise.all([node.end(), kafka.value.end()]);
 }
 

@@ -1,0 +1,17 @@
+import java.io.BufferedReader;
+import java.io.InputStreamReader;
+import java.lang.reflect.Method;
+import java.nio.charset.StandardCharsets;
+
+/** Runs a program once for each line that comes, whose words are its arguments, and says a given word behind each run: see java.ts. */
+public final class RunAgain {
+  public static void main(String[] given) throws Exception {
+    Method program = Class.forName(given[0]).getMethod("main", String[].class);
+    BufferedReader lines = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
+    System.out.println(given[1]);
+    for (String line = lines.readLine(); line != null; line = lines.readLine()) {
+      program.invoke(null, (Object) line.split("\t"));
+      System.out.println(given[1]);
+    }
+  }
+}
