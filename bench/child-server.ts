@@ -13,6 +13,11 @@ process.on('exit', () => {
   for (const child of running) child.kill('SIGKILL');
 });
 
+export function killAtExit(child: ChildProcess): void {
+  running.add(child);
+  child.on('exit', () => running.delete(child));
+}
+
 /** A process that serves, in a group with the scenario that started it. */
 export interface Server {
   readonly pid: number;
@@ -44,8 +49,8 @@ export async function startServer({
 }: ServerCommand): Promise<Server> {
   const begin = performance.now();
   const child = spawn(file, args, { stdio: ['ignore', 'pipe', 'pipe'], env: env ?? usualEnvironment(), cwd: directory });
-  running.add(child);
-  const exited = once(child, 'exit').finally(() => running.delete(child));
+  killAtExit(child);
+  const exited = once(child, 'exit');
   let said = '';
   const ready = new Promise<{ line: string; ms: number }>((resolve) => {
     for (const stream of [child.stdout, child.stderr]) {

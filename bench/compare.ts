@@ -81,7 +81,7 @@ const costs = /_(s|ms|us|kib|mib|per_(gb|million|thousand|mb|byte|batch|commit))
 const tails = /_(p99|max)_/;
 
 /** How late the clients were and what they took, how many laps there were, how many of them all sides bore, and how many the host stopped. */
-const ofBench = /_behind_|_client_per_|^laps|_laps_stopped$/;
+const ofBench = /_behind_|_client_per_|^laps|_laps_(stopped|too_short)$/;
 
 /** Of what has a target its bound says it, of what is ours its unit. What peers and the bench itself do is nobody's progress. */
 function betterOf({ targets, shown, laps }: Result, metric: string): 'more' | 'less' | undefined {

@@ -1,5 +1,6 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { killAtExit } from '../child-server.js';
 import { cpuSecondsOf, threadTimesOf } from '../processes.js';
 
 /** What a program of Kafka's said, and what it took. */
@@ -57,7 +58,6 @@ export class LastingTool {
     return this.#watch(secondsMax);
   }
 
-  /** It ends with its input, so with this process at the latest. */
   end(): void {
     this.#java.endInput();
   }
@@ -76,6 +76,9 @@ class Java {
 
   constructor(jars: string, args: readonly string[]) {
     this.#child = spawn('java', [...virtualMachine, '-Xms512m', '-Xmx512m', '-cp', `${jars}/*`, ...args]);
+    killAtExit(this.#child);
+    // It has ended: whoever watches tells what it said.
+    this.#child.stdin.on('error', () => undefined);
     for (const stream of [this.#child.stdout, this.#child.stderr]) {
       stream.setEncoding('utf8').on('data', (text: string) => {
         this.#said = (this.#said + text).slice(-saidSizeMax);
@@ -103,6 +106,7 @@ class Java {
 
   /** What it said and took from now until then. Rejects if it ends before. */
   async watchUntil(isOver: (said: string) => boolean, secondsMax: number): Promise<ToolRun> {
+    if (this.#hasEnded) throw this.#failure();
     const watch = new Watch(this.#child.pid ?? 0);
     const watching = setInterval(() => watch.look(), watchIntervalMs);
     const limit = setTimeout(() => this.#child.kill('SIGKILL'), secondsMax * 1000);
@@ -110,10 +114,14 @@ class Java {
     watch.look();
     clearInterval(watching);
     clearTimeout(limit);
-    const said = this.#said;
+    if (!isOver(this.#said)) throw this.#failure();
+    const lines = this.#said.trim().split('\n');
     this.#said = '';
-    if (!isOver(said)) throw new Error(`java ended with ${this.#child.exitCode ?? this.#child.signalCode}: ${said.slice(-2000)}`);
-    return { lines: said.trim().split('\n'), ...watch.spent() };
+    return { lines, ...watch.spent() };
+  }
+
+  #failure(): Error {
+    return new Error(`java ended with ${this.#child.exitCode ?? this.#child.signalCode}: ${this.#said.slice(-2000)}`);
   }
 }
 

@@ -27,7 +27,7 @@ test('a lap of a side that became quicker is taken again, one of a side that bec
   const side = sideAt(1000);
   const pace = await Pace.found(length, 30_000, side.run);
   side.recordsPerSecond = 2000;
-  expect((await pace.wholeLap(side.run)).steadySeconds).toBeCloseTo(32.5);
+  expect(await pace.wholeLap(side.run)).toMatchObject({ steadySeconds: expect.closeTo(32.5), tooShortCount: 1 });
   side.recordsPerSecond = 1000;
   await pace.wholeLap(side.run);
   expect(side.runs.map(Math.floor)).toEqual([30, 16, 32, 65]);

@@ -17,6 +17,9 @@ interface Timed {
   readonly steadySeconds: number;
 }
 
+/** With the number of those that it was taken in place of: they were the side's quickest. */
+export type Whole<Lap> = Lap & { readonly tooShortCount: number };
+
 /** Shares of a lap's length. */
 const [runUpShare, marginShare, warmUpRunShare] = [1 / 15, 1 / 12, 1 / 3];
 
@@ -40,13 +43,13 @@ export class Pace {
   }
 
   /** One that was over too soon is taken again, with more records. */
-  async wholeLap<Lap extends Timed>(run: (counts: Counts) => Promise<Lap>): Promise<Lap> {
+  async wholeLap<Lap extends Timed>(run: (counts: Counts) => Promise<Lap>): Promise<Whole<Lap>> {
     const { lapSeconds, countMax } = this.#length;
     const shares = runUpShare + 1 + marginShare;
-    for (;;) {
+    for (let tooShortCount = 0; ; tooShortCount++) {
       const count = this.#countFor(shares);
       const lap = this.#noted(await run({ count, warmUpCount: Math.floor((count * runUpShare) / shares) }));
-      if (lap.steadySeconds >= lapSeconds || count === countMax) return lap;
+      if (lap.steadySeconds >= lapSeconds || count === countMax) return { ...lap, tooShortCount };
     }
   }
 

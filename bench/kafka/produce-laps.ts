@@ -1,16 +1,16 @@
 import { randomUUID } from 'node:crypto';
 import type { Numbers } from '../figure.js';
-import { sleep } from '../scenario.js';
+import { freeSizeOf, untilFreed } from '../free-space.js';
 import { byLap, takeTurns } from '../statistics.js';
 import { serverSeconds, type Used, usedNumbers } from '../used.js';
 import type { LastingTool } from './java.js';
-import { type Counts, type LapLength, Pace } from './pace.js';
+import { type Counts, type LapLength, Pace, type Whole } from './pace.js';
 import { perfProduce } from './perf-tools.js';
 import { type Side, spentBy } from './side.js';
 import { createTopic, deleteTopic, recordCounts } from './topics.js';
 
 /** One run of the producer tool into a topic of its own. */
-export interface ProduceLap extends Used {
+interface ProduceRun extends Used {
   readonly recordCount: number;
   /** Behind its run-up, and for how long that was. */
   readonly recordsPerSecond: number;
@@ -19,6 +19,8 @@ export interface ProduceLap extends Used {
   /** Of the client. */
   readonly busiestThreadShare: number;
 }
+
+export type ProduceLap = Whole<ProduceRun>;
 
 export interface ProduceLoad extends LapLength {
   /** The same for all sides. */
@@ -46,8 +48,6 @@ export const spread = {
   'batch.size': String(16 << 10),
 } as const;
 
-const settleMs = 1000;
-
 type Paces = ReadonlyMap<ProduceSide, Pace>;
 
 /** Brokers and client compile. */
@@ -73,7 +73,7 @@ export async function measureProduce(
   await takeTurns([...turns, ...others], load.laps, (turn) => turn());
 }
 
-async function produceLap(side: ProduceSide, load: ProduceLoad, { count, warmUpCount }: Counts): Promise<ProduceLap> {
+async function produceLap(side: ProduceSide, load: ProduceLoad, { count, warmUpCount }: Counts): Promise<ProduceRun> {
   const { producer, directory, payloads, partitions, properties = {} } = load;
   const { address } = side.broker;
   const topic = `produced-${side.name}-${randomUUID()}`;
@@ -85,8 +85,7 @@ async function produceLap(side: ProduceSide, load: ProduceLoad, { count, warmUpC
   const stored = (await recordCounts(address, topic, partitions)).reduce((sum, one) => sum + one, 0);
   if (stored !== count) throw new Error(`${side.name} acknowledged ${count} records and has ${stored}`);
   await deleteTopic(address, topic);
-  // Files go after the answer.
-  await sleep(settleMs);
+  await untilFreed(() => freeSizeOf(directory));
   const { recordsPerSecond, p99Ms, busiestThreadShare } = result;
   const steadySeconds = (count - warmUpCount) / recordsPerSecond;
   return { ...spent, client: result, recordCount: count, recordsPerSecond, steadySeconds, p99Ms, busiestThreadShare };
@@ -102,6 +101,7 @@ export function numbersOf({ name, laps }: ProduceSide): Numbers {
     [`${name}_records_per_s`]: byLap(laps, rate),
     [`${name}_krecords_per_s`]: byLap(laps, (lap) => rate(lap) / 1000),
     [`${name}_steady_s`]: byLap(laps, ({ steadySeconds }) => steadySeconds),
+    [`${name}_laps_too_short`]: laps.reduce((sum, { tooShortCount }) => sum + tooShortCount, 0),
     [`${name}_cpu_per_million`]: byLap(laps, cpuPerMillion),
     ...usedNumbers(name, laps, 'million', millions),
     [`${name}_p99_ms`]: byLap(laps, ({ p99Ms }) => p99Ms),

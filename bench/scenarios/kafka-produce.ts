@@ -1,8 +1,8 @@
 // P1, P2, P4: Kafka's own producer tool against our Kafka door and against Apache Kafka, acks=all, batches of 64 KiB.
 //   node dist/bench/scenarios/kafka-produce.js --directory DIR --case "100 B" --cache DIR [--quick]
-import { statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Numbers } from '../figure.js';
+import { freeSizeOf } from '../free-space.js';
 import { producedNumbers, workOf } from '../kafka/copies.js';
 import { startProducer, writePayloads } from '../kafka/perf-tools.js';
 import {
@@ -84,12 +84,6 @@ async function otherLogsOf(run: ScenarioRun, { scenario, recordSize, memory }: L
   return memory === 'full' ? noOtherLogs : startOtherLogs(run, { recordSize, isSynced: scenario === 'kafka-produce-synced' });
 }
 
-/** Half of what is free: a node refuses records long before its disk is full. */
-function lapSizeMax(directory: string): number {
-  const { bavail, bsize } = statfsSync(directory);
-  return (bavail * bsize) / 2;
-}
-
 async function measure(run: ScenarioRun, load: Load): Promise<void> {
   const { scenario, recordSize, partitions } = load;
   const jars = kafkaJars(run.cache);
@@ -112,7 +106,8 @@ async function measure(run: ScenarioRun, load: Load): Promise<void> {
     ...(memory.prepare === undefined ? {} : { prepare: memory.prepare }),
     firstCount: Math.ceil((run.isQuick ? quickFirstSize : load.firstSize) / (recordSize + 100)),
     lapSeconds: run.isQuick ? 1 : 30,
-    countMax: Math.floor(lapSizeMax(run.directory) / recordSize),
+    // A node refuses records before its disk is full.
+    countMax: Math.floor(freeSizeOf(run.directory) / 2 / recordSize),
     laps: lapsOf(run),
   };
   const paces = await warmUp(sides, produceLoad);

@@ -1,0 +1,15 @@
+import { expect, test } from 'vitest';
+import { untilFreed } from './free-space.js';
+
+test.each([
+  { sizes: [10, 10, 99], waits: 1 },
+  { sizes: [10, 12, 15, 15, 99], waits: 3 },
+  { sizes: [10, 12, 11, 99], waits: 2 },
+])('it is waited for as long as more becomes free: $sizes', async ({ sizes, waits }) => {
+  let waited = 0;
+  await untilFreed(
+    () => sizes[waited] ?? 0,
+    async () => void waited++,
+  );
+  expect(waited).toBe(waits);
+});
