@@ -27,10 +27,11 @@ test('a lap of a side that became quicker is taken again, one of a side that bec
   const side = sideAt(1000);
   const pace = await Pace.found(length, 30_000, side.run);
   side.recordsPerSecond = 2000;
-  expect(await pace.wholeLap(side.run)).toMatchObject({ steadySeconds: expect.closeTo(32.5), tooShortCount: 1 });
+  expect(await pace.wholeLap(side.run)).toMatchObject({ steadySeconds: expect.closeTo(35), tooShortCount: 1 });
   side.recordsPerSecond = 1000;
   await pace.wholeLap(side.run);
-  expect(side.runs.map(Math.floor)).toEqual([30, 16, 32, 65]);
+  await pace.wholeLap(side.run);
+  expect(side.runs).toEqual([30, 17.5, 35, 70, 35].map((seconds) => expect.closeTo(seconds)));
 });
 
 test('a lap with as many records as there is room for counts, though it is short', async () => {

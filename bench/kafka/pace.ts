@@ -21,12 +21,12 @@ interface Timed {
 export type Whole<Lap> = Lap & { readonly tooShortCount: number };
 
 /** Shares of a lap's length. */
-const [runUpShare, marginShare, warmUpRunShare] = [1 / 15, 1 / 12, 1 / 3];
+const [runUpShare, marginShare, warmUpRunShare] = [1 / 15, 1 / 6, 1 / 3];
 
 /** Kafka's tool is told how many records to send, not for how long: this makes counts of times, for one side. */
 export class Pace {
   readonly #length: LapLength;
-  /** The highest so far: a lap that takes longer than it has to is cheaper than one that is taken again. */
+  /** The newest. The highest would be that of a short run, which the page cache took at twice the rate of the disk. */
   #recordsPerSecond = 0;
 
   private constructor(length: LapLength) {
@@ -54,7 +54,7 @@ export class Pace {
   }
 
   #noted<Lap extends Timed>(lap: Lap): Lap {
-    this.#recordsPerSecond = Math.max(this.#recordsPerSecond, lap.recordsPerSecond);
+    this.#recordsPerSecond = lap.recordsPerSecond;
     return lap;
   }
 
