@@ -110,6 +110,7 @@ describe('bytes', () => {
         const sums = sumsOf(batches);
         expect(sums.length).toBeGreaterThanOrEqual(2);
         expect(sumsOf(await webSocketBatches(node.gateway, topic))).toEqual(sums);
+        expect(sumsOf(await readByKcat(topic))).toEqual(sums);
         for (const version of [4, 11, 12, 13, 18]) expect(sumsOf(await kafkaBatches(topic, version))).toEqual(sums);
         seen.push({ topic, sums });
       }
@@ -138,6 +139,12 @@ describe('bytes', () => {
     return messages.flatMap((message) =>
       message.ok && message.value.body === 'produce' ? message.value.produce.entries.map(({ batch }) => batch) : [],
     );
+  }
+
+  async function readByKcat(topic: string): Promise<readonly Uint8Array[]> {
+    wiretap.answers.length = 0;
+    await kcatRead(wiretap.address, topic);
+    return wiretap.fetchedBatches;
   }
 
   async function kafkaBatches(topic: string, version: number): Promise<readonly Uint8Array[]> {

@@ -1,3 +1,5 @@
+import { statSync } from 'node:fs';
+import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { connect } from '../../ts/sdk/node/index.js';
@@ -6,6 +8,7 @@ import { offsetForLeaderEpoch } from '../../ts/wire/kafka/schema/23-offset-for-l
 import { newDirectory } from '../log/directory.js';
 import { startNode } from '../node/process.mjs';
 import { testClient } from './client-suite.js';
+import type { Driver } from './driver.js';
 import { openJava } from './java.js';
 import { createTopic, newNode } from './kafka-clients.js';
 import { Wiretap } from './wiretap.js';
@@ -81,6 +84,30 @@ test('anomaly 28: a consumer that outlives its node asks where the epoch of its 
   await expect.poll(values, { timeout: 30_000 }).toEqual(['before', 'after']);
   expect(wiretap.asked).toContain(offsetForLeaderEpoch.key);
   wiretap.close();
+  await second.kill('SIGKILL');
+});
+
+test('anomaly 28: a consumer that has read what the log lost goes back to where they parted, and skips nothing', async () => {
+  const [data, lost] = [join(await newDirectory(), 'data'), join(await newDirectory(), 'data')];
+  const of = { topic: 'parted', partition: 0 };
+  const send = (java: Driver, ...values: readonly string[]) =>
+    java.ask('produce', { ...of, records: values.map((value) => ({ timestamp: 1, key: null, value, headers: [] })) });
+  const first = await startNode(lost);
+  await createTopic(first.gateway, of.topic);
+  const before = await open(first.kafka);
+  await send(before, 'kept');
+  // What a power cut leaves of a topic that is not synced: the beginning of a life.
+  process.kill(first.pid, 'SIGSTOP');
+  await cp(lost, data, { recursive: true, filter: (path) => !statSync(path).isSocket() });
+  process.kill(first.pid, 'SIGCONT');
+  await send(before, 'lost', 'lost too');
+  expect(await before.ask('read', { ...of, from: 'epoch', at: 1 })).toMatchObject([{ value: 'lost' }, { value: 'lost too' }]);
+  await first.kill('SIGKILL');
+  const second = await startNode(data);
+  const behind = await open(second.kafka);
+  await send(behind, 'a', 'b', 'c');
+  const read = await behind.ask('read', { ...of, from: 'epoch', at: 3 });
+  expect(read).toMatchObject([{ offset: 1, value: 'a' }, { value: 'b' }, { value: 'c' }]);
   await second.kill('SIGKILL');
 });
 

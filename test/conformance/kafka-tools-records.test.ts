@@ -2,6 +2,7 @@ import type { ChildProcessWithoutNullStreams } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { connect } from '../../ts/sdk/node/index.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../log/directory.js';
 import { killAll, type RunningNode, startNode } from '../node/process.mjs';
 import { createTopic, headerOf, kcat, kcatRead, newNode, webSocketBatches } from './kafka-clients.js';
@@ -53,6 +54,36 @@ describe('kafka-console-producer, kafka-console-consumer', () => {
     await createTopic(node.gateway, 'silent');
     const from = ['--topic', 'silent', '--from-beginning', '--timeout-ms', '1000', '--isolation-level', 'read_committed'];
     expect(await tools.printed('kafka-console-consumer', from)).toBe('');
+  });
+
+  test('a group that is moved to a time reads from there', async () => {
+    await createTopic(node.gateway, 'timed');
+    const client = await connect(node.gateway);
+    const producer = client.producer();
+    const days = ['2020-01-01', '2020-01-03', '2020-01-05'];
+    await Promise.all(days.map((value) => producer.send({ topic: 'timed', value, timestamp: Date.parse(value) })));
+    await client.close();
+    const of = ['--group', 'timed', '--topic', 'timed'];
+    await tools.printed('kafka-consumer-groups', [
+      '--reset-offsets',
+      ...of,
+      '--to-datetime',
+      '2020-01-02T00:00:00.000Z',
+      '--execute',
+    ]);
+    const read = await tools.printed('kafka-console-consumer', [...of, '--max-messages', '2', '--timeout-ms', '40000']);
+    expect(read.trim().split('\n')).toEqual(days.slice(1));
+  });
+
+  test('a topic that is not there, where none is made by itself', async () => {
+    const strict = new KafkaTools((await newNode(['--auto-create-topics-enable', 'false'])).kafka);
+    const produced = await strict.run(
+      'kafka-console-producer',
+      ['--topic', 'nowhere', '--max-block-ms', '2000', '--sync'],
+      'a\n',
+    );
+    expect(produced).toMatchObject({ code: 1, errors: expect.stringContaining('Topic nowhere not present in metadata') });
+    expect(await strict.refused('kafka-get-offsets', ['--topic', 'nowhere'])).toContain('Could not match any topic-partitions');
   });
 });
 
