@@ -12,6 +12,14 @@ test('more than a tenth is worth a word', () => {
   expect(disturbanceWords({ stolenShare: 0.1, othersShare: 0.5 })).toBe('OTHERS HAD 60 % OF THE MACHINE');
 });
 
+test('what our own disk took is no disturbance, and a rest that was worse than the whole adds none', () => {
+  expect(disturbanceWords({ stolenShare: 0.14, stolenAtRestShare: 0.01, othersShare: 0.02 })).toBeUndefined();
+  expect(disturbanceWords({ stolenShare: 0.3, stolenAtRestShare: 0.2, othersShare: 0.02 })).toBe(
+    'OTHERS HAD 22 % OF THE MACHINE',
+  );
+  expect(disturbanceWords({ stolenShare: 0.03, stolenAtRestShare: 0.2, othersShare: 0.02 })).toBeUndefined();
+});
+
 test('a child that has ended is ours', () => {
   const meter = disturbanceMeter();
   const [alone, all] = [cpuSecondsOf(process.pid), cpuSecondsWithChildrenOf(process.pid)];

@@ -9,14 +9,26 @@ const disturbanceMax = 0.1;
 export interface Disturbance {
   /** Of the CPU time that was wanted: what the host of a virtual machine took. */
   readonly stolenShare: number;
+  /** The same while no disk had work, where that could be told: the rest of it is the work of our own virtual disk. */
+  readonly stolenAtRestShare?: number;
   /** Of the CPU time of all cores: what neither this process nor a child of its used, the kernel's own threads included. */
   readonly othersShare: number;
 }
 
+/** Of the machine: what neighbours on its host and other processes had. */
+export function foreignShare({ stolenShare, stolenAtRestShare = stolenShare, othersShare }: Disturbance): number {
+  return Math.min(stolenShare, stolenAtRestShare) + othersShare;
+}
+
 /** In words where it is more than figures to rely on may have. */
-export function disturbanceWords({ stolenShare, othersShare }: Disturbance): string | undefined {
-  const share = stolenShare + othersShare;
+export function disturbanceWords(disturbance: Disturbance): string | undefined {
+  const share = foreignShare(disturbance);
   return share > disturbanceMax ? `OTHERS HAD ${Math.round(share * 100)} % OF THE MACHINE` : undefined;
+}
+
+/** It would be calm enough if what the host took were the work of our own disk. */
+export function isDisturbedByHostAlone(disturbance: Disturbance): boolean {
+  return foreignShare(disturbance) > disturbanceMax && disturbance.othersShare <= disturbanceMax;
 }
 
 /** From the call on; children count once they have ended. */

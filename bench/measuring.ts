@@ -1,14 +1,17 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { runChild } from './child.js';
-import { disturbanceMeter } from './disturbance.js';
+import { restMeter } from './disks-at-rest.js';
+import { disturbanceMeter, isDisturbedByHostAlone } from './disturbance.js';
 import { readDurations, rememberDurations } from './durations.js';
 import { type Figure, parseFigure } from './figure.js';
 import { judge } from './gate.js';
 import type { Options } from './options.js';
 import type { Run } from './plan.js';
 import { expectedSeconds, progressLine, secondsLeft, wordsOf } from './progress.js';
-import type { Measured } from './results.js';
+import type { Measured, Taken } from './results.js';
+import { inEachMode } from './spinners.js';
 
 /** Where what the bench is made of lies. */
 export interface Places {
@@ -77,8 +80,9 @@ function show(lineNow: () => string, lasting: string): (title: string) => void {
 
 function outcomeOf(measured: readonly Measured[]): string {
   const verdicts = measured.map(({ verdict }) => verdict).join(', ');
-  const { seconds = 0, stolenShare = 0, othersShare = 0 } = measured[0]?.taken ?? {};
-  const shares = `${percentOf(stolenShare)} taken by the host, ${percentOf(othersShare)} by others`;
+  const { seconds = 0, stolenShare = 0, stolenAtRestShare, othersShare = 0 } = measured[0]?.taken ?? {};
+  const atRest = stolenAtRestShare === undefined ? '' : ` and ${percentOf(stolenAtRestShare)} while no disk worked`;
+  const shares = `${percentOf(stolenShare)} taken by the host${atRest}, ${percentOf(othersShare)} by others`;
   return `${verdicts} (${Math.round(seconds)} s, ${shares})`;
 }
 
@@ -89,8 +93,7 @@ export function percentOf(share: number): string {
 async function measure(run: Run, directory: string, options: Options, places: Places) {
   const figures: Figure[] = [];
   const complaints: string[] = [];
-  const begin = performance.now();
-  const disturbance = disturbanceMeter();
+  const endTaking = beginTaking(places.nativeProgram, options.isQuick);
   mkdirSync(directory, { recursive: true });
   const failure = await runChild({
     ...commandOf(run, directory, options, places),
@@ -104,12 +107,29 @@ async function measure(run: Run, directory: string, options: Options, places: Pl
   });
   rmSync(directory, { recursive: true, force: true });
   if (failure !== undefined) complaints.push(failure);
-  const taken = { seconds: (performance.now() - begin) / 1000, ...disturbance() };
+  const taken = await endTaking();
   const measured = judge(run, figures, options.isQuick).map(
     // A child that fails after its last figure has shown that something is wrong with all of them.
     (row): Measured => ({ ...row, ...(failure === undefined ? {} : { verdict: 'absent', misses: [failure] }), taken }),
   );
   return { measured, complaints };
+}
+
+const restMs = 2500;
+
+/** The answer ends it. */
+function beginTaking(nativeProgram: string, isQuick: boolean): () => Promise<Taken> {
+  const [begin, disturbance, rest] = [performance.now(), disturbanceMeter(), restMeter()];
+  return async () => {
+    const taken = { seconds: (performance.now() - begin) / 1000, ...disturbance() };
+    // A case that wrote all the time has not shown whether it was the disk or neighbours: busy cores behind it do.
+    if (!isQuick && isDisturbedByHostAlone(taken) && rest.share() === undefined) {
+      await inEachMode(nativeProgram, ['on'], () => sleep(restMs));
+    }
+    rest.end();
+    const stolenAtRestShare = rest.share();
+    return stolenAtRestShare === undefined ? taken : { ...taken, stolenAtRestShare };
+  };
 }
 
 function commandOf(run: Run, directory: string, options: Options, { nativeProgram, cache, programOf }: Places) {

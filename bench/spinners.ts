@@ -20,8 +20,9 @@ function startSpinners(native: string, mode: Spinners): () => Promise<void> {
   if (mode !== 'on') return async () => undefined;
   // It ends with its standard input, and so with this process.
   const child = spawn(native, ['spin'], { stdio: ['pipe', 'ignore', 'inherit'] });
+  const exited = once(child, 'exit');
   return async () => {
     child.stdin.end();
-    await once(child, 'exit');
+    await exited;
   };
 }

@@ -1,3 +1,4 @@
+import { foreignShare } from '../disturbance.js';
 import type { Verdict } from '../gate.js';
 import { originsOf } from '../origin.js';
 import { besidesOf, wordsOf } from '../report.js';
@@ -137,7 +138,7 @@ function conditionsOf(results: Results): readonly Markup[] {
   const { machine, figures, isQuick } = results;
   const { cores, processor, memoryGib, kernel, node, filesystem, loadBefore, loadAfter } = machine;
   const states = new Set(originsOf(results).map(({ origin }) => origin.commit));
-  const others = Math.max(0, ...figures.map(({ taken }) => taken.othersShare + taken.stolenShare));
+  const others = Math.max(0, ...figures.map(({ taken }) => foreignShare(taken)));
   const rows: readonly (readonly [string, string])[] = [
     ['state', [...states].join(', ')],
     ['machine', `${cores} cores, ${processor}, ${memoryGib} GiB`],
