@@ -74,7 +74,7 @@ export async function startServer({
 }
 
 /** Extra certificates cost each Node process a quarter of a second as it starts, and nobody here asks for any. */
-function usualEnvironment(): NodeJS.ProcessEnv {
+export function usualEnvironment(): NodeJS.ProcessEnv {
   const { NODE_EXTRA_CA_CERTS: _certificates, ...rest } = process.env;
   return rest;
 }

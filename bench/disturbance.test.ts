@@ -20,6 +20,10 @@ test('what our own disk took is no disturbance, and a rest that was worse than t
   expect(disturbanceWords({ stolenShare: 0.03, stolenAtRestShare: 0.2, othersShare: 0.02 })).toBeUndefined();
 });
 
+test('a calm moment does not excuse a host that took half of the rest', () => {
+  expect(disturbanceWords({ stolenShare: 0.5, stolenAtRestShare: 0, othersShare: 0 })).toBe('OTHERS HAD 35 % OF THE MACHINE');
+});
+
 test('a child that has ended is ours', () => {
   const meter = disturbanceMeter();
   const [alone, all] = [cpuSecondsOf(process.pid), cpuSecondsWithChildrenOf(process.pid)];

@@ -4,6 +4,8 @@ import { stolenShare, timesNow } from './stolen.js';
 
 /** Of the machine, by others: what is kept for months was taken on a calm one. */
 const disturbanceMax = 0.1;
+/** Of the time that is wanted. At its full rate a virtual disk took 0.1 to 0.15: more is somebody else, however calm its rests were. */
+const ownDiskShareMax = 0.15;
 
 /** What else had the machine while a case was measured. */
 export interface Disturbance {
@@ -17,7 +19,8 @@ export interface Disturbance {
 
 /** Of the machine: what neighbours on its host and other processes had. */
 export function foreignShare({ stolenShare, stolenAtRestShare = stolenShare, othersShare }: Disturbance): number {
-  return Math.min(stolenShare, stolenAtRestShare) + othersShare;
+  const ownDiskShare = Math.min(Math.max(stolenShare - stolenAtRestShare, 0), ownDiskShareMax);
+  return stolenShare - ownDiskShare + othersShare;
 }
 
 /** In words where it is more than figures to rely on may have. */

@@ -54,6 +54,20 @@ test('runs that are kept one after the other are what a later one is compared wi
   expect(kept.figures).toHaveLength(first.figures.length + second.figures.length);
 });
 
+test('a comparison is there for programs, too', () => {
+  writeFileSync(shelf.latest, JSON.stringify(halves()[0]));
+  expect(run('compare', shelf.latest, '--json', shelf.latest)).toBe(0);
+  expect(JSON.parse(said.join('\n'))).toContainEqual({
+    figure: expect.stringContaining('/'),
+    metric: expect.any(String),
+    before: expect.any(Number),
+    after: expect.any(Number),
+    change: 0,
+    noise: expect.any(Number),
+    verdict: 'within noise',
+  });
+});
+
 test('a quick run is shown, and not kept', () => {
   copyFileSync(join(bench, 'golden/quick.json'), shelf.latest);
   expect([run('report'), run('keep')]).toEqual([0, 2]);

@@ -1,7 +1,7 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { grow } from './baseline.js';
-import { compareResults, differenceTable } from './compare.js';
+import { compareResults, differenceTable, nameOf } from './compare.js';
 import { pageOf } from './html/page.js';
 import { type Machine, profileOf } from './machine.js';
 import { originsOf } from './origin.js';
@@ -23,14 +23,16 @@ type Verb = (files: readonly string[], shelf: Shelf) => number;
 export const verbs: Readonly<Record<string, Verb>> = { compare, report, keep };
 
 /** Exit code 1: something got worse. */
-function compare(files: readonly string[], shelf: Shelf): number {
+function compare(words: readonly string[], shelf: Shelf): number {
+  const files = words.filter((word) => word !== '--json');
   const last = readResults(files.at(-1) ?? shelf.latest, shelf.check);
   if (typeof last === 'string') return refuse(last);
   const first = files.length > 1 ? readResults(files[0] ?? '', shelf.check) : baselineOf(last.machine, shelf);
   if (typeof first === 'string') return refuse(first);
   const differences = compareResults(first, last);
   if (typeof differences === 'string') return refuse(`not comparable: ${differences}`);
-  console.log(`before:\n${wordsOf(first)}\nafter:\n${wordsOf(last)}\n\n${differenceTable(differences)}`);
+  if (words.includes('--json')) console.log(JSON.stringify(differences.map((one) => ({ ...one, figure: nameOf(one.figure) }))));
+  else console.log(`before:\n${wordsOf(first)}\nafter:\n${wordsOf(last)}\n\n${differenceTable(differences)}`);
   return differences.some(({ verdict }) => verdict === 'worse') ? 1 : 0;
 }
 

@@ -21,6 +21,9 @@ export interface Lap {
   readonly behind_ms: number;
   readonly behind_p99_ms: number;
   readonly wall_s: number;
+  /** What came too late, and how long it was waited for behind the lap. */
+  readonly drained: number;
+  readonly drained_s: number;
   readonly latencies: Distribution;
 }
 
@@ -30,7 +33,7 @@ export interface WatchedLap extends Lap, Used {}
 export async function watch(pid: number, load: Load, work: () => Promise<Lap>): Promise<WatchedLap> {
   const [server, client] = [meter(pid), meter(load.pid)];
   const lap = await work();
-  return { ...lap, server: server(), client: { ...client(), wallSeconds: lap.wall_s } };
+  return { ...lap, server: server(), client: { ...client(), wallSeconds: lap.wall_s + lap.drained_s } };
 }
 
 /** The same of a lap that writes: what the server used until all of it is on the disk. */
@@ -42,7 +45,7 @@ export async function watchWriting(pid: number, directory: string, load: Load, w
 /** Of laps that deliver at a pace: what both ends used, and how late the client was, by which it may have been the limit, too. */
 export function pacedNumbers(side: string, laps: readonly WatchedLap[]): Numbers {
   return {
-    ...usedNumbers(side, laps, 'million', ({ delivered }) => delivered / 1e6),
+    ...usedNumbers(side, laps, 'million', ({ delivered, drained }) => (delivered + drained) / 1e6),
     [`${side}_behind_ms`]: Math.max(...laps.map(({ behind_ms }) => behind_ms)),
     [`${side}_behind_p99_ms`]: byLap(laps, ({ behind_p99_ms }) => behind_p99_ms),
   };

@@ -6,6 +6,7 @@ import { readDurations } from './durations.js';
 import { measureAll } from './measuring.js';
 import { parseOptions } from './options.js';
 import { planRuns } from './plan.js';
+import { expectedSeconds } from './progress.js';
 import type { Scenario } from './scenarios/row.js';
 
 let directory: string;
@@ -37,20 +38,33 @@ const scenario: Scenario = {
   secondsMax: 60,
 };
 
-test('each case is saved when it has ended, and only then known as taken', async () => {
+function prepare(script: string) {
   const nativeProgram = join(directory, 'program');
-  writeFileSync(nativeProgram, program, { mode: 0o755 });
+  writeFileSync(nativeProgram, script, { mode: 0o755 });
   const places = { nativeProgram, cache: '', durations: join(directory, 'durations.json'), programOf: (name: string) => name };
-  const [options, saved] = [parseOptions([]), [] as unknown[]];
+  const options = parseOptions(['--quick']);
   const runs = typeof options === 'string' ? options : planRuns([scenario], options);
   if (typeof options === 'string' || typeof runs === 'string') throw new Error('no options');
+  return { places, options, runs };
+}
+
+test('a case that took longer than expected leaves the next one no time in a budget', async () => {
+  const { places, options, runs } = prepare(`${program}sleep 0.3\n`);
+  const budgetSeconds = Math.max(...runs.map((run) => expectedSeconds(run, true, {}))) + 0.2;
+  const rows = await measureAll(runs, join(directory, 'scratch'), { ...options, budgetSeconds }, places, () => undefined);
+  expect(rows.map(({ run }) => run.case)).toEqual(['one']);
+});
+
+test('each case is saved when it has ended, and only then known as taken', async () => {
+  const { places, options, runs } = prepare(program);
+  const saved: unknown[] = [];
   await measureAll(runs, join(directory, 'scratch'), options, places, (rows) => {
     const cases = rows.map(({ run, verdict }) => `${run.case}: ${verdict}`);
     saved.push([cases, Object.keys(readDurations(places.durations))]);
   });
   expect(saved).toEqual([
     [['one: no target'], []],
-    [['one: no target', 'two: no target'], ['s/one']],
+    [['one: no target', 'two: no target'], ['quick s/one']],
   ]);
   expect(existsSync(join(directory, 'scratch/0'))).toBe(false);
 });

@@ -1,5 +1,5 @@
 import { mkdirSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { runChild } from './child.js';
 import { restMeter } from './disks-at-rest.js';
@@ -11,6 +11,7 @@ import type { Options } from './options.js';
 import type { Run } from './plan.js';
 import { expectedSeconds, progressLine, secondsLeft, wordsOf } from './progress.js';
 import type { Measured, Taken } from './results.js';
+import { settle } from './settle.js';
 import { inEachMode } from './spinners.js';
 
 /** Where what the bench is made of lies. */
@@ -34,10 +35,11 @@ export async function measureAll(
   const durations = readDurations(places.durations);
   const seconds = runs.map((run) => expectedSeconds(run, options.isQuick, durations));
   const rows: Measured[] = [];
+  const endMs = performance.now() + (options.budgetSeconds ?? Number.POSITIVE_INFINITY) * 1000;
   for (const [index, run] of runs.entries()) {
     const begin = performance.now();
     const position = () => ({ index, seconds, elapsed: (performance.now() - begin) / 1000 });
-    if (position().elapsed + (seconds[index] ?? 0) > (options.budgetSeconds ?? Number.POSITIVE_INFINITY)) {
+    if (index > 0 && begin + (seconds[index] ?? 0) * 1000 > endMs) {
       console.log(`the others took longer than the last time: no time is left for ${runs.length - index}`);
       break;
     }
@@ -105,9 +107,11 @@ async function measure(run: Run, directory: string, options: Options, places: Pl
       else complaints.push(figure);
     },
   });
-  rmSync(directory, { recursive: true, force: true });
   if (failure !== undefined) complaints.push(failure);
   const taken = await endTaking();
+  rmSync(directory, { recursive: true, force: true });
+  // What its removal gives the disk to do is not for the next case to find.
+  if (!options.isQuick) settle(dirname(directory));
   const measured = judge(run, figures, options.isQuick).map(
     // A child that fails after its last figure has shown that something is wrong with all of them.
     (row): Measured => ({ ...row, ...(failure === undefined ? {} : { verdict: 'absent', misses: [failure] }), taken }),
@@ -115,7 +119,7 @@ async function measure(run: Run, directory: string, options: Options, places: Pl
   return { measured, complaints };
 }
 
-const restMs = 2500;
+const restSecondsMax = 10;
 
 /** The answer ends it. */
 function beginTaking(nativeProgram: string, isQuick: boolean): () => Promise<Taken> {
@@ -124,7 +128,9 @@ function beginTaking(nativeProgram: string, isQuick: boolean): () => Promise<Tak
     const taken = { seconds: (performance.now() - begin) / 1000, ...disturbance() };
     // A case that wrote all the time has not shown whether it was the disk or neighbours: busy cores behind it do.
     if (!isQuick && isDisturbedByHostAlone(taken) && rest.share() === undefined) {
-      await inEachMode(nativeProgram, ['on'], () => sleep(restMs));
+      await inEachMode(nativeProgram, ['on'], async () => {
+        for (let seconds = 0; seconds < restSecondsMax && rest.share() === undefined; seconds++) await sleep(1000);
+      });
     }
     rest.end();
     const stolenAtRestShare = rest.share();

@@ -20,7 +20,7 @@ export interface Options extends Choice {
 export const help = `Measures the log core beside bare loops that do only the system calls for the same bytes, and a node beside its peers.
 
 usage: npm run bench [-- OPTIONS]
-       npm run bench -- compare [BEFORE.json] [AFTER.json]
+       npm run bench -- compare [BEFORE.json] [AFTER.json] [--json]
        npm run bench -- report [FILE.json]
        npm run bench -- keep [FILE.json]
 
@@ -40,7 +40,8 @@ usage: npm run bench [-- OPTIONS]
   --help                this text
 
   compare               what got better or worse, and what is noise; exit code 1 if something got worse, 2 if they cannot be
-                        compared. With one file or none: the last results against those kept for this hardware
+                        compared. With one file or none: the last results against those kept for this hardware.
+                        With --json: every metric, as an array
   report                the table again, and the page with plots beside the file
   keep                  its figures become what later runs on this hardware are compared with, beside others kept before:
                         bench/baselines/README.md

@@ -41,14 +41,15 @@ const buildSecondsMax = 1_200;
 async function main(args: readonly string[]): Promise<number> {
   const [first = '', ...rest] = args;
   const verb = Object.hasOwn(verbs, first) ? verbs[first] : undefined;
-  if (verb !== undefined && !rest.some((word) => word.startsWith('-'))) return verb(rest, shelf);
+  const isOption = (word: string) => word.startsWith('-') && !(first === 'compare' && word === '--json');
+  if (verb !== undefined && !rest.some(isOption)) return verb(rest, shelf);
   const options = parseOptions(verb === undefined ? args : rest);
   if (typeof options === 'string') return complain(options);
   if (options.wantsHelp) {
     process.stdout.write(help);
     return 0;
   }
-  if (verb !== undefined) return complain(`${first} takes files, and no options`);
+  if (verb !== undefined) return complain(`${first} takes files, and no such options`);
   const directory = openScratch(resolve(options.directory ?? join(root, 'bench/native/target/scratch')));
   endOnSignal(directory);
   try {

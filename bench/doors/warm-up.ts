@@ -17,16 +17,26 @@ interface Laps {
   readonly batchSize: number;
 }
 
-/** Does small laps until nothing is left to compile. Answers how many batches each of the laps to come has, by the rate of the last. */
-export async function warmUp(
+/** Does small laps until nothing is left to compile, and answers the last. */
+export async function untilCompiled<Small>(
   { isQuick }: ScenarioRun,
+  name: Door['name'],
+  smallLap: () => Promise<Small>,
+): Promise<Small> {
+  const until = performance.now() + (isQuick ? 0 : secondsOf(name) * 1000);
+  let last = await smallLap();
+  while (performance.now() < until) last = await smallLap();
+  return last;
+}
+
+/** The same; answers how many batches each of the laps to come has, by the rate of the last. */
+export async function warmUp(
+  run: ScenarioRun,
   name: Door['name'],
   laps: Laps,
   smallLap: () => Promise<Pick<Lap, 'delivered' | 'wall_s'>>,
 ): Promise<number> {
-  const until = performance.now() + (isQuick ? 0 : secondsOf(name) * 1000);
-  let last = await smallLap();
-  while (performance.now() < until) last = await smallLap();
-  const count = (last.delivered / last.wall_s) * (isQuick ? quickLapSeconds : lapSeconds);
+  const last = await untilCompiled(run, name, smallLap);
+  const count = (last.delivered / last.wall_s) * (run.isQuick ? quickLapSeconds : lapSeconds);
   return Math.ceil(Math.min(count, keptSizeMax / laps.count / laps.batchSize));
 }

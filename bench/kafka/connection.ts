@@ -21,6 +21,10 @@ export class KafkaConnection {
 
   private constructor(socket: Socket) {
     this.#socket = socket.on('data', (chunk: Buffer) => this.#onChunk(chunk));
+    // One that nothing is asked of may rest for as long as the laps of others take.
+    socket.setTimeout(answerSecondsMax * 1000).on('timeout', () => {
+      if (this.#waiting.length > 0) socket.destroy();
+    });
     socket.on('close', () => {
       for (const { fail } of this.#waiting.splice(0)) fail();
     });
@@ -32,7 +36,6 @@ export class KafkaConnection {
     await new Promise<void>((resolve, reject) => socket.once('connect', resolve).once('error', reject));
     // Its end tells of what happens to it from here on.
     socket.on('error', () => undefined);
-    socket.setTimeout(answerSecondsMax * 1000, () => socket.destroy());
     return new KafkaConnection(socket);
   }
 
@@ -41,6 +44,7 @@ export class KafkaConnection {
     version: number,
     value: Encodable<Request>,
   ): Promise<Decoded<Response>> {
+    if (this.#socket.destroyed) throw new Error(`${api.name} cannot be asked: the connection has ended`);
     this.#correlationId += 1;
     const request = encodeRequest(api, version, { correlationId: this.#correlationId, clientId: 'bench' }, value);
     const frame = await new Promise<Uint8Array>((take, reject) => {

@@ -1,6 +1,6 @@
-import { execFileSync } from 'node:child_process';
 import { boundShare } from '../client-bound.js';
 import { kernelMeter, meter } from '../processes.js';
+import { settle } from '../settle.js';
 import { median, ratiosByLap } from '../statistics.js';
 import type { ToolRun } from './java.js';
 
@@ -34,11 +34,6 @@ export async function spentBy<Result>(pid: number, directory: string, work: () =
   const result = await work();
   settle(directory);
   return { result, server: server(), kernelSeconds: kernel() };
-}
-
-/** Writes what lies in the page cache, whoever left it there. */
-function settle(directory: string): void {
-  execFileSync('sync', ['--file-system', directory]);
 }
 
 /** Of their rates; where our client could not have done more, it is enough. */

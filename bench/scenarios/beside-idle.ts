@@ -6,7 +6,7 @@ import { Groups } from '../kafka/groups.js';
 import { unsynced } from '../kafka/side.js';
 import { createTopic } from '../kafka/topics.js';
 import { Load, type WatchedLap } from '../load.js';
-import { type MillraceNode, startMillrace } from '../node.js';
+import { guarantees, type MillraceNode, startMillrace } from '../node.js';
 import { microsecondsEach, requestNumbers, sendRequests } from '../request-cost.js';
 import { lapsOf, printFigure, type ScenarioRun, scenarioRun } from '../scenario.js';
 import { ratiosByLap, takeTurns } from '../statistics.js';
@@ -85,6 +85,7 @@ async function measure(run: ScenarioRun, burden: Burden, count: number): Promise
   // The first lap of each compiled its code.
   for (const { laps } of [ours, without]) laps.shift();
   printFigure('beside-idle', run.case, {
+    ack: guarantees.replicated,
     peer: 'a node that has nothing else',
     laps: ours.laps.length,
     ...requestNumbers('ours', ours.laps),

@@ -1,10 +1,12 @@
 // A reader of old records, and a producer that sends as much as it can to the same partition: each alone, and both at once.
 //   node dist/bench/scenarios/catch-up-beside-producer.js --directory DIR --case "Kafka protocol" --native PROGRAM --cache DIR [--quick]
+
 import { fullBatch } from '../batches.js';
 import { type Door, startKafkaDoors, webSocketDoor } from '../doors/doors.js';
 import { usual } from '../doors/shapes.js';
 import { warmUp } from '../doors/warm-up.js';
 import type { Numbers } from '../figure.js';
+import { spentBy } from '../kafka/side.js';
 import {
   Load,
   type Reader,
@@ -14,6 +16,7 @@ import {
   readOnce,
   type WatchedLap,
   watch,
+  watchWriting,
 } from '../load.js';
 import { guarantees } from '../node.js';
 import { isThere } from '../peers/outcome.js';
@@ -54,17 +57,19 @@ async function sideOf(run: ScenarioRun, door: Door): Promise<Side> {
   const side: Side = { door, producer, reader, laps: [], batchCount: countOf(128 << 20) };
   // Each lap produces twice.
   const laps = { count: lapsOf(run) * 2, batchSize: batch.length };
-  side.batchCount = await warmUp(run, door.name, laps, async () => (await lap(side)).alone);
+  side.batchCount = await warmUp(run, door.name, laps, async () => (await lap(run, side)).alone);
   return side;
 }
 
-async function lap({ door, producer, reader, batchCount: count }: Side): Promise<Lap> {
+async function lap({ directory }: ScenarioRun, { door, producer, reader, batchCount: count }: Side): Promise<Lap> {
   const produce = () => watch(door.pid, producer, () => producer.produce(count, window));
-  const alone = await produce();
+  const alone = await watchWriting(door.pid, directory, producer, () => producer.produce(count, window));
   const readAlone = await readOnce(reader);
-  const producing = produce();
-  const read = await readMeanwhile(reader, producing);
-  const beside = await producing;
+  const { result, ...spent } = await spentBy(door.pid, directory, async () => {
+    const producing = produce();
+    return { read: await readMeanwhile(reader, producing), produced: await producing };
+  });
+  const [read, beside] = [result.read, { ...result.produced, ...spent }];
   for (const { delivered } of [alone, beside]) {
     if (delivered !== count) throw new Error(`${delivered} of ${count} batches were acknowledged`);
   }
@@ -102,7 +107,7 @@ const run = scenarioRun();
 const { doors, texts } = await startSides(run);
 const sides: Side[] = [];
 for (const door of doors) sides.push(await sideOf(run, door));
-await takeTurns(sides, lapsOf(run), async (side) => void side.laps.push(await lap(side)));
+await takeTurns(sides, lapsOf(run), async (side) => void side.laps.push(await lap(run, side)));
 printFigure(run.scenario, run.case, {
   ack: guarantees.replicated,
   ...texts,

@@ -20,9 +20,9 @@ const deliveriesPerSecond = 20_000;
 const topic = 'fan-out';
 /** To ten thousand a single record takes a tenth of a second already. */
 const p99MsMaxOf = (subscribers: number) => (subscribers > 5000 ? 500 : 100);
-/** Of all subscribers together: from there on the highest rate is looked for, and up to so many times as much. */
+/** Of all subscribers together: from there on the highest rate is looked for, and up to so many times as much, which no publisher sends. */
 const deliveriesMin = 25_000;
-const searchedRange = 256;
+const searchedRange = 16_384;
 /** One publisher sends each record by itself. */
 const lowestRateMax = 1000;
 const settleMs = 1500;
@@ -40,7 +40,8 @@ interface Side {
 }
 
 /** Of a lap in which nothing came there is no cost to tell. */
-const perMillion = (seconds: number, { delivered }: Lap) => (delivered === 0 ? Number.NaN : (seconds / delivered) * 1e6);
+const perMillion = (seconds: number, { delivered, drained }: Lap) =>
+  delivered === 0 ? Number.NaN : (seconds / (delivered + drained)) * 1e6;
 const isBorne = ({ delivered, expected, p99_ms }: Lap) => delivered === expected && p99_ms < p99MsMaxOf(subscribers);
 
 type Starts = (run: ScenarioRun, subscribers: number) => Promise<Side>;
@@ -116,7 +117,7 @@ async function highestRate({ pid, load }: Side, rateMin: number): Promise<Highes
   const { rate, tooMuch } = await highestBorne(rateMin, rateMin * searchedRange, async (tried) => {
     const lap = await watch(pid, load, () => load.deliver(tried, 1));
     if (isBorne(lap)) return true;
-    clientShares.set(tried, lap.client.cpuSeconds / lap.wall_s);
+    clientShares.set(tried, lap.client.cpuSeconds / lap.client.wallSeconds);
     // What is on its way still is no part of the next attempt.
     await sleep(settleMs);
     return false;

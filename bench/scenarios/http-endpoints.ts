@@ -1,8 +1,9 @@
 // What the HTTP endpoints of a node bear: autocannon with connections that ask again as soon as they have their answer.
 //   node dist/bench/scenarios/http-endpoints.js --directory DIR --case "produce a record" [--quick]
 import { join } from 'node:path';
-import autocannon, { type Options } from 'autocannon';
-import { createTopic, startMillrace } from '../node.js';
+import { createHistogram } from 'node:perf_hooks';
+import autocannon, { type Client, type Options } from 'autocannon';
+import { createTopic, guarantees, startMillrace } from '../node.js';
 import { startUws } from '../peers/uws.js';
 import { meter } from '../processes.js';
 import { lapsOf, printFigure, type ScenarioRun, scenarioRun } from '../scenario.js';
@@ -39,8 +40,13 @@ interface Lap extends Used {
 
 async function lap(pid: number, port: number, { path, ...request }: Asked, seconds: number): Promise<Lap> {
   const [serverMeter, clientMeter] = [meter(pid), meter(process.pid)];
-  const result = await autocannon({ url: `http://127.0.0.1:${port}${path}`, connections, duration: seconds, ...request });
-  const { requests, latency, errors, non2xx } = result;
+  // Its own percentiles are whole milliseconds.
+  const microseconds = createHistogram();
+  const setupClient = (client: Client) =>
+    void client.on('response', (_status, _size, ms) => microseconds.record(Math.ceil(ms * 1000)));
+  const url = `http://127.0.0.1:${port}${path}`;
+  const result = await autocannon({ url, connections, duration: seconds, setupClient, ...request });
+  const { requests, errors, non2xx } = result;
   const [server, client] = [serverMeter(), clientMeter()];
   if (errors + non2xx > 0) throw new Error(`${path}: ${errors} requests without an answer, ${non2xx} refused`);
   return {
@@ -48,8 +54,8 @@ async function lap(pid: number, port: number, { path, ...request }: Asked, secon
     client,
     requests: requests.total,
     perSecond: requests.total / result.duration,
-    p50Ms: latency.p50,
-    p99Ms: latency.p99,
+    p50Ms: microseconds.percentile(50) / 1000,
+    p99Ms: microseconds.percentile(99) / 1000,
   };
 }
 
@@ -83,6 +89,7 @@ async function measure(run: ScenarioRun, asked: Asked): Promise<void> {
     ...usedNumbers(name, laps, 'million', ({ requests }) => requests / 1e6),
   }));
   printFigure('http-endpoints', run.case, {
+    ...(asked === produced ? { ack: guarantees.replicated } : {}),
     peer: 'uWebSockets.js, an answer of five bytes',
     laps: ours.laps.length,
     connections,

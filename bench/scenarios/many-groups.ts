@@ -1,15 +1,17 @@
 // P17: what a commit of offsets costs, and a group in memory, when there are many groups; beside Apache Kafka.
-//   node dist/bench/scenarios/many-groups.js --directory DIR --case 1000 --cache DIR [--quick]
+//   node dist/bench/scenarios/many-groups.js --directory DIR --case 1000 --native PROGRAM --cache DIR [--quick]
 import { join } from 'node:path';
+import { untilCompiled } from '../doors/warm-up.js';
 import type { Numbers } from '../figure.js';
 import { Groups } from '../kafka/groups.js';
 import { type Broker, type Side, spentBy, unsynced } from '../kafka/side.js';
 import { createTopic } from '../kafka/topics.js';
-import { startMillrace } from '../node.js';
+import { guarantees, startMillrace, syncMethod } from '../node.js';
 import { startKafka } from '../peers/kafka.js';
 import { isThere } from '../peers/outcome.js';
 import { meter, residentKibOf } from '../processes.js';
 import { lapsOf, printFigure, type ScenarioRun, scenarioRun } from '../scenario.js';
+import { inEachMode } from '../spinners.js';
 import { byLap, ratiosByLap, takeTurns } from '../statistics.js';
 import { serverSeconds, type Used, usedNumbers } from '../used.js';
 
@@ -22,7 +24,7 @@ interface Lap extends Used {
 
 interface GroupSide extends Side<Lap> {
   readonly groups: Groups;
-  /** Until all groups are stable. */
+  /** Until all groups are stable, in a broker that has just started. */
   readonly joinSeconds: number;
   /** What the broker's memory grew by meanwhile. */
   readonly grownMib: number;
@@ -62,23 +64,27 @@ function numbersOf({ name, laps, joinSeconds, grownMib }: GroupSide): Numbers {
 }
 
 async function measure(run: ScenarioRun, count: number): Promise<void> {
-  const commits = run.isQuick ? 4_000 : 40_000;
+  const commits = run.isQuick ? 2_000 : 20_000;
   // Nobody waits for more members: the peer is set up alike.
   const node = await startMillrace(join(run.directory, 'data'), '--group-initial-rebalance-delay-ms', '0');
   const kafka = await startKafka(run.cache, join(run.directory, 'kafka'));
   const ours = await sideOf('ours', { pid: node.pid, address: node.kafka }, unsynced, count);
   const theirs = isThere(kafka) ? [await sideOf('kafka', kafka.value, {}, count)] : [];
   const sides = [ours, ...theirs];
-  await takeTurns(sides, lapsOf(run) + 1, async (side) => void side.laps.push(await lap(run, side, commits)));
-  // The first lap of each compiled its code.
-  for (const { laps } of sides) laps.shift();
-  printFigure('many-groups', run.case, {
-    ack: 'as each stores its offsets by default',
-    peer: 'Apache Kafka: page cache, 1 of 1 replicas',
-    laps: ours.laps.length,
-    ...Object.assign({}, ...sides.map(numbersOf)),
-    ...Object.assign({}, ...theirs.map(({ laps }) => ({ cpu_ratio: ratiosByLap(ours.laps, laps, serverUs) }))),
-    ...(isThere(kafka) ? {} : { lacks: kafka.lacks }),
+  for (const side of sides) await untilCompiled(run, side === ours ? 'ours' : 'kafka', () => side.groups.commit(commits / 10));
+  await inEachMode(run.native, run.spinners, async (spinners) => {
+    for (const { laps } of sides) laps.splice(0);
+    await takeTurns(sides, lapsOf(run), async (side) => void side.laps.push(await lap(run, side, commits)));
+    printFigure('many-groups', run.case, {
+      spinners,
+      ack: guarantees.fsync,
+      sync: syncMethod,
+      peer: 'Apache Kafka: page cache, 1 of 1 replicas',
+      laps: ours.laps.length,
+      ...Object.assign({}, ...sides.map(numbersOf)),
+      ...Object.assign({}, ...theirs.map(({ laps }) => ({ cpu_ratio: ratiosByLap(ours.laps, laps, serverUs) }))),
+      ...(isThere(kafka) ? {} : { lacks: kafka.lacks }),
+    });
   });
   for (const { groups } of sides) groups.close();
   await node.end();

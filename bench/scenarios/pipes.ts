@@ -1,9 +1,12 @@
 // A million lines through the command line, each way, beside kcat and Apache Kafka; start-up excluded, and included.
 //   node dist/bench/scenarios/pipes.js --directory DIR --case produce --cache DIR [--quick]
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { usualEnvironment } from '../child-server.js';
+import { untilCompiled } from '../doors/warm-up.js';
 import type { Numbers } from '../figure.js';
 import { guarantees, startMillrace } from '../node.js';
 import { startKafka } from '../peers/kafka.js';
@@ -69,7 +72,10 @@ async function startPeer({ cache, directory }: ScenarioRun): Promise<Side | stri
 /** What a shell command takes, and the CPU time of what it started, by the shell's own count. */
 async function timed(command: string): Promise<Used['client']> {
   const begin = performance.now();
-  const child = spawn('/bin/sh', ['-e', '-c', `${command}\ntimes`], { stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn('/bin/sh', ['-e', '-c', `${command}\ntimes`], {
+    stdio: ['ignore', 'pipe', 'pipe'],
+    env: usualEnvironment(),
+  });
   let [said, complaint] = ['', ''];
   child.stdout.setEncoding('utf8').on('data', (text: string) => {
     said = (said + text).slice(-4096);
@@ -111,16 +117,15 @@ function consumeLap(side: Side, topic: string): Promise<Lap> {
 }
 
 async function measure(run: ScenarioRun, sides: readonly Side[]): Promise<void> {
-  const laps = lapsOf(run);
-  if (run.case === 'consume') {
-    for (const side of sides) await timed(`seq ${lines} | ${side.produce('consumed')}`);
+  const turns: (() => Promise<void>)[] = [];
+  for (const side of sides) {
+    let made = 0;
+    const lap = () => (run.case === 'consume' ? consumeLap(side, 'consumed') : produceLap(side, `produced-${made++}`));
+    if (run.case === 'consume') await timed(`seq ${lines} | ${side.produce('consumed')}`);
+    await untilCompiled(run, side.name === 'ours' ? 'ours' : 'kafka', lap);
+    turns.push(async () => void side.laps.push(await lap()));
   }
-  // The first of each is for the virtual machine and the caches.
-  await takeTurns(sides, laps + 1, async (side) => {
-    const topic = `produced-${side.laps.length}`;
-    side.laps.push(await (run.case === 'consume' ? consumeLap(side, 'consumed') : produceLap(side, topic)));
-  });
-  for (const side of sides) side.laps.shift();
+  await takeTurns(turns, lapsOf(run), (turn) => turn());
 }
 
 const rate = ({ client, oneSeconds }: Lap) => (lines - 1) / (client.wallSeconds - oneSeconds);

@@ -92,11 +92,23 @@ async function readBack({ native }: ScenarioRun, { kept, pid }: Door, topic: str
   return kept.isReadAgain === true ? { read, readAgain: await readOnce(reader) } : { read };
 }
 
+/** All in one topic: of thousands of partitions each, a few of them are more than a broker takes. */
 async function warmUpSide(run: ScenarioRun, side: Side, work: Work, lapCount: number): Promise<void> {
   const { length: batchSize } = work.batch;
   const smallCount = Math.min(Math.ceil(smallLapSize / batchSize), work.isSynced ? smallSyncedLapMax : smallLapMax);
   const laps = { count: lapCount, batchSize };
-  side.batchCount = await warmUp(run, side.door.name, laps, () => lap(run, side, work, smallCount));
+  const { name, pid, kept } = side.door;
+  const { topic, load } = await openTopic(run, side, work.batch);
+  const smallLap = async () => {
+    const produced = await load.produce(smallCount, work.window);
+    side.takenCount += smallCount;
+    if (kept !== undefined) await readOnce({ program: run.native, pid, wire: kept.reading(topic), size: smallCount * batchSize });
+    return produced;
+  };
+  // The first finds new connections and an empty topic: its rate says little.
+  await smallLap();
+  side.batchCount = await warmUp(run, name, laps, smallLap);
+  await load.end();
 }
 
 /** Of what takes batches in, and of what gives them back. */

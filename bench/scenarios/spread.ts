@@ -37,14 +37,14 @@ const batches: ReadonlyMap<string, Filled> = new Map([
   ['with small batches', keyedBatch(5, usual.recordSize)],
 ]);
 
-/** As many connections and partitions as spread over all of them. */
+/** As many connections and partitions as spread over all of them. Both take turns: as they are not equally many, each connection writes to all. */
 async function startThreads(run: ScenarioRun, count: number, rest: string): Promise<Work | undefined> {
   const filled = batches.get(rest);
   if (filled === undefined) return undefined;
   const node = await startMillrace(join(run.directory, 'data'), '--shards', String(count));
   const topic: NewTopic = { name: 'spread', partitions: 16, configs: unsynced };
   await createTopic(node.kafka, topic);
-  const place = { ...placeOf(run, topic), port: kafkaPortOf(node), publishers: 16 };
+  const place = { ...placeOf(run, topic), port: kafkaPortOf(node), publishers: 15 };
   return { node, topic, filled, wire: kafkaProduceWire(place, filled.batch) };
 }
 

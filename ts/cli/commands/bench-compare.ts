@@ -8,8 +8,8 @@ export const command = defineCommand({
     { name: 'BEFORE', help: 'results of millrace bench --json FILE; left out: those kept for this hardware', isOptional: true },
     { name: 'AFTER', help: 'others, from the same hardware; left out, too: those of the last run', isOptional: true },
   ],
-  options: {},
-  run({ positionals }, terminal) {
-    return runBench(['compare', ...positionals], terminal);
+  options: { json: { kind: 'flag', help: 'every metric with its verdict, as an array' } },
+  run({ positionals, options }, terminal) {
+    return runBench(['compare', ...positionals, ...(options.json ? ['--json'] : [])], terminal);
   },
 });

@@ -13,6 +13,14 @@ pub struct Delivery {
     /// How far publishing was behind its schedule: what is late because of the client.
     pub behind: Latencies,
     pub wall: Duration,
+    pub drained: Drained,
+}
+
+/// Behind a lap in which something was missing: too late to count as delivered, but it cost both ends what the rest did.
+#[derive(Default)]
+pub struct Drained {
+    pub count: u64,
+    pub wall: Duration,
 }
 
 impl Delivery {
@@ -27,6 +35,8 @@ impl Delivery {
             .number("behind_ms", self.behind.percentile(100.0))
             .number("behind_p99_ms", self.behind.percentile(99.0))
             .number("wall_s", self.wall.as_secs_f64())
+            .number("drained", self.drained.count as f64)
+            .number("drained_s", self.drained.wall.as_secs_f64())
             .object("latencies", self.latencies.to_json())
             .print();
     }
@@ -34,7 +44,7 @@ impl Delivery {
     /// Of bytes; the latencies are the times from one push or answer to the next.
     #[must_use]
     pub fn of_reading(expected: u64, delivered: u64, latencies: Latencies, wall: Duration) -> Self {
-        Self { published: 0, expected, delivered, latencies, behind: Latencies::default(), wall }
+        Self { published: 0, expected, delivered, latencies, behind: Latencies::default(), wall, drained: Drained::default() }
     }
 
     #[must_use]
@@ -47,6 +57,7 @@ impl Delivery {
             latencies: Latencies::default(),
             behind: Latencies::default(),
             wall: Duration::ZERO,
+            drained: Drained::default(),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::commands::Pace;
 use super::connection::{Connection, Incoming};
-use super::delivery::{Delivery, Pieces, RecordLayout, Stamps};
+use super::delivery::{Delivery, Drained, Pieces, RecordLayout, Stamps};
 use super::gathering::Gathering;
 use super::kafka::wake_up_gap;
 use super::millrace::credit;
@@ -246,22 +246,27 @@ impl Fleet {
         }
         delivery.wall = begin.elapsed();
         if delivery.delivered < delivery.expected {
-            self.drain()?;
+            delivery.drained = self.drain(first_stamp)?;
         }
         Ok(delivery)
     }
 
     /// What comes too late must not be in the way of the next lap.
-    fn drain(&mut self) -> Result<(), String> {
+    fn drain(&mut self, first_stamp: u64) -> Result<Drained, String> {
         if let Some(gathering) = &mut self.gathering {
             gathering.clear();
         }
         let begin = Instant::now();
-        let mut last = begin;
+        let (mut last, mut count, layout) = (begin, 0, self.layout);
         while last.elapsed() < DRAINED_AFTER && begin.elapsed() < DRAIN_MAX {
-            self.serve(Duration::from_millis(10), &mut |now, _, _| last = now)?;
+            self.serve(Duration::from_millis(10), &mut |now, _, incoming| {
+                last = now;
+                if let Incoming::Records(bytes) = incoming {
+                    layout.read(bytes, |stamp| count += u64::from(stamp >= first_stamp));
+                }
+            })?;
         }
-        Ok(())
+        Ok(Drained { count, wall: begin.elapsed() })
     }
 
     /// Sends the publication so often in a closed loop, with so many unanswered at most; where there are no answers, as quickly as the
@@ -301,7 +306,15 @@ impl Fleet {
         }
         let wall = begin.elapsed();
         let delivered = if answered == answers { count } else { answered };
-        Ok(Delivery { published: sent, expected: count, delivered, latencies, behind: Latencies::default(), wall })
+        Ok(Delivery {
+            published: sent,
+            expected: count,
+            delivered,
+            latencies,
+            behind: Latencies::default(),
+            wall,
+            drained: Drained::default(),
+        })
     }
 
     /// Gives credit to subscribers that had none, until each was pushed so many bytes of batches.
