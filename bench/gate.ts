@@ -63,7 +63,7 @@ function wordsOf({ metric, bound, value }: Target, { numbers, laps }: Figure): s
   const number = numbers[metric];
   // As many digits as tell by how much.
   const measured = number === undefined ? 'is absent' : Number(number.toPrecision(4));
-  return `${metric} ${measured}${spreadWords(laps[metric])}, ${bound} ${value}`;
+  return `${metric} ${measured}${spreadWords(laps[metric])}, ${bound} ${Number(value.toPrecision(4))}`;
 }
 
 /** Whether a row is a failure: one that did not come always is, a missed target only where the gate is asked for. */

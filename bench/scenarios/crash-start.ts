@@ -12,7 +12,9 @@ import { Load } from '../load.js';
 import { guarantees } from '../node.js';
 import { type KafkaBroker, startKafka } from '../peers/kafka.js';
 import { isThere } from '../peers/outcome.js';
+import { meter, spentSinceStart } from '../processes.js';
 import { lapsOf, printFigure, type ScenarioRun, scenarioRun, sleep } from '../scenario.js';
+import { type Used, usedNumbers } from '../used.js';
 import { kafkaProduceWire, millraceProduceWire, type Wire } from '../wires.js';
 
 const topic = 'before';
@@ -28,6 +30,7 @@ const killedAfterMs = 300;
 
 /** A process that keeps what it is sent, from its exec on. */
 interface Life {
+  readonly pid: number;
   readonly readySeconds: number;
   readonly ackSeconds: number;
   /** Where topics are created. */
@@ -41,6 +44,7 @@ interface Life {
 async function lifeOfOurs(run: ScenarioRun): Promise<Life> {
   const { node, ackSeconds } = await startToAck(join(run.directory, 'data'));
   return {
+    pid: node.pid,
     readySeconds: node.readyMs / 1000,
     ackSeconds,
     admin: node.kafka,
@@ -53,6 +57,7 @@ async function lifeOfOurs(run: ScenarioRun): Promise<Life> {
 async function lifeOfKafka(run: ScenarioRun, broker: KafkaBroker, isNew: boolean): Promise<Life> {
   const ackSeconds = await secondsToAck(broker, isNew);
   return {
+    pid: broker.pid,
     readySeconds: broker.readyMs / 1000,
     ackSeconds,
     admin: broker.address,
@@ -82,25 +87,27 @@ async function fillAndKill({ native }: ScenarioRun, { wire, end }: Life, size: n
 }
 
 /** The first crash comes behind all of the data. */
-async function crash(run: ScenarioRun, first: Life, size: number): Promise<readonly Life[]> {
-  const lives: Life[] = [];
+async function crash(run: ScenarioRun, first: Life, size: number): Promise<readonly (Life & Used)[]> {
+  const lives: (Life & Used)[] = [];
   let life = first;
   for (let lap = 0; lap < lapsOf(run); lap++) {
     await fillAndKill(run, life, lap === 0 ? size : furtherSize);
+    const client = meter(process.pid);
     life = await life.next();
-    lives.push(life);
+    lives.push({ ...life, server: spentSinceStart(life.pid), client: client() });
   }
   // Nobody wants what it has.
   await life.end('SIGKILL');
   return lives;
 }
 
-function numbersOf(name: 'ours' | 'kafka', lives: readonly Life[]): Numbers {
+function numbersOf(name: 'ours' | 'kafka', lives: readonly (Life & Used)[]): Numbers {
   const first = lives.map(({ ackSeconds }) => ackSeconds);
   return {
     [`${name}_ready_s`]: lives.map(({ readySeconds }) => readySeconds),
     [`${name}_first_ack_s`]: first,
     [`${name}_first_ack_max_s`]: Math.max(...first),
+    ...usedNumbers(name, lives, 'start', () => 1),
   };
 }
 
@@ -114,7 +121,7 @@ const ourLives = await crash(run, ours, size);
 // One after the other: together they would need twice the room.
 rmSync(join(run.directory, 'data'), { recursive: true });
 const kafka = await startKafka(run.cache, join(run.directory, 'kafka'));
-const theirLives: Life[] = [];
+const theirLives: (Life & Used)[] = [];
 if (isThere(kafka)) {
   const theirs = await lifeOfKafka(run, kafka.value, true);
   await createTopic(theirs.admin, { name: topic, partitions, configs: {} });

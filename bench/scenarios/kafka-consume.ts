@@ -2,11 +2,13 @@
 //   node dist/bench/scenarios/kafka-consume.js --directory DIR --case "100 B" --cache DIR [--quick]
 import { join } from 'node:path';
 import type { Numbers } from '../figure.js';
+import { freeSizeOf, untilFreed } from '../free-space.js';
 import { fetchedNumbers, workOf } from '../kafka/copies.js';
+import type { LastingTool } from '../kafka/java.js';
 import { type PerfConsumed, perfConsume, perfProduce, startProducer, writePayloads } from '../kafka/perf-tools.js';
-import { rateRatioUnlessBound, type Side, spentBy, unsynced } from '../kafka/side.js';
-import { createTopic } from '../kafka/topics.js';
-import { startMillrace } from '../node.js';
+import { rateRatioUnlessBound, type Side, spentBy, synced, unsynced } from '../kafka/side.js';
+import { createTopic, deleteTopic } from '../kafka/topics.js';
+import { guarantees, startMillrace } from '../node.js';
 import { kafkaJars, startKafka } from '../peers/kafka.js';
 import { isThere } from '../peers/outcome.js';
 import { lapsOf, printFigure, type ScenarioRun, scenarioRun } from '../scenario.js';
@@ -19,14 +21,16 @@ interface ConsumeLap extends Used, Pick<PerfConsumed, 'megabytesPerSecond' | 'bu
 
 type ConsumeSide = Side<ConsumeLap>;
 
-const topic = 'consumed';
-
 interface Written {
   readonly recordSize: number;
   readonly partitions: number;
+  /** Each lap has a topic of its own that nobody has read, synced as those of P1 and P2 are. Else all read one that lies in the page cache. */
+  readonly isFirstRead?: true;
 }
 
 const cases = new Map<string, Written>([
+  ['100 B for the first time', { recordSize: 100, partitions: 8, isFirstRead: true }],
+  ['1 KiB for the first time', { recordSize: 1024, partitions: 8, isFirstRead: true }],
   ['100 B', { recordSize: 100, partitions: 8 }],
   ['1 KiB', { recordSize: 1024, partitions: 8 }],
   // More than fit into one answer, with what a consumer takes of each by its default.
@@ -37,10 +41,37 @@ const writtenSize = 3 * 2 ** 30;
 const rateEnough = 0.95;
 const quickWrittenSize = 96 << 20;
 
-async function lap(run: ScenarioRun, jars: string, { broker }: ConsumeSide, count: number, size: number): Promise<ConsumeLap> {
-  const { result, ...spent } = await spentBy(broker.pid, run.directory, () => perfConsume(jars, broker.address, topic, count));
+/** Kafka's tools, and what each topic holds. */
+interface Work extends Written {
+  readonly directory: string;
+  readonly jars: string;
+  readonly producer: LastingTool;
+  readonly payloads: string;
+  readonly count: number;
+}
+
+async function fill(
+  { partitions, producer, count, payloads }: Work,
+  { broker: { address }, configs }: ConsumeSide,
+  topic: string,
+) {
+  await createTopic(address, { name: topic, partitions, configs });
+  await perfProduce(producer, { address, topic, count, payloads });
+}
+
+async function lap({ directory, jars, count, recordSize }: Work, { broker }: ConsumeSide, topic: string): Promise<ConsumeLap> {
+  const { result, ...spent } = await spentBy(broker.pid, directory, () => perfConsume(jars, broker.address, topic, count));
   const { megabytesPerSecond, busiestThreadShare } = result;
-  return { ...spent, client: result, megabytesPerSecond, busiestThreadShare, gigabytes: (count * size) / 1e9 };
+  return { ...spent, client: result, megabytesPerSecond, busiestThreadShare, gigabytes: (count * recordSize) / 1e9 };
+}
+
+async function firstLap(work: Work, side: ConsumeSide): Promise<ConsumeLap> {
+  const topic = `consumed-${side.laps.length}`;
+  await fill(work, side, topic);
+  const first = await lap(work, side, topic);
+  await deleteTopic(side.broker.address, topic);
+  await untilFreed(() => freeSizeOf(work.directory));
+  return first;
 }
 
 const rate = ({ megabytesPerSecond }: ConsumeLap) => megabytesPerSecond;
@@ -56,33 +87,38 @@ function numbersOf({ name, laps }: ConsumeSide): Numbers {
   };
 }
 
-async function measure(run: ScenarioRun, { recordSize, partitions }: Written): Promise<void> {
+async function measure(run: ScenarioRun, written: Written): Promise<void> {
+  const { recordSize, isFirstRead = false } = written;
   const jars = kafkaJars(run.cache);
   if (!isThere(jars)) return printFigure('kafka-consume', run.case, { lacks: jars.lacks });
   // A group's first member is waited with by neither.
   const node = await startMillrace(join(run.directory, 'data'), '--group-initial-rebalance-delay-ms', '0');
   const kafka = await startKafka(run.cache, join(run.directory, 'kafka'));
   if (!isThere(kafka)) throw new Error(kafka.lacks);
-  const ours: ConsumeSide = { name: 'ours', broker: { pid: node.pid, address: node.kafka }, configs: unsynced, laps: [] };
+  const ours: ConsumeSide = {
+    name: 'ours',
+    broker: { pid: node.pid, address: node.kafka },
+    configs: isFirstRead ? synced : unsynced,
+    laps: [],
+  };
   const theirs: ConsumeSide = { name: 'kafka', broker: kafka.value, configs: {}, laps: [] };
   const payloads = writePayloads(run.directory, recordSize);
   const count = Math.floor((run.isQuick ? quickWrittenSize : writtenSize) / recordSize);
   const producer = await startProducer(jars.value);
-  for (const { broker, configs } of [ours, theirs]) {
-    await createTopic(broker.address, { name: topic, partitions, configs });
-    await perfProduce(producer, { address: broker.address, topic, count, payloads });
-  }
-  producer.end();
+  const work = { ...written, directory: run.directory, jars: jars.value, producer, payloads, count };
+  const [sides, topic] = [[ours, theirs], 'consumed'];
+  for (const side of sides) await fill(work, side, topic);
+  // Both sides compile for about half a minute.
+  await takeTurns(sides, run.isQuick ? 0 : 4, async (side) => void (await lap(work, side, topic)));
   const before = await workOf(node);
-  // The first of each finds what was just written, and both sides compile for about half a minute.
-  const warmUps = run.isQuick ? 0 : 4;
-  await takeTurns([ours, theirs], lapsOf(run) + warmUps, async (side) => {
-    side.laps.push(await lap(run, jars.value, side, count, recordSize));
+  await takeTurns(sides, lapsOf(run), async (side) => {
+    side.laps.push(await (isFirstRead ? firstLap(work, side) : lap(work, side, topic)));
   });
   const after = await workOf(node);
-  for (const { laps } of [ours, theirs]) laps.splice(0, warmUps);
+  producer.end();
   printFigure('kafka-consume', run.case, {
-    peer: 'Apache Kafka',
+    ack: isFirstRead ? guarantees.fsync : guarantees.replicated,
+    peer: `Apache Kafka: ${guarantees.replicated}`,
     laps: ours.laps.length,
     ...numbersOf(ours),
     ...numbersOf(theirs),
@@ -90,7 +126,8 @@ async function measure(run: ScenarioRun, { recordSize, partitions }: Written): P
     rate_ratio_unless_bound: rateRatioUnlessBound(ours.laps, theirs.laps, rate, rateEnough),
     cpu_ratio: ratiosByLap(ours.laps, theirs.laps, cpu),
     process_cpu_ratio: ratiosByLap(ours.laps, theirs.laps, processCpu),
-    ...fetchedNumbers(before, after),
+    // The node's counts do not tell what was produced in between from what was fetched.
+    ...(isFirstRead ? {} : fetchedNumbers(before, after)),
   });
   await Promise.all([node.end(), kafka.value.end()]);
 }
