@@ -218,8 +218,7 @@ export class LogStore {
   extent(handle: number): Extent | undefined {
     const words = this.#readWords;
     if (!this.#native.extent(handle, words)) return undefined;
-    const [logStart = 0, size = 0, segmentsCount = 0, end = 0] = words;
-    return { logStart, size, segmentsCount, end };
+    return { logStart: words[0] ?? 0, size: words[1] ?? 0, segmentsCount: words[2] ?? 0, end: words[3] ?? 0 };
   }
 
   /** Their handles. Appends are taken at once; `done` is told for each when its directory is durable. */

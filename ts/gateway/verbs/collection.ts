@@ -139,7 +139,7 @@ export class Collection implements Deadline {
     served.calls.call<PartitionDescription>(
       (port, done) => port.describe(served.route.handle, done),
       (result) => {
-        this.#results[index] = result.ok ? ok({ ...result.value, batches: undefined }) : result;
+        this.#results[index] = result.ok ? ok(withoutBatches(result.value)) : result;
         if (result.ok) this.#learn(index, result.value);
         this.#arrive();
       },
@@ -206,7 +206,7 @@ export class Collection implements Deadline {
     this.#results = this.#results.map((result) => {
       if (result?.ok !== true || result.value.batches === undefined) return result;
       letGoOf(result.value.batches.pieces);
-      return ok({ ...result.value, batches: undefined });
+      return ok(withoutBatches(result.value));
     });
     // What is larger comes alone: no more than its own room is reserved.
     this.#isFull ||= this.#found > 0 || this.#isAnyLeft;
@@ -358,6 +358,10 @@ export class Collection implements Deadline {
     };
     this.#done({ results, letGo });
   }
+}
+
+function withoutBatches({ logStart, highWatermark }: PartitionEnds): Gathered {
+  return { logStart, highWatermark, batches: undefined };
 }
 
 function hasBatches(result: Result<Gathered, Failure> | undefined): boolean {

@@ -237,12 +237,17 @@ export class GatewayEnd implements ShardPort, Sleeper {
 
   describe(handle: number, done: Done<PartitionDescription>): Taken {
     const reply = (slot: ReplySlot, words: Float64Array) => {
-      const [logStart = 0, highWatermark = 0, leaderEpoch = 0, size = 0, segmentsCount = 0] = words.subarray(
-        slot.word,
-        slot.word + 5,
+      // A fetch asks this of each of thousands of partitions: a spread with further fields would be a third of all that it costs.
+      const word = (index: number) => words[slot.word + index] ?? 0;
+      done(
+        ok({
+          logStart: offsetOf(word(0)),
+          highWatermark: offsetOf(word(1)),
+          leaderEpoch: word(2),
+          size: word(3),
+          segmentsCount: word(4),
+        }),
       );
-      const ends = { logStart: offsetOf(logStart), highWatermark: offsetOf(highWatermark) };
-      done(ok({ ...ends, leaderEpoch, size, segmentsCount }));
     };
     return this.#ask(requestKind.describe, handle, [], { done, reply, size: 0 });
   }
