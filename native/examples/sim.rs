@@ -43,6 +43,7 @@ fn run(options: &Options) -> u64 {
                 total.moves += tally.moves;
                 total.writes_around += tally.writes_around;
                 total.deposits += tally.deposits;
+                total.errands += tally.errands;
             }
             Ok(Err(broken)) => {
                 failed += 1;
@@ -61,13 +62,14 @@ fn run(options: &Options) -> u64 {
     }
     println!(
         "{} lives, {} crashes inside recovery, {} acknowledged batches, {} moves, {} writes around the page cache, {} of them by commits, \
-         {:.1} s",
+         {} errands of scouts, {:.1} s",
         total.lives,
         total.crashes_in_recovery,
         total.acknowledged,
         total.moves,
         total.writes_around,
         total.deposits,
+        total.errands,
         start.elapsed().as_secs_f64()
     );
     println!("{run} run, {failed} failed");

@@ -5,6 +5,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { connect, type Client as Sdk } from '../../ts/sdk/node/index.js';
 import { kafkaErrors } from '../../ts/wire/kafka/error-codes.js';
 import { produce } from '../../ts/wire/kafka/schema/00-produce.js';
+import { fetch as fetchApi } from '../../ts/wire/kafka/schema/01-fetch.js';
 import { Client } from '../gateway/client.js';
 import { KafkaSocket } from '../kafka/socket.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../log/directory.js';
@@ -168,6 +169,34 @@ test('a device that cannot be read: whoever reads what it holds is told so, and 
   await node.kill('SIGKILL');
   await disk.replace();
   await expectEverythingAfterRestart();
+});
+
+test('a device that dies under a scout, who reads by a mapping: its reader is told, and the node lives', async () => {
+  await sdk.admin.createTopic('long', { partitions: 1 });
+  const producer = sdk.producer();
+  for (let count = 0; count < 48; count++) await producer.send({ topic: 'long', value: new Uint8Array(500_000) });
+  await sdk.close();
+  expect(await node.kill('SIGTERM')).toBe(0);
+  // Only the segments are on the device that dies.
+  const rest = join(await newDirectory(), 'data');
+  cpSync(data, rest, { recursive: true, filter: (path) => path !== join(data, 'topics') });
+  symlinkSync(join(data, 'topics'), join(rest, 'topics'));
+  node = await startNode(rest, options);
+  for (const name of readdirSync(join(data, 'topics'), { recursive: true, encoding: 'utf8' })) {
+    if (name.endsWith('.log')) disk.forget(join(data, 'topics', name));
+  }
+  const kafka = await KafkaSocket.open(node.kafka);
+  const codes: (number | undefined)[] = [];
+  for (let fetchOffset = 0; fetchOffset < 48 && !codes.some((code) => code !== 0); fetchOffset++) {
+    if (fetchOffset === 6) disk.die();
+    const topics = [{ topic: 'long', partitions: [{ partition: 0, fetchOffset, partitionMaxBytes: 600_000 }] }];
+    const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 600_000, topics, forgottenTopicsData: [], rackId: '' };
+    codes.push((await kafka.ask(fetchApi, 11, request)).responses[0]?.partitions[0]?.errorCode);
+  }
+  kafka.close();
+  expect(codes.length).toBeGreaterThan(8);
+  expect(codes.at(-1)).toBe(kafkaErrors.KAFKA_STORAGE_ERROR.code);
+  expect((await fetch(`${node.url}/healthz`)).status).toBe(200);
 });
 
 test('a dead device under the metadata: a command that cannot be kept ends the node, with the exit code for it', async () => {

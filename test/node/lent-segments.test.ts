@@ -1,7 +1,18 @@
 import { execFileSync } from 'node:child_process';
-import { existsSync, readdirSync, statSync, truncateSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  fsyncSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  truncateSync,
+  writeSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
+import { kafkaErrors } from '../../ts/wire/kafka/error-codes.js';
 import { produce } from '../../ts/wire/kafka/schema/00-produce.js';
 import { fetch as fetchApi } from '../../ts/wire/kafka/schema/01-fetch.js';
 import { createTopics } from '../../ts/wire/kafka/schema/19-create-topics.js';
@@ -34,11 +45,11 @@ function batchOf(number: number): Uint8Array {
 }
 
 /** A node whose rings have long been lapped by what it has, and a client of it. */
-async function filledNode(options: readonly string[] = []) {
+async function filledNode(options: readonly string[] = [], segmentSize = 4 * mebibyte) {
   const data = join(await newDirectory(), 'data');
   const node = await startNode(data, ['--memory', '64MiB', '--journal', '8MiB', ...options]);
   const client = await KafkaSocket.open(node.kafka);
-  const configs = [{ name: 'segment.bytes', value: String(4 * mebibyte) }];
+  const configs = [{ name: 'segment.bytes', value: String(segmentSize) }];
   const wanted = { name: topic, numPartitions: 1, replicationFactor: 1, assignments: [], configs };
   await client.ask(createTopics, 7, { topics: [wanted] });
   await append(client, 0, count);
@@ -137,6 +148,82 @@ test('what an earlier life wrote is checked by the first reader, and lent to the
   };
   const first = await readAll();
   expect((await readAll()) - first).toBeGreaterThan(10_000_000);
+});
+
+const dropAllPages = (path: string) => execFileSync('dd', [`if=${path}`, 'iflag=nocache', 'count=0', 'status=none']);
+
+/** One segment that nobody has read and of which nothing is in memory, and a node that has just started. */
+async function coldNode(options: readonly string[], meanwhile?: (path: string) => void) {
+  const filled = await filledNode([], 64 * mebibyte);
+  filled.client.close();
+  expect(await filled.node.kill('SIGTERM')).toBe(0);
+  const [path] = segmentsIn(filled.data) as [string];
+  meanwhile?.(path);
+  dropAllPages(path);
+  const node = await startNode(filled.data, ['--memory', '64MiB', '--journal', '8MiB', ...options]);
+  return { node, path, client: await KafkaSocket.open(node.kafka) };
+}
+
+/** What reading all of it takes from the device, as a share of its size; all of it is in memory then. */
+function shareNotInMemory(path: string): number {
+  const takenSize = () => Number(/^read_bytes: (\d+)/m.exec(readFileSync('/proc/thread-self/io', 'utf8'))?.[1]);
+  const before = takenSize();
+  const { length } = readFileSync(path);
+  return (takenSize() - before) / length;
+}
+
+test.each(['true', 'false'])('a first reader is sent nearly all from the file; express requests: %s', async (isExpress) => {
+  const { node, client } = await coldNode(['--express-requests', isExpress]);
+  for (let next = 0; next < count; ) next = checked((await fetched(client, next)).records, next);
+  // All but the two reads that show it to go on, and the end of a segment that may grow.
+  expect(await sentFromFiles(node.url)).toBeGreaterThan(count * batchSize - 4 * mebibyte);
+});
+
+test.each([
+  ['pass', 1, true],
+  ['pass', 2, false],
+  ['keep', 1, false],
+])('with --page-cache %s, what was read %i times has left memory: %s', async (pages, times, hasLeft) => {
+  const { client, path } = await coldNode(['--page-cache', pages]);
+  for (let next = 0; next < times * count; ) {
+    const from = next % count;
+    next += checked((await fetched(client, from)).records, from) - from;
+  }
+  expect(shareNotInMemory(path) > 0.15).toBe(hasLeft);
+});
+
+/** In the middle of an answer that lies within one block of 2 MiB. */
+const damaged = 112;
+
+function damage(path: string): void {
+  const file = openSync(path, 'r+');
+  writeSync(file, 'other bytes', damaged * batchOf(0).length + 5000);
+  fsyncSync(file);
+  closeSync(file);
+}
+
+async function expectAllButTheDamaged(client: KafkaSocket): Promise<void> {
+  let next = 0;
+  while (next < damaged) {
+    const { records, errorCode } = await fetched(client, next);
+    expect(errorCode).toBe(0);
+    next = checked(records, next);
+  }
+  expect((await fetched(client, next)).errorCode).toBe(kafkaErrors.CORRUPT_MESSAGE.code);
+  for (next++; next < count; ) next = checked((await fetched(client, next)).records, next);
+}
+
+test.each(['true', 'false'])('damage that is read ahead is sent to nobody; express requests: %s', async (isExpress) => {
+  const { client } = await coldNode(['--express-requests', isExpress], damage);
+  await expectAllButTheDamaged(client);
+});
+
+test('nor is damage in what was checked once and has left memory since', async () => {
+  const { client, path } = await coldNode(['--page-cache', 'keep']);
+  for (let next = 0; next < count; ) next = checked((await fetched(client, next)).records, next);
+  damage(path);
+  dropAllPages(path);
+  await expectAllButTheDamaged(client);
 });
 
 test('files go when they are asked for, though a reader that does not read has them; what it then gets is right', async () => {

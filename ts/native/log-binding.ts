@@ -148,6 +148,8 @@ export interface StoreCounters {
   readonly stagedSize: number;
   readonly checkpoints: number;
   readonly fileSyncs: number;
+  /** Read and checked ahead of readers. */
+  readonly scoutedSize: number;
   readonly commits: number;
   /** Seconds in which any was under way. */
   readonly commitTime: number;

@@ -15,6 +15,7 @@ const counted = [
   'stagedSize',
   'checkpoints',
   'fileSyncs',
+  'scoutedSize',
   'systemCalls',
   'crossings',
   'takenSize',

@@ -26,6 +26,7 @@ export const shardProbe = {
   stagedSize: counter('shard_segment_staged', 'bytes', 'Of them: copied into aligned memory, to go around the page cache.'),
   checkpoints: counter('shard_checkpoints', 'none', 'Checkpoints: segments synced, journal space freed.'),
   fileSyncs: counter('shard_file_syncs', 'none', 'Syncs of segment files and directories.'),
+  scoutedSize: counter('shard_read_ahead', 'bytes', 'Bytes of segment files that were read and checked ahead of their readers.'),
   systemCalls: counter('shard_system_calls', 'none', 'System calls of the log.'),
   crossings: counter('shard_crossings', 'none', 'Calls from JavaScript into the log.'),
   takenSize: counter('shard_read_copied', 'bytes', 'Bytes read from segment files that were copied into memory of an answer.'),

@@ -90,6 +90,7 @@ pub struct BindingStoreCounters {
     pub staged_size: f64,
     pub checkpoints: f64,
     pub file_syncs: f64,
+    pub scouted_size: f64,
     pub commits: f64,
     /// Seconds in which any was under way.
     pub commit_time: f64,
@@ -579,6 +580,7 @@ impl BindingStore {
                 staged_size: exact(store.io().staged_size()),
                 checkpoints: exact(counters.checkpoints),
                 file_syncs: exact(counters.file_syncs),
+                scouted_size: exact(counters.scouted_bytes),
                 commits: exact(journal.commits),
                 commit_time: store.io().synced_time().as_secs_f64(),
                 journal_entries: exact(journal.entries),

@@ -194,6 +194,7 @@ impl Express {
         match store.look(entry.handle, entry.offset, u64::MAX, size_max, self.settings.sends_files) {
             Look::Empty => Found::Nothing,
             Look::Failed(error) => Found::Failed(codes.of(&error)),
+            Look::Away if self.await_scout(store, question, entry.handle, entry.offset) => Found::Reading,
             Look::Away => {
                 let size = entry.read_size.max(size_max.min(READ_SIZE));
                 let wanted = Wanted { handle: entry.handle, from: entry.offset, until: u64::MAX, size, is_hurried };

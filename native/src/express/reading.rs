@@ -53,9 +53,20 @@ impl Express {
         found
     }
 
+    /// True: it is on its way into the page cache, from where it can be sent without any memory of ours. Ends as a read that found nothing.
+    pub(super) fn await_scout(&mut self, store: &mut Store, question: Question, handle: u32, offset: u64) -> bool {
+        let ticket = self.asked.ask(question);
+        let is_coming = self.settings.sends_files && store.await_scout(handle, ticket, offset);
+        if !is_coming {
+            self.asked.answered(ticket);
+        }
+        is_coming
+    }
+
     pub(super) fn read_done(&mut self, ticket: u64, result: Result<ReadBytes, ReadError>) {
         let question = self.asked.answered(ticket);
-        let share = self.reads.remove(&ticket).expect("a read that was begun");
+        let share = self.reads.remove(&ticket);
+        let share = || share.expect("memory that was read into");
         let Some(client) = self.clients.get_mut(&question.connection) else { return };
         let is_blocked = client.is_blocked;
         match client.request(question.request) {
@@ -68,7 +79,7 @@ impl Express {
                         Found::Nothing
                     }
                     Ok(read) if read.size == 0 => Found::Nothing,
-                    Ok(read) => Found::Read(read, share),
+                    Ok(read) => Found::Read(read, share()),
                     Err(error) => Found::Failed(self.settings.read_codes.of(&error)),
                 };
             }
@@ -81,7 +92,7 @@ impl Express {
                     }
                     // Whoever is slow holds no memory: by now it is in the page cache.
                     Ok(_) if is_blocked => Source::Log,
-                    Ok(read) => Source::Read(read, share),
+                    Ok(read) => Source::Read(read, share()),
                     Err(_) => Source::Lost,
                 };
             }

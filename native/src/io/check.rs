@@ -18,6 +18,7 @@ pub(super) fn file_of<T: Copy>(files: &FileTable<T>, op: &Op) -> IoResult<Option
 pub(super) fn is_well_formed(is_direct: bool, op: &Op) -> bool {
     match op {
         Op::Read { position, target, .. } => fits_file(*position) && (!is_direct || is_aligned(*position, &[*target])),
+        Op::Examine { examination, .. } => fits_file(examination.range.end) && !is_direct,
         Op::Write { position, pieces, .. } | Op::Fill { position, pieces, .. } => {
             fits_file(*position) && pieces.len() <= PIECES_MAX && (!is_direct || is_aligned(*position, pieces))
         }

@@ -12,8 +12,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Enough to keep a device busy under a commit, its sync and a few reads.
-const THREADS: usize = 4;
+/// Enough to keep a device busy under a commit, its sync and a few reads, beside two examinations.
+const THREADS: usize = 6;
 
 /// Lives on: the shard's thread, with `THREADS` threads of its own that end with it.
 pub struct FallbackIo {

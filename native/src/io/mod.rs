@@ -20,6 +20,7 @@ mod core;
 mod descriptors;
 mod doorbell;
 mod error;
+mod examine;
 mod exit;
 mod fallback;
 mod file_table;
@@ -55,6 +56,7 @@ pub use core::{stay_on_core, thread_cpu_time};
 pub use descriptors::descriptors_max;
 pub use doorbell::{Doorbell, EventFd};
 pub use error::{IoError, IoResult};
+pub use examine::{Examination, Examiner};
 pub use exit::exit_immediately;
 pub use fallback::FallbackIo;
 pub use large_pages::{prefer_large_pages, LARGE_PAGE_SIZE};
@@ -119,6 +121,12 @@ pub enum Op {
         file: FileId,
         position: u64,
         target: Piece,
+    },
+    /// Brings a range of a file that is open for buffered writing into the page cache, and shows it to an examiner there: as far as the file goes, the device
+    /// gives it and the examiner wants it.
+    Examine {
+        file: FileId,
+        examination: Examination,
     },
     /// A gathered write of at most `PIECES_MAX` pieces. Completes with the bytes written; less than asked is a
     /// short write, and then nothing of it counts as durable. With `durable`, success means it is on stable media.
@@ -188,6 +196,7 @@ impl Op {
         match self {
             Self::Close { file }
             | Self::Read { file, .. }
+            | Self::Examine { file, .. }
             | Self::Write { file, .. }
             | Self::Fill { file, .. }
             | Self::Deposit { file, .. }

@@ -59,6 +59,12 @@ impl SharedFile {
         is_resident(self.file.as_raw_fd(), position, size)
     }
 
+    /// Less than half of these bytes is in the page cache. False where the kernel does not tell.
+    #[must_use]
+    pub fn is_mostly_gone(&self, position: u64, size: usize) -> bool {
+        resident_pages(self.file.as_raw_fd(), position, size).is_some_and(|count| count * page_size() < size as u64 / 2)
+    }
+
     /// Drops its clean pages, as memory that is short does; `size` 0: up to its end.
     #[cfg(test)]
     pub fn forget_pages(&self, position: i64, size: i64) {
@@ -149,17 +155,22 @@ struct CacheState {
 /// The same on every architecture.
 const CACHESTAT: libc::c_long = 451;
 
-fn is_resident(file: RawFd, position: u64, size: usize) -> bool {
+pub(super) fn is_resident(file: RawFd, position: u64, size: usize) -> bool {
+    let page = page_size();
+    let pages = (position + size as u64).div_ceil(page) - position / page;
+    resident_pages(file, position, size).is_some_and(|count| count >= pages)
+}
+
+/// None where the kernel does not tell.
+pub(super) fn resident_pages(file: RawFd, position: u64, size: usize) -> Option<u64> {
     let range = Range { position, size: size as u64 };
     let mut state = CacheState::default();
     // SAFETY: both live during the call, in the layout that the kernel documents.
     let result = unsafe { libc::syscall(CACHESTAT, file, &raw const range, &raw mut state, 0) };
-    let page = page_size();
-    let pages = (position + size as u64).div_ceil(page) - position / page;
-    result == 0 && state.cached >= pages
+    (result == 0).then_some(state.cached)
 }
 
-fn page_size() -> u64 {
+pub(super) fn page_size() -> u64 {
     static SIZE: LazyLock<u64> = LazyLock::new(|| {
         // SAFETY: no memory is passed.
         u64::try_from(unsafe { libc::sysconf(libc::_SC_PAGESIZE) }).unwrap_or(4096)

@@ -11,5 +11,6 @@ pub mod partition;
 pub mod producer_state;
 pub mod refused_firsts;
 pub mod retention;
+pub mod scouts;
 pub mod segment;
 pub mod verified;

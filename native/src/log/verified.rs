@@ -9,6 +9,7 @@
 
 use super::open_files::FileKey;
 use std::collections::HashMap;
+use std::ops::Range;
 
 /// Between two marks, so that an answer can end near the size it was asked for.
 pub const SPACING: u64 = 64 << 10;
@@ -45,6 +46,7 @@ struct Marks {
     /// In order, of positions and of offsets.
     marks: Vec<Mark>,
     used_at: u64,
+    scouted_until: u64,
 }
 
 pub struct Verified {
@@ -98,6 +100,15 @@ impl Verified {
         marks[behind..].iter().take_while(fits).last().map(|mark| mark.at.offset)
     }
 
+    /// Up to which mark all is known from the start of the range on: the first one behind the range, or at a gap.
+    #[must_use]
+    pub fn reach(&self, key: FileKey, range: Range<u64>) -> Option<BatchStart> {
+        let marks = &self.segments.get(&key)?.marks;
+        let first = marks.partition_point(|mark| mark.at.position <= range.start).checked_sub(1)?;
+        let pairs = marks[first..].windows(2).take_while(|pair| pair[0].is_joined && pair[0].at.position < range.end);
+        pairs.last().map(|pair| pair[1].at)
+    }
+
     /// From mark to mark between two that `find` gave.
     #[must_use]
     pub fn steps(&self, key: FileKey, from: BatchStart, to: BatchStart) -> Vec<Step> {
@@ -108,10 +119,18 @@ impl Verified {
     }
 
     /// They may be other bytes by now: they have left memory.
-    pub fn doubt(&mut self, key: FileKey, from: BatchStart, to: BatchStart) {
-        let Some(segment) = self.segments.get_mut(&key) else { return };
-        let range = from.position..to.position;
-        segment.marks.iter_mut().filter(|mark| range.contains(&mark.at.position)).for_each(|mark| mark.is_joined = false);
+    pub fn doubt(&mut self, key: FileKey, range: Range<u64>) {
+        let Some(Marks { marks, .. }) = self.segments.get_mut(&key).filter(|_| !range.is_empty()) else { return };
+        let first = marks.partition_point(|mark| mark.at.position <= range.start).saturating_sub(1);
+        marks[first..].iter_mut().take_while(|mark| mark.at.position < range.end).for_each(|mark| mark.is_joined = false);
+    }
+
+    /// A scout goes up to there. True: it is the first that gets so far.
+    pub fn scout(&mut self, key: FileKey, until: u64) -> bool {
+        let Some(segment) = self.segments.get_mut(&key) else { return true };
+        let is_first = until > segment.scouted_until;
+        segment.scouted_until = segment.scouted_until.max(until);
+        is_first
     }
 
     pub fn forget(&mut self, key: FileKey) {
@@ -203,7 +222,10 @@ mod tests {
         verified.note(KEY, at(50), at(350));
         assert_eq!(found(&mut verified, 0, 1000, 1000), Some(400));
         assert_eq!(found(&mut verified, 50, 1000, 100), Some(100));
-        verified.doubt(KEY, at(100), at(300));
+        assert_eq!(verified.reach(KEY, 70 * KIB..200 * KIB), Some(at(300)));
+        verified.doubt(KEY, 101 * KIB..300 * KIB);
+        assert_eq!(verified.reach(KEY, 70 * KIB..200 * KIB), Some(at(100)));
+        assert_eq!(verified.reach(KEY, 100 * KIB..400 * KIB), None);
         assert_eq!(found(&mut verified, 0, 1000, 1000), Some(100));
         assert_eq!(found(&mut verified, 300, 1000, 1000), Some(400));
     }

@@ -61,10 +61,13 @@ pub fn read_all(rig: &Rig, life: &mut Life, handle: u32) -> Result<Vec<ReadBatch
 /// # Errors
 /// What the store answers.
 pub fn read_at(rig: &Rig, life: &mut Life, handle: u32, offset: u64) -> Result<Vec<u8>, String> {
+    // Less than a segment, so that who reads on gets a scout.
+    read_sized(rig, life, handle, offset, (rig.config.scout_stride as usize).min(1 << 20))
+}
+
+fn read_sized(rig: &Rig, life: &mut Life, handle: u32, offset: u64, size_max: usize) -> Result<Vec<u8>, String> {
     const TICKET: u64 = u64::MAX;
-    // No batch of a workload is larger.
-    const SIZE_MAX: usize = 1 << 20;
-    match life.store.read(handle, TICKET, offset, u64::MAX, SIZE_MAX) {
+    match life.store.read(handle, TICKET, offset, u64::MAX, size_max) {
         ReadOutcome::Hot(slices) => Ok(slices.iter().flat_map(|slice| slice.piece.bytes().to_vec()).collect()),
         ReadOutcome::Empty => Ok(Vec::new()),
         ReadOutcome::Lent(_) => unreachable!("it was not asked for"),
@@ -77,6 +80,9 @@ pub fn read_at(rig: &Rig, life: &mut Life, handle: u32, offset: u64) -> Result<V
             let read = at.map(|at| events.remove(at));
             life.store.put_back_events(events);
             match read {
+                Some(Event::Read { result: Ok(bytes), .. }) if bytes.room_wanted > 0 => {
+                    read_sized(rig, life, handle, offset, bytes.room_wanted)
+                }
                 Some(Event::Read { result: Ok(bytes), .. }) => Ok(bytes.bytes().to_vec()),
                 Some(Event::Read { result: Err(error), .. }) => Err(format!("read at {offset}: {error:?}")),
                 _ => Err(format!("read at {offset} was never answered")),

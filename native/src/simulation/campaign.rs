@@ -18,6 +18,8 @@ pub struct Tally {
     pub writes_around: u64,
     /// What commits wrote to segments instead of the journal.
     pub deposits: u64,
+    /// Of scouts.
+    pub errands: u64,
 }
 
 /// Of every so many seeds one is `Scale::Large`: it costs as much as some small ones.
@@ -74,6 +76,7 @@ pub fn run_seed(seed: u64) -> Result<Tally, String> {
     tally.moves = workload.moved();
     tally.writes_around = disk.writes_around();
     tally.deposits = disk.deposits();
+    tally.errands = disk.examinations();
     Ok(tally)
 }
 

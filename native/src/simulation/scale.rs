@@ -23,7 +23,7 @@ impl Scale {
     pub fn config(self) -> StoreConfig {
         let small = small_config();
         match self {
-            Self::Small => small,
+            Self::Small => StoreConfig { scout_stride: 8 << 10, ..small },
             Self::Dense => StoreConfig {
                 journal: JournalConfig { size_max: 1 << 20, ..small.journal },
                 write_size: 16 << 10,
@@ -31,6 +31,7 @@ impl Scale {
                 deposit_size_min: 4 << 10,
                 write_age_max_ms: 50,
                 checkpoint_age_max_ms: 50,
+                scout_stride: 32 << 10,
                 ..small
             },
             Self::Large => StoreConfig {
@@ -46,6 +47,7 @@ impl Scale {
                 deposit_size_min: 32 << 10,
                 write_age_max_ms: 100,
                 unwritten_size_max: 2 << 20,
+                scout_stride: 128 << 10,
                 ..small
             },
         }

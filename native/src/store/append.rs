@@ -5,7 +5,7 @@
 
 use super::{AppendError, Event, FencedBy, Finished, Listed, Store, StoreError};
 use crate::codec::batch::{stamp_assigned, stamp_log_append_time, validate, BatchHeader, BatchRules, OFFSET_MAX};
-use crate::io::{prefetch, FileId, IoResult, Op, OpenMode, Piece};
+use crate::io::{prefetch, FileId, IoResult, Op, OpenMode, Piece, LARGE_PAGE_SIZE};
 use crate::journal::entry::{Durability, Entry, EntryKind};
 use crate::log::config::LogConfig;
 use crate::log::open_files::FileKey;
@@ -480,7 +480,9 @@ impl Store {
 
 fn reserve_end(active: &Segment, until: u64, step_max: u64, segment_size_max: u64) -> u64 {
     let step = active.size.clamp(RESERVE_MIN, step_max);
-    let wanted = (until.max(active.size) + step).next_multiple_of(RESERVE_MIN);
+    // Each reservation lies elsewhere on the disk, and ext4 reads a large page that is in two places block by block.
+    let unit = if step >= LARGE_PAGE_SIZE as u64 { LARGE_PAGE_SIZE as u64 } else { RESERVE_MIN };
+    let wanted = (until.max(active.size) + step).next_multiple_of(RESERVE_MIN) / unit * unit;
     wanted.min(segment_size_max.next_multiple_of(RESERVE_MIN)).max(until.next_multiple_of(4096))
 }
 

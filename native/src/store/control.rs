@@ -265,6 +265,7 @@ impl Store {
     fn forget_readers(&mut self, handle: u32) {
         self.lent.close_all_of(handle);
         self.verified.forget_all_of(handle);
+        self.scouting.scouts.forget(|key| key.partition == handle);
     }
 
     /// Nothing of it is on its way to a file.
@@ -658,6 +659,7 @@ impl Store {
         for key in &keys {
             self.drop_index(handle, key.base);
             self.verified.forget(*key);
+            self.scouting.scouts.forget(|other| other == *key);
             self.lent.close(*key);
             if let Some(file) = self.open_files.remove(*key) {
                 self.close_file(file);

@@ -14,6 +14,7 @@ use crate::io::{FileSpan, SharedFile};
 use crate::log::open_files::FileKey;
 use crate::log::verified::{BatchStart, Step};
 use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
 
 /// Below it a copy is cheaper than naming.
 const SIZE_MIN: u64 = 32 << 10;
@@ -41,7 +42,7 @@ pub(super) enum Lending {
 
 /// Whole batches in a file that is open.
 pub(super) struct Place {
-    key: FileKey,
+    pub key: FileKey,
     pub span: FileSpan,
     pub begin: BatchStart,
     pub end: BatchStart,
@@ -125,12 +126,13 @@ impl Store {
         if !file.is_resident(span.position, span.size) {
             let is_there = |step: &Step| file.is_resident(step.from.position, step.size());
             let holes: Vec<Step> = self.verified.steps(key, begin, end).into_iter().filter(|step| !is_there(step)).collect();
-            holes.iter().for_each(|hole| self.verified.doubt(key, hole.from, hole.to));
+            holes.iter().for_each(|hole| self.verified.doubt(key, hole.from.position..hole.to.position));
             let missing: usize = holes.iter().map(Step::size).sum();
             return (missing <= span.size / 2).then_some(Lending::Holes(key, holes));
         }
         let leader_epoch = self.partition(read.partition)?.epochs.epoch_of(end.offset as i64 - 1).unwrap_or(-1);
         let lease = self.lent.take(key);
+        self.reader_found(key, Step { from: begin, to: end });
         Some(Lending::Lent(LentSlice { lease, span, base: begin.offset, next: end.offset, leader_epoch }))
     }
 
@@ -140,8 +142,8 @@ impl Store {
         if self.controls.contains_key(&read.partition) {
             return None;
         }
+        let key = self.key_of(read.partition, read.offset)?;
         let state = self.partition(read.partition)?;
-        let key = FileKey { partition: read.partition, base: state.segments[state.segment_of(read.offset)?].base };
         let (begin, end) = self.verified.find(key, read.offset, read.limit.min(state.written.offset), read.size_max)?;
         let size = end.position - begin.position;
         if size < SIZE_MIN || !self.open_to_lend(key) {
@@ -153,6 +155,11 @@ impl Store {
 
     pub(super) fn is_resident(&self, place: &Place) -> bool {
         self.lent.files.get(&place.key).is_some_and(|open| open.file.is_resident(place.span.position, place.span.size))
+    }
+
+    /// From the page cache. False where nobody tells.
+    pub(super) fn is_mostly_gone(&mut self, key: FileKey, range: Range<u64>) -> bool {
+        self.open_to_lend(key) && self.lent.files[&key].file.is_mostly_gone(range.start, (range.end - range.start) as usize)
     }
 
     /// There is a lease to give. If not, the oldest is asked for.

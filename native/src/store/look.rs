@@ -1,9 +1,11 @@
-//! Reads for who sends at once, on the thread of the store: nothing is begun and nothing is held beyond the next call of the store, so
+//! Reads for who sends at once, on the thread of the store: nothing but a scout's errand is begun and nothing is held beyond the next call of the store, so
 //! there are no leases. What is not to be had so is read by `read.rs`.
 
+use super::lent::Place;
 use super::read::FileRead;
 use super::{HotSlice, ReadError, Store};
 use crate::io::FileSpan;
+use crate::log::verified::Step;
 
 /// What there is of a partition from an offset on.
 #[derive(Debug)]
@@ -37,6 +39,8 @@ impl Store {
         }
         let read = FileRead { partition, ticket: 0, offset, limit, size_max };
         let found = if may_use_files { self.place(&read).filter(|place| self.is_resident(place)) } else { None };
-        found.map_or(Look::Away, |place| Look::InFile { span: place.span, base: place.begin.offset, next: place.end.offset })
+        let Some(Place { key, span, begin, end }) = found else { return Look::Away };
+        self.reader_found(key, Step { from: begin, to: end });
+        Look::InFile { span, base: begin.offset, next: end.offset }
     }
 }

@@ -30,6 +30,11 @@ impl Store {
     pub(super) fn mended(&mut self, key: FileKey, read: FileRead, whole: &[Step]) {
         self.open_files.release(key);
         whole.iter().for_each(|step| self.verified.note(key, step.from, step.to));
+        self.lend_or_read(read);
+    }
+
+    /// Of a read in place that has waited for bytes to be checked.
+    pub(super) fn lend_or_read(&mut self, read: FileRead) {
         let FileRead { partition, ticket, .. } = read;
         if self.partition(partition).is_none() {
             return self.read_failed(&read, ReadError::UnknownPartition);

@@ -9,10 +9,12 @@
 
 mod append;
 mod checkpointer;
+mod config;
 mod control;
 mod cut;
 mod deposit;
 mod event;
+mod examiner;
 mod fence;
 mod files;
 mod handover;
@@ -29,6 +31,7 @@ mod read;
 mod recover;
 mod replay;
 mod rings;
+mod scouting;
 mod search;
 pub mod topics;
 mod walk;
@@ -36,6 +39,7 @@ mod witness;
 mod writeback;
 
 pub use append::flags_of_lead;
+pub use config::StoreConfig;
 pub use control::{Control, NO_TICKET};
 pub use event::{AppendError, Event, FencedBy, Found, ReadBytes, ReadError, StoreError};
 pub use handover::{Handover, HandoverStep};
@@ -48,11 +52,12 @@ use crate::io::task::{block_on, Files, Tasks};
 use crate::io::{AlignedBuffer, Completion, FileId, Io, IoError, IoResult, OpenMode, ReadBuffers, Token};
 use crate::journal::space::JOURNAL_START;
 use crate::journal::superblock::Superblock;
-use crate::journal::writer::{Journal, JournalConfig, JournalStart};
+use crate::journal::writer::{Journal, JournalStart};
 use crate::log::ids::PartitionId;
 use crate::log::offset_index::OffsetIndex;
 use crate::log::open_files::{FileKey, OpenFiles};
 use crate::log::partition::{Ack, Append, AppendOrigin, Mark, Memory, Partition};
+use crate::log::scouts::ScoutId;
 use crate::log::segment::DataPaths;
 use crate::log::verified::{Step, Verified};
 use crate::ring::RingReader;
@@ -85,54 +90,6 @@ pub struct Now {
     pub monotonic_ms: u64,
     /// For LogAppendTime and retention: the wall clock, but for jumps that do not last, so that none deletes anything early.
     pub wall_ms: i64,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub struct StoreConfig {
-    pub journal: JournalConfig,
-    pub open_files_max: usize,
-    /// Slots read from the rings in one turn.
-    pub slots_per_turn: usize,
-    /// Of one segment write, and what a partition gathers for one until they are old: whole blocks.
-    pub write_size: usize,
-    /// Of a segment write of this size or more, edges that are no whole blocks go by themselves: the rest can go around the page cache.
-    pub parted_size_min: usize,
-    /// What a partition has in a commit from this size on is written to its segment, as far as it is whole blocks, and not to the journal.
-    pub deposit_size_min: usize,
-    /// Unwritten batches become at most this old before they are written.
-    pub write_age_max_ms: u64,
-    /// Segment writes in flight; besides, as many that somebody waits for.
-    pub writes_max: usize,
-    /// The most that is reserved ahead in a segment at once; at least 64 KiB.
-    pub reserve_size_max: u64,
-    /// Bytes of unwritten batches above which everything is written at once.
-    pub unwritten_size_max: usize,
-    /// Files synced together by a checkpoint.
-    pub syncs_max: usize,
-    /// A checkpoint is due this long after the last one if anything was appended.
-    pub checkpoint_age_max_ms: u64,
-    /// How long the journal is idle before the last commit gets its witness.
-    pub witness_delay_ms: u64,
-}
-
-impl Default for StoreConfig {
-    fn default() -> Self {
-        Self {
-            journal: JournalConfig::default(),
-            open_files_max: 4096,
-            slots_per_turn: 4096,
-            write_size: 1 << 20,
-            parted_size_min: 256 << 10,
-            deposit_size_min: 384 << 10,
-            write_age_max_ms: 1000,
-            writes_max: 16,
-            reserve_size_max: 16 << 20,
-            unwritten_size_max: 16 << 20,
-            syncs_max: 16,
-            checkpoint_age_max_ms: 10_000,
-            witness_delay_ms: 50,
-        }
-    }
 }
 
 /// What the journal hands back when an entry is durable.
@@ -189,6 +146,10 @@ enum Finished {
         read: read::FileRead,
         whole: Vec<Step>,
     },
+    Scouted {
+        scout: ScoutId,
+        whole: Vec<Step>,
+    },
     Searched {
         key: FileKey,
         search: search::Search,
@@ -225,6 +186,7 @@ pub struct StoreCounters {
     pub checkpoints: u64,
     pub checkpoint_bytes: u64,
     pub file_syncs: u64,
+    pub scouted_bytes: u64,
 }
 
 pub struct Store {
@@ -270,6 +232,7 @@ pub struct Store {
     read_buffers: ReadBuffers,
     verified: Verified,
     lent: lent::Lent,
+    scouting: scouting::Scouting,
     /// Tombstones, with the commit after which nothing of them is in the journal.
     tombstones: Vec<(PartitionId, u64)>,
     fenced: Option<(IoError, FencedBy)>,
@@ -328,6 +291,7 @@ impl Store {
             read_buffers: ReadBuffers::new(READ_BUFFERS_SIZE_MAX),
             verified: Verified::new(VERIFIED_MARKS_MAX),
             lent: lent::Lent::default(),
+            scouting: scouting::Scouting::new(config.scout_stride),
             tombstones: Vec::new(),
             fenced: None,
             is_journal_lost: false,
@@ -527,6 +491,7 @@ impl Store {
             Finished::Created { ticket, partitions, result } => self.created(ticket, &partitions, result),
             Finished::Read { key, read, index, result } => self.read_done(key, read, index, result),
             Finished::Mended { key, read, whole } => self.mended(key, read, &whole),
+            Finished::Scouted { scout, whole } => self.scout_back(scout, &whole),
             Finished::Searched { key, search, index, result } => self.segment_searched(key, search, index, result),
             // An index is made again where it is missing: want of room or files costs no more than that.
             Finished::IndexWritten { partition, result } => {

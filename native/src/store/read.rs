@@ -1,9 +1,11 @@
 //! Reads: from ring memory where the batch is still there, else from the segment file, behind one outcome that the
 //! ways of sending to sockets extend. Nothing at or above the limit, or above what is stable, is ever given out.
 
+use super::examiner::is_in_place;
 use super::files::Waiter;
 use super::index::start_at_offset;
 use super::lent::Lending;
+use super::scouting::Follower;
 use super::search::Search;
 use super::walk::{self, SegmentFile, WalkStart};
 use super::{Event, Finished, LentSlice, ReadBytes, ReadError, Store};
@@ -14,7 +16,7 @@ use crate::log::leader_epochs::LeaderEpochs;
 use crate::log::offset_index::OffsetIndex;
 use crate::log::open_files::FileKey;
 use crate::log::partition::{HotBatch, Partition};
-use crate::log::verified::{BatchStart, SPACING};
+use crate::log::verified::{BatchStart, Step, SPACING};
 
 /// A whole batch in ring memory. Readers on other threads take it under a lease at `ring_position` (rule 17).
 #[derive(Clone, Copy, Debug)]
@@ -85,15 +87,18 @@ impl Store {
     /// Whole batches from the one that holds `offset` on, below `limit`, at most `size_max` bytes. In ring memory, where they cost
     /// none, at least one; from a file a first batch that is larger is answered with its size alone, as memory is the caller's to give.
     pub fn read(&mut self, partition: u32, ticket: u64, offset: u64, limit: u64, size_max: usize) -> ReadOutcome {
-        self.read_by(FileRead { partition, ticket, offset, limit, size_max }, |_, _| None)
+        self.read_by(FileRead { partition, ticket, offset, limit, size_max }, |store, read| {
+            store.read_file(read);
+            None
+        })
     }
 
     /// As `read`, for somebody who can send from files: what was checked before may come as a place in one.
     pub fn read_in_place(&mut self, partition: u32, ticket: u64, offset: u64, limit: u64, size_max: usize) -> ReadOutcome {
-        self.read_by(FileRead { partition, ticket, offset, limit, size_max }, Self::lend)
+        self.read_by(FileRead { partition, ticket, offset, limit, size_max }, Self::lend_or_begin)
     }
 
-    fn read_by(&mut self, read: FileRead, lend: fn(&mut Self, &FileRead) -> Option<Lending>) -> ReadOutcome {
+    fn read_by(&mut self, read: FileRead, from_file: fn(&mut Self, FileRead) -> Option<LentSlice>) -> ReadOutcome {
         let FileRead { partition, offset, limit, size_max, .. } = read;
         let limit = match self.readable_until(partition, offset, limit) {
             Ok(limit) if offset < limit => limit,
@@ -105,12 +110,23 @@ impl Store {
             return ReadOutcome::Hot(hot);
         }
         let read = FileRead { limit, ..read };
-        match lend(self, &read) {
-            Some(Lending::Lent(slice)) => return ReadOutcome::Lent(slice),
+        from_file(self, read).map_or(ReadOutcome::Pending, ReadOutcome::Lent)
+    }
+
+    fn lend_or_begin(&mut self, read: FileRead) -> Option<LentSlice> {
+        match self.lend(&read) {
+            Some(Lending::Lent(slice)) => return Some(slice),
             Some(Lending::Holes(key, holes)) => self.mend(read, key, holes),
+            None if self.follow_scout(read.partition, read.offset, Follower::Read(read)) => {}
             None => self.read_file(read),
         }
-        ReadOutcome::Pending
+        None
+    }
+
+    /// The segment that has this offset.
+    pub(super) fn key_of(&self, partition: u32, offset: u64) -> Option<FileKey> {
+        let state = self.partition(partition)?;
+        Some(FileKey { partition, base: state.segments[state.segment_of(offset)?].base })
     }
 
     /// Up to where somebody who asks from this offset on may read; at most the limit.
@@ -215,12 +231,17 @@ impl Store {
     /// Each batch was checked; a mark now and then is enough.
     fn note_verified(&mut self, key: FileKey, read: &ReadBytes) {
         let mut steps = VerifiedSteps::default();
+        let mut all = None;
         let mut at = 0;
         while let Ok(header) = BatchHeader::parse(&read.bytes()[at..]) {
             let begin = BatchStart { offset: header.base_offset as u64, position: read.at + at as u64 };
             at += header.size as usize;
             let end = BatchStart { offset: header.next_offset() as u64, position: read.at + at as u64 };
             steps.pass(begin, end, at == read.size, |from, to| self.verified.note(key, from, to));
+            all.get_or_insert(Step { from: begin, to: end }).to = end;
+        }
+        if let Some(step) = all {
+            self.reader_read(key, step);
         }
     }
 
@@ -334,16 +355,13 @@ async fn read_batches(
     Ok(ReadBytes { buffer, size, next, room_wanted: 0, at: position })
 }
 
-/// The size of the run of good, contiguous batches below the limit, and the offset behind it. The CRC covers neither
-/// offset nor leader epoch (rule 16): the one stands behind its predecessor, the other in the history.
+/// The size of the run of good, contiguous batches below the limit, and the offset behind it.
 pub(super) fn whole_prefix(bytes: &[u8], first: u64, limit: u64, epochs: &LeaderEpochs) -> (usize, u64) {
     let mut at = 0;
     let mut next = first;
     while let Ok(header) = BatchHeader::parse(&bytes[at..]) {
         let Some(batch) = bytes.get(at..at + header.size as usize) else { break };
-        let is_in_place = header.base_offset as u64 == next && header.next_offset() as u64 <= limit;
-        let is_of_its_epoch = epochs.epoch_of(header.base_offset).is_none_or(|epoch| epoch == header.leader_epoch);
-        if !is_in_place || !is_of_its_epoch || !walk::is_batch_whole(batch, &header) {
+        if !is_in_place(&header, next, epochs) || header.next_offset() as u64 > limit || !walk::is_batch_whole(batch, &header) {
             break;
         }
         at += header.size as usize;

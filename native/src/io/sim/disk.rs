@@ -117,6 +117,11 @@ impl SimDisk {
         self.engine().deposits_count
     }
 
+    #[must_use]
+    pub fn examinations(&self) -> u64 {
+        self.engine().examinations_count
+    }
+
     // Crashes.
 
     /// The points at which power can go, passed since this life began: before and after every write, sync and

@@ -9,7 +9,9 @@ use super::job::{Client, ClientId, Handle, Job, Outcome, Payload, Work};
 use super::namespace::InodeId;
 use super::random::Random;
 use crate::io::check::is_well_formed;
-use crate::io::{Completion, IoError, IoResult, Op, OpenMode, PageCache, Piece, SyncMethod, Token};
+use crate::io::{
+    AlignedBuffer, Completion, Examination, IoError, IoResult, Op, OpenMode, PageCache, Piece, SyncMethod, Token, BLOCK_SIZE,
+};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
@@ -35,6 +37,7 @@ pub(super) struct Engine {
     pub(super) around_count: u64,
     /// `Op::Deposit` among them.
     pub(super) deposits_count: u64,
+    pub(super) examinations_count: u64,
 }
 
 impl Engine {
@@ -56,6 +59,7 @@ impl Engine {
             stranded: Vec::new(),
             around_count: 0,
             deposits_count: 0,
+            examinations_count: 0,
         }
     }
 
@@ -217,6 +221,7 @@ impl Engine {
                 Work::Close
             }
             Op::Read { position, target, .. } => Work::Read { position, target },
+            Op::Examine { examination, .. } => Work::Examine(examination),
             Op::Write { position, pieces, durable, .. } => {
                 let bytes = bytes.expect("a write brings its bytes");
                 Work::Write { position, payload: Payload { bytes, memory: pieces }, durable, goes_around: false }
@@ -307,6 +312,7 @@ impl Engine {
                 Outcome::Done(Err(IoError::MEDIA))
             }
             Work::Read { position, target } => Outcome::Done(self.read(job.file(), *position, *target, fault)),
+            Work::Examine(examination) => Outcome::Done(self.examine(job, examination, fault).map(|()| 0)),
             Work::Write { position, payload, durable, .. } => self.write(job, *position, payload, *durable, fault),
             Work::SyncWrite { position, payload, method, since } => {
                 self.sync_write(job, *position, payload, *method, *since, fault)
@@ -376,6 +382,23 @@ impl Engine {
         }
         target.write(0, &bytes[..count]);
         Ok(count as u64)
+    }
+
+    /// Block by block, so that batches and their headers come in pieces.
+    fn examine(&mut self, job: &Job, examination: &Examination, fault: Option<Fault>) -> IoResult<()> {
+        self.examinations_count += 1;
+        let Examination { range, .. } = examination;
+        let buffer = AlignedBuffer::new((range.end - range.start).max(1) as usize);
+        let count = self.read(job.file(), range.start, buffer.piece(0, (range.end - range.start) as usize), fault)?;
+        for (block, position) in buffer.bytes()[..count as usize].chunks(BLOCK_SIZE).zip((range.start..).step_by(BLOCK_SIZE)) {
+            if !self.faults.is_readable(&job.path, position, block.len() as u64) {
+                return Err(IoError::MEDIA);
+            }
+            if !examination.show(block) {
+                break;
+            }
+        }
+        Ok(())
     }
 
     fn write(

@@ -25,7 +25,7 @@ impl OpKind {
         match op {
             Op::Open { .. } => Self::Open,
             Op::Close { .. } => Self::Close,
-            Op::Read { .. } => Self::Read,
+            Op::Read { .. } | Op::Examine { .. } => Self::Read,
             Op::Write { .. } | Op::Fill { .. } | Op::Deposit { .. } => Self::Write,
             Op::Sync { .. } => Self::Sync,
             Op::StartWriteback { .. } => Self::StartWriteback,

@@ -3,7 +3,7 @@
 use super::faults::OpKind;
 use super::file_image::Effect;
 use super::namespace::InodeId;
-use crate::io::{Completion, IoError, IoResult, OpenMode, Piece, SyncMethod, Token, BLOCK_SIZE};
+use crate::io::{Completion, Examination, IoError, IoResult, OpenMode, Piece, SyncMethod, Token, BLOCK_SIZE};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -53,6 +53,7 @@ pub(super) enum Work {
         position: u64,
         target: Piece,
     },
+    Examine(Examination),
     Write {
         position: u64,
         payload: Payload,
@@ -127,6 +128,7 @@ impl Job {
             Work::Write { position, payload, .. } | Work::SyncWrite { position, payload, .. } => {
                 (*position, payload.bytes.len() as u64)
             }
+            Work::Examine(Examination { range, .. }) => (range.start, range.end - range.start),
             Work::SetSize { size } => (*size, u64::MAX / 2),
             _ => return 0..0,
         };

@@ -39,7 +39,7 @@ impl Engine {
     /// Writes, syncs and metadata changes, each before and after it takes effect.
     pub(super) fn is_boundary(&self, job: &Job) -> bool {
         match &job.work {
-            Work::Fail(_) | Work::Close | Work::Read { .. } | Work::StartWriteback => false,
+            Work::Fail(_) | Work::Close | Work::Read { .. } | Work::Examine(_) | Work::StartWriteback => false,
             Work::Open { path, mode } => {
                 matches!(mode, OpenMode::Write | OpenMode::CreateNew | OpenMode::Direct) && self.fs.find(path).is_err()
             }

@@ -2,6 +2,7 @@
 
 mod bed;
 mod deposits;
+mod examinations;
 mod files;
 mod flight;
 mod names;

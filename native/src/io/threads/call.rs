@@ -2,7 +2,7 @@ use super::stages::{write_around, Stages};
 use crate::io::calls::{c_string, iovec, open_flags, DIRECTORY_PERMISSIONS, FILE_PERMISSIONS};
 use crate::io::page_cache::{Purpose, WriteShape, WriteWay};
 use crate::io::strips::{cut_strips, write_strips};
-use crate::io::{IoError, IoResult, Op, PageCache, Piece, SyncMethod};
+use crate::io::{Examination, IoError, IoResult, Op, PageCache, Piece, SyncMethod};
 use std::ffi::CString;
 use std::os::fd::RawFd;
 
@@ -11,6 +11,7 @@ pub(in crate::io) enum Call {
     Open { path: CString, flags: libc::c_int },
     Close { descriptor: RawFd },
     Read { descriptor: RawFd, position: u64, target: Piece },
+    Examine { descriptor: RawFd, examination: Examination },
     Write { descriptor: RawFd, position: u64, iovecs: Vec<libc::iovec>, is_linked: bool, flags: libc::c_int },
     WriteStrips { descriptor: RawFd, position: u64, pieces: Vec<Piece> },
     WriteAround { descriptor: RawFd, position: u64, pieces: Vec<Piece> },
@@ -47,6 +48,7 @@ impl Call {
             Op::Open { path, mode } => Self::Open { path: c_string(&path)?, flags: open_flags(mode) | libc::O_CLOEXEC },
             Op::Close { .. } => Self::Close { descriptor: on(descriptor)? },
             Op::Read { position, target, .. } => Self::Read { descriptor: on(descriptor)?, position, target },
+            Op::Examine { examination, .. } => Self::Examine { descriptor: on(descriptor)?, examination },
             Op::Write { position, pieces, durable, .. } => {
                 let shape = WriteShape { is_direct, durable, purpose: Purpose::Store, position, size: size_of(&pieces) };
                 Self::write(on(descriptor)?, pieces, shape, page_cache)
@@ -99,6 +101,7 @@ impl Call {
             Self::Read { descriptor, position, target } => {
                 call(&|| unsafe { libc::pread(*descriptor, target.pointer().cast(), target.size(), *position as libc::off_t) })
             }
+            Self::Examine { descriptor, examination } => examination.run(*descriptor, count).map(|()| 0),
             Self::WriteStrips { descriptor, position, pieces } => {
                 let mut iovecs = Vec::with_capacity(pieces.len());
                 let strips = cut_strips(*position, pieces, &mut iovecs);

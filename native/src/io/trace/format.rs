@@ -35,7 +35,7 @@
 //! stands before a note covers every write whose completion stands before that sync's submission.
 
 use crate::codec::crc32c::crc32c;
-use crate::io::{FileId, IoError, IoResult, Op, OpenMode, PageCache, SyncMethod};
+use crate::io::{Examination, FileId, IoError, IoResult, Op, OpenMode, PageCache, SyncMethod};
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
@@ -135,6 +135,10 @@ fn put_op(body: &mut Vec<u8>, op: &Op) {
         }
         Op::Close { file } => put_numbers(body, 2, *file, &[]),
         Op::Read { file, position, target } => put_numbers(body, 3, *file, &[*position, target.size() as u64]),
+        // To a disk it is a read.
+        Op::Examine { file, examination: Examination { range, .. } } => {
+            put_numbers(body, 3, *file, &[range.start, range.end - range.start]);
+        }
         Op::Write { file, position, pieces, durable } => {
             put_numbers(body, 4, *file, &[*position]);
             body.push(index_of(&DURABLE, durable));

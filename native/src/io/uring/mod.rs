@@ -30,7 +30,7 @@ use std::ffi::CString;
 use std::os::fd::RawFd;
 use std::path::Path;
 use std::time::{Duration, Instant};
-use threaded::ThreadedWrites;
+use threaded::Threaded;
 use writes::{InlineWrite, WholeBlocks};
 
 /// At most so many files live in the ring's own table; further ones are ordinary descriptors.
@@ -67,7 +67,7 @@ pub struct UringIo {
     inline: InlineWrites,
     inline_writes: Vec<InlineWrite>,
     born: Instant,
-    threaded: ThreadedWrites,
+    threaded: Threaded,
     /// Completed and not yet given to the caller.
     done: Vec<Completion>,
     reaped: Vec<CompletedEntry>,
@@ -97,7 +97,7 @@ impl UringIo {
         let mut ring = Ring::new(made.ring, made.is_deferred)?;
         // Without a ftruncate in the ring we need descriptors that we can truncate ourselves.
         let slots = if made.can_set_size { register_slots(&mut ring) } else { 0 };
-        let threaded = ThreadedWrites::new(ring.event_fd());
+        let threaded = Threaded::new(ring.event_fd());
         Ok(Self {
             ring,
             files: FileTable::new(),
@@ -144,7 +144,9 @@ impl UringIo {
                 self.start_on(token, file, Kept::default(), |fd| read_entry(fd, position, target));
                 Ok(())
             }
-            Op::Write { file, durable: Some(_), .. } | Op::Deposit { file, .. } => self.start_durable(token, file, op),
+            Op::Write { file, durable: Some(_), .. } | Op::Deposit { file, .. } | Op::Examine { file, .. } => {
+                self.start_threaded(token, file, op)
+            }
             Op::Write { file, position, pieces, durable: None } => {
                 self.start_write(token, file, position, pieces, Purpose::Store);
                 Ok(())
@@ -196,7 +198,7 @@ impl UringIo {
         }
     }
 
-    fn start_durable(&mut self, token: Token, file: FileId, op: Op) -> IoResult<()> {
+    fn start_threaded(&mut self, token: Token, file: FileId, op: Op) -> IoResult<()> {
         let Target::Descriptor(descriptor) = self.files.target(file) else { return Err(IoError::BAD_FILE) };
         let (is_direct, is_directory) = (self.files.is_direct(file), self.files.is_directory(file));
         let around = match &op {

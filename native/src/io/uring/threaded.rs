@@ -1,4 +1,4 @@
-//! Writes by threads that wait for the device: those that are synced, and those that go around the page cache.
+//! Work of threads that wait for the device: writes that are synced, those that go around the page cache, and examinations.
 //!
 //! io_uring can link a write and its sync, but then our thread has to wake between the two, and workers of the kernel take part that a busy
 //! machine lets wait: docs/decisions/0028-commits-have-threads.md. What goes around has to be copied first, and no ack shall wait for that:
@@ -12,11 +12,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// As many as a journal has commits in flight at most (`commits-max`), one for what makes it longer meanwhile, and some for deposits and
-/// what goes around, which wait for each other: a device gains nothing by more.
-const THREADS: usize = 8;
+/// what goes around, which wait for each other: a device gains nothing by more. And two for examinations.
+const THREADS: usize = 10;
 
 /// Lives on: the Io's thread. The threads begin with the first journal that is opened, or the first such write, and end with the Io.
-pub(super) struct ThreadedWrites {
+pub(super) struct Threaded {
     pool: Option<Pool>,
     event_fd: Arc<EventFd>,
     is_watched: Cell<bool>,
@@ -26,9 +26,10 @@ pub(super) struct ThreadedWrites {
     synced: UnderWay,
     /// As above, or staged here.
     around_count: usize,
+    examinations_count: usize,
 }
 
-impl ThreadedWrites {
+impl Threaded {
     /// The end of a write signals the eventfd once somebody watches it.
     pub fn new(event_fd: Arc<EventFd>) -> Self {
         Self {
@@ -39,6 +40,7 @@ impl ThreadedWrites {
             finished: Vec::new(),
             synced: UnderWay::default(),
             around_count: 0,
+            examinations_count: 0,
         }
     }
 
@@ -57,6 +59,7 @@ impl ThreadedWrites {
     /// Behind `begin`.
     pub fn start(&mut self, token: Token, file: FileId, call: Call) {
         self.around_count += usize::from(goes_around(&call));
+        self.examinations_count += usize::from(examines(&call));
         self.staged.push(Job { token, file: Some(file), opens: None, call });
     }
 
@@ -67,7 +70,7 @@ impl ThreadedWrites {
 
     pub fn send(&mut self) {
         if let Some(pool) = self.pool.as_ref().filter(|_| !self.staged.is_empty()) {
-            self.synced.begin(self.staged.iter().filter(|job| !goes_around(&job.call)).count());
+            self.synced.begin(self.staged.iter().filter(|job| is_synced(&job.call)).count());
             pool.send(&mut self.staged);
         }
     }
@@ -81,9 +84,10 @@ impl ThreadedWrites {
         let mut finished = std::mem::take(&mut self.finished);
         if let Some(pool) = self.pool.as_ref().filter(|_| self.is_busy()) {
             pool.take_finished(&mut finished);
-            let around_count = finished.iter().filter(|write| goes_around(&write.job.call)).count();
-            self.around_count -= around_count;
-            self.synced.end(finished.len() - around_count);
+            let count_of = |is_it: fn(&Call) -> bool| finished.iter().filter(|one| is_it(&one.job.call)).count();
+            self.around_count -= count_of(goes_around);
+            self.examinations_count -= count_of(examines);
+            self.synced.end(count_of(is_synced));
         }
         finished
     }
@@ -94,7 +98,7 @@ impl ThreadedWrites {
     }
 
     pub fn is_busy(&self) -> bool {
-        self.synced.count() + self.around_count > 0
+        self.synced.count() + self.around_count + self.examinations_count > 0
     }
 
     pub fn synced_time(&self) -> Duration {
@@ -117,4 +121,12 @@ impl ThreadedWrites {
 
 fn goes_around(call: &Call) -> bool {
     matches!(call, Call::WriteAround { .. })
+}
+
+fn examines(call: &Call) -> bool {
+    matches!(call, Call::Examine { .. })
+}
+
+fn is_synced(call: &Call) -> bool {
+    !goes_around(call) && !examines(call)
 }

@@ -43,7 +43,12 @@ impl Bed {
             return None;
         }
         let make = move || -> Box<dyn Io> { open_io(IoChoice::Auto, page_cache).expect("an io").io };
-        let ages = StoreConfig { write_age_max_ms: 600_000, checkpoint_age_max_ms: 600_000, ..Scale::Large.config() };
+        let ages = StoreConfig {
+            write_age_max_ms: 600_000,
+            checkpoint_age_max_ms: 600_000,
+            scout_stride: 4 << 20,
+            ..Scale::Large.config()
+        };
         let mut rig = Rig::over(Box::new(make), directory.path().to_owned(), ages);
         // Half of it holds more than a large write, and less than all that is appended.
         rig.ring_capacity = 512 << 10;

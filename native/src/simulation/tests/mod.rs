@@ -23,6 +23,7 @@ mod moves;
 mod out_of_files;
 mod reads;
 pub(crate) mod real_files;
+mod scouting;
 mod sealed;
 mod searches;
 mod tails;
@@ -32,16 +33,18 @@ use super::campaign::run_seed;
 
 #[test]
 fn a_few_seeds_keep_every_promise() {
-    let (mut writes_around, mut deposits) = (0, 0);
+    let (mut writes_around, mut deposits, mut errands) = (0, 0, 0);
     for seed in 0..60 {
         match run_seed(seed) {
             Ok(tally) => {
                 writes_around += tally.writes_around;
                 deposits += tally.deposits;
+                errands += tally.errands;
             }
             Err(broken) => panic!("seed {seed}: {broken}"),
         }
     }
     assert!(writes_around > 50, "{writes_around} segment writes went around the page cache");
     assert!(deposits > 150, "{deposits} of commits");
+    assert!(errands > 100, "{errands} errands of scouts");
 }

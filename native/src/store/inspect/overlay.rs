@@ -99,6 +99,8 @@ impl<'io> Overlay<'io> {
             | Op::Deposit { file, position, pieces } => self.write(file, position, &pieces),
             Op::SetSize { file, size } => self.file(file).map(|(file, _)| file.borrow_mut().set_size(size)).map(|()| 0),
             Op::Sync { .. } | Op::StartWriteback { .. } | Op::Allocate { .. } => Ok(0),
+            // No reader is served here.
+            Op::Examine { .. } => Err(IoError::INVALID),
             Op::MakeDir { path } => self.make_directory(&path).map(|()| 0),
             Op::Rename { from, to } => self.rename(&from, &to).map(|()| 0),
             Op::Unlink { path } => self.unlink(&path).map(|()| 0),
