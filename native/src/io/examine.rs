@@ -17,7 +17,7 @@ use std::sync::{Arc, LazyLock, Mutex};
 
 /// Mapped and locked at a time.
 const BLOCK_SIZE: u64 = LARGE_PAGE_SIZE as u64;
-/// Copied at a time, where it has to be: the processor's cache holds it. And no more than this is worth a mapping.
+/// Copied at a time, where it has to be: the processor's cache holds it.
 const COPY_SIZE: u64 = 256 << 10;
 
 /// Before Linux 6.9 MADV_POPULATE_READ tries a page that cannot be read again and again, for ever.
@@ -67,7 +67,7 @@ impl Examination {
                 spent.start = freed.end;
                 let_go(&file, &freed, calls);
             }
-            let locked = if block.end - block.start > COPY_SIZE && *GIVES_UP { Locked::new(&file, &block, calls) } else { None };
+            let locked = if *GIVES_UP { Locked::new(&file, &block, calls) } else { None };
             let wants_more = match locked {
                 Some(locked) => self.show(locked.bytes()),
                 None => self.show_copies(&file, block, calls)?,

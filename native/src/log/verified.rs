@@ -92,12 +92,12 @@ impl Verified {
 
     /// Where a read that begins beside a mark had better end, so that the next one begins at one.
     #[must_use]
-    pub fn end_near(&self, key: FileKey, offset: u64, limit: u64, size_max: usize) -> Option<u64> {
+    pub fn end_near(&self, key: FileKey, offset: u64, limit: u64, size_max: usize) -> Option<BatchStart> {
         let marks = &self.segments.get(&key)?.marks;
         let behind = marks.partition_point(|mark| mark.at.offset <= offset);
         let begin = marks.get(behind.checked_sub(1)?)?.at.position;
         let fits = |mark: &&Mark| mark.at.offset <= limit && mark.at.position - begin <= size_max as u64;
-        marks[behind..].iter().take_while(fits).last().map(|mark| mark.at.offset)
+        marks[behind..].iter().take_while(fits).last().map(|mark| mark.at)
     }
 
     /// Up to which mark all is known from the start of the range on: the first one behind the range, or at a gap.
@@ -246,8 +246,8 @@ mod tests {
         let mut verified = Verified::new(1000);
         verified.note(KEY, at(0), at(100));
         verified.note(KEY, at(100), at(200));
-        assert_eq!(verified.end_near(KEY, 5, 5000, 150 << 10), Some(1000));
-        assert_eq!(verified.end_near(KEY, 5, 5000, 250 << 10), Some(2000));
+        assert_eq!(verified.end_near(KEY, 5, 5000, 150 << 10), Some(at(100)));
+        assert_eq!(verified.end_near(KEY, 5, 5000, 250 << 10), Some(at(200)));
         assert_eq!(verified.end_near(KEY, 5, 5000, 50 << 10), None);
         assert_eq!(verified.end_near(KEY, 3000, 5000, 50 << 10), None);
     }

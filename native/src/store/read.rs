@@ -53,6 +53,8 @@ pub(super) struct FileRead {
 /// What a task looks for, and the history by which it judges what it finds.
 struct Wanted {
     read: FileRead,
+    /// The position behind which nothing is wanted.
+    until: u64,
     epochs: LeaderEpochs,
     buffers: ReadBuffers,
 }
@@ -87,10 +89,7 @@ impl Store {
     /// Whole batches from the one that holds `offset` on, below `limit`, at most `size_max` bytes. In ring memory, where they cost
     /// none, at least one; from a file a first batch that is larger is answered with its size alone, as memory is the caller's to give.
     pub fn read(&mut self, partition: u32, ticket: u64, offset: u64, limit: u64, size_max: usize) -> ReadOutcome {
-        self.read_by(FileRead { partition, ticket, offset, limit, size_max }, |store, read| {
-            store.read_file(read);
-            None
-        })
+        self.read_by(FileRead { partition, ticket, offset, limit, size_max }, Self::begin)
     }
 
     /// As `read`, for somebody who can send from files: what was checked before may come as a place in one.
@@ -113,11 +112,18 @@ impl Store {
         from_file(self, read).map_or(ReadOutcome::Pending, ReadOutcome::Lent)
     }
 
+    fn begin(&mut self, read: FileRead) -> Option<LentSlice> {
+        if !self.follow_scout(read.partition, read.offset, Follower::Read(read)) {
+            self.read_file(read);
+        }
+        None
+    }
+
     fn lend_or_begin(&mut self, read: FileRead) -> Option<LentSlice> {
         match self.lend(&read) {
             Some(Lending::Lent(slice)) => return Some(slice),
             Some(Lending::Holes(key, holes)) => self.mend(read, key, holes),
-            None if self.follow_scout(read.partition, read.offset, Follower::Read(read)) => {}
+            None if self.follow_scout(read.partition, read.offset, Follower::ReadInPlace(read)) => {}
             None => self.read_file(read),
         }
         None
@@ -190,8 +196,10 @@ impl Store {
             self.open_files.release(key);
             return self.read_failed(&read, ReadError::UnknownPartition);
         };
-        // So that the next read begins where one can be lent.
-        let limit = self.verified.end_near(key, read.offset, read.limit, read.size_max).unwrap_or(read.limit);
+        // So that the next read begins where one can be lent, and this one reads nothing that a scout is to bring.
+        let end = self.verified.end_near(key, read.offset, read.limit, read.size_max);
+        let BatchStart { offset: limit, position: until } =
+            end.unwrap_or(BatchStart { offset: read.limit, position: segment.size });
         let read = FileRead { limit, ..read };
         let is_within = |index: &OffsetIndex| index.has_entry_behind(read.offset as i64);
         let guide = self.guide(key, segment, is_within, move |index| start_at_offset(index, segment, read.offset));
@@ -199,7 +207,7 @@ impl Store {
         let epochs = self.live(key.partition).epochs.clone();
         let buffers = self.read_buffers.clone();
         self.tasks.spawn(self.io.as_mut(), async move {
-            let wanted = Wanted { read, epochs, buffers };
+            let wanted = Wanted { read, until, epochs, buffers };
             let look = async |start| read_batches(&files, file, segment, start, &wanted).await;
             let (result, index) = guide.lead(&files, file, segment, look).await;
             Finished::Read { key, read, index, result }
@@ -328,7 +336,7 @@ async fn read_batches(
     file: FileId,
     segment: SegmentFile,
     start: WalkStart,
-    Wanted { read, epochs, buffers }: &Wanted,
+    Wanted { read, until, epochs, buffers }: &Wanted,
 ) -> Result<ReadBytes, ReadError> {
     let mut first = None;
     walk::headers_near(files, file, segment, start, |header, position| {
@@ -345,7 +353,7 @@ async fn read_batches(
     if header.size as usize > read.size_max {
         return Ok(ReadBytes::none(read.offset, header.size as usize));
     }
-    let wanted = (read.size_max as u64).min(segment.size - position) as usize;
+    let wanted = (read.size_max as u64).min(until.saturating_sub(position)) as usize;
     let buffer = buffers.take(wanted);
     let count = files.read(file, position, buffer.piece(0, wanted)).await?;
     let (size, next) = whole_prefix(&buffer.bytes()[..count], header.base_offset as u64, read.limit, epochs);

@@ -1,5 +1,5 @@
 //! The errands of scouts (`log/scouts.rs`): a thread brings a stretch of a segment into the page cache and checks it there. A reader who has
-//! caught up with its scout waits for it, where it would else read and copy the same bytes.
+//! caught up with its scout waits for it, where it would else have the kernel read the same bytes into small pages.
 //!
 //! A scout tells no errors: it stops before whatever is wrong, and its reader gets there by `read.rs`, which says what it is.
 
@@ -29,6 +29,7 @@ pub(super) struct Errand {
 /// What goes on when a scout is back.
 pub(super) enum Follower {
     Read(FileRead),
+    ReadInPlace(FileRead),
     /// Is told that nothing was read, and looks again.
     Look {
         ticket: u64,
@@ -156,7 +157,8 @@ impl Store {
         let followers: Vec<_> = self.scouting.followers.extract_if(.., |(awaited, _)| *awaited == scout).collect();
         for (_, follower) in followers {
             match follower {
-                Follower::Read(read) => self.lend_or_read(read),
+                Follower::Read(read) => self.read_file(read),
+                Follower::ReadInPlace(read) => self.lend_or_read(read),
                 Follower::Look { ticket, offset } => {
                     self.events.push(Event::Read { partition: key.partition, ticket, result: Ok(ReadBytes::none(offset, 0)) });
                 }
