@@ -107,6 +107,12 @@ impl OffsetIndex {
         self.evicted_count + self.entries.len() as u32
     }
 
+    /// Entries in memory.
+    #[must_use]
+    pub fn kept_count(&self) -> usize {
+        self.entries.len()
+    }
+
     /// The bytes of the index file, as the segment is rolled by them too.
     #[must_use]
     pub fn file_size(&self) -> u64 {

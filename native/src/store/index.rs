@@ -50,10 +50,10 @@ impl Store {
 
     /// A partition that was quiet since its checkpoint gives back what a long index takes.
     pub(super) fn rest_index(&mut self, partition: u32) {
-        const ENTRIES_AT_REST: u32 = 256;
+        const ENTRIES_AT_REST: usize = 256;
         let Some(base) = self.partition(partition).and_then(|state| state.active()).map(|segment| segment.base) else { return };
         let key = FileKey { partition, base };
-        if self.indexes.get(&key).is_some_and(|index| index.entries_count() > ENTRIES_AT_REST && !index.is_evicted()) {
+        if self.indexes.get(&key).is_some_and(|index| index.kept_count() > ENTRIES_AT_REST) {
             self.save_index(key);
         }
     }
@@ -198,10 +198,12 @@ async fn complete(
     let base = segment.base as i64;
     let known = match known {
         Some(index) if !index.is_evicted() => index,
-        _ => {
+        evicted => {
             // One that cannot be read is as good as none.
             let bytes = files.read_file(path).await.ok().flatten().unwrap_or_default();
-            OffsetIndex::load(&bytes, base, INTERVAL_DEFAULT, segment.size as u32).index
+            // What it has noted since it rested is not in the file.
+            let restored = evicted.and_then(|mut index| index.restore(&bytes).is_ok().then_some(index));
+            restored.unwrap_or_else(|| OffsetIndex::load(&bytes, base, INTERVAL_DEFAULT, segment.size as u32).index)
         }
     };
     match extend(files, file, segment, known).await {

@@ -69,6 +69,33 @@ fn a_read_that_an_index_covers_reads_nothing_that_came_since() {
     assert_eq!(bed.read_below(id(1), 0, 1).map(|bytes| contents_of(&bytes)), Ok(vec![0]));
 }
 
+/// A block that cannot be read shows who walks over it: in a real segment that is a GiB before the first answer.
+#[test]
+fn an_index_that_has_rested_knows_what_came_since_without_a_walk() {
+    let mut bed = Bed::with_partition(1, LogConfig { segment_size_max: 1 << 20, ..small_log() });
+    let first_beside_a_bad_block = |bed: &mut Bed| {
+        bed.disk.set_faults(FaultPlan::new().bad_block(".log", 52 * 4096));
+        let ticket = bed.ask_read(id(1), 0, 1, 1000);
+        let Answer::Read(read) = bed.answer(ticket) else { panic!("not read") };
+        bed.disk.set_faults(FaultPlan::new());
+        read.map(|bytes| contents_of(&bytes))
+    };
+    let append = |bed: &mut Bed, contents| {
+        bed.append_each(id(1), contents, 500);
+        bed.settle();
+        bed.checkpoint();
+    };
+    append(&mut bed, 0..300);
+    append(&mut bed, 300..400);
+    assert_eq!(first_beside_a_bad_block(&mut bed), Ok(vec![0]), "from memory");
+
+    let mut bed = Bed::with_partition(1, LogConfig { segment_size_max: 1 << 20, ..small_log() });
+    append(&mut bed, 0..300);
+    append(&mut bed, 300..700);
+    bed.reopen_after_close();
+    assert_eq!(first_beside_a_bad_block(&mut bed), Ok(vec![0]), "from its file");
+}
+
 #[test]
 fn nothing_is_read_before_it_is_stable() {
     for config in [small_log(), replicated()] {
