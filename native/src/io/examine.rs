@@ -1,7 +1,7 @@
 //! Bytes of a file, brought into the page cache and looked at where they lie there, by a thread that may wait for the device
 //! (docs/decisions/0044-scouts-go-ahead-of-readers.md).
 //!
-//! A mapping is the one way to see them without a copy, and to ask for pages of 2 MiB, which cost a fifth of what small ones do. Whoever
+//! A mapping is the one way to see them without a copy, and to ask for pages of 2 MiB, which cost far less than small ones. Whoever
 //! touches a page that the device does not give gets SIGBUS: so a block is read by a call first, which tells of an error, and stays locked. What
 //! cannot be had so, for that, for RLIMIT_MEMLOCK or for the kernel's age, is read into memory of ours.
 
@@ -20,7 +20,7 @@ const BLOCK_SIZE: u64 = LARGE_PAGE_SIZE as u64;
 /// Copied at a time, where it has to be: the processor's cache holds it.
 const COPY_SIZE: u64 = 256 << 10;
 
-/// Before Linux 6.9 MADV_POPULATE_READ tries a page that cannot be read again and again, for ever.
+/// Before Linux 6.9 MADV_POPULATE_READ may try a page that cannot be read again and again, for ever.
 static GIVES_UP: LazyLock<bool> =
     LazyLock::new(|| std::fs::read_to_string("/proc/sys/kernel/osrelease").is_ok_and(|release| is_at_least(&release, (6, 9))));
 
