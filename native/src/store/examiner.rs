@@ -1,13 +1,10 @@
 //! Checks batches that come in pieces of any size, as `whole_prefix` does those that lie in one: on the thread that reads them for a scout.
 
-use crate::codec::batch::{BatchHeader, HEADER_SIZE};
+use crate::codec::batch::{BatchHeader, ATTRIBUTES_AT, HEADER_SIZE};
 use crate::codec::crc32c::Crc32c;
 use crate::io::Examiner;
 use crate::log::leader_epochs::LeaderEpochs;
 use crate::log::verified::{BatchStart, Step, SPACING};
-
-/// Where what the CRC covers begins in a batch.
-const COVERED_FROM: usize = 21;
 
 #[derive(Debug)]
 pub(super) struct BatchExaminer {
@@ -57,7 +54,7 @@ impl BatchExaminer {
         let is_wanted = |header: &BatchHeader| is_in_place(header, self.end.offset, &self.epochs) && fits(header);
         let Some(header) = BatchHeader::parse(bytes).ok().filter(is_wanted) else { return Within::Refused };
         let mut crc = Box::<Crc32c>::default();
-        crc.update(&bytes[COVERED_FROM..]);
+        crc.update(&bytes[ATTRIBUTES_AT..]);
         Within::Records { header, crc, left: header.size as usize - HEADER_SIZE }
     }
 

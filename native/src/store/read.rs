@@ -166,8 +166,9 @@ impl Store {
             self.park(read.partition, Parked::Read(read));
             return self.expedite(read.partition);
         }
-        let Some(index) = state.segment_of(read.offset) else { return self.read_empty(read.partition, read.ticket, read.offset) };
-        let key = FileKey { partition: read.partition, base: state.segments[index].base };
+        let Some(key) = self.key_of(read.partition, read.offset) else {
+            return self.read_empty(read.partition, read.ticket, read.offset);
+        };
         if let Some((file, Waiter::Read(read))) = self.lease_or_open(key, Waiter::Read(read)) {
             self.start_read(read, key, file);
         }
