@@ -24,10 +24,9 @@ impl Mask {
         (u64::from_ne_bytes(word) ^ (half << 32 | half)).to_ne_bytes()
     }
 
-    /// Of what begins so many bytes later.
-    fn behind(mut self, size: usize) -> Self {
-        self.0.rotate_left(size % 4);
-        self
+    /// Of what begins so many bytes later. Asked for each stride of a copy, where the rotation of a slice would be a call.
+    fn behind(self, size: usize) -> Self {
+        Self(std::array::from_fn(|at| self.0[(size + at) % 4]))
     }
 }
 
