@@ -4,7 +4,7 @@
 //! several times what the copy costs. One that leaves when it is on the disk serves the next write, warm as it is.
 
 use super::calls::{c_string, iovec};
-use super::strips::STRIPED_SIZE_MIN;
+use super::strips::{Striping, STRIPED_SIZE_MIN};
 use super::{AlignedBuffer, IoError, IoResult, SyncMethod, BLOCK_SIZE};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::path::Path;
@@ -21,9 +21,9 @@ pub enum PageCache {
 }
 
 /// RWF_DONTCACHE, since Linux 6.14; not every filesystem has it.
-const DONT_CACHE: libc::c_int = 0x80;
-/// Each has a price of its own: a request to the device, and its last page, on which the next write goes on, read back. A smaller
-/// one is cheaper with the first touch of its pages.
+pub(super) const DONT_CACHE: libc::c_int = 0x80;
+/// Each has a price of its own: a request to the device, and its last page, on which the next write goes on, read back or written apart.
+/// A smaller one is cheaper with the first touch of its pages.
 const PASSING_SIZE_MIN: u64 = 128 << 10;
 
 /// What a write is for.
@@ -40,8 +40,8 @@ pub(super) enum Purpose {
 pub(super) enum WriteWay {
     /// One call with these RWF_ flags.
     Plain(libc::c_int),
-    /// Cut into strips, so that no folio is larger.
-    Striped,
+    /// Cut into strips: so that no folio is larger, or so that its last one stays.
+    Striped(Striping),
     /// Past the page cache: from aligned memory, by a descriptor with O_DIRECT.
     Direct,
 }
@@ -66,11 +66,17 @@ impl WriteShape {
 impl PageCache {
     /// One that is synced as it is written has a way of its own.
     pub(super) fn way_of(self, write: WriteShape) -> WriteWay {
+        let end = write.position + write.size;
+        let last_block = end - end % BLOCK_SIZE as u64;
         match write.durable {
             Some(SyncMethod::Dsync) => WriteWay::Plain(libc::RWF_DSYNC),
             Some(SyncMethod::Linked) => WriteWay::Plain(0),
             None if write.is_direct => WriteWay::Plain(0),
-            None if !self.lets_pass(write) && write.size >= STRIPED_SIZE_MIN => WriteWay::Striped,
+            None if !self.lets_pass(write) && write.size >= STRIPED_SIZE_MIN => WriteWay::Striped(Striping::Even),
+            // The next one goes on in its last block. Had that left, its acknowledgement would wait for the device, behind all that is written.
+            None if self.lets_pass(write) && !write.is_lazy() && last_block < end => {
+                WriteWay::Striped(Striping::PassingUntil(last_block))
+            }
             // Memory for it is scarce, and whoever has some waits for the device.
             None if self == Self::Direct && write.is_lazy() && self.lets_pass(write) && is_whole(write) => WriteWay::Direct,
             None => WriteWay::Plain(self.flags_of(write)),
@@ -163,7 +169,7 @@ mod tests {
             assert_eq!(way(page_cache, 0, PASSING_SIZE_MIN - BLOCK), WriteWay::Plain(0));
         }
         assert_eq!(way(PageCache::Keep, 0, STRIPED_SIZE_MIN - 1), WriteWay::Plain(0));
-        assert_eq!(way(PageCache::Keep, 0, STRIPED_SIZE_MIN), WriteWay::Striped);
+        assert_eq!(way(PageCache::Keep, 0, STRIPED_SIZE_MIN), WriteWay::Striped(Striping::Even));
         assert_eq!(way(PageCache::Pass, 0, STRIPED_SIZE_MIN), WriteWay::Plain(DONT_CACHE));
         assert_eq!(way(PageCache::Pass, 0, PASSING_SIZE_MIN), WriteWay::Plain(DONT_CACHE));
     }
@@ -181,10 +187,20 @@ mod tests {
         let large = 8 * PASSING_SIZE_MIN;
         let awaited = Purpose::Fill { is_awaited: true };
         assert_eq!(way_for(PageCache::Direct, awaited, 0, large), WriteWay::Plain(DONT_CACHE));
-        assert_eq!(way_for(PageCache::Keep, awaited, 0, large), WriteWay::Striped);
+        assert_eq!(way_for(PageCache::Keep, awaited, 0, large), WriteWay::Striped(Striping::Even));
         for page_cache in [PageCache::Keep, PageCache::Pass, PageCache::Direct] {
-            assert_eq!(way_for(page_cache, Purpose::Store, 0, large), WriteWay::Striped);
+            assert_eq!(way_for(page_cache, Purpose::Store, 0, large), WriteWay::Striped(Striping::Even));
             assert_eq!(way_for(page_cache, Purpose::Store, 0, PASSING_SIZE_MIN), WriteWay::Plain(0));
+        }
+    }
+
+    #[test]
+    fn whoever_is_awaited_leaves_a_block_that_is_not_full() {
+        let (awaited, size) = (Purpose::Fill { is_awaited: true }, PASSING_SIZE_MIN);
+        for page_cache in [PageCache::Pass, PageCache::Direct] {
+            assert_eq!(way_for(page_cache, awaited, 7, size), WriteWay::Striped(Striping::PassingUntil(size)));
+            assert_eq!(way_for(page_cache, awaited, 7, size + BLOCK - 7), WriteWay::Plain(DONT_CACHE));
+            assert_eq!(way_for(page_cache, awaited, 7, size - 1), WriteWay::Plain(0));
         }
     }
 

@@ -2,9 +2,10 @@
 //!
 //! A filesystem with large folios makes them as large as the write, and the allocator finds small free pages where large
 //! ones would first have to be given by the host of a virtual machine. Strips are submitted together, and the kernel takes
-//! them one after the other.
+//! them one after the other. So they do where the end of a write is to stay in the page cache, and the rest is not.
 
 use super::calls::iovec;
+use super::page_cache::DONT_CACHE;
 use super::{IoResult, Piece};
 use std::ops::Range;
 
@@ -13,22 +14,43 @@ pub(super) const STRIPED_SIZE_MIN: u64 = 512 << 10;
 /// Strips end where the file position is a multiple of this.
 pub(super) const STRIP_SIZE: u64 = 64 << 10;
 
-/// One write of the kernel's: its place in the file, and its part of the operation's vector.
+/// Where a write is cut.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Striping {
+    /// At each multiple of `STRIP_SIZE`.
+    Even,
+    /// Once, at this position in the file: what lies before it passes the page cache, the rest stays.
+    PassingUntil(u64),
+}
+
+impl Striping {
+    /// The strip that begins there, empty so far, and where it ends at the latest.
+    fn begin(self, position: u64, first_iovec: usize) -> (Strip, u64) {
+        let (end, flags) = match self {
+            Self::Even => ((position / STRIP_SIZE + 1) * STRIP_SIZE, 0),
+            Self::PassingUntil(end) if position < end => (end, DONT_CACHE),
+            Self::PassingUntil(_) => (u64::MAX, 0),
+        };
+        (Strip { position, size: 0, flags, iovecs: first_iovec..first_iovec }, end)
+    }
+}
+
+/// One write of the kernel's: its place in the file, its RWF_ flags, and its part of the operation's vector.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Strip {
     pub position: u64,
     pub size: u64,
+    pub flags: libc::c_int,
     pub iovecs: Range<usize>,
 }
 
 /// Cuts a gathered write; what to write is appended to `iovecs`.
-pub(super) fn cut_strips(position: u64, pieces: &[Piece], iovecs: &mut Vec<libc::iovec>) -> Vec<Strip> {
+pub(super) fn cut_strips(striping: Striping, position: u64, pieces: &[Piece], iovecs: &mut Vec<libc::iovec>) -> Vec<Strip> {
     let mut strips = Vec::new();
-    let mut strip = Strip { position, size: 0, iovecs: iovecs.len()..iovecs.len() };
+    let (mut strip, mut end) = striping.begin(position, iovecs.len());
     for piece in pieces {
         let mut at = 0;
         while at < piece.size() {
-            let end = (strip.position / STRIP_SIZE + 1) * STRIP_SIZE;
             let room = (end - strip.position - strip.size) as usize;
             let part = room.min(piece.size() - at);
             iovecs.push(iovec(&piece.cut(at, part)));
@@ -36,7 +58,8 @@ pub(super) fn cut_strips(position: u64, pieces: &[Piece], iovecs: &mut Vec<libc:
             strip.size += part as u64;
             strip.iovecs.end = iovecs.len();
             if part == room {
-                strips.push(std::mem::replace(&mut strip, Strip { position: end, size: 0, iovecs: iovecs.len()..iovecs.len() }));
+                strips.push(strip);
+                (strip, end) = striping.begin(end, iovecs.len());
             }
         }
     }
@@ -97,7 +120,7 @@ mod tests {
             let mut from = 0;
             let pieces: Vec<Piece> = sizes.iter().map(|size| { from += size; buffer.piece(from - size, *size) }).collect();
             let mut iovecs = vec![iovec(&buffer.piece(0, 0))];
-            let strips = cut_strips(position, &pieces, &mut iovecs);
+            let strips = cut_strips(Striping::Even, position, &pieces, &mut iovecs);
             let mut at = position;
             for (index, strip) in strips.iter().enumerate() {
                 prop_assert_eq!(strip.position, at);
@@ -117,6 +140,15 @@ mod tests {
     }
 
     #[test]
+    fn what_passes_and_what_stays_are_a_strip_each() {
+        let buffer = AlignedBuffer::new(300_000);
+        let pieces = [buffer.piece(0, 100_000), buffer.piece(100_000, 200_000)];
+        let strips = cut_strips(Striping::PassingUntil(303_104), 5_000, &pieces, &mut Vec::new());
+        let passing = Strip { position: 5_000, size: 298_104, flags: DONT_CACHE, iovecs: 0..2 };
+        assert_eq!(strips, [passing, Strip { position: 303_104, size: 1_896, flags: 0, iovecs: 2..3 }]);
+    }
+
+    #[test]
     fn the_whole_is_the_sum_or_a_failure() {
         let outcome = |strips: &[IoResult<u64>]| {
             let mut write = StripedWrite::new(strips.len());
@@ -130,7 +162,7 @@ mod tests {
 
     #[test]
     fn one_after_the_other_nothing_is_written_behind_a_gap() {
-        let strips: Vec<Strip> = (0..3).map(|index| Strip { position: index * 10, size: 10, iovecs: 0..0 }).collect();
+        let strips: Vec<Strip> = (0..3).map(|index| Strip { position: index * 10, size: 10, flags: 0, iovecs: 0..0 }).collect();
         let written = |answers: [IoResult<u64>; 3]| {
             let mut asked = Vec::new();
             let result = write_strips(&strips, |strip| {

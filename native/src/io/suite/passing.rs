@@ -2,7 +2,7 @@
 
 use super::bed::{call, contents, finish, open, patterned, Bed};
 use super::over_real;
-use crate::io::{AlignedBuffer, FileId, Io, Op, OpenMode, PageCache, SharedFile};
+use crate::io::{AlignedBuffer, FileId, Io, Op, OpenMode, PageCache, SharedFile, BLOCK_SIZE};
 use std::time::{Duration, Instant};
 
 over_real!(
@@ -10,6 +10,7 @@ over_real!(
     what_went_around_is_read_as_it_was_written,
     many_go_around_at_once,
     large_writes_leave_and_small_ones_stay,
+    an_awaited_write_leaves_the_block_in_which_the_next_goes_on,
 );
 
 fn with(bed: &Bed, page_cache: PageCache) -> Option<Box<dyn Io>> {
@@ -78,11 +79,32 @@ fn large_writes_leave_and_small_ones_stay(bed: &Bed) {
         assert_eq!(call(&mut *io, Op::Fill { file, position: 0, pieces, is_awaited: false }), Ok(size as u64));
         assert_eq!(call(&mut *io, Op::Sync { file }), Ok(0));
         let shared = SharedFile::open(&bed.path(name)).expect("opens");
-        // They leave when the device has told that they are written, which may be a moment behind the sync.
-        let end = Instant::now() + Duration::from_secs(10);
-        while shared.is_resident(0, 4096) != stays && Instant::now() < end {
-            std::thread::sleep(Duration::from_millis(1));
-        }
-        assert_eq!(shared.is_resident(0, 4096), stays, "{name}");
+        assert!(residence_comes_to_be(&shared, 0, stays), "{name}");
     }
+}
+
+fn an_awaited_write_leaves_the_block_in_which_the_next_goes_on(bed: &Bed) {
+    let Some(mut io) = with(bed, PageCache::Pass) else { return };
+    let file = open(&mut *io, &bed.path("f"), OpenMode::Write);
+    let size = 1_010_000;
+    let buffer = patterned(3 * size, 5);
+    let shared = SharedFile::open(&bed.path("f")).expect("opens");
+    for from in [0, size, 2 * size] {
+        let pieces = vec![buffer.piece(from, size - 10), buffer.piece(from + size - 10, 10)];
+        assert_eq!(call(&mut *io, Op::Fill { file, position: from as u64, pieces, is_awaited: true }), Ok(size as u64));
+        assert_eq!(call(&mut *io, Op::Sync { file }), Ok(0));
+        let last_block = ((from + size) / BLOCK_SIZE * BLOCK_SIZE) as u64;
+        assert!(residence_comes_to_be(&shared, last_block - BLOCK_SIZE as u64, false), "the block before {last_block}");
+        assert!(shared.is_resident(last_block, 1), "the block at {last_block}");
+    }
+    assert!(contents(&mut *io, &bed.path("f")).expect("exists") == buffer.bytes()[..3 * size]);
+}
+
+/// Pages leave when the device has told that they are written, which may be a moment behind the sync.
+fn residence_comes_to_be(shared: &SharedFile, position: u64, wanted: bool) -> bool {
+    let end = Instant::now() + Duration::from_secs(10);
+    while shared.is_resident(position, BLOCK_SIZE as _) != wanted && Instant::now() < end {
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    shared.is_resident(position, BLOCK_SIZE as _) == wanted
 }

@@ -1,7 +1,7 @@
 use super::stages::{write_around, Stages};
 use crate::io::calls::{c_string, iovec, open_flags, DIRECTORY_PERMISSIONS, FILE_PERMISSIONS};
 use crate::io::page_cache::{Purpose, WriteShape, WriteWay};
-use crate::io::strips::{cut_strips, write_strips};
+use crate::io::strips::{cut_strips, write_strips, Striping};
 use crate::io::{Examination, IoError, IoResult, Op, PageCache, Piece, SyncMethod};
 use std::ffi::CString;
 use std::os::fd::RawFd;
@@ -13,7 +13,7 @@ pub(in crate::io) enum Call {
     Read { descriptor: RawFd, position: u64, target: Piece },
     Examine { descriptor: RawFd, examination: Examination },
     Write { descriptor: RawFd, position: u64, iovecs: Vec<libc::iovec>, is_linked: bool, flags: libc::c_int },
-    WriteStrips { descriptor: RawFd, position: u64, pieces: Vec<Piece> },
+    WriteStrips { descriptor: RawFd, position: u64, pieces: Vec<Piece>, striping: Striping },
     WriteAround { descriptor: RawFd, position: u64, pieces: Vec<Piece> },
     Deposit { descriptor: RawFd, around: Option<RawFd>, position: u64, pieces: Vec<Piece> },
     Sync { descriptor: RawFd, is_directory: bool },
@@ -74,7 +74,7 @@ impl Call {
         let WriteShape { position, durable, .. } = shape;
         let is_linked = durable == Some(SyncMethod::Linked);
         let flags = match page_cache.way_of(shape) {
-            WriteWay::Striped => return Self::WriteStrips { descriptor, position, pieces },
+            WriteWay::Striped(striping) => return Self::WriteStrips { descriptor, position, pieces, striping },
             WriteWay::Plain(flags) => flags,
             // A thread here waits for what it writes: the copy into aligned memory would be one more.
             WriteWay::Direct => page_cache.flags_of(shape),
@@ -102,13 +102,13 @@ impl Call {
                 call(&|| unsafe { libc::pread(*descriptor, target.pointer().cast(), target.size(), *position as libc::off_t) })
             }
             Self::Examine { descriptor, examination } => examination.run(*descriptor, count).map(|()| 0),
-            Self::WriteStrips { descriptor, position, pieces } => {
+            Self::WriteStrips { descriptor, position, pieces, striping } => {
                 let mut iovecs = Vec::with_capacity(pieces.len());
-                let strips = cut_strips(*position, pieces, &mut iovecs);
+                let strips = cut_strips(*striping, *position, pieces, &mut iovecs);
                 write_strips(&strips, |strip| {
                     let vectors = &iovecs[strip.iovecs.clone()];
                     let (pointer, count) = (vectors.as_ptr(), vectors.len() as libc::c_int);
-                    call(&|| unsafe { libc::pwritev(*descriptor, pointer, count, strip.position as libc::off_t) })
+                    call(&|| unsafe { libc::pwritev2(*descriptor, pointer, count, strip.position as libc::off_t, strip.flags) })
                 })
             }
             Self::Write { descriptor, position, iovecs, is_linked, flags } => {

@@ -4,7 +4,7 @@ use super::in_flight::{InFlight, Kept, Stage};
 use super::{Target, UringIo};
 use crate::io::calls::iovec;
 use crate::io::page_cache::{Purpose, WriteShape, WriteWay};
-use crate::io::strips::{cut_strips, StripedWrite};
+use crate::io::strips::{cut_strips, StripedWrite, Striping};
 use crate::io::threads::Call;
 use crate::io::{Completion, FileId, IoError, IoResult, Piece, Token, BLOCK_SIZE};
 use io_uring::opcode;
@@ -34,7 +34,7 @@ impl UringIo {
         let shape = WriteShape { is_direct: self.files.is_direct(id), durable: None, purpose, position, size };
         match self.page_cache.way_of(shape) {
             WriteWay::Plain(flags) => self.start_plain(token, id, &pieces, shape, flags),
-            WriteWay::Striped => self.start_striped(token, id, position, &pieces),
+            WriteWay::Striped(striping) => self.start_striped(token, id, position, &pieces, striping),
             WriteWay::Direct => {
                 self.files.begin(id);
                 self.whole_blocks.push_back(WholeBlocks { token, file: id, position, pieces });
@@ -98,9 +98,9 @@ impl UringIo {
         self.inline.admits(shape.size, self.born.elapsed()).then_some(descriptor)
     }
 
-    fn start_striped(&mut self, token: Token, id: FileId, position: u64, pieces: &[Piece]) {
+    fn start_striped(&mut self, token: Token, id: FileId, position: u64, pieces: &[Piece], striping: Striping) {
         let mut iovecs = self.spare_iovecs.pop().unwrap_or_default();
-        let strips = cut_strips(position, pieces, &mut iovecs);
+        let strips = cut_strips(striping, position, pieces, &mut iovecs);
         let first = iovecs.as_ptr();
         let stage = Stage::Striped(StripedWrite::new(strips.len()));
         self.files.begin(id);
@@ -110,7 +110,8 @@ impl UringIo {
             let count = strip.iovecs.len() as u32;
             // The vector keeps its place in memory when it moves into the table of operations.
             let vectors = first.wrapping_add(strip.iovecs.start);
-            let entry = self.on(id, |fd| opcode::Writev::new(fd, vectors, count).offset(strip.position).build());
+            let entry =
+                self.on(id, |fd| opcode::Writev::new(fd, vectors, count).offset(strip.position).rw_flags(strip.flags).build());
             // SAFETY: the vectors stay in the table until the last strip completed, the memory by the submitter's promise.
             unsafe { self.ring.stage(entry.user_data(number)) };
         }
