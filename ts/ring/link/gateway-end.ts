@@ -45,6 +45,15 @@ import { heldIn, hotBatches, lentReplyIn, type ReplySlot, slicesIn, tellRead } f
 
 type Done<T> = (result: Result<T, Failure>) => void;
 
+/** A read that is asked for once more. */
+interface Read {
+  readonly handle: number;
+  readonly from: Offset;
+  readonly size: number;
+  readonly done: Done<ReadResult>;
+  readonly mayLend: boolean;
+}
+
 /** What a ticket waits for: every kind of reply tells it, and a failure tells all. */
 interface Pending {
   readonly done: Done<never>;
@@ -129,10 +138,10 @@ export class GatewayEnd implements ShardPort, Sleeper {
   read(handle: number, from: Offset, sizeMax: number, done: Done<ReadResult>, mayLend = false): Taken {
     const size = Math.min(sizeMax, bytesMax(this.#rings.replyCapacity));
     const reply = (slot: ReplySlot, words: Float64Array) => {
-      if (slot.kind === replyKind.roomWanted) this.#readLarge(handle, from, words[slot.word] ?? 0, done);
+      if (slot.kind === replyKind.roomWanted) this.#readLarge({ handle, from, size: words[slot.word] ?? 0, done, mayLend });
       else if (slot.kind === replyKind.lent) done(ok(this.#readInPlace(slot, words)));
       // The bytes left memory between the reply and now: they are in a file.
-      else if (!this.#tellRead(slot, words, done)) this.#readAgain(handle, from, size, done);
+      else if (!this.#tellRead(slot, words, done)) this.#readAgain({ handle, from, size, done, mayLend });
     };
     const asked = [from, size, mayLend ? heldBits.inFiles : 0];
     return this.#ask(requestKind.read, handle, asked, { done, reply, size });
@@ -148,35 +157,36 @@ export class GatewayEnd implements ShardPort, Sleeper {
     return tellRead(slot, words, this.#rings.replies.data, this.#hot, done);
   }
 
-  #readAgain(handle: number, from: Offset, size: number, done: Done<ReadResult>): void {
-    const taken = this.read(handle, from, size, done);
-    if (taken === 'full') this.space(() => this.#readAgain(handle, from, size, done));
+  #readAgain(read: Read): void {
+    const { handle, from, size, done, mayLend } = read;
+    const taken = this.read(handle, from, size, done, mayLend);
+    if (taken === 'full') this.space(() => this.#readAgain(read));
     if (taken === 'closed') done(failed({ error: 'shutting-down' }));
   }
 
   /** One batch, larger than was asked for. Where no reply may be so large its memory is reserved first, and free when `done` returns. */
-  #readLarge(handle: number, from: Offset, size: number, done: Done<ReadResult>): void {
-    if (size <= bytesMax(this.#rings.replyCapacity)) {
-      this.#readAgain(handle, from, size, done);
-      return;
-    }
-    this.#largeReads.reserve(size, () => this.#askLarge(handle, from, size, done));
+  #readLarge(read: Read): void {
+    if (read.size <= bytesMax(this.#rings.replyCapacity)) this.#readAgain(read);
+    else this.#largeReads.reserve(read.size, () => this.#askLarge(read));
   }
 
-  #askLarge(handle: number, from: Offset, size: number, done: Done<ReadResult>): void {
+  #askLarge(read: Read): void {
+    const { handle, from, size, done, mayLend } = read;
     const told: Done<ReadResult> = (result) => {
       done(result);
       this.#largeReads.release(size);
     };
     const reply = (slot: ReplySlot, words: Float64Array) => {
+      if (slot.kind === replyKind.lent) return told(ok(this.#readInPlace(slot, words)));
       if (slot.kind !== replyKind.roomWanted && this.#tellRead(slot, words, told)) return;
       // The log was cut meanwhile, and is another: whoever asks again holds nothing.
       this.#largeReads.release(size);
-      this.#readAgain(handle, from, size, done);
+      this.#readAgain(read);
     };
-    const taken = this.#ask(requestKind.largeRead, handle, [from, size, 0], { done: told, reply, size: 0 });
+    const asked = [from, size, mayLend ? heldBits.inFiles : 0];
+    const taken = this.#ask(requestKind.largeRead, handle, asked, { done: told, reply, size: 0 });
     if (taken === 'closed') told(failed({ error: 'shutting-down' }));
-    if (taken === 'full') this.space(() => this.#askLarge(handle, from, size, done));
+    if (taken === 'full') this.space(() => this.#askLarge(read));
   }
 
   /** Its bytes have no room in the reply ring: they stay in ring memory or in their file, or come by message port. */
