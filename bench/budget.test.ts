@@ -2,10 +2,10 @@ import { expect, test } from 'vitest';
 import { type Past, withinBudget } from './budget.js';
 import type { Run } from './plan.js';
 import type { Result, Results } from './results.js';
-import type { Scenario } from './scenarios/row.js';
+import { cases, type Scenario } from './scenarios/row.js';
 
 const runOf = (name: string, secondsMax = 500): Run => ({
-  scenario: { name, secondsMax } as Scenario,
+  scenario: { name, secondsMax, cases: cases('c') } as Scenario,
   case: 'c',
   spinners: ['off', 'on'],
 });

@@ -6,7 +6,6 @@ import { readDurations } from './durations.js';
 import { measureAll } from './measuring.js';
 import { parseOptions } from './options.js';
 import { planRuns } from './plan.js';
-import { expectedSeconds } from './progress.js';
 import type { Scenario } from './scenarios/row.js';
 
 let directory: string;
@@ -50,7 +49,9 @@ function prepare(script: string) {
 
 test('a case that took longer than expected leaves the next one no time in a budget', async () => {
   const { places, options, runs } = prepare(`${program}sleep 0.3\n`);
-  const budgetSeconds = Math.max(...runs.map((run) => expectedSeconds(run, true, {}))) + 0.2;
+  const known = { seconds: 3, date: '' };
+  writeFileSync(places.durations, JSON.stringify({ 'quick s/one': known, 'quick s/two': known }));
+  const budgetSeconds = known.seconds + 0.2;
   const rows = await measureAll(runs, join(directory, 'scratch'), { ...options, budgetSeconds }, places, () => undefined);
   expect(rows.map(({ run }) => run.case)).toEqual(['one']);
 });

@@ -32,11 +32,12 @@ export async function measureAll(
   places: Places,
   save: (rows: readonly Measured[]) => void,
 ): Promise<readonly Measured[]> {
-  const durations = readDurations(places.durations);
-  const seconds = runs.map((run) => expectedSeconds(run, options.isQuick, durations));
   const rows: Measured[] = [];
   const endMs = performance.now() + (options.budgetSeconds ?? Number.POSITIVE_INFINITY) * 1000;
   for (const [index, run] of runs.entries()) {
+    // With what the cases before it have told.
+    const durations = readDurations(places.durations);
+    const seconds = runs.map((one) => expectedSeconds(one, options.isQuick, durations));
     const begin = performance.now();
     const position = () => ({ index, seconds, elapsed: (performance.now() - begin) / 1000 });
     if (index > 0 && begin + (seconds[index] ?? 0) * 1000 > endMs) {

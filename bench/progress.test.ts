@@ -13,6 +13,12 @@ test('a case takes what it took the last time; a whole run knows nothing of a qu
   expect(expectedSeconds(run, false, durations)).toBe(byTheTable);
 });
 
+test('one that has never run takes as long as the longest of its scenario', () => {
+  const both = { ...durations, 'quick many-partitions/1': { seconds: 7, date: '' } };
+  expect(expectedSeconds({ ...run, case: '256' }, true, both)).toBe(42);
+  expect(expectedSeconds({ ...run, case: '1' }, true, both)).toBe(7);
+});
+
 test('what is left never falls below what comes behind', () => {
   const seconds = [10, 20, 30];
   expect(secondsLeft({ index: 1, seconds, elapsed: 5 })).toBe(45);
