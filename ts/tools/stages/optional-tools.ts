@@ -20,6 +20,11 @@ export const optionalTools = {
     probe: ['sh', '-c', diskProbe],
     install: 'root with loop devices; apt-get install e2fsprogs mount util-linux',
   },
+  // A token bucket on loopback, in a network namespace of one's own: test/network/line.ts.
+  lines: {
+    probe: ['unshare', '--net', 'tc', ...'qdisc add dev lo root tbf rate 1mbit burst 64k latency 1ms'.split(' ')],
+    install: 'root and a kernel with sch_tbf; apt-get install iproute2 util-linux',
+  },
   // Sources are run as they are, and jars are fetched.
   jvm: {
     probe: ['sh', '-c', 'mvn --version && javac -version'],

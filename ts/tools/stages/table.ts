@@ -92,6 +92,14 @@ const testStages: readonly Stage[] = [
     needs: 'disks',
     secondsMax: 300,
   },
+  {
+    name: 'network',
+    command: ['unshare', '--net', bin('vitest'), 'run', '--config', 'vitest.network.config.ts'],
+    count: byVitest,
+    filter: (pattern) => ['--passWithNoTests', '-t', pattern],
+    needs: 'lines',
+    secondsMax: 300,
+  },
 ];
 
 const vitestConformance = [bin('vitest'), 'run', '--config', 'vitest.conformance.config.ts'] as const;
