@@ -172,9 +172,14 @@ function shareNotInMemory(path: string): number {
   return (takenSize() - before) / length;
 }
 
-test.each(['true', 'false'])('a first reader is sent nearly all from the file; express requests: %s', async (isExpress) => {
+test.each([
+  [mebibyte, 'true'],
+  [mebibyte, 'false'],
+  [batchSize / 2, 'true'],
+  [batchSize / 2, 'false'],
+])('a first reader who asks for %i bytes is sent nearly all from the file; express requests: %s', async (size, isExpress) => {
   const { node, client } = await coldNode(['--express-requests', isExpress]);
-  for (let next = 0; next < count; ) next = checked((await fetched(client, next)).records, next);
+  for (let next = 0; next < count; ) next = checked((await fetched(client, next, size)).records, next);
   // All but the two reads that show it to go on, and the end of a segment that may grow.
   expect(await sentFromFiles(node.url)).toBeGreaterThan(count * batchSize - 4 * mebibyte);
 });

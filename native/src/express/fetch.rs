@@ -42,7 +42,7 @@ pub struct Entry {
     handle: u32,
     offset: u64,
     size_max: usize,
-    /// Its next batch is larger than what is read at a time.
+    /// Of its next batch, once that was found to be larger than what was asked for, or than what is read at a time.
     pub read_size: usize,
     pub found: Found,
 }
@@ -191,7 +191,8 @@ impl Express {
 
     fn find(&mut self, store: &mut Store, question: Question, entry: &Entry, size_max: usize, is_hurried: bool) -> Found {
         let codes = self.settings.read_codes;
-        match store.look(entry.handle, entry.offset, u64::MAX, size_max, self.settings.sends_files) {
+        // A first batch that is known to be larger comes all the same, and from its place like any other.
+        match store.look(entry.handle, entry.offset, u64::MAX, size_max.max(entry.read_size), self.settings.sends_files) {
             Look::Empty => Found::Nothing,
             Look::Failed(error) => Found::Failed(codes.of(&error)),
             Look::Away if self.await_scout(store, question, entry.handle, entry.offset) => Found::Reading,
