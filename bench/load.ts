@@ -53,6 +53,7 @@ export function pacedNumbers(side: string, laps: readonly WatchedLap[]): Numbers
 
 /** What is there already, read by a client of one thread. */
 export interface Reading {
+  readonly seconds: number;
   readonly megabytesPerSecond: number;
   readonly serverPerGigabyte: number;
   readonly clientPerGigabyte: number;
@@ -77,6 +78,7 @@ export async function readOnce({ program, pid, wire, size }: Reader): Promise<Re
   if (delivered < size) throw new Error(`${delivered} of ${size} bytes came back`);
   const gigabytes = size / 1e9;
   return {
+    seconds: wall_s,
     megabytesPerSecond: (gigabytes * 1e3) / wall_s,
     serverPerGigabyte: server.cpuSeconds / gigabytes,
     clientPerGigabyte: client.cpuSeconds / gigabytes,

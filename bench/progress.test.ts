@@ -13,10 +13,11 @@ test('a case takes what it took the last time; a whole run knows nothing of a qu
   expect(expectedSeconds(run, false, durations)).toBe(byTheTable);
 });
 
-test('one that has never run takes as long as the longest of its scenario', () => {
-  const both = { ...durations, 'quick many-partitions/1': { seconds: 7, date: '' } };
-  expect(expectedSeconds({ ...run, case: '256' }, true, both)).toBe(42);
-  expect(expectedSeconds({ ...run, case: '1' }, true, both)).toBe(7);
+test('one that has never run takes as long as the longest of its scenario, if the table lets expect that much', () => {
+  const short = { 'quick many-partitions/1': { seconds: 2, date: '' }, 'quick many-partitions/256': { seconds: 1, date: '' } };
+  expect(expectedSeconds(run, true, short)).toBe(2);
+  const long = { ...short, 'quick many-partitions/256': { seconds: 9000, date: '' } };
+  expect(expectedSeconds(run, true, long)).toBe(expectedSeconds(run, true, {}));
 });
 
 test('what is left never falls below what comes behind', () => {

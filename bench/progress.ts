@@ -1,15 +1,18 @@
 import { type Durations, durationKey } from './durations.js';
 import type { Run } from './plan.js';
 
-/** Where no case of a scenario has ever run: of the time after which a case counts as failed. */
+/** Where a case has never run: of the time after which a case counts as failed. */
 const usualShare = { whole: 1 / 5, quick: 1 / 20 } as const;
 
-/** What a case will take, in seconds: what it took the last time, or others of its scenario did, or what its row in the table lets expect. */
+/**
+ * What a case will take, in seconds: what it took the last time, or what its row in the table lets expect. Less, if all others of its scenario
+ * took less; never more, or one long case would keep short ones out of every budget.
+ */
 export function expectedSeconds(run: Run, isQuick: boolean, durations: Durations): number {
   const taken = (name: string) => durations[durationKey({ ...run, case: name }, isQuick)]?.seconds;
   const others = run.scenario.cases.flatMap(({ name }) => taken(name) ?? []);
-  const usual = others.length > 0 ? Math.max(...others) : run.scenario.secondsMax * usualShare[isQuick ? 'quick' : 'whole'];
-  return run.scenario.seconds ?? taken(run.case) ?? usual;
+  const usual = run.scenario.secondsMax * usualShare[isQuick ? 'quick' : 'whole'];
+  return run.scenario.seconds ?? taken(run.case) ?? (others.length > 0 ? Math.min(usual, Math.max(...others)) : usual);
 }
 
 export interface Position {
