@@ -42,6 +42,6 @@ test('a reader who takes all that a slow line brings makes the network the limit
 
   speedUp();
   await reader.until(() => reader.records.length === offsets.length);
-  await until(url, (metrics) => limitOf(metrics) !== 'network');
+  await until(url, (metrics) => !isCongested(metrics) && limitOf(metrics) !== 'network');
   reader.close();
 });

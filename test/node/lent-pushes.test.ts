@@ -122,25 +122,37 @@ test('pages that have left memory under a reader that stalls are read for it, an
 test.each([
   ['its credit', 200_000, 100_000],
   ['a push', 1_200_000, 1 << 30],
-])('batches that are larger than %s go from their files, too', async (_, size, credit) => {
-  const data = join(await newDirectory(), 'data');
-  const first = await startNode(data, options);
-  const producer = await open(first);
-  await producer.ask({ createTopic: { name: topic, partitions: 1, configs: { 'max.message.bytes': String(2 * size) } } });
-  const texts = Array.from({ length: Math.ceil(20_000_000 / size) }, (_, number) => `${number}:`.padEnd(size, 'x'));
-  for (const text of texts) expect(await producer.produce(topic, batchOf([text], Date.now()))).toMatchObject({ error: null });
-  await first.kill('SIGTERM');
+])(
+  'batches that are larger than %s go from their files, too, or are read when those have left memory',
+  async (_, size, credit) => {
+    const data = join(await newDirectory(), 'data');
+    const first = await startNode(data, [...options, '--shards', '1']);
+    const producer = await open(first);
+    await producer.ask({ createTopic: { name: topic, partitions: 1, configs: { 'max.message.bytes': String(2 * size) } } });
+    const texts = Array.from({ length: Math.ceil(20_000_000 / size) }, (_, number) => `${number}:`.padEnd(size, 'x'));
+    for (const text of texts) expect(await producer.produce(topic, batchOf([text], Date.now()))).toMatchObject({ error: null });
+    await first.kill('SIGTERM');
 
-  const node = await startNode(data, options);
-  const reader = await open(node);
-  await reader.ask({ subscribe: { subscriptionId: 1, topic, credit, start: { beginning: {} } } });
-  for (const [offset, text] of texts.entries()) {
-    await reader.until(() => reader.records.length > offset || reader.closed !== undefined);
-    expect(reader.records[offset]?.value === text).toBe(true);
-    if (credit < size) reader.send({ credit: { subscriptionId: 1, size: batchOf([text], 0).length } });
-  }
-  expect(await sentFromFiles(node)).toBeGreaterThan(12_000_000);
-});
+    // With one shard a reply has room for the smaller ones, and none for the larger.
+    const node = await startNode(data, [...options, '--shards', '1']);
+    const reader = await open(node);
+    await reader.ask({ subscribe: { subscriptionId: 1, topic, credit, start: { beginning: {} } } });
+    for (const [offset, text] of texts.entries()) {
+      await reader.until(() => reader.records.length > offset || reader.closed !== undefined);
+      expect(reader.records[offset]?.value === text).toBe(true);
+      if (credit < size) reader.send({ credit: { subscriptionId: 1, size: batchOf([text], 0).length } });
+    }
+    expect(await sentFromFiles(node)).toBeGreaterThan(12_000_000);
+
+    const slow = await subscribed(node);
+    slow.stall();
+    await new Promise((resolve) => setTimeout(resolve, 300));
+    for (const path of segmentsIn(data)) dropPages(path);
+    slow.resume();
+    await slow.until(() => slow.records.length === texts.length || slow.closed !== undefined);
+    expect(texts.every((text, offset) => slow.records[offset]?.value === text)).toBe(true);
+  },
+);
 
 test('files go when they are asked for, though a subscriber that reads nothing has one; the node ends cleanly', async () => {
   const { node, data, producer } = await filledNode();
