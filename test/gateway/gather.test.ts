@@ -42,7 +42,7 @@ class Rig {
       tails: this.tails,
       deadlines: this.deadlines,
       room: this.room,
-      sizeMax: 400,
+      sizeMax: () => 400,
       waitingMax: 10,
       mayLend: false,
     });
@@ -258,7 +258,7 @@ test('what is left of an answer that is nearly full is offered to nobody: the ot
   const offsets = Array.from({ length: 12 }, () => 0);
   for (const handle of offsets.keys()) rig.append(handle, 190);
   rig.fetch(100_000, 60_000, offsets);
-  expect(rig.answerAll()).toEqual({ hold: 2, describe: 10 });
+  expect(rig.answerAll()).toEqual({ hold: 2, watch: 10 });
   expect(rig.shard.pending).toEqual([]);
   const [answer] = rig.told;
   expect(answer?.results.map((result) => result.ok && [result.value.highWatermark, result.value.batches?.size])).toEqual([
@@ -279,15 +279,39 @@ test('what is left of an answer that is nearly full is offered to nobody: the ot
   expect([rig.hasWholeRoom, empty.hasWholeRoom]).toEqual([true, true]);
 });
 
+test('who is far behind asks about each partition that finds no room once, and is told all the same how they grow', () => {
+  const rig = new Rig();
+  // It has all of the last one.
+  const offsets = [...Array.from({ length: 11 }, () => 0), 1];
+  for (const handle of offsets.keys()) rig.append(handle, 190);
+  const ask = (waitMs: number) => {
+    rig.fetch(1, waitMs, offsets);
+    const asked = rig.answerAll();
+    const ends = rig.told.at(-1)?.results.map((result) => result.ok && result.value.highWatermark);
+    rig.lastTold();
+    return [asked, ends?.slice(-2)];
+  };
+  expect(ask(1000)).toEqual([{ hold: 2, watch: 10 }, [1, 1]]);
+  expect(ask(1000)).toEqual([{ hold: 2 }, [1, 1]]);
+  for (const handle of [10, 11]) rig.append(handle, 190);
+  expect(ask(1000)).toEqual([{ hold: 2 }, [2, 2]]);
+  for (let sweeps = 0; sweeps < 2; sweeps++) rig.tails.sweep();
+  rig.settle();
+  expect(rig.tails.count).toBe(0);
+  // Who does not wait is told what there is, and leaves no watch behind.
+  expect(ask(0)).toEqual([{ hold: 2, describe: 10 }, [2, 2]]);
+  expect([rig.tails.count, rig.hasWholeRoom]).toEqual([0, true]);
+});
+
 test('of many partitions in which nothing is, none waits for others to be read', () => {
   const rig = new Rig();
   const offsets = Array.from({ length: 600 }, () => 0);
   rig.grow(599);
   rig.fetch(1, 1000, offsets);
   // As many as may bring all that there is room for, and a look at the next ones.
-  expect(rig.answerAll()).toEqual({ hold: 2, describe: 256 });
-  expect(rig.answerAll()).toEqual({ hold: 2, describe: 256 });
-  expect(rig.answerAll()).toEqual({ hold: 2, describe: 82 });
+  expect(rig.answerAll()).toEqual({ hold: 2, watch: 256 });
+  expect(rig.answerAll()).toEqual({ hold: 2, watch: 256 });
+  expect(rig.answerAll()).toEqual({ hold: 2, watch: 82 });
   expect(rig.answerAll()).toEqual({ hold: 1 });
   expect(rig.lastTold()).toEqual([...offsets.slice(1).map(() => undefined), 1]);
   expect(rig.hasWholeRoom).toBe(true);
@@ -446,7 +470,7 @@ test('where nothing fits into the answer the first that is there comes at once, 
   const offsets = Array.from({ length: 12 }, () => 0);
   for (const handle of offsets.keys()) rig.append(handle, 450);
   rig.fetch(1, 1000, offsets, 450);
-  expect(rig.answerAll()).toEqual({ hold: 1, describe: 11 });
+  expect(rig.answerAll()).toEqual({ hold: 1, watch: 11 });
   expect(rig.answerAll()).toEqual({ hold: 1 });
   expect(rig.lastTold()).toEqual([1, ...offsets.slice(1).map(() => undefined)]);
   expect([rig.shard.pending, rig.hasWholeRoom]).toEqual([[], true]);
@@ -455,8 +479,8 @@ test('where nothing fits into the answer the first that is there comes at once, 
   const many = Array.from({ length: 300 }, () => 0);
   for (const handle of many.keys()) crowd.append(handle, 450);
   crowd.fetch(1, 1000, many, 450);
-  expect(crowd.answerAll()).toEqual({ hold: 1, describe: 256 });
-  expect(crowd.answerAll()).toEqual({ describe: 43 });
+  expect(crowd.answerAll()).toEqual({ hold: 1, watch: 256 });
+  expect(crowd.answerAll()).toEqual({ watch: 43 });
   expect(crowd.answerAll()).toEqual({ hold: 1 });
   expect(crowd.lastTold().filter((next) => next !== undefined)).toEqual([1]);
 });

@@ -98,6 +98,18 @@ export class Tails {
     if (watch?.remove(follower) === true) watch.sweepsLeft = 2;
   }
 
+  /** Where a partition stands, for who will ask again soon: `ends` goes on to know it, as behind a `pause`. */
+  glance(served: Served, done: TailFollower['onOpened']): void {
+    const follower: TailFollower = {
+      onOpened: (ends) => {
+        this.pause(served, follower);
+        done(ends);
+      },
+      onTail: () => undefined,
+    };
+    this.follow(served, follower);
+  }
+
   /** Once in a while. */
   sweep(): void {
     this.#share = (this.#share + 1) % sharesCount;

@@ -112,12 +112,26 @@ export class Collection implements Deadline {
       this.#underWay += 1;
       this.#read(index, entry, size);
     }
-    this.#nextToDescribe = Math.max(this.#nextToDescribe, this.#next);
-    const ahead = this.#unread.slice(this.#nextToDescribe, this.#nextToDescribe + describedMax);
-    this.#nextToDescribe += ahead.length;
-    this.#underWay += ahead.length;
-    for (const index of ahead) this.#describe(index, entries[index] as GatherEntry);
+    this.#lookAhead();
     this.#arrive();
+  }
+
+  /**
+   * Who has thousands of partitions and is behind gets a few with each answer: to ask about all others each time would cost more than those.
+   * So they are watched from the first look on, as they will be once it has caught up.
+   */
+  #lookAhead(): void {
+    this.#nextToDescribe = Math.max(this.#nextToDescribe, this.#next);
+    for (let left = describedMax; left > 0 && this.#nextToDescribe < this.#unread.length; this.#nextToDescribe++) {
+      const index = this.#unread[this.#nextToDescribe] as number;
+      const entry = this.#request.entries[index] as GatherEntry;
+      const known = this.#ends[index];
+      if (known !== undefined && known.highWatermark > entry.offset) continue;
+      left -= 1;
+      this.#underWay += 1;
+      if (known !== undefined || this.#isLast) this.#describe(index, entry);
+      else this.#ports.tails.glance(entry.served, (result) => this.#onDescribed(index, result));
+    }
   }
 
   #read(index: number, { served, offset }: GatherEntry, size: number): void {
@@ -138,12 +152,14 @@ export class Collection implements Deadline {
   #describe(index: number, { served }: GatherEntry): void {
     served.calls.call<PartitionDescription>(
       (port, done) => port.describe(served.route.handle, done),
-      (result) => {
-        this.#results[index] = result.ok ? ok(withoutBatches(result.value)) : result;
-        if (result.ok) this.#learn(index, result.value);
-        this.#arrive();
-      },
+      (result) => this.#onDescribed(index, result),
     );
+  }
+
+  #onDescribed(index: number, result: Result<PartitionEnds, Failure>): void {
+    this.#results[index] = result.ok ? ok(withoutBatches(result.value)) : result;
+    if (result.ok) this.#learn(index, result.value);
+    this.#arrive();
   }
 
   // A tail may have overtaken it, of a partition that is followed: but that is read for what is there, and stays not empty.
