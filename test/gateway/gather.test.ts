@@ -42,7 +42,7 @@ class Rig {
       tails: this.tails,
       deadlines: this.deadlines,
       room: this.room,
-      sizeMax: () => 400,
+      sizeMax: 400,
       waitingMax: 10,
       mayLend: false,
     });
@@ -279,7 +279,7 @@ test('what is left of an answer that is nearly full is offered to nobody: the ot
   expect([rig.hasWholeRoom, empty.hasWholeRoom]).toEqual([true, true]);
 });
 
-test('who is far behind asks about each partition that finds no room once, and is told all the same how they grow', () => {
+test('who is far behind does not ask again and again about partitions that find no room, and is told all the same how they grow', () => {
   const rig = new Rig();
   // It has all of the last one.
   const offsets = [...Array.from({ length: 11 }, () => 0), 1];

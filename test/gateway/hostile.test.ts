@@ -103,7 +103,7 @@ class Rig implements Socket {
       tails: this.tails,
       deadlines,
       room: new Room(1 << 20),
-      sizeMax: () => 1 << 20,
+      sizeMax: 1 << 20,
       waitingMax: 10,
       mayLend: false,
     });

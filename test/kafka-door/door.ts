@@ -158,7 +158,7 @@ export class KafkaDoor implements Peer {
       produce: newProduce({ routing, missing, node, deadlines, clock }, batchSizeMax),
       fetch: new Fetch({ routing, tails, deadlines, waitingMax: 10 }),
       groups: new Groups({ routing, commands: controller, coordinators: [] }),
-      gather: new Gather({ tails, deadlines, room: new Room(8 << 20), sizeMax: () => 1 << 20, waitingMax: 10, mayLend: false }),
+      gather: new Gather({ tails, deadlines, room: new Room(8 << 20), sizeMax: 1 << 20, waitingMax: 10, mayLend: false }),
       node,
       clock,
       limits,

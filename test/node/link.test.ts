@@ -360,6 +360,18 @@ test('a request that fails is not taken for an append that is under way', async 
   expect(await appended).toMatchObject({ ok: true, value: { base: 0, next: 1 } });
 });
 
+test('a watch is told where the log starts, though retention has moved that without a word', async () => {
+  const { port, island, duty, handles } = await startLink();
+  const logStart = () => island.store.extent(handles[0])?.logStart;
+  island.store.configure(handles[0], { segmentSizeMax: 120, retentionSize: 0 });
+  for (const value of ['a', 'b', 'c']) await append(port, handles[0], batchOf([value]));
+  island.store.applyRetention();
+  duty.wakeSoon();
+  await expect.poll(logStart, { timeout: 20_000 }).toBeGreaterThan(0);
+  const watched = await asked<PartitionEnds>((done) => port.watch(handles[0], () => undefined, done));
+  expect(watched).toEqual({ ok: true, value: { logStart: logStart(), highWatermark: 3 } });
+});
+
 test('a watch that failed leaves nothing behind: the partition can be watched again', async () => {
   const { port } = await startLink();
   const watch = () => asked<PartitionEnds>((done) => port.watch(4711, () => undefined, done));

@@ -1,8 +1,8 @@
+import { gatherAnswerMax } from '../gateway/gateway.js';
 import { produceTimeoutMsMin } from '../gateway/kafka/apis/00-produce.js';
 import type { KafkaDoor } from '../gateway/kafka/door.js';
 import type { GatewaySettings, KafkaSettings } from '../gateway/settings.js';
 import type { ExpressSockets } from '../gateway/sockets/express-results.js';
-import { answerSizeMax } from '../gateway/verbs/answer-size.js';
 import { latencyBounds } from '../metrics/probe.js';
 import { assert } from '../model/assert.js';
 import { errorRow } from '../model/errors.js';
@@ -50,7 +50,7 @@ export class KafkaListener {
     const express = this.net.openExpress(store, rings, {
       shard: number,
       doorbells: links.map(({ doorbell }) => doorbell),
-      answerSizeMax: answerSizeMax(settings.gatherSizeMax, 1),
+      answerSizeMax: Math.min(gatherAnswerMax, settings.gatherSizeMax / 4),
       readSizeMax: settings.gatherSizeMax,
       sendsFiles: settings.sendsFiles,
       requestSizeMax: this.#settings.expressBurdenMax,

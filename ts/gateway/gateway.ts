@@ -38,7 +38,6 @@ import { Outflow } from './subscriptions/outflow.js';
 import { Subscriptions } from './subscriptions/subscriptions.js';
 import { Tails } from './tails.js';
 import { TrafficLook } from './traffic.js';
-import { answerSizeMax } from './verbs/answer-size.js';
 import { Fetch } from './verbs/fetch.js';
 import { Gather } from './verbs/gather.js';
 import { Groups } from './verbs/groups.js';
@@ -79,6 +78,8 @@ export interface GatewayPorts {
 }
 
 const sweepMs = 1_000;
+/** Of one answer to a Kafka client. */
+export const gatherAnswerMax = 8 << 20;
 const frameHeadMax = 256;
 /** A message that is only a little too large is told so before its connection is closed. */
 export const receivedSizeMax = (messageSizeMax: number) => messageSizeMax + 1024 * 1024;
@@ -134,7 +135,7 @@ export class Gateway implements Deadline {
       tails: this.#tails,
       deadlines: this.#deadlines,
       room: this.#gatherRoom,
-      sizeMax: (entriesCount) => answerSizeMax(settings.gatherSizeMax, entriesCount),
+      sizeMax: Math.min(gatherAnswerMax, settings.gatherSizeMax / 4),
       waitingMax: settings.waitingFetchesMax,
       mayLend: settings.sendsFiles,
     });

@@ -211,6 +211,8 @@ export class Shard implements LogEvents {
   #watch(gateway: ShardEnd, partition: Partition, ticket: number): void {
     partition.watch(gateway);
     this.#ports.store.follow(partition.handle, partition.watchersCount);
+    // Retention tells nobody.
+    partition.logStart = this.#ports.store.extent(partition.handle)?.logStart ?? partition.logStart;
     const { logStart, highWatermark } = partition;
     gateway.answer(partition.handle, ticket, [logStart, highWatermark]);
   }

@@ -118,16 +118,17 @@ export class Collection implements Deadline {
 
   /**
    * Who has thousands of partitions and is behind gets a few with each answer: to ask about all others each time would cost more than those.
-   * So they are watched from the first look on, as they will be once it has caught up.
+   * So a look at one leaves it watched for a while, as it will be once its reader has caught up.
    */
   #lookAhead(): void {
     this.#nextToDescribe = Math.max(this.#nextToDescribe, this.#next);
-    for (let left = describedMax; left > 0 && this.#nextToDescribe < this.#unread.length; this.#nextToDescribe++) {
+    // What is answered at once does not count: else rounds would nest, thousands deep.
+    const underWayMax = this.#underWay + describedMax;
+    for (; this.#underWay < underWayMax && this.#nextToDescribe < this.#unread.length; this.#nextToDescribe++) {
       const index = this.#unread[this.#nextToDescribe] as number;
       const entry = this.#request.entries[index] as GatherEntry;
       const known = this.#ends[index];
       if (known !== undefined && known.highWatermark > entry.offset) continue;
-      left -= 1;
       this.#underWay += 1;
       if (known !== undefined || this.#isLast) this.#describe(index, entry);
       else this.#ports.tails.glance(entry.served, (result) => this.#onDescribed(index, result));

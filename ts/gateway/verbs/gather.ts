@@ -42,7 +42,7 @@ export class Gather {
   /** `done` is called once, maybe before this returns. The answer calls it off: what there is by then is told at once. */
   begin(request: GatherRequest, done: (gathering: Gathering) => void): () => void {
     const { entries } = request;
-    const sizeMax = Math.min(request.sizeMax, this.ports.sizeMax(entries.length));
+    const sizeMax = Math.min(request.sizeMax, this.ports.sizeMax);
     // Nobody waits for more than fits an answer.
     const sizeMin = Math.min(request.sizeMin, sizeMax);
     const waitMs = this.#isEnding ? 0 : request.waitMs;

@@ -44,8 +44,8 @@ export interface GatherPorts {
   readonly tails: Tails;
   readonly deadlines: Deadlines;
   readonly room: Room;
-  /** Of one answer, whatever its request would take. */
-  readonly sizeMax: (entriesCount: number) => number;
+  /** Of one answer, whatever its request would take: so that several have room beside each other. */
+  readonly sizeMax: number;
   /** Of requests that wait for bytes; one more is answered with what there is. */
   readonly waitingMax: number;
   /** Sockets take parts of files (docs/decisions/0018-lent-segments.md). */
