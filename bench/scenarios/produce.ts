@@ -2,6 +2,7 @@
 //   node dist/bench/scenarios/produce.js --scenario websocket-produce --case "page cache" --directory DIR --native PROGRAM [--quick]
 import { compressedBatch, type Filled, fullBatch, keyedBatch } from '../batches.js';
 import { type Door, startDoors } from '../doors/doors.js';
+import { readNumbers } from '../doors/read-numbers.js';
 import { type Shape, shapes } from '../doors/shapes.js';
 import { warmUp } from '../doors/warm-up.js';
 import type { Fields, Numbers } from '../figure.js';
@@ -24,8 +25,6 @@ const smallLapSize = 128 << 20;
 const smallLapMax = 20_000;
 /** Kafka syncs a file for each: on a busy disk a hundred a second. */
 const smallSyncedLapMax = 2000;
-/** CPU time is told in hundredths of a second: what is read in less than ten of them may seem to cost nothing. */
-const meteredSecondsMin = 0.1;
 
 interface Work {
   readonly batch: Uint8Array;
@@ -158,19 +157,6 @@ function numbersOf({ door: { name }, laps }: Side, { batch, records, isAnswered 
       `${name}_read_again`,
       laps.map(({ readAgain }) => readAgain),
     ),
-  };
-}
-
-function readNumbers(name: string, laps: readonly (Reading | undefined)[]): Numbers {
-  const reads = laps.filter((read) => read !== undefined);
-  if (reads.length === 0) return {};
-  const rates = { [`${name}_mb_per_s`]: byLap(reads, ({ megabytesPerSecond }) => megabytesPerSecond) };
-  if (reads.some(({ seconds }) => seconds < meteredSecondsMin)) return rates;
-  return {
-    ...rates,
-    [`${name}_cpu_per_gb`]: byLap(reads, ({ serverPerGigabyte }) => serverPerGigabyte),
-    [`${name}_client_per_gb`]: byLap(reads, ({ clientPerGigabyte }) => clientPerGigabyte),
-    [`${name}_client_share_of_a_core`]: byLap(reads, ({ clientShare }) => clientShare),
   };
 }
 
