@@ -135,6 +135,8 @@ export async function members(broker: Interview): Promise<void> {
   const share = (memberId: string) => ({ memberId, assignment: Buffer.from('share') });
 
   const first = await enter('first');
+  // Kafka tells the id before it shows the group.
+  await stateIs('Empty');
   await broker.ask('with one who is to come back', describeGroups, describing(groupId));
   await broker.ask('the first', joinGroup, joining(groupId, { memberId: first, protocols: protocols('sticky', 'range') }));
   await look('before the shares', first, 1);
