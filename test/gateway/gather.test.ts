@@ -303,6 +303,19 @@ test('who is far behind does not ask again and again about partitions that find 
   expect([rig.tails.count, rig.hasWholeRoom]).toEqual([0, true]);
 });
 
+test('partitions that somebody else has begun to watch meanwhile are all looked at in one round, however many they are', () => {
+  const rig = new Rig();
+  const offsets = Array.from({ length: 2000 }, () => 0);
+  rig.grow(1999);
+  rig.fetch(1, 1000, offsets);
+  const firstRound = rig.shard.pending.splice(0);
+  for (let handle = firstRound.length; handle < offsets.length; handle++) rig.tails.glance(rig.served(handle), () => undefined);
+  rig.answerAll();
+  for (const { run } of firstRound) run();
+  expect([rig.answerAll(), rig.answerAll(), rig.answerAll()]).toEqual([{ hold: 2 }, { hold: 1 }, {}]);
+  expect(rig.lastTold()).toEqual([...offsets.slice(1).map(() => undefined), 1]);
+});
+
 test('of many partitions in which nothing is, none waits for others to be read', () => {
   const rig = new Rig();
   const offsets = Array.from({ length: 600 }, () => 0);
