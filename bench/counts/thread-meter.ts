@@ -2,7 +2,7 @@
 // how much the thread has allocated, in its JavaScript heap and in the product's native code.
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { GCProfiler, getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { GCProfiler, getHeapStatistics } from 'node:v8';
 import { isMainThread, threadId } from 'node:worker_threads';
 
 const tellMs = 500;
@@ -61,6 +61,4 @@ function tellCounts(directory: string, nativeMeter: string): void {
 }
 
 const parameters = new URL(import.meta.url).searchParams;
-// A heap at rest is collected for nothing but its size, and V8 counts what it sweeps afterwards as if it were new.
-if (isMainThread) setFlagsFromString('--no-memory-reducer');
-else tellCounts(parameters.get('directory') ?? '.', parameters.get('native') ?? '');
+if (!isMainThread) tellCounts(parameters.get('directory') ?? '.', parameters.get('native') ?? '');

@@ -1,3 +1,4 @@
+import { setFlagsFromString } from 'node:v8';
 import { type MessagePort, Worker } from 'node:worker_threads';
 import type { ViewChange } from '../cluster/view.js';
 import { assert } from '../model/assert.js';
@@ -38,6 +39,9 @@ const maxYoungGenerationSizeMb = 8;
  * nothing to do for them.
  */
 export function prepareThreads(count: number): readonly Worker[] {
+  // For heaps that are made from here on. V8 takes a thread that allocates little for idle, as ours are under load, and stops it for 20 ms
+  // to give some MiB back: decision 0046.
+  setFlagsFromString('--no-memory-reducer');
   return Array.from({ length: count }, () => {
     const worker = new Worker(new URL('./data-worker.js', import.meta.url), { resourceLimits: { maxYoungGenerationSizeMb } });
     worker.unref();
