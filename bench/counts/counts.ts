@@ -75,6 +75,7 @@ async function startNode(data: string, asked: Io): Promise<{ readonly node: Mill
 
 async function countAll(asked: Io): Promise<{ readonly io: Io; readonly counts: Counts }> {
   const directory = mkdtempSync(join(tmpdir(), 'millrace-counts-'));
+  const unmetered = process.env['NODE_OPTIONS'] ?? '';
   try {
     meterThreads(directory);
     const { node, io } = await startNode(join(directory, 'data'), asked);
@@ -92,6 +93,7 @@ async function countAll(asked: Io): Promise<{ readonly io: Io; readonly counts: 
     await node.end();
     return { io, counts };
   } finally {
+    process.env['NODE_OPTIONS'] = unmetered;
     rmSync(directory, { recursive: true, force: true });
   }
 }
