@@ -75,7 +75,7 @@ async function startNode(data: string, asked: Io): Promise<{ readonly node: Mill
 
 async function countAll(asked: Io): Promise<{ readonly io: Io; readonly counts: Counts }> {
   const directory = mkdtempSync(join(tmpdir(), 'millrace-counts-'));
-  const unmetered = process.env['NODE_OPTIONS'] ?? '';
+  const { NODE_OPTIONS = '', LD_PRELOAD = '' } = process.env;
   try {
     meterThreads(directory);
     const { node, io } = await startNode(join(directory, 'data'), asked);
@@ -93,7 +93,7 @@ async function countAll(asked: Io): Promise<{ readonly io: Io; readonly counts: 
     await node.end();
     return { io, counts };
   } finally {
-    process.env['NODE_OPTIONS'] = unmetered;
+    Object.assign(process.env, { NODE_OPTIONS, LD_PRELOAD });
     rmSync(directory, { recursive: true, force: true });
   }
 }
