@@ -75,7 +75,6 @@ async function startNode(data: string, asked: Io): Promise<{ readonly node: Mill
 
 async function countAll(asked: Io): Promise<{ readonly io: Io; readonly counts: Counts }> {
   const directory = mkdtempSync(join(tmpdir(), 'millrace-counts-'));
-  const { NODE_OPTIONS = '', LD_PRELOAD = '' } = process.env;
   try {
     meterThreads(directory);
     const { node, io } = await startNode(join(directory, 'data'), asked);
@@ -93,17 +92,8 @@ async function countAll(asked: Io): Promise<{ readonly io: Io; readonly counts: 
     await node.end();
     return { io, counts };
   } finally {
-    Object.assign(process.env, { NODE_OPTIONS, LD_PRELOAD });
     rmSync(directory, { recursive: true, force: true });
   }
-}
-
-/** The order in which threads happen to run adds calls to a rare pass; what the code adds is in every one. */
-async function confirmed(kept: Counts, counts: Counts, io: Io): Promise<Counts> {
-  const grown = compareCounts(kept, counts).filter(({ verdict }) => verdict === 'GREW');
-  if (grown.length === 0) return counts;
-  for (const { workload, count, now } of grown) console.log(`${workload}: ${count} grew to ${now}; all is counted once more`);
-  return (await countAll(io)).counts;
 }
 
 function show(kept: Counts, now: Counts): number {
@@ -132,4 +122,4 @@ const { values } = parseArgs({
 const { io, counts } = await countAll(values.io === 'fallback' ? 'fallback' : 'uring');
 const kept = JSON.parse(readFileSync(keptFile, 'utf8')) as Readonly<Record<Io, Counts>>;
 if (values.keep) writeFileSync(keptFile, `${JSON.stringify({ ...kept, [io]: counts }, undefined, 2)}\n`);
-process.exitCode = values.keep ? show(counts, counts) : show(kept[io], await confirmed(kept[io], counts, io));
+process.exitCode = show(values.keep ? counts : kept[io], counts);
