@@ -1,5 +1,5 @@
-// Who may import whom under ts/: the table of docs/STYLE.md in the form that runs. Types count like values, so a type that
-// two islands share moves to model.
+// Import rules for ts/, the executable form of the table in docs/STYLE.md. Type imports count like value imports, so a type
+// shared by two subsystems belongs in model.
 
 /** @type {Readonly<Record<string, readonly string[]>>} */
 const may = {
@@ -22,7 +22,7 @@ const may = {
   console: ['model', 'sdk'],
 };
 
-/** Single files and folders that may import more than the folder they lie in. */
+/** Files and subfolders that may import more than their parent folder. */
 const exceptions = [
   { from: 'ts/gateway/(kafka|sockets|websocket/native)/', also: ['native'] },
   { from: 'ts/cli/commands/start\\.', also: ['broker'] },
@@ -72,14 +72,14 @@ const rules = [
     from: { path: '^ts/coordinator/(group|records)/', pathNot: '\\.test\\.ts$' },
     to: { path: '^(ts/coordinator/[^/]+$|ts/model/ports\\.|(node:)?(timers|perf_hooks)$)' },
   },
-  { name: 'apis-through-verbs', from: { path: '^ts/gateway/.*(apis|messages)/' }, to: { path: '^ts/ring/' } },
+  { name: 'apis-through-operations', from: { path: '^ts/gateway/.*(apis|messages)/' }, to: { path: '^ts/ring/' } },
   { name: 'generated-imports', from: { path: '^ts/.*/generated/' }, to: { path: '^ts/', pathNot: '^ts/wire/' } },
 ];
 
 export default {
   forbidden: rules.map((rule) => ({ ...rule, severity: 'error' })),
   options: {
-    // Without this, an "import type" across a border goes unseen.
+    // Without this, "import type" statements are not checked.
     tsPreCompilationDeps: true,
     tsConfig: { fileName: 'tsconfig.json' },
     doNotFollow: { path: 'node_modules' },

@@ -1,53 +1,58 @@
 import { nameOf } from './compare.js';
-import { disturbanceWords } from './disturbance.js';
+import { disturbanceWarning } from './disturbance.js';
 import type { Origin } from './machine.js';
 import { originOf } from './origin.js';
 import type { Result, Results } from './results.js';
 
-/** What is to be kept from now on, and what of the new results is not in it. */
-interface Grown {
+/** The updated baseline, and which of the new measurements were accepted or rejected. */
+interface BaselineUpdate {
   readonly results: Results;
-  readonly taken: readonly string[];
-  /** Names of figures by the reason why they must not be what later ones are measured by. */
-  readonly refused: ReadonlyMap<string, readonly string[]>;
+  readonly accepted: readonly string[];
+  /** Names of the measurements that are unfit for the baseline, grouped by reason. */
+  readonly rejected: ReadonlyMap<string, readonly string[]>;
 }
 
-/** New figures take the places of the same ones in what is kept, and stand beside the others: a whole run is hours, and need not be one. */
-export function grow(kept: Results | undefined, { isQuick, machine, figures, formatVersion }: Results): Grown {
-  const [taken, refused] = [new Map<string, Result>(), new Map<string, string[]>()];
-  const before = (kept?.figures ?? []).map((figure) => withOrigin(figure, kept?.machine ?? machine));
+/**
+ * Merges new measurements into the baseline: each replaces the entry of the same name or is added. The full suite takes
+ * hours, so a baseline can be built from several partial sessions.
+ */
+export function updateBaseline(
+  baseline: Results | undefined,
+  { isQuick, machine, figures, formatVersion }: Results,
+): BaselineUpdate {
+  const [accepted, rejected] = [new Map<string, Result>(), new Map<string, string[]>()];
+  const before = (baseline?.figures ?? []).map((figure) => withOrigin(figure, baseline?.machine ?? machine));
   for (const figure of figures.map((one) => withOrigin(one, machine))) {
     const name = nameOf(figure);
     const other = before.find((one) => nameOf(one) === name);
-    const reason = isQuick ? 'a quick run only shows that it works' : reasonNotToKeep(figure, other);
-    if (reason === undefined) taken.set(name, figure);
-    else refused.set(reason, [...(refused.get(reason) ?? []), name]);
+    const reason = isQuick ? 'a quick run is only a smoke test' : rejectionReason(figure, other);
+    if (reason === undefined) accepted.set(name, figure);
+    else rejected.set(reason, [...(rejected.get(reason) ?? []), name]);
   }
   const names = new Set(before.map(nameOf));
   const all = [
-    ...before.map((figure) => taken.get(nameOf(figure)) ?? figure),
-    ...[...taken.values()].filter((figure) => !names.has(nameOf(figure))),
+    ...before.map((figure) => accepted.get(nameOf(figure)) ?? figure),
+    ...[...accepted.values()].filter((figure) => !names.has(nameOf(figure))),
   ];
   const results = { formatVersion, isQuick: false, machine, figures: byScenario(all) };
-  return { results, taken: [...taken.keys()], refused };
+  return { results, accepted: [...accepted.keys()], rejected };
 }
 
-type Placed = Result & { readonly origin: Origin };
+type ResultWithOrigin = Result & { readonly origin: Origin };
 
-function withOrigin(figure: Result, machine: Results['machine']): Placed {
+function withOrigin(figure: Result, machine: Results['machine']): ResultWithOrigin {
   return { ...figure, origin: originOf(figure, machine) };
 }
 
-function reasonNotToKeep({ verdict, origin, taken }: Placed, before: Result | undefined): string | undefined {
-  if (verdict === 'absent') return 'it did not come';
-  if (!/^[0-9a-f]{40}$/.test(origin.commit))
-    return 'nobody can go back to its state: it was measured with changes that are in no commit';
-  if (disturbanceWords(taken) !== undefined) return 'others had more than a tenth of the machine meanwhile';
+function rejectionReason({ verdict, origin, taken }: ResultWithOrigin, before: Result | undefined): string | undefined {
+  if (verdict === 'absent') return 'the case produced no measurement';
+  if (!/^[0-9a-f]{40}$/.test(origin.commit)) return 'not reproducible: it was measured with uncommitted changes';
+  if (disturbanceWarning(taken) !== undefined) return 'other load used more than 10 % of the machine during the measurement';
   const hadPeer = before !== undefined && before.verdict !== 'no peer';
-  return verdict === 'no peer' && hadPeer ? 'it lacks the peer that the kept one has' : undefined;
+  return verdict === 'no peer' && hadPeer ? 'it lacks the peer that the baseline entry has' : undefined;
 }
 
-/** Cases that came later stand with the others of their scenario. */
+/** Groups measurements by scenario, so that a case added later appears next to the others of its scenario. */
 function byScenario(figures: readonly Result[]): readonly Result[] {
   const order = [...new Set(figures.map(({ scenario }) => scenario))];
   return figures.toSorted((a, b) => order.indexOf(a.scenario) - order.indexOf(b.scenario));

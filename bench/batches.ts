@@ -1,9 +1,9 @@
 import { BatchPlan, BatchWriter, codecLoaders, crc32c, stampBatch } from './product.js';
 
-// Batches as producers send them.
+// Builds record batches like those that real producers send.
 
-/** A batch, and how many records it has. */
-export interface Filled {
+/** A record batch and its record count. */
+export interface CountedBatch {
   readonly batch: Uint8Array;
   readonly count: number;
 }
@@ -17,25 +17,31 @@ export function batchOf(count: number, valueSize: number, keyOf: (index: number)
   return batch;
 }
 
-/** As many records of that size as a batch of at most `batchSize` bytes holds; one at least. */
-export function fullBatch(batchSize: number, valueSize: number): Filled {
+/** Builds a batch of at most `batchSize` bytes with as many `valueSize`-byte records as fit, but at least one. */
+export function fullBatch(batchSize: number, valueSize: number): CountedBatch {
   let count = Math.max(Math.floor(batchSize / (valueSize + 6)), 1);
   while (count > 1 && batchOf(count, valueSize).length > batchSize) count -= 1;
   return { batch: batchOf(count, valueSize), count };
 }
 
-/** A few records with a key each: what comes together when many keys go to many partitions without waiting. */
-export function keyedBatch(count: number, valueSize: number): Filled {
+/**
+ * Builds a small batch of keyed records, as a producer does when it spreads many keys over many partitions without
+ * lingering.
+ */
+export function keyedBatch(count: number, valueSize: number): CountedBatch {
   return { batch: batchOf(count, valueSize, (index) => text(`customer-${index}`)), count };
 }
 
 export type Codec = keyof typeof codecLoaders;
 
-/** As many lines of a web server's log, of about 100 bytes, as fill `batchSize` before they are compressed: what a producer sends. */
-export async function compressedBatch(codec: Codec, batchSize: number): Promise<Filled> {
+/**
+ * Builds a compressed batch of web server log lines of about 100 bytes each. As in a producer, `batchSize` limits the
+ * uncompressed size.
+ */
+export async function compressedBatch(codec: Codec, batchSize: number): Promise<CountedBatch> {
   const writer = new BatchWriter();
   for (let line = 0; writer.size < batchSize - 128; line++) {
-    // Numbers as if by chance, the same in every run.
+    // Random-looking but deterministic values.
     const [page, user, ms] = [(line * 7919) % 211, (line * 104_729) % 9973, (line * 31) % 997];
     const value = `{"time":${1_700_000_000_000 + line * 13},"page":"/shop/${page}","user":"user-${user}","status":200,"ms":${ms}}`;
     writer.append(Date.now(), null, text(value));

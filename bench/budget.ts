@@ -1,45 +1,52 @@
 import { type Durations, durationKey } from './durations.js';
 import { originOf } from './origin.js';
-import type { Run } from './plan.js';
+import type { PlannedCase } from './plan.js';
 import { expectedSeconds } from './progress.js';
 import type { Results } from './results.js';
 
-/** What is known of earlier runs. */
-export interface Past {
+/** What is known about earlier benchmark sessions. */
+export interface History {
   readonly durations: Durations;
-  /** Kept for this hardware. */
+  /** The baseline for this hardware, if there is one. */
   readonly baseline: Results | undefined;
 }
 
 /**
- * The part of a run that is worth most and takes no longer: what was never taken, then what was taken longest ago, here or for the
- * baseline. So one such run after the other covers everything but cases that take longer by themselves.
+ * Selects the cases that fit into `seconds`: first those never measured, then those measured longest ago (locally or in the
+ * baseline). Repeated budgeted sessions therefore cover every case, except those that exceed the budget on their own.
  */
-export function withinBudget(runs: readonly Run[], seconds: number, isQuick: boolean, past: Past): readonly Run[] {
-  const dated = runs.map((run) => ({ run, date: lastTaken(run, isQuick, past) }));
-  let left = seconds;
+export function withinBudget(
+  runs: readonly PlannedCase[],
+  seconds: number,
+  isQuick: boolean,
+  history: History,
+): readonly PlannedCase[] {
+  const dated = runs.map((run) => ({ run, date: lastMeasuredDate(run, isQuick, history) }));
+  let secondsLeft = seconds;
   return dated
     .toSorted((a, b) => (a.date < b.date ? -1 : Number(a.date > b.date)))
     .flatMap(({ run }) => {
-      const expected = expectedSeconds(run, isQuick, past.durations);
-      if (expected > left) return [];
-      left -= expected;
+      const expected = expectedSeconds(run, isQuick, history.durations);
+      if (expected > secondsLeft) return [];
+      secondsLeft -= expected;
       return [run];
     });
 }
 
-/** Empty: never. */
-function lastTaken(run: Run, isQuick: boolean, { durations, baseline }: Past): string {
-  const here = durations[durationKey(run, isQuick)]?.date ?? '';
-  const kept = baseline === undefined ? '' : lastKept(run, baseline);
-  return [here, kept].toSorted().at(-1) ?? '';
+/** Returns when the case was last measured, or an empty string if never. */
+function lastMeasuredDate(run: PlannedCase, isQuick: boolean, { durations, baseline }: History): string {
+  const local = durations[durationKey(run, isQuick)]?.date ?? '';
+  const stored = baseline === undefined ? '' : baselineDate(run, baseline);
+  return [local, stored].toSorted().at(-1) ?? '';
 }
 
-/** The oldest of the figures that a run owes. */
-function lastKept({ scenario, case: name, spinners }: Run, { figures, machine }: Results): string {
+/** Returns the date of the oldest baseline measurement among those that this case must produce. */
+function baselineDate({ scenario, case: name, spinners }: PlannedCase, { figures, machine }: Results): string {
   const dates = spinners.map((mode) => {
-    const kept = figures.find((figure) => figure.scenario === scenario.name && figure.case === name && figure.spinners === mode);
-    return kept === undefined ? '' : originOf(kept, machine).date;
+    const stored = figures.find(
+      (figure) => figure.scenario === scenario.name && figure.case === name && figure.spinners === mode,
+    );
+    return stored === undefined ? '' : originOf(stored, machine).date;
   });
   return dates.toSorted()[0] ?? '';
 }

@@ -2,13 +2,13 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 
-const usualReadySecondsMax = 60;
-const endSecondsMax = 15;
-const complaintSizeMax = 4096;
+const defaultReadySecondsMax = 60;
+const stopSecondsMax = 15;
+const outputTailSizeMax = 4096;
 
 const running = new Set<ChildProcess>();
 
-// A scenario that fails leaves none behind.
+// Kill the remaining servers, so that a failed scenario leaves no processes behind.
 process.on('exit', () => {
   for (const child of running) child.kill('SIGKILL');
 });
@@ -18,13 +18,13 @@ export function killAtExit(child: ChildProcess): void {
   child.on('exit', () => running.delete(child));
 }
 
-/** A process that serves, in a group with the scenario that started it. */
+/** A server process, in the same process group as the scenario that started it. */
 export interface Server {
   readonly pid: number;
   readonly ready: string;
-  /** From its start to the line by which it says that it is ready. */
+  /** Time from spawn until the server printed its ready line. */
   readonly readyMs: number;
-  /** Ends it and waits for that. */
+  /** Stops the server and waits for it to exit. */
   end(signal?: NodeJS.Signals): Promise<void>;
 }
 
@@ -33,55 +33,58 @@ export interface ServerCommand {
   readonly args: readonly string[];
   readonly env?: NodeJS.ProcessEnv;
   readonly directory?: string;
-  /** Of its output, or of what it logs. */
+  /** Called for each line of stdout and stderr. */
   readonly isReady: (line: string) => boolean;
   readonly readySecondsMax?: number;
 }
 
-/** Resolves when it is ready; rejects with what it said if it ends before. */
+/** Starts a server and resolves once it is ready. Rejects with the end of its output if it exits or times out first. */
 export async function startServer({
   file,
   args,
   env,
   directory,
   isReady,
-  readySecondsMax = usualReadySecondsMax,
+  readySecondsMax = defaultReadySecondsMax,
 }: ServerCommand): Promise<Server> {
-  const begin = performance.now();
-  const child = spawn(file, args, { stdio: ['ignore', 'pipe', 'pipe'], env: env ?? usualEnvironment(), cwd: directory });
+  const startTime = performance.now();
+  const child = spawn(file, args, { stdio: ['ignore', 'pipe', 'pipe'], env: env ?? defaultEnvironment(), cwd: directory });
   killAtExit(child);
   const exited = once(child, 'exit');
-  let said = '';
+  let outputTail = '';
   const ready = new Promise<{ line: string; ms: number }>((resolve) => {
     for (const stream of [child.stdout, child.stderr]) {
       createInterface({ input: stream }).on('line', (line) => {
-        said = `${said}${line}\n`.slice(-complaintSizeMax);
-        if (isReady(line)) resolve({ line, ms: performance.now() - begin });
+        outputTail = `${outputTail}${line}\n`.slice(-outputTailSizeMax);
+        if (isReady(line)) resolve({ line, ms: performance.now() - startTime });
       });
     }
   });
-  let limit: NodeJS.Timeout | undefined;
-  const late = new Promise<undefined>((resolve) => {
-    limit = setTimeout(resolve, readySecondsMax * 1000, undefined);
+  let timer: NodeJS.Timeout | undefined;
+  const timedOut = new Promise<undefined>((resolve) => {
+    timer = setTimeout(resolve, readySecondsMax * 1000, undefined);
   });
-  const first = await Promise.race([ready, exited.then(() => undefined), late]);
-  clearTimeout(limit);
+  const first = await Promise.race([ready, exited.then(() => undefined), timedOut]);
+  clearTimeout(timer);
   if (first === undefined || child.pid === undefined) {
     child.kill('SIGKILL');
-    throw new Error(`${file} ${args[0] ?? ''} was not ready: ${said}`);
+    throw new Error(`${file} ${args[0] ?? ''} did not become ready: ${outputTail}`);
   }
-  return { pid: child.pid, ready: first.line, readyMs: first.ms, end: (signal = 'SIGTERM') => endOf(child, exited, signal) };
+  return { pid: child.pid, ready: first.line, readyMs: first.ms, end: (signal = 'SIGTERM') => stopChild(child, exited, signal) };
 }
 
-/** Extra certificates cost each Node process a quarter of a second as it starts, and nobody here asks for any. */
-export function usualEnvironment(): NodeJS.ProcessEnv {
+/**
+ * The current environment without NODE_EXTRA_CA_CERTS. Loading extra certificates adds about 250 ms to every Node start,
+ * and no benchmark needs them.
+ */
+export function defaultEnvironment(): NodeJS.ProcessEnv {
   const { NODE_EXTRA_CA_CERTS: _certificates, ...rest } = process.env;
   return rest;
 }
 
-async function endOf(child: ChildProcess, exited: Promise<unknown>, signal: NodeJS.Signals): Promise<void> {
+async function stopChild(child: ChildProcess, exited: Promise<unknown>, signal: NodeJS.Signals): Promise<void> {
   child.kill(signal);
-  const limit = setTimeout(() => child.kill('SIGKILL'), endSecondsMax * 1000);
+  const timer = setTimeout(() => child.kill('SIGKILL'), stopSecondsMax * 1000);
   if (child.exitCode === null && child.signalCode === null) await exited;
-  clearTimeout(limit);
+  clearTimeout(timer);
 }

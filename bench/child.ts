@@ -4,47 +4,50 @@ import { createInterface } from 'node:readline';
 export interface Command {
   readonly file: string;
   readonly args: readonly string[];
-  /** It is ended then, with all that it started. */
+  /** Time limit, after which the child and its descendants are killed. */
   readonly secondsMax: number;
-  /** Each line of its output, as it comes. */
+  /** Called for each line of stdout as it arrives. */
   readonly onLine: (line: string) => void;
 }
 
-/** Why it failed, in words; undefined if it did not. */
+/** A description of the failure, or `undefined` on success. */
 export type Failure = string | undefined;
 
 let running: ChildProcess | undefined;
 
-/** Runs a child in a process group of its own, to its end or its time limit. One at a time: figures are taken alone. */
+/**
+ * Runs a child in its own process group until it exits or reaches its time limit. Only one child runs at a time, so that
+ * measurements do not disturb each other.
+ */
 export async function runChild({ file, args, secondsMax, onLine }: Command): Promise<Failure> {
   const child = spawn(file, args, { stdio: ['ignore', 'pipe', 'pipe'], detached: true });
   running = child;
-  let complaints = '';
+  let stderrTail = '';
   child.stderr.setEncoding('utf8').on('data', (text: string) => {
-    complaints = (complaints + text).slice(-4096);
+    stderrTail = (stderrTail + text).slice(-4096);
   });
   createInterface({ input: child.stdout }).on('line', onLine);
-  let isLate = false;
-  const limit = setTimeout(() => {
-    isLate = true;
-    endChild();
+  let hasTimedOut = false;
+  const timer = setTimeout(() => {
+    hasTimedOut = true;
+    killChild();
   }, secondsMax * 1000);
-  const ended = await endOf(child);
-  clearTimeout(limit);
+  const exitStatus = await waitForExit(child);
+  clearTimeout(timer);
   running = undefined;
-  if (isLate) return `took more than ${secondsMax} s and was ended`;
-  return ended === 'ended with 0' ? undefined : `${ended}${complaints === '' ? '' : `: ${complaints.trim()}`}`;
+  if (hasTimedOut) return `took more than ${secondsMax} s and was killed`;
+  return exitStatus === 'ended with 0' ? undefined : `${exitStatus}${stderrTail === '' ? '' : `: ${stderrTail.trim()}`}`;
 }
 
-function endOf(child: ChildProcess): Promise<string> {
+function waitForExit(child: ChildProcess): Promise<string> {
   return new Promise((resolve) => {
     child.on('error', (error) => resolve(error.message));
     child.on('close', (code, signal) => resolve(`ended with ${code ?? signal}`));
   });
 }
 
-/** Ends what runs at the moment, with all that it started. */
-export function endChild(): void {
+/** Kills the running child, if any, and its descendants. */
+export function killChild(): void {
   if (running?.pid === undefined || running.exitCode !== null || running.signalCode !== null) return;
   process.kill(-running.pid, 'SIGKILL');
 }

@@ -1,30 +1,36 @@
-import type { Figure } from './figure.js';
-import { bySide, isSide, sideOf } from './sides.js';
+import type { Measurement } from './measurement.js';
+import { compareVariants, isVariant, variantOf } from './variants.js';
 
-/** Of a core, by a thread that does nothing but work: more it cannot do. */
+/** CPU share of one core at which a thread counts as saturated. */
 export const boundShare = 0.9;
-/** Of the p99 of latencies in an open loop: if the client itself was late by so much of it, it says more about the client. */
+/**
+ * In an open loop, if the client's own p99 send delay reaches this fraction of the p99 latency, the result says more about
+ * the client than about the server.
+ */
 const lateShareMax = 0.5;
 
-const tells = /^([a-z]+)(_read)?_(?:busiest_client_thread|client_share_of_a_core|behind_p99_ms)$/;
+const clientMetricPattern = /^([a-z]+)(_read)?_(?:busiest_client_thread|client_share_of_a_core|behind_p99_ms)$/;
 
 /**
- * Where the client was the limit, side by side, in words: a server's rate, or its latency, says nothing about the server then. What is
- * read back has a client of its own.
+ * Describes the variants in which the client was the bottleneck. Their throughput and latency say nothing about the server.
+ * The read-back phase has its own client and is checked separately.
  */
-export function boundClients(numbers: Figure['numbers']): readonly string[] {
-  const clients = new Map<string, { readonly side: string; readonly words: string }>();
+export function boundClients(numbers: Measurement['numbers']): readonly string[] {
+  const clients = new Map<string, { readonly variant: string; readonly description: string }>();
   for (const metric of Object.keys(numbers)) {
-    const [, side = '', reading = ''] = tells.exec(metric) ?? [];
-    const why = limitOf(numbers, side + reading);
-    if (isSide(side) && why !== undefined)
-      clients.set(side + reading, { side, words: `${sideOf(side).label}${reading === '' ? '' : ', reading'} (${why})` });
+    const [, variant = '', reading = ''] = clientMetricPattern.exec(metric) ?? [];
+    const why = bottleneckOf(numbers, variant + reading);
+    if (isVariant(variant) && why !== undefined)
+      clients.set(variant + reading, {
+        variant,
+        description: `${variantOf(variant).label}${reading === '' ? '' : ', reading'} (${why})`,
+      });
   }
-  return [...clients.values()].toSorted((a, b) => bySide(a.side, b.side)).map(({ words }) => words);
+  return [...clients.values()].toSorted((a, b) => compareVariants(a.variant, b.variant)).map(({ description }) => description);
 }
 
-function limitOf(numbers: Figure['numbers'], name: string): 'busy' | 'late' | undefined {
-  // Of a client with many threads the busiest one decides; the others have one.
+function bottleneckOf(numbers: Measurement['numbers'], name: string): 'busy' | 'late' | undefined {
+  // A multi-threaded client is judged by its busiest thread. The other clients have only one thread.
   const share = numbers[`${name}_busiest_client_thread`] ?? numbers[`${name}_client_share_of_a_core`] ?? 0;
   const [late = 0, p99 = Number.POSITIVE_INFINITY] = [numbers[`${name}_behind_p99_ms`], numbers[`${name}_p99_ms`]];
   if (share >= boundShare) return 'busy';

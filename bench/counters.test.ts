@@ -15,9 +15,9 @@ const trace = `
 100 io_uring_enter(20<anon_inode:[io_uring]>, 1, 0, 0, NULL, 8) = 1
 `;
 
-test('calls of the marking thread between the marks, a split one once', () => {
+test('counts the calls of the marking thread between the markers, and an interrupted call once', () => {
   const seen = countCalls(trace, 19);
-  expect(seen).toMatchObject({ enters: 1, ofDescriptor: 1 });
+  expect(seen).toMatchObject({ enters: 1, descriptorCalls: 1 });
   expect(typeof seen === 'string' ? seen : Object.fromEntries(seen.byName)).toEqual({
     io_uring_enter: 1,
     read: 2,
@@ -25,15 +25,15 @@ test('calls of the marking thread between the marks, a split one once', () => {
   });
 });
 
-test('a trace without marks says nothing', () => {
+test('returns an error for a trace that lacks a marker', () => {
   expect(countCalls(trace.replace('-end', ''), 19)).toBeTypeOf('string');
   expect(countCalls('', 19)).toBeTypeOf('string');
 });
 
-test('a count that is one off is not equal', () => {
-  const figureOf = (system_calls: number) => ({
+test('reports a count that is off by one as not equal', () => {
+  const measurementOf = (system_calls: number) => ({
     numbers: { system_calls, commits: 1, callbacks: 1, wakeup_descriptor: 19 },
   });
-  expect(compare(figureOf(2), trace)).toMatchObject({ isEqual: true });
-  expect(compare(figureOf(3), trace)).toMatchObject({ isEqual: false });
+  expect(compare(measurementOf(2), trace)).toMatchObject({ isEqual: true });
+  expect(compare(measurementOf(3), trace)).toMatchObject({ isEqual: false });
 });

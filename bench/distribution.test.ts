@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { histogramOf, mergeDistributions } from './distribution.js';
 
-test('the same buckets as those of native/src/latencies.rs', () => {
+test('uses the same buckets as native/src/latencies.rs', () => {
   expect(histogramOf([4, 1, 4, 2])).toEqual([
     [0.8611, 1],
     [1.7222, 1],
@@ -9,7 +9,7 @@ test('the same buckets as those of native/src/latencies.rs', () => {
   ]);
 });
 
-test('counts of the same bucket are added, courses stand one behind the other', () => {
+test('merging adds the counts of equal buckets and concatenates the time series', () => {
   const first = {
     histogram: [
       [0.5, 1],

@@ -1,18 +1,18 @@
-/** How latencies lay and how they went, as the native half prints it. */
+/** A latency histogram and time series, in the format that the native benchmarks print. */
 export interface Distribution {
-  /** How many lay from so many milliseconds on, up to the next: [ms, count]. */
+  /** Buckets as [lower bound in ms, count]. Each extends to the next bound. */
   readonly histogram: readonly Bucket[];
-  /** By lap: each quarter of a second in which something came. */
-  readonly courses: readonly (readonly Moment[])[];
+  /** One time series per run, with a point for every quarter second that had samples. */
+  readonly courses: readonly (readonly TimeSeriesPoint[])[];
 }
 
 export type Bucket = readonly [ms: number, count: number];
-/** When it began, and the percentiles in milliseconds. */
-export type Moment = readonly [second: number, p50: number, p99: number, max: number];
+/** The start of the interval in seconds, and its latency percentiles in milliseconds. */
+export type TimeSeriesPoint = readonly [second: number, p50: number, p99: number, max: number];
 
 const bucketsPerDoubling = 4;
 
-/** With the bounds that the native half has. */
+/** Builds a histogram with the same bucket bounds as the native benchmarks. */
 export function histogramOf(latenciesMs: readonly number[]): readonly Bucket[] {
   const counts = new Map<number, number>();
   for (const ms of latenciesMs) {
@@ -23,9 +23,9 @@ export function histogramOf(latenciesMs: readonly number[]): readonly Bucket[] {
   return sorted.map(([bucket, count]) => [Number((2 ** (bucket / bucketsPerDoubling) / 1000).toFixed(4)), count]);
 }
 
-/** Of all laps of a side. Buckets have the same bounds everywhere. */
-export function mergeDistributions(laps: readonly Distribution[]): Distribution {
+/** Merges the distributions of all runs of a variant. All histograms share the same bucket bounds. */
+export function mergeDistributions(runs: readonly Distribution[]): Distribution {
   const counts = new Map<number, number>();
-  for (const [ms, count] of laps.flatMap(({ histogram }) => histogram)) counts.set(ms, (counts.get(ms) ?? 0) + count);
-  return { histogram: [...counts].sort(([a], [b]) => a - b), courses: laps.flatMap(({ courses }) => courses) };
+  for (const [ms, count] of runs.flatMap(({ histogram }) => histogram)) counts.set(ms, (counts.get(ms) ?? 0) + count);
+  return { histogram: [...counts].sort(([a], [b]) => a - b), courses: runs.flatMap(({ courses }) => courses) };
 }

@@ -2,53 +2,62 @@ import { availableParallelism } from 'node:os';
 import { cpuSecondsWithChildrenOf, ticksPerSecond } from './processes.js';
 import { stolenShare, timesNow } from './stolen.js';
 
-/** Of the machine, by others: what is kept for months was taken on a calm one. */
+/**
+ * Largest tolerated share of the machine for other load. A baseline is kept for months, so it must come from a quiet
+ * machine.
+ */
 const disturbanceMax = 0.1;
-/** Of the time that is wanted. At its full rate a virtual disk took 0.1 to 0.15: more is somebody else, however calm its rests were. */
+/**
+ * Most steal time (as a share of demanded CPU time) that is attributed to our own disk I/O. A virtual disk at full rate
+ * caused 0.1 to 0.15, so any more comes from other VMs, however quiet the idle intervals were.
+ */
 const ownDiskShareMax = 0.15;
 
-/** What else had the machine while a case was measured. */
+/** Other load on the machine while a case was measured. */
 export interface Disturbance {
-  /** Of the CPU time that was wanted: what the host of a virtual machine took. */
+  /** Steal time: the share of the demanded CPU time that the hypervisor withheld. */
   readonly stolenShare: number;
-  /** The same while no disk had work, where that could be told: the rest of it is the work of our own virtual disk. */
+  /** Steal time while all disks were idle, if it could be measured. The remainder is caused by our own virtual disk. */
   readonly stolenAtRestShare?: number;
-  /** Of the CPU time of all cores: what neither this process nor a child of its used, the kernel's own threads included. */
+  /** Share of the capacity of all cores used by anything but this process and its children, including kernel threads. */
   readonly othersShare: number;
 }
 
-/** Of the machine: what neighbours on its host and other processes had. */
+/** Returns the share of the machine used by other VMs on the host and by other processes. */
 export function foreignShare({ stolenShare, stolenAtRestShare = stolenShare, othersShare }: Disturbance): number {
   const ownDiskShare = Math.min(Math.max(stolenShare - stolenAtRestShare, 0), ownDiskShareMax);
   return stolenShare - ownDiskShare + othersShare;
 }
 
-/** In words where it is more than figures to rely on may have. */
-export function disturbanceWords(disturbance: Disturbance): string | undefined {
+/** Returns a warning if there was too much other load for the measurement to be reliable. */
+export function disturbanceWarning(disturbance: Disturbance): string | undefined {
   const share = foreignShare(disturbance);
-  return share > disturbanceMax ? `OTHERS HAD ${Math.round(share * 100)} % OF THE MACHINE` : undefined;
+  return share > disturbanceMax ? `OTHER LOAD USED ${Math.round(share * 100)} % OF THE MACHINE` : undefined;
 }
 
-/** It would be calm enough if what the host took were the work of our own disk. */
+/** True if the disturbance exceeds the limit only because of steal time, which our own disk I/O may have caused. */
 export function isDisturbedByHostAlone(disturbance: Disturbance): boolean {
   return foreignShare(disturbance) > disturbanceMax && disturbance.othersShare <= disturbanceMax;
 }
 
-/** From the call on; children count once they have ended. */
+/**
+ * Returns a function that reports the disturbance since this call. A child's CPU time counts as ours only after it has
+ * exited.
+ */
 export function disturbanceMeter(): () => Disturbance {
-  const [before, ownBefore, begin] = [timesNow(), ownSeconds(), performance.now()];
+  const [before, ownBefore, startTime] = [timesNow(), ownSeconds(), performance.now()];
   return () => {
     const after = timesNow();
     const own = ownSeconds() - ownBefore;
     const all = (after.used - before.used) / ticksPerSecond;
-    const possible = ((performance.now() - begin) / 1000) * availableParallelism();
-    return { stolenShare: stolenShare(before, after), othersShare: othersShare(all, own, possible) };
+    const capacity = ((performance.now() - startTime) / 1000) * availableParallelism();
+    return { stolenShare: stolenShare(before, after), othersShare: othersShare(all, own, capacity) };
   };
 }
 
-/** Ticks are counted at other moments for the machine than for a process: a bit below nothing is nothing. */
-export function othersShare(all: number, own: number, possible: number): number {
-  return possible > 0 ? Math.min(Math.max(all - own, 0) / possible, 1) : 0;
+/** Machine and process ticks are sampled at different moments, so a slightly negative difference is clamped to zero. */
+export function othersShare(all: number, own: number, capacity: number): number {
+  return capacity > 0 ? Math.min(Math.max(all - own, 0) / capacity, 1) : 0;
 }
 
 function ownSeconds(): number {

@@ -5,7 +5,7 @@ test.each([
   { sizes: [10, 10, 99], waits: 1 },
   { sizes: [10, 12, 15, 15, 99], waits: 3 },
   { sizes: [10, 12, 11, 99], waits: 2 },
-])('it is waited for as long as more becomes free: $sizes', async ({ sizes, waits }) => {
+])('waits as long as free space keeps growing: $sizes', async ({ sizes, waits }) => {
   let waited = 0;
   await untilFreed(
     () => sizes[waited] ?? 0,

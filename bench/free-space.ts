@@ -1,16 +1,19 @@
 import { statfsSync } from 'node:fs';
 import { sleep } from './scenario.js';
 
-/** Longer than a broker waits before it removes files, and than a disk takes for the largest. */
-const stillMs = 1500;
+/** Longer than a broker's delay before it removes files, and than a disk needs to free the largest file. */
+const settleMs = 1500;
 
-/** Bytes, on the filesystem of that directory. */
+/** Returns the free bytes on the directory's filesystem. */
 export function freeSizeOf(directory: string): number {
   const { bavail, bsize } = statfsSync(directory);
   return bavail * bsize;
 }
 
-/** Files go behind the answer to a deletion, and a disk that is told of their blocks does little else for most of a second a GB. */
-export async function untilFreed(freeSize: () => number, wait = () => sleep(stillMs)): Promise<void> {
+/**
+ * Waits until free space stops growing. Files are removed after the response to a topic deletion, and discarding their
+ * blocks keeps a disk busy for almost a second per GB.
+ */
+export async function untilFreed(freeSize: () => number, wait = () => sleep(settleMs)): Promise<void> {
   for (let before = 0, now = freeSize(); now > before; [before, now] = [now, freeSize()]) await wait();
 }

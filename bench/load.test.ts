@@ -1,26 +1,26 @@
 import { expect, test } from 'vitest';
-import { repeatMeanwhile } from './load.js';
+import { repeatDuring } from './load.js';
 
-/** A lap that ends while so many things have been begun beside it. */
-async function besideLap(lastOne: number): Promise<readonly number[]> {
-  let endLap: () => void = () => undefined;
-  const lap = new Promise<void>((resolve) => {
-    endLap = resolve;
+/** Simulates a run that ends once `lastRepetition` concurrent repetitions have started. */
+async function repeatDuringRun(lastRepetition: number): Promise<readonly number[]> {
+  let endRun: () => void = () => undefined;
+  const run = new Promise<void>((resolve) => {
+    endRun = resolve;
   });
   let count = 0;
-  return repeatMeanwhile(lap, async () => {
+  return repeatDuring(run, async () => {
     count += 1;
-    if (count === lastOne) endLap();
+    if (count === lastRepetition) endRun();
     await new Promise((resolve) => setImmediate(resolve));
     return count;
   });
 }
 
-test('what outlives the lap is left out, unless there is no other', async () => {
-  expect(await besideLap(3)).toEqual([1, 2]);
-  expect(await besideLap(1)).toEqual([1]);
+test('drops a repetition that outlasts the run, unless it is the only one', async () => {
+  expect(await repeatDuringRun(3)).toEqual([1, 2]);
+  expect(await repeatDuringRun(1)).toEqual([1]);
 });
 
-test('a lap that fails says so', async () => {
-  await expect(repeatMeanwhile(Promise.reject(new Error('the producer ended')), async () => 1)).rejects.toThrow('the producer');
+test('propagates the failure of the run', async () => {
+  await expect(repeatDuring(Promise.reject(new Error('the producer ended')), async () => 1)).rejects.toThrow('the producer');
 });

@@ -1,81 +1,91 @@
+// Drives the native load generator and measures the resources that it and the server use.
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { type Distribution, mergeDistributions } from './distribution.js';
-import type { Numbers } from './figure.js';
-import { spentBy } from './kafka/side.js';
+import { meterUntilFlushed } from './kafka/variant.js';
+import type { Numbers } from './measurement.js';
 import { meter } from './processes.js';
-import { byLap } from './statistics.js';
-import { type Used, usedNumbers } from './used.js';
-import type { Wire } from './wires.js';
+import { perRun } from './statistics.js';
+import { type ResourceUsage, usageNumbers } from './usage.js';
+import type { LoadSpec } from './wires.js';
 
-/** A lap of the native clients, as they print it. */
-export interface Lap {
+/** The result of one run, as the native load generator prints it. */
+export interface LoadRun {
   readonly published: number;
   readonly expected: number;
   readonly delivered: number;
   readonly p50_ms: number;
   readonly p99_ms: number;
   readonly max_ms: number;
-  /** How far the client itself fell behind its schedule, at worst and of ninety-nine in a hundred. */
+  /** How far the load generator fell behind its own schedule: the maximum and the 99th percentile. */
   readonly behind_ms: number;
   readonly behind_p99_ms: number;
   readonly wall_s: number;
-  /** What came too late, and how long it was waited for behind the lap. */
+  /** Deliveries that arrived after the end of the run, and the time spent waiting for them. */
   readonly drained: number;
   readonly drained_s: number;
   readonly latencies: Distribution;
 }
 
-/** A lap, and what the server and the clients used meanwhile. */
-export interface WatchedLap extends Lap, Used {}
+/** A run, with the resources that the server and the clients used during it. */
+export interface MeteredRun extends LoadRun, ResourceUsage {}
 
-export async function watch(pid: number, load: Load, work: () => Promise<Lap>): Promise<WatchedLap> {
+export async function meterRun(pid: number, load: LoadGenerator, work: () => Promise<LoadRun>): Promise<MeteredRun> {
   const [server, client] = [meter(pid), meter(load.pid)];
-  const lap = await work();
-  return { ...lap, server: server(), client: { ...client(), wallSeconds: lap.wall_s + lap.drained_s } };
+  const run = await work();
+  return { ...run, server: server(), client: { ...client(), wallSeconds: run.wall_s + run.drained_s } };
 }
 
-/** The same of a lap that writes: what the server used until all of it is on the disk. */
-export async function watchWriting(pid: number, directory: string, load: Load, work: () => Promise<Lap>): Promise<WatchedLap> {
-  const { result, ...spent } = await spentBy(pid, directory, () => watch(pid, load, work));
+/** Like `meterRun`, for a run that writes. The server's cost is counted until all data is on disk. */
+export async function meterWriteRun(
+  pid: number,
+  directory: string,
+  load: LoadGenerator,
+  work: () => Promise<LoadRun>,
+): Promise<MeteredRun> {
+  const { result, ...spent } = await meterUntilFlushed(pid, directory, () => meterRun(pid, load, work));
   return { ...result, ...spent };
 }
 
-/** Of laps that deliver at a pace: what both ends used, and how late the client was, by which it may have been the limit, too. */
-export function pacedNumbers(side: string, laps: readonly WatchedLap[]): Numbers {
+/**
+ * Metrics of fixed-rate runs: resource usage of both ends, and the client's send delay, which shows whether the client was
+ * the bottleneck.
+ */
+export function pacedNumbers(variant: string, runs: readonly MeteredRun[]): Numbers {
   return {
-    ...usedNumbers(side, laps, 'million', ({ delivered, drained }) => (delivered + drained) / 1e6),
-    [`${side}_behind_ms`]: Math.max(...laps.map(({ behind_ms }) => behind_ms)),
-    [`${side}_behind_p99_ms`]: byLap(laps, ({ behind_p99_ms }) => behind_p99_ms),
+    ...usageNumbers(variant, runs, 'million', ({ delivered, drained }) => (delivered + drained) / 1e6),
+    [`${variant}_behind_ms`]: Math.max(...runs.map(({ behind_ms }) => behind_ms)),
+    [`${variant}_behind_p99_ms`]: perRun(runs, ({ behind_p99_ms }) => behind_p99_ms),
   };
 }
 
-/** What is there already, read by a client of one thread. */
-export interface Reading {
+/** The result of reading existing data with a single-threaded client. */
+export interface ReadResult {
   readonly seconds: number;
   readonly megabytesPerSecond: number;
   readonly serverPerGigabyte: number;
   readonly clientPerGigabyte: number;
-  /** Of a core. */
+  /** The client's CPU usage as a share of one core. */
   readonly clientShare: number;
 }
 
-/** Who reads what from whom. */
-export interface Reader {
+/** Describes a read: the client program, the server and the amount of data. */
+export interface ReadJob {
   readonly program: string;
-  /** Of the server. */
+  /** The server's process id. */
   readonly pid: number;
-  readonly wire: Wire;
-  /** So many bytes, from the beginning. */
+  readonly wire: LoadSpec;
+  /** Bytes to read, starting at the beginning of the log. */
   readonly size: number;
 }
 
-export async function readOnce({ program, pid, wire, size }: Reader): Promise<Reading> {
-  const load = await Load.start(program, wire.args);
-  const { delivered, wall_s, server, client } = await watch(pid, load, () => load.read(size));
+export async function readOnce({ program, pid, wire, size }: ReadJob): Promise<ReadResult> {
+  const load = await LoadGenerator.start(program, wire.args);
+  const { delivered, wall_s, server, client } = await meterRun(pid, load, () => load.read(size));
   await load.end();
-  if (delivered < size) throw new Error(`${delivered} of ${size} bytes came back`);
+  if (delivered < size) throw new Error(`read back only ${delivered} of ${size} bytes`);
   const gigabytes = size / 1e9;
   return {
     seconds: wall_s,
@@ -86,12 +96,12 @@ export async function readOnce({ program, pid, wire, size }: Reader): Promise<Re
   };
 }
 
-export type ReadingMeanwhile = Pick<Reading, 'megabytesPerSecond' | 'clientShare'>;
+export type ConcurrentReadResult = Pick<ReadResult, 'megabytesPerSecond' | 'clientShare'>;
 
-/** The same again and again, as long as the lap lasts: how quick it was, and how busy the client. */
-export async function readMeanwhile(reader: Reader, lap: Promise<unknown>): Promise<ReadingMeanwhile> {
-  const readings = await repeatMeanwhile(lap, () => readOnce(reader));
-  const mean = (number: (reading: Reading) => number) =>
+/** Repeats the read for the duration of a run. Returns the mean throughput and client CPU share. */
+export async function readConcurrently(reader: ReadJob, run: Promise<unknown>): Promise<ConcurrentReadResult> {
+  const readings = await repeatDuring(run, () => readOnce(reader));
+  const mean = (number: (reading: ReadResult) => number) =>
     readings.reduce((sum, reading) => sum + number(reading), 0) / readings.length;
   return {
     megabytesPerSecond: mean(({ megabytesPerSecond }) => megabytesPerSecond),
@@ -99,52 +109,55 @@ export async function readMeanwhile(reader: Reader, lap: Promise<unknown>): Prom
   };
 }
 
-/** What outlives the lap has the machine to itself in the end, so it is left out, unless it is the only one. */
-export async function repeatMeanwhile<Value>(lap: Promise<unknown>, once: () => Promise<Value>): Promise<readonly Value[]> {
+/**
+ * Repeats `once` until the run ends. A repetition that outlasts the run had the machine to itself at the end, so it is
+ * dropped unless it is the only one.
+ */
+export async function repeatDuring<Value>(run: Promise<unknown>, once: () => Promise<Value>): Promise<readonly Value[]> {
   let isOver = false;
   const end = () => {
     isOver = true;
   };
-  void lap.then(end, end);
+  void run.then(end, end);
   const values = [await once()];
   while (!isOver) {
     const value = await once();
     if (!isOver) values.push(value);
   }
-  await lap;
+  await run;
   return values;
 }
 
-/** Of all laps of a side. */
-export function latenciesOf(laps: readonly Lap[]): Distribution {
-  return mergeDistributions(laps.map(({ latencies }) => latencies));
+/** Merges the latencies of all runs of a variant. */
+export function latenciesOf(runs: readonly LoadRun[]): Distribution {
+  return mergeDistributions(runs.map(({ latencies }) => latencies));
 }
 
-const answerSecondsMax = 75;
+const responseSecondsMax = 75;
 
-/** The native clients in a process of their own: sockets, pace and clock are theirs. */
-export class Load {
+/** The native load generator, a separate process that owns the sockets, the pacing and the clock. */
+export class LoadGenerator {
   readonly #child: ChildProcess;
   readonly #lines: AsyncIterator<string>;
   readonly #exited: Promise<unknown>;
-  #complaint = '';
+  #stderrText = '';
 
   private constructor(program: string, args: readonly string[]) {
     const child = spawn(program, args, { stdio: ['pipe', 'pipe', 'pipe'] });
     this.#child = child;
     this.#exited = once(child, 'exit');
     child.stderr.setEncoding('utf8').on('data', (text: string) => {
-      this.#complaint += text;
+      this.#stderrText += text;
     });
-    // What is written to one that has ended is told by its missing answer.
+    // A write to an exited process is detected by the missing response.
     child.stdin.on('error', () => undefined);
     this.#lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   }
 
-  /** Resolves when all connections are open and have their answers. */
-  static async start(program: string, args: readonly string[]): Promise<Load> {
-    const load = new Load(program, args);
-    await load.#line();
+  /** Resolves when all connections are open and have completed their handshakes. */
+  static async start(program: string, args: readonly string[]): Promise<LoadGenerator> {
+    const load = new LoadGenerator(program, args);
+    await load.#nextLine();
     return load;
   }
 
@@ -152,19 +165,19 @@ export class Load {
     return this.#child.pid ?? 0;
   }
 
-  /** Publishes at a pace, in an open loop. The same seed gives the same times; 0: evenly spaced. */
-  deliver(rate: number, seconds: number, seed = 0): Promise<Lap> {
-    return this.#ask(`deliver ${rate} ${seconds} ${seed}`);
+  /** Publishes at a fixed rate in an open loop. The same seed gives the same send times, and seed 0 spaces them evenly. */
+  deliver(rate: number, seconds: number, seed = 0): Promise<LoadRun> {
+    return this.#runCommand(`deliver ${rate} ${seconds} ${seed}`);
   }
 
-  /** Sends so many requests in a closed loop. */
-  produce(count: number, window: number): Promise<Lap> {
-    return this.#ask(`produce ${count} ${window}`);
+  /** Sends `count` requests in a closed loop, with up to `window` in flight. */
+  produce(count: number, window: number): Promise<LoadRun> {
+    return this.#runCommand(`produce ${count} ${window}`);
   }
 
-  /** So many bytes of batches that are there already; `delivered` counts bytes, too. */
-  read(size: number): Promise<Lap> {
-    return this.#ask(`read ${size}`);
+  /** Reads `size` bytes of existing batches. In the result, `delivered` counts bytes too. */
+  read(size: number): Promise<LoadRun> {
+    return this.#runCommand(`read ${size}`);
   }
 
   async end(): Promise<void> {
@@ -172,17 +185,17 @@ export class Load {
     if (this.#child.exitCode === null && this.#child.signalCode === null) await this.#exited;
   }
 
-  async #ask(command: string): Promise<Lap> {
+  async #runCommand(command: string): Promise<LoadRun> {
     this.#child.stdin?.write(`${command}\n`);
-    return JSON.parse(await this.#line()) as Lap;
+    return JSON.parse(await this.#nextLine()) as LoadRun;
   }
 
-  async #line(): Promise<string> {
-    const limit = setTimeout(() => this.#child.kill('SIGKILL'), answerSecondsMax * 1000);
+  async #nextLine(): Promise<string> {
+    const timer = setTimeout(() => this.#child.kill('SIGKILL'), responseSecondsMax * 1000);
     const { value, done } = await this.#lines.next();
-    clearTimeout(limit);
+    clearTimeout(timer);
     if (done !== true) return value;
     await this.#exited;
-    throw new Error(`the clients ended: ${this.#complaint.trim()}`);
+    throw new Error(`the load generator exited: ${this.#stderrText.trim()}`);
   }
 }

@@ -10,21 +10,21 @@ const mountinfo = [
   '',
 ].join('\n');
 
-test('the deepest mount above a path, the last one of a place', () => {
+test('finds the deepest mount containing a path, and the last one on the same mount point', () => {
   expect(mountOf(mountinfo, '/home/x')).toEqual({ type: 'ext4', device: '/dev/vda', options: 'rw,relatime' });
   expect(mountOf(mountinfo, '/tmp')).toMatchObject({ type: 'tmpfs' });
   expect(mountOf(mountinfo, '/data/x')).toEqual({ type: 'btrfs', device: '/dev/nvme2n1', options: 'rw,nodev' });
 });
 
-test('a name that only begins alike is not above', () => {
+test('does not match a mount point that is only a string prefix of the path', () => {
   expect(mountOf(mountinfo, '/database')).toMatchObject({ device: '/dev/vda' });
 });
 
-test('a mount point with a space in its name', () => {
+test('handles a mount point containing a space', () => {
   expect(mountOf(mountinfo, '/data/two words/x')).toMatchObject({ device: '/dev/nvme1n1' });
 });
 
-test('a profile is a name for a file', () => {
+test('the hardware profile name is usable as a file name', () => {
   const machine = {
     cores: 2,
     memoryGib: 24,

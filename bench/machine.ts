@@ -3,7 +3,7 @@ import { readFileSync, realpathSync } from 'node:fs';
 import { availableParallelism, cpus, loadavg, release, totalmem } from 'node:os';
 import { stolenMeter } from './stolen.js';
 
-/** What a figure has to be read with. */
+/** The machine and build that produced a set of results. */
 export interface Machine {
   readonly date: string;
   readonly commit: string;
@@ -12,18 +12,18 @@ export interface Machine {
   readonly memoryGib: number;
   readonly kernel: string;
   readonly node: string;
-  /** Of the directory that was measured. */
+  /** The filesystem of the benchmark directory. */
   readonly filesystem: Mount;
-  /** Load averages over the last minute: what else ran. */
+  /** One-minute load averages, which show what else was running. */
   readonly loadBefore: number;
   readonly loadAfter: number;
-  /** Of the CPU time that was wanted meanwhile: what the host of a virtual machine did not give. */
+  /** Steal time during the session: the share of the demanded CPU time that the hypervisor withheld. */
   readonly stolenShare: number;
 }
 
-/** The run that a figure is from, as far as it differs from others on the same hardware. */
+/** Identifies the session that produced a measurement, by what can differ between sessions on the same hardware. */
 export interface Origin extends Pick<Machine, 'date' | 'commit' | 'kernel' | 'node'> {
-  /** Load average when the figure was taken. */
+  /** Load average at the time of the measurement. */
   readonly load: number;
 }
 
@@ -34,29 +34,29 @@ export interface Mount {
 }
 
 /**
- * Which hardware it is, in a name for a file: only results of the same are compared. Kernel and Node may differ, as what they change
- * is worth knowing.
+ * Returns a name for the hardware that is usable as a file name. Only results with the same profile are compared. Kernel
+ * and Node versions are not part of it, because their effect is worth measuring.
  */
 export function profileOf({ cores, memoryGib, processor, filesystem }: Machine): string {
-  const words = `${cores} cores ${memoryGib} gib ${processor} ${filesystem.type}`.toLowerCase();
-  // "(R)", "CPU" and the like tell nothing, and not every kernel writes them.
-  const plain = words.replace(/\((r|tm)\)|\b(cpu|processor)\b|@.*ghz/g, ' ');
+  const description = `${cores} cores ${memoryGib} gib ${processor} ${filesystem.type}`.toLowerCase();
+  // "(R)", "CPU" and the like carry no information, and not every kernel reports them.
+  const plain = description.replace(/\((r|tm)\)|\b(cpu|processor)\b|@.*ghz/g, ' ');
   return plain.replace(/[^a-z0-9.]+/g, '-').replace(/^-|-$/g, '');
 }
 
-export interface Begin {
+export interface SessionStart {
   readonly date: string;
   readonly load: number;
   readonly stolen: () => number;
 }
 
-export function beginNow(): Begin {
+export function startSession(): SessionStart {
   return { date: new Date().toISOString(), load: loadNow(), stolen: stolenMeter() };
 }
 
-export function describeMachine(root: string, directory: string, begin: Begin): Machine {
+export function describeMachine(root: string, directory: string, start: SessionStart): Machine {
   return {
-    date: begin.date,
+    date: start.date,
     commit: commitOf(root),
     cores: availableParallelism(),
     processor: cpus()[0]?.model ?? 'unknown',
@@ -64,9 +64,9 @@ export function describeMachine(root: string, directory: string, begin: Begin): 
     kernel: release(),
     node: process.versions.node,
     filesystem: mountOf(readFileSync('/proc/self/mountinfo', 'utf8'), realpathSync(directory)),
-    loadBefore: begin.load,
+    loadBefore: start.load,
     loadAfter: loadNow(),
-    stolenShare: begin.stolen(),
+    stolenShare: start.stolen(),
   };
 }
 
@@ -85,26 +85,30 @@ function commitOf(root: string): string {
   }
 }
 
-/** The mount that holds a path: the one with the longest mount point above it, the last of several on the same. */
+/**
+ * Finds the mount that holds a path: the longest mount point containing it, and the last one if several share that mount
+ * point.
+ */
 export function mountOf(mountinfo: string, path: string): Mount {
   let found = { pointSize: 0, type: 'unknown', device: 'unknown', options: '' };
   for (const line of mountinfo.split('\n')) {
     // See proc_pid_mountinfo(5): id, parent, device number, root, mount point, options, optional fields, a dash, type, source.
-    const [before = '', behind = ''] = line.split(' - ');
+    const [before = '', after = ''] = line.split(' - ');
     const [, , , , point = '', options = ''] = before.split(' ');
-    const [type = '', device = ''] = behind.split(' ');
+    const [type = '', device = ''] = after.split(' ');
     const folder = unescaped(point);
-    if (folder.length >= found.pointSize && isAbove(folder, path)) found = { pointSize: folder.length, type, device, options };
+    if (folder.length >= found.pointSize && containsPath(folder, path))
+      found = { pointSize: folder.length, type, device, options };
   }
   const { type, device, options } = found;
   return { type, device, options };
 }
 
-function isAbove(folder: string, path: string): boolean {
+function containsPath(folder: string, path: string): boolean {
   return folder !== '' && (folder === '/' || path === folder || path.startsWith(`${folder}/`));
 }
 
-// Spaces and the like stand as three octal digits.
+// Spaces and other special characters are escaped as three octal digits.
 function unescaped(point: string): string {
   return point.replace(/\\([0-7]{3})/g, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 8)));
 }

@@ -5,8 +5,8 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { readDurations } from './durations.js';
 import { measureAll } from './measuring.js';
 import { parseOptions } from './options.js';
-import { planRuns } from './plan.js';
-import type { Scenario } from './scenarios/row.js';
+import { planCases } from './plan.js';
+import type { Scenario } from './scenarios/definition.js';
 
 let directory: string;
 
@@ -21,7 +21,7 @@ afterEach(() => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-/** Called as the native half is: SCENARIO --directory DIR --case CASE. */
+/** A stand-in for the native benchmark program, called as: SCENARIO --directory DIR --case CASE. */
 const program = `#!/bin/sh
 echo "{\\"scenario\\":\\"$1\\",\\"case\\":\\"$5\\",\\"ours_s\\":1}"
 `;
@@ -42,12 +42,12 @@ function prepare(script: string) {
   writeFileSync(nativeProgram, script, { mode: 0o755 });
   const places = { nativeProgram, cache: '', durations: join(directory, 'durations.json'), programOf: (name: string) => name };
   const options = parseOptions(['--quick']);
-  const runs = typeof options === 'string' ? options : planRuns([scenario], options);
-  if (typeof options === 'string' || typeof runs === 'string') throw new Error('no options');
+  const runs = typeof options === 'string' ? options : planCases([scenario], options);
+  if (typeof options === 'string' || typeof runs === 'string') throw new Error('invalid test options');
   return { places, options, runs };
 }
 
-test('a case that took longer than expected leaves the next one no time in a budget', async () => {
+test('skips the next case when the previous one overran the time budget', async () => {
   const { places, options, runs } = prepare(`${program}sleep 0.3\n`);
   const known = { seconds: 3, date: '' };
   writeFileSync(places.durations, JSON.stringify({ 'quick s/one': known, 'quick s/two': known }));
@@ -56,7 +56,7 @@ test('a case that took longer than expected leaves the next one no time in a bud
   expect(rows.map(({ run }) => run.case)).toEqual(['one']);
 });
 
-test('each case is saved when it has ended, and only then known as taken', async () => {
+test('saves the results after each case, before recording the case as measured', async () => {
   const { places, options, runs } = prepare(program);
   const saved: unknown[] = [];
   await measureAll(runs, join(directory, 'scratch'), options, places, (rows) => {

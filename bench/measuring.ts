@@ -1,78 +1,90 @@
+// Runs the planned cases one at a time, shows progress and records how disturbed the machine was.
+
 import { mkdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { runChild } from './child.js';
-import { restMeter } from './disks-at-rest.js';
 import { disturbanceMeter, isDisturbedByHostAlone } from './disturbance.js';
 import { readDurations, rememberDurations } from './durations.js';
-import { type Figure, parseFigure } from './figure.js';
 import { judge } from './gate.js';
+import { idleStealMeter } from './idle-disk-steal.js';
+import { type Measurement, parseMeasurement } from './measurement.js';
 import type { Options } from './options.js';
-import type { Run } from './plan.js';
-import { expectedSeconds, progressLine, secondsLeft, wordsOf } from './progress.js';
-import type { Measured, Taken } from './results.js';
-import { settle } from './settle.js';
+import type { PlannedCase } from './plan.js';
+import { expectedSeconds, formatDuration, progressLine, secondsLeft } from './progress.js';
+import type { Measured, MeasurementConditions } from './results.js';
+import { syncFilesystem } from './settle.js';
 import { inEachMode } from './spinners.js';
 
-/** Where what the bench is made of lies. */
-export interface Places {
+/** Paths of the programs and files that the harness uses. */
+export interface BenchPaths {
   readonly nativeProgram: string;
-  /** What was built or fetched for peers. */
+  /** Directory for peer software that was built or downloaded. */
   readonly cache: string;
-  /** What cases took the last time. */
+  /** File with the most recent duration of each case. */
   readonly durations: string;
   readonly programOf: (name: string) => string;
 }
 
-/** All cases one after the other: figures are taken alone. `save` is given all that there are, after each case: whoever ends it keeps them. */
+/**
+ * Runs the cases sequentially, so that they do not disturb each other. After each case `save` receives all rows so far, so
+ * an interrupted session keeps its results.
+ */
 export async function measureAll(
-  runs: readonly Run[],
+  runs: readonly PlannedCase[],
   directory: string,
   options: Options,
-  places: Places,
+  places: BenchPaths,
   save: (rows: readonly Measured[]) => void,
 ): Promise<readonly Measured[]> {
   const rows: Measured[] = [];
   const endMs = performance.now() + (options.budgetSeconds ?? Number.POSITIVE_INFINITY) * 1000;
   for (const [index, run] of runs.entries()) {
-    // With what the cases before it have told.
+    // Read again each time, to include the durations of the preceding cases.
     const durations = readDurations(places.durations);
     const seconds = runs.map((one) => expectedSeconds(one, options.isQuick, durations));
-    const begin = performance.now();
-    const position = () => ({ index, seconds, elapsed: (performance.now() - begin) / 1000 });
-    if (index > 0 && begin + (seconds[index] ?? 0) * 1000 > endMs) {
-      console.log(`the others took longer than the last time: no time is left for ${runs.length - index}`);
+    const startTime = performance.now();
+    const position = () => ({ index, seconds, elapsed: (performance.now() - startTime) / 1000 });
+    if (index > 0 && startTime + (seconds[index] ?? 0) * 1000 > endMs) {
+      console.log(`earlier cases took longer than expected: skipping the remaining ${runs.length - index}`);
       break;
     }
     const title = `${index + 1}/${runs.length} ${run.scenario.name}, ${run.case}`;
-    const stopShowing = show(() => progressLine(run, position()), `${title}, about ${wordsOf(secondsLeft(position()))} left`);
-    const { measured, complaints } = await measure(run, join(directory, String(index)), options, places);
+    const stopShowing = showProgress(
+      () => progressLine(run, position()),
+      `${title}, about ${formatDuration(secondsLeft(position()))} left`,
+    );
+    const { measured, problems } = await measure(run, join(directory, String(index)), options, places);
     stopShowing(title);
-    console.log([outcomeOf(measured), ...complaints].join('\n  '));
+    console.log([outcomeOf(measured), ...problems].join('\n  '));
     rows.push(...measured);
     save(rows);
-    // Behind it: what has a date is not taken again for long.
+    // Record the date only after saving, because a budgeted session will not pick a recently measured case again for a long
+    // time.
     rememberDurations(places.durations, measured, options.isQuick);
   }
   return rows;
 }
 
 const showIntervalMs = 1000;
-const emptyLine = '\r\x1b[K';
+const clearLine = '\r\x1b[K';
 
-/** Above the one that counts. */
+/** Prints a line above the progress line. */
 function showLine(line: string): void {
-  process.stdout.write(`${process.stdout.isTTY ? emptyLine : ''}${line}\n`);
+  process.stdout.write(`${process.stdout.isTTY ? clearLine : ''}${line}\n`);
 }
 
-/** A line that counts, where somebody looks; elsewhere one that stays. In the end the outcome can be written behind it. */
-function show(lineNow: () => string, lasting: string): (title: string) => void {
+/**
+ * Shows a live progress line on a terminal, or a static line otherwise. The returned function stops it and leaves the
+ * cursor where the outcome can be appended.
+ */
+function showProgress(lineNow: () => string, staticLine: string): (title: string) => void {
   const { stdout } = process;
   if (!stdout.isTTY) {
-    stdout.write(`${lasting}: `);
+    stdout.write(`${staticLine}: `);
     return () => undefined;
   }
-  const write = (line: string) => stdout.write(`${emptyLine}${line.slice(0, stdout.columns - 1)}`);
+  const write = (line: string) => stdout.write(`${clearLine}${line.slice(0, stdout.columns - 1)}`);
   write(lineNow());
   const timer = setInterval(() => write(lineNow()), showIntervalMs);
   return (title) => {
@@ -84,8 +96,8 @@ function show(lineNow: () => string, lasting: string): (title: string) => void {
 function outcomeOf(measured: readonly Measured[]): string {
   const verdicts = measured.map(({ verdict }) => verdict).join(', ');
   const { seconds = 0, stolenShare = 0, stolenAtRestShare, othersShare = 0 } = measured[0]?.taken ?? {};
-  const atRest = stolenAtRestShare === undefined ? '' : ` and ${percentOf(stolenAtRestShare)} while no disk worked`;
-  const shares = `${percentOf(stolenShare)} taken by the host${atRest}, ${percentOf(othersShare)} by others`;
+  const whileIdle = stolenAtRestShare === undefined ? '' : `, ${percentOf(stolenAtRestShare)} with idle disks`;
+  const shares = `${percentOf(stolenShare)} steal time${whileIdle}, ${percentOf(othersShare)} used by other processes`;
   return `${verdicts} (${Math.round(seconds)} s, ${shares})`;
 }
 
@@ -93,53 +105,54 @@ export function percentOf(share: number): string {
   return `${Math.round(share * 100)} %`;
 }
 
-async function measure(run: Run, directory: string, options: Options, places: Places) {
-  const figures: Figure[] = [];
-  const complaints: string[] = [];
-  const endTaking = beginTaking(places.nativeProgram, options.isQuick);
+async function measure(run: PlannedCase, directory: string, options: Options, places: BenchPaths) {
+  const measurements: Measurement[] = [];
+  const problems: string[] = [];
+  const finishTracking = startDisturbanceTracking(places.nativeProgram, options.isQuick);
   mkdirSync(directory, { recursive: true });
   const failure = await runChild({
     ...commandOf(run, directory, options, places),
     secondsMax: run.scenario.secondsMax,
     onLine: (line) => {
-      const figure = parseFigure(line);
-      if (typeof figure !== 'string') figures.push(figure);
+      const figure = parseMeasurement(line);
+      if (typeof figure !== 'string') measurements.push(figure);
       else if (run.scenario.showsLines === true) showLine(line);
-      else complaints.push(figure);
+      else problems.push(figure);
     },
   });
-  if (failure !== undefined) complaints.push(failure);
-  const taken = await endTaking();
+  if (failure !== undefined) problems.push(failure);
+  const taken = await finishTracking();
   rmSync(directory, { recursive: true, force: true });
-  // What its removal gives the disk to do is not for the next case to find.
-  if (!options.isQuick) settle(dirname(directory));
-  const measured = judge(run, figures, options.isQuick).map(
-    // A child that fails after its last figure has shown that something is wrong with all of them.
+  // Flush the disk work caused by the removal, so that it does not affect the next case.
+  if (!options.isQuick) syncFilesystem(dirname(directory));
+  const measured = judge(run, measurements, options.isQuick).map(
+    // If the child fails, even after printing its last measurement, none of its measurements can be trusted.
     (row): Measured => ({ ...row, ...(failure === undefined ? {} : { verdict: 'absent', misses: [failure] }), taken }),
   );
-  return { measured, complaints };
+  return { measured, problems };
 }
 
-const restSecondsMax = 10;
+const idleSecondsMax = 10;
 
-/** The answer ends it. */
-function beginTaking(nativeProgram: string, isQuick: boolean): () => Promise<Taken> {
-  const [begin, disturbance, rest] = [performance.now(), disturbanceMeter(), restMeter()];
+/** Starts tracking duration and disturbance. The returned function stops tracking and returns the result. */
+function startDisturbanceTracking(nativeProgram: string, isQuick: boolean): () => Promise<MeasurementConditions> {
+  const [startTime, disturbance, idleSteal] = [performance.now(), disturbanceMeter(), idleStealMeter()];
   return async () => {
-    const taken = { seconds: (performance.now() - begin) / 1000, ...disturbance() };
-    // A case that wrote all the time has not shown whether it was the disk or neighbours: busy cores behind it do.
-    if (!isQuick && isDisturbedByHostAlone(taken) && rest.share() === undefined) {
+    const taken = { seconds: (performance.now() - startTime) / 1000, ...disturbance() };
+    // A case that wrote continuously does not show whether its steal time came from our disk I/O or from other VMs. Keeping
+    // the cores busy afterwards, with idle disks, does.
+    if (!isQuick && isDisturbedByHostAlone(taken) && idleSteal.share() === undefined) {
       await inEachMode(nativeProgram, ['on'], async () => {
-        for (let seconds = 0; seconds < restSecondsMax && rest.share() === undefined; seconds++) await sleep(1000);
+        for (let seconds = 0; seconds < idleSecondsMax && idleSteal.share() === undefined; seconds++) await sleep(1000);
       });
     }
-    rest.end();
-    const stolenAtRestShare = rest.share();
+    idleSteal.stop();
+    const stolenAtRestShare = idleSteal.share();
     return stolenAtRestShare === undefined ? taken : { ...taken, stolenAtRestShare };
   };
 }
 
-function commandOf(run: Run, directory: string, options: Options, { nativeProgram, cache, programOf }: Places) {
+function commandOf(run: PlannedCase, directory: string, options: Options, { nativeProgram, cache, programOf }: BenchPaths) {
   const { program, name } = run.scenario;
   const { isQuick, spinners, wantsSystemCalls } = options;
   const rest = ['--directory', directory, '--case', run.case, '--spinners', spinners, ...(isQuick ? ['--quick'] : [])];
@@ -150,7 +163,7 @@ function commandOf(run: Run, directory: string, options: Options, { nativeProgra
         args: [
           programOf(`scenarios/${program}`),
           ...['--scenario', name, ...rest, '--native', nativeProgram, '--cache', cache],
-          // The native half counts its own in any case.
+          // The native benchmarks always count their own system calls.
           ...(wantsSystemCalls ? ['--system-calls'] : []),
         ],
       };

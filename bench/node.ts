@@ -5,13 +5,13 @@ import { millraceProgram, sdk } from './product.js';
 export interface MillraceNode extends Server {
   readonly port: number;
   readonly address: string;
-  /** Where Kafka clients connect. */
+  /** Address of the Kafka listener. */
   readonly kafka: string;
 }
 
 const program = fileURLToPath(millraceProgram);
 
-/** The command as it is installed, in a process of its own. */
+/** Starts the installed `millrace` command in a separate process. */
 export async function startMillrace(data: string, ...options: string[]): Promise<MillraceNode> {
   const ports = ['--gateway', '127.0.0.1:0', '--kafka', '127.0.0.1:0'];
   const server = await startServer({
@@ -24,18 +24,18 @@ export async function startMillrace(data: string, ...options: string[]): Promise
   return { ...server, address, port: Number(address.split(':')[1]), kafka: kafka[0] ?? '' };
 }
 
-/** Who has the sockets of WebSockets: decision 0031. */
+/** Flags that select the WebSocket implementation (decision 0031). */
 export const webSocketsOf = (sockets: 'native' | 'library') => ['--websocket-sockets', sockets] as const;
 
 export type Durability = 'fsync' | 'replicated';
 
-/** What an acknowledgement of such a topic guarantees, for the table. */
+/** What an acknowledgement guarantees at each durability, as shown in the report. */
 export const guarantees: Readonly<Record<Durability, string>> = {
   fsync: 'stable media, 1 of 1 replicas',
   replicated: 'page cache, 1 of 1 replicas',
 };
 
-/** How a node syncs that is started here, before it acknowledges by "stable media". */
+/** How a node started here syncs data before it sends a durable acknowledgement. */
 export const syncMethod = 'linked fdatasync';
 
 export async function createTopic({ address }: MillraceNode, name: string, durability: Durability): Promise<void> {
@@ -44,7 +44,7 @@ export async function createTopic({ address }: MillraceNode, name: string, durab
   await client.close();
 }
 
-/** A number of its metrics page; those of all series that have the label, or of all, added up. */
+/** Reads a metric from the node's `/metrics` page, summed over all series that contain `label` (by default all series). */
 export async function metricOf({ address }: MillraceNode, name: string, label = ''): Promise<number> {
   const text = await (await fetch(`http://${address}/metrics`)).text();
   const named = text.split('\n').filter((line) => line.startsWith(`${name} `) || line.startsWith(`${name}{`));
@@ -52,9 +52,9 @@ export async function metricOf({ address }: MillraceNode, name: string, label = 
   return lines.reduce((sum, line) => sum + Number(line.slice(line.lastIndexOf(' ') + 1)), 0);
 }
 
-export type CopyPlace = 'kafka-receive' | 'waiting' | 'shard' | 'frame' | 'library' | 'kafka-send';
+export type CopySite = 'kafka-receive' | 'waiting' | 'shard' | 'frame' | 'library' | 'kafka-send';
 
-/** Bytes that the gateway has copied at a place of the way, of `millrace_gateway_copied_bytes_total`. */
-export function copiedAt(node: MillraceNode, place: CopyPlace): Promise<number> {
-  return metricOf(node, 'millrace_gateway_copied_bytes_total', `where="${place}"`);
+/** Bytes that the gateway has copied at one point of the data path, from `millrace_gateway_copied_bytes_total`. */
+export function copiedAt(node: MillraceNode, site: CopySite): Promise<number> {
+  return metricOf(node, 'millrace_gateway_copied_bytes_total', `where="${site}"`);
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { help, parseOptions } from './options.js';
-import { planRuns } from './plan.js';
+import { planCases } from './plan.js';
 import { scenarios } from './scenarios/table.js';
 
 test('defaults', () => {
@@ -15,22 +15,22 @@ test('defaults', () => {
   });
 });
 
-test('targets by comma and by repetition', () => {
+test('accepts comma-separated and repeated --target values', () => {
   expect(parseOptions(['--target', 'a,b', '--target', 'c', '--gate'])).toMatchObject({ targets: ['a', 'b', 'c'], isGate: true });
 });
 
-test('a scenario by its other name, and a soak', () => {
+test('parses --scenario as an alias of --target, and the soak options', () => {
   expect(parseOptions(['--scenario', 'a', '--target', 'b/c'])).toMatchObject({ targets: ['b/c', 'a'] });
   expect(parseOptions(['--soak'])).toMatchObject({ soak: { seconds: 600, rate: undefined } });
   expect(parseOptions(['--soak', '--seconds', '60', '--rate', '500'])).toMatchObject({ soak: { seconds: 60, rate: 500 } });
 });
 
-test('a part of a run, by the minutes that there are', () => {
+test('parses --budget as a positive number of minutes', () => {
   expect(parseOptions(['--budget', '30', '--system-calls'])).toMatchObject({ budgetSeconds: 1800, wantsSystemCalls: true });
   for (const budget of ['0', 'soon']) expect(parseOptions(['--budget', budget])).toBe('--budget is a number of minutes');
 });
 
-test('what is not understood is a complaint', () => {
+test('returns an error message for invalid arguments', () => {
   for (const args of [
     ['--spinners', 'maybe'],
     ['--fast'],
@@ -42,9 +42,9 @@ test('what is not understood is a complaint', () => {
     expect(parseOptions(args)).toBeTypeOf('string');
 });
 
-test('the example of the help is understood', () => {
+test('parses the example in the help text', () => {
   const [, example = ''] = /^example: npm run bench -- (.*)$/m.exec(help) ?? [];
   const options = parseOptions(example.split(' '));
   expect(options).toMatchObject({ isQuick: true });
-  if (typeof options !== 'string') expect(planRuns(scenarios, options)).toHaveLength(2);
+  if (typeof options !== 'string') expect(planCases(scenarios, options)).toHaveLength(2);
 });

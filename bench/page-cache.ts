@@ -1,34 +1,37 @@
 import { ftruncateSync, openSync, readFileSync, readSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-// The state of the machine's memory, in which writes to the page cache cost more or less: free pages have to be cleared, and on a
-// virtual machine perhaps fetched from the host; full memory has to be reclaimed first.
+// Controls the state of the page cache, which affects the cost of buffered writes. Free pages must be zeroed, and in a VM
+// possibly obtained from the host. When memory is full, pages must be reclaimed first.
 
-/** Drops clean pages of all files. A sentence if that is not allowed. */
+/** Drops the clean pages of all files. Returns an error message if that is not permitted. */
 export function emptyPageCache(): string | undefined {
   try {
     writeFileSync('/proc/sys/vm/drop_caches', '1');
     return undefined;
   } catch (error) {
-    return `the page cache cannot be emptied: ${error instanceof Error ? error.message : String(error)}`;
+    return `cannot drop the page cache: ${error instanceof Error ? error.message : String(error)}`;
   }
 }
 
-/** A share of memory that stays free in any case: the kernel begins to reclaim before the end, how early is its own affair. */
+/**
+ * Memory counts as full below this free share. The kernel starts reclaiming before memory runs out, at a threshold of its
+ * own choosing.
+ */
 const freeShareMin = 1 / 16;
-const pieceSize = 1 << 20;
-const piecesBetweenLooks = 128;
+const chunkSize = 1 << 20;
+const chunksBetweenChecks = 128;
 
 /**
- * Fills free memory with clean pages of a file that takes no room on the disk: what is read of a hole is cached all the same. Lasts as long
- * as the process.
+ * Fills free memory with clean pages by reading a sparse file: holes take no disk space but are still cached. The file
+ * stays open until the process exits.
  */
 export class CacheFiller {
   readonly #file: number;
   readonly #memorySize = memorySizeOf('MemTotal');
   readonly #size: number;
-  readonly #piece = new Uint8Array(pieceSize);
-  #at = 0;
+  readonly #chunk = new Uint8Array(chunkSize);
+  #position = 0;
 
   constructor(directory: string) {
     this.#file = openSync(join(directory, 'nothing'), 'w+');
@@ -36,12 +39,15 @@ export class CacheFiller {
     ftruncateSync(this.#file, this.#size);
   }
 
-  /** Until little is free, or so many bytes were read: more than there is of memory makes no difference. */
+  /**
+   * Reads until little memory is free or `sizeMax` bytes were read. Reading more than the total memory has no further
+   * effect.
+   */
   fill(sizeMax = this.#memorySize): void {
-    for (let done = 0; done < sizeMax; done += pieceSize) {
-      if ((done / pieceSize) % piecesBetweenLooks === 0 && memorySizeOf('MemFree') < this.#memorySize * freeShareMin) return;
-      readSync(this.#file, this.#piece, 0, pieceSize, this.#at);
-      this.#at = (this.#at + pieceSize) % this.#size;
+    for (let done = 0; done < sizeMax; done += chunkSize) {
+      if ((done / chunkSize) % chunksBetweenChecks === 0 && memorySizeOf('MemFree') < this.#memorySize * freeShareMin) return;
+      readSync(this.#file, this.#chunk, 0, chunkSize, this.#position);
+      this.#position = (this.#position + chunkSize) % this.#size;
     }
   }
 }

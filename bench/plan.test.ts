@@ -1,38 +1,38 @@
 import { expect, test } from 'vitest';
-import { type Choice, planRuns } from './plan.js';
+import { type CaseSelection, planCases } from './plan.js';
 import { scenarios } from './scenarios/table.js';
 
-const all: Choice = { targets: [], isQuick: false, spinners: 'both' };
-const namesOf = (choice: Choice) => {
-  const runs = planRuns(scenarios, choice);
+const all: CaseSelection = { targets: [], isQuick: false, spinners: 'both' };
+const namesOf = (choice: CaseSelection) => {
+  const runs = planCases(scenarios, choice);
   return typeof runs === 'string' ? runs : runs.map((run) => `${run.scenario.name}/${run.case}`);
 };
 
-test('all cases of all scenarios, each once', () => {
+test('plans every case of every scenario once', () => {
   const names = namesOf(all);
   expect(names).toContain('idle-partitions/10000');
   expect(new Set(names).size).toBe(names.length);
 });
 
-test('a scenario, and a case, by name', () => {
+test('selects a scenario or a single case by name', () => {
   expect(namesOf({ ...all, targets: ['append-page-cache'] })).toEqual(['append-page-cache/1', 'append-page-cache/8']);
   expect(namesOf({ ...all, targets: ['many-partitions/16', 'read-hot'] })).toHaveLength(2);
 });
 
-test('a name that is none is a complaint, even beside one that is', () => {
+test('rejects an unknown name, even next to a valid one', () => {
   expect(namesOf({ ...all, targets: ['read-hot', 'read-hto'] })).toMatch(/^no target read-hto:/);
 });
 
-test('a quick run leaves out what takes long', () => {
+test('a quick run leaves out long cases', () => {
   expect(namesOf({ ...all, isQuick: true })).not.toContain('idle-partitions/10000');
 });
 
-test('one mode of spinning is owed once; what they do not matter to stays', () => {
-  const runs = planRuns(scenarios, { targets: ['many-partitions/1', 'read-hot'], isQuick: true, spinners: 'on' });
+test('plans only the chosen spinner mode, and keeps cases that have no spinner mode', () => {
+  const runs = planCases(scenarios, { targets: ['many-partitions/1', 'read-hot'], isQuick: true, spinners: 'on' });
   expect(typeof runs === 'string' ? runs : runs.map(({ spinners }) => spinners)).toEqual([['on'], ['none']]);
 });
 
-test('what is judged by acknowledgements from stable media is owed as it is and with the cores kept awake', () => {
+test('plans cases with durable acknowledgements both with and without spinners', () => {
   const targets = [
     'kafka-produce/100 B',
     'kafka-produce-synced/1 partition',
@@ -43,13 +43,13 @@ test('what is judged by acknowledgements from stable media is owed as it is and 
     'websocket-shapes/64 synced producers',
     'kafka-shapes/1 MiB synced records',
   ];
-  const runs = planRuns(scenarios, { ...all, targets });
+  const runs = planCases(scenarios, { ...all, targets });
   expect(typeof runs === 'string' ? runs : runs.map(({ spinners }) => spinners)).toEqual(targets.map(() => ['off', 'on']));
-  const unsynced = planRuns(scenarios, { ...all, targets: ['websocket-produce/page cache'] });
+  const unsynced = planCases(scenarios, { ...all, targets: ['websocket-produce/page cache'] });
   expect(typeof unsynced === 'string' ? unsynced : unsynced.map(({ spinners }) => spinners)).toEqual([['none']]);
 });
 
-test('what grows has a curve: two points at least, and P17 one of four for each of its burdens', () => {
+test('every scaling curve has at least two points, and beside-idle has four per idle resource', () => {
   const curves = new Map<string, number>();
   for (const { name, growsWith, cases } of scenarios) {
     for (const row of growsWith === undefined ? [] : cases) {
@@ -58,6 +58,6 @@ test('what grows has a curve: two points at least, and P17 one of four for each 
     }
   }
   expect([...curves].filter(([, count]) => count < 2)).toEqual([]);
-  const burdens = ['partition', 'connection', 'segment', 'group'];
-  expect(burdens.map((burden) => curves.get(`beside-idle ${burden}`))).toEqual([4, 4, 4, 4]);
+  const resources = ['partition', 'connection', 'segment', 'group'];
+  expect(resources.map((resource) => curves.get(`beside-idle ${resource}`))).toEqual([4, 4, 4, 4]);
 });

@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 
-// What the kernel counted of a process, its threads and ended threads included.
+// Reads a process's resource usage from /proc. Process CPU time includes all its threads, even those that have exited.
 
-/** Of what proc_pid_stat(5) counts time in; 100 on every Linux. */
+/** Clock ticks per second, the time unit of proc_pid_stat(5). It is 100 on every Linux system. */
 export const ticksPerSecond = 100;
 
 /** User and system time so far, in seconds. */
@@ -10,57 +10,57 @@ export function cpuSecondsOf(pid: number): number {
   return timesIn(`/proc/${pid}/stat`);
 }
 
-/** The same, and that of its children that have ended, with theirs. */
+/** Like `cpuSecondsOf`, plus the time of exited children and their descendants. */
 export function cpuSecondsWithChildrenOf(pid: number): number {
   return timesIn(`/proc/${pid}/stat`, 4);
 }
 
 export interface ThreadTime {
   readonly id: string;
-  /** Its first fifteen letters. */
+  /** The first 15 characters of the thread name. */
   readonly name: string;
   readonly cpuSeconds: number;
 }
 
-/** Of its living threads. */
+/** Returns the CPU time of each live thread. */
 export function threadTimesOf(pid: number): readonly ThreadTime[] {
-  return ofThreads(pid, (folder, id) => {
+  return mapThreads(pid, (folder, id) => {
     const name = readFileSync(`${folder}/comm`, 'utf8').trim();
     return { id, name, cpuSeconds: timesIn(`${folder}/stat`) };
   });
 }
 
-/** What the kernel has counted of each thread, by its id. */
+/** A kernel counter for each thread, by thread id. */
 type ThreadCounts = ReadonlyMap<string, number>;
 
-/** How often its living threads gave up a core, of their own will or not. */
+/** Returns the voluntary plus involuntary context switches of each live thread. */
 function switchesOf(pid: number): ThreadCounts {
   return new Map(
-    ofThreads(pid, (folder, id) => {
+    mapThreads(pid, (folder, id) => {
       const lines = readFileSync(`${folder}/status`, 'utf8').matchAll(/^(?:non)?voluntary_ctxt_switches:\s+(\d+)$/gm);
       return [id, sumOf([...lines].map(([, count]) => Number(count)))] as const;
     }),
   );
 }
 
-/** Of all threads together. One that has ended takes its count with it. */
-export function grownSince(before: ThreadCounts, now: ThreadCounts): number {
-  let grown = 0;
+/** Sums the increase of a counter over all threads. The increase of a thread that has exited is lost. */
+export function increaseSince(before: ThreadCounts, now: ThreadCounts): number {
+  let increase = 0;
   for (const [id, count] of now) {
     const was = before.get(id) ?? 0;
-    // Less than before: a new thread that was given an old number.
-    grown += count < was ? count : count - was;
+    // A lower count means that a new thread has reused the id.
+    increase += count < was ? count : count - was;
   }
-  return grown;
+  return increase;
 }
 
-function ofThreads<Value>(pid: number, read: (folder: string, id: string) => Value): readonly Value[] {
+function mapThreads<Value>(pid: number, read: (folder: string, id: string) => Value): readonly Value[] {
   const tasks = `/proc/${pid}/task`;
   return readdirSync(tasks).flatMap((id) => {
     try {
       return [read(`${tasks}/${id}`, id)];
     } catch {
-      // It ended meanwhile.
+      // The thread has exited in the meantime.
       return [];
     }
   });
@@ -72,7 +72,7 @@ function sumOf(values: readonly number[]): number {
 
 function timesIn(path: string, fieldsCount: 2 | 4 = 2): number {
   const stat = readFileSync(path, 'utf8');
-  // Behind the name, which may hold anything: state first.
+  // The command name can contain any character, so split after it. The first field is then the state.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   const times = fields.slice(11, 11 + fieldsCount).map(Number);
   return sumOf(times) / ticksPerSecond;
@@ -91,15 +91,16 @@ export function descriptorsOf(pid: number): number {
 const storageThreads = /\((kworker\/|jbd2\/|kswapd|ksoftirqd\/)/;
 
 /**
- * CPU time that the kernel's threads for storage have used since the call, in seconds: of the whole machine. A worker that ends
- * meanwhile, which is one that was idle for minutes, takes its time with it, and no sum of all would ever tell.
+ * Returns a function that reports the CPU seconds used by the kernel's storage threads, machine-wide, since this call. Time
+ * is tracked per thread: a worker exits after minutes of idleness, and its accumulated time would silently drop out of an
+ * overall sum.
  */
 export function kernelMeter(): () => number {
   const before = storageTimes();
-  return () => grownSince(before, storageTimes()) / 1e9;
+  return () => increaseSince(before, storageTimes()) / 1e9;
 }
 
-/** In nanoseconds. */
+/** Returns the CPU time of each kernel storage thread, in nanoseconds. */
 function storageTimes(): ThreadCounts {
   const times = new Map<string, number>();
   for (const id of readdirSync('/proc').filter((name) => /^\d+$/.test(name))) {
@@ -114,32 +115,32 @@ function storageNanosecondsOf(id: string): number | undefined {
     if (!storageThreads.test(readFileSync(`/proc/${id}/stat`, 'utf8').slice(0, 40))) return undefined;
     return Number(readFileSync(`/proc/${id}/schedstat`, 'utf8').split(' ')[0]);
   } catch {
-    // It ended meanwhile.
+    // The thread has exited in the meantime.
     return undefined;
   }
 }
 
-export interface Spent {
+export interface ProcessUsage {
   readonly wallSeconds: number;
   readonly cpuSeconds: number;
-  /** How often its threads gave up a core. */
+  /** Context switches of all its threads. */
   readonly switches: number;
-  /** In the end. */
+  /** Resident memory at the end of the interval. */
   readonly residentKib: number;
 }
 
-/** What a process used while something ran. */
-export function meter(pid: number): () => Spent {
+/** Returns a function that reports the process's resource usage since this call. */
+export function meter(pid: number): () => ProcessUsage {
   const [switches, cpu, wall] = [switchesOf(pid), cpuSecondsOf(pid), performance.now()];
   return () => ({
     wallSeconds: (performance.now() - wall) / 1000,
     cpuSeconds: cpuSecondsOf(pid) - cpu,
-    switches: grownSince(switches, switchesOf(pid)),
+    switches: increaseSince(switches, switchesOf(pid)),
     residentKib: residentKibOf(pid),
   });
 }
 
-/** The same since it was started. */
-export function spentSinceStart(pid: number): Omit<Spent, 'wallSeconds'> {
-  return { cpuSeconds: cpuSecondsOf(pid), switches: grownSince(new Map(), switchesOf(pid)), residentKib: residentKibOf(pid) };
+/** Returns the process's resource usage since it started. */
+export function usageSinceStart(pid: number): Omit<ProcessUsage, 'wallSeconds'> {
+  return { cpuSeconds: cpuSecondsOf(pid), switches: increaseSince(new Map(), switchesOf(pid)), residentKib: residentKibOf(pid) };
 }

@@ -1,10 +1,11 @@
-// What the bench takes of the product besides starting it: known by its types until it runs, as the bench is compiled apart.
+// Millrace modules that the benchmarks use directly. The benchmarks are compiled separately, so the modules are imported as
+// types at compile time and loaded from dist at run time.
 
-// Compiled, this file lies in dist/bench.
+// The compiled file is in dist/bench.
 const dist = new URL('../', import.meta.url);
 const load = (path: string): Promise<unknown> => import(new URL(path, dist).href);
 
-/** The client package. */
+/** The client SDK. */
 export const sdk = (await load('sdk/node/index.js')) as typeof import('../ts/sdk/node/index.js');
 export const { encodeClientMessage } = (await load('wire/proto/messages.js')) as typeof import('../ts/wire/proto/messages.js');
 export const { acks } = (await load('wire/proto/enums.js')) as typeof import('../ts/wire/proto/enums.js');
@@ -49,5 +50,5 @@ export const { deleteTopics } = (await load(
   `${apis}/20-delete-topics.js`,
 )) as typeof import('../ts/wire/kafka/schema/20-delete-topics.js');
 
-/** The installed command. */
+/** The installed `millrace` command. */
 export const millraceProgram = new URL('cli/main.js', dist);

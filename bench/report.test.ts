@@ -1,15 +1,15 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import type { Figure } from './figure.js';
 import { judge } from './gate.js';
 import type { Machine } from './machine.js';
-import { planRuns } from './plan.js';
+import type { Measurement } from './measurement.js';
+import { planCases } from './plan.js';
 import { tableOf } from './report.js';
-import { type Measured, resultsOf, short, textOf } from './results.js';
-import { checkBy } from './results-file.js';
+import { formatNumber, type Measured, resultsOf, serializeResults } from './results.js';
+import { createValidator } from './results-file.js';
 import { scenarios } from './scenarios/table.js';
 
-const figure: Figure = {
+const measurement: Measurement = {
   scenario: 'many-partitions',
   case: '16',
   spinners: 'on',
@@ -35,13 +35,13 @@ const machine: Machine = {
 
 const taken = { seconds: 12, stolenShare: 0, othersShare: 0.1 };
 
-function rows(of = figure): readonly Measured[] {
-  const runs = planRuns(scenarios, { targets: [`${of.scenario}/${of.case}`], isQuick: false, spinners: 'both' });
+function rows(of = measurement): readonly Measured[] {
+  const runs = planCases(scenarios, { targets: [`${of.scenario}/${of.case}`], isQuick: false, spinners: 'both' });
   if (typeof runs === 'string') throw new Error(runs);
   return runs.flatMap((run) => judge(run, [of], false).map((row) => ({ ...row, taken })));
 }
 
-test('a line for each figure that was owed, under its heads, each median with its spread', () => {
+test('prints one aligned line per expected measurement, with the spread after each median', () => {
   const lines = tableOf(resultsOf(rows(), machine, false).figures).split('\n');
   const [head = ''] = lines;
   const lineOf = (start: string) => lines.find((line) => line.startsWith(start)) ?? expect.fail(start);
@@ -59,7 +59,7 @@ test('a line for each figure that was owed, under its heads, each median with it
   expect(lines.join('\n')).toContain('cpu_ratio 1.456, at most 1.3');
 });
 
-test('what an ack guarantees on both sides stands above the lines that it holds for, once, and nothing is wider than a terminal', () => {
+test('prints the ack guarantees of both variants once above their lines, within the terminal width', () => {
   const { figures } = resultsOf(rows(), machine, false);
   const [, on = expect.fail()] = figures;
   const next = { ...on, case: '256' };
@@ -74,22 +74,22 @@ test('what an ack guarantees on both sides stands above the lines that it holds 
   expect(Math.max(...table.split('\n').map((line) => line.length))).toBeLessThanOrEqual(120);
 });
 
-test('system calls that were counted on request are told for each unit of work', () => {
-  const numbers = { ...figure.numbers, ours_system_calls_per_batch: 1.5, kafka_system_calls_per_batch: 12 };
-  const measured = rows().map((row) => ({ ...row, figure: { ...figure, numbers } }));
+test('reports counted system calls per unit of work', () => {
+  const numbers = { ...measurement.numbers, ours_system_calls_per_batch: 1.5, kafka_system_calls_per_batch: 12 };
+  const measured = rows().map((row) => ({ ...row, figure: { ...measurement, numbers } }));
   const { figures } = resultsOf(measured, machine, false);
   expect(figures[0]?.remarks).toContain('system calls a batch: 1.50 by Millrace and 12.0 by Apache Kafka');
 });
 
-test('below what is judged a comparison tells what servers and clients used, or that it does not', () => {
+test('lists server and client resource usage below a comparison, or warns that it is missing', () => {
   const numbers = { ours_cpu_per_gb: 0.4, kafka_cpu_per_gb: 2, cpu_ratio: 0.2, rate_ratio_unless_bound: 1 };
-  const told = { ours_process_per_gb: 0.4, ours_switches_per_gb: 900, ours_resident_mib: 240, ours_client_per_gb: 1.5 };
+  const usage = { ours_process_per_gb: 0.4, ours_switches_per_gb: 900, ours_resident_mib: 240, ours_client_per_gb: 1.5 };
   const consumed = {
-    ...figure,
+    ...measurement,
     scenario: 'kafka-consume',
     case: '1 KiB',
     spinners: 'none' as const,
-    numbers: { ...numbers, ...told },
+    numbers: { ...numbers, ...usage },
   };
   const { figures } = resultsOf(rows(consumed), machine, false);
   expect(figures[0]?.remarks).toContain('NOT TOLD: what the server of Apache Kafka used');
@@ -98,7 +98,7 @@ test('below what is judged a comparison tells what servers and clients used, or 
   expect(lines.at(-1)).toMatch(/^ {6}Millrace, a GB +0\.400 +- +900 +240 +1\.50 +-$/);
 });
 
-test('the results hold every number, also those that the table leaves out, and the rows without one', () => {
+test('the results contain every number, including those not in the table, and rows for missing measurements', () => {
   const { figures, ...rest } = resultsOf(rows(), machine, false);
   expect(rest).toMatchObject({ formatVersion: 2, isQuick: false, machine: { commit: 'c' } });
   expect(figures).toHaveLength(2);
@@ -107,14 +107,14 @@ test('the results hold every number, also those that the table leaves out, and t
   expect(figures[1]?.targets).toContainEqual({ metric: 'amplification', bound: 'at most', value: 2.2 });
 });
 
-test('what is written follows the schema, and a list of numbers stands on one line', () => {
-  const text = textOf(resultsOf(rows(), machine, false));
-  const check = checkBy(join(import.meta.dirname, 'results.schema.json'));
+test('the written file matches the schema and keeps each number array on one line', () => {
+  const text = serializeResults(resultsOf(rows(), machine, false));
+  const check = createValidator(join(import.meta.dirname, 'results.schema.json'));
   expect(check(JSON.parse(text))).toBeUndefined();
   expect(text).toContain('"ours_mb_per_s": [400, 412.4, 420]');
   expect(check({ ...JSON.parse(text), machine: {} })).toMatch(/machine .*date/);
 });
 
-test('three digits that count', () => {
-  expect([1234.4, 99.94, 1.234, 0.01234, 0].map(short)).toEqual(['1234', '99.9', '1.23', '0.012', '0']);
+test('formats numbers with three significant digits', () => {
+  expect([1234.4, 99.94, 1.234, 0.01234, 0].map(formatNumber)).toEqual(['1234', '99.9', '1.23', '0.012', '0']);
 });

@@ -1,38 +1,38 @@
-import { originWords } from './origin.js';
-import { type Result, short } from './results.js';
-import { spreadWords } from './statistics.js';
-import { usedRows } from './used-rows.js';
+import { describeOrigin } from './origin.js';
+import { formatNumber, type Result } from './results.js';
+import { formatSpread } from './statistics.js';
+import { usageRows } from './usage-rows.js';
 
-/** Of a terminal that is not wide. */
+/** Width of a narrow terminal. */
 const widthMax = 120;
-const heads = ['', 'ours', 'beside', 'unit', 'wall', 'CPU', 'verdict'];
+const headers = ['', 'ours', 'beside', 'unit', 'wall', 'CPU', 'verdict'];
 
 /**
- * A line for each figure, and below it whatever else is told. What holds for several in a row, above all what an ack guaranteed on either
- * side, stands once above them.
+ * Formats the results table: one line per measurement, with its notes below. Information shared by consecutive lines, above
+ * all the ack guarantee of each variant, is printed once above them.
  */
 export function tableOf(figures: readonly Result[]): string {
-  const [head = '', ...rows] = columnsOf([heads, ...figures.map(cellsOf)]).split('\n');
-  const commons = figures.map((figure) => commonOf(figure).join('\n'));
-  const blocks = figures.flatMap((figure, index) => [
-    ...(commons[index] === commons[index - 1] ? [] : ['', commons[index] ?? '']),
+  const [head = '', ...rows] = columnsOf([headers, ...figures.map(cellsOf)]).split('\n');
+  const sharedHeaders = figures.map((measurement) => sharedHeaderOf(measurement).join('\n'));
+  const blocks = figures.flatMap((measurement, index) => [
+    ...(sharedHeaders[index] === sharedHeaders[index - 1] ? [] : ['', sharedHeaders[index] ?? '']),
     rows[index] ?? '',
-    ...wrapped(besidesOf(figure), '      '),
-    ...usedLines(figure),
+    ...wrapped(notesOf(measurement), '      '),
+    ...usageLines(measurement),
   ]);
   return [head, ...blocks].join('\n');
 }
 
-/** Each column as wide as its widest cell. */
+/** Aligns rows into columns, each as wide as its widest cell. */
 export function columnsOf(rows: readonly (readonly string[])[]): string {
   const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
   const lines = rows.map((row) => row.map((cell, column) => cell.padEnd(widths[column] ?? 0)).join('  '));
   return lines.map((line) => line.trimEnd()).join('\n');
 }
 
-/** Below all that is judged: what the servers and their clients used. */
-function usedLines({ numbers }: Result): readonly string[] {
-  const rows = usedRows(numbers);
+/** The resource usage of servers and clients, printed below the measurement. */
+function usageLines({ numbers }: Result): readonly string[] {
+  const rows = usageRows(numbers);
   return rows.length === 0
     ? []
     : columnsOf(rows)
@@ -40,16 +40,16 @@ function usedLines({ numbers }: Result): readonly string[] {
         .map((line) => `      ${line}`);
 }
 
-/** Whatever a figure tells behind its verdict. */
-export function besidesOf({ misses, remarks, origin }: Result): string {
-  return [...misses, ...remarks, ...(origin === undefined ? [] : [`taken ${originWords(origin)}`])].join(', ');
+/** The notes that follow a verdict: missed targets, remarks and origin. */
+export function notesOf({ misses, remarks, origin }: Result): string {
+  return [...misses, ...remarks, ...(origin === undefined ? [] : [`measured ${describeOrigin(origin)}`])].join(', ');
 }
 
-function commonOf({ scenario, texts: { ack, sync, peer }, targets }: Result): readonly string[] {
+function sharedHeaderOf({ scenario, texts: { ack, sync, peer }, targets }: Result): readonly string[] {
   const lines = [
     ['ack', [ack, sync].filter((text) => text !== undefined).join(', ')],
     ['beside', peer ?? ''],
-    ['target', targets.length === 0 ? '' : wordsOf(targets)],
+    ['target', targets.length === 0 ? '' : describeTargets(targets)],
   ] as const;
   return [scenario, ...lines.flatMap(([name, words]) => (words === '' ? [] : wrapped(`${name}: ${words}`, '  ')))];
 }
@@ -57,13 +57,13 @@ function commonOf({ scenario, texts: { ack, sync, peer }, targets }: Result): re
 function cellsOf({ case: name, spinners, shown, numbers, laps, verdict }: Result): readonly string[] {
   const cellOf = (metric: string | undefined, text: (value: number) => string) => {
     const value = metric === undefined ? undefined : numbers[metric];
-    return value === undefined ? '-' : `${text(value)}${spreadWords(laps[metric ?? ''])}`;
+    return value === undefined ? '-' : `${text(value)}${formatSpread(laps[metric ?? ''])}`;
   };
   const ratio = (value: number) => value.toFixed(2);
   return [
     `  ${name}${spinners === 'none' ? '' : `, spinners ${spinners}`}`,
-    cellOf(shown.ours, short),
-    cellOf(shown.bare, short),
+    cellOf(shown.ours, formatNumber),
+    cellOf(shown.bare, formatNumber),
     shown.unit,
     cellOf('wall_ratio', ratio),
     cellOf('cpu_ratio', ratio),
@@ -71,7 +71,7 @@ function cellsOf({ case: name, spinners, shown, numbers, laps, verdict }: Result
   ];
 }
 
-/** Lines that a narrow terminal holds, each behind the same indent; none of no text. */
+/** Wraps text to the terminal width and indents each line. Returns no lines for empty text. */
 function wrapped(text: string, indent: string): readonly string[] {
   const lines: string[] = [];
   for (const word of text.split(' ')) {
@@ -84,11 +84,11 @@ function wrapped(text: string, indent: string): readonly string[] {
 
 const targetNames: Readonly<Record<string, string>> = { wall_ratio: 'wall', cpu_ratio: 'CPU' };
 
-export function wordsOf(targets: Result['targets']): string {
+export function describeTargets(targets: Result['targets']): string {
   if (targets.length === 0) return '-';
   const words = targets.map(({ metric, bound, value }) => {
-    return `${targetNames[metric] ?? metric} ${bound === 'at most' ? '<=' : '>='} ${short(value)}`;
+    return `${targetNames[metric] ?? metric} ${bound === 'at most' ? '<=' : '>='} ${formatNumber(value)}`;
   });
   const quoted = new Set(targets.flatMap((target) => target.quoted ?? []));
-  return [...words, ...[...quoted].map((whose) => `quoted from ${whose}`)].join(', ');
+  return [...words, ...[...quoted].map((source) => `quoted from ${source}`)].join(', ');
 }

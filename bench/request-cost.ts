@@ -1,32 +1,32 @@
 import type { Server } from './child-server.js';
-import type { Numbers } from './figure.js';
-import { Load, type WatchedLap, watchWriting } from './load.js';
-import type { ScenarioRun } from './scenario.js';
-import { byLap } from './statistics.js';
-import { serverSeconds, usedNumbers } from './used.js';
-import type { Wire } from './wires.js';
+import { LoadGenerator, type MeteredRun, meterWriteRun } from './load.js';
+import type { Numbers } from './measurement.js';
+import type { ScenarioContext } from './scenario.js';
+import { perRun } from './statistics.js';
+import { serverSeconds, usageNumbers } from './usage.js';
+import type { LoadSpec } from './wires.js';
 
-/** A lap of produce requests in a closed loop, by native clients. */
+/** Performs one closed-loop run of produce requests with the native load generator. */
 export async function sendRequests(
-  { native, directory }: ScenarioRun,
+  { native, directory }: ScenarioContext,
   { pid }: Pick<Server, 'pid'>,
-  wire: Wire,
+  wire: LoadSpec,
   { count, window }: { readonly count: number; readonly window: number },
-): Promise<WatchedLap> {
-  const load = await Load.start(native, wire.args);
-  const lap = await watchWriting(pid, directory, load, () => load.produce(count, window));
+): Promise<MeteredRun> {
+  const load = await LoadGenerator.start(native, wire.args);
+  const run = await meterWriteRun(pid, directory, load, () => load.produce(count, window));
   await load.end();
-  if (lap.delivered !== count) throw new Error(`${lap.delivered} of ${count} requests were acknowledged`);
-  return lap;
+  if (run.delivered !== count) throw new Error(`only ${run.delivered} of ${count} requests were acknowledged`);
+  return run;
 }
 
-export const microsecondsEach = (lap: WatchedLap) => (serverSeconds(lap) / lap.delivered) * 1e6;
+export const cpuMicrosecondsPerRequest = (run: MeteredRun) => (serverSeconds(run) / run.delivered) * 1e6;
 
-export function requestNumbers(side: string, laps: readonly WatchedLap[]): Numbers {
+export function requestNumbers(variant: string, runs: readonly MeteredRun[]): Numbers {
   return {
-    [`${side}_cpu_us`]: byLap(laps, microsecondsEach),
-    [`${side}_requests_per_s`]: byLap(laps, ({ delivered, wall_s }) => delivered / wall_s),
-    [`${side}_p99_ms`]: byLap(laps, ({ p99_ms }) => p99_ms),
-    ...usedNumbers(side, laps, 'million', ({ delivered }) => delivered / 1e6),
+    [`${variant}_cpu_us`]: perRun(runs, cpuMicrosecondsPerRequest),
+    [`${variant}_requests_per_s`]: perRun(runs, ({ delivered, wall_s }) => delivered / wall_s),
+    [`${variant}_p99_ms`]: perRun(runs, ({ p99_ms }) => p99_ms),
+    ...usageNumbers(variant, runs, 'million', ({ delivered }) => delivered / 1e6),
   };
 }

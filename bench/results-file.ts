@@ -1,33 +1,36 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { Ajv } from 'ajv';
-import { type Results, textOf } from './results.js';
+import { type Results, serializeResults } from './results.js';
 
-/** What a value lacks to be results, in a sentence; nothing if it is. */
-export type Check = (value: unknown) => string | undefined;
+/** Validates a value against the results schema. Returns an error message, or `undefined` if it is valid. */
+export type ResultsValidator = (value: unknown) => string | undefined;
 
-export function checkBy(schemaFile: string): Check {
+export function createValidator(schemaFile: string): ResultsValidator {
   const ajv = new Ajv({ allErrors: false });
   const validate = ajv.compile(JSON.parse(readFileSync(schemaFile, 'utf8')));
   return (value) => (validate(value) ? undefined : ajv.errorsText(validate.errors, { dataVar: 'results' }));
 }
 
-/** A sentence if there is no such file, or if it holds something else. */
-export function readResults(file: string, check: Check): Results | string {
+/** Reads a results file. Returns an error message if it is missing or invalid. */
+export function readResults(file: string, check: ResultsValidator): Results | string {
   try {
     const value: unknown = JSON.parse(readFileSync(file, 'utf8'));
-    const complaint = check(value);
-    return complaint === undefined ? (value as Results) : `${file} does not hold results of this bench: ${complaint}`;
+    const schemaError = check(value);
+    return schemaError === undefined ? (value as Results) : `${file} is not a valid benchmark results file: ${schemaError}`;
   } catch (error) {
-    return `${file} cannot be read: ${error instanceof Error ? error.message : String(error)}`;
+    return `cannot read ${file}: ${error instanceof Error ? error.message : String(error)}`;
   }
 }
 
-/** Written in any case: an hour's work is worth more than its form. The answer says what is wrong with that. */
-export function writeResults(file: string, results: Results, check: Check): string | undefined {
-  const text = textOf(results);
+/**
+ * Writes the results even if they violate the schema, so that an hour of measuring is not lost. Returns the violation, if
+ * any.
+ */
+export function writeResults(file: string, results: Results, check: ResultsValidator): string | undefined {
+  const text = serializeResults(results);
   mkdirSync(dirname(file), { recursive: true });
   writeFileSync(file, text);
-  // As a reader will find it: JSON has no NaN.
+  // Validate what a reader will see: JSON turns NaN into null.
   return check(JSON.parse(text));
 }

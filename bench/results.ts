@@ -1,13 +1,13 @@
 import { boundClients } from './client-bound.js';
-import { type Disturbance, disturbanceWords } from './disturbance.js';
-import type { Figure } from './figure.js';
+import { type Disturbance, disturbanceWarning } from './disturbance.js';
 import type { Judged, Verdict } from './gate.js';
 import type { Machine, Origin } from './machine.js';
-import type { Remark, Shown, Target } from './scenarios/row.js';
-import { bySide, sideOf } from './sides.js';
-import { unwatchedSides } from './used.js';
+import type { Measurement } from './measurement.js';
+import type { HeadlineMetrics, Remark, Target } from './scenarios/definition.js';
+import { unmeteredVariants } from './usage.js';
+import { compareVariants, variantOf } from './variants.js';
 
-/** What a run of the bench leaves: bench/results.schema.json. Everything that is shown of it can be made from it again. */
+/** The output of a benchmark session (bench/results.schema.json). All tables and plots can be regenerated from it. */
 export interface Results {
   readonly formatVersion: 2;
   readonly isQuick: boolean;
@@ -15,28 +15,28 @@ export interface Results {
   readonly figures: readonly Result[];
 }
 
-/** A figure that was owed; without numbers if it did not come. */
-export interface Result extends Figure {
+/** An expected measurement with its verdict. It has no numbers if the case did not produce it. */
+export interface Result extends Measurement {
   readonly verdict: Verdict;
   readonly misses: readonly string[];
   readonly targets: readonly Pick<Target, 'metric' | 'bound' | 'value' | 'quoted'>[];
-  readonly shown: Shown;
-  /** What the number in the cases' names counts, where they are points of a curve. */
+  readonly shown: HeadlineMetrics;
+  /** What the number in the case name counts, if the cases are points of a scaling curve. */
   readonly growsWith?: string;
-  /** What is told besides, in words. */
+  /** Additional notes for the report. */
   readonly remarks: readonly string[];
-  readonly taken: Taken;
-  /** Where it was kept beside figures of other runs: the run that it is from. */
+  readonly taken: MeasurementConditions;
+  /** The session that produced this measurement. Set when it is merged into a baseline. */
   readonly origin?: Origin;
 }
 
-/** How a case was measured: for the spinners' modes together. */
-export interface Taken extends Disturbance {
+/** Duration and disturbance of a case, covering all its spinner modes. */
+export interface MeasurementConditions extends Disturbance {
   readonly seconds: number;
 }
 
 export interface Measured extends Judged {
-  readonly taken: Taken;
+  readonly taken: MeasurementConditions;
 }
 
 export function resultsOf(rows: readonly Measured[], machine: Machine, isQuick: boolean): Results {
@@ -47,8 +47,8 @@ function resultOf({ run, spinners, figure, verdict, misses, targets, taken }: Me
   const { name, shown, growsWith, remarks, program } = run.scenario;
   const { numbers = {}, texts = {} } = figure ?? {};
   const { ack } = texts;
-  const disturbance = disturbanceWords(taken);
-  // The native half's bare loops bring their bytes as far as ours are when they are acknowledged.
+  const disturbance = disturbanceWarning(taken);
+  // The bare loops of the native benchmarks provide the same durability that Millrace acknowledges.
   const peer = program === 'native' && shown.bare !== undefined && ack !== undefined ? { peer: `bare loop, ${ack}` } : {};
   return {
     scenario: name,
@@ -66,9 +66,9 @@ function resultOf({ run, spinners, figure, verdict, misses, targets, taken }: Me
     ...(growsWith === undefined ? {} : { growsWith }),
     remarks: [
       ...(disturbance === undefined ? [] : [disturbance]),
-      ...limitsOf(numbers),
-      // Native ones have their bare loops in their own process.
-      ...(program === 'native' ? [] : unwatchedOf(shown, numbers)),
+      ...clientBottleneckRemarks(numbers),
+      // Native benchmarks run their bare loops in-process, so they have no server to meter.
+      ...(program === 'native' ? [] : missingUsageRemarks(shown, numbers)),
       ...remarksOf(remarks, numbers, figure?.texts ?? {}),
       ...systemCallsOf(numbers),
     ],
@@ -80,48 +80,48 @@ function resultOf({ run, spinners, figure, verdict, misses, targets, taken }: Me
   };
 }
 
-function limitsOf(numbers: Figure['numbers']): readonly string[] {
+function clientBottleneckRemarks(numbers: Measurement['numbers']): readonly string[] {
   const clients = boundClients(numbers);
-  return clients.length === 0 ? [] : [`THE CLIENT WAS THE LIMIT of ${clients.join('; ')}`];
+  return clients.length === 0 ? [] : [`THE CLIENT WAS THE BOTTLENECK for ${clients.join('; ')}`];
 }
 
-function unwatchedOf(shown: Shown, numbers: Figure['numbers']): readonly string[] {
-  const sides = unwatchedSides(shown, numbers).map((side) => sideOf(side).label);
-  return sides.length === 0 ? [] : [`NOT TOLD: what the server of ${sides.join(' and ')} used`];
+function missingUsageRemarks(shown: HeadlineMetrics, numbers: Measurement['numbers']): readonly string[] {
+  const variants = unmeteredVariants(shown, numbers).map((variant) => variantOf(variant).label);
+  return variants.length === 0 ? [] : [`NOT REPORTED: server resource usage of ${variants.join(' and ')}`];
 }
 
-function remarksOf(remarks: readonly Remark[], numbers: Figure['numbers'], texts: Figure['texts']): readonly string[] {
-  return remarks.flatMap(({ metric, words }) => {
+function remarksOf(remarks: readonly Remark[], numbers: Measurement['numbers'], texts: Measurement['texts']): readonly string[] {
+  return remarks.flatMap(({ metric, remark }) => {
     const [value, text] = [numbers[metric], texts[metric]];
-    if (text !== undefined) return [`${words}: ${text}`];
-    return value === undefined ? [] : [`${short(value)} ${words}`];
+    if (text !== undefined) return [`${remark}: ${text}`];
+    return value === undefined ? [] : [`${formatNumber(value)} ${remark}`];
   });
 }
 
-/** What --system-calls had counted: `ours_system_calls_per_batch` and the like, a remark for each unit of work. */
-function systemCallsOf(numbers: Figure['numbers']): readonly string[] {
-  const sidesByUnit = new Map<string, string[]>();
+/** Turns the metrics from `--system-calls`, such as `ours_system_calls_per_batch`, into one remark per unit of work. */
+function systemCallsOf(numbers: Measurement['numbers']): readonly string[] {
+  const variantsByUnit = new Map<string, string[]>();
   for (const metric of Object.keys(numbers)) {
-    const [, side = '', unit = ''] = /^(.+)_system_calls_per_(.+)$/.exec(metric) ?? [];
-    if (side !== '') sidesByUnit.set(unit, [...(sidesByUnit.get(unit) ?? []), side]);
+    const [, variant = '', unit = ''] = /^(.+)_system_calls_per_(.+)$/.exec(metric) ?? [];
+    if (variant !== '') variantsByUnit.set(unit, [...(variantsByUnit.get(unit) ?? []), variant]);
   }
-  return [...sidesByUnit].map(([unit, sides]) => {
-    const counts = sides.toSorted(bySide).map((side) => {
-      return `${short(numbers[`${side}_system_calls_per_${unit}`] ?? 0)} by ${sideOf(side).label}`;
+  return [...variantsByUnit].map(([unit, variants]) => {
+    const counts = variants.toSorted(compareVariants).map((variant) => {
+      return `${formatNumber(numbers[`${variant}_system_calls_per_${unit}`] ?? 0)} by ${variantOf(variant).label}`;
     });
-    return `system calls a ${unit.replaceAll('_', ' ')}: ${counts.join(' and ')}`;
+    return `system calls per ${unit.replaceAll('_', ' ')}: ${counts.join(' and ')}`;
   });
 }
 
-/** Three digits that count. */
-export function short(value: number): string {
+/** Formats a number with about three significant digits. */
+export function formatNumber(value: number): string {
   const size = Math.abs(value);
   if (size === 0 || size >= 100) return value.toFixed(0);
   return value.toFixed(size >= 10 ? 1 : size >= 1 ? 2 : 3);
 }
 
-/** For a file: a list of numbers stands on one line. */
-export function textOf(results: Results): string {
+/** Serializes results as indented JSON, with each number array on one line. */
+export function serializeResults(results: Results): string {
   const text = JSON.stringify(results, undefined, 2);
   return `${text.replace(/\[[\s\d.,e+-]+\]/g, (list) => list.replace(/\s+/g, ' ').replace(/\[ | \]/g, (edge) => edge.trim()))}\n`;
 }

@@ -8,7 +8,7 @@ import { expect, test } from 'vitest';
 
 const runner = fileURLToPath(new URL('../dist/bench/runner.js', import.meta.url));
 
-test('a terminal that is closed while it compiles leaves neither the compiler nor files', { timeout: 60_000 }, async () => {
+test('SIGHUP during compilation kills the compiler and removes the scratch directory', { timeout: 60_000 }, async () => {
   const folder = mkdtempSync(join(tmpdir(), 'millrace-runner-'));
   const [scratch, started] = [join(folder, 'scratch'), join(folder, 'started')];
   writeFileSync(join(folder, 'cargo'), `#!/bin/sh\necho $$ > ${started}\nexec sleep 600\n`, { mode: 0o755 });

@@ -1,26 +1,26 @@
 import { loadavg } from 'node:os';
 import { parseArgs } from 'node:util';
-import type { Fields, Spinners } from './figure.js';
+import type { Fields, Spinners } from './measurement.js';
 
-/** What the runner asks of a scenario that is a program of its own. */
-export interface ScenarioRun {
-  /** For its files; removed by the runner. */
+/** The arguments that the runner passes to a scenario program. */
+export interface ScenarioContext {
+  /** Scratch directory, which the runner removes. */
   readonly directory: string;
-  /** Of those that share a program. */
+  /** The scenario to run, when several share a program. */
   readonly scenario: string;
   readonly case: string;
   readonly isQuick: boolean;
-  /** The native half of the bench, which has the clients. */
+  /** Path of the native benchmark program, which contains the load generator. */
   readonly native: string;
-  /** Where what was built or fetched for a peer stays from run to run. */
+  /** Persistent directory for peer software that was built or downloaded. */
   readonly cache: string;
-  /** In a lap of its own, as counting costs time. */
+  /** Whether to count system calls. That takes an extra run, because counting has overhead. */
   readonly countsSystemCalls: boolean;
-  /** For synced figures. */
+  /** The spinner modes in which to measure synced writes. */
   readonly spinners: readonly Spinners[];
 }
 
-export function scenarioRun(): ScenarioRun {
+export function parseScenarioContext(): ScenarioContext {
   const { values } = parseArgs({
     options: {
       directory: { type: 'string' },
@@ -34,7 +34,7 @@ export function scenarioRun(): ScenarioRun {
     },
   });
   const { directory, scenario, case: caseName, quick: isQuick, native, cache, spinners } = values;
-  if (directory === undefined) throw new Error('--directory says where files are written');
+  if (directory === undefined) throw new Error('--directory is required: it sets where files are written');
   const countsSystemCalls = values['system-calls'];
   return { directory, scenario, case: caseName, isQuick, native, cache, countsSystemCalls, spinners: spinnersOf(spinners) };
 }
@@ -44,19 +44,19 @@ function spinnersOf(mode: string): readonly Spinners[] {
   return [mode === 'on' ? 'on' : 'off'];
 }
 
-/** A figure, as bench/figure.ts reads it, with the load that it was taken under. */
-export function printFigure(scenario: string, caseName: string, fields: Fields): void {
+/** Prints a measurement, with the current load average, in the format that bench/measurement.ts parses. */
+export function printMeasurement(scenario: string, caseName: string, fields: Fields): void {
   console.log(JSON.stringify({ scenario, case: caseName, load: loadavg()[0], ...fields }));
 }
 
-/** What a synced figure needs is not here: in none of the modes that are owed. */
-export function printLack(run: ScenarioRun, scenario: string, lacks: string): void {
-  for (const spinners of run.spinners) printFigure(scenario, run.case, { spinners, lacks });
+/** Reports, for every expected spinner mode, that a dependency of a synced measurement is missing. */
+export function printMissingDependency(context: ScenarioContext, scenario: string, lacks: string): void {
+  for (const spinners of context.spinners) printMeasurement(scenario, context.case, { spinners, lacks });
 }
 
-/** Fewer in a quick run, which shows that it works and is not to be quoted. */
-export function lapsOf({ isQuick }: ScenarioRun, whole = 3): number {
-  return isQuick ? 1 : whole;
+/** Returns the number of runs. A quick run is only a smoke test and has one. */
+export function runCountOf({ isQuick }: ScenarioContext, fullCount = 3): number {
+  return isQuick ? 1 : fullCount;
 }
 
 export function sleep(ms: number): Promise<void> {

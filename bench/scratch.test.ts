@@ -5,7 +5,7 @@ import { basename, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { openScratch, removeScratch } from './scratch.js';
 
-test('what a killed run left goes with the next one, what is somebody else’s stays', () => {
+test('removes the scratch directory of a killed session and leaves other directories alone', () => {
   const parent = mkdtempSync(join(tmpdir(), 'millrace-scratch-'));
   const { pid: dead } = spawnSync('true');
   const others = [`${dead}`, `millrace-bench-${process.ppid}`, 'millrace-bench-results'];

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 
 const prefix = 'millrace-bench-';
 
-/** A folder for what this process writes, beside which none of a process that was killed is left. */
+/** Creates this process's scratch directory, and removes any that killed processes left next to it. */
 export function openScratch(parent: string): string {
   const directory = join(parent, `${prefix}${process.pid}`);
   mkdirSync(directory, { recursive: true });
@@ -11,13 +11,13 @@ export function openScratch(parent: string): string {
   return directory;
 }
 
-/** Others' folders may lie beside it: with --directory the place is anybody's. */
+/** With `--directory` the parent may contain unrelated directories, so match only our own names whose process is gone. */
 function isAbandoned(name: string): boolean {
   const pid = name.startsWith(prefix) ? name.slice(prefix.length) : '';
   return /^\d+$/.test(pid) && !existsSync(`/proc/${pid}`);
 }
 
 export function removeScratch(directory: string): void {
-  // Whoever was killed a moment ago may still be writing.
+  // A process that was just killed may still be writing.
   rmSync(directory, { recursive: true, force: true, maxRetries: 10 });
 }

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 
-/** Writes what lies in the page cache of that directory's filesystem, whoever left it there. */
-export function settle(directory: string): void {
+/** Flushes all dirty pages of the directory's filesystem, whichever process wrote them. */
+export function syncFilesystem(directory: string): void {
   execFileSync('sync', ['--file-system', directory]);
 }

@@ -1,4 +1,7 @@
-/** The middle one; of an even number the mean of the two in the middle. NaN of none, and where one of them is. */
+/**
+ * Returns the median, which for an even count is the mean of the middle two. Returns NaN if the list is empty or contains
+ * NaN.
+ */
 export function median(values: readonly number[]): number {
   if (values.some(Number.isNaN)) return Number.NaN;
   const sorted = values.toSorted((a, b) => a - b);
@@ -6,32 +9,36 @@ export function median(values: readonly number[]): number {
   return low === undefined || high === undefined ? Number.NaN : (low + high) / 2;
 }
 
-/** How far the farthest lies from the median, as a share of it; undefined of fewer than two. */
+/** Returns the largest deviation from the median as a share of it, or `undefined` for fewer than two values. */
 export function spreadOf(values: readonly number[]): number | undefined {
   if (values.length < 2) return undefined;
   const middle = median(values);
   return middle === 0 ? 0 : Math.max(...values.map((value) => Math.abs(value / middle - 1)));
 }
 
-/** Behind a median: how far its farthest lap lay from it. */
-export function spreadWords(laps: readonly number[] = []): string {
-  const spread = spreadOf(laps);
+/** Formats the spread of the runs as a suffix for their median. */
+export function formatSpread(runs: readonly number[] = []): string {
+  const spread = spreadOf(runs);
   return spread === undefined ? '' : ` ±${(spread * 100).toFixed(0)}%`;
 }
 
-/** One of their numbers, lap by lap: a figure shows the median and keeps all of them, see figure.ts. */
-export function byLap<Lap>(laps: readonly Lap[], number: (lap: Lap) => number): readonly number[] {
-  return laps.map(number);
+/** Extracts one value per run. A measurement shows the median and stores all values: see measurement.ts. */
+export function perRun<Run>(runs: readonly Run[], pick: (run: Run) => number): readonly number[] {
+  return runs.map(pick);
 }
 
-/** The ratios of neighbours: whatever else the machine did fell on both. */
-export function ratiosByLap<Lap>(ours: readonly Lap[], theirs: readonly Lap[], number: (lap: Lap) => number): readonly number[] {
-  return ours.flatMap((lap, index) => (theirs[index] === undefined ? [] : [number(lap) / number(theirs[index])]));
+/** Returns the ratio within each pair of adjacent runs, so that other load on the machine affects both variants alike. */
+export function ratiosPerRun<Run>(ours: readonly Run[], peer: readonly Run[], pick: (run: Run) => number): readonly number[] {
+  return ours.flatMap((run, index) => (peer[index] === undefined ? [] : [pick(run) / pick(peer[index])]));
 }
 
-/** Sides take turns lap by lap, and in coming first. */
-export async function takeTurns<Side>(sides: readonly Side[], laps: number, lap: (side: Side) => Promise<void>): Promise<void> {
-  for (let index = 0; index < laps; index++) {
-    for (const side of index % 2 === 0 ? sides : sides.toReversed()) await lap(side);
+/** Interleaves the runs of the variants, and reverses their order in every other round. */
+export async function interleave<Variant>(
+  variants: readonly Variant[],
+  runs: number,
+  run: (variant: Variant) => Promise<void>,
+): Promise<void> {
+  for (let index = 0; index < runs; index++) {
+    for (const variant of index % 2 === 0 ? variants : variants.toReversed()) await run(variant);
   }
 }

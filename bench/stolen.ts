@@ -1,13 +1,13 @@
 import { readFileSync } from 'node:fs';
 
-/** Since the machine started, in ticks. */
+/** Cumulative CPU times since boot, in clock ticks. */
 export interface CpuTimes {
   readonly used: number;
-  /** Wanted, and not given by the host of a virtual machine. */
+  /** Steal time: CPU time that the VM demanded but the hypervisor withheld. */
   readonly stolen: number;
 }
 
-/** Of all cores, in /proc/stat: user, nice, system, idle, iowait, irq, softirq and steal. */
+/** Parses the all-cores line of /proc/stat: user, nice, system, idle, iowait, irq, softirq and steal. */
 export function timesOf(stat: string): CpuTimes {
   const [user = 0, nice = 0, system = 0, , , irq = 0, softirq = 0, stolen = 0] = (/^cpu\s+(.*)$/m.exec(stat)?.[1] ?? '')
     .split(' ')
@@ -15,14 +15,17 @@ export function timesOf(stat: string): CpuTimes {
   return { used: user + nice + system + irq + softirq, stolen };
 }
 
-/** Of the CPU time that was wanted between the two. */
+/** Returns the stolen share of the CPU time demanded between two samples. */
 export function stolenShare(before: CpuTimes, after: CpuTimes): number {
   const stolen = after.stolen - before.stolen;
-  const wanted = after.used - before.used + stolen;
-  return wanted > 0 ? stolen / wanted : 0;
+  const demanded = after.used - before.used + stolen;
+  return demanded > 0 ? stolen / demanded : 0;
 }
 
-/** What the host takes from now on. Beyond a few percent latencies, and rates that no client bounds, say more about it than about us. */
+/**
+ * Returns a function that reports the steal share since this call. Above a few percent, latencies and server-bound rates
+ * say more about the host than about Millrace.
+ */
 export function stolenMeter(): () => number {
   const before = timesNow();
   return () => stolenShare(before, timesNow());

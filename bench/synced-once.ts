@@ -1,29 +1,30 @@
 import { closeSync, fdatasyncSync, openSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 
-const pieceSize = 2 << 20;
+const chunkSize = 2 << 20;
 const fileSize = 64 << 20;
-const laps = 4;
+const runs = 4;
 
 /**
- * Bytes a second that the disk takes from a loop that does nothing but write them over old ones, so much at a time as clients have under
- * way, and sync them, each once: no log whose acknowledgements mean stable media can be quicker here.
+ * Measures the disk's durable write rate in bytes per second, with a loop that only overwrites existing blocks and syncs
+ * them. It writes as much at a time as the clients have in flight, and each byte once. No log with durable acknowledgements
+ * can be faster on this machine.
  */
 export function syncedOnceRate(directory: string): number {
   const path = join(directory, 'synced-once');
   const file = openSync(path, 'w');
-  const piece = new Uint8Array(pieceSize).fill(7);
+  const chunk = new Uint8Array(chunkSize).fill(7);
   const write = () => {
-    for (let at = 0; at < fileSize; at += pieceSize) {
-      writeSync(file, piece, 0, pieceSize, at);
+    for (let at = 0; at < fileSize; at += chunkSize) {
+      writeSync(file, chunk, 0, chunkSize, at);
       fdatasyncSync(file);
     }
   };
   try {
     write();
-    const begin = performance.now();
-    for (let lap = 0; lap < laps; lap++) write();
-    return (laps * fileSize * 1000) / (performance.now() - begin);
+    const startTime = performance.now();
+    for (let run = 0; run < runs; run++) write();
+    return (runs * fileSize * 1000) / (performance.now() - startTime);
   } finally {
     closeSync(file);
     rmSync(path);

@@ -7,7 +7,7 @@ const written = `9490,,raw_syscalls:sys_enter,146613369,100.00,,
 8000,,syscalls:sys_enter_read,146613369,100.00,,
 `;
 
-test('calls are told by name, and the others together', () => {
+test('lists known calls by name and sums the rest as others', () => {
   expect([...readCalls(written)]).toEqual([
     ['read', 8000],
     ['write', 490],
@@ -15,7 +15,7 @@ test('calls are told by name, and the others together', () => {
   ]);
 });
 
-test('for each unit of work all of them, and the most frequent in words', () => {
+test('reports the total per unit of work and names the most frequent calls', () => {
   expect(callsFor({ side: 'ours', unit: 'batch' }, readCalls(written), 1000)).toEqual({
     ours_system_calls_per_batch: 9.49,
     ours_calls_of_a_batch: 'read 8, others 1, write 0.49',

@@ -1,13 +1,14 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import type { Readable, Writable } from 'node:stream';
-import type { Fields } from './figure.js';
-import type { ScenarioRun } from './scenario.js';
+import type { Fields } from './measurement.js';
+import type { ScenarioContext } from './scenario.js';
 
-// What a process asks of the kernel: counted in the kernel by perf, so that it costs the process little and nothing is lost.
+// Counts the system calls of a process with perf. Counting happens in the kernel, so the overhead is small and no call is
+// missed.
 
 const all = 'raw_syscalls:sys_enter';
-/** Those that are told apart: what servers do with sockets, files, threads and time. */
+/** The calls that are counted individually: those that servers use for sockets, files, threads and timers. */
 const known = [
   ...['epoll_wait', 'epoll_pwait', 'epoll_ctl', 'poll', 'accept4', 'close', 'futex', 'sched_yield', 'clock_nanosleep'],
   ...['read', 'readv', 'pread64', 'recvfrom', 'recvmsg', 'write', 'writev', 'pwrite64', 'pwritev', 'sendto', 'sendmsg'],
@@ -15,10 +16,10 @@ const known = [
 ];
 const events = [all, ...known.map((name) => `syscalls:sys_enter_${name}`)];
 
-/** By name; what is not told apart is "others". */
+/** Counts by system call name. Calls not counted individually are summed under "others". */
 export type Calls = ReadonlyMap<string, number>;
 
-/** Reads what `perf stat -x ,` wrote. */
+/** Parses the output of `perf stat -x ,`. */
 export function readCalls(text: string): Calls {
   const lines = text.split('\n').map((line) => line.split(','));
   const counts = new Map(lines.flatMap(([count, , event]) => (event === undefined ? [] : [[event, Number(count)] as const])));
@@ -27,52 +28,57 @@ export function readCalls(text: string): Calls {
   return new Map([...named, ['others', others] as const].filter(([, count]) => count > 0));
 }
 
-const toldMax = 6;
+const listedMax = 6;
 
-/** Whose calls, and for what: "batch", "delivery". */
-export interface Counted {
+/** The variant whose calls are counted, and the unit of work, such as "batch" or "delivery". */
+export interface CountLabel {
   readonly side: string;
   readonly unit: string;
 }
 
-/** For each of so many units of work: all of them, and in words the most frequent. */
-export function callsFor({ side, unit }: Counted, calls: Calls, count: number): Fields {
+/** Returns the total calls per unit of work, and a text that lists the most frequent ones. */
+export function callsFor({ side, unit }: CountLabel, calls: Calls, count: number): Fields {
   const sorted = [...calls].toSorted(([, a], [, b]) => b - a);
   const total = sorted.reduce((sum, [, one]) => sum + one, 0);
   const share = (one: number) => Number((one / count).toPrecision(2));
-  const words = sorted.slice(0, toldMax).map(([name, one]) => `${name} ${share(one)}`);
-  return { [`${side}_system_calls_per_${unit}`]: total / count, [`${side}_calls_of_a_${unit}`]: words.join(', ') };
+  const descriptions = sorted.slice(0, listedMax).map(([name, one]) => `${name} ${share(one)}`);
+  return { [`${side}_system_calls_per_${unit}`]: total / count, [`${side}_calls_of_a_${unit}`]: descriptions.join(', ') };
 }
 
-/** In a lap of its own, which is in no other figure, if the run asks for it: `work` answers how many units it did. */
+/**
+ * If requested, counts system calls in an extra run that contributes to no other metric. `work` returns the number of units
+ * it completed.
+ */
 export async function systemCallsOf(
-  run: ScenarioRun,
-  counted: Counted,
+  context: ScenarioContext,
+  counted: CountLabel,
   pid: number,
   work: () => Promise<number>,
 ): Promise<Fields> {
-  if (!run.countsSystemCalls) return {};
+  if (!context.countsSystemCalls) return {};
   const perf = spawn('perf', ['stat', '-x', ',', '-D', '-1', '--control', 'fd:3,4', '-e', events.join(','), '-p', String(pid)], {
     stdio: ['ignore', 'ignore', 'pipe', 'pipe', 'pipe'],
   });
-  const [, , errors, control, answers] = perf.stdio as unknown as [null, null, Readable, Writable, Readable];
-  let said = '';
+  const [, , errors, control, acks] = perf.stdio as unknown as [null, null, Readable, Writable, Readable];
+  let stderrText = '';
   errors.setEncoding('utf8').on('data', (text: string) => {
-    said += text;
+    stderrText += text;
   });
   control.on('error', () => undefined);
   const ended = new Promise<'ended'>(
     (resolve) => void perf.on('error', () => resolve('ended')).on('close', () => resolve('ended')),
   );
-  const tell = async (command: string) => {
+  const sendCommand = async (command: string) => {
     control.write(`${command}\n`);
-    return Promise.race([ended, once(answers, 'data')]);
+    return Promise.race([ended, once(acks, 'data')]);
   };
-  if ((await tell('enable')) === 'ended')
-    return { [`${counted.side}_calls_of_a_${counted.unit}`]: `perf counts none: ${said.trim() || 'it is not installed'}` };
+  if ((await sendCommand('enable')) === 'ended')
+    return {
+      [`${counted.side}_calls_of_a_${counted.unit}`]: `perf could not count: ${stderrText.trim() || 'it is not installed'}`,
+    };
   const count = await work();
-  await tell('disable');
+  await sendCommand('disable');
   perf.kill('SIGINT');
   await ended;
-  return callsFor(counted, readCalls(said), count);
+  return callsFor(counted, readCalls(stderrText), count);
 }

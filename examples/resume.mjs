@@ -1,5 +1,6 @@
-// Adds up all orders, each exactly once, however often it is stopped: the sum and the place in the log are kept together.
-//   node resume.mjs [FILE]        Ctrl-C, or even kill -9, and again
+// Sums all orders exactly once, even across restarts, by saving the sum and the consumer's position together.
+//
+// Usage: node resume.mjs [FILE], then stop it with Ctrl-C or kill -9 and run it again.
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { connect, json } from '@millrace/client';
 
@@ -11,7 +12,7 @@ const client = await connect(process.env['GATEWAY'] ?? '127.0.0.1:9080');
 const stop = new AbortController();
 process.once('SIGINT', () => stop.abort());
 
-// With a token, reading goes on behind the record after which it was taken: on any node, in another process, on another day.
+// A token resumes right after the record at which it was taken. It works on any node, in any process and at any later time.
 const consumer = client.consumer({
   topics: ['shop-orders'],
   from: 'beginning',
@@ -23,7 +24,7 @@ const consumer = client.consumer({
 for await (const { value } of consumer) {
   state.sum += /** @type {{ sum: number }} */ (value).sum;
   state.token = consumer.token();
-  // Result and place in one step: whoever stops in between finds both as they were before.
+  // Save the sum and the position atomically, so that a crash leaves both at their previous values.
   writeFileSync(`${file}.new`, JSON.stringify(state));
   renameSync(`${file}.new`, file);
   console.log(state.sum);

@@ -1,5 +1,6 @@
-// The same with types: what a topic holds is said once, and checked where it is written and where it is read.
-//   node typed.ts        Node 22.18 or newer; before: npx tsx typed.ts
+// A typed producer and consumer. The record type is declared once and checked on both sides.
+//
+// Usage: node typed.ts (Node 22.18 or newer), or npx tsx typed.ts
 import { connect, type Deserializer, MillraceError, type Serializer } from '@millrace/client';
 
 interface Reading {
@@ -7,7 +8,7 @@ interface Reading {
   readonly celsius: number;
 }
 
-// A serializer is a function to bytes, a deserializer one from bytes: a schema library fits in as well.
+// Serializers and deserializers are plain functions to and from bytes, so any schema library can be plugged in.
 const toBytes: Serializer<Reading> = (reading) => new TextEncoder().encode(JSON.stringify(reading));
 const toReading: Deserializer<Reading> = (bytes) => JSON.parse(new TextDecoder().decode(bytes ?? undefined));
 
@@ -20,7 +21,7 @@ try {
     break;
   }
 } catch (error) {
-  // Every error of the client has a code, says whether trying again may help, and what to do.
+  // Every client error has a code, a retriable flag and advice on what to do.
   if (error instanceof MillraceError) console.error(error.code, error.isRetriable, error.advice);
   throw error;
 } finally {

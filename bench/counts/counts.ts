@@ -1,7 +1,8 @@
-// What a node does for a given amount of work, counted, not timed: how often JavaScript and Rust call each other, how often the kernel
-// is called, how often a byte is copied and written, how much is allocated. Part of npm test; bench/counts/kept.json holds what
-// it may be.
-//   node dist/bench/counts/counts.js [--io fallback] [--keep]
+// Counts, instead of timing, what a node does for a fixed amount of work: calls between JavaScript and Rust, system calls,
+// copies and writes per byte, and allocations. It is part of `npm test`, and bench/counts/kept.json holds the baseline.
+// ```
+// node dist/bench/counts/counts.js [--io fallback] [--keep]
+// ```
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,23 +10,23 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { copiedAt, type MillraceNode, metricOf, startMillrace } from '../node.js';
 import { columnsOf } from '../report.js';
-import { short } from '../results.js';
+import { formatNumber } from '../results.js';
 import { sleep } from '../scenario.js';
 import { type Counts, compareCounts, isFailure } from './growth.js';
-import { countedBy, meterThreads, type ThreadCounts } from './threads.js';
-import { type Done, workloads } from './workloads.js';
+import { meterThreads, readThreadCounts, type ThreadCounts } from './threads.js';
+import { type WorkDone, workloads } from './workloads.js';
 
-// Compiled, this file lies in dist/bench/counts.
-const keptFile = fileURLToPath(new URL('../../../bench/counts/kept.json', import.meta.url));
-/** The node's threads tell what they have counted every five seconds. */
-const tellMs = 5500;
+// The compiled file is in dist/bench/counts.
+const baselineFile = fileURLToPath(new URL('../../../bench/counts/kept.json', import.meta.url));
+/** The node's threads publish their counters every five seconds. */
+const metricsDelayMs = 5500;
 
 type Totals = Readonly<Record<'copied' | 'staged' | 'journal' | 'segments' | 'systemCalls' | 'crossings' | 'wakes', number>>;
 
 async function totalsOf(node: MillraceNode): Promise<Totals> {
-  await sleep(tellMs);
-  const places = ['kafka-receive', 'waiting', 'shard', 'frame', 'library', 'kafka-send'] as const;
-  const copied = await Promise.all(places.map((place) => copiedAt(node, place)));
+  await sleep(metricsDelayMs);
+  const sites = ['kafka-receive', 'waiting', 'shard', 'frame', 'library', 'kafka-send'] as const;
+  const copied = await Promise.all(sites.map((site) => copiedAt(node, site)));
   const sum = async (...names: readonly string[]) => {
     const values = await Promise.all(names.map((name) => metricOf(node, `millrace_${name}_total`)));
     return values.reduce((all, value) => all + value, 0);
@@ -43,48 +44,48 @@ async function totalsOf(node: MillraceNode): Promise<Totals> {
 
 type All = Totals & ThreadCounts;
 
-function countsBetween(before: All, after: All, { batches, bytes }: Done): Counts[string] {
-  const grown = (name: keyof All) => after[name] - before[name];
+function countsBetween(before: All, after: All, { batches, bytes }: WorkDone): Counts[string] {
+  const increase = (name: keyof All) => after[name] - before[name];
   const counts = {
-    copies_per_byte: grown('copied') / bytes,
-    staged_per_byte: grown('staged') / bytes,
-    written_per_byte: (grown('journal') + grown('segments')) / bytes,
-    system_calls_per_batch: grown('systemCalls') / batches,
-    crossings_per_batch: grown('crossings') / batches,
-    wakes_per_batch: grown('wakes') / batches,
-    turns_per_batch: grown('turns') / batches,
-    heap_kib_per_batch: grown('heap') / 1024 / batches,
-    native_allocations_per_batch: grown('calls') / batches,
-    native_kib_per_batch: grown('bytes') / 1024 / batches,
+    copies_per_byte: increase('copied') / bytes,
+    staged_per_byte: increase('staged') / bytes,
+    written_per_byte: (increase('journal') + increase('segments')) / bytes,
+    system_calls_per_batch: increase('systemCalls') / batches,
+    crossings_per_batch: increase('crossings') / batches,
+    wakes_per_batch: increase('wakes') / batches,
+    turns_per_batch: increase('turns') / batches,
+    heap_kib_per_batch: increase('heap') / 1024 / batches,
+    native_allocations_per_batch: increase('calls') / batches,
+    native_kib_per_batch: increase('bytes') / 1024 / batches,
   };
   return Object.fromEntries(Object.entries(counts).map(([name, value]) => [name, Number(value.toFixed(3))]));
 }
 
-/** How a node reaches disk and sockets: each way makes calls of its own. */
+/** The node's I/O backend. Each backend makes different system calls and has its own baseline. */
 type Io = 'uring' | 'fallback';
 
-/** Many containers forbid io_uring. */
-async function startNode(data: string, asked: Io): Promise<{ readonly node: MillraceNode; readonly io: Io }> {
+/** Starts a node, falling back to the other backend if needed, because many containers forbid io_uring. */
+async function startNode(data: string, requested: Io): Promise<{ readonly node: MillraceNode; readonly io: Io }> {
   const start = async (io: Io) => ({ node: await startMillrace(data, '--shards', '1', '--io', io), io });
-  if (asked === 'fallback') return start(asked);
-  return start(asked).catch((error: Error) => {
-    console.log(`without io_uring, as this machine has none to give: ${error.message.trim()}`);
+  if (requested === 'fallback') return start(requested);
+  return start(requested).catch((error: Error) => {
+    console.log(`io_uring is not available, using the fallback backend: ${error.message.trim()}`);
     return start('fallback');
   });
 }
 
-async function countAll(asked: Io): Promise<{ readonly io: Io; readonly counts: Counts }> {
+async function countAll(requested: Io): Promise<{ readonly io: Io; readonly counts: Counts }> {
   const directory = mkdtempSync(join(tmpdir(), 'millrace-counts-'));
   try {
     meterThreads(directory);
-    const { node, io } = await startNode(join(directory, 'data'), asked);
+    const { node, io } = await startNode(join(directory, 'data'), requested);
     const counts: Record<string, Counts[string]> = {};
     let before = await totalsOf(node);
     for (const { name, run } of workloads) {
-      // Not with the others: to ask for them allocates, too.
-      const counted = await countedBy(node.pid, directory);
+      // Read the thread counters separately from the metrics, because requesting metrics also allocates.
+      const counted = await readThreadCounts(node.pid, directory);
       const done = await run(node);
-      const countedAfter = await countedBy(node.pid, directory);
+      const countedAfter = await readThreadCounts(node.pid, directory);
       const after = await totalsOf(node);
       counts[name] = countsBetween({ ...before, ...counted }, { ...after, ...countedAfter }, done);
       before = after;
@@ -96,9 +97,9 @@ async function countAll(asked: Io): Promise<{ readonly io: Io; readonly counts: 
   }
 }
 
-function show(kept: Counts, now: Counts): number {
-  const outcomes = compareCounts(kept, now);
-  const cell = (value: number | undefined) => (value === undefined ? '-' : short(value));
+function show(baseline: Counts, now: Counts): number {
+  const outcomes = compareCounts(baseline, now);
+  const cell = (value: number | undefined) => (value === undefined ? '-' : formatNumber(value));
   const rows = outcomes.map(({ workload, count, kept, now: value, verdict }) => [
     workload,
     count,
@@ -110,7 +111,7 @@ function show(kept: Counts, now: Counts): number {
   const failed = outcomes.filter(isFailure).length;
   if (failed > 0)
     console.log(
-      'What grew has to shrink again, or to have its reason in the commit that runs "node dist/bench/counts/counts.js --keep"',
+      'Undo the increase, or run "node dist/bench/counts/counts.js --keep" and explain the increase in the commit message',
     );
   console.log(`${outcomes.length} run, ${failed} failed`);
   return failed === 0 ? 0 : 1;
@@ -120,6 +121,6 @@ const { values } = parseArgs({
   options: { io: { type: 'string', default: 'uring' }, keep: { type: 'boolean', default: false } },
 });
 const { io, counts } = await countAll(values.io === 'fallback' ? 'fallback' : 'uring');
-const kept = JSON.parse(readFileSync(keptFile, 'utf8')) as Readonly<Record<Io, Counts>>;
-if (values.keep) writeFileSync(keptFile, `${JSON.stringify({ ...kept, [io]: counts }, undefined, 2)}\n`);
-process.exitCode = show(values.keep ? counts : kept[io], counts);
+const baseline = JSON.parse(readFileSync(baselineFile, 'utf8')) as Readonly<Record<Io, Counts>>;
+if (values.keep) writeFileSync(baselineFile, `${JSON.stringify({ ...baseline, [io]: counts }, undefined, 2)}\n`);
+process.exitCode = show(values.keep ? counts : baseline[io], counts);

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import { compareCounts, isFailure } from './growth.js';
 
-const verdictsOf = (kept: Readonly<Record<string, number>>, now: Readonly<Record<string, number>>) =>
-  compareCounts({ w: kept }, { w: now }).map((outcome) => `${outcome.verdict}${isFailure(outcome) ? '!' : ''}`);
+const verdictsOf = (baseline: Readonly<Record<string, number>>, now: Readonly<Record<string, number>>) =>
+  compareCounts({ w: baseline }, { w: now }).map((outcome) => `${outcome.verdict}${isFailure(outcome) ? '!' : ''}`);
 
-test('bytes may hardly grow, calls somewhat', () => {
+test('allows byte counts almost no growth and call counts a little', () => {
   expect(verdictsOf({ copies_per_byte: 1 }, { copies_per_byte: 1.01 })).toEqual(['as kept']);
   expect(verdictsOf({ copies_per_byte: 1 }, { copies_per_byte: 1.1 })).toEqual(['GREW!']);
   expect(verdictsOf({ crossings_per_batch: 2 }, { crossings_per_batch: 2.3 })).toEqual(['as kept']);
@@ -13,21 +13,21 @@ test('bytes may hardly grow, calls somewhat', () => {
   expect(verdictsOf({ heap_kib_per_batch: 20 }, { heap_kib_per_batch: 25 })).toEqual(['GREW!']);
   expect(verdictsOf({ native_allocations_per_batch: 26 }, { native_allocations_per_batch: 26.8 })).toEqual(['as kept']);
   expect(verdictsOf({ native_allocations_per_batch: 26 }, { native_allocations_per_batch: 27 })).toEqual(['GREW!']);
-  // Timers go on while few batches are fetched.
+  // Timers keep firing while only a few batches are fetched.
   expect(verdictsOf({ system_calls_per_batch: 0 }, { system_calls_per_batch: 0.08 })).toEqual(['as kept']);
 });
 
-test('where JavaScript wakes up for each batch, what it allocates varies with how often', () => {
-  const kept = { wakes_per_batch: 0.93, native_allocations_per_batch: 53.2 };
-  expect(verdictsOf(kept, { wakes_per_batch: 1.01, native_allocations_per_batch: 56.2 })).toEqual(['as kept', 'as kept']);
-  expect(verdictsOf(kept, { wakes_per_batch: 1.01, native_allocations_per_batch: 61 })).toEqual(['as kept', 'GREW!']);
+test('allows more allocation variance when JavaScript wakes up for every batch', () => {
+  const baseline = { wakes_per_batch: 0.93, native_allocations_per_batch: 53.2 };
+  expect(verdictsOf(baseline, { wakes_per_batch: 1.01, native_allocations_per_batch: 56.2 })).toEqual(['as kept', 'as kept']);
+  expect(verdictsOf(baseline, { wakes_per_batch: 1.01, native_allocations_per_batch: 61 })).toEqual(['as kept', 'GREW!']);
 });
 
-test('what fell is told, and fails nothing', () => {
+test('reports a decrease without failing', () => {
   expect(verdictsOf({ copies_per_byte: 1 }, { copies_per_byte: 0.5 })).toEqual(['fell']);
 });
 
-test('nothing leaves the watch, and nothing joins it, by itself', () => {
+test('fails when a count disappears or is not in the baseline', () => {
   expect(verdictsOf({ a: 1 }, {})).toEqual(['GONE!']);
   expect(verdictsOf({}, { a: 1 })).toEqual(['NOT KEPT!']);
   expect(verdictsOf({ a: 1 }, { a: Number.NaN })).toEqual(['GONE!']);

@@ -1,4 +1,4 @@
-/** By workload, by what is counted. */
+/** Counts by workload and counter name. */
 export type Counts = Readonly<Record<string, Readonly<Record<string, number>>>>;
 
 export interface Outcome {
@@ -10,22 +10,31 @@ export interface Outcome {
 }
 
 interface Slack {
-  /** Of what is kept. */
+  /** Relative tolerance, as a share of the baseline value. */
   readonly share: number;
-  readonly least: number;
+  readonly absolute: number;
 }
 
-/** Bytes follow from the formats alone. How often something is called is also up to timers, and to how much is found done at one wake-up. */
-const bytes: Slack = { share: 0.02, least: 0.01 };
-const calls: Slack = { share: 0.15, least: 0.1 };
-/** In KiB. A thread allocates some 20 a second at rest, and hundreds once where code is new to it. */
-const heap: Slack = { share: 0.15, least: 1 };
-/** Calls and KiB. One more a batch is seen; less than that, timers make while a load takes longer: some 60 calls a second. */
-const native: Slack = { share: 0, least: 0.9 };
-/** Node's own, each time that JavaScript wakes up; how often it does varies by `calls.share`. */
+/**
+ * Byte counts are determined by the formats alone. Call counts also depend on timers and on how many completions one
+ * wake-up finds.
+ */
+const bytes: Slack = { share: 0.02, absolute: 0.01 };
+const calls: Slack = { share: 0.15, absolute: 0.1 };
+/** In KiB. An idle thread allocates about 20 KiB per second, and hundreds of KiB once when it first runs new code. */
+const heap: Slack = { share: 0.15, absolute: 1 };
+/**
+ * Applies to calls and KiB. One extra allocation per batch is detected. Less than that can come from timers, which make
+ * about 60 calls per second, when a workload runs longer.
+ */
+const native: Slack = { share: 0, absolute: 0.9 };
+/** Allocations that Node itself makes on each JavaScript wake-up. The number of wake-ups varies by `calls.share`. */
 const allocationsPerWake = 40;
 
-/** Every count of both: one that is new or gone fails as one that grew does, or a slip would end the watch. */
+/**
+ * Compares every count in either set. A new or missing count fails like an increase, so that a mistake cannot silently
+ * disable a check.
+ */
 export function compareCounts(kept: Counts, now: Counts): readonly Outcome[] {
   const workloads = [...new Set([...Object.keys(kept), ...Object.keys(now)])];
   return workloads.flatMap((workload) => {
@@ -44,18 +53,18 @@ export function compareCounts(kept: Counts, now: Counts): readonly Outcome[] {
 function slackOf(count: string, kept: Counts[string]): Slack {
   if (count === 'native_allocations_per_batch') {
     const wakes = kept['wakes_per_batch'] ?? 0;
-    return { ...native, least: native.least + wakes * calls.share * allocationsPerWake };
+    return { ...native, absolute: native.absolute + wakes * calls.share * allocationsPerWake };
   }
   if (count.startsWith('heap_')) return heap;
   if (count.startsWith('native_')) return native;
   return count.endsWith('_per_byte') ? bytes : calls;
 }
 
-function verdictOf(kept: number | undefined, now: number | undefined, { share, least }: Slack): Outcome['verdict'] {
+function verdictOf(kept: number | undefined, now: number | undefined, { share, absolute }: Slack): Outcome['verdict'] {
   if (kept === undefined) return 'NOT KEPT';
   if (now === undefined || !Number.isFinite(now)) return 'GONE';
-  if (now > kept * (1 + share) + least) return 'GREW';
-  return now < kept * (1 - share) - least ? 'fell' : 'as kept';
+  if (now > kept * (1 + share) + absolute) return 'GREW';
+  return now < kept * (1 - share) - absolute ? 'fell' : 'as kept';
 }
 
 export function isFailure({ verdict }: Outcome): boolean {

@@ -1,24 +1,24 @@
-// What one library asks of the C library's allocator, by thread. Loaded into a process before that library (LD_PRELOAD), so that these
-// functions are found first, and once more as an addon by each thread that wants to know its own counts (allocation-meter.ts).
+// Counts one library's calls to the C allocator, per thread. It is loaded with LD_PRELOAD so that these functions take
+// precedence. Each thread that wants to read its own counts loads it again as an addon (thread-meter.ts).
 #include <errno.h>
 #include <stddef.h>
 #include <stdint.h>
 
-// The allocator's other names, which glibc keeps for this: to look up what comes next would allocate.
+// The aliases that glibc provides for interposing the allocator. Looking up the next symbol with dlsym would itself allocate.
 extern void *__libc_malloc(size_t size);
 extern void *__libc_calloc(size_t count, size_t size);
 extern void *__libc_realloc(void *old, size_t size);
 extern void *__libc_memalign(size_t alignment, size_t size);
 
-// Of Node's API, whose headers no package has. Weak, as a child process may be no Node.
+// Declarations from Node-API, whose headers are in no package. The symbol is weak because a child process may not be Node.
 typedef struct napi_env__ *napi_env;
 typedef struct napi_value__ *napi_value;
 typedef void (*finalizer)(napi_env env, void *data, void *hint);
 __attribute__((weak)) extern int napi_create_external_arraybuffer(napi_env env, void *data, size_t size, finalizer finalize, void *hint,
                                                                   napi_value *result);
 
-// Doubles, as JavaScript reads and writes them: counts, and where the code lies whose calls count. In the memory that a thread is born
-// with: any other would be allocated at its first use.
+// The counts, and the address range of the code whose calls are counted. They are doubles so that JavaScript can read and
+// write them. They use initial-exec TLS, because any other TLS model would allocate on first use.
 static __thread struct {
   double calls, bytes, from, to;
 } asked __attribute__((tls_model("initial-exec")));
@@ -42,7 +42,7 @@ void *calloc(size_t number, size_t size) {
   return __libc_calloc(number, size);
 }
 
-// All of it: what is there already may have to move.
+// Count the full new size, because the existing contents may have to move.
 void *realloc(void *old, size_t size) {
   count(CALLER, size);
   return __libc_realloc(old, size);
@@ -66,7 +66,7 @@ int posix_memalign(void **result, size_t alignment, size_t size) {
   return 0;
 }
 
-/** The module is what the thread that loads it asked for, as it stands whenever it looks. */
+/** The module's export is a live view of the counts of the thread that loads it. */
 napi_value napi_register_module_v1(napi_env env, napi_value exports) {
   (void)exports;
   napi_value counts = NULL;

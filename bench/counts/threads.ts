@@ -4,19 +4,22 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { sleep } from '../scenario.js';
 
-/** Since a thread's start: turns of its event loop; bytes of its JavaScript heap; calls of the allocator by the product's native code, and their bytes. */
+/**
+ * Totals since a thread started: event loop iterations, bytes allocated on the JavaScript heap, and the allocator calls and
+ * bytes of Millrace's native code.
+ */
 export type ThreadCounts = Readonly<Record<'turns' | 'heap' | 'calls' | 'bytes', number>>;
 
-/** What a thread tells, and when. */
-type Told = ThreadCounts & { readonly time: number };
+/** A thread's counts and the time at which it reported them. */
+type ThreadReport = ThreadCounts & { readonly time: number };
 
-const betweenLooksMs = 20;
+const pollIntervalMs = 20;
 const secondsMax = 30;
 
-/** Compiled, this file lies in dist/bench/counts. */
+/** The compiled file is in dist/bench/counts. */
 const nativeMeterSource = fileURLToPath(new URL('../../../bench/counts/native-meter.c', import.meta.url));
 
-/** Nodes that are started from now on write there, twice a second, what their data threads have counted. */
+/** Makes nodes started after this call write their data threads' counts to `directory` twice per second. */
 export function meterThreads(directory: string): void {
   const native = join(directory, 'native-meter.node');
   execFileSync('cc', ['-O2', '-shared', '-fPIC', '-o', native, nativeMeterSource]);
@@ -27,20 +30,21 @@ export function meterThreads(directory: string): void {
   process.env['LD_PRELOAD'] = `${process.env['LD_PRELOAD'] ?? ''} ${native}`;
 }
 
-/** By all data threads of a node; resolves when each has told it after the call, however busy the machine is. */
-export async function countedBy(pid: number, directory: string): Promise<ThreadCounts> {
-  const begin = Date.now();
+/** Sums the counts of a node's data threads. Waits until each has reported after this call, however busy the machine is. */
+export async function readThreadCounts(pid: number, directory: string): Promise<ThreadCounts> {
+  const startTime = Date.now();
   for (;;) {
-    const told = toldBy(pid, directory);
-    if (told.length > 0 && told.every(({ time }) => time >= begin)) return sumOf(told);
-    if (Date.now() - begin > secondsMax * 1000) throw new Error(`the threads of ${pid} do not tell what they count`);
-    await sleep(betweenLooksMs);
+    const reports = readReports(pid, directory);
+    if (reports.length > 0 && reports.every(({ time }) => time >= startTime)) return sumOf(reports);
+    if (Date.now() - startTime > secondsMax * 1000)
+      throw new Error(`the threads of process ${pid} did not report their counts in time`);
+    await sleep(pollIntervalMs);
   }
 }
 
-function toldBy(pid: number, directory: string): readonly Told[] {
+function readReports(pid: number, directory: string): readonly ThreadReport[] {
   const files = readdirSync(directory).filter((name) => name.startsWith(`${pid}-`) && !name.endsWith('.new'));
-  return files.map((name) => JSON.parse(readFileSync(join(directory, name), 'utf8')) as Told);
+  return files.map((name) => JSON.parse(readFileSync(join(directory, name), 'utf8')) as ThreadReport);
 }
 
 function sumOf(threads: readonly ThreadCounts[]): ThreadCounts {

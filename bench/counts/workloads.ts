@@ -4,14 +4,14 @@ import { createTopic as createKafkaTopic } from '../kafka/topics.js';
 import { createTopic, type Durability, type MillraceNode } from '../node.js';
 import { BatchWriter, fetchApi, produce, sdk } from '../product.js';
 
-/** One thing after the other, each when the one before has its answer: how often something is done does not depend on how quickly. */
+/** A workload sends each request only after the previous response, so its counts do not depend on speed. */
 export interface Workload {
   readonly name: string;
-  /** Answers how many batches, and how many bytes of batches, went through the node. */
-  readonly run: (node: MillraceNode) => Promise<Done>;
+  /** Returns the number of batches and batch bytes that passed through the node. */
+  readonly run: (node: MillraceNode) => Promise<WorkDone>;
 }
 
-export interface Done {
+export interface WorkDone {
   readonly batches: number;
   readonly bytes: number;
 }
@@ -29,8 +29,8 @@ function produceByKafka(name: string, durability: Durability, records: number, b
       const batch = batchOf(records, recordSize);
       for (let index = 0; index < batches; index++) {
         const topicData = [{ name: topic, partitionData: [{ index: 0, records: batch }] }];
-        const { responses } = await client.ask(produce, 9, { acks: -1, timeoutMs, topicData });
-        if (responses[0]?.partitionResponses[0]?.errorCode !== 0) throw new Error(`${name}: a batch was refused`);
+        const { responses } = await client.request(produce, 9, { acks: -1, timeoutMs, topicData });
+        if (responses[0]?.partitionResponses[0]?.errorCode !== 0) throw new Error(`${name}: a batch was rejected`);
       }
       client.close();
       return { batches, bytes: batches * batch.length };
@@ -38,7 +38,7 @@ function produceByKafka(name: string, durability: Durability, records: number, b
   };
 }
 
-/** Reads what another workload wrote, an answer after the other. */
+/** Reads what another workload wrote, one fetch at a time. */
 function fetchByKafka(name: string, from: string, records: number): Workload {
   return {
     name,
@@ -50,7 +50,7 @@ function fetchByKafka(name: string, from: string, records: number): Workload {
         const partitions = [{ partition: 0, fetchOffset: batches * records, partitionMaxBytes: 1 << 20 }];
         const topics = [{ topic: from.replaceAll(' ', '-'), partitions }];
         const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 1 << 20, topics, forgottenTopicsData: [], rackId: '' };
-        const { responses } = await client.ask(fetchApi, 11, request);
+        const { responses } = await client.request(fetchApi, 11, request);
         const size = responses[0]?.partitions[0]?.records?.length ?? 0;
         if (size === 0) break;
         batches += size / batch.length;
@@ -62,7 +62,7 @@ function fetchByKafka(name: string, from: string, records: number): Workload {
   };
 }
 
-/** The same through the client package, a batch at a time: this way JavaScript has a part in each. */
+/** Fetches through the SDK, one batch per request, so that the node's JavaScript handles every batch. */
 function fetchByWebSocket(name: string, from: string, records: number, batches: number): Workload {
   return {
     name,
@@ -79,7 +79,7 @@ function fetchByWebSocket(name: string, from: string, records: number, batches: 
   };
 }
 
-/** Through the client package, a request for each batch. */
+/** Produces through the SDK, one batch per request. */
 function produceByWebSocket(name: string, durability: Durability, records: number, batches: number): Workload {
   return {
     name,
@@ -104,7 +104,7 @@ function produceByWebSocket(name: string, durability: Durability, records: numbe
   };
 }
 
-/** Through the client package, to a subscriber that gets each record before the next is sent. */
+/** Publishes through the SDK to a subscriber that receives each record before the next is sent. */
 function publishByWebSocket(name: string, count: number): Workload {
   return {
     name,
@@ -125,16 +125,16 @@ function publishByWebSocket(name: string, count: number): Workload {
   };
 }
 
-const full = 600;
+const recordsPerFullBatch = 600;
 
-const fullCount = 400;
+const fullBatchCount = 400;
 
-/** In this order: some read what the first wrote. */
+/** The order matters: some workloads read what the first one wrote. */
 export const workloads: readonly Workload[] = [
-  produceByKafka('produce full batches', 'fsync', full, fullCount),
+  produceByKafka('produce full batches', 'fsync', recordsPerFullBatch, fullBatchCount),
   produceByKafka('produce single records', 'replicated', 1, 2000),
-  fetchByKafka('fetch full batches', 'produce full batches', full),
-  fetchByWebSocket('fetch single batches', 'produce full batches', full, fullCount),
+  fetchByKafka('fetch full batches', 'produce full batches', recordsPerFullBatch),
+  fetchByWebSocket('fetch single batches', 'produce full batches', recordsPerFullBatch, fullBatchCount),
   publishByWebSocket('publish single records', 2000),
-  produceByWebSocket('produce full batches by WebSocket', 'replicated', full, fullCount),
+  produceByWebSocket('produce full batches by WebSocket', 'replicated', recordsPerFullBatch, fullBatchCount),
 ];

@@ -1,21 +1,21 @@
 import { type Markup, tag } from './markup.js';
 import { linear, tickText } from './scale.js';
 
-/** A bar of one piece, or of several that add up. */
+/** A bar with one segment or several stacked segments. */
 export interface Bar {
   readonly label: string;
-  readonly pieces: readonly Piece[];
-  /** Values of single laps, as marks on it. */
+  readonly pieces: readonly Segment[];
+  /** Values of individual runs, drawn as marks on the bar. */
   readonly laps?: readonly number[];
 }
 
-interface Piece {
+interface Segment {
   readonly value: number;
   readonly colour: string;
   readonly title: string;
 }
 
-/** Bars that belong together, under one name. */
+/** A named group of related bars. */
 export interface Group {
   readonly name: string;
   readonly bars: readonly Bar[];
@@ -52,15 +52,15 @@ function totalOf({ pieces }: Bar): number {
 }
 
 function barAt(bar: Bar, top: number, at: (value: number) => number): readonly Markup[] {
-  let begin = 0;
+  let offset = 0;
   const pieces = bar.pieces.map(({ value, colour, title }) => {
-    const x = at(begin);
-    begin += value;
-    const place = { x, y: top, width: Math.max(at(begin) - x, 0), height: barHeight };
-    return tag('rect', { class: `fill ${colour}`, ...place }, tag('title', {}, title));
+    const x = at(offset);
+    offset += value;
+    const bounds = { x, y: top, width: Math.max(at(offset) - x, 0), height: barHeight };
+    return tag('rect', { class: `fill ${colour}`, ...bounds }, tag('title', {}, title));
   });
-  const marks = (bar.laps ?? []).map((lap) =>
-    tag('line', { class: 'lap', x1: at(lap), x2: at(lap), y1: top + 3, y2: top + barHeight - 3 }),
+  const marks = (bar.laps ?? []).map((run) =>
+    tag('line', { class: 'lap', x1: at(run), x2: at(run), y1: top + 3, y2: top + barHeight - 3 }),
   );
   const total = totalOf(bar);
   const end = Math.max(total, ...(bar.laps ?? []));

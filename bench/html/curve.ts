@@ -1,38 +1,38 @@
-import { type Result, short } from '../results.js';
-import { sideNames, sideOf } from '../sides.js';
+import { formatNumber, type Result } from '../results.js';
+import { variantNames, variantOf } from '../variants.js';
 import { area, type Line, lineChart, type Point } from './lines.js';
 import type { Markup } from './markup.js';
 import { linear, logarithmic } from './scale.js';
 
-/** A figure as a point of a curve. */
-export interface Step {
+/** A measurement as a point on a scaling curve. */
+export interface CurvePoint {
   readonly count: number;
   readonly figure: Result;
 }
 
-/** What is drawn of a side. */
-export type Value = (numbers: Result['numbers'], side: string) => number | undefined;
+/** Selects the value to plot for a variant. */
+export type Value = (numbers: Result['numbers'], variant: string) => number | undefined;
 
-/** A line for each side that has two points; no drawing without one. */
+/** Draws a line for each variant that has at least two points. Returns no chart if there is no such line. */
 export function curveOf(
-  steps: readonly Step[],
+  curvePoints: readonly CurvePoint[],
   value: Value,
   units: { readonly x: string; readonly y: string },
 ): readonly Markup[] {
-  const sorted = steps.toSorted((a, b) => a.count - b.count);
-  const lines = sideNames.flatMap((side): readonly Line[] => {
+  const sorted = curvePoints.toSorted((a, b) => a.count - b.count);
+  const lines = variantNames.flatMap((variant): readonly Line[] => {
     const points = sorted.flatMap(({ count, figure }): readonly Point[] => {
-      const height = value(figure.numbers, side);
+      const height = value(figure.numbers, variant);
       return height === undefined ? [] : [[count, height]];
     });
-    const { label, colour } = sideOf(side);
-    const values = points.map(([count, height]) => `${count}: ${short(height)}`).join(', ');
+    const { label, colour } = variantOf(variant);
+    const values = points.map(([count, height]) => `${count}: ${formatNumber(height)}`).join(', ');
     return points.length < 2 ? [] : [{ colour, title: `${label}: ${values}`, pieces: [points], hasDots: true }];
   });
-  return lines.length === 0 ? [] : [drawn(lines, units)];
+  return lines.length === 0 ? [] : [drawChart(lines, units)];
 }
 
-function drawn(lines: readonly Line[], units: { readonly x: string; readonly y: string }): Markup {
+function drawChart(lines: readonly Line[], units: { readonly x: string; readonly y: string }): Markup {
   const points = lines.flatMap(({ pieces }) => pieces.flat());
   const counts = points.map(([count]) => count);
   const x = logarithmic(Math.min(...counts), Math.max(...counts), area.x);

@@ -1,28 +1,28 @@
-import type { Distribution, Moment } from '../distribution.js';
+import type { Distribution, TimeSeriesPoint } from '../distribution.js';
 import type { Result } from '../results.js';
-import { bySide, sideOf } from '../sides.js';
+import { compareVariants, variantOf } from '../variants.js';
 import { area, type Line, lineChart, type Point } from './lines.js';
 import type { Markup } from './markup.js';
 import { caseOf, type Plot } from './plot.js';
 import { linear, logarithmic } from './scale.js';
 
-type Side = readonly [name: string, distribution: Distribution];
+type VariantLatencies = readonly [name: string, distribution: Distribution];
 
-/** Two drawings a figure: how latencies lay, and how p50 and p99 went from lap to lap. */
+/** Draws two charts per measurement: the latency histogram, and p50 and p99 over time across the runs. */
 export function latencyPlots(figures: readonly Result[]): readonly Plot[] {
-  return figures.flatMap((figure) => {
-    const sides = Object.entries(figure.latencies).filter(([, { histogram }]) => histogram.length > 0);
-    if (sides.length === 0) return [];
-    const sorted = sides.toSorted(([a], [b]) => bySide(a, b));
-    return [{ title: `${figure.scenario}, ${caseOf(figure)}`, drawings: [histogramOf(sorted), courseOf(sorted)] }];
+  return figures.flatMap((measurement) => {
+    const variants = Object.entries(measurement.latencies).filter(([, { histogram }]) => histogram.length > 0);
+    if (variants.length === 0) return [];
+    const sorted = variants.toSorted(([a], [b]) => compareVariants(a, b));
+    return [{ title: `${measurement.scenario}, ${caseOf(measurement)}`, drawings: [histogramOf(sorted), timeSeriesOf(sorted)] }];
   });
 }
 
-/** What is quicker than a clock can tell is drawn here. */
+/** Latencies below the clock resolution are drawn at this value. */
 const msMin = 0.001;
 
-function histogramOf(sides: readonly Side[]): Markup {
-  const shares = sides.map(([name, { histogram }]) => {
+function histogramOf(variants: readonly VariantLatencies[]): Markup {
+  const shares = variants.map(([name, { histogram }]) => {
     const all = histogram.reduce((sum, [, count]) => sum + count, 0);
     return { name, points: histogram.map(([ms, count]): Point => [Math.max(ms, msMin), (count / all) * 100]) };
   });
@@ -30,17 +30,17 @@ function histogramOf(sides: readonly Side[]): Markup {
   const x = logarithmic(Math.min(...all.map(([ms]) => ms)), Math.max(...all.map(([ms]) => ms)), area.x);
   const y = linear(Math.max(...all.map(([, share]) => share)), area.y);
   const lines = shares.map(({ name, points }): Line => ({ ...styleOf(name), pieces: [points] }));
-  return lineChart(lines, { x, y, xUnit: 'ms', yUnit: '% of all' });
+  return lineChart(lines, { x, y, xUnit: 'ms', yUnit: '% of samples' });
 }
 
-function courseOf(sides: readonly Side[]): Markup {
-  const courses = sides.map(([name, { courses }]) => ({ name, laps: oneBehindTheOther(courses) }));
-  const moments = courses.flatMap(({ laps }) => laps.flat());
-  const values = moments.flatMap(([, p50, p99]) => [p50, p99]).map((ms) => Math.max(ms, msMin));
-  const x = linear(Math.max(...moments.map(([second]) => second)), area.x);
+function timeSeriesOf(variants: readonly VariantLatencies[]): Markup {
+  const courses = variants.map(([name, { courses }]) => ({ name, laps: concatenateRuns(courses) }));
+  const samples = courses.flatMap(({ laps }) => laps.flat());
+  const values = samples.flatMap(([, p50, p99]) => [p50, p99]).map((ms) => Math.max(ms, msMin));
+  const x = linear(Math.max(...samples.map(([second]) => second)), area.x);
   const y = logarithmic(Math.min(...values), Math.max(...values), area.y);
-  const lineOf = (laps: readonly (readonly Moment[])[], place: 1 | 2) =>
-    laps.map((lap) => lap.map((moment): Point => [moment[0], Math.max(moment[place], msMin)]));
+  const lineOf = (laps: readonly (readonly TimeSeriesPoint[])[], column: 1 | 2) =>
+    laps.map((run) => run.map((sample): Point => [sample[0], Math.max(sample[column], msMin)]));
   const lines = courses.flatMap(({ name, laps }): readonly Line[] => {
     const { colour, title } = styleOf(name);
     return [
@@ -48,22 +48,22 @@ function courseOf(sides: readonly Side[]): Markup {
       { colour, title: `${title}, p99`, pieces: lineOf(laps, 2), isDashed: true },
     ];
   });
-  return lineChart(lines, { x, y, xUnit: 's, lap by lap', yUnit: 'ms: p50, and p99 dashed' });
+  return lineChart(lines, { x, y, xUnit: 's, runs in sequence', yUnit: 'ms: p50 solid, p99 dashed' });
 }
 
-const betweenLapsSeconds = 0.5;
+const runGapSeconds = 0.5;
 
-/** Each lap begins at zero. */
-function oneBehindTheOther(laps: readonly (readonly Moment[])[]): readonly (readonly Moment[])[] {
-  let begin = 0;
-  return laps.map((lap) => {
-    const moved = lap.map(([second, ...rest]): Moment => [begin + second, ...rest]);
-    begin += (lap.at(-1)?.[0] ?? 0) + betweenLapsSeconds;
+/** Places the runs one after another on the time axis. Each run's own times start at zero. */
+function concatenateRuns(laps: readonly (readonly TimeSeriesPoint[])[]): readonly (readonly TimeSeriesPoint[])[] {
+  let offset = 0;
+  return laps.map((run) => {
+    const moved = run.map(([second, ...rest]): TimeSeriesPoint => [offset + second, ...rest]);
+    offset += (run.at(-1)?.[0] ?? 0) + runGapSeconds;
     return moved;
   });
 }
 
 function styleOf(name: string): { readonly colour: string; readonly title: string } {
-  const { colour, label } = sideOf(name);
+  const { colour, label } = variantOf(name);
   return { colour, title: label };
 }

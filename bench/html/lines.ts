@@ -7,7 +7,7 @@ export interface Line {
   readonly colour: string;
   readonly title: string;
   readonly isDashed?: boolean;
-  /** Pieces that are not joined. */
+  /** Disconnected segments of the line. */
   readonly pieces: readonly (readonly Point[])[];
   readonly hasDots?: boolean;
 }
@@ -20,7 +20,7 @@ export interface Axes {
 }
 
 const [width, height] = [460, 230];
-/** Where lines may lie: the scales map to it. */
+/** The plot area, to which the scales map. */
 export const area = { x: [44, width - 14], y: [height - 34, 20] } as const;
 
 export function lineChart(lines: readonly Line[], { x, y, xUnit, yUnit }: Axes): Markup {
@@ -39,13 +39,13 @@ export function lineChart(lines: readonly Line[], { x, y, xUnit, yUnit }: Axes):
     tag('text', { class: 'tick', x: 0, y: top - 8 }, yUnit),
     tag('text', { class: 'tick', x: right, y: height - 4, 'text-anchor': 'end' }, xUnit),
   ];
-  const drawn = lines.map((line) => drawnLine(line, x.at, y.at));
+  const drawn = lines.map((line) => drawLine(line, x.at, y.at));
   return tag('svg', { viewBox: `0 0 ${width} ${height}`, role: 'img', 'aria-label': `${yUnit} by ${xUnit}` }, grid, units, drawn);
 }
 
-function drawnLine({ colour, title, isDashed = false, pieces, hasDots = false }: Line, x: Scale['at'], y: Scale['at']): Markup {
-  const placeOf = ([a, b]: Point) => `${x(a).toFixed(1)} ${y(b).toFixed(1)}`;
-  const path = pieces.map((points) => `M${points.map(placeOf).join('L')}`).join('');
+function drawLine({ colour, title, isDashed = false, pieces, hasDots = false }: Line, x: Scale['at'], y: Scale['at']): Markup {
+  const coordinatesOf = ([a, b]: Point) => `${x(a).toFixed(1)} ${y(b).toFixed(1)}`;
+  const path = pieces.map((points) => `M${points.map(coordinatesOf).join('L')}`).join('');
   const dots = hasDots ? pieces.flat().map(([a, b]) => tag('circle', { class: `dot ${colour}`, cx: x(a), cy: y(b), r: 3 })) : [];
   const stroke = tag('path', { class: `stroke ${colour}${isDashed ? ' dashed' : ''}`, d: path });
   return tag('g', {}, tag('title', {}, title), stroke, dots);

@@ -2,26 +2,29 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { Results } from '../results.js';
-import { checkBy } from '../results-file.js';
+import { createValidator } from '../results-file.js';
 import { tag, textOf } from './markup.js';
 import { pageOf } from './page.js';
 
 const bench = join(import.meta.dirname, '..');
-/** Real runs: --quick --spinners off, of many-partitions, append-latency, end-to-end and kafka-produce, and of fan-out later. */
+/**
+ * Real results from `--quick --spinners off` for many-partitions, append-latency, end-to-end and kafka-produce, with
+ * fan-out added later.
+ */
 const results = JSON.parse(readFileSync(join(bench, 'golden/quick.json'), 'utf8')) as Results;
 
-test('a real run follows the schema', () => {
-  expect(checkBy(join(bench, 'results.schema.json'))(results)).toBeUndefined();
+test('real results match the schema', () => {
+  expect(createValidator(join(bench, 'results.schema.json'))(results)).toBeUndefined();
 });
 
-test('the page has every plot, and fetches and runs nothing', () => {
+test('the report contains every plot and no scripts or external resources', () => {
   const page = pageOf(results);
   for (const id of ['figures', 'throughput', 'cpu', 'latency', 'growth']) expect(page).toContain(`<h2 id="${id}">`);
   expect(page).not.toMatch(/<script|<link|<img|@import|url\(|https?:/);
   expect(page).not.toMatch(/NaN|undefined|Infinity/);
 });
 
-test('the shapes of what producers send are points of curves, and what was counted of servers is bars', () => {
+test('plots workload shapes as curves and server counters as bars', () => {
   const [figure = expect.fail()] = results.figures;
   const shaped = (name: string, rate: number) => ({
     ...figure,
@@ -47,9 +50,9 @@ test('the shapes of what producers send are points of curves, and what was count
   expect(page).toContain('<td>Millrace, a GB</td>');
 });
 
-test('what grows is drawn once for each thing that it grows with', () => {
+test('draws one scaling curve per varied quantity', () => {
   const [figure = expect.fail()] = results.figures;
-  const beside = (name: string, us: number) => ({
+  const idleCase = (name: string, us: number) => ({
     ...figure,
     scenario: 'beside-idle',
     case: name,
@@ -59,13 +62,18 @@ test('what grows is drawn once for each thing that it grows with', () => {
     numbers: { ours_cpu_us: us, without_cpu_us: 30 },
     latencies: {},
   });
-  const figures = [beside('10000 groups', 33), beside('1 groups', 30), beside('1 segments', 31), beside('100 segments', 32)];
+  const figures = [
+    idleCase('10000 groups', 33),
+    idleCase('1 groups', 30),
+    idleCase('1 segments', 31),
+    idleCase('100 segments', 32),
+  ];
   const page = pageOf({ ...results, figures });
   expect(page.match(/<h3>beside-idle[^<]*/g)).toEqual(['<h3>beside-idle groups', '<h3>beside-idle segments']);
   expect(page).toContain('Millrace: 1: 30.0, 10000: 33.0');
 });
 
-test('what came from a file is text, never markup', () => {
+test('escapes text that comes from the results file', () => {
   expect(textOf(tag('b', { title: '"<i>"' }, '<script>&'))).toBe('<b title="&quot;&lt;i&gt;&quot;">&lt;script&gt;&amp;</b>');
   const [figure] = results.figures;
   const hostile = { ...results, figures: figure === undefined ? [] : [{ ...figure, scenario: '<script>' }] };

@@ -1,7 +1,7 @@
 import type { Result } from '../results.js';
 import type { Markup } from './markup.js';
 
-/** Drawings under one title. */
+/** One or more charts under a common title. */
 export interface Plot {
   readonly title: string;
   readonly drawings: readonly Markup[];

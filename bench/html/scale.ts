@@ -1,4 +1,4 @@
-/** From values to places, and the values that are worth a line. */
+/** Maps values to coordinates, and lists the values that get a grid line. */
 export interface Scale {
   readonly at: (value: number) => number;
   readonly ticks: readonly number[];
@@ -6,7 +6,7 @@ export interface Scale {
 
 type Range = readonly [from: number, to: number];
 
-/** From zero on: a length that stands for a value has to begin there. */
+/** A linear scale. It starts at zero, so that lengths are proportional to values. */
 export function linear(max: number, [from, to]: Range, ticksMax = 5): Scale {
   const step = niceStep(max / ticksMax);
   const end = max > 0 ? max : 1;
@@ -17,15 +17,15 @@ export function linear(max: number, [from, to]: Range, ticksMax = 5): Scale {
   };
 }
 
-function niceStep(least: number): number {
-  if (!(least > 0)) return 1;
-  const power = 10 ** Math.floor(Math.log10(least));
-  return ([1, 2, 5].find((factor) => factor * power >= least) ?? 10) * power;
+function niceStep(minStep: number): number {
+  if (!(minStep > 0)) return 1;
+  const power = 10 ** Math.floor(Math.log10(minStep));
+  return ([1, 2, 5].find((factor) => factor * power >= minStep) ?? 10) * power;
 }
 
 const decadesOfFewTicks = 3;
 
-/** By powers of ten, and between them where there are few. Values have to be above zero. */
+/** A logarithmic scale with ticks at powers of ten, and between them if there are few. Values must be positive. */
 export function logarithmic(min: number, max: number, [from, to]: Range): Scale {
   const [low, high] = [Math.log10(min), Math.log10(max > min ? max : min * 10)];
   const factors = high - low > decadesOfFewTicks ? [1] : [1, 2, 5];
@@ -37,7 +37,7 @@ export function logarithmic(min: number, max: number, [from, to]: Range): Scale 
   };
 }
 
-/** As it stands beside a line: 0.1, 20, 1500, 12k, 1M. */
+/** Formats a tick label: 0.1, 20, 1500, 12k, 1M. */
 export function tickText(value: number): string {
   if (value >= 1_000_000) return `${Number((value / 1e6).toPrecision(3))}M`;
   return value >= 10_000 ? `${Number((value / 1000).toPrecision(3))}k` : String(Number(value.toPrecision(3)));

@@ -1,4 +1,7 @@
-/** Colours stand for who is measured; verdicts have words besides, and lines their own names. */
+/**
+ * The report's stylesheet. Colours identify variants but are never the only cue: verdicts are also spelled out and lines
+ * have titles.
+ */
 export const style = `
 :root { color-scheme: light dark; --back: #fcfcfb; --ink: #1d2329; --soft: #5d6771; --rule: #dfe3e6; --panel: #f3f5f6;
   --ours: #1f6fc4; --unsynced: #7db3e6; --bare: #8b939b; --kafka: #d2691e; --nats: #2f8f5b; --jetstream: #8a5bbf;

@@ -3,7 +3,10 @@ import java.io.InputStreamReader;
 import java.lang.reflect.Method;
 import java.nio.charset.StandardCharsets;
 
-/** Runs a program once for each line that comes, whose words are its arguments, and says a given word behind each run: see java.ts. */
+/**
+ * Runs a program's main method once per input line, with the line's tab-separated fields as arguments, and prints a given
+ * marker after each run. See java.ts.
+ */
 public final class RunAgain {
   public static void main(String[] given) throws Exception {
     Method program = Class.forName(given[0]).getMethod("main", String[].class);

@@ -3,30 +3,30 @@ import type { Api } from '../../ts/wire/kafka/api.js';
 import type { Decoded, Encodable, Fields } from '../../ts/wire/kafka/field.js';
 import { encodeRequest, Reader, responseHeaderVersion } from '../product.js';
 
-const answerSecondsMax = 60;
+const responseSecondsMax = 60;
 const prefixSize = 4;
 
-interface Waiting {
-  readonly take: (frame: Uint8Array) => void;
+interface PendingRequest {
+  readonly onResponse: (frame: Uint8Array) => void;
   readonly fail: () => void;
 }
 
-/** One connection to any broker that speaks Kafka's protocol; answers come in the order of the requests. */
+/** A minimal client connection to any Kafka-compatible broker. Responses arrive in request order. */
 export class KafkaConnection {
   readonly #socket: Socket;
-  readonly #waiting: Waiting[] = [];
+  readonly #pending: PendingRequest[] = [];
   #chunks: Buffer[] = [];
   #size = 0;
   #correlationId = 0;
 
   private constructor(socket: Socket) {
     this.#socket = socket.on('data', (chunk: Buffer) => this.#onChunk(chunk));
-    // One that nothing is asked of may rest for as long as the laps of others take.
-    socket.setTimeout(answerSecondsMax * 1000).on('timeout', () => {
-      if (this.#waiting.length > 0) socket.destroy();
+    // Time out only if a request is pending: a connection may be idle for as long as the runs of other variants take.
+    socket.setTimeout(responseSecondsMax * 1000).on('timeout', () => {
+      if (this.#pending.length > 0) socket.destroy();
     });
     socket.on('close', () => {
-      for (const { fail } of this.#waiting.splice(0)) fail();
+      for (const { fail } of this.#pending.splice(0)) fail();
     });
   }
 
@@ -34,22 +34,22 @@ export class KafkaConnection {
     const [host = '', port] = address.split(':');
     const socket = connect({ host, port: Number(port), noDelay: true });
     await new Promise<void>((resolve, reject) => socket.once('connect', resolve).once('error', reject));
-    // Its end tells of what happens to it from here on.
+    // From here on, errors are reported through the close event.
     socket.on('error', () => undefined);
     return new KafkaConnection(socket);
   }
 
-  async ask<Request extends Fields, Response extends Fields>(
+  async request<Request extends Fields, Response extends Fields>(
     api: Api<number, Request, Response>,
     version: number,
     value: Encodable<Request>,
   ): Promise<Decoded<Response>> {
-    if (this.#socket.destroyed) throw new Error(`${api.name} cannot be asked: the connection has ended`);
+    if (this.#socket.destroyed) throw new Error(`cannot send ${api.name}: the connection is closed`);
     this.#correlationId += 1;
-    const request = encodeRequest(api, version, { correlationId: this.#correlationId, clientId: 'bench' }, value);
-    const frame = await new Promise<Uint8Array>((take, reject) => {
-      this.#waiting.push({ take, fail: () => reject(new Error(`no answer to ${api.name}: the connection has ended`)) });
-      this.#socket.write(request.bytes);
+    const encoded = encodeRequest(api, version, { correlationId: this.#correlationId, clientId: 'bench' }, value);
+    const frame = await new Promise<Uint8Array>((onResponse, reject) => {
+      this.#pending.push({ onResponse, fail: () => reject(new Error(`no response to ${api.name}: the connection was closed`)) });
+      this.#socket.write(encoded.bytes);
     });
     const reader = new Reader(frame);
     reader.int32();
@@ -65,18 +65,18 @@ export class KafkaConnection {
     this.#chunks.push(chunk);
     this.#size += chunk.length;
     for (let size = this.#nextSize(); size !== undefined && this.#size >= prefixSize + size; size = this.#nextSize())
-      this.#waiting.shift()?.take(this.#take(prefixSize + size).subarray(prefixSize));
+      this.#pending.shift()?.onResponse(this.#consume(prefixSize + size).subarray(prefixSize));
   }
 
   #nextSize(): number | undefined {
     if (this.#size < prefixSize) return undefined;
-    // Nearly always the first has it.
+    // The first chunk almost always contains the whole size prefix.
     if ((this.#chunks[0] as Buffer).length < prefixSize) this.#chunks = [Buffer.concat(this.#chunks)];
     return (this.#chunks[0] as Buffer).readInt32BE(0);
   }
 
-  /** So many bytes, which are there: joined once, however many chunks they came in. */
-  #take(size: number): Uint8Array {
+  /** Removes and returns `size` buffered bytes, concatenating the chunks at most once. */
+  #consume(size: number): Uint8Array {
     const all = this.#chunks.length === 1 ? (this.#chunks[0] as Buffer) : Buffer.concat(this.#chunks);
     this.#chunks = all.length > size ? [all.subarray(size)] : [];
     this.#size -= size;

@@ -1,34 +1,34 @@
-import { type CopyPlace, copiedAt, type MillraceNode, metricOf } from '../node.js';
+import { type CopySite, copiedAt, type MillraceNode, metricOf } from '../node.js';
 import { sleep } from '../scenario.js';
 
-// What our node did of its own for the bytes that went through its Kafka door: counted, not timed.
+// Counters (not timings) of the work that a Millrace node did for the bytes passing through its Kafka listener.
 
-export interface Work {
+export interface WorkCounters {
   readonly received: number;
   readonly sent: number;
-  readonly copied: Readonly<Record<CopyPlace, number>>;
-  /** Calls from JavaScript into its sockets, and into its log. */
+  readonly copied: Readonly<Record<CopySite, number>>;
+  /** Calls from JavaScript into the native socket layer and into the native log. */
   readonly socketCrossings: number;
   readonly logCrossings: number;
-  /** Into native code, for nothing but a copy. */
+  /** Calls into native code that only copy bytes. */
   readonly copyCrossings: number;
-  /** Out of the event loop's native code into JavaScript. */
+  /** Wake-ups of JavaScript by the native event loop. */
   readonly wakes: number;
-  /** Out of files, into memory that is sent from. */
+  /** Bytes copied from files into send buffers. */
   readonly readCopied: number;
-  /** Into memory that a device can read, where the kernel would have copied into the page cache. */
+  /** Bytes copied into bounce buffers for direct I/O, replacing the kernel's copy into the page cache. */
   readonly staged: number;
 }
 
-const places = ['kafka-receive', 'waiting', 'shard', 'frame', 'library', 'kafka-send'] as const;
-/** Its threads tell what they have counted every five seconds. */
-const tellMs = 6000;
+const sites = ['kafka-receive', 'waiting', 'shard', 'frame', 'library', 'kafka-send'] as const;
+/** The node's threads publish their counters every five seconds. */
+const metricsDelayMs = 6000;
 
-/** Since its start. */
-export async function workOf(node: MillraceNode): Promise<Work> {
-  await sleep(tellMs);
+/** Returns the totals since the node started. */
+export async function readWorkCounters(node: MillraceNode): Promise<WorkCounters> {
+  await sleep(metricsDelayMs);
   const copied = { 'kafka-receive': 0, waiting: 0, shard: 0, frame: 0, library: 0, 'kafka-send': 0 };
-  for (const place of places) copied[place] = await copiedAt(node, place);
+  for (const site of sites) copied[site] = await copiedAt(node, site);
   return {
     copied,
     received: await metricOf(node, 'millrace_gateway_kafka_received_bytes_total'),
@@ -42,7 +42,7 @@ export async function workOf(node: MillraceNode): Promise<Work> {
   };
 }
 
-export function producedNumbers(work: Work) {
+export function producedNumbers(work: WorkCounters) {
   const { received, copied, staged } = work;
   return {
     copies_per_byte: (copied['kafka-receive'] + copied.waiting + copied.shard) / received,
@@ -52,7 +52,7 @@ export function producedNumbers(work: Work) {
   };
 }
 
-type Crossings = Pick<Work, 'socketCrossings' | 'logCrossings' | 'copyCrossings' | 'wakes'>;
+type Crossings = Pick<WorkCounters, 'socketCrossings' | 'logCrossings' | 'copyCrossings' | 'wakes'>;
 
 function crossingsPer(megabytes: number, { socketCrossings, logCrossings, copyCrossings, wakes }: Crossings) {
   return {
@@ -63,9 +63,9 @@ function crossingsPer(megabytes: number, { socketCrossings, logCrossings, copyCr
   };
 }
 
-export function fetchedNumbers(before: Work, after: Work) {
+export function fetchedNumbers(before: WorkCounters, after: WorkCounters) {
   const sent = after.sent - before.sent;
-  const copied = places.reduce((sum, place) => sum + after.copied[place] - before.copied[place], 0);
+  const copied = sites.reduce((sum, site) => sum + after.copied[site] - before.copied[site], 0);
   return {
     copies_per_byte: (copied + after.readCopied - before.readCopied) / sent,
     ...crossingsPer(sent / 1e6, {

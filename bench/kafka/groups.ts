@@ -2,23 +2,26 @@ import { findCoordinator, joinGroup, offsetCommit, syncGroup } from '../product.
 import { sleep } from '../scenario.js';
 import { KafkaConnection } from './connection.js';
 
-/** Versions that both brokers speak, without an answer that asks to come again with an id. */
+/** Versions that both brokers support. JoinGroup v3 predates the MEMBER_ID_REQUIRED round trip. */
 const versions = { find: 3, join: 3, sync: 3, commit: 7 } as const;
-/** Nobody sends heartbeats: no case takes as long. */
+/** No heartbeats are sent, so the timeout is longer than any case. */
 const sessionTimeoutMs = 900_000;
 const protocolType = 'consumer';
-/** Loading, not available, not the coordinator: the first group makes the broker create the topic that all of them live in. */
-const notYet = new Set([14, 15, 16]);
+/**
+ * COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE and NOT_COORDINATOR. They occur while the broker creates the
+ * offsets topic for the first group.
+ */
+const retriableErrors = new Set([14, 15, 16]);
 const readySecondsMax = 30;
 
-/** A consumer alone in its group. */
+/** The only member of its consumer group. */
 interface Member {
   readonly groupId: string;
   readonly generationId: number;
   readonly memberId: string;
 }
 
-/** Groups of one member each, which share a few connections, as many consumers of one process would. */
+/** Single-member consumer groups that share a few connections, like many consumers in one process. */
 export class Groups {
   readonly #connections: readonly KafkaConnection[];
   readonly #topic: string;
@@ -34,21 +37,21 @@ export class Groups {
     return new Groups(await Promise.all(Array.from({ length: connections }, () => KafkaConnection.open(address))), topic);
   }
 
-  /** Resolves when all are stable; commits are theirs from then on. */
+  /** Joins the groups and resolves when all are stable. Later commits use these groups. */
   async join(names: readonly string[]): Promise<void> {
     this.#members = await this.#onEach(async (connection, index) => {
       const members: Member[] = [];
-      const own = names.filter((_, place) => place % this.#connections.length === index);
-      for (const name of own) members.push(await joined(connection, name));
+      const own = names.filter((_, position) => position % this.#connections.length === index);
+      for (const name of own) members.push(await joinAndSync(connection, name));
       return members;
     });
   }
 
-  /** Commits so many offsets, the groups in turn, on each connection one after the other. */
+  /** Sends `count` offset commits, round-robin over the groups and sequentially on each connection. */
   async commit(count: number): Promise<void> {
     this.#offset += 1;
     const committedOffset = this.#offset;
-    // With fewer groups than connections some have none.
+    // With fewer groups than connections, some connections are unused.
     const busy = this.#members.filter((members) => members.length > 0).length;
     await this.#onEach(async (connection, index) => {
       const members = this.#members[index] ?? [];
@@ -56,9 +59,9 @@ export class Groups {
       for (let done = 0; members.length > 0 && done < count / busy; done++) {
         const { groupId, generationId, memberId } = members[done % members.length] as Member;
         const request = { groupId, generationIdOrMemberEpoch: generationId, memberId, topics };
-        const answer = await connection.ask(offsetCommit, versions.commit, request);
-        const errorCode = answer.topics[0]?.partitions[0]?.errorCode;
-        if (errorCode !== 0) throw new Error(`a commit is refused: ${errorCode}`);
+        const response = await connection.request(offsetCommit, versions.commit, request);
+        const errorCode = response.topics[0]?.partitions[0]?.errorCode;
+        if (errorCode !== 0) throw new Error(`an offset commit was rejected with error code ${errorCode}`);
       }
     });
   }
@@ -72,22 +75,24 @@ export class Groups {
   }
 }
 
-async function joined(connection: KafkaConnection, groupId: string): Promise<Member> {
-  await onceReady(() => connection.ask(findCoordinator, versions.find, { key: groupId, keyType: 0 }));
+async function joinAndSync(connection: KafkaConnection, groupId: string): Promise<Member> {
+  await retryUntilReady(() => connection.request(findCoordinator, versions.find, { key: groupId, keyType: 0 }));
   const protocols = [{ name: 'range', metadata: new Uint8Array() }];
   const joining = { groupId, sessionTimeoutMs, rebalanceTimeoutMs: sessionTimeoutMs, memberId: '', protocolType, protocols };
-  const { generationId, memberId } = await onceReady(() => connection.ask(joinGroup, versions.join, joining));
+  const { generationId, memberId } = await retryUntilReady(() => connection.request(joinGroup, versions.join, joining));
   const member = { groupId, generationId, memberId };
   const assignments = [{ memberId, assignment: new Uint8Array() }];
-  await onceReady(() => connection.ask(syncGroup, versions.sync, { ...member, assignments }));
+  await retryUntilReady(() => connection.request(syncGroup, versions.sync, { ...member, assignments }));
   return member;
 }
 
-async function onceReady<Answer extends { readonly errorCode: number }>(ask: () => Promise<Answer>): Promise<Answer> {
-  for (const begin = performance.now(); ; await sleep(20)) {
-    const answer = await ask();
-    if (answer.errorCode === 0) return answer;
-    if (!notYet.has(answer.errorCode) || performance.now() - begin > readySecondsMax * 1000)
-      throw new Error(`a group is refused: ${answer.errorCode}`);
+async function retryUntilReady<Response extends { readonly errorCode: number }>(
+  send: () => Promise<Response>,
+): Promise<Response> {
+  for (const startTime = performance.now(); ; await sleep(20)) {
+    const response = await send();
+    if (response.errorCode === 0) return response;
+    if (!retriableErrors.has(response.errorCode) || performance.now() - startTime > readySecondsMax * 1000)
+      throw new Error(`a group request was rejected with error code ${response.errorCode}`);
   }
 }

@@ -3,100 +3,100 @@ import { fileURLToPath } from 'node:url';
 import { killAtExit } from '../child-server.js';
 import { cpuSecondsOf, threadTimesOf } from '../processes.js';
 
-/** What a program of Kafka's said, and what it took. */
+/** The output and resource usage of one run of a Kafka tool. */
 export interface ToolRun {
   readonly lines: readonly string[];
-  /** Of the whole process. */
+  /** CPU time of the whole process. */
   readonly cpuSeconds: number;
   readonly wallSeconds: number;
-  /** Of a core, by the thread that works most: at 1 the client cannot do more. */
+  /** CPU share of one core used by the busiest thread. At 1 the client is saturated. */
   readonly busiestThreadShare: number;
 }
 
 const watchIntervalMs = 200;
 const startSecondsMax = 60;
-const saidSizeMax = 1 << 20;
-/** They compile and collect; the program does not wait for them. */
-const ofTheMachine = /^(C1|C2|G1|GC|VM) /;
+const outputSizeMax = 1 << 20;
+/** JIT compiler and garbage collector threads. The program does not wait for them. */
+const jvmInternalThreads = /^(C1|C2|G1|GC|VM) /;
 
-/** What Kafka's start scripts give to its broker and to its tools alike. */
-export const virtualMachine = [
+/** The JVM flags that Kafka's start scripts pass to both the broker and the tools. */
+export const jvmFlags = [
   ...['-server', '-XX:+UseG1GC', '-XX:MaxGCPauseMillis=20', '-XX:InitiatingHeapOccupancyPercent=35'],
   '-XX:+ExplicitGCInvokesConcurrent',
 ] as const;
 
-// Compiled, this file lies in dist/bench/kafka.
+// The compiled file is in dist/bench/kafka.
 const runAgain = fileURLToPath(new URL('../../../bench/kafka/RunAgain.java', import.meta.url));
-const runIsOver = 'millrace-bench: ready for a run';
+const runEndMarker = 'millrace-bench: ready for a run';
 
-/** Runs one of Kafka's own programs in a virtual machine of its own. */
+/** Runs one of Kafka's tools in a fresh JVM. */
 export function runJava(jars: string, program: string, args: readonly string[], secondsMax: number): Promise<ToolRun> {
   const java = new Java(jars, [program, ...args]);
   return java.watchUntil(() => java.exitCode === 0, secondsMax);
 }
 
 /**
- * One of Kafka's own programs that runs again and again in the same virtual machine. A new one compiles for ten seconds and more, and sends a
- * third of what it will meanwhile: what a broker takes for that is not what it takes behind a warm-up.
+ * A Kafka tool that runs repeatedly in one JVM. A fresh JVM spends ten seconds or more on JIT compilation and meanwhile
+ * sends at a third of its final rate, which changes the broker's cost compared with a warm client.
  */
-export class LastingTool {
+export class PersistentTool {
   readonly #java: Java;
 
   private constructor(java: Java) {
     this.#java = java;
   }
 
-  static async start(jars: string, program: string): Promise<LastingTool> {
-    const tool = new LastingTool(new Java(jars, [runAgain, program, runIsOver]));
+  static async start(jars: string, program: string): Promise<PersistentTool> {
+    const tool = new PersistentTool(new Java(jars, [runAgain, program, runEndMarker]));
     await tool.#watch(startSecondsMax);
     return tool;
   }
 
-  /** One at a time. */
+  /** Runs the tool once. Calls must not overlap. */
   run(args: readonly string[], secondsMax: number): Promise<ToolRun> {
-    this.#java.tell(args.join('\t'));
+    this.#java.writeLine(args.join('\t'));
     return this.#watch(secondsMax);
   }
 
-  end(): void {
+  stop(): void {
     this.#java.endInput();
   }
 
   #watch(secondsMax: number): Promise<ToolRun> {
-    return this.#java.watchUntil((said) => said.includes(runIsOver), secondsMax);
+    return this.#java.watchUntil((output) => output.includes(runEndMarker), secondsMax);
   }
 }
 
-/** A virtual machine, and what it says. */
+/** A JVM child process and its captured output. */
 class Java {
   readonly #child: ChildProcessWithoutNullStreams;
-  #said = '';
-  #hasEnded = false;
-  #onNews: (() => void) | undefined;
+  #output = '';
+  #hasExited = false;
+  #onActivity: (() => void) | undefined;
 
   constructor(jars: string, args: readonly string[]) {
-    this.#child = spawn('java', [...virtualMachine, '-Xms512m', '-Xmx512m', '-cp', `${jars}/*`, ...args]);
+    this.#child = spawn('java', [...jvmFlags, '-Xms512m', '-Xmx512m', '-cp', `${jars}/*`, ...args]);
     killAtExit(this.#child);
-    // It has ended: whoever watches tells what it said.
+    // A write fails only if the process has exited, and `watchUntil` reports that along with its output.
     this.#child.stdin.on('error', () => undefined);
     for (const stream of [this.#child.stdout, this.#child.stderr]) {
       stream.setEncoding('utf8').on('data', (text: string) => {
-        this.#said = (this.#said + text).slice(-saidSizeMax);
-        this.#onNews?.();
+        this.#output = (this.#output + text).slice(-outputSizeMax);
+        this.#onActivity?.();
       });
     }
     this.#child.on('close', () => {
-      this.#hasEnded = true;
-      this.#onNews?.();
+      this.#hasExited = true;
+      this.#onActivity?.();
     });
   }
 
-  /** Once all that it said is here. */
+  /** The exit code, or `null` until the process has exited and all its output has been read. */
   get exitCode(): number | null {
-    return this.#hasEnded ? this.#child.exitCode : null;
+    return this.#hasExited ? this.#child.exitCode : null;
   }
 
-  tell(line: string): void {
+  writeLine(line: string): void {
     this.#child.stdin.write(`${line}\n`);
   }
 
@@ -104,34 +104,37 @@ class Java {
     this.#child.stdin.end();
   }
 
-  /** What it said and took from now until then. Rejects if it ends before. */
-  async watchUntil(isOver: (said: string) => boolean, secondsMax: number): Promise<ToolRun> {
-    if (this.#hasEnded) throw this.#failure();
-    const watch = new Watch(this.#child.pid ?? 0);
-    const watching = setInterval(() => watch.look(), watchIntervalMs);
-    const limit = setTimeout(() => this.#child.kill('SIGKILL'), secondsMax * 1000);
-    while (!(isOver(this.#said) || this.#hasEnded)) await new Promise<void>((resolve) => (this.#onNews = resolve));
-    watch.look();
-    clearInterval(watching);
-    clearTimeout(limit);
-    if (!isOver(this.#said)) throw this.#failure();
-    const lines = this.#said.trim().split('\n');
-    this.#said = '';
-    return { lines, ...watch.spent() };
+  /** Collects output and CPU usage until `isOver` returns true. Rejects if the process exits first. */
+  async watchUntil(isOver: (output: string) => boolean, secondsMax: number): Promise<ToolRun> {
+    if (this.#hasExited) throw this.#failure();
+    const sampler = new CpuSampler(this.#child.pid ?? 0);
+    const sampling = setInterval(() => sampler.sample(), watchIntervalMs);
+    const timer = setTimeout(() => this.#child.kill('SIGKILL'), secondsMax * 1000);
+    while (!(isOver(this.#output) || this.#hasExited)) await new Promise<void>((resolve) => (this.#onActivity = resolve));
+    sampler.sample();
+    clearInterval(sampling);
+    clearTimeout(timer);
+    if (!isOver(this.#output)) throw this.#failure();
+    const lines = this.#output.trim().split('\n');
+    this.#output = '';
+    return { lines, ...sampler.spent() };
   }
 
   #failure(): Error {
-    return new Error(`java ended with ${this.#child.exitCode ?? this.#child.signalCode}: ${this.#said.slice(-2000)}`);
+    return new Error(`java exited with ${this.#child.exitCode ?? this.#child.signalCode}: ${this.#output.slice(-2000)}`);
   }
 }
 
-/** Looks at a process while it lives: what it, or a thread of it, used last is unknown, which is a matter of parts of a second. */
-class Watch {
+/**
+ * Samples a live process's CPU usage. What the process or a thread uses between the last sample and its exit is missed,
+ * which is a fraction of a second.
+ */
+class CpuSampler {
   readonly #pid: number;
-  readonly #begin = performance.now();
+  readonly #startTime = performance.now();
   readonly #cpuSecondsBefore: number;
   readonly #threadsBefore: ReadonlyMap<string, number>;
-  #last = this.#begin;
+  #last = this.#startTime;
   #cpuSeconds = 0;
   #busiest = 0;
 
@@ -141,20 +144,20 @@ class Watch {
     this.#threadsBefore = new Map(threadTimesOf(pid).map(({ id, cpuSeconds }) => [id, cpuSeconds]));
   }
 
-  look(): void {
+  sample(): void {
     try {
-      const threads = threadTimesOf(this.#pid).filter(({ name }) => !ofTheMachine.test(name));
-      const grown = threads.map(({ id, cpuSeconds }) => cpuSeconds - (this.#threadsBefore.get(id) ?? 0));
+      const threads = threadTimesOf(this.#pid).filter(({ name }) => !jvmInternalThreads.test(name));
+      const increases = threads.map(({ id, cpuSeconds }) => cpuSeconds - (this.#threadsBefore.get(id) ?? 0));
       this.#cpuSeconds = cpuSecondsOf(this.#pid) - this.#cpuSecondsBefore;
-      this.#busiest = Math.max(this.#busiest, ...grown);
+      this.#busiest = Math.max(this.#busiest, ...increases);
       this.#last = performance.now();
     } catch {
-      // It has ended.
+      // The process has exited.
     }
   }
 
   spent(): Omit<ToolRun, 'lines'> {
-    const wallSeconds = (this.#last - this.#begin) / 1000;
+    const wallSeconds = (this.#last - this.#startTime) / 1000;
     return { cpuSeconds: this.#cpuSeconds, wallSeconds, busiestThreadShare: this.#busiest / wallSeconds };
   }
 }

@@ -1,41 +1,41 @@
 import { expect, test } from 'vitest';
 import { type Counts, Pace } from './pace.js';
 
-/** A broker that takes so many records a second, and the seconds of each run against it. */
-function sideAt(recordsPerSecond: number) {
-  const side = {
+/** A fake broker with a given record rate, which records the duration of each run. */
+function brokerAt(recordsPerSecond: number) {
+  const broker = {
     recordsPerSecond,
     runs: [] as number[],
     async run({ count, warmUpCount }: Counts) {
-      const steadySeconds = (count - warmUpCount) / side.recordsPerSecond;
-      side.runs.push(steadySeconds);
-      return { recordsPerSecond: side.recordsPerSecond, steadySeconds };
+      const steadySeconds = (count - warmUpCount) / broker.recordsPerSecond;
+      broker.runs.push(steadySeconds);
+      return { recordsPerSecond: broker.recordsPerSecond, steadySeconds };
     },
   };
-  return side;
+  return broker;
 }
 
-const length = { lapSeconds: 30, countMax: 1e9 };
+const length = { runSeconds: 30, countMax: 1e9 };
 
-test('a side is warmed up for as long as a lap takes, however few its first records are', async () => {
-  const side = sideAt(1000);
-  await Pace.found(length, 500, side.run);
-  expect(side.runs).toEqual([0.5, 10, 10, 10]);
+test('warms up for the length of one run, however small the first record count is', async () => {
+  const broker = brokerAt(1000);
+  await Pace.calibrate(length, 500, broker.run);
+  expect(broker.runs).toEqual([0.5, 10, 10, 10]);
 });
 
-test('a lap of a side that became quicker is taken again, one of a side that became slower is not', async () => {
-  const side = sideAt(1000);
-  const pace = await Pace.found(length, 30_000, side.run);
-  side.recordsPerSecond = 2000;
-  expect(await pace.wholeLap(side.run)).toMatchObject({ steadySeconds: expect.closeTo(35), tooShortCount: 1 });
-  side.recordsPerSecond = 1000;
-  await pace.wholeLap(side.run);
-  await pace.wholeLap(side.run);
-  expect(side.runs).toEqual([30, 17.5, 35, 70, 35].map((seconds) => expect.closeTo(seconds)));
+test('repeats a run that ended early because the broker got faster, but not one that ran long', async () => {
+  const broker = brokerAt(1000);
+  const pace = await Pace.calibrate(length, 30_000, broker.run);
+  broker.recordsPerSecond = 2000;
+  expect(await pace.fullRun(broker.run)).toMatchObject({ steadySeconds: expect.closeTo(35), tooShortCount: 1 });
+  broker.recordsPerSecond = 1000;
+  await pace.fullRun(broker.run);
+  await pace.fullRun(broker.run);
+  expect(broker.runs).toEqual([30, 17.5, 35, 70, 35].map((seconds) => expect.closeTo(seconds)));
 });
 
-test('a lap with as many records as there is room for counts, though it is short', async () => {
-  const side = sideAt(1000);
-  const pace = await Pace.found({ ...length, countMax: 5000 }, 1000, side.run);
-  expect((await pace.wholeLap(side.run)).steadySeconds).toBeLessThan(5);
+test('accepts a short run that has the maximum record count', async () => {
+  const broker = brokerAt(1000);
+  const pace = await Pace.calibrate({ ...length, countMax: 5000 }, 1000, broker.run);
+  expect((await pace.fullRun(broker.run)).steadySeconds).toBeLessThan(5);
 });

@@ -1,65 +1,68 @@
-export interface LapLength {
-  /** At least, behind its run-up. */
-  readonly lapSeconds: number;
-  /** Laps of so many records count however short they are. */
+export interface RunLength {
+  /** Minimum duration of a run, excluding ramp-up. */
+  readonly runSeconds: number;
+  /** Maximum records per run. A run with this many is accepted however short it is. */
   readonly countMax: number;
 }
 
 export interface Counts {
   readonly count: number;
-  /** The first of them, the run-up. */
+  /** Records at the start of the run that serve as ramp-up. */
   readonly warmUpCount: number;
 }
 
-/** Behind its run-up. */
+/** Rate and duration of a run, excluding ramp-up. */
 interface Timed {
   readonly recordsPerSecond: number;
   readonly steadySeconds: number;
 }
 
-/** With the number of those that it was taken in place of: they were the side's quickest. */
-export type Whole<Lap> = Lap & { readonly tooShortCount: number };
+/** A run, with the number of discarded attempts that were too short. Those were the variant's fastest. */
+export type FullRun<Run> = Run & { readonly tooShortCount: number };
 
-/** Shares of a lap's length. */
-const [runUpShare, marginShare, warmUpRunShare] = [1 / 15, 1 / 6, 1 / 3];
+/** Fractions of a run's length. */
+const [rampUpShare, marginShare, warmUpRunShare] = [1 / 15, 1 / 6, 1 / 3];
 
-/** Kafka's tool is told how many records to send, not for how long: this makes counts of times, for one side. */
+/**
+ * Converts durations to record counts for one variant, because Kafka's producer tool takes a record count and not a
+ * duration.
+ */
 export class Pace {
-  readonly #length: LapLength;
-  /** The newest. The highest would be that of a short run, which the page cache took at twice the rate of the disk. */
+  readonly #length: RunLength;
+  /** The most recent rate. The highest would come from a short run that the page cache absorbed at twice the disk's rate. */
   #recordsPerSecond = 0;
 
-  private constructor(length: LapLength) {
+  private constructor(length: RunLength) {
     this.#length = length;
   }
 
-  /** By runs that take as long as a lap together, and are the side's warm-up. */
-  static async found(length: LapLength, firstCount: number, run: (counts: Counts) => Promise<Timed>): Promise<Pace> {
+  /** Finds the rate with runs that together last as long as one measured run. They also warm up the variant. */
+  static async calibrate(length: RunLength, firstCount: number, run: (counts: Counts) => Promise<Timed>): Promise<Pace> {
     const pace = new Pace(length);
-    for (let seconds = 0, count = firstCount; seconds < length.lapSeconds; count = pace.#countFor(warmUpRunShare)) {
-      seconds += pace.#noted(await run({ count, warmUpCount: 0 })).steadySeconds;
+    for (let seconds = 0, count = firstCount; seconds < length.runSeconds; count = pace.#countFor(warmUpRunShare)) {
+      seconds += pace.#recordRate(await run({ count, warmUpCount: 0 })).steadySeconds;
     }
     return pace;
   }
 
-  /** One that was over too soon is taken again, with more records. */
-  async wholeLap<Lap extends Timed>(run: (counts: Counts) => Promise<Lap>): Promise<Whole<Lap>> {
-    const { lapSeconds, countMax } = this.#length;
-    const shares = runUpShare + 1 + marginShare;
+  /** Performs a run, and repeats it with more records if it ended too soon. */
+  async fullRun<Run extends Timed>(run: (counts: Counts) => Promise<Run>): Promise<FullRun<Run>> {
+    const { runSeconds, countMax } = this.#length;
+    const shares = rampUpShare + 1 + marginShare;
     for (let tooShortCount = 0; ; tooShortCount++) {
       const count = this.#countFor(shares);
-      const lap = this.#noted(await run({ count, warmUpCount: Math.floor((count * runUpShare) / shares) }));
-      if (lap.steadySeconds >= lapSeconds || count === countMax) return { ...lap, tooShortCount };
+      const result = this.#recordRate(await run({ count, warmUpCount: Math.floor((count * rampUpShare) / shares) }));
+      if (result.steadySeconds >= runSeconds || count === countMax) return { ...result, tooShortCount };
     }
   }
 
-  #noted<Lap extends Timed>(lap: Lap): Lap {
-    this.#recordsPerSecond = lap.recordsPerSecond;
-    return lap;
+  #recordRate<Run extends Timed>(result: Run): Run {
+    this.#recordsPerSecond = result.recordsPerSecond;
+    return result;
   }
 
-  #countFor(shareOfLap: number): number {
-    const { lapSeconds, countMax } = this.#length;
-    return Math.min(Math.ceil(this.#recordsPerSecond * lapSeconds * shareOfLap), countMax);
+  #countFor(shareOfRun: number): number {
+    const { runSeconds, countMax } = this.#length;
+    return Math.min(Math.ceil(this.#recordsPerSecond * runSeconds * shareOfRun), countMax);
   }
 }

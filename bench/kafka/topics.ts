@@ -2,15 +2,15 @@ import { createTopics, deleteTopics, listOffsets } from '../product.js';
 import { sleep } from '../scenario.js';
 import { KafkaConnection } from './connection.js';
 
-// Topics over Kafka's own admin requests: the same bytes to both brokers.
+// Topic administration over the Kafka protocol, so that both brokers receive identical requests.
 
-/** Versions that both speak. */
+/** Versions that both brokers support. */
 const versions = { createTopics: 5, deleteTopics: 4, listOffsets: 6 } as const;
 const timeoutMs = 60_000;
 const endOfLog = -1;
 const servedSecondsMax = 180;
-/** To ask for thousands of partitions is work, which must not stand in the way of what it waits for. */
-const betweenLooksMs = 10;
+/** Querying thousands of partitions is expensive, and must not slow down the creation that it waits for. */
+const pollIntervalMs = 10;
 
 export interface NewTopic {
   readonly name: string;
@@ -19,17 +19,17 @@ export interface NewTopic {
 }
 
 export interface Creation {
-  /** Until the request was answered. */
-  readonly answeredMs: number;
-  /** Until every partition answers for itself. */
+  /** Time until the CreateTopics response. */
+  readonly responseMs: number;
+  /** Time until every partition responds to ListOffsets without an error. */
   readonly servedMs: number;
 }
 
-/** Resolves when every partition is served. */
+/** Creates a topic and resolves when every partition is served. */
 export async function createTopic(address: string, { name, partitions, configs }: NewTopic): Promise<Creation> {
   const connection = await KafkaConnection.open(address);
-  const begin = performance.now();
-  const { topics } = await connection.ask(createTopics, versions.createTopics, {
+  const startTime = performance.now();
+  const { topics } = await connection.request(createTopics, versions.createTopics, {
     topics: [
       {
         name,
@@ -41,46 +41,52 @@ export async function createTopic(address: string, { name, partitions, configs }
     ],
     timeoutMs,
   });
-  const refused = topics.find(({ errorCode }) => errorCode !== 0);
-  if (refused !== undefined) throw new Error(`${name} was not created: ${refused.errorCode} ${refused.errorMessage ?? ''}`);
-  const answeredMs = performance.now() - begin;
-  while ((await endsOf(connection, name, partitions)) === undefined) {
-    if (performance.now() - begin > servedSecondsMax * 1000) throw new Error(`${name} is not served`);
-    await sleep(betweenLooksMs);
+  const rejected = topics.find(({ errorCode }) => errorCode !== 0);
+  if (rejected !== undefined)
+    throw new Error(`failed to create topic ${name}: ${rejected.errorCode} ${rejected.errorMessage ?? ''}`);
+  const responseMs = performance.now() - startTime;
+  while ((await endOffsetsOf(connection, name, partitions)) === undefined) {
+    if (performance.now() - startTime > servedSecondsMax * 1000)
+      throw new Error(`timed out waiting for the partitions of ${name} to be served`);
+    await sleep(pollIntervalMs);
   }
-  const servedMs = performance.now() - begin;
+  const servedMs = performance.now() - startTime;
   connection.close();
-  return { answeredMs, servedMs };
+  return { responseMs, servedMs };
 }
 
 export async function deleteTopic(address: string, name: string): Promise<void> {
   const connection = await KafkaConnection.open(address);
-  const { responses } = await connection.ask(deleteTopics, versions.deleteTopics, { topicNames: [name], topics: [], timeoutMs });
+  const { responses } = await connection.request(deleteTopics, versions.deleteTopics, {
+    topicNames: [name],
+    topics: [],
+    timeoutMs,
+  });
   connection.close();
-  const refused = responses.find(({ errorCode }) => errorCode !== 0);
-  if (refused !== undefined) throw new Error(`${name} was not deleted: ${refused.errorCode}`);
+  const rejected = responses.find(({ errorCode }) => errorCode !== 0);
+  if (rejected !== undefined) throw new Error(`failed to delete topic ${name}: ${rejected.errorCode}`);
 }
 
-/** Records of each partition that nobody has removed from. */
+/** Returns the record count of each partition, assuming that no records were deleted. */
 export async function recordCounts(address: string, name: string, partitions: number): Promise<readonly number[]> {
   const connection = await KafkaConnection.open(address);
-  const ends = await endsOf(connection, name, partitions);
+  const ends = await endOffsetsOf(connection, name, partitions);
   connection.close();
-  if (ends === undefined) throw new Error(`not all partitions of ${name} tell their end`);
+  if (ends === undefined) throw new Error(`not all partitions of ${name} reported their end offset`);
   return ends;
 }
 
-/** None while one of them does not answer for itself. */
-async function endsOf(connection: KafkaConnection, name: string, count: number): Promise<readonly number[] | undefined> {
+/** Returns the end offsets, or `undefined` while any partition reports an error. */
+async function endOffsetsOf(connection: KafkaConnection, name: string, count: number): Promise<readonly number[] | undefined> {
   const partitions = Array.from({ length: count }, (_, partitionIndex) => ({ partitionIndex, timestamp: endOfLog }));
-  const { topics } = await connection.ask(listOffsets, versions.listOffsets, {
+  const { topics } = await connection.request(listOffsets, versions.listOffsets, {
     replicaId: -1,
     isolationLevel: 0,
     topics: [{ name, partitions }],
     timeoutMs,
   });
-  const answers = topics.flatMap((topic) => topic.partitions);
-  return answers.length === count && answers.every(({ errorCode }) => errorCode === 0)
-    ? answers.map(({ offset }) => Number(offset))
+  const results = topics.flatMap((topic) => topic.partitions);
+  return results.length === count && results.every(({ errorCode }) => errorCode === 0)
+    ? results.map(({ offset }) => Number(offset))
     : undefined;
 }

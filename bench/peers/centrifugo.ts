@@ -4,7 +4,7 @@ import { type Server, startServer } from '../child-server.js';
 import { sleep } from '../scenario.js';
 import { buildGoProgram } from './go-module.js';
 import { freePort } from './kafka.js';
-import { isThere, type Peer } from './outcome.js';
+import { isAvailable, type Peer } from './outcome.js';
 
 export interface CentrifugoServer extends Server {
   readonly port: number;
@@ -12,21 +12,21 @@ export interface CentrifugoServer extends Server {
 
 export const centrifugoVersion = 'v6.9.1';
 
-/** In memory and without history, which is what it does unless it is told otherwise. */
+/** Starts Centrifugo in its default mode: in memory and without history. */
 export async function startCentrifugo(cache: string, directory: string): Promise<Peer<CentrifugoServer>> {
   const module = 'github.com/centrifugal/centrifugo/v6';
   const program = buildGoProgram(cache, { folder: 'centrifugo', module, version: centrifugoVersion });
-  if (!isThere(program)) return { lacks: `no Centrifugo: ${program.lacks}` };
+  if (!isAvailable(program)) return { lacks: `no Centrifugo: ${program.lacks}` };
   mkdirSync(directory, { recursive: true });
   const [port, settings] = [await freePort(), join(directory, 'centrifugo.json')];
   writeFileSync(settings, JSON.stringify(settingsOf(port)));
   const isReady = (line: string) => line.includes(`endpoints on 127.0.0.1:${port}`);
   const server = await startServer({ file: program.value, args: ['--config', settings], isReady });
-  await answers(port);
+  await waitUntilListening(port);
   return { value: { ...server, port } };
 }
 
-/** As the other servers have it: no pings during a lap, and nobody is closed for being slow. */
+/** Settings that match the other servers: no pings during a run, and slow clients are not disconnected. */
 function settingsOf(port: number) {
   return {
     http_server: { address: '127.0.0.1', port },
@@ -39,8 +39,8 @@ function settingsOf(port: number) {
 
 const attemptsMax = 500;
 
-/** It tells where it listens a moment before it does. */
-async function answers(port: number): Promise<void> {
+/** Centrifugo logs its address shortly before it starts listening. */
+async function waitUntilListening(port: number): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     try {
       return void (await fetch(`http://127.0.0.1:${port}/`));

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { condaProgram } from './conda.js';
 
-test('a program that lies there is taken only if its package had the checksum that was pinned', () => {
+test('accepts an installed program only if its package has the pinned checksum', () => {
   const prefix = mkdtempSync(join(tmpdir(), 'millrace-conda-'));
   onTestFinished(() => rmSync(prefix, { recursive: true }));
   mkdirSync(join(prefix, 'conda-meta'));

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { Peer } from './outcome.js';
 import { runTool } from './tool.js';
 
-/** One build of conda-forge's, which has a program of its own name. */
+/** A pinned conda-forge build that contains a program named like the package. */
 export interface CondaPackage {
   readonly name: string;
   readonly version: string;
@@ -13,15 +13,15 @@ export interface CondaPackage {
 
 const fetchSecondsMax = 600;
 
-/** By micromamba, once, with the libraries that it needs: the program's path below `prefix`. */
+/** Installs the package and its dependencies with micromamba, once, and returns the program's path under `prefix`. */
 export function condaProgram({ name, version, build, sha256 }: CondaPackage, prefix: string): Peer<string> {
-  // What micromamba has held the package against when it came.
+  // This file records the checksum that micromamba verified the download against.
   const receipt = join(prefix, 'conda-meta', `${name}-${version}-${build}.json`);
   if (!existsSync(receipt)) {
     const args = ['create', '--quiet', '--yes', '--prefix', prefix, '--override-channels', '--channel', 'conda-forge'];
-    const complaint = runTool('micromamba', [...args, `${name}=${version}=${build}`], { secondsMax: fetchSecondsMax });
-    if (complaint !== undefined) return { lacks: complaint };
+    const failure = runTool('micromamba', [...args, `${name}=${version}=${build}`], { secondsMax: fetchSecondsMax });
+    if (failure !== undefined) return { lacks: failure };
   }
   const isPinned = JSON.parse(readFileSync(receipt, 'utf8')).sha256 === sha256;
-  return isPinned ? { value: join(prefix, 'bin', name) } : { lacks: `not what was pinned: ${name} ${version}` };
+  return isPinned ? { value: join(prefix, 'bin', name) } : { lacks: `checksum does not match the pin: ${name} ${version}` };
 }

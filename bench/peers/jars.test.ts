@@ -4,20 +4,20 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { fetchJars } from './jars.js';
 
-let place = '';
+let directory = '';
 beforeAll(() => {
-  place = mkdtempSync(join(tmpdir(), 'millrace-jars-'));
-  mkdirSync(join(place, 'jars'));
-  // Of "right".
+  directory = mkdtempSync(join(tmpdir(), 'millrace-jars-'));
+  mkdirSync(join(directory, 'jars'));
+  // The SHA-256 of "right".
   const checksum = '27042f4e6eca7d0b2a7ee4026df2ecfa51d3339e6d122aa099118ecd8563bad9';
-  writeFileSync(join(place, 'checksums.txt'), `${checksum}  a.jar\n`);
+  writeFileSync(join(directory, 'checksums.txt'), `${checksum}  a.jar\n`);
 });
-afterAll(() => rmSync(place, { recursive: true }));
+afterAll(() => rmSync(directory, { recursive: true }));
 
-test('what lies there is taken only with the checksum that was pinned', () => {
+test('accepts existing jars only if they have the pinned checksum', () => {
   const fetchedWith = (content: string) => {
-    writeFileSync(join(place, 'jars/a.jar'), content);
-    return fetchJars(place, join(place, 'jars'));
+    writeFileSync(join(directory, 'jars/a.jar'), content);
+    return fetchJars(directory, join(directory, 'jars'));
   };
   expect(fetchedWith('right')).toBeUndefined();
   expect(fetchedWith('wrong')).toBe('not what was pinned: a.jar');

@@ -6,8 +6,8 @@ import { runTool } from './tool.js';
 const fetchSecondsMax = 600;
 
 /**
- * By Maven, whose settings say from where: `folder` holds a pom.xml, which pins what is fetched, and checksums.txt, which pins what
- * came. A line if they are not there in the end, each with the right checksum.
+ * Downloads jars with Maven, from the repositories in its settings. `folder` contains a pom.xml that pins the versions and
+ * a checksums.txt that pins the contents. Returns an error message unless every jar is present with the right checksum.
  */
 export function fetchJars(folder: string, into: string): string | undefined {
   const lines = readFileSync(join(folder, 'checksums.txt'), 'utf8').trim().split('\n');
@@ -16,12 +16,14 @@ export function fetchJars(folder: string, into: string): string | undefined {
     mkdirSync(into, { recursive: true });
     const options = ['--batch-mode', '--quiet', '--strict-checksums', '--file', join(folder, 'pom.xml')];
     const args = [...options, 'dependency:copy-dependencies', '-DincludeScope=runtime', `-DoutputDirectory=${into}`];
-    const complaint = runTool('mvn', args, { secondsMax: fetchSecondsMax });
-    if (complaint !== undefined) return complaint;
+    const failure = runTool('mvn', args, { secondsMax: fetchSecondsMax });
+    if (failure !== undefined) return failure;
   }
   const wrong = readdirSync(into).filter((name) => wanted.get(name) !== sha256(join(into, name)));
   const missing = [...wanted.keys()].filter((name) => !existsSync(join(into, name)));
-  return wrong.length + missing.length === 0 ? undefined : `not what was pinned: ${[...wrong, ...missing].join(', ')}`;
+  return wrong.length + missing.length === 0
+    ? undefined
+    : `jars are missing or do not match their pinned checksums: ${[...wrong, ...missing].join(', ')}`;
 }
 
 function sha256(path: string): string {

@@ -3,58 +3,57 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Server, startServer } from '../child-server.js';
-import { virtualMachine } from '../kafka/java.js';
+import { jvmFlags } from '../kafka/java.js';
 import { fetchJars } from './jars.js';
-import { isThere, type Peer } from './outcome.js';
+import { isAvailable, type Peer } from './outcome.js';
 import { runTool } from './tool.js';
 
 export interface KafkaBroker extends Server {
   readonly address: string;
-  /** Behind its end: another process with what it has left. */
-  again(): Promise<KafkaBroker>;
+  /** After the broker has exited, starts a new process on the same data directory. */
+  restart(): Promise<KafkaBroker>;
 }
 
-// What is fetched is pinned by bench/peers/kafka/pom.xml, and what came by checksums.txt. Compiled, this file lies in
-// dist/bench/peers.
+// bench/peers/kafka/pom.xml pins the versions and checksums.txt the contents. The compiled file is in dist/bench/peers.
 const folder = fileURLToPath(new URL('../../../bench/peers/kafka', import.meta.url));
-/** Any sixteen bytes in base64. */
+/** An arbitrary cluster id: 16 bytes in base64. */
 const clusterId = 'MkU3OEVBNTcwNTJENDM2Qg';
 const toolSecondsMax = 60;
-/** Behind a crash it reads all that it cannot know to be on the disk. */
+/** After a crash, Kafka re-reads all data that it does not know to be flushed. */
 const readySecondsMax = 300;
 
-/** The folder with the classes of its server and its tools. */
+/** Returns the directory with the jars of Kafka's broker and tools. */
 export function kafkaJars(cache: string): Peer<string> {
   const jars = join(cache, 'kafka');
-  // A whole JDK: kafka/RunAgain.java is compiled as it starts.
-  const complaint = fetchJars(folder, jars) ?? runTool('javac', ['-version'], { secondsMax: toolSecondsMax });
-  return complaint === undefined ? { value: jars } : { lacks: `no Kafka: ${complaint}` };
+  // A full JDK is required, because kafka/RunAgain.java is compiled at launch.
+  const failure = fetchJars(folder, jars) ?? runTool('javac', ['-version'], { secondsMax: toolSecondsMax });
+  return failure === undefined ? { value: jars } : { lacks: `no Kafka: ${failure}` };
 }
 
-/** One broker with its own controller, on the JVM with 1 GiB of heap; acknowledges from the page cache. */
+/** Starts a combined broker and controller with a 1 GiB heap. It acknowledges from the page cache. */
 export async function startKafka(cache: string, directory: string): Promise<Peer<KafkaBroker>> {
   const found = kafkaJars(cache);
-  return isThere(found) ? startKafkaOf(found.value, directory) : found;
+  return isAvailable(found) ? startKafkaFromJars(found.value, directory) : found;
 }
 
-/** Of jars that are there already. */
-export async function startKafkaOf(jars: string, directory: string): Promise<Peer<KafkaBroker>> {
+/** Starts a broker from jars that are already downloaded. */
+export async function startKafkaFromJars(jars: string, directory: string): Promise<Peer<KafkaBroker>> {
   mkdirSync(directory, { recursive: true });
   const [port, controllerPort] = [await freePort(), await freePort()];
   const properties = join(directory, 'server.properties');
   writeFileSync(properties, propertiesOf(port, controllerPort, join(directory, 'logs')));
-  const java = [...virtualMachine, '-Xms1g', '-Xmx1g', '-cp', `${directory}:${jars}/*`];
+  const java = [...jvmFlags, '-Xms1g', '-Xmx1g', '-cp', `${directory}:${jars}/*`];
   writeFileSync(join(directory, 'log4j2.properties'), logging);
   const format = [...java, 'kafka.tools.StorageTool', 'format', '--standalone', '-t', clusterId, '-c', properties];
-  const refused = runTool('java', format, { secondsMax: toolSecondsMax });
-  if (refused !== undefined) return { lacks: `no Kafka: ${refused}` };
+  const formatFailure = runTool('java', format, { secondsMax: toolSecondsMax });
+  if (formatFailure !== undefined) return { lacks: `no Kafka: ${formatFailure}` };
   return { value: await launch([...java, 'kafka.Kafka', properties], `127.0.0.1:${port}`) };
 }
 
 async function launch(args: readonly string[], address: string): Promise<KafkaBroker> {
   const isReady = (line: string) => line.includes('Kafka Server started');
   const server = await startServer({ file: 'java', args, isReady, readySecondsMax });
-  return { ...server, address, again: () => launch(args, address) };
+  return { ...server, address, restart: () => launch(args, address) };
 }
 
 function propertiesOf(port: number, controllerPort: number, logs: string): string {
@@ -84,7 +83,7 @@ appender.console.layout.type=PatternLayout
 appender.console.layout.pattern=%m%n
 `;
 
-/** For a server that cannot choose one by itself. */
+/** Finds a free port for a server that cannot pick one itself. */
 export function freePort(): Promise<number> {
   return new Promise((resolve, reject) => {
     const server = createServer().on('error', reject);

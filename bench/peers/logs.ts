@@ -1,20 +1,20 @@
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Numbers } from '../figure.js';
-import { Load, type WatchedLap, watchWriting } from '../load.js';
-import type { ScenarioRun } from '../scenario.js';
-import { byLap } from '../statistics.js';
-import { serverSeconds, usedNumbers } from '../used.js';
-import { natsWire, redisWire, type Wire, type WireOptions } from '../wires.js';
+import { LoadGenerator, type MeteredRun, meterWriteRun } from '../load.js';
+import type { Numbers } from '../measurement.js';
+import type { ScenarioContext } from '../scenario.js';
+import { perRun } from '../statistics.js';
+import { serverSeconds, usageNumbers } from '../usage.js';
+import { type LoadOptions, type LoadSpec, natsWire, redisWire } from '../wires.js';
 import { natsVersion, startNats, stream } from './nats.js';
-import { isThere, type Peer } from './outcome.js';
+import { isAvailable, type Peer } from './outcome.js';
 import { startRedis } from './redis.js';
 
-/** Messages without an acknowledgement. */
+/** Maximum unacknowledged messages. */
 const window = 1024;
 const warmUpCount = 2000;
-const lapSeconds = 5;
-const quickLapSeconds = 2;
+const runSeconds = 5;
+const quickRunSeconds = 2;
 
 interface Server {
   readonly pid: number;
@@ -24,16 +24,16 @@ interface Server {
 }
 
 interface LogServer {
-  /** In the names of its figures. */
+  /** The prefix of its metric names. */
   readonly name: string;
   readonly words: string;
-  /** When it syncs what it has acknowledged, and where it syncs before. */
+  /** Describes its sync setting when it syncs after acknowledging, and when it syncs before. */
   readonly sync: { readonly later: string; readonly before: string };
-  start(run: ScenarioRun, directory: string, isSynced: boolean): Promise<Peer<Server>>;
-  wire(options: WireOptions): Wire;
+  start(context: ScenarioContext, directory: string, isSynced: boolean): Promise<Peer<Server>>;
+  wire(options: LoadOptions): LoadSpec;
 }
 
-/** Each message in a log on files: one log, one publisher. */
+/** Other servers that store each message in a file-backed log. Each is measured with one log and one publisher. */
 const servers: readonly LogServer[] = [
   {
     name: 'jetstream',
@@ -41,7 +41,7 @@ const servers: readonly LogServer[] = [
     sync: { later: 'synced every two minutes', before: 'sync_interval always' },
     start: async ({ cache }, directory, isSynced) => {
       const nats = await startNats(cache, directory, isSynced);
-      return isThere(nats) ? { value: { ...nats.value, version: natsVersion } } : nats;
+      return isAvailable(nats) ? { value: { ...nats.value, version: natsVersion } } : nats;
     },
     wire: (options) => natsWire({ ...options, topic: stream.subject }, stream.delivered, 'acknowledged'),
   },
@@ -54,25 +54,25 @@ const servers: readonly LogServer[] = [
   },
 ];
 
-interface Side {
+interface Variant {
   readonly log: LogServer;
   readonly server: Server;
-  readonly load: Load;
+  readonly load: LoadGenerator;
   readonly count: number;
-  readonly laps: WatchedLap[];
+  readonly laps: MeteredRun[];
 }
 
-interface Wanted {
+interface LogOptions {
   readonly recordSize: number;
-  /** Before it is acknowledged. */
+  /** Whether data is synced before it is acknowledged. */
   readonly isSynced: boolean;
 }
 
-/** What other logs take, message by message, beside whoever is measured. */
+/** Other log servers (JetStream, Redis), measured message by message alongside the main variants. */
 export interface OtherLogs {
-  /** A lap of each that is there: they take turns with the others. */
+  /** One function per available server that performs a run. They join the rotation of the other variants. */
   readonly turns: readonly (() => Promise<void>)[];
-  /** Which of them are there in fact, and when those sync; why the others are not. */
+  /** For each server, its version and sync setting, or why it is unavailable. */
   readonly words: readonly string[];
   numbers(): Numbers;
   end(): Promise<void>;
@@ -80,49 +80,49 @@ export interface OtherLogs {
 
 export const noOtherLogs: OtherLogs = { turns: [], words: [], numbers: () => ({}), end: async () => undefined };
 
-/** Each time new ones, which have nothing yet; behind a warm-up. */
-export async function startOtherLogs(run: ScenarioRun, { recordSize, isSynced }: Wanted): Promise<OtherLogs> {
-  const sides: Side[] = [];
+/** Starts fresh, empty servers and warms them up. */
+export async function startOtherLogs(context: ScenarioContext, { recordSize, isSynced }: LogOptions): Promise<OtherLogs> {
+  const variants: Variant[] = [];
   const words: string[] = [];
-  const place = mkdtempSync(join(run.directory, 'logs-'));
+  const directory = mkdtempSync(join(context.directory, 'logs-'));
   for (const log of servers) {
-    const server = await log.start(run, join(place, log.name), isSynced);
+    const server = await log.start(context, join(directory, log.name), isSynced);
     words.push(
-      isThere(server) ? `${log.words} ${server.value.version}, ${isSynced ? log.sync.before : log.sync.later}` : server.lacks,
+      isAvailable(server) ? `${log.words} ${server.value.version}, ${isSynced ? log.sync.before : log.sync.later}` : server.lacks,
     );
-    if (isThere(server)) sides.push(await sideOf(run, log, server.value, recordSize));
+    if (isAvailable(server)) variants.push(await createVariant(context, log, server.value, recordSize));
   }
   return {
-    turns: sides.map((side) => () => lap(run, side)),
+    turns: variants.map((variant) => () => runOnce(context, variant)),
     words,
-    numbers: () => Object.assign({}, ...sides.map(numbersOf)),
+    numbers: () => Object.assign({}, ...variants.map(numbersOf)),
     async end() {
-      for (const { load, server } of sides) await load.end().then(() => server.end());
+      for (const { load, server } of variants) await load.end().then(() => server.end());
     },
   };
 }
 
-async function sideOf(run: ScenarioRun, log: LogServer, server: Server, recordSize: number): Promise<Side> {
-  const options = { directory: run.directory, port: server.port, subscribers: 0, topic: 'stream', recordSize };
-  const load = await Load.start(run.native, log.wire(options).args);
+async function createVariant(context: ScenarioContext, log: LogServer, server: Server, recordSize: number): Promise<Variant> {
+  const options = { directory: context.directory, port: server.port, subscribers: 0, topic: 'stream', recordSize };
+  const load = await LoadGenerator.start(context.native, log.wire(options).args);
   await load.produce(warmUpCount, window);
   const { wall_s } = await load.produce(warmUpCount, window);
-  const count = Math.ceil((warmUpCount / wall_s) * (run.isQuick ? quickLapSeconds : lapSeconds));
+  const count = Math.ceil((warmUpCount / wall_s) * (context.isQuick ? quickRunSeconds : runSeconds));
   return { log, server, load, count, laps: [] };
 }
 
-async function lap({ directory }: ScenarioRun, { server, load, count, laps }: Side): Promise<void> {
-  const watched = await watchWriting(server.pid, directory, load, () => load.produce(count, window));
-  if (watched.delivered !== count) throw new Error(`${watched.delivered} of ${count} messages were acknowledged`);
-  laps.push(watched);
+async function runOnce({ directory }: ScenarioContext, { server, load, count, laps }: Variant): Promise<void> {
+  const result = await meterWriteRun(server.pid, directory, load, () => load.produce(count, window));
+  if (result.delivered !== count) throw new Error(`only ${result.delivered} of ${count} messages were acknowledged`);
+  laps.push(result);
 }
 
-const millions = ({ delivered }: WatchedLap) => delivered / 1e6;
+const millions = ({ delivered }: MeteredRun) => delivered / 1e6;
 
-function numbersOf({ log: { name }, laps }: Side): Numbers {
+function numbersOf({ log: { name }, laps }: Variant): Numbers {
   return {
-    [`${name}_krecords_per_s`]: byLap(laps, ({ delivered, wall_s }) => delivered / wall_s / 1000),
-    [`${name}_cpu_per_million`]: byLap(laps, (lap) => serverSeconds(lap) / millions(lap)),
-    ...usedNumbers(name, laps, 'million', millions),
+    [`${name}_krecords_per_s`]: perRun(laps, ({ delivered, wall_s }) => delivered / wall_s / 1000),
+    [`${name}_cpu_per_million`]: perRun(laps, (run) => serverSeconds(run) / millions(run)),
+    ...usageNumbers(name, laps, 'million', millions),
   };
 }

@@ -4,22 +4,22 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { type Server, startServer } from '../child-server.js';
 import { buildGoProgram } from './go-module.js';
-import { isThere, type Peer } from './outcome.js';
+import { isAvailable, type Peer } from './outcome.js';
 
 export interface NatsServer extends Server {
   readonly port: number;
 }
 
-/** Where a JetStream consumer delivers what is published to the stream's subject. */
+/** The JetStream stream, its subject, and the subject to which its consumer delivers. */
 export const stream = { name: 'bench', subject: 'stream.bench', delivered: 'delivered.bench' } as const;
 
 const replySecondsMax = 10;
 export const natsVersion = 'v2.15.2';
 
-/** By default it syncs now and then; `isSynced`: before it acknowledges. */
+/** Starts a NATS server. By default it syncs periodically, and with `isSynced` before each acknowledgement. */
 export async function startNats(cache: string, directory: string, isSynced = false): Promise<Peer<NatsServer>> {
   const program = buildGoProgram(cache, { folder: 'nats', module: 'github.com/nats-io/nats-server/v2', version: natsVersion });
-  if (!isThere(program)) return { lacks: `no NATS server: ${program.lacks}` };
+  if (!isAvailable(program)) return { lacks: `no NATS server: ${program.lacks}` };
   const listening = /Listening for client connections on 127\.0\.0\.1:(\d+)/;
   mkdirSync(directory, { recursive: true });
   const settings = join(directory, 'nats.conf');
@@ -38,43 +38,43 @@ export async function startNats(cache: string, directory: string, isSynced = fal
   return { value: { ...server, port } };
 }
 
-/** A stream on files, and a consumer that pushes without acknowledgements: as near to a subscription of ours as it has. */
+/** Creates a file-backed stream and a push consumer without acknowledgements, the closest match to a Millrace subscription. */
 async function createStream(port: number): Promise<void> {
   const { name, subject, delivered } = stream;
   const config = { name, subjects: [subject], storage: 'file', num_replicas: 1, retention: 'limits' };
   const consumer = { durable_name: 'reader', deliver_subject: delivered, ack_policy: 'none', deliver_policy: 'all' };
-  await ask(port, [
+  await sendRequests(port, [
     { to: `$JS.API.STREAM.CREATE.${name}`, body: config },
     { to: `$JS.API.CONSUMER.DURABLE.CREATE.${name}.reader`, body: { stream_name: name, config: consumer } },
   ]);
 }
 
-/** One message for the stream; resolves with its acknowledgement. */
+/** Publishes one message to the stream and resolves when it is acknowledged. */
 export function storeOne(port: number): Promise<void> {
-  return ask(port, [{ to: stream.subject, body: { value: 'acknowledged' } }]);
+  return sendRequests(port, [{ to: stream.subject, body: { value: 'acknowledged' } }]);
 }
 
-/** One after the other, each when the one before has its answer. */
-async function ask(port: number, requests: readonly { readonly to: string; readonly body: object }[]): Promise<void> {
+/** Sends the requests one at a time, waiting for each reply. */
+async function sendRequests(port: number, requests: readonly { readonly to: string; readonly body: object }[]): Promise<void> {
   const socket = connect(port, '127.0.0.1');
-  socket.setTimeout(replySecondsMax * 1000, () => socket.destroy(new Error('NATS does not answer')));
+  socket.setTimeout(replySecondsMax * 1000, () => socket.destroy(new Error('NATS did not respond in time')));
   socket.write('CONNECT {"verbose":false,"pedantic":false,"headers":false,"lang":"bench","version":"1"}\r\nSUB made 1\r\n');
   const lines = createInterface({ input: socket })[Symbol.asyncIterator]();
   for (const { to, body } of requests) {
     const payload = JSON.stringify(body);
     socket.write(`PUB ${to} made ${payload.length}\r\n${payload}\r\n`);
-    await reply(lines);
+    await awaitReply(lines);
   }
   socket.destroy();
 }
 
-/** The line behind the one that announces a message. */
-async function reply(lines: AsyncIterator<string>): Promise<void> {
+/** Reads the payload line that follows the next MSG line, and throws if it is an error. */
+async function awaitReply(lines: AsyncIterator<string>): Promise<void> {
   for (let isPayload = false; ; ) {
     const { value: line, done } = await lines.next();
     if (done === true) throw new Error('NATS closed the connection');
     if (isPayload) {
-      if (line.includes('"error"')) throw new Error(`NATS refuses: ${line}`);
+      if (line.includes('"error"')) throw new Error(`NATS rejected the request: ${line}`);
       return;
     }
     isPayload = line.startsWith('MSG made');

@@ -1,12 +1,12 @@
-/** A peer that is ready to be measured, or why this machine has none, in one line. */
+/** A peer that is ready to be measured, or a one-line reason why it is unavailable on this machine. */
 export type Peer<T> = { readonly value: T } | { readonly lacks: string };
 
-export function isThere<T>(peer: Peer<T>): peer is { readonly value: T } {
+export function isAvailable<T>(peer: Peer<T>): peer is { readonly value: T } {
   return 'value' in peer;
 }
 
-/** For a figure: why some of them are not in it, if there are any. */
-export function lacksOf(peers: readonly Peer<unknown>[]): { readonly lacks?: string } {
-  const lacks = peers.flatMap((peer) => (isThere(peer) ? [] : [peer.lacks]));
+/** Returns the `lacks` field of a measurement: the reasons why peers are missing, if any are. */
+export function missingPeersOf(peers: readonly Peer<unknown>[]): { readonly lacks?: string } {
+  const lacks = peers.flatMap((peer) => (isAvailable(peer) ? [] : [peer.lacks]));
   return lacks.length === 0 ? {} : { lacks: lacks.join('; ') };
 }

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { type Server, startServer } from '../child-server.js';
 import { type CondaPackage, condaProgram } from './conda.js';
 import { freePort } from './kafka.js';
-import { isThere, type Peer } from './outcome.js';
+import { isAvailable, type Peer } from './outcome.js';
 import { toolVersion } from './tool.js';
 
 export interface RedisServer extends Server {
@@ -11,10 +11,10 @@ export interface RedisServer extends Server {
   readonly version: string;
 }
 
-/** When it syncs its log: before it answers, or once a second. */
+/** When Redis syncs its append-only file: before each reply, or once per second. */
 export type Appendfsync = 'always' | 'everysec';
 
-/** Of conda-forge, for linux-64. */
+/** The conda-forge build for linux-64. */
 const pinned: CondaPackage = {
   name: 'redis-server',
   version: '8.8.0',
@@ -22,15 +22,19 @@ const pinned: CondaPackage = {
   sha256: '5b3e688329464e616cb933e24486ddb267390a742d37a4a72be98ddf586f51a7',
 };
 
-/** With its log. Where the pinned one cannot be had, the machine's own: figures say which version it was. */
+/**
+ * Starts Redis with its append-only file enabled. If the pinned build is unavailable it uses the machine's own, and the
+ * measurement records the version.
+ */
 export async function startRedis(cache: string, directory: string, appendfsync: Appendfsync): Promise<Peer<RedisServer>> {
   const fetched = condaProgram(pinned, join(cache, `redis-${pinned.version}`));
-  const file = isThere(fetched) ? fetched.value : pinned.name;
+  const file = isAvailable(fetched) ? fetched.value : pinned.name;
   const version = toolVersion(file, '--version');
-  if (!isThere(version)) return { lacks: `no Redis: ${isThere(fetched) ? '' : `${fetched.lacks}, and `}${version.lacks}` };
+  if (!isAvailable(version))
+    return { lacks: `no Redis: ${isAvailable(fetched) ? '' : `${fetched.lacks}, and `}${version.lacks}` };
   mkdirSync(directory, { recursive: true });
   const port = await freePort();
-  // It would rewrite a log that has grown in the laps of others.
+  // Disable AOF rewrites, which would otherwise run during the runs of other variants.
   const own = { save: '', appendonly: 'yes', appendfsync, 'auto-aof-rewrite-percentage': 0 };
   const settings = { bind: '127.0.0.1', port, dir: directory, ...own };
   const args = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, String(value)]);

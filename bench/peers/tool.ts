@@ -1,33 +1,33 @@
 import { execFileSync, type StdioOptions } from 'node:child_process';
-import { isThere, type Peer } from './outcome.js';
+import { isAvailable, type Peer } from './outcome.js';
 
 interface Options {
   readonly cwd?: string;
   readonly secondsMax: number;
 }
 
-/** Runs a tool to its end; a line that says what went wrong, if something did. */
+/** Runs a tool to completion. Returns a one-line error message if it failed. */
 export function runTool(file: string, args: readonly string[], options: Options): string | undefined {
-  const outcome = askTool(file, args, options);
-  return isThere(outcome) ? undefined : outcome.lacks;
+  const outcome = captureTool(file, args, options);
+  return isAvailable(outcome) ? undefined : outcome.lacks;
 }
 
 const versionSecondsMax = 10;
 
-/** What a tool of this machine says of itself: "Redis server v=7.0.15 …" and "Version 1.7.1 (…" alike. */
+/** Extracts a tool's version from output such as "Redis server v=7.0.15 …" or "Version 1.7.1 (…". */
 export function toolVersion(file: string, option: string): Peer<string> {
-  const outcome = askTool(file, [option], { secondsMax: versionSecondsMax });
-  return isThere(outcome) ? { value: /\d+(\.\d+)+/.exec(outcome.value)?.[0] ?? 'of unknown version' } : outcome;
+  const outcome = captureTool(file, [option], { secondsMax: versionSecondsMax });
+  return isAvailable(outcome) ? { value: /\d+(\.\d+)+/.exec(outcome.value)?.[0] ?? 'of unknown version' } : outcome;
 }
 
-function askTool(file: string, args: readonly string[], { cwd, secondsMax }: Options): Peer<string> {
+function captureTool(file: string, args: readonly string[], { cwd, secondsMax }: Options): Peer<string> {
   try {
     const stdio: StdioOptions = ['ignore', 'pipe', 'pipe'];
     return { value: execFileSync(file, args, { cwd, timeout: secondsMax * 1000, stdio, encoding: 'utf8' }) };
   } catch (error) {
     const { code, stderr, stdout, message } = error as NodeJS.ErrnoException & { stderr?: string; stdout?: string };
     if (code === 'ENOENT') return { lacks: `${file} is not installed` };
-    const said = `${stdout ?? ''}\n${stderr ?? ''}`.trim().split('\n').at(-1);
-    return { lacks: `${file} ${args[0] ?? ''} failed: ${said === undefined || said === '' ? message : said}` };
+    const lastLine = `${stdout ?? ''}\n${stderr ?? ''}`.trim().split('\n').at(-1);
+    return { lacks: `${file} ${args[0] ?? ''} failed: ${lastLine === undefined || lastLine === '' ? message : lastLine}` };
   }
 }

@@ -7,7 +7,7 @@ export interface UwsServer extends Server {
 
 const program = fileURLToPath(new URL('uws-server.js', import.meta.url));
 
-/** Bare uWebSockets.js in a process of its own; see uws-server.ts. */
+/** Starts bare uWebSockets.js in a separate process. See uws-server.ts. */
 export async function startUws(mode: 'publish' | 'sink', directory: string): Promise<UwsServer> {
   const args = [program, mode, directory];
   const server = await startServer({ file: process.execPath, args, isReady: (line) => line.startsWith('{"ready":true') });

@@ -1,15 +1,17 @@
-// P17: what a request costs a node that has thousands of partitions, connections, segments or groups besides, which all rest.
-//   node dist/bench/scenarios/beside-idle.js --directory DIR --case "10000 partitions" --native PROGRAM [--quick]
+// The cost of a request on a node that also has thousands of idle partitions, connections, segments or groups.
+// ```
+// node dist/bench/scenarios/beside-idle.js --directory DIR --case "10000 partitions" --native PROGRAM [--quick]
+// ```
 import { join } from 'node:path';
 import { batchOf } from '../batches.js';
 import { Groups } from '../kafka/groups.js';
-import { unsynced } from '../kafka/side.js';
 import { createTopic } from '../kafka/topics.js';
-import { Load, type WatchedLap } from '../load.js';
+import { unsynced } from '../kafka/variant.js';
+import { LoadGenerator, type MeteredRun } from '../load.js';
 import { guarantees, type MillraceNode, startMillrace } from '../node.js';
-import { microsecondsEach, requestNumbers, sendRequests } from '../request-cost.js';
-import { lapsOf, printFigure, type ScenarioRun, scenarioRun } from '../scenario.js';
-import { ratiosByLap, takeTurns } from '../statistics.js';
+import { cpuMicrosecondsPerRequest, requestNumbers, sendRequests } from '../request-cost.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../scenario.js';
+import { interleave, ratiosPerRun } from '../statistics.js';
 import { kafkaProduceWire, millraceWire } from '../wires.js';
 
 const busyTopic = 'busy';
@@ -18,86 +20,87 @@ const recordSize = 100;
 const window = 8;
 const partitionsAtOnce = 1000;
 
-/** Brings so many of them to the node; answers how they go. */
-type Burden = (run: ScenarioRun, node: MillraceNode, count: number) => Promise<() => void | Promise<void>>;
+/** Adds `count` idle resources to the node. Returns a function that releases them. */
+type IdleResource = (context: ScenarioContext, node: MillraceNode, count: number) => Promise<() => void | Promise<void>>;
 
-const burdens: ReadonlyMap<string, Burden> = new Map([
+const idleResources: ReadonlyMap<string, IdleResource> = new Map([
   ['partitions', addPartitions],
   ['connections', addConnections],
   ['segments', addSegments],
   ['groups', addGroups],
 ]);
 
-async function addPartitions(_: ScenarioRun, { kafka }: MillraceNode, count: number) {
+async function addPartitions(_: ScenarioContext, { kafka }: MillraceNode, count: number) {
   const partitions = Math.min(count, partitionsAtOnce);
-  for (let made = 0; made < count; made += partitions)
-    await createTopic(kafka, { name: `${idleTopic}-${made}`, partitions, configs: unsynced });
+  for (let created = 0; created < count; created += partitions)
+    await createTopic(kafka, { name: `${idleTopic}-${created}`, partitions, configs: unsynced });
   return () => undefined;
 }
 
-async function addConnections({ native, directory }: ScenarioRun, { kafka, port }: MillraceNode, count: number) {
+async function addConnections({ native, directory }: ScenarioContext, { kafka, port }: MillraceNode, count: number) {
   await createTopic(kafka, { name: idleTopic, partitions: 1, configs: unsynced });
   const wire = millraceWire({ directory, port, topic: idleTopic, subscribers: count, recordSize, publishes: false });
-  const load = await Load.start(native, wire.args);
+  const load = await LoadGenerator.start(native, wire.args);
   return () => load.end();
 }
 
-/** One for each batch. */
-async function addSegments(run: ScenarioRun, node: MillraceNode, count: number) {
+/** With this segment size, every batch creates a segment. */
+async function addSegments(context: ScenarioContext, node: MillraceNode, count: number) {
   await createTopic(node.kafka, { name: idleTopic, partitions: 1, configs: { ...unsynced, 'segment.bytes': '14' } });
-  await produce(run, node, idleTopic, count);
+  await produce(context, node, idleTopic, count);
   return () => undefined;
 }
 
-async function addGroups(_: ScenarioRun, { kafka }: MillraceNode, count: number) {
+async function addGroups(_: ScenarioContext, { kafka }: MillraceNode, count: number) {
   const groups = await Groups.open(kafka, busyTopic, 8);
   await groups.join(Array.from({ length: count }, (_, index) => `group-${index}`));
   return () => groups.close();
 }
 
-/** One small batch a request, a few without an answer. */
-function produce(run: ScenarioRun, node: MillraceNode, topic: string, count: number): Promise<WatchedLap> {
-  const place = { directory: run.directory, port: Number(node.kafka.split(':')[1]), topic };
-  return sendRequests(run, node, kafkaProduceWire(place, batchOf(1, recordSize)), { count, window });
+/** Sends one small batch per request, with a few requests in flight. */
+function produce(context: ScenarioContext, node: MillraceNode, topic: string, count: number): Promise<MeteredRun> {
+  const target = { directory: context.directory, port: Number(node.kafka.split(':')[1]), topic };
+  return sendRequests(context, node, kafkaProduceWire(target, batchOf(1, recordSize)), { count, window });
 }
 
-interface Side {
+interface Variant {
   readonly name: 'ours' | 'without';
   readonly node: MillraceNode;
-  readonly laps: WatchedLap[];
+  readonly laps: MeteredRun[];
 }
 
-async function sideOf(run: ScenarioRun, name: Side['name']): Promise<Side> {
-  // Whoever rests is not to be sent away, and groups of one wait for nobody.
+async function startVariant(context: ScenarioContext, name: Variant['name']): Promise<Variant> {
+  // Idle connections must not be closed, and single-member groups should not wait for more members.
   const limits = ['--connections-max', '20000', '--idle-seconds-max', '3600', '--group-initial-rebalance-delay-ms', '0'];
-  const node = await startMillrace(join(run.directory, name), ...limits);
+  const node = await startMillrace(join(context.directory, name), ...limits);
   await createTopic(node.kafka, { name: busyTopic, partitions: 1, configs: unsynced });
   return { name, node, laps: [] };
 }
 
-async function measure(run: ScenarioRun, burden: Burden, count: number): Promise<void> {
-  const requests = run.isQuick ? 10_000 : 100_000;
-  const [ours, without] = [await sideOf(run, 'ours'), await sideOf(run, 'without')];
-  const relieve = await burden(run, ours.node, count);
-  await takeTurns([ours, without], lapsOf(run) + 1, async ({ node, laps }) => {
-    laps.push(await produce(run, node, busyTopic, requests));
+async function measure(context: ScenarioContext, addIdle: IdleResource, count: number): Promise<void> {
+  const requests = context.isQuick ? 10_000 : 100_000;
+  const [ours, without] = [await startVariant(context, 'ours'), await startVariant(context, 'without')];
+  const release = await addIdle(context, ours.node, count);
+  await interleave([ours, without], runCountOf(context) + 1, async ({ node, laps }) => {
+    laps.push(await produce(context, node, busyTopic, requests));
   });
-  // The first lap of each compiled its code.
+  // Discard each variant's first run, which was JIT warm-up.
   for (const { laps } of [ours, without]) laps.shift();
-  printFigure('beside-idle', run.case, {
+  printMeasurement('beside-idle', context.case, {
     ack: guarantees.replicated,
-    peer: 'a node that has nothing else',
+    peer: 'a node without idle resources',
     laps: ours.laps.length,
     ...requestNumbers('ours', ours.laps),
     ...requestNumbers('without', without.laps),
-    cpu_ratio: ratiosByLap(ours.laps, without.laps, microsecondsEach),
+    cpu_ratio: ratiosPerRun(ours.laps, without.laps, cpuMicrosecondsPerRequest),
   });
-  await relieve();
+  await release();
   for (const { node } of [ours, without]) await node.end();
 }
 
-const run = scenarioRun();
-const [count, of = ''] = run.case.split(' ');
-const burden = burdens.get(of);
-if (burden === undefined) throw new Error(`no case "${run.case}": a number of ${[...burdens.keys()].join(', ')}`);
-await measure(run, burden, Number(count));
+const context = parseScenarioContext();
+const [count, of = ''] = context.case.split(' ');
+const addIdle = idleResources.get(of);
+if (addIdle === undefined)
+  throw new Error(`unknown case "${context.case}": expected a number followed by one of ${[...idleResources.keys()].join(', ')}`);
+await measure(context, addIdle, Number(count));

@@ -1,28 +1,30 @@
-// P13: from exec to ready, and to the first durable acknowledgement; memory of a server that nobody uses.
-//   node dist/bench/scenarios/cold-start.js --directory DIR --case "new directory" --native PROGRAM --cache DIR [--quick]
+// Startup time from exec to ready and to the first durable acknowledgement, and the memory of an idle server.
+// ```
+// node dist/bench/scenarios/cold-start.js --directory DIR --case "new directory" --native PROGRAM --cache DIR [--quick]
+// ```
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { batchOf } from '../batches.js';
 import type { Server } from '../child-server.js';
-import type { Numbers } from '../figure.js';
 import { produceDurably, startToAck } from '../first-ack.js';
 import { secondsToAck } from '../kafka/first-ack.js';
-import { Load } from '../load.js';
+import { LoadGenerator } from '../load.js';
+import type { Numbers } from '../measurement.js';
 import { guarantees, startMillrace } from '../node.js';
 import { startKafka } from '../peers/kafka.js';
 import { startNats, storeOne, stream } from '../peers/nats.js';
-import { isThere, type Peer } from '../peers/outcome.js';
+import { isAvailable, type Peer } from '../peers/outcome.js';
 import { startUws } from '../peers/uws.js';
-import { meter, spentSinceStart } from '../processes.js';
-import { lapsOf, printFigure, type ScenarioRun, scenarioRun, sleep } from '../scenario.js';
-import { byLap, takeTurns } from '../statistics.js';
-import { type Used, usedNumbers } from '../used.js';
-import { kafkaProduceWire, natsWire, type Wire } from '../wires.js';
+import { meter, usageSinceStart } from '../processes.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../scenario.js';
+import { interleave, perRun } from '../statistics.js';
+import { type ResourceUsage, usageNumbers } from '../usage.js';
+import { kafkaProduceWire, type LoadSpec, natsWire } from '../wires.js';
 
-const restMs = 1000;
+const idleMs = 1000;
 const recordsCount = 50_000;
 const recordSize = 12;
-/** Of Kafka's clients, as they gather them. */
+/** Records per batch when filling Kafka, as its clients would batch them. */
 const recordsPerBatch = 500;
 const window = 64;
 
@@ -31,30 +33,33 @@ interface Start {
   readonly ackSeconds: number;
 }
 
-interface Lap extends Used {
+interface Run extends ResourceUsage {
   readonly readySeconds: number;
   readonly ackSeconds: number;
 }
 
-interface Side {
-  /** Before the names of its figures. */
+interface Variant {
+  /** The prefix of its metric names. */
   readonly prefix: '' | 'kafka_' | 'nats_' | 'bare_';
   readonly start: () => Promise<Start>;
-  readonly laps: Lap[];
+  readonly laps: Run[];
 }
 
-/** Its directory is new each time, or has what was there when a server was closed. */
-type StartSide = (run: ScenarioRun, isNew: boolean) => Promise<Peer<Side['start']>>;
+/** Prepares a variant and returns its start function. Each start uses a new directory, or the one left by a clean shutdown. */
+type PrepareVariant = (context: ScenarioContext, isNew: boolean) => Promise<Peer<Variant['start']>>;
 
-/** The first start of each is none of the laps: code is compiled, files are read, and what is there later is written. */
-const starts: readonly (readonly [Side['prefix'], StartSide])[] = [
-  ['', startsOfOurs],
-  ['kafka_', startsOfKafka],
-  ['nats_', startsOfNats],
-  ['bare_', startsOfBare],
+/**
+ * Each variant's first start is not measured. It compiles code, loads files into the page cache and writes the existing
+ * data.
+ */
+const starts: readonly (readonly [Variant['prefix'], PrepareVariant])[] = [
+  ['', prepareMillrace],
+  ['kafka_', prepareKafka],
+  ['nats_', prepareNats],
+  ['bare_', prepareBare],
 ];
 
-async function startsOfOurs({ directory }: ScenarioRun, isNew: boolean): Promise<Peer<Side['start']>> {
+async function prepareMillrace({ directory }: ScenarioContext, isNew: boolean): Promise<Peer<Variant['start']>> {
   const data = join(directory, 'data');
   const warm = await startMillrace(data);
   await produceDurably(warm, recordsCount);
@@ -67,97 +72,97 @@ async function startsOfOurs({ directory }: ScenarioRun, isNew: boolean): Promise
   return { value: start };
 }
 
-async function startsOfKafka(run: ScenarioRun, isNew: boolean): Promise<Peer<Side['start']>> {
-  const directoryOf = (lap: number) => join(run.directory, `kafka-${lap}`);
-  const warm = await startKafka(run.cache, directoryOf(0));
-  if (!isThere(warm)) return warm;
+async function prepareKafka(context: ScenarioContext, isNew: boolean): Promise<Peer<Variant['start']>> {
+  const directoryOf = (runIndex: number) => join(context.directory, `kafka-${runIndex}`);
+  const warm = await startKafka(context.cache, directoryOf(0));
+  if (!isAvailable(warm)) return warm;
   const { value: broker } = warm;
   await secondsToAck(broker, true);
-  const place = { directory: join(run.directory, 'wires'), port: Number(broker.address.split(':')[1]), topic: 'first' };
-  await fill(run, kafkaProduceWire(place, batchOf(recordsPerBatch, recordSize)), recordsCount / recordsPerBatch);
+  const target = { directory: join(context.directory, 'wires'), port: Number(broker.address.split(':')[1]), topic: 'first' };
+  await fill(context, kafkaProduceWire(target, batchOf(recordsPerBatch, recordSize)), recordsCount / recordsPerBatch);
   await broker.end();
-  let lap = 0;
+  let runIndex = 0;
   const startNew = async () => {
-    lap += 1;
-    const made = await startKafka(run.cache, directoryOf(lap));
-    if (!isThere(made)) throw new Error(made.lacks);
-    return made.value;
+    runIndex += 1;
+    const started = await startKafka(context.cache, directoryOf(runIndex));
+    if (!isAvailable(started)) throw new Error(started.lacks);
+    return started.value;
   };
   const start = async () => {
-    const server = await (isNew ? startNew() : broker.again());
+    const server = await (isNew ? startNew() : broker.restart());
     return { server, ackSeconds: await secondsToAck(server, isNew) };
   };
   return { value: start };
 }
 
-async function startsOfNats(run: ScenarioRun, isNew: boolean): Promise<Peer<Side['start']>> {
-  const data = join(run.directory, 'nats');
-  const warm = await startNats(run.cache, data);
-  if (!isThere(warm)) return warm;
+async function prepareNats(context: ScenarioContext, isNew: boolean): Promise<Peer<Variant['start']>> {
+  const data = join(context.directory, 'nats');
+  const warm = await startNats(context.cache, data);
+  if (!isAvailable(warm)) return warm;
   const { port, end } = warm.value;
-  const place = { directory: join(run.directory, 'wires'), port, topic: stream.subject, subscribers: 0, recordSize };
-  await fill(run, natsWire(place, stream.delivered, 'acknowledged'), recordsCount);
+  const target = { directory: join(context.directory, 'wires'), port, topic: stream.subject, subscribers: 0, recordSize };
+  await fill(context, natsWire(target, stream.delivered, 'acknowledged'), recordsCount);
   await end();
   const start = async () => {
     if (isNew) rmSync(data, { recursive: true });
-    const begin = performance.now();
-    const server = await startNats(run.cache, data, true);
-    if (!isThere(server)) throw new Error(server.lacks);
+    const startTime = performance.now();
+    const server = await startNats(context.cache, data, true);
+    if (!isAvailable(server)) throw new Error(server.lacks);
     await storeOne(server.value.port);
-    return { server: server.value, ackSeconds: (performance.now() - begin) / 1000 };
+    return { server: server.value, ackSeconds: (performance.now() - startTime) / 1000 };
   };
   return { value: start };
 }
 
-async function startsOfBare({ directory }: ScenarioRun): Promise<Peer<Side['start']>> {
+async function prepareBare({ directory }: ScenarioContext): Promise<Peer<Variant['start']>> {
   const start = async () => {
-    const begin = performance.now();
+    const startTime = performance.now();
     const server = await startUws('publish', directory);
     await (await fetch(`http://127.0.0.1:${server.port}/`)).text();
-    return { server, ackSeconds: (performance.now() - begin) / 1000 };
+    return { server, ackSeconds: (performance.now() - startTime) / 1000 };
   };
   return { value: start };
 }
 
-async function fill({ native }: ScenarioRun, wire: Wire, count: number): Promise<void> {
-  const load = await Load.start(native, wire.args);
+async function fill({ native }: ScenarioContext, wire: LoadSpec, count: number): Promise<void> {
+  const load = await LoadGenerator.start(native, wire.args);
   const { delivered } = await load.produce(count, window);
   await load.end();
-  if (delivered !== count) throw new Error(`${delivered} of ${count} requests were acknowledged`);
+  if (delivered !== count) throw new Error(`only ${delivered} of ${count} requests were acknowledged`);
 }
 
-async function lap({ start, laps }: Side): Promise<void> {
+async function runOnce({ start, laps }: Variant): Promise<void> {
   const spent = meter(process.pid);
   const { server, ackSeconds } = await start();
   const client = spent();
-  await sleep(restMs);
-  laps.push({ readySeconds: server.readyMs / 1000, ackSeconds, server: spentSinceStart(server.pid), client });
+  await sleep(idleMs);
+  laps.push({ readySeconds: server.readyMs / 1000, ackSeconds, server: usageSinceStart(server.pid), client });
   await server.end();
 }
 
-function numbersOf({ prefix, laps }: Side): Numbers {
+function numbersOf({ prefix, laps }: Variant): Numbers {
   return {
-    [`${prefix}ready_s`]: byLap(laps, ({ readySeconds }) => readySeconds),
-    [`${prefix}first_ack_s`]: byLap(laps, ({ ackSeconds }) => ackSeconds),
+    [`${prefix}ready_s`]: perRun(laps, ({ readySeconds }) => readySeconds),
+    [`${prefix}first_ack_s`]: perRun(laps, ({ ackSeconds }) => ackSeconds),
     [`${prefix}first_ack_max_s`]: Math.max(...laps.map(({ ackSeconds }) => ackSeconds)),
-    [`${prefix}resident_mib`]: byLap(laps, ({ server }) => server.residentKib / 1024),
-    ...usedNumbers(prefix === '' ? 'ours' : prefix.slice(0, -1), laps, 'start', () => 1),
+    [`${prefix}resident_mib`]: perRun(laps, ({ server }) => server.residentKib / 1024),
+    ...usageNumbers(prefix === '' ? 'ours' : prefix.slice(0, -1), laps, 'start', () => 1),
   };
 }
 
-const run = scenarioRun();
-const sides: Side[] = [];
+const context = parseScenarioContext();
+const variants: Variant[] = [];
 const lacks: string[] = [];
-for (const [prefix, startsOf] of starts) {
-  const side = await startsOf(run, run.case === 'new directory');
-  if (isThere(side)) sides.push({ prefix, start: side.value, laps: [] });
-  else lacks.push(side.lacks);
+for (const [prefix, prepare] of starts) {
+  const variant = await prepare(context, context.case === 'new directory');
+  if (isAvailable(variant)) variants.push({ prefix, start: variant.value, laps: [] });
+  else lacks.push(variant.lacks);
 }
-await takeTurns(sides, lapsOf(run, 5), lap);
-printFigure('cold-start', run.case, {
+await interleave(variants, runCountOf(context, 5), runOnce);
+printMeasurement('cold-start', context.case, {
   ack: guarantees.fsync,
-  peer: 'Apache Kafka and NATS JetStream, synced as well; uWebSockets.js on Node, first answer over HTTP',
-  laps: sides[0]?.laps.length ?? 0,
-  ...Object.assign({}, ...sides.map(numbersOf)),
+  peer: 'Apache Kafka and NATS JetStream, also synced; uWebSockets.js on Node, first HTTP response',
+  laps: variants[0]?.laps.length ?? 0,
+  ...Object.assign({}, ...variants.map(numbersOf)),
   ...(lacks.length === 0 ? {} : { lacks: lacks.join('; ') }),
 });

@@ -1,108 +1,122 @@
-// Thousands of clients that connect as quickly as they can, lose all their connections at one moment, and come back: subscribers by
-// WebSocket beside bare uWebSockets.js, and by Kafka's protocol who asks for versions and metadata, beside Apache Kafka.
-//   node dist/bench/scenarios/connection-storm.js --directory DIR --case 5000 --native PROGRAM [--quick]
+// Thousands of clients connect as fast as they can, all disconnect at once, and reconnect. WebSocket subscribers are
+// compared with bare uWebSockets.js. Kafka clients, which send ApiVersions and Metadata, are compared with Apache Kafka.
+// ```
+// node dist/bench/scenarios/connection-storm.js --directory DIR --case 5000 --native PROGRAM [--quick]
+// ```
 import { join } from 'node:path';
-import type { Fields } from '../figure.js';
-import { unsynced } from '../kafka/side.js';
 import * as topics from '../kafka/topics.js';
-import { type Lap, Load } from '../load.js';
+import { unsynced } from '../kafka/variant.js';
+import { LoadGenerator, type LoadRun } from '../load.js';
+import type { Fields } from '../measurement.js';
 import { createTopic, startMillrace } from '../node.js';
 import { startKafka } from '../peers/kafka.js';
-import { isThere, type Peer } from '../peers/outcome.js';
+import { isAvailable, type Peer } from '../peers/outcome.js';
 import { startUws } from '../peers/uws.js';
 import { cpuSecondsOf, meter } from '../processes.js';
-import { lapsOf, printFigure, type ScenarioRun, scenarioRun, sleep } from '../scenario.js';
-import { byLap, ratiosByLap, takeTurns } from '../statistics.js';
-import { type Used, usedNumbers } from '../used.js';
-import { kafkaVisitWire, millraceWire, uwsWire, type Wire, type WireOptions } from '../wires.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../scenario.js';
+import { interleave, perRun, ratiosPerRun } from '../statistics.js';
+import { type ResourceUsage, usageNumbers } from '../usage.js';
+import { kafkaBootstrapWire, type LoadOptions, type LoadSpec, millraceWire, uwsWire } from '../wires.js';
 
 const topic = 'storm';
 const recordSize = 100;
-/** Those that were there before go on getting records meanwhile. */
+/** Existing subscribers that keep receiving records during the storm. */
 const steady = { subscribers: 50, rate: 50 } as const;
 const settleMs = 1000;
-const quickPart = 5;
+const quickDivisor = 5;
 
-/** The client is the one that connects. */
-interface Storm extends Used {
+/** The result of one storm. `client` is the usage of the connecting process. */
+interface Storm extends ResourceUsage {
   readonly connectSeconds: number;
   readonly reconnectSeconds: number;
-  readonly steady: Lap;
+  readonly steady: LoadRun;
 }
 
-interface Side {
+interface Variant {
   readonly name: string;
   readonly pid: number;
-  readonly storm: Wire;
-  readonly steady: Load;
+  readonly storm: LoadSpec;
+  readonly steady: LoadGenerator;
   readonly laps: Storm[];
   end(): Promise<void>;
 }
 
-interface Door {
+interface Endpoint {
   readonly pid: number;
   readonly port: number;
   end(): Promise<void>;
 }
 
 interface Wires {
-  readonly storm: Wire;
-  readonly steady: Wire;
+  readonly storm: LoadSpec;
+  readonly steady: LoadSpec;
 }
 
-async function sideOf(
-  { native }: ScenarioRun,
+async function createVariant(
+  { native }: ScenarioContext,
   name: string,
-  server: Omit<Door, 'port'>,
+  server: Omit<Endpoint, 'port'>,
   { storm, steady }: Wires,
-): Promise<Side> {
-  const load = await Load.start(native, steady.args);
+): Promise<Variant> {
+  const load = await LoadGenerator.start(native, steady.args);
   return { name, pid: server.pid, storm, steady: load, laps: [], end: () => load.end().then(() => server.end()) };
 }
 
-function webSocketSide(run: ScenarioRun, name: string, server: Door, count: number, wireOf: (options: WireOptions) => Wire) {
+function webSocketVariant(
+  context: ScenarioContext,
+  name: string,
+  server: Endpoint,
+  count: number,
+  wireOf: (options: LoadOptions) => LoadSpec,
+) {
   const options = { port: server.port, topic, recordSize };
-  const directory = join(run.directory, name);
-  return sideOf(run, name, server, {
+  const directory = join(context.directory, name);
+  return createVariant(context, name, server, {
     storm: wireOf({ ...options, directory: join(directory, 'storm'), subscribers: count, publishes: false }),
     steady: wireOf({ ...options, directory: join(directory, 'steady'), subscribers: steady.subscribers }),
   });
 }
 
-/** Who is there already is one producer and one consumer. */
-async function kafkaSide(run: ScenarioRun, name: string, broker: Broker, count: number, configs: topics.NewTopic['configs']) {
+/** The existing clients are one producer and one consumer. */
+async function kafkaVariant(
+  context: ScenarioContext,
+  name: string,
+  broker: Broker,
+  count: number,
+  configs: topics.NewTopic['configs'],
+) {
   await topics.createTopic(broker.address, { name: topic, partitions: 1, configs });
   const port = Number(broker.address.split(':')[1]);
-  return sideOf(run, name, broker, {
-    storm: kafkaVisitWire({ directory: join(run.directory, name), port, topic, subscribers: count, recordSize }),
+  return createVariant(context, name, broker, {
+    storm: kafkaBootstrapWire({ directory: join(context.directory, name), port, topic, subscribers: count, recordSize }),
     steady: { args: ['kafka-clients', String(port), topic, String(recordSize)] },
   });
 }
 
-interface Broker extends Omit<Door, 'port'> {
+interface Broker extends Omit<Endpoint, 'port'> {
   readonly address: string;
 }
 
 async function timed<Result>(work: () => Promise<Result>): Promise<{ readonly result: Result; readonly seconds: number }> {
-  const begin = performance.now();
+  const startTime = performance.now();
   const result = await work();
-  return { result, seconds: (performance.now() - begin) / 1000 };
+  return { result, seconds: (performance.now() - startTime) / 1000 };
 }
 
-const connected = async (native: string, { args }: Wire) => {
-  const load = await Load.start(native, args);
-  // Since its start it did nothing else.
+const connected = async (native: string, { args }: LoadSpec) => {
+  const load = await LoadGenerator.start(native, args);
+  // The process has done nothing but connect, so all its CPU time counts.
   return { load, clientSeconds: cpuSecondsOf(load.pid) };
 };
 
-async function lap({ pid, storm, steady: load }: Side, native: string, isQuick: boolean): Promise<Storm> {
-  const meterOfServer = meter(pid);
+async function runOnce({ pid, storm, steady: load }: Variant, native: string, isQuick: boolean): Promise<Storm> {
+  const serverMeter = meter(pid);
   const delivering = load.deliver(steady.rate, isQuick ? 1 : 4);
   const first = await timed(() => connected(native, storm));
-  // The process that has them is gone: the kernel closes all of them.
+  // Ending the process makes the kernel close all its connections at once.
   await first.result.load.end();
   const second = await timed(() => connected(native, storm));
-  const server = meterOfServer();
+  const server = serverMeter();
   const delivered = await delivering;
   await second.result.load.end();
   await sleep(settleMs);
@@ -113,67 +127,71 @@ async function lap({ pid, storm, steady: load }: Side, native: string, isQuick: 
   return { connectSeconds: first.seconds, reconnectSeconds: second.seconds, server, client, steady: delivered };
 }
 
-function numbersOf({ name, laps }: Side, count: number): Fields {
+function numbersOf({ name, laps }: Variant, count: number): Fields {
   return {
-    [`${name}_connections_per_s`]: byLap(laps, (storm) => count / storm.connectSeconds),
-    [`${name}_reconnections_per_s`]: byLap(laps, (storm) => count / storm.reconnectSeconds),
-    [`${name}_cpu_us`]: byLap(laps, ({ server }) => (server.cpuSeconds / (2 * count)) * 1e6),
-    ...usedNumbers(name, laps, 'million', () => (2 * count) / 1e6),
-    [`${name}_steady_p99_ms`]: byLap(laps, (storm) => storm.steady.p99_ms),
+    [`${name}_connections_per_s`]: perRun(laps, (storm) => count / storm.connectSeconds),
+    [`${name}_reconnections_per_s`]: perRun(laps, (storm) => count / storm.reconnectSeconds),
+    [`${name}_cpu_us`]: perRun(laps, ({ server }) => (server.cpuSeconds / (2 * count)) * 1e6),
+    ...usageNumbers(name, laps, 'million', () => (2 * count) / 1e6),
+    [`${name}_steady_p99_ms`]: perRun(laps, (storm) => storm.steady.p99_ms),
     [`${name}_steady_missing`]: laps.reduce((sum, storm) => sum + storm.steady.expected - storm.steady.delivered, 0),
   };
 }
 
-interface Sides {
+interface Variants {
   readonly peer: string;
-  readonly ours: Side;
-  readonly theirs: Peer<Side>;
+  readonly ours: Variant;
+  readonly theirs: Peer<Variant>;
 }
 
-async function startWebSockets(run: ScenarioRun, count: number): Promise<Sides> {
-  const node = await startMillrace(join(run.directory, 'data'), '--connections-max', '20000');
+async function startWebSockets(context: ScenarioContext, count: number): Promise<Variants> {
+  const node = await startMillrace(join(context.directory, 'data'), '--connections-max', '20000');
   await createTopic(node, topic, 'replicated');
-  const ours = await webSocketSide(run, 'ours', node, count, millraceWire);
-  const bare = await webSocketSide(run, 'bare', await startUws('publish', run.directory), count, uwsWire);
+  const ours = await webSocketVariant(context, 'ours', node, count, millraceWire);
+  const bare = await webSocketVariant(context, 'bare', await startUws('publish', context.directory), count, uwsWire);
   return { peer: 'uWebSockets.js', ours, theirs: { value: bare } };
 }
 
-async function startBrokers(run: ScenarioRun, count: number): Promise<Sides> {
-  const { pid, kafka: address, end } = await startMillrace(join(run.directory, 'data'), '--connections-max', '20000');
-  const ours = await kafkaSide(run, 'ours', { pid, address, end }, count, unsynced);
-  const kafka = await startKafka(run.cache, join(run.directory, 'kafka'));
-  const theirs = isThere(kafka) ? { value: await kafkaSide(run, 'kafka', kafka.value, count, {}) } : kafka;
+async function startBrokers(context: ScenarioContext, count: number): Promise<Variants> {
+  const { pid, kafka: address, end } = await startMillrace(join(context.directory, 'data'), '--connections-max', '20000');
+  const ours = await kafkaVariant(context, 'ours', { pid, address, end }, count, unsynced);
+  const kafka = await startKafka(context.cache, join(context.directory, 'kafka'));
+  const theirs = isAvailable(kafka) ? { value: await kafkaVariant(context, 'kafka', kafka.value, count, {}) } : kafka;
   return { peer: 'Apache Kafka', ours, theirs };
 }
 
-async function measure(run: ScenarioRun, count: number): Promise<void> {
-  const start = run.scenario === 'kafka-connection-storm' ? startBrokers : startWebSockets;
-  const { peer, ours, theirs } = await start(run, count);
-  const others = isThere(theirs) ? [theirs.value] : [];
-  const sides = [ours, ...others];
-  await takeTurns(sides, lapsOf(run) + 1, async (side) => {
-    side.laps.push(await lap(side, run.native, run.isQuick));
+async function measure(context: ScenarioContext, count: number): Promise<void> {
+  const start = context.scenario === 'kafka-connection-storm' ? startBrokers : startWebSockets;
+  const { peer, ours, theirs } = await start(context, count);
+  const others = isAvailable(theirs) ? [theirs.value] : [];
+  const variants = [ours, ...others];
+  await interleave(variants, runCountOf(context) + 1, async (variant) => {
+    variant.laps.push(await runOnce(variant, context.native, context.isQuick));
   });
-  // The first lap of each compiled its code.
-  for (const { laps } of sides) laps.shift();
-  printFigure(run.scenario, run.case, {
+  // Discard each variant's first run, which was JIT warm-up.
+  for (const { laps } of variants) laps.shift();
+  printMeasurement(context.scenario, context.case, {
     peer,
     laps: ours.laps.length,
     connections: count,
-    ...Object.assign({}, ...sides.map((side) => numbersOf(side, count)), ...others.map(({ laps }) => ratios(ours.laps, laps))),
-    ...(isThere(theirs) ? {} : theirs),
+    ...Object.assign(
+      {},
+      ...variants.map((variant) => numbersOf(variant, count)),
+      ...others.map(({ laps }) => ratios(ours.laps, laps)),
+    ),
+    ...(isAvailable(theirs) ? {} : theirs),
   });
-  await Promise.all(sides.map((side) => side.end()));
+  await Promise.all(variants.map((variant) => variant.end()));
 }
 
 function ratios(ours: readonly Storm[], theirs: readonly Storm[]): Fields {
   return {
-    connect_ratio: ratiosByLap(theirs, ours, ({ connectSeconds }) => connectSeconds),
-    reconnect_ratio: ratiosByLap(theirs, ours, ({ reconnectSeconds }) => reconnectSeconds),
+    connect_ratio: ratiosPerRun(theirs, ours, ({ connectSeconds }) => connectSeconds),
+    reconnect_ratio: ratiosPerRun(theirs, ours, ({ reconnectSeconds }) => reconnectSeconds),
   };
 }
 
-const run = scenarioRun();
-const whole = Number(run.case);
-if (!(whole > quickPart)) throw new Error(`no case "${run.case}": a number of subscribers`);
-await measure(run, run.isQuick ? whole / quickPart : whole);
+const context = parseScenarioContext();
+const fullCount = Number(context.case);
+if (!(fullCount > quickDivisor)) throw new Error(`unknown case "${context.case}": expected a number of subscribers`);
+await measure(context, context.isQuick ? fullCount / quickDivisor : fullCount);

@@ -1,83 +1,86 @@
-// P14: who is written to is killed; from the next exec to the first acknowledgement from stable media, by how much data there is.
-//   node dist/bench/scenarios/crash-start.js --directory DIR --case "2 GB" --native PROGRAM --cache DIR [--quick]
+// Crash recovery time: a broker is killed under load, and the time from the next exec to the first durable acknowledgement
+// is measured for several data sizes.
+// ```
+// node dist/bench/scenarios/crash-start.js --directory DIR --case "2 GB" --native PROGRAM --cache DIR [--quick]
+// ```
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fullBatch } from '../batches.js';
-import type { Numbers } from '../figure.js';
 import { startToAck } from '../first-ack.js';
 import { secondsToAck } from '../kafka/first-ack.js';
-import { synced } from '../kafka/side.js';
 import { createTopic } from '../kafka/topics.js';
-import { Load } from '../load.js';
+import { synced } from '../kafka/variant.js';
+import { LoadGenerator } from '../load.js';
+import type { Numbers } from '../measurement.js';
 import { guarantees } from '../node.js';
 import { type KafkaBroker, startKafka } from '../peers/kafka.js';
-import { isThere } from '../peers/outcome.js';
-import { meter, spentSinceStart } from '../processes.js';
-import { lapsOf, printFigure, type ScenarioRun, scenarioRun, sleep } from '../scenario.js';
-import { type Used, usedNumbers } from '../used.js';
-import { kafkaProduceWire, millraceProduceWire, type Wire } from '../wires.js';
+import { isAvailable } from '../peers/outcome.js';
+import { meter, usageSinceStart } from '../processes.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../scenario.js';
+import { type ResourceUsage, usageNumbers } from '../usage.js';
+import { kafkaProduceWire, type LoadSpec, millraceProduceWire } from '../wires.js';
 
 const topic = 'before';
 const partitions = 8;
 const { batch } = fullBatch(64 << 10, 1 << 10);
 const window = 64;
-/** The clients' answer to a command has a time limit. */
+/** Data is written in portions, because each load generator command has a time limit. */
 const portionSize = 1e9;
-/** What comes on top before each further crash: no journal is empty. */
-const furtherSize = 200e6;
-/** So that it dies with requests under way. */
+/** Bytes written before each further crash, so that the journal is never empty. */
+const additionalSize = 200e6;
+/** Kill the broker while requests are in flight. */
 const killedAfterMs = 300;
 
-/** A process that keeps what it is sent, from its exec on. */
-interface Life {
+/** One broker process and its startup times. */
+interface BrokerProcess {
   readonly pid: number;
   readonly readySeconds: number;
   readonly ackSeconds: number;
-  /** Where topics are created. */
+  /** The address at which topics are created. */
   readonly admin: string;
-  readonly wire: Wire;
+  readonly wire: LoadSpec;
   end(signal?: NodeJS.Signals): Promise<void>;
-  /** Another one, with what this one has left. */
-  next(): Promise<Life>;
+  /** Starts the next process on the same data directory. */
+  next(): Promise<BrokerProcess>;
 }
 
-async function lifeOfOurs(run: ScenarioRun): Promise<Life> {
-  const { node, ackSeconds } = await startToAck(join(run.directory, 'data'));
+async function startMillraceProcess(context: ScenarioContext): Promise<BrokerProcess> {
+  const { node, ackSeconds } = await startToAck(join(context.directory, 'data'));
   return {
     pid: node.pid,
     readySeconds: node.readyMs / 1000,
     ackSeconds,
     admin: node.kafka,
-    wire: millraceProduceWire(placeOf(run, node.port), batch),
+    wire: millraceProduceWire(targetOf(context, node.port), batch),
     end: node.end,
-    next: () => lifeOfOurs(run),
+    next: () => startMillraceProcess(context),
   };
 }
 
-async function lifeOfKafka(run: ScenarioRun, broker: KafkaBroker, isNew: boolean): Promise<Life> {
+async function kafkaProcessOf(context: ScenarioContext, broker: KafkaBroker, isNew: boolean): Promise<BrokerProcess> {
   const ackSeconds = await secondsToAck(broker, isNew);
   return {
     pid: broker.pid,
     readySeconds: broker.readyMs / 1000,
     ackSeconds,
     admin: broker.address,
-    wire: kafkaProduceWire(placeOf(run, Number(broker.address.split(':')[1])), batch),
+    wire: kafkaProduceWire(targetOf(context, Number(broker.address.split(':')[1])), batch),
     end: broker.end,
-    next: async () => lifeOfKafka(run, await broker.again(), false),
+    next: async () => kafkaProcessOf(context, await broker.restart(), false),
   };
 }
 
-function placeOf({ directory }: ScenarioRun, port: number) {
+function targetOf({ directory }: ScenarioContext, port: number) {
   return { directory: join(directory, 'wires'), port, topic, partitions };
 }
 
-/** Writes so much, and ends it while it is sent more. */
-async function fillAndKill({ native }: ScenarioRun, { wire, end }: Life, size: number): Promise<void> {
-  const load = await Load.start(native, wire.args);
+/** Writes `size` bytes, then kills the broker while more is being sent. */
+async function fillAndKill({ native }: ScenarioContext, { wire, end }: BrokerProcess, size: number): Promise<void> {
+  const load = await LoadGenerator.start(native, wire.args);
   const count = Math.ceil(Math.min(size, portionSize) / batch.length);
-  for (let left = Math.ceil(size / batch.length); left > 0; left -= count) {
-    const { delivered } = await load.produce(Math.min(count, left), window);
-    if (delivered !== Math.min(count, left)) throw new Error(`only ${delivered} batches were acknowledged`);
+  for (let remaining = Math.ceil(size / batch.length); remaining > 0; remaining -= count) {
+    const { delivered } = await load.produce(Math.min(count, remaining), window);
+    if (delivered !== Math.min(count, remaining)) throw new Error(`only ${delivered} batches were acknowledged`);
   }
   const cutOff = load.produce(count, window).catch(() => undefined);
   await sleep(killedAfterMs);
@@ -86,51 +89,55 @@ async function fillAndKill({ native }: ScenarioRun, { wire, end }: Life, size: n
   await load.end();
 }
 
-/** The first crash comes behind all of the data. */
-async function crash(run: ScenarioRun, first: Life, size: number): Promise<readonly (Life & Used)[]> {
-  const lives: (Life & Used)[] = [];
-  let life = first;
-  for (let lap = 0; lap < lapsOf(run); lap++) {
-    await fillAndKill(run, life, lap === 0 ? size : furtherSize);
+/** Crashes and restarts the broker once per run. All the data is written before the first crash. */
+async function crash(
+  context: ScenarioContext,
+  first: BrokerProcess,
+  size: number,
+): Promise<readonly (BrokerProcess & ResourceUsage)[]> {
+  const restarts: (BrokerProcess & ResourceUsage)[] = [];
+  let current = first;
+  for (let runIndex = 0; runIndex < runCountOf(context); runIndex++) {
+    await fillAndKill(context, current, runIndex === 0 ? size : additionalSize);
     const client = meter(process.pid);
-    life = await life.next();
-    lives.push({ ...life, server: spentSinceStart(life.pid), client: client() });
+    current = await current.next();
+    restarts.push({ ...current, server: usageSinceStart(current.pid), client: client() });
   }
-  // Nobody wants what it has.
-  await life.end('SIGKILL');
-  return lives;
+  // The data is no longer needed, so skip the clean shutdown.
+  await current.end('SIGKILL');
+  return restarts;
 }
 
-function numbersOf(name: 'ours' | 'kafka', lives: readonly (Life & Used)[]): Numbers {
-  const first = lives.map(({ ackSeconds }) => ackSeconds);
+function numbersOf(name: 'ours' | 'kafka', restarts: readonly (BrokerProcess & ResourceUsage)[]): Numbers {
+  const first = restarts.map(({ ackSeconds }) => ackSeconds);
   return {
-    [`${name}_ready_s`]: lives.map(({ readySeconds }) => readySeconds),
+    [`${name}_ready_s`]: restarts.map(({ readySeconds }) => readySeconds),
     [`${name}_first_ack_s`]: first,
     [`${name}_first_ack_max_s`]: Math.max(...first),
-    ...usedNumbers(name, lives, 'start', () => 1),
+    ...usageNumbers(name, restarts, 'start', () => 1),
   };
 }
 
-const run = scenarioRun();
-const gigabytes = Number(/^(\d+) GB$/.exec(run.case)?.[1]);
-if (!(gigabytes > 0)) throw new Error(`no case "${run.case}": a number of GB`);
-const size = (gigabytes * 1e9) / (run.isQuick ? 4 : 1);
-const ours = await lifeOfOurs(run);
+const context = parseScenarioContext();
+const gigabytes = Number(/^(\d+) GB$/.exec(context.case)?.[1]);
+if (!(gigabytes > 0)) throw new Error(`unknown case "${context.case}": expected a number of GB`);
+const size = (gigabytes * 1e9) / (context.isQuick ? 4 : 1);
+const ours = await startMillraceProcess(context);
 await createTopic(ours.admin, { name: topic, partitions, configs: synced });
-const ourLives = await crash(run, ours, size);
-// One after the other: together they would need twice the room.
-rmSync(join(run.directory, 'data'), { recursive: true });
-const kafka = await startKafka(run.cache, join(run.directory, 'kafka'));
-const theirLives: (Life & Used)[] = [];
-if (isThere(kafka)) {
-  const theirs = await lifeOfKafka(run, kafka.value, true);
-  await createTopic(theirs.admin, { name: topic, partitions, configs: {} });
-  theirLives.push(...(await crash(run, theirs, size)));
+const millraceRestarts = await crash(context, ours, size);
+// Measure the brokers one after the other, because together they would need twice the disk space.
+rmSync(join(context.directory, 'data'), { recursive: true });
+const kafka = await startKafka(context.cache, join(context.directory, 'kafka'));
+const kafkaRestarts: (BrokerProcess & ResourceUsage)[] = [];
+if (isAvailable(kafka)) {
+  const kafkaProcess = await kafkaProcessOf(context, kafka.value, true);
+  await createTopic(kafkaProcess.admin, { name: topic, partitions, configs: {} });
+  kafkaRestarts.push(...(await crash(context, kafkaProcess, size)));
 }
-printFigure('crash-start', run.case, {
+printMeasurement('crash-start', context.case, {
   ack: guarantees.fsync,
-  peer: 'Apache Kafka: the data as it keeps it by default, the first record synced',
-  laps: ourLives.length,
-  ...numbersOf('ours', ourLives),
-  ...(isThere(kafka) ? numbersOf('kafka', theirLives) : { lacks: kafka.lacks }),
+  peer: 'Apache Kafka: data written with default settings, the first record synced',
+  laps: millraceRestarts.length,
+  ...numbersOf('ours', millraceRestarts),
+  ...(isAvailable(kafka) ? numbersOf('kafka', kafkaRestarts) : { lacks: kafka.lacks }),
 });

@@ -1,178 +1,183 @@
-// P8: from the time at which a record was due to its arrival at a subscriber, 100 bytes, 1000 a second in an open loop; and at other rates.
-//   node dist/bench/scenarios/end-to-end.js --directory DIR --case replicated --native PROGRAM --cache DIR [--quick]
+// End-to-end latency over WebSocket, from a record's scheduled send time to its arrival at a subscriber. Records have 100
+// bytes and are sent in an open loop at 1000 per second, or at other rates.
+// ```
+// node dist/bench/scenarios/end-to-end.js --directory DIR --case replicated --native PROGRAM --cache DIR [--quick]
+// ```
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { batchOf } from '../batches.js';
-import type { Fields, Numbers } from '../figure.js';
-import { type Lap, Load, latenciesOf, pacedNumbers, type WatchedLap, watch } from '../load.js';
+import { hostPauseNumbers, retryOnHostPause, type WithHostPauses } from '../host-pauses.js';
+import { LoadGenerator, type LoadRun, latenciesOf, type MeteredRun, meterRun, pacedNumbers } from '../load.js';
+import type { Fields, Numbers } from '../measurement.js';
 import { createTopic, type Durability, guarantees, type MillraceNode, startMillrace, syncMethod } from '../node.js';
 import { natsVersion, startNats, stream } from '../peers/nats.js';
-import { isThere, type Peer } from '../peers/outcome.js';
+import { isAvailable, type Peer } from '../peers/outcome.js';
 import { startUws } from '../peers/uws.js';
-import { lapsOf, printFigure, type ScenarioRun, scenarioRun } from '../scenario.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../scenario.js';
 import { inEachMode } from '../spinners.js';
-import { byLap, ratiosByLap, takeTurns } from '../statistics.js';
-import { type Retaken, stoppedNumbers, unlessStopped } from '../stopped-laps.js';
-import { millraceWire, natsWire, uwsWire, type Wire } from '../wires.js';
+import { interleave, perRun, ratiosPerRun } from '../statistics.js';
+import { type LoadSpec, millraceWire, natsWire, uwsWire } from '../wires.js';
 
 const ratesScenario = 'end-to-end-rates';
 const topic = 'latency';
 const recordSize = 100;
-/** Of P8. */
-const usualRate = 1000;
+/** Records per second in the end-to-end and end-to-end-synced scenarios. */
+const defaultRate = 1000;
 
-/** What takes records and gives them back, with its clients. */
-interface Side {
+/** A server that receives and delivers records, together with its clients. */
+interface Variant {
   readonly name: string;
   readonly pid: number;
-  readonly load: Load;
-  readonly laps: Retaken<WatchedLap>[];
+  readonly load: LoadGenerator;
+  readonly laps: WithHostPauses<MeteredRun>[];
   end(): Promise<void>;
 }
 
-async function sideOf(
+async function createVariant(
   name: string,
   server: { pid: number; end(): Promise<void> },
-  { native }: ScenarioRun,
-  wire: Wire,
-): Promise<Side> {
-  const load = await Load.start(native, wire.args);
+  { native }: ScenarioContext,
+  wire: LoadSpec,
+): Promise<Variant> {
+  const load = await LoadGenerator.start(native, wire.args);
   return { name, pid: server.pid, load, laps: [], end: () => load.end().then(() => server.end()) };
 }
 
-function optionsIn({ directory, scenario }: ScenarioRun, name: string, port: number) {
+function optionsIn({ directory, scenario }: ScenarioContext, name: string, port: number) {
   return { directory: join(directory, name), port, subscribers: 1, topic, recordSize, gathers: scenario === ratesScenario };
 }
 
-function startNode({ directory }: ScenarioRun): Promise<MillraceNode> {
-  // An open loop does not wait when a stall lets requests pile up.
+function startNode({ directory }: ScenarioContext): Promise<MillraceNode> {
+  // An open loop keeps sending during a stall, so allow many requests to pile up.
   return startMillrace(join(directory, 'data'), '--requests-max', '65536');
 }
 
-async function startOurs(run: ScenarioRun, durability: Durability): Promise<Side> {
-  const node = await startNode(run);
+async function startOurs(context: ScenarioContext, durability: Durability): Promise<Variant> {
+  const node = await startNode(context);
   await createTopic(node, topic, durability);
-  return sideOf('ours', node, run, millraceWire(optionsIn(run, 'ours', node.port)));
+  return createVariant('ours', node, context, millraceWire(optionsIn(context, 'ours', node.port)));
 }
 
-/** A topic of each durability on one node. */
-async function startBoth(run: ScenarioRun): Promise<readonly Side[]> {
-  const node = await startNode(run);
-  const sides: Side[] = [];
+/** Creates one topic of each durability on one node. */
+async function startBoth(context: ScenarioContext): Promise<readonly Variant[]> {
+  const node = await startNode(context);
+  const variants: Variant[] = [];
   for (const [name, durability] of [['ours', 'replicated'] as const, ['synced', 'fsync'] as const]) {
     await createTopic(node, durability, durability);
     const server = { pid: node.pid, end: async () => (name === 'ours' ? node.end() : undefined) };
-    sides.push(await sideOf(name, server, run, millraceWire({ ...optionsIn(run, name, node.port), topic: durability })));
+    variants.push(
+      await createVariant(name, server, context, millraceWire({ ...optionsIn(context, name, node.port), topic: durability })),
+    );
   }
-  return sides;
+  return variants;
 }
 
-/** Core and JetStream are one server; what is not there is said. */
-async function startNatsSides(run: ScenarioRun): Promise<Peer<readonly Side[]>> {
-  const nats = await startNats(run.cache, join(run.directory, 'nats'));
-  if (!isThere(nats)) return nats;
+/** Starts NATS core and JetStream, which share one server, or reports why they are unavailable. */
+async function startNatsVariants(context: ScenarioContext): Promise<Peer<readonly Variant[]>> {
+  const nats = await startNats(context.cache, join(context.directory, 'nats'));
+  if (!isAvailable(nats)) return nats;
   const { value: server } = nats;
-  const core = await sideOf('nats', server, run, natsWire(optionsIn(run, 'nats', server.port), topic));
-  const toStream = { ...optionsIn(run, 'jetstream', server.port), topic: stream.subject };
+  const core = await createVariant('nats', server, context, natsWire(optionsIn(context, 'nats', server.port), topic));
+  const toStream = { ...optionsIn(context, 'jetstream', server.port), topic: stream.subject };
   const shared = { pid: server.pid, end: async () => undefined };
-  const jetstream = await sideOf('jetstream', shared, run, natsWire(toStream, stream.delivered, 'acknowledged'));
+  const jetstream = await createVariant('jetstream', shared, context, natsWire(toStream, stream.delivered, 'acknowledged'));
   return { value: [jetstream, core] };
 }
 
-async function startBare(run: ScenarioRun): Promise<Side> {
-  const uws = await startUws('publish', run.directory);
-  return sideOf('uws', uws, run, uwsWire(optionsIn(run, 'uws', uws.port)));
+async function startBare(context: ScenarioContext): Promise<Variant> {
+  const uws = await startUws('publish', context.directory);
+  return createVariant('uws', uws, context, uwsWire(optionsIn(context, 'uws', uws.port)));
 }
 
-/** The writer alone: no socket, no protocol, but the same arrivals, depth and bytes. */
-async function startWriter({ directory, native }: ScenarioRun): Promise<Side> {
-  const place = join(directory, 'writer');
-  mkdirSync(place, { recursive: true });
-  const load = await Load.start(native, ['open-loop-writer', place, String(batchOf(1, recordSize).length)]);
+/** Starts the bare writer, which has no socket or protocol but the same arrivals, queue depth and bytes. */
+async function startWriter({ directory, native }: ScenarioContext): Promise<Variant> {
+  const writerDirectory = join(directory, 'writer');
+  mkdirSync(writerDirectory, { recursive: true });
+  const load = await LoadGenerator.start(native, ['open-loop-writer', writerDirectory, String(batchOf(1, recordSize).length)]);
   return { name: 'bare', pid: load.pid, load, laps: [], end: () => load.end() };
 }
 
-async function measure(run: ScenarioRun, sides: readonly Side[], rate = usualRate): Promise<void> {
-  const seconds = run.isQuick ? 1 : 3;
+async function measure(context: ScenarioContext, variants: readonly Variant[], rate = defaultRate): Promise<void> {
+  const seconds = context.isQuick ? 1 : 3;
   let seed = 1;
-  for (const side of sides) {
-    side.laps.length = 0;
-    await side.load.deliver(rate, run.isQuick ? 1 : 2, seed);
+  for (const variant of variants) {
+    variant.laps.length = 0;
+    await variant.load.deliver(rate, context.isQuick ? 1 : 2, seed);
   }
-  await takeTurns(sides, lapsOf(run), async ({ load, laps, pid }) => {
-    // Neighbours have the same arrivals.
+  await interleave(variants, runCountOf(context), async ({ load, laps, pid }) => {
+    // Adjacent runs of different variants get the same arrival times.
     seed = laps.length + 2;
-    laps.push(await unlessStopped(() => watch(pid, load, () => load.deliver(rate, seconds, seed))));
+    laps.push(await retryOnHostPause(() => meterRun(pid, load, () => load.deliver(rate, seconds, seed))));
   });
 }
 
-function numbersOf({ name, laps }: Side): Numbers {
+function numbersOf({ name, laps }: Variant): Numbers {
   const missing = laps.reduce((sum, { expected, delivered }) => sum + expected - delivered, 0);
   return {
-    [`${name}_p50_ms`]: byLap(laps, p50),
-    [`${name}_p99_ms`]: byLap(laps, p99),
+    [`${name}_p50_ms`]: perRun(laps, p50),
+    [`${name}_p99_ms`]: perRun(laps, p99),
     [`${name}_max_ms`]: Math.max(...laps.map(({ max_ms }) => max_ms)),
-    [`${name}_cpu_ms_per_thousand`]: byLap(laps, cpuPerThousand),
+    [`${name}_cpu_ms_per_thousand`]: perRun(laps, cpuPerThousand),
     ...pacedNumbers(name, laps),
-    ...stoppedNumbers(name, laps),
+    ...hostPauseNumbers(name, laps),
     [`${name}_missing`]: missing,
   };
 }
 
-const p50 = ({ p50_ms }: Lap) => p50_ms;
-const p99 = ({ p99_ms }: Lap) => p99_ms;
-/** In milliseconds; a million takes as many seconds. */
-const cpuPerThousand = ({ server, delivered }: WatchedLap) => (server.cpuSeconds / delivered) * 1e6;
+const p50 = ({ p50_ms }: LoadRun) => p50_ms;
+const p99 = ({ p99_ms }: LoadRun) => p99_ms;
+/** CPU milliseconds per thousand records, which equals CPU seconds per million. */
+const cpuPerThousand = ({ server, delivered }: MeteredRun) => (server.cpuSeconds / delivered) * 1e6;
 
-function told(sides: readonly Side[]): Fields {
-  const latencies = Object.fromEntries(sides.map(({ name, laps }) => [name, latenciesOf(laps)]));
-  return Object.assign({ laps: sides[0]?.laps.length ?? 0, latencies }, ...sides.map(numbersOf));
+function allFields(variants: readonly Variant[]): Fields {
+  const latencies = Object.fromEntries(variants.map(({ name, laps }) => [name, latenciesOf(laps)]));
+  return Object.assign({ laps: variants[0]?.laps.length ?? 0, latencies }, ...variants.map(numbersOf));
 }
 
-async function measureReplicated(run: ScenarioRun): Promise<void> {
-  const ours = await startOurs(run, 'replicated');
-  const bare = await startBare(run);
-  const nats = await startNatsSides(run);
-  const sides = [ours, bare, ...(isThere(nats) ? nats.value : [])];
-  await measure(run, sides);
-  const ratioTo = (name: string, number: (lap: WatchedLap) => number) =>
-    ratiosByLap(ours.laps, sides.find((side) => side.name === name)?.laps ?? [], number);
-  printFigure('end-to-end', run.case, {
+async function measureBuffered(context: ScenarioContext): Promise<void> {
+  const ours = await startOurs(context, 'replicated');
+  const bare = await startBare(context);
+  const nats = await startNatsVariants(context);
+  const variants = [ours, bare, ...(isAvailable(nats) ? nats.value : [])];
+  await measure(context, variants);
+  const ratioTo = (name: string, number: (run: MeteredRun) => number) =>
+    ratiosPerRun(ours.laps, variants.find((variant) => variant.name === name)?.laps ?? [], number);
+  printMeasurement('end-to-end', context.case, {
     ack: guarantees.replicated,
     peer: 'NATS core and uWebSockets.js: memory; JetStream: page cache, file storage',
-    ...told(sides),
+    ...allFields(variants),
     p50_to_uws: ratioTo('uws', p50),
-    ...(isThere(nats) ? { p50_to_nats: ratioTo('nats', p50), p99_to_jetstream: ratioTo('jetstream', p99) } : nats),
+    ...(isAvailable(nats) ? { p50_to_nats: ratioTo('nats', p50), p99_to_jetstream: ratioTo('jetstream', p99) } : nats),
   });
-  for (const side of sides.toReversed()) await side.end();
+  for (const variant of variants.toReversed()) await variant.end();
 }
 
-async function measureAtRate(run: ScenarioRun): Promise<void> {
-  const nats = await startNatsSides(run);
-  const sides = [...(await startBoth(run)), ...(isThere(nats) ? nats.value : [])];
-  await measure(run, sides, Number(run.case));
-  printFigure(run.scenario, run.case, {
+async function measureAtRate(context: ScenarioContext): Promise<void> {
+  const nats = await startNatsVariants(context);
+  const variants = [...(await startBoth(context)), ...(isAvailable(nats) ? nats.value : [])];
+  await measure(context, variants, Number(context.case));
+  printMeasurement(context.scenario, context.case, {
     ack: guarantees.replicated,
     peer: `the same on an fsync topic; NATS core ${natsVersion}: memory; JetStream: page cache, file storage`,
-    ...told(sides),
-    ...(isThere(nats) ? {} : nats),
+    ...allFields(variants),
+    ...(isAvailable(nats) ? {} : nats),
   });
-  for (const side of sides.toReversed()) await side.end();
+  for (const variant of variants.toReversed()) await variant.end();
 }
 
-async function measureSynced(run: ScenarioRun): Promise<void> {
-  const ours = await startOurs(run, 'fsync');
-  const writer = await startWriter(run);
-  await inEachMode(run.native, run.spinners, async (spinners) => {
-    await measure(run, [ours, writer]);
-    const above = (number: (lap: Lap) => number) =>
-      ours.laps.map((lap, index) => number(lap) - number(writer.laps[index] as Lap));
-    printFigure('end-to-end-synced', run.case, {
+async function measureSynced(context: ScenarioContext): Promise<void> {
+  const ours = await startOurs(context, 'fsync');
+  const writer = await startWriter(context);
+  await inEachMode(context.native, context.spinners, async (spinners) => {
+    await measure(context, [ours, writer]);
+    const above = (number: (run: LoadRun) => number) =>
+      ours.laps.map((run, index) => number(run) - number(writer.laps[index] as LoadRun));
+    printMeasurement('end-to-end-synced', context.case, {
       spinners,
       ack: guarantees.fsync,
       peer: 'a writer with the same arrivals and depth, no socket',
       sync: syncMethod,
-      ...told([ours, writer]),
+      ...allFields([ours, writer]),
       p50_above_bare_ms: above(p50),
       p99_above_bare_ms: above(p99),
     });
@@ -180,8 +185,8 @@ async function measureSynced(run: ScenarioRun): Promise<void> {
   await Promise.all([ours.end(), writer.end()]);
 }
 
-const run = scenarioRun();
-if (run.scenario === ratesScenario) await measureAtRate(run);
-else if (run.case === 'replicated') await measureReplicated(run);
-else if (run.case === 'fsync') await measureSynced(run);
-else throw new Error(`no case "${run.case}": replicated, fsync`);
+const context = parseScenarioContext();
+if (context.scenario === ratesScenario) await measureAtRate(context);
+else if (context.case === 'replicated') await measureBuffered(context);
+else if (context.case === 'fsync') await measureSynced(context);
+else throw new Error(`unknown case "${context.case}": expected replicated or fsync`);

@@ -1,12 +1,15 @@
-// Appends through the façade that a shard uses, and counts what crosses between JavaScript and Rust, and system calls.
-//   node dist/bench/scenarios/facade.js --directory DIR --case CASE [--quick]
+// Appends through the TypeScript façade that a shard uses, and counts the calls between JavaScript and Rust and the system
+// calls.
+// ```
+// node dist/bench/scenarios/facade.js --directory DIR --case CASE [--quick]
+// ```
 import { existsSync } from 'node:fs';
 import type { LogEvents, LogStore as Store, StoreCounters } from '../../ts/native/log.js';
 import type { RingWriter as Writer } from '../../ts/ring/writer.js';
-import { marks } from '../counters.js';
-import { scenarioRun } from '../scenario.js';
+import { markers } from '../counters.js';
+import { parseScenarioContext } from '../scenario.js';
 
-// Compiled, this file lies in dist/bench/scenarios; of what it measures it knows only the types until it runs.
+// The compiled file is in dist/bench/scenarios. The modules under test are imported as types and loaded from dist at run time.
 const dist = new URL('../../', import.meta.url);
 const load = (path: string): Promise<unknown> => import(new URL(path, dist).href);
 const { DataDirectory, LogStore } = (await load('native/log.js')) as typeof import('../../ts/native/log.js');
@@ -26,18 +29,21 @@ const batchSizes = new Map([
 ]);
 const clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
 
-/** A producer and a shard on one thread, closed loop: as many bytes under way as the window allows, round robin. */
-class Load implements LogEvents {
+/**
+ * A closed-loop producer and a shard on one thread. It keeps as many bytes in flight as the window allows, round-robin over
+ * the partitions.
+ */
+class ClosedLoopProducer implements LogEvents {
   readonly #store: Store;
   readonly #writer: Writer;
   readonly #handles: readonly number[];
   readonly #batch: Uint8Array;
-  readonly #wakeup = new Wakeup(() => this.#turn());
-  #ticket = 0;
+  readonly #wakeup = new Wakeup(() => this.#tick());
+  #nextRequestId = 0;
   #acknowledged = 0;
   #wanted = 0;
-  #onRest: () => void = () => undefined;
-  /** Calls from Rust into JavaScript: there is no other than this one of the event loop. */
+  #onIdle: () => void = () => undefined;
+  /** Calls from Rust into JavaScript. The event loop's wake-up is the only one. */
   callbacks = 0;
 
   constructor(store: Store, writer: Writer, handles: readonly number[], batch: Uint8Array) {
@@ -47,17 +53,17 @@ class Load implements LogEvents {
     this.#batch = batch;
   }
 
-  /** Appends so many batches and resolves when all are acknowledged. */
+  /** Appends `count` batches and resolves when all are acknowledged. */
   async append(count: number): Promise<void> {
     this.#wanted += count;
     const watch = watchEvent(this.#store.wakeupDescriptor(), () => {
       this.callbacks += 1;
       this.#wakeup.wake();
     });
-    // What a shard does besides: its timers.
+    // Stands in for a shard's timers.
     const timer = setInterval(() => this.#wakeup.wake(), 20);
     await new Promise<void>((resolve) => {
-      this.#onRest = resolve;
+      this.#onIdle = resolve;
       this.#wakeup.wake();
     });
     clearInterval(timer);
@@ -68,27 +74,27 @@ class Load implements LogEvents {
     this.#wakeup.stop();
   }
 
-  #turn(): boolean {
+  #tick(): boolean {
     this.#feed();
-    const hasMore = this.#store.turn(this);
-    if (this.#acknowledged === this.#wanted) this.#onRest();
+    const hasMore = this.#store.tick(this);
+    if (this.#acknowledged === this.#wanted) this.#onIdle();
     return hasMore;
   }
 
   #feed(): void {
     const size = this.#batch.length;
-    while (this.#ticket < this.#wanted && (this.#ticket - this.#acknowledged + 1) * size <= windowSize) {
+    while (this.#nextRequestId < this.#wanted && (this.#nextRequestId - this.#acknowledged + 1) * size <= windowSize) {
       const claim = this.#writer.claim(size);
       if (claim < 0) return;
       this.#writer.data.set(this.#batch, claim);
-      this.#writer.publish(claim, this.#handles[this.#ticket % this.#handles.length] ?? 0, 0, this.#ticket);
-      this.#ticket += 1;
+      this.#writer.publish(claim, this.#handles[this.#nextRequestId % this.#handles.length] ?? 0, 0, this.#nextRequestId);
+      this.#nextRequestId += 1;
     }
   }
 
   appended(): void {
     this.#acknowledged += 1;
-    // The turn that brought this is over soon: the next one takes what the window allows now.
+    // The current tick is about to end, so schedule another to refill the window.
     this.#wakeup.wake();
   }
 
@@ -96,40 +102,42 @@ class Load implements LogEvents {
     this.#wakeup.wake();
   }
 
-  refused(): void {
-    throw new Error('an append was refused');
+  rejected(): void {
+    throw new Error('an append was rejected');
   }
 
   controlFailed(): void {
-    throw new Error('a partition was not made');
+    throw new Error('failed to create a partition');
   }
 
   read(): void {
-    throw new Error('nothing is read here');
+    throw new Error('unexpected read event');
   }
 
   found(): void {
-    throw new Error('nothing is searched here');
+    throw new Error('unexpected search event');
   }
 
-  fenced(): void {
+  offline(): void {
     throw new Error('the disk failed');
   }
 }
 
-interface Moment {
+interface Snapshot {
   readonly counters: StoreCounters;
   readonly callbacks: number;
   readonly atMs: number;
 }
 
 async function main(): Promise<void> {
-  const { directory, case: asked, isQuick } = scenarioRun();
-  const caseName = asked === '' ? '64 KiB batches' : asked;
+  const { directory, case: requestedCase, isQuick } = parseScenarioContext();
+  const caseName = requestedCase === '' ? '64 KiB batches' : requestedCase;
   const batchSize = batchSizes.get(caseName);
-  if (batchSize === undefined) throw new Error(`no case "${caseName}"`);
-  const figure = await measure(directory, batchSize, (isQuick ? 64 : 512) << 20);
-  console.log(JSON.stringify({ scenario: 'facade', case: caseName, ack: 'stable media', sync: 'linked fdatasync', ...figure }));
+  if (batchSize === undefined) throw new Error(`unknown case "${caseName}"`);
+  const measurement = await measure(directory, batchSize, (isQuick ? 64 : 512) << 20);
+  console.log(
+    JSON.stringify({ scenario: 'facade', case: caseName, ack: 'stable media', sync: 'linked fdatasync', ...measurement }),
+  );
 }
 
 async function measure(data: string, batchSize: number, size: number): Promise<Readonly<Record<string, number>>> {
@@ -142,30 +150,30 @@ async function measure(data: string, batchSize: number, size: number): Promise<R
   const leaderEpoch = directory.report.incarnation;
   const wanted = Array.from({ length: partitionsCount }, (_, index) => ({ topic: topic.id, index, leaderEpoch, config }));
   const handles = orThrow(store.createPartitions(0, wanted));
-  const load = new Load(store, new RingWriter(memory, noDoorbell), handles, batchOf(batchSize));
-  const now = (): Moment => ({ counters: store.counters(), callbacks: load.callbacks, atMs: performance.now() });
+  const load = new ClosedLoopProducer(store, new RingWriter(memory, noDoorbell), handles, batchOf(batchSize));
+  const now = (): Snapshot => ({ counters: store.counters(), callbacks: load.callbacks, atMs: performance.now() });
   const count = Math.ceil(size / batchSize);
-  // The journal grows while it is used for the first time.
+  // Warm up, because the journal file grows on first use.
   await load.append(Math.ceil(count / 4));
   const descriptor = store.wakeupDescriptor();
-  existsSync(marks.begin);
+  existsSync(markers.begin);
   const before = now();
   await load.append(count);
   const after = now();
-  existsSync(marks.end);
-  const figure = { ...figureBetween(before, after, batchSize), wakeup_descriptor: descriptor };
+  existsSync(markers.end);
+  const measurement = { ...measurementBetween(before, after, batchSize), wakeup_descriptor: descriptor };
   load.stop();
   store.close(load);
   directory.close();
-  return figure;
+  return measurement;
 }
 
-function figureBetween(before: Moment, after: Moment, batchSize: number): Readonly<Record<string, number>> {
-  const grown = (name: keyof StoreCounters) => after.counters[name] - before.counters[name];
-  const batches = grown('appendedBatches');
+function measurementBetween(before: Snapshot, after: Snapshot, batchSize: number): Readonly<Record<string, number>> {
+  const increase = (name: keyof StoreCounters) => after.counters[name] - before.counters[name];
+  const batches = increase('appendedBatches');
   const mb = (batches * batchSize) / 1e6;
-  // The counters themselves were asked for by one call.
-  const calls = grown('crossings') - 1;
+  // Subtract the call that read the counters.
+  const calls = increase('crossings') - 1;
   const callbacks = after.callbacks - before.callbacks;
   return {
     ours_mb_per_s: (mb * 1000) / (after.atMs - before.atMs),
@@ -173,24 +181,24 @@ function figureBetween(before: Moment, after: Moment, batchSize: number): Readon
     calls_per_mb: calls / mb,
     callbacks_per_mb: callbacks / mb,
     crossings_per_batch: (calls + callbacks) / batches,
-    system_calls_per_commit: grown('systemCalls') / grown('commits'),
-    batches_per_commit: batches / grown('commits'),
-    turns_per_commit: grown('turns') / grown('commits'),
+    system_calls_per_commit: increase('systemCalls') / increase('commits'),
+    batches_per_commit: batches / increase('commits'),
+    turns_per_commit: increase('turns') / increase('commits'),
     crossings_so_far: after.counters.crossings,
-    system_calls: grown('systemCalls'),
-    commits: grown('commits'),
+    system_calls: increase('systemCalls'),
+    commits: increase('commits'),
     calls,
     callbacks,
   };
 }
 
-/** Exactly so many bytes, in one record. */
+/** Builds a single-record batch of exactly `size` bytes. */
 function batchOf(size: number): Uint8Array {
   const planOf = (valueSize: number) => new BatchPlan([{ timestamp: Date.now(), key: null, value: new Uint8Array(valueSize) }]);
   const overhead = planOf(size).size - size;
   // The record's own length field may be a byte shorter for the smaller value.
   const plan = [overhead, overhead - 1].map((less) => planOf(size - less)).find((candidate) => candidate.size === size);
-  if (plan === undefined) throw new Error(`no batch has ${size} bytes`);
+  if (plan === undefined) throw new Error(`cannot build a batch of exactly ${size} bytes`);
   const batch = new Uint8Array(size);
   plan.write(batch, crc32c);
   return batch;

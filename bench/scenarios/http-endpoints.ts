@@ -1,14 +1,16 @@
-// What the HTTP endpoints of a node bear: autocannon with connections that ask again as soon as they have their answer.
-//   node dist/bench/scenarios/http-endpoints.js --directory DIR --case "produce a record" [--quick]
+// Throughput of a node's HTTP endpoints, measured with autocannon in a closed loop.
+// ```
+// node dist/bench/scenarios/http-endpoints.js --directory DIR --case "produce a record" [--quick]
+// ```
 import { join } from 'node:path';
 import { createHistogram } from 'node:perf_hooks';
 import autocannon, { type Client, type Options } from 'autocannon';
 import { createTopic, guarantees, startMillrace } from '../node.js';
 import { startUws } from '../peers/uws.js';
 import { meter } from '../processes.js';
-import { lapsOf, printFigure, type ScenarioRun, scenarioRun } from '../scenario.js';
-import { byLap, ratiosByLap, takeTurns } from '../statistics.js';
-import { type Used, usedNumbers } from '../used.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../scenario.js';
+import { interleave, perRun, ratiosPerRun } from '../statistics.js';
+import { type ResourceUsage, usageNumbers } from '../usage.js';
 
 const topic = 'asked';
 const connections = 32;
@@ -20,27 +22,27 @@ const produced = {
   body: 'a'.repeat(100),
 } as const;
 
-interface Asked extends Pick<Options, 'method' | 'headers' | 'body'> {
+interface HttpRequest extends Pick<Options, 'method' | 'headers' | 'body'> {
   readonly path: string;
 }
 
-const endpoints = new Map<string, Asked>([
+const endpoints = new Map<string, HttpRequest>([
   ['readyz', { path: '/readyz' }],
   ['metrics', { path: '/metrics' }],
   ['produce a record', produced],
   ['read 100 records', { path: `/api/v1/topics/${topic}/partitions/0/records?from=0&limit=100` }],
 ]);
 
-interface Lap extends Used {
+interface Run extends ResourceUsage {
   readonly requests: number;
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
 }
 
-async function lap(pid: number, port: number, { path, ...request }: Asked, seconds: number): Promise<Lap> {
+async function runOnce(pid: number, port: number, { path, ...request }: HttpRequest, seconds: number): Promise<Run> {
   const [serverMeter, clientMeter] = [meter(pid), meter(process.pid)];
-  // Its own percentiles are whole milliseconds.
+  // Keep a separate histogram, because autocannon's percentiles are whole milliseconds.
   const microseconds = createHistogram();
   const setupClient = (client: Client) =>
     void client.on('response', (_status, _size, ms) => microseconds.record(Math.ceil(ms * 1000)));
@@ -48,7 +50,7 @@ async function lap(pid: number, port: number, { path, ...request }: Asked, secon
   const result = await autocannon({ url, connections, duration: seconds, setupClient, ...request });
   const { requests, errors, non2xx } = result;
   const [server, client] = [serverMeter(), clientMeter()];
-  if (errors + non2xx > 0) throw new Error(`${path}: ${errors} requests without an answer, ${non2xx} refused`);
+  if (errors + non2xx > 0) throw new Error(`${path}: ${errors} requests got no response and ${non2xx} were rejected`);
   return {
     server,
     client,
@@ -59,47 +61,48 @@ async function lap(pid: number, port: number, { path, ...request }: Asked, secon
   };
 }
 
-interface Side {
+interface Variant {
   readonly name: string;
   readonly pid: number;
   readonly port: number;
-  readonly asked: Asked;
-  readonly laps: Lap[];
+  readonly endpoint: HttpRequest;
+  readonly laps: Run[];
 }
 
-async function measure(run: ScenarioRun, asked: Asked): Promise<void> {
-  const seconds = run.isQuick ? 1 : 5;
-  const node = await startMillrace(join(run.directory, 'data'));
+async function measure(context: ScenarioContext, endpoint: HttpRequest): Promise<void> {
+  const seconds = context.isQuick ? 1 : 5;
+  const node = await startMillrace(join(context.directory, 'data'));
   await createTopic(node, topic, 'replicated');
-  const uws = await startUws('publish', run.directory);
-  const ours: Side = { name: 'ours', pid: node.pid, port: node.port, asked, laps: [] };
-  const bare: Side = { name: 'bare', pid: uws.pid, port: uws.port, asked: { path: '/' }, laps: [] };
-  // There is something to read.
-  await lap(ours.pid, ours.port, produced, 1);
-  await takeTurns([ours, bare], lapsOf(run) + 1, async (side) => {
-    side.laps.push(await lap(side.pid, side.port, side.asked, seconds));
+  const uws = await startUws('publish', context.directory);
+  const ours: Variant = { name: 'ours', pid: node.pid, port: node.port, endpoint, laps: [] };
+  const bare: Variant = { name: 'bare', pid: uws.pid, port: uws.port, endpoint: { path: '/' }, laps: [] };
+  // Produce first, so that there are records to read.
+  await runOnce(ours.pid, ours.port, produced, 1);
+  await interleave([ours, bare], runCountOf(context) + 1, async (variant) => {
+    variant.laps.push(await runOnce(variant.pid, variant.port, variant.endpoint, seconds));
   });
-  // The first lap of each compiled its code.
+  // Discard each variant's first run, which was JIT warm-up.
   for (const { laps } of [ours, bare]) laps.shift();
   const numbers = [ours, bare].map(({ name, laps }) => ({
-    [`${name}_requests_per_s`]: byLap(laps, ({ perSecond }) => perSecond),
-    [`${name}_p50_ms`]: byLap(laps, ({ p50Ms }) => p50Ms),
-    [`${name}_p99_ms`]: byLap(laps, ({ p99Ms }) => p99Ms),
-    [`${name}_cpu_us`]: byLap(laps, ({ server, requests }) => (server.cpuSeconds / requests) * 1e6),
-    ...usedNumbers(name, laps, 'million', ({ requests }) => requests / 1e6),
+    [`${name}_requests_per_s`]: perRun(laps, ({ perSecond }) => perSecond),
+    [`${name}_p50_ms`]: perRun(laps, ({ p50Ms }) => p50Ms),
+    [`${name}_p99_ms`]: perRun(laps, ({ p99Ms }) => p99Ms),
+    [`${name}_cpu_us`]: perRun(laps, ({ server, requests }) => (server.cpuSeconds / requests) * 1e6),
+    ...usageNumbers(name, laps, 'million', ({ requests }) => requests / 1e6),
   }));
-  printFigure('http-endpoints', run.case, {
-    ...(asked === produced ? { ack: guarantees.replicated } : {}),
-    peer: 'uWebSockets.js, an answer of five bytes',
+  printMeasurement('http-endpoints', context.case, {
+    ...(endpoint === produced ? { ack: guarantees.replicated } : {}),
+    peer: 'uWebSockets.js, a five-byte response',
     laps: ours.laps.length,
     connections,
     ...Object.assign({}, ...numbers),
-    rate_ratio: ratiosByLap(ours.laps, bare.laps, ({ perSecond }) => perSecond),
+    rate_ratio: ratiosPerRun(ours.laps, bare.laps, ({ perSecond }) => perSecond),
   });
   await Promise.all([node.end(), uws.end()]);
 }
 
-const run = scenarioRun();
-const asked = endpoints.get(run.case);
-if (asked === undefined) throw new Error(`no case "${run.case}": ${[...endpoints.keys()].join(', ')}`);
-await measure(run, asked);
+const context = parseScenarioContext();
+const endpoint = endpoints.get(context.case);
+if (endpoint === undefined)
+  throw new Error(`unknown case "${context.case}": expected one of ${[...endpoints.keys()].join(', ')}`);
+await measure(context, endpoint);

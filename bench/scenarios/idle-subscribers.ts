@@ -1,41 +1,46 @@
-// P12: memory per subscriber to which nothing is sent, from one to ten thousand, beside bare uWebSockets.js, NATS core and Centrifugo.
-//   node dist/bench/scenarios/idle-subscribers.js --directory DIR --case 10000 --native PROGRAM [--quick]
+// Memory per idle subscriber, from one to 10,000, compared with bare uWebSockets.js, NATS core and Centrifugo.
+// ```
+// node dist/bench/scenarios/idle-subscribers.js --directory DIR --case 10000 --native PROGRAM [--quick]
+// ```
 import { join } from 'node:path';
-import { Load } from '../load.js';
+import { LoadGenerator } from '../load.js';
 import { createTopic, type MillraceNode, startMillrace } from '../node.js';
-import { isThere, lacksOf, type Peer } from '../peers/outcome.js';
-import { type Pusher, pushers, pushersWords } from '../peers/pushers.js';
+import { isAvailable, missingPeersOf, type Peer } from '../peers/outcome.js';
+import { type PubSubPeer, pubSubPeers, pubSubPeersDescription } from '../peers/pushers.js';
 import { startUws } from '../peers/uws.js';
 import { cpuSecondsOf, meter, residentKibOf } from '../processes.js';
-import { lapsOf, printFigure, type ScenarioRun, scenarioRun, sleep } from '../scenario.js';
-import { byLap, takeTurns } from '../statistics.js';
-import { type Used, usedNumbers } from '../used.js';
-import { millraceWire, uwsWire, type Wire } from '../wires.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../scenario.js';
+import { interleave, perRun } from '../statistics.js';
+import { type ResourceUsage, usageNumbers } from '../usage.js';
+import { type LoadSpec, millraceWire, uwsWire } from '../wires.js';
 
 const topic = 'idle';
 const recordSize = 100;
-/** For what a connection's beginning leaves behind, garbage of the young generation included. */
-const restMs = 2500;
+/** Time for the temporary memory of connection setup to be freed, including young-generation garbage. */
+const settleMs = 2500;
 
-interface Each extends Used {
-  /** From the first to the last. */
+interface MemoryPerSubscriber extends ResourceUsage {
+  /** KiB per subscriber, from the first to the last. */
   readonly whole: number;
-  /** Of the second half: what a heap sets aside for any work at all is there by then. */
+  /** KiB per subscriber over the second half, by which time the heap has made its fixed reservations. */
   readonly half: number;
 }
 
-/** What each costs, in KiB, when the first one has brought in what all share. Its server ends then: memory is not given back. */
-async function kibEach(
-  { native }: ScenarioRun,
+/**
+ * Measures KiB per subscriber, after a first subscriber has paid for the shared state. The server cannot be reused, because
+ * it does not return memory.
+ */
+async function kibPerSubscriber(
+  { native }: ScenarioContext,
   pid: number,
   count: number,
-  wireOf: (subscribers: number) => Wire,
-): Promise<Each> {
-  const loads: Load[] = [];
+  wireOf: (subscribers: number) => LoadSpec,
+): Promise<MemoryPerSubscriber> {
+  const loads: LoadGenerator[] = [];
   const spent = meter(pid);
   const residentWith = async (more: number) => {
-    loads.push(await Load.start(native, wireOf(more).args));
-    await sleep(restMs);
+    loads.push(await LoadGenerator.start(native, wireOf(more).args));
+    await sleep(settleMs);
     return residentKibOf(pid);
   };
   const half = Math.floor(count / 2);
@@ -47,7 +52,7 @@ async function kibEach(
   return { whole: (all - one) / (count - 1), half: (all - middle) / (count - half), server, client };
 }
 
-type Side = Omit<Pusher, 'name'> & { readonly name: 'ours' | 'bare' | Pusher['name'] };
+type Variant = Omit<PubSubPeer, 'name'> & { readonly name: 'ours' | 'bare' | PubSubPeer['name'] };
 
 async function startNode(_: string, directory: string): Promise<Peer<MillraceNode>> {
   const node = await startMillrace(directory, '--connections-max', '20000', '--idle-seconds-max', '3600');
@@ -55,41 +60,46 @@ async function startNode(_: string, directory: string): Promise<Peer<MillraceNod
   return { value: node };
 }
 
-const sides: readonly Side[] = [
+const variants: readonly Variant[] = [
   { name: 'ours', start: startNode, wire: millraceWire },
   { name: 'bare', start: async (_, directory) => ({ value: await startUws('publish', directory) }), wire: uwsWire },
-  ...pushers,
+  ...pubSubPeers,
 ];
 
-async function measure(run: ScenarioRun, count: number, { name, start, wire }: Side, lap: number): Promise<Peer<Each>> {
-  const server = await start(run.cache, join(run.directory, `${name}-${lap}`));
-  if (!isThere(server)) return server;
+async function measure(
+  context: ScenarioContext,
+  count: number,
+  { name, start, wire }: Variant,
+  runIndex: number,
+): Promise<Peer<MemoryPerSubscriber>> {
+  const server = await start(context.cache, join(context.directory, `${name}-${runIndex}`));
+  if (!isAvailable(server)) return server;
   const { port, pid, end } = server.value;
-  const options = { directory: join(run.directory, `${name}-wire`), port, topic, recordSize, publishes: false };
-  const value = await kibEach(run, pid, count, (subscribers) => wire({ ...options, subscribers }));
+  const options = { directory: join(context.directory, `${name}-wire`), port, topic, recordSize, publishes: false };
+  const value = await kibPerSubscriber(context, pid, count, (subscribers) => wire({ ...options, subscribers }));
   await end();
   return { value };
 }
 
-const run = scenarioRun();
-const count = Number(run.case);
-if (!(count > 1)) throw new Error(`no case "${run.case}": a number of subscribers`);
-const taken = sides.map((side) => ({ side, laps: [] as Peer<Each>[] }));
-await takeTurns(taken, lapsOf(run), async ({ side, laps }) => {
-  laps.push(await measure(run, count, side, laps.length));
+const context = parseScenarioContext();
+const count = Number(context.case);
+if (!(count > 1)) throw new Error(`unknown case "${context.case}": expected a number of subscribers`);
+const results = variants.map((side) => ({ side, laps: [] as Peer<MemoryPerSubscriber>[] }));
+await interleave(results, runCountOf(context), async ({ side, laps }) => {
+  laps.push(await measure(context, count, side, laps.length));
 });
-const numbers = taken.map(({ side: { name }, laps }) => {
-  const each = laps.filter(isThere).map(({ value }) => value);
+const numbers = results.map(({ side: { name }, laps }) => {
+  const each = laps.filter(isAvailable).map(({ value }) => value);
   return {
-    [`${name}_kib`]: byLap(each, ({ whole }) => whole),
+    [`${name}_kib`]: perRun(each, ({ whole }) => whole),
     [`${name}_max_kib`]: Math.max(...each.map(({ whole }) => whole)),
-    [`${name}_second_half_kib`]: byLap(each, ({ half }) => half),
-    ...usedNumbers(name, each, 'million', () => count / 1e6),
+    [`${name}_second_half_kib`]: perRun(each, ({ half }) => half),
+    ...usageNumbers(name, each, 'million', () => count / 1e6),
   };
 });
-printFigure('idle-subscribers', run.case, {
-  peer: `uWebSockets.js, ${pushersWords}`,
-  laps: lapsOf(run),
+printMeasurement('idle-subscribers', context.case, {
+  peer: `uWebSockets.js, ${pubSubPeersDescription}`,
+  laps: runCountOf(context),
   ...Object.assign({}, ...numbers),
-  ...lacksOf(taken.flatMap(({ laps }) => laps.slice(0, 1))),
+  ...missingPeersOf(results.flatMap(({ laps }) => laps.slice(0, 1))),
 });

@@ -1,138 +1,150 @@
-// P3: Kafka's own consumer tool reads what its producer tool wrote, from our Kafka door and from Apache Kafka.
-//   node dist/bench/scenarios/kafka-consume.js --directory DIR --case "100 B" --cache DIR [--quick]
+// Kafka's consumer performance tool reads what its producer tool wrote, from Millrace's Kafka listener and from Apache
+// Kafka.
+// ```
+// node dist/bench/scenarios/kafka-consume.js --directory DIR --case "100 B" --cache DIR [--quick]
+// ```
 import { join } from 'node:path';
-import type { Numbers } from '../figure.js';
 import { freeSizeOf, untilFreed } from '../free-space.js';
-import { fetchedNumbers, workOf } from '../kafka/copies.js';
-import type { LastingTool } from '../kafka/java.js';
+import { fetchedNumbers, readWorkCounters } from '../kafka/copies.js';
+import type { PersistentTool } from '../kafka/java.js';
 import { type PerfConsumed, perfConsume, perfProduce, startProducer, writePayloads } from '../kafka/perf-tools.js';
-import { rateRatioUnlessBound, type Side, spentBy, synced, unsynced } from '../kafka/side.js';
 import { createTopic, deleteTopic } from '../kafka/topics.js';
+import { type BrokerVariant, meterUntilFlushed, rateRatioUnlessBound, synced, unsynced } from '../kafka/variant.js';
+import type { Numbers } from '../measurement.js';
 import { guarantees, startMillrace } from '../node.js';
 import { kafkaJars, startKafka } from '../peers/kafka.js';
-import { isThere } from '../peers/outcome.js';
-import { lapsOf, printFigure, type ScenarioRun, scenarioRun } from '../scenario.js';
-import { byLap, ratiosByLap, takeTurns } from '../statistics.js';
-import { serverSeconds, type Used, usedNumbers } from '../used.js';
+import { isAvailable } from '../peers/outcome.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../scenario.js';
+import { interleave, perRun, ratiosPerRun } from '../statistics.js';
+import { type ResourceUsage, serverSeconds, usageNumbers } from '../usage.js';
 
-interface ConsumeLap extends Used, Pick<PerfConsumed, 'megabytesPerSecond' | 'busiestThreadShare'> {
+interface ConsumeRun extends ResourceUsage, Pick<PerfConsumed, 'megabytesPerSecond' | 'busiestThreadShare'> {
   readonly gigabytes: number;
 }
 
-type ConsumeSide = Side<ConsumeLap>;
+type ConsumeVariant = BrokerVariant<ConsumeRun>;
 
-interface Written {
+interface TopicContents {
   readonly recordSize: number;
   readonly partitions: number;
-  /** Each lap has a topic of its own that nobody has read, synced as those of P1 and P2 are. Else all read one that lies in the page cache. */
+  /**
+   * If set, each run reads a fresh topic for the first time, synced as in the kafka-produce scenario. Otherwise all runs
+   * read one topic from the page cache.
+   */
   readonly isFirstRead?: true;
 }
 
-const cases = new Map<string, Written>([
+const cases = new Map<string, TopicContents>([
   ['100 B for the first time', { recordSize: 100, partitions: 8, isFirstRead: true }],
   ['1 KiB for the first time', { recordSize: 1024, partitions: 8, isFirstRead: true }],
   ['100 B', { recordSize: 100, partitions: 8 }],
   ['1 KiB', { recordSize: 1024, partitions: 8 }],
-  // More than fit into one answer, with what a consumer takes of each by its default.
+  // More partitions than fit into one fetch response at the consumer's default size per partition.
   ['1 KiB of 32 partitions', { recordSize: 1024, partitions: 32 }],
 ]);
 const writtenSize = 3 * 2 ** 30;
-/** What the row asks of the rate. */
-const rateEnough = 0.95;
+/** The scenario's target for the rate ratio. */
+const targetRateRatio = 0.95;
 const quickWrittenSize = 96 << 20;
 
-/** Kafka's tools, and what each topic holds. */
-interface Work extends Written {
+/** Kafka's tools and the contents of each topic. */
+interface Work extends TopicContents {
   readonly directory: string;
   readonly jars: string;
-  readonly producer: LastingTool;
+  readonly producer: PersistentTool;
   readonly payloads: string;
   readonly count: number;
 }
 
 async function fill(
   { partitions, producer, count, payloads }: Work,
-  { broker: { address }, configs }: ConsumeSide,
+  { broker: { address }, configs }: ConsumeVariant,
   topic: string,
 ) {
   await createTopic(address, { name: topic, partitions, configs });
   await perfProduce(producer, { address, topic, count, payloads });
 }
 
-async function lap({ directory, jars, count, recordSize }: Work, { broker }: ConsumeSide, topic: string): Promise<ConsumeLap> {
-  const { result, ...spent } = await spentBy(broker.pid, directory, () => perfConsume(jars, broker.address, topic, count));
+async function consumeOnce(
+  { directory, jars, count, recordSize }: Work,
+  { broker }: ConsumeVariant,
+  topic: string,
+): Promise<ConsumeRun> {
+  const { result, ...spent } = await meterUntilFlushed(broker.pid, directory, () =>
+    perfConsume(jars, broker.address, topic, count),
+  );
   const { megabytesPerSecond, busiestThreadShare } = result;
   return { ...spent, client: result, megabytesPerSecond, busiestThreadShare, gigabytes: (count * recordSize) / 1e9 };
 }
 
-async function firstLap(work: Work, side: ConsumeSide): Promise<ConsumeLap> {
-  const topic = `consumed-${side.laps.length}`;
-  await fill(work, side, topic);
-  const first = await lap(work, side, topic);
-  await deleteTopic(side.broker.address, topic);
+async function consumeFreshTopic(work: Work, variant: ConsumeVariant): Promise<ConsumeRun> {
+  const topic = `consumed-${variant.laps.length}`;
+  await fill(work, variant, topic);
+  const first = await consumeOnce(work, variant, topic);
+  await deleteTopic(variant.broker.address, topic);
   await untilFreed(() => freeSizeOf(work.directory));
   return first;
 }
 
-const rate = ({ megabytesPerSecond }: ConsumeLap) => megabytesPerSecond;
-const processCpu = ({ server, gigabytes }: ConsumeLap) => server.cpuSeconds / gigabytes;
-const cpu = (lap: ConsumeLap) => serverSeconds(lap) / lap.gigabytes;
+const rate = ({ megabytesPerSecond }: ConsumeRun) => megabytesPerSecond;
+const processCpu = ({ server, gigabytes }: ConsumeRun) => server.cpuSeconds / gigabytes;
+const cpu = (run: ConsumeRun) => serverSeconds(run) / run.gigabytes;
 
-function numbersOf({ name, laps }: ConsumeSide): Numbers {
+function numbersOf({ name, laps }: ConsumeVariant): Numbers {
   return {
-    [`${name}_mb_per_s`]: byLap(laps, rate),
-    [`${name}_cpu_per_gb`]: byLap(laps, cpu),
-    ...usedNumbers(name, laps, 'gb', ({ gigabytes }) => gigabytes),
-    [`${name}_busiest_client_thread`]: byLap(laps, ({ busiestThreadShare }) => busiestThreadShare),
+    [`${name}_mb_per_s`]: perRun(laps, rate),
+    [`${name}_cpu_per_gb`]: perRun(laps, cpu),
+    ...usageNumbers(name, laps, 'gb', ({ gigabytes }) => gigabytes),
+    [`${name}_busiest_client_thread`]: perRun(laps, ({ busiestThreadShare }) => busiestThreadShare),
   };
 }
 
-async function measure(run: ScenarioRun, written: Written): Promise<void> {
+async function measure(context: ScenarioContext, written: TopicContents): Promise<void> {
   const { recordSize, isFirstRead = false } = written;
-  const jars = kafkaJars(run.cache);
-  if (!isThere(jars)) return printFigure('kafka-consume', run.case, { lacks: jars.lacks });
-  // A group's first member is waited with by neither.
-  const node = await startMillrace(join(run.directory, 'data'), '--group-initial-rebalance-delay-ms', '0');
-  const kafka = await startKafka(run.cache, join(run.directory, 'kafka'));
-  if (!isThere(kafka)) throw new Error(kafka.lacks);
-  const ours: ConsumeSide = {
+  const jars = kafkaJars(context.cache);
+  if (!isAvailable(jars)) return printMeasurement('kafka-consume', context.case, { lacks: jars.lacks });
+  // Neither broker delays a group's first rebalance.
+  const node = await startMillrace(join(context.directory, 'data'), '--group-initial-rebalance-delay-ms', '0');
+  const kafka = await startKafka(context.cache, join(context.directory, 'kafka'));
+  if (!isAvailable(kafka)) throw new Error(kafka.lacks);
+  const ours: ConsumeVariant = {
     name: 'ours',
     broker: { pid: node.pid, address: node.kafka },
     configs: isFirstRead ? synced : unsynced,
     laps: [],
   };
-  const theirs: ConsumeSide = { name: 'kafka', broker: kafka.value, configs: {}, laps: [] };
-  const payloads = writePayloads(run.directory, recordSize);
-  const count = Math.floor((run.isQuick ? quickWrittenSize : writtenSize) / recordSize);
+  const kafkaVariant: ConsumeVariant = { name: 'kafka', broker: kafka.value, configs: {}, laps: [] };
+  const payloads = writePayloads(context.directory, recordSize);
+  const count = Math.floor((context.isQuick ? quickWrittenSize : writtenSize) / recordSize);
   const producer = await startProducer(jars.value);
-  const work = { ...written, directory: run.directory, jars: jars.value, producer, payloads, count };
-  const [sides, topic] = [[ours, theirs], 'consumed'];
-  for (const side of sides) await fill(work, side, topic);
-  // Both sides compile for about half a minute.
-  await takeTurns(sides, run.isQuick ? 0 : 4, async (side) => void (await lap(work, side, topic)));
-  const before = await workOf(node);
-  await takeTurns(sides, lapsOf(run), async (side) => {
-    side.laps.push(await (isFirstRead ? firstLap(work, side) : lap(work, side, topic)));
+  const work = { ...written, directory: context.directory, jars: jars.value, producer, payloads, count };
+  const [variants, topic] = [[ours, kafkaVariant], 'consumed'];
+  for (const variant of variants) await fill(work, variant, topic);
+  // Both brokers need about half a minute of JIT warm-up.
+  await interleave(variants, context.isQuick ? 0 : 4, async (variant) => void (await consumeOnce(work, variant, topic)));
+  const before = await readWorkCounters(node);
+  await interleave(variants, runCountOf(context), async (variant) => {
+    variant.laps.push(await (isFirstRead ? consumeFreshTopic(work, variant) : consumeOnce(work, variant, topic)));
   });
-  const after = await workOf(node);
-  producer.end();
-  printFigure('kafka-consume', run.case, {
+  const after = await readWorkCounters(node);
+  producer.stop();
+  printMeasurement('kafka-consume', context.case, {
     ack: isFirstRead ? guarantees.fsync : guarantees.replicated,
     peer: `Apache Kafka: ${guarantees.replicated}`,
     laps: ours.laps.length,
     ...numbersOf(ours),
-    ...numbersOf(theirs),
-    rate_ratio: ratiosByLap(ours.laps, theirs.laps, rate),
-    rate_ratio_unless_bound: rateRatioUnlessBound(ours.laps, theirs.laps, rate, rateEnough),
-    cpu_ratio: ratiosByLap(ours.laps, theirs.laps, cpu),
-    process_cpu_ratio: ratiosByLap(ours.laps, theirs.laps, processCpu),
-    // The node's counts do not tell what was produced in between from what was fetched.
+    ...numbersOf(kafkaVariant),
+    rate_ratio: ratiosPerRun(ours.laps, kafkaVariant.laps, rate),
+    rate_ratio_unless_bound: rateRatioUnlessBound(ours.laps, kafkaVariant.laps, rate, targetRateRatio),
+    cpu_ratio: ratiosPerRun(ours.laps, kafkaVariant.laps, cpu),
+    process_cpu_ratio: ratiosPerRun(ours.laps, kafkaVariant.laps, processCpu),
+    // The node's counters do not separate the fetches from the produce requests between them.
     ...(isFirstRead ? {} : fetchedNumbers(before, after)),
   });
   await Promise.all([node.end(), kafka.value.end()]);
 }
 
-const run = scenarioRun();
-const written = cases.get(run.case);
-if (written === undefined) throw new Error(`no case "${run.case}": ${[...cases.keys()].join(', ')}`);
-await measure(run, written);
+const context = parseScenarioContext();
+const written = cases.get(context.case);
+if (written === undefined) throw new Error(`unknown case "${context.case}": expected one of ${[...cases.keys()].join(', ')}`);
+await measure(context, written);

@@ -1,20 +1,23 @@
-// P9: from the time at which a record was due to its arrival at a consumer, by Kafka's protocol, 100 bytes, in an open loop.
-//   node dist/bench/scenarios/kafka-end-to-end.js --directory DIR --case "1000 replicated" --native PROGRAM --cache DIR [--quick]
+// End-to-end latency over the Kafka protocol, from a record's scheduled send time to its arrival at a consumer. Records have
+// 100 bytes and are sent in an open loop.
+// ```
+// node dist/bench/scenarios/kafka-end-to-end.js --directory DIR --case "1000 replicated" --native PROGRAM --cache DIR [--quick]
+// ```
 import { join } from 'node:path';
-import type { Numbers } from '../figure.js';
-import { type Broker, type Side, synced, unsynced } from '../kafka/side.js';
+import { hostPauseNumbers, retryOnHostPause, type WithHostPauses } from '../host-pauses.js';
 import { createTopic } from '../kafka/topics.js';
-import { Load, latenciesOf, pacedNumbers, type WatchedLap, watch } from '../load.js';
+import { type Broker, type BrokerVariant, synced, unsynced } from '../kafka/variant.js';
+import { LoadGenerator, latenciesOf, type MeteredRun, meterRun, pacedNumbers } from '../load.js';
+import type { Numbers } from '../measurement.js';
 import { guarantees, startMillrace, syncMethod } from '../node.js';
 import { startKafka } from '../peers/kafka.js';
-import { isThere } from '../peers/outcome.js';
-import { lapsOf, printFigure, type ScenarioRun, scenarioRun } from '../scenario.js';
+import { isAvailable } from '../peers/outcome.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../scenario.js';
 import { inEachMode } from '../spinners.js';
-import { byLap, ratiosByLap, takeTurns } from '../statistics.js';
-import { type Retaken, stoppedNumbers, unlessStopped } from '../stopped-laps.js';
+import { interleave, perRun, ratiosPerRun } from '../statistics.js';
 
-interface LoadedSide extends Side<Retaken<WatchedLap>> {
-  readonly load: Load;
+interface LoadedVariant extends BrokerVariant<WithHostPauses<MeteredRun>> {
+  readonly load: LoadGenerator;
 }
 
 const topic = 'latency';
@@ -35,76 +38,81 @@ const settings = {
   },
 } as const;
 
-async function sideOf(run: ScenarioRun, name: string, broker: Broker, configs: Side<WatchedLap>['configs']): Promise<LoadedSide> {
+async function createVariant(
+  context: ScenarioContext,
+  name: string,
+  broker: Broker,
+  configs: BrokerVariant<MeteredRun>['configs'],
+): Promise<LoadedVariant> {
   await createTopic(broker.address, { name: topic, partitions: 1, configs });
   const port = broker.address.split(':')[1] ?? '';
-  const load = await Load.start(run.native, ['kafka-clients', port, topic, String(recordSize)]);
+  const load = await LoadGenerator.start(context.native, ['kafka-clients', port, topic, String(recordSize)]);
   return { name, broker, configs, laps: [], load };
 }
 
-async function measure(run: ScenarioRun, sides: readonly LoadedSide[], rate: number): Promise<void> {
-  for (const { laps } of sides) laps.splice(0);
-  await takeTurns(sides, lapsOf(run, 5), async ({ load, laps, broker }) => {
-    // Neighbours have the same arrivals.
-    const deliver = () => load.deliver(rate, run.isQuick ? 2 : 6, laps.length + 2);
-    laps.push(await unlessStopped(() => watch(broker.pid, load, deliver)));
+async function measure(context: ScenarioContext, variants: readonly LoadedVariant[], rate: number): Promise<void> {
+  for (const { laps } of variants) laps.splice(0);
+  await interleave(variants, runCountOf(context, 5), async ({ load, laps, broker }) => {
+    // Adjacent runs of different variants get the same arrival times.
+    const deliver = () => load.deliver(rate, context.isQuick ? 2 : 6, laps.length + 2);
+    laps.push(await retryOnHostPause(() => meterRun(broker.pid, load, deliver)));
   });
 }
 
-function numbersOf({ name, laps }: LoadedSide): Numbers {
+function numbersOf({ name, laps }: LoadedVariant): Numbers {
   return {
-    [`${name}_p50_ms`]: byLap(laps, p50),
-    [`${name}_p99_ms`]: byLap(laps, p99),
+    [`${name}_p50_ms`]: perRun(laps, p50),
+    [`${name}_p99_ms`]: perRun(laps, p99),
     [`${name}_max_ms`]: Math.max(...laps.map(({ max_ms }) => max_ms)),
-    [`${name}_cpu_ms_per_thousand`]: byLap(laps, cpuPerThousand),
+    [`${name}_cpu_ms_per_thousand`]: perRun(laps, cpuPerThousand),
     ...pacedNumbers(name, laps),
-    ...stoppedNumbers(name, laps),
+    ...hostPauseNumbers(name, laps),
     [`${name}_missing`]: laps.reduce((sum, { expected, delivered }) => sum + expected - delivered, 0),
   };
 }
 
-const p50 = ({ p50_ms }: WatchedLap) => p50_ms;
-const p99 = ({ p99_ms }: WatchedLap) => p99_ms;
-/** In milliseconds; a million takes as many seconds. */
-const cpuPerThousand = ({ server, delivered }: WatchedLap) => (server.cpuSeconds / delivered) * 1e6;
+const p50 = ({ p50_ms }: MeteredRun) => p50_ms;
+const p99 = ({ p99_ms }: MeteredRun) => p99_ms;
+/** CPU milliseconds per thousand records, which equals CPU seconds per million. */
+const cpuPerThousand = ({ server, delivered }: MeteredRun) => (server.cpuSeconds / delivered) * 1e6;
 
-async function measureAll(run: ScenarioRun, rate: number, durability: keyof typeof settings): Promise<void> {
+async function measureAll(context: ScenarioContext, rate: number, durability: keyof typeof settings): Promise<void> {
   const { scenario, peer, ...configs } = settings[durability];
-  // An open loop does not wait when a stall lets requests pile up.
-  const node = await startMillrace(join(run.directory, 'data'), '--requests-max', '65536');
-  const ours = await sideOf(run, 'ours', { pid: node.pid, address: node.kafka }, configs.ours);
-  const kafka = await startKafka(run.cache, join(run.directory, 'kafka'));
-  const theirs = isThere(kafka) ? await sideOf(run, 'kafka', kafka.value, configs.theirs) : undefined;
-  const sides = theirs === undefined ? [ours] : [ours, theirs];
-  // Java compiles for as long as this takes; so does JavaScript.
-  for (const { load } of sides) {
-    for (let lap = 0; lap < warmUps; lap++) await load.deliver(rate, run.isQuick ? 1 : 5, 1);
+  // An open loop keeps sending during a stall, so allow many requests to pile up.
+  const node = await startMillrace(join(context.directory, 'data'), '--requests-max', '65536');
+  const ours = await createVariant(context, 'ours', { pid: node.pid, address: node.kafka }, configs.ours);
+  const kafka = await startKafka(context.cache, join(context.directory, 'kafka'));
+  const kafkaVariant = isAvailable(kafka) ? await createVariant(context, 'kafka', kafka.value, configs.theirs) : undefined;
+  const variants = kafkaVariant === undefined ? [ours] : [ours, kafkaVariant];
+  // JIT warm-up, for both Java and JavaScript.
+  for (const { load } of variants) {
+    for (let runIndex = 0; runIndex < warmUps; runIndex++) await load.deliver(rate, context.isQuick ? 1 : 5, 1);
   }
-  await inEachMode(run.native, durability === 'fsync' ? run.spinners : ['none'], async (spinners) => {
-    await measure(run, sides, rate);
-    printFigure(scenario, run.case, {
+  await inEachMode(context.native, durability === 'fsync' ? context.spinners : ['none'], async (spinners) => {
+    await measure(context, variants, rate);
+    printMeasurement(scenario, context.case, {
       spinners,
       ack: guarantees[durability],
       ...(durability === 'fsync' ? { sync: syncMethod } : {}),
       peer,
       laps: ours.laps.length,
-      ...Object.assign({}, ...sides.map(numbersOf)),
-      latencies: Object.fromEntries(sides.map(({ name, laps }) => [name, latenciesOf(laps)])),
-      ...(theirs === undefined
-        ? { lacks: isThere(kafka) ? '' : kafka.lacks }
+      ...Object.assign({}, ...variants.map(numbersOf)),
+      latencies: Object.fromEntries(variants.map(({ name, laps }) => [name, latenciesOf(laps)])),
+      ...(kafkaVariant === undefined
+        ? { lacks: isAvailable(kafka) ? '' : kafka.lacks }
         : {
-            p50_ratio: ratiosByLap(ours.laps, theirs.laps, p50),
-            p99_ratio: ratiosByLap(ours.laps, theirs.laps, p99),
-            cpu_ratio: ratiosByLap(ours.laps, theirs.laps, cpuPerThousand),
+            p50_ratio: ratiosPerRun(ours.laps, kafkaVariant.laps, p50),
+            p99_ratio: ratiosPerRun(ours.laps, kafkaVariant.laps, p99),
+            cpu_ratio: ratiosPerRun(ours.laps, kafkaVariant.laps, cpuPerThousand),
           }),
     });
   });
-  for (const { load } of sides) await load.end();
-  await Promise.all([node.end(), ...(isThere(kafka) ? [kafka.value.end()] : [])]);
+  for (const { load } of variants) await load.end();
+  await Promise.all([node.end(), ...(isAvailable(kafka) ? [kafka.value.end()] : [])]);
 }
 
-const run = scenarioRun();
-const [, rate = '', durability = ''] = /^(\d+) (replicated|fsync)$/.exec(run.case) ?? [];
+const context = parseScenarioContext();
+const [, rate = '', durability = ''] = /^(\d+) (replicated|fsync)$/.exec(context.case) ?? [];
 if (durability !== 'replicated' && durability !== 'fsync')
-  throw new Error(`no case "${run.case}": "1000 replicated", "50000 fsync"`);
-await measureAll(run, Number(rate), durability);
+  throw new Error(`unknown case "${context.case}": expected a form like "1000 replicated" or "50000 fsync"`);
+await measureAll(context, Number(rate), durability);

@@ -1,123 +1,134 @@
-// P6: records spread over thousands of partitions by Kafka's own producer tool, and what it takes to create and to keep those.
-//   node dist/bench/scenarios/kafka-partitions.js --directory DIR --case 2000 --cache DIR [--quick]
+// Kafka's producer tool spreads records over thousands of partitions. Also measures the cost of creating and keeping those
+// partitions.
+// ```
+// node dist/bench/scenarios/kafka-partitions.js --directory DIR --case 2000 --cache DIR [--quick]
+// ```
 import { join } from 'node:path';
-import type { Numbers } from '../figure.js';
 import { perfProduce, startProducer, writePayloads } from '../kafka/perf-tools.js';
 import {
   cpuPerMillion,
   measureProduce,
   numbersOf,
   type ProduceLoad,
-  type ProduceSide,
+  type ProduceVariant,
   rate,
-  spread,
+  roundRobinProperties,
   warmUp,
-} from '../kafka/produce-laps.js';
-import { synced } from '../kafka/side.js';
+} from '../kafka/produce-runs.js';
 import { type Creation, createTopic, deleteTopic, recordCounts } from '../kafka/topics.js';
+import { synced } from '../kafka/variant.js';
+import type { Numbers } from '../measurement.js';
 import { guarantees, startMillrace, syncMethod } from '../node.js';
 import { kafkaJars, startKafka } from '../peers/kafka.js';
-import { isThere } from '../peers/outcome.js';
+import { isAvailable } from '../peers/outcome.js';
 import { residentKibOf } from '../processes.js';
-import { lapsOf, printFigure, printLack, type ScenarioRun, scenarioRun, sleep } from '../scenario.js';
+import {
+  parseScenarioContext,
+  printMeasurement,
+  printMissingDependency,
+  runCountOf,
+  type ScenarioContext,
+  sleep,
+} from '../scenario.js';
 import { inEachMode } from '../spinners.js';
-import { byLap, ratiosByLap, takeTurns } from '../statistics.js';
+import { interleave, perRun, ratiosPerRun } from '../statistics.js';
 
 const recordSize = 100;
-/** What a broker does behind its answer: files removed, memory given back. */
+/** Time for a broker's background work after its response: removing files and releasing memory. */
 const quietMs = 2000;
-/** Kafka syncs a file for each partition that it creates. */
-const quickPart = 10;
+/** A quick run uses a tenth of the partitions, because Kafka syncs a file for each one that it creates. */
+const quickDivisor = 10;
 
-async function loadOf(run: ScenarioRun, jars: string, partitions: number): Promise<ProduceLoad> {
+async function loadOf(context: ScenarioContext, jars: string, partitions: number): Promise<ProduceLoad> {
   return {
     producer: await startProducer(jars),
-    directory: run.directory,
-    payloads: writePayloads(run.directory, recordSize),
+    directory: context.directory,
+    payloads: writePayloads(context.directory, recordSize),
     partitions,
-    properties: spread,
-    firstCount: run.isQuick ? 5000 : 200_000,
-    lapSeconds: run.isQuick ? 1 : 30,
+    properties: roundRobinProperties,
+    firstCount: context.isQuick ? 5000 : 200_000,
+    runSeconds: context.isQuick ? 1 : 30,
     countMax: 50e6,
-    laps: lapsOf(run),
+    laps: runCountOf(context),
   };
 }
 
-async function creationLap({ broker, configs, name }: ProduceSide, partitions: number, lap: number): Promise<Creation> {
-  const topic = `created-${name}-${lap}`;
+async function createOnce({ broker, configs, name }: ProduceVariant, partitions: number, runIndex: number): Promise<Creation> {
+  const topic = `created-${name}-${runIndex}`;
   const creation = await createTopic(broker.address, { name: topic, partitions, configs });
   await deleteTopic(broker.address, topic);
   await sleep(quietMs);
   return creation;
 }
 
-async function measureCreations(run: ScenarioRun, sides: readonly ProduceSide[], partitions: number) {
-  const creations = new Map<ProduceSide, Creation[]>(sides.map((side) => [side, []]));
-  const warmUps = run.isQuick ? 0 : 1;
-  await takeTurns(sides, lapsOf(run) + warmUps, async (side) => {
-    const laps = creations.get(side) ?? [];
-    laps.push(await creationLap(side, partitions, laps.length));
+async function measureCreations(context: ScenarioContext, variants: readonly ProduceVariant[], partitions: number) {
+  const creations = new Map<ProduceVariant, Creation[]>(variants.map((variant) => [variant, []]));
+  const warmUps = context.isQuick ? 0 : 1;
+  await interleave(variants, runCountOf(context) + warmUps, async (variant) => {
+    const laps = creations.get(variant) ?? [];
+    laps.push(await createOnce(variant, partitions, laps.length));
   });
-  return sides.map((side) => (creations.get(side) ?? []).slice(warmUps));
+  return variants.map((variant) => (creations.get(variant) ?? []).slice(warmUps));
 }
 
-/** Ours beside Kafka. */
-async function measureBoth(run: ScenarioRun, jars: string, partitions: number): Promise<void> {
-  const node = await startMillrace(join(run.directory, 'data'));
-  const kafka = await startKafka(run.cache, join(run.directory, 'kafka'));
-  if (!isThere(kafka)) throw new Error(kafka.lacks);
-  const ours: ProduceSide = { name: 'ours', broker: { pid: node.pid, address: node.kafka }, configs: synced, laps: [] };
-  const theirs: ProduceSide = { name: 'kafka', broker: kafka.value, configs: {}, laps: [] };
-  const sides = [ours, theirs];
-  const load = await loadOf(run, jars, partitions);
-  const paces = await warmUp(sides, load);
-  await inEachMode(run.native, run.spinners, async (spinners) => {
-    const creations = await measureCreations(run, sides, partitions);
+/** Compares Millrace with Apache Kafka. */
+async function measureBoth(context: ScenarioContext, jars: string, partitions: number): Promise<void> {
+  const node = await startMillrace(join(context.directory, 'data'));
+  const kafka = await startKafka(context.cache, join(context.directory, 'kafka'));
+  if (!isAvailable(kafka)) throw new Error(kafka.lacks);
+  const ours: ProduceVariant = { name: 'ours', broker: { pid: node.pid, address: node.kafka }, configs: synced, laps: [] };
+  const peer: ProduceVariant = { name: 'kafka', broker: kafka.value, configs: {}, laps: [] };
+  const variants = [ours, peer];
+  const load = await loadOf(context, jars, partitions);
+  const paces = await warmUp(variants, load);
+  await inEachMode(context.native, context.spinners, async (spinners) => {
+    const creations = await measureCreations(context, variants, partitions);
     await measureProduce(paces, load);
-    printFigure('kafka-partitions', run.case, {
+    printMeasurement('kafka-partitions', context.case, {
       spinners,
       ack: guarantees.fsync,
       sync: syncMethod,
       peer: 'Apache Kafka: page cache, 1 of 1 replicas',
       partitions,
-      ...compared(ours, theirs),
+      ...compared(ours, peer),
       ...comparedCreations(creations),
     });
   });
-  load.producer.end();
+  load.producer.stop();
   await Promise.all([node.end(), kafka.value.end()]);
 }
 
-function compared(ours: ProduceSide, theirs: ProduceSide): Numbers {
+function compared(ours: ProduceVariant, peer: ProduceVariant): Numbers {
   return {
     laps: ours.laps.length,
     ...numbersOf(ours),
-    ...numbersOf(theirs),
-    rate_ratio: ratiosByLap(ours.laps, theirs.laps, rate),
-    cpu_ratio: ratiosByLap(ours.laps, theirs.laps, cpuPerMillion),
+    ...numbersOf(peer),
+    rate_ratio: ratiosPerRun(ours.laps, peer.laps, rate),
+    cpu_ratio: ratiosPerRun(ours.laps, peer.laps, cpuPerMillion),
   };
 }
 
-const served = ({ servedMs }: Creation) => servedMs;
-const answered = ({ answeredMs }: Creation) => answeredMs;
+const servedTime = ({ servedMs }: Creation) => servedMs;
+const responseTime = ({ responseMs }: Creation) => responseMs;
 
-function comparedCreations([ours = [], theirs = []]: readonly (readonly Creation[])[]): Numbers {
+function comparedCreations([ours = [], peer = []]: readonly (readonly Creation[])[]): Numbers {
   return {
-    ours_created_ms: byLap(ours, served),
-    kafka_created_ms: byLap(theirs, served),
-    ours_create_answered_ms: byLap(ours, answered),
-    kafka_create_answered_ms: byLap(theirs, answered),
-    creation_ratio: ratiosByLap(ours, theirs, served),
+    ours_created_ms: perRun(ours, servedTime),
+    kafka_created_ms: perRun(peer, servedTime),
+    ours_create_answered_ms: perRun(ours, responseTime),
+    kafka_create_answered_ms: perRun(peer, responseTime),
+    creation_ratio: ratiosPerRun(ours, peer, servedTime),
   };
 }
 
-/** Ours alone: that so many work, and what memory each takes. */
-async function measureMany(run: ScenarioRun, jars: string, partitions: number): Promise<void> {
-  const node = await startMillrace(join(run.directory, 'data'));
-  const { producer, payloads } = await loadOf(run, jars, partitions);
+/** Measures Millrace alone: that this many partitions work, and the memory per partition. */
+async function measureMany(context: ScenarioContext, jars: string, partitions: number): Promise<void> {
+  const node = await startMillrace(join(context.directory, 'data'));
+  const { producer, payloads } = await loadOf(context, jars, partitions);
   const count = partitions * 10;
-  const produce = (topic: string) => perfProduce(producer, { address: node.kafka, topic, count, payloads, properties: spread });
-  // Rings and heaps are touched by work, not by partitions.
+  const produce = (topic: string) =>
+    perfProduce(producer, { address: node.kafka, topic, count, payloads, properties: roundRobinProperties });
+  // Produce to a small topic first, so that the ring and heap memory touched by any traffic is not attributed to the partitions.
   await createTopic(node.kafka, { name: 'few', partitions: 8, configs: synced });
   await produce('few');
   await sleep(quietMs);
@@ -129,7 +140,7 @@ async function measureMany(run: ScenarioRun, jars: string, partitions: number): 
   await sleep(quietMs);
   const used = residentKibOf(node.pid);
   const counts = await recordCounts(node.kafka, 'many', partitions);
-  printFigure('kafka-many-partitions', run.case, {
+  printMeasurement('kafka-many-partitions', context.case, {
     ack: guarantees.fsync,
     partitions,
     ours_krecords_per_s: recordsPerSecond / 1000,
@@ -141,17 +152,17 @@ async function measureMany(run: ScenarioRun, jars: string, partitions: number): 
     records_missing: count - counts.reduce((sum, one) => sum + one, 0),
     partitions_used: counts.filter((one) => one > 0).length,
   });
-  producer.end();
+  producer.stop();
   await node.end();
 }
 
-const run = scenarioRun();
-const whole = Number(run.case);
-if (whole !== 2000 && whole !== 10_000) throw new Error(`no case "${run.case}": 2000, 10000`);
-const partitions = run.isQuick ? whole / quickPart : whole;
-const jars = kafkaJars(run.cache);
-if (whole === 2000) {
-  if (isThere(jars)) await measureBoth(run, jars.value, partitions);
-  else printLack(run, 'kafka-partitions', jars.lacks);
-} else if (isThere(jars)) await measureMany(run, jars.value, partitions);
-else printFigure('kafka-many-partitions', run.case, { lacks: jars.lacks });
+const context = parseScenarioContext();
+const fullCount = Number(context.case);
+if (fullCount !== 2000 && fullCount !== 10_000) throw new Error(`unknown case "${context.case}": expected 2000 or 10000`);
+const partitions = context.isQuick ? fullCount / quickDivisor : fullCount;
+const jars = kafkaJars(context.cache);
+if (fullCount === 2000) {
+  if (isAvailable(jars)) await measureBoth(context, jars.value, partitions);
+  else printMissingDependency(context, 'kafka-partitions', jars.lacks);
+} else if (isAvailable(jars)) await measureMany(context, jars.value, partitions);
+else printMeasurement('kafka-many-partitions', context.case, { lacks: jars.lacks });

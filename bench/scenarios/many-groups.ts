@@ -1,48 +1,55 @@
-// P17: what a commit of offsets costs, and a group in memory, when there are many groups; beside Apache Kafka.
-//   node dist/bench/scenarios/many-groups.js --directory DIR --case 1000 --native PROGRAM --cache DIR [--quick]
+// The CPU cost of an offset commit and the memory per group with many consumer groups, compared with Apache Kafka.
+// ```
+// node dist/bench/scenarios/many-groups.js --directory DIR --case 1000 --native PROGRAM --cache DIR [--quick]
+// ```
 import { join } from 'node:path';
-import { untilCompiled } from '../doors/warm-up.js';
-import type { Numbers } from '../figure.js';
 import { Groups } from '../kafka/groups.js';
-import { type Broker, type Side, spentBy, unsynced } from '../kafka/side.js';
 import { createTopic } from '../kafka/topics.js';
+import { type Broker, type BrokerVariant, meterUntilFlushed, unsynced } from '../kafka/variant.js';
+import type { Numbers } from '../measurement.js';
 import { guarantees, startMillrace, syncMethod } from '../node.js';
 import { startKafka } from '../peers/kafka.js';
-import { isThere } from '../peers/outcome.js';
+import { isAvailable } from '../peers/outcome.js';
 import { meter, residentKibOf } from '../processes.js';
-import { lapsOf, printFigure, type ScenarioRun, scenarioRun } from '../scenario.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../scenario.js';
+import { untilCompiled } from '../servers/warm-up.js';
 import { inEachMode } from '../spinners.js';
-import { byLap, ratiosByLap, takeTurns } from '../statistics.js';
-import { serverSeconds, type Used, usedNumbers } from '../used.js';
+import { interleave, perRun, ratiosPerRun } from '../statistics.js';
+import { type ResourceUsage, serverSeconds, usageNumbers } from '../usage.js';
 
 const topic = 'read-by-many';
 const connections = 8;
 
-interface Lap extends Used {
+interface Run extends ResourceUsage {
   readonly commits: number;
 }
 
-interface GroupSide extends Side<Lap> {
+interface GroupVariant extends BrokerVariant<Run> {
   readonly groups: Groups;
-  /** Until all groups are stable, in a broker that has just started. */
+  /** Time until all groups are stable, on a freshly started broker. */
   readonly joinSeconds: number;
-  /** What the broker's memory grew by meanwhile. */
+  /** Growth of the broker's resident memory while the groups joined. */
   readonly grownMib: number;
 }
 
-async function sideOf(name: string, broker: Broker, configs: GroupSide['configs'], count: number): Promise<GroupSide> {
+async function createVariant(
+  name: string,
+  broker: Broker,
+  configs: GroupVariant['configs'],
+  count: number,
+): Promise<GroupVariant> {
   await createTopic(broker.address, { name: topic, partitions: 1, configs });
   const groups = await Groups.open(broker.address, topic, connections);
-  // The first of all makes the topic in which groups live.
+  // The very first group triggers the creation of the offsets topic, which should not be measured.
   await groups.join(['first']);
-  const [resident, begin] = [residentKibOf(broker.pid), performance.now()];
+  const [resident, startTime] = [residentKibOf(broker.pid), performance.now()];
   await groups.join(Array.from({ length: count }, (_, index) => `group-${index}`));
-  const joinSeconds = (performance.now() - begin) / 1000;
+  const joinSeconds = (performance.now() - startTime) / 1000;
   return { name, broker, configs, laps: [], groups, joinSeconds, grownMib: (residentKibOf(broker.pid) - resident) / 1024 };
 }
 
-async function lap({ directory }: ScenarioRun, { broker, groups }: GroupSide, commits: number): Promise<Lap> {
-  const { result: client, ...spent } = await spentBy(broker.pid, directory, async () => {
+async function runOnce({ directory }: ScenarioContext, { broker, groups }: GroupVariant, commits: number): Promise<Run> {
+  const { result: client, ...spent } = await meterUntilFlushed(broker.pid, directory, async () => {
     const own = meter(process.pid);
     await groups.commit(commits);
     return own();
@@ -50,48 +57,53 @@ async function lap({ directory }: ScenarioRun, { broker, groups }: GroupSide, co
   return { ...spent, client, commits };
 }
 
-/** For a commit. */
-const serverUs = (lap: Lap) => (serverSeconds(lap) / lap.commits) * 1e6;
+/** Server CPU microseconds per offset commit. */
+const serverUs = (run: Run) => (serverSeconds(run) / run.commits) * 1e6;
 
-function numbersOf({ name, laps, joinSeconds, grownMib }: GroupSide): Numbers {
+function numbersOf({ name, laps, joinSeconds, grownMib }: GroupVariant): Numbers {
   return {
-    [`${name}_commits_per_s`]: byLap(laps, ({ commits, client }) => commits / client.wallSeconds),
-    [`${name}_cpu_us`]: byLap(laps, serverUs),
-    ...usedNumbers(name, laps, 'million', ({ commits }) => commits / 1e6),
+    [`${name}_commits_per_s`]: perRun(laps, ({ commits, client }) => commits / client.wallSeconds),
+    [`${name}_cpu_us`]: perRun(laps, serverUs),
+    ...usageNumbers(name, laps, 'million', ({ commits }) => commits / 1e6),
     [`${name}_joined_s`]: joinSeconds,
     [`${name}_grown_mib`]: grownMib,
   };
 }
 
-async function measure(run: ScenarioRun, count: number): Promise<void> {
-  const commits = run.isQuick ? 2_000 : 20_000;
-  // Nobody waits for more members: the peer is set up alike.
-  const node = await startMillrace(join(run.directory, 'data'), '--group-initial-rebalance-delay-ms', '0');
-  const kafka = await startKafka(run.cache, join(run.directory, 'kafka'));
-  const ours = await sideOf('ours', { pid: node.pid, address: node.kafka }, unsynced, count);
-  const theirs = isThere(kafka) ? [await sideOf('kafka', kafka.value, {}, count)] : [];
-  const sides = [ours, ...theirs];
-  for (const side of sides) await untilCompiled(run, side === ours ? 'ours' : 'kafka', () => side.groups.commit(commits / 10));
-  await inEachMode(run.native, run.spinners, async (spinners) => {
-    for (const { laps } of sides) laps.splice(0);
-    await takeTurns(sides, lapsOf(run), async (side) => void side.laps.push(await lap(run, side, commits)));
-    printFigure('many-groups', run.case, {
+async function measure(context: ScenarioContext, count: number): Promise<void> {
+  const commits = context.isQuick ? 2_000 : 20_000;
+  // No initial rebalance delay, as in the peer's configuration.
+  const node = await startMillrace(join(context.directory, 'data'), '--group-initial-rebalance-delay-ms', '0');
+  const kafka = await startKafka(context.cache, join(context.directory, 'kafka'));
+  const ours = await createVariant('ours', { pid: node.pid, address: node.kafka }, unsynced, count);
+  const peers = isAvailable(kafka) ? [await createVariant('kafka', kafka.value, {}, count)] : [];
+  const variants = [ours, ...peers];
+  for (const variant of variants)
+    await untilCompiled(context, variant === ours ? 'ours' : 'kafka', () => variant.groups.commit(commits / 10));
+  await inEachMode(context.native, context.spinners, async (spinners) => {
+    for (const { laps } of variants) laps.splice(0);
+    await interleave(
+      variants,
+      runCountOf(context),
+      async (variant) => void variant.laps.push(await runOnce(context, variant, commits)),
+    );
+    printMeasurement('many-groups', context.case, {
       spinners,
       ack: guarantees.fsync,
       sync: syncMethod,
       peer: 'Apache Kafka: page cache, 1 of 1 replicas',
       laps: ours.laps.length,
-      ...Object.assign({}, ...sides.map(numbersOf)),
-      ...Object.assign({}, ...theirs.map(({ laps }) => ({ cpu_ratio: ratiosByLap(ours.laps, laps, serverUs) }))),
-      ...(isThere(kafka) ? {} : { lacks: kafka.lacks }),
+      ...Object.assign({}, ...variants.map(numbersOf)),
+      ...Object.assign({}, ...peers.map(({ laps }) => ({ cpu_ratio: ratiosPerRun(ours.laps, laps, serverUs) }))),
+      ...(isAvailable(kafka) ? {} : { lacks: kafka.lacks }),
     });
   });
-  for (const { groups } of sides) groups.close();
+  for (const { groups } of variants) groups.close();
   await node.end();
-  if (isThere(kafka)) await kafka.value.end();
+  if (isAvailable(kafka)) await kafka.value.end();
 }
 
-const run = scenarioRun();
-const count = Number(run.case);
-if (!(count > 0)) throw new Error(`no case "${run.case}": a number of groups`);
-await measure(run, count);
+const context = parseScenarioContext();
+const count = Number(context.case);
+if (!(count > 0)) throw new Error(`unknown case "${context.case}": expected a number of groups`);
+await measure(context, count);

@@ -1,45 +1,48 @@
-// A million lines through the command line, each way, beside kcat and Apache Kafka; start-up excluded, and included.
-//   node dist/bench/scenarios/pipes.js --directory DIR --case produce --cache DIR [--quick]
+// Pipes a million lines through the CLI in each direction, compared with kcat and Apache Kafka. Reported both with and
+// without startup time.
+// ```
+// node dist/bench/scenarios/pipes.js --directory DIR --case produce --cache DIR [--quick]
+// ```
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { usualEnvironment } from '../child-server.js';
-import { untilCompiled } from '../doors/warm-up.js';
-import type { Numbers } from '../figure.js';
+import { defaultEnvironment } from '../child-server.js';
+import type { Numbers } from '../measurement.js';
 import { guarantees, startMillrace } from '../node.js';
 import { startKafka } from '../peers/kafka.js';
-import { isThere } from '../peers/outcome.js';
+import { isAvailable } from '../peers/outcome.js';
 import { toolVersion } from '../peers/tool.js';
 import { meter } from '../processes.js';
 import { millraceProgram } from '../product.js';
-import { lapsOf, printFigure, type ScenarioRun, scenarioRun } from '../scenario.js';
-import { byLap, ratiosByLap, takeTurns } from '../statistics.js';
-import { type Used, usedNumbers } from '../used.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../scenario.js';
+import { untilCompiled } from '../servers/warm-up.js';
+import { interleave, perRun, ratiosPerRun } from '../statistics.js';
+import { type ResourceUsage, usageNumbers } from '../usage.js';
 
 const lines = 1_000_000;
 
-/** Shell commands of one side, which differ in nothing but the number of lines. */
-interface Side {
+/** The shell commands of one variant. Its timed commands differ only in the number of lines. */
+interface Variant {
   readonly name: 'ours' | 'kcat';
-  /** Of a program of this machine. */
+  /** The version, if the program comes from this machine. */
   readonly version?: string;
   readonly pid: number;
-  readonly laps: Lap[];
+  readonly laps: Run[];
   produce(topic: string): string;
   consume(topic: string, count: number): string;
   end(): Promise<void>;
 }
 
-interface Lap extends Used {
-  /** For one line: what is start-up. */
+interface Run extends ResourceUsage {
+  /** Time for a single line, which approximates the startup time. */
   readonly oneSeconds: number;
 }
 
 const millrace = `"${process.execPath}" "${fileURLToPath(millraceProgram)}"`;
 
-async function startOurs({ directory }: ScenarioRun): Promise<Side> {
+async function startOurs({ directory }: ScenarioContext): Promise<Variant> {
   const node = await startMillrace(join(directory, 'data'));
   const to = `--bootstrap ${node.address}`;
   return {
@@ -52,11 +55,11 @@ async function startOurs({ directory }: ScenarioRun): Promise<Side> {
   };
 }
 
-async function startPeer({ cache, directory }: ScenarioRun): Promise<Side | string> {
+async function startPeer({ cache, directory }: ScenarioContext): Promise<Variant | string> {
   const version = toolVersion('kcat', '-V');
-  if (!isThere(version)) return `no peer: ${version.lacks}`;
+  if (!isAvailable(version)) return `no peer: ${version.lacks}`;
   const kafka = await startKafka(cache, join(directory, 'kafka'));
-  if (!isThere(kafka)) return kafka.lacks;
+  if (!isAvailable(kafka)) return kafka.lacks;
   const { address, pid, end } = kafka.value;
   return {
     name: 'kcat',
@@ -69,89 +72,91 @@ async function startPeer({ cache, directory }: ScenarioRun): Promise<Side | stri
   };
 }
 
-/** What a shell command takes, and the CPU time of what it started, by the shell's own count. */
-async function timed(command: string): Promise<Used['client']> {
-  const begin = performance.now();
+/** Runs a shell command. Returns its wall time and the CPU time of its children, as reported by the shell's `times`. */
+async function timed(command: string): Promise<ResourceUsage['client']> {
+  const startTime = performance.now();
   const child = spawn('/bin/sh', ['-e', '-c', `${command}\ntimes`], {
     stdio: ['ignore', 'pipe', 'pipe'],
-    env: usualEnvironment(),
+    env: defaultEnvironment(),
   });
-  let [said, complaint] = ['', ''];
+  let [stdout, stderr] = ['', ''];
   child.stdout.setEncoding('utf8').on('data', (text: string) => {
-    said = (said + text).slice(-4096);
+    stdout = (stdout + text).slice(-4096);
   });
   child.stderr.setEncoding('utf8').on('data', (text: string) => {
-    complaint = (complaint + text).slice(-4096);
+    stderr = (stderr + text).slice(-4096);
   });
   const [code] = (await once(child, 'close')) as [number | null];
-  const wallSeconds = (performance.now() - begin) / 1000;
-  if (code !== 0) throw new Error(`${command}: ended with ${code}: ${complaint}`);
-  // The last line is user and system time of its children: "0m1.250000s 0m0.310000s".
-  const last = said.trim().split('\n').at(-1) ?? '';
+  const wallSeconds = (performance.now() - startTime) / 1000;
+  if (code !== 0) throw new Error(`${command}: exited with ${code}: ${stderr}`);
+  // The last line holds the user and system time of the shell's children: "0m1.250000s 0m0.310000s".
+  const last = stdout.trim().split('\n').at(-1) ?? '';
   const times = [...last.matchAll(/(\d+)m([\d.]+)s/g)].map(([, minutes, rest]) => Number(minutes) * 60 + Number(rest));
   return { wallSeconds, cpuSeconds: times.reduce((sum, time) => sum + time, 0) };
 }
 
-async function counted(command: string, count: number): Promise<void> {
+async function expectLineCount(command: string, count: number): Promise<void> {
   await timed(`test "$(${command} | wc -l)" -eq ${count}`);
 }
 
-async function lapOf(pid: number, one: string, whole: string): Promise<Lap> {
+async function timeRun(pid: number, one: string, whole: string): Promise<Run> {
   const { wallSeconds: oneSeconds } = await timed(one);
   const server = meter(pid);
   const client = await timed(whole);
   return { oneSeconds, client, server: server() };
 }
 
-async function produceLap(side: Side, topic: string): Promise<Lap> {
-  const command = side.produce(topic);
-  // The first line makes the topic.
+async function produceRun(variant: Variant, topic: string): Promise<Run> {
+  const command = variant.produce(topic);
+  // The first line creates the topic.
   await timed(`seq 1 | ${command}`);
-  const lap = await lapOf(side.pid, `seq 1 | ${command}`, `seq ${lines} | ${command}`);
-  await counted(side.consume(topic, lines + 2), lines + 2);
-  return lap;
+  const result = await timeRun(variant.pid, `seq 1 | ${command}`, `seq ${lines} | ${command}`);
+  await expectLineCount(variant.consume(topic, lines + 2), lines + 2);
+  return result;
 }
 
-function consumeLap(side: Side, topic: string): Promise<Lap> {
-  return lapOf(side.pid, `${side.consume(topic, 1)} > /dev/null`, `${side.consume(topic, lines)} > /dev/null`);
+function consumeRun(variant: Variant, topic: string): Promise<Run> {
+  return timeRun(variant.pid, `${variant.consume(topic, 1)} > /dev/null`, `${variant.consume(topic, lines)} > /dev/null`);
 }
 
-async function measure(run: ScenarioRun, sides: readonly Side[]): Promise<void> {
-  const turns: (() => Promise<void>)[] = [];
-  for (const side of sides) {
-    let made = 0;
-    const lap = () => (run.case === 'consume' ? consumeLap(side, 'consumed') : produceLap(side, `produced-${made++}`));
-    if (run.case === 'consume') await timed(`seq ${lines} | ${side.produce('consumed')}`);
-    await untilCompiled(run, side.name === 'ours' ? 'ours' : 'kafka', lap);
-    turns.push(async () => void side.laps.push(await lap()));
+async function measure(context: ScenarioContext, variants: readonly Variant[]): Promise<void> {
+  const steps: (() => Promise<void>)[] = [];
+  for (const variant of variants) {
+    let topicCount = 0;
+    const runOnce = () =>
+      context.case === 'consume' ? consumeRun(variant, 'consumed') : produceRun(variant, `produced-${topicCount++}`);
+    if (context.case === 'consume') await timed(`seq ${lines} | ${variant.produce('consumed')}`);
+    await untilCompiled(context, variant.name === 'ours' ? 'ours' : 'kafka', runOnce);
+    steps.push(async () => void variant.laps.push(await runOnce()));
   }
-  await takeTurns(turns, lapsOf(run), (turn) => turn());
+  await interleave(steps, runCountOf(context), (step) => step());
 }
 
-const rate = ({ client, oneSeconds }: Lap) => (lines - 1) / (client.wallSeconds - oneSeconds);
+const rate = ({ client, oneSeconds }: Run) => (lines - 1) / (client.wallSeconds - oneSeconds);
 
-function numbersOf({ name, laps }: Side): Numbers {
+function numbersOf({ name, laps }: Variant): Numbers {
   return {
-    [`${name}_krecords_per_s`]: byLap(laps, (lap) => rate(lap) / 1000),
-    [`${name}_whole_s`]: byLap(laps, ({ client }) => client.wallSeconds),
-    [`${name}_one_s`]: byLap(laps, ({ oneSeconds }) => oneSeconds),
-    ...usedNumbers(name, laps, 'million', () => lines / 1e6),
+    [`${name}_krecords_per_s`]: perRun(laps, (run) => rate(run) / 1000),
+    [`${name}_whole_s`]: perRun(laps, ({ client }) => client.wallSeconds),
+    [`${name}_one_s`]: perRun(laps, ({ oneSeconds }) => oneSeconds),
+    ...usageNumbers(name, laps, 'million', () => lines / 1e6),
   };
 }
 
-const run = scenarioRun();
-if (run.case !== 'produce' && run.case !== 'consume') throw new Error(`no case "${run.case}": produce, consume`);
-const ours = await startOurs(run);
-const peer = await startPeer(run);
-const sides = typeof peer === 'string' ? [ours] : [ours, peer];
-await measure(run, sides);
-printFigure('pipes', run.case, {
+const context = parseScenarioContext();
+if (context.case !== 'produce' && context.case !== 'consume')
+  throw new Error(`unknown case "${context.case}": expected produce or consume`);
+const ours = await startOurs(context);
+const peer = await startPeer(context);
+const variants = typeof peer === 'string' ? [ours] : [ours, peer];
+await measure(context, variants);
+printMeasurement('pipes', context.case, {
   ack: guarantees.fsync,
   peer: 'kcat and Apache Kafka: page cache, 1 of 1 replicas',
   laps: ours.laps.length,
-  ...Object.assign({}, ...sides.map(numbersOf)),
+  ...Object.assign({}, ...variants.map(numbersOf)),
   ...(typeof peer === 'string'
     ? { lacks: peer }
-    : { versions: `kcat ${peer.version}`, rate_ratio: ratiosByLap(ours.laps, peer.laps, rate) }),
+    : { versions: `kcat ${peer.version}`, rate_ratio: ratiosPerRun(ours.laps, peer.laps, rate) }),
 });
-await Promise.all(sides.map((side) => side.end()));
+await Promise.all(variants.map((variant) => variant.end()));

@@ -1,55 +1,58 @@
-// P7, and the load of every other shape: batches through one of our doors and back, beside another server that is sent the same.
-//   node dist/bench/scenarios/produce.js --scenario websocket-produce --case "page cache" --directory DIR --native PROGRAM [--quick]
-import { compressedBatch, type Filled, fullBatch, keyedBatch } from '../batches.js';
-import { type Door, startDoors } from '../doors/doors.js';
-import { readNumbers } from '../doors/read-numbers.js';
-import { type Shape, shapes } from '../doors/shapes.js';
-import { warmUp } from '../doors/warm-up.js';
-import type { Fields, Numbers } from '../figure.js';
-import { Load, latenciesOf, type Reading, readOnce, type WatchedLap, watchWriting } from '../load.js';
+// Produce throughput for every workload shape: sends batches over one of Millrace's protocols and reads them back, compared
+// with another server that receives the same batches.
+// ```
+// node dist/bench/scenarios/produce.js --scenario websocket-produce --case "page cache" --directory DIR --native PROGRAM [--quick]
+// ```
+import { type CountedBatch, compressedBatch, fullBatch, keyedBatch } from '../batches.js';
+import { LoadGenerator, latenciesOf, type MeteredRun, meterWriteRun, type ReadResult, readOnce } from '../load.js';
+import type { Fields, Numbers } from '../measurement.js';
 import { guarantees, syncMethod } from '../node.js';
 import { noOtherLogs, type OtherLogs, startOtherLogs } from '../peers/logs.js';
-import { isThere } from '../peers/outcome.js';
-import { lapsOf, printFigure, type ScenarioRun, scenarioRun } from '../scenario.js';
+import { isAvailable } from '../peers/outcome.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../scenario.js';
+import { readNumbers } from '../servers/read-numbers.js';
+import { type ServerUnderTest, serverStarters } from '../servers/servers.js';
+import { type Shape, shapes } from '../servers/shapes.js';
+import { warmUp } from '../servers/warm-up.js';
 import { inEachMode } from '../spinners.js';
-import { byLap, ratiosByLap, takeTurns } from '../statistics.js';
+import { interleave, perRun, ratiosPerRun } from '../statistics.js';
 import { syncedOnceRate } from '../synced-once.js';
 import { systemCallsOf } from '../system-calls.js';
-import { serverSeconds, usedNumbers } from '../used.js';
+import { serverSeconds, usageNumbers } from '../usage.js';
 
-/** Requests without an answer: so many bytes of batches, or fewer where they are small. */
-const underWaySize = 2 << 20;
-const underWayMax = 32;
-/** Of a lap of the warm-up: so many bytes, or fewer where batches are small. */
-const smallLapSize = 128 << 20;
-const smallLapMax = 20_000;
-/** Kafka syncs a file for each: on a busy disk a hundred a second. */
-const smallSyncedLapMax = 2000;
+/** Batch bytes in flight. With small batches, the request limit below applies first. */
+const inFlightSize = 2 << 20;
+const inFlightMax = 32;
+/** Bytes per warm-up run. With small batches, the batch limit below applies first. */
+const warmUpRunSize = 128 << 20;
+const warmUpRunMax = 20_000;
+/** Kafka syncs a file for every batch, which on a busy disk means about 100 per second. */
+const syncedWarmUpRunMax = 2000;
 
 interface Work {
   readonly batch: Uint8Array;
   readonly records: number;
   readonly window: number;
-  /** An answer that promises nothing has no latency worth telling. */
-  readonly isAnswered: boolean;
+  /** False for acks=0, whose latency is meaningless. */
+  readonly isAcknowledged: boolean;
   readonly isSynced: boolean;
 }
 
-interface Produced extends WatchedLap {
-  readonly read?: Reading;
-  readonly readAgain?: Reading;
+interface Produced extends MeteredRun {
+  readonly read?: ReadResult;
+  readonly readAgain?: ReadResult;
 }
 
-interface Side {
-  readonly door: Door;
+interface Variant {
+  readonly target: ServerUnderTest;
   readonly laps: Produced[];
-  /** Of a lap, known behind the warm-up. */
+  /** Batches per run, determined by the warm-up. */
   batchCount: number;
-  /** All that it was ever sent. */
-  takenCount: number;
+  /** Total batches sent to this variant so far. */
+  sentCount: number;
 }
 
-async function batchFor({ codec, keyed, batchSize, recordSize }: Shape): Promise<Filled> {
+async function batchFor({ codec, keyed, batchSize, recordSize }: Shape): Promise<CountedBatch> {
   if (codec !== undefined) return compressedBatch(codec, batchSize);
   return keyed === undefined ? fullBatch(batchSize, recordSize) : keyedBatch(keyed, recordSize);
 }
@@ -57,81 +60,87 @@ async function batchFor({ codec, keyed, batchSize, recordSize }: Shape): Promise
 async function workFor(shape: Shape): Promise<Work> {
   const { batch, count: records } = await batchFor(shape);
   const whole = shape.codec === undefined ? batch.length : shape.batchSize;
-  const { window = Math.min(Math.max(Math.floor(underWaySize / whole), 2), underWayMax) } = shape;
-  return { batch, records, window, isAnswered: shape.acks !== 'none', isSynced: shape.durability === 'fsync' };
+  const { window = Math.min(Math.max(Math.floor(inFlightSize / whole), 2), inFlightMax) } = shape;
+  return { batch, records, window, isAcknowledged: shape.acks !== 'none', isSynced: shape.durability === 'fsync' };
 }
 
-/** A new topic, and clients that write to it. */
-async function openTopic({ native }: ScenarioRun, { door, takenCount }: Side, batch: Uint8Array) {
-  const topic = `produced-${takenCount}`;
-  return { topic, load: await Load.start(native, (await door.open(topic, batch)).args) };
+/** Creates a topic and starts clients that produce to it. */
+async function openTopic({ native }: ScenarioContext, { target, sentCount }: Variant, batch: Uint8Array) {
+  const topic = `produced-${sentCount}`;
+  return { topic, load: await LoadGenerator.start(native, (await target.open(topic, batch)).args) };
 }
 
-async function lap(run: ScenarioRun, side: Side, work: Work, count: number): Promise<Produced> {
-  const { door } = side;
+async function runOnce(context: ScenarioContext, side: Variant, work: Work, count: number): Promise<Produced> {
+  const { target } = side;
   const { batch, records, window } = work;
-  const { topic, load } = await openTopic(run, side, batch);
-  // The first ones find new connections and an empty topic.
+  const { topic, load } = await openTopic(context, side, batch);
+  // Send an extra eighth first, unmeasured, because the first batches meet new connections and an empty topic.
   const all = count + Math.ceil(count / 8);
   await load.produce(all - count, window);
-  const produced = await watchWriting(door.pid, run.directory, load, () => load.produce(count, window));
+  const produced = await meterWriteRun(target.pid, context.directory, load, () => load.produce(count, window));
   await load.end();
-  side.takenCount += all;
-  if (produced.delivered !== count) throw new Error(`${produced.delivered} of ${count} batches were acknowledged`);
-  return { ...produced, ...(await readBack(run, door, topic, { count: all, batch, records })) };
+  side.sentCount += all;
+  if (produced.delivered !== count) throw new Error(`only ${produced.delivered} of ${count} batches were acknowledged`);
+  return { ...produced, ...(await readBack(context, target, topic, { count: all, batch, records })) };
 }
 
 type Stored = Pick<Work, 'batch' | 'records'> & { readonly count: number };
 
-/** From the page cache, where it still lies; all that was acknowledged has to be there. */
-async function readBack({ native }: ScenarioRun, { kept, pid }: Door, topic: string, { count, batch, records }: Stored) {
+/** Verifies that all acknowledged records are stored, then reads them back while they are still in the page cache. */
+async function readBack(
+  { native }: ScenarioContext,
+  { stored: kept, pid }: ServerUnderTest,
+  topic: string,
+  { count, batch, records }: Stored,
+) {
   if (kept === undefined) return {};
   const [stored, expected] = [await kept.count(topic), records * count];
-  if (stored !== expected) throw new Error(`${expected} records were acknowledged, ${stored} are there`);
+  if (stored !== expected) throw new Error(`${expected} records were acknowledged, but ${stored} are stored`);
   const reader = { program: native, pid, wire: kept.reading(topic), size: count * batch.length };
   const read = await readOnce(reader);
   return kept.isReadAgain === true ? { read, readAgain: await readOnce(reader) } : { read };
 }
 
-/** All in one topic: of thousands of partitions each, a few of them are more than a broker takes. */
-async function warmUpSide(run: ScenarioRun, side: Side, work: Work, lapCount: number): Promise<void> {
+/** Warms up on a single topic, because a few topics with thousands of partitions each would overload a broker. */
+async function warmUpVariant(context: ScenarioContext, side: Variant, work: Work, runCount: number): Promise<void> {
   const { length: batchSize } = work.batch;
-  const smallCount = Math.min(Math.ceil(smallLapSize / batchSize), work.isSynced ? smallSyncedLapMax : smallLapMax);
-  const laps = { count: lapCount, batchSize };
-  const { name, pid, kept } = side.door;
-  const { topic, load } = await openTopic(run, side, work.batch);
-  const smallLap = async () => {
+  const smallCount = Math.min(Math.ceil(warmUpRunSize / batchSize), work.isSynced ? syncedWarmUpRunMax : warmUpRunMax);
+  const laps = { count: runCount, batchSize };
+  const { name, pid, stored } = side.target;
+  const { topic, load } = await openTopic(context, side, work.batch);
+  const shortRun = async () => {
     const produced = await load.produce(smallCount, work.window);
-    side.takenCount += smallCount;
-    if (kept !== undefined) await readOnce({ program: run.native, pid, wire: kept.reading(topic), size: smallCount * batchSize });
+    side.sentCount += smallCount;
+    if (stored !== undefined)
+      await readOnce({ program: context.native, pid, wire: stored.reading(topic), size: smallCount * batchSize });
     return produced;
   };
-  // The first finds new connections and an empty topic: its rate says little.
-  await smallLap();
-  side.batchCount = await warmUp(run, name, laps, smallLap);
+  // Discard the first run: it meets new connections and an empty topic, so its rate is not representative.
+  await shortRun();
+  side.batchCount = await warmUp(context, name, laps, shortRun);
   await load.end();
 }
 
-/** Of what takes batches in, and of what gives them back. */
-async function countCalls(run: ScenarioRun, side: Side, { batch, window }: Work): Promise<Fields> {
-  if (!run.countsSystemCalls) return {};
-  const { door, batchCount } = side;
-  const { topic, load } = await openTopic(run, side, batch);
+/** Counts the system calls for producing batches and for reading them back. */
+async function countCalls(context: ScenarioContext, side: Variant, { batch, window }: Work): Promise<Fields> {
+  if (!context.countsSystemCalls) return {};
+  const { target, batchCount } = side;
+  const { topic, load } = await openTopic(context, side, batch);
   const produced = await systemCallsOf(
-    run,
-    { side: door.name, unit: 'batch' },
-    door.pid,
+    context,
+    { side: target.name, unit: 'batch' },
+    target.pid,
     async () => (await load.produce(batchCount, window)).delivered,
   );
   await load.end();
-  side.takenCount += batchCount;
-  const reading = door.kept?.reading(topic);
+  side.sentCount += batchCount;
+  const reading = target.stored?.reading(topic);
   if (reading === undefined) return produced;
-  const reader = await Load.start(run.native, reading.args);
+  const reader = await LoadGenerator.start(context.native, reading.args);
   const read = await systemCallsOf(
-    run,
-    { side: door.name, unit: 'batch_read_back' },
-    door.pid,
+    context,
+    { side: target.name, unit: 'batch_read_back' },
+    target.pid,
     async () => (await reader.read(batchCount * batch.length)).delivered / batch.length,
   );
   await reader.end();
@@ -139,16 +148,16 @@ async function countCalls(run: ScenarioRun, side: Side, { batch, window }: Work)
 }
 
 const rate = ({ delivered, wall_s }: Produced) => delivered / wall_s;
-/** For a batch, in microseconds. */
-const server = (lap: Produced) => (serverSeconds(lap) / lap.delivered) * 1e6;
+/** Server CPU microseconds per batch. */
+const server = (run: Produced) => (serverSeconds(run) / run.delivered) * 1e6;
 
-function numbersOf({ door: { name }, laps }: Side, { batch, records, isAnswered }: Work): Numbers {
+function numbersOf({ target: { name }, laps }: Variant, { batch, records, isAcknowledged }: Work): Numbers {
   return {
-    [`${name}_krecords_per_s`]: byLap(laps, (lap) => (rate(lap) * records) / 1000),
-    [`${name}_batches_per_s`]: byLap(laps, rate),
-    [`${name}_cpu_us`]: byLap(laps, server),
-    ...(isAnswered ? { [`${name}_p99_ms`]: byLap(laps, ({ p99_ms }) => p99_ms) } : {}),
-    ...usedNumbers(name, laps, 'gb', ({ delivered }) => (delivered * batch.length) / 1e9),
+    [`${name}_krecords_per_s`]: perRun(laps, (run) => (rate(run) * records) / 1000),
+    [`${name}_batches_per_s`]: perRun(laps, rate),
+    [`${name}_cpu_us`]: perRun(laps, server),
+    ...(isAcknowledged ? { [`${name}_p99_ms`]: perRun(laps, ({ p99_ms }) => p99_ms) } : {}),
+    ...usageNumbers(name, laps, 'gb', ({ delivered }) => (delivered * batch.length) / 1e9),
     ...readNumbers(
       `${name}_read`,
       laps.map(({ read }) => read),
@@ -160,69 +169,72 @@ function numbersOf({ door: { name }, laps }: Side, { batch, records, isAnswered 
   };
 }
 
-async function otherLogsOf(run: ScenarioRun, { recordSize, durability }: Shape): Promise<OtherLogs> {
-  return run.scenario === 'websocket-produce'
-    ? startOtherLogs(run, { recordSize, isSynced: durability === 'fsync' })
+async function otherLogsOf(context: ScenarioContext, { recordSize, durability }: Shape): Promise<OtherLogs> {
+  return context.scenario === 'websocket-produce'
+    ? startOtherLogs(context, { recordSize, isSynced: durability === 'fsync' })
     : noOtherLogs;
 }
 
-async function measure(run: ScenarioRun, shape: Shape): Promise<void> {
-  const start = startDoors.get(run.scenario);
-  if (start === undefined) throw new Error(`no scenario "${run.scenario}": ${[...startDoors.keys()].join(', ')}`);
+async function measure(context: ScenarioContext, shape: Shape): Promise<void> {
+  const start = serverStarters.get(context.scenario);
+  if (start === undefined)
+    throw new Error(`unknown scenario "${context.scenario}": expected one of ${[...serverStarters.keys()].join(', ')}`);
   const work = await workFor(shape);
-  const doors = await start(run, shape);
-  const sideOf = (door: Door): Side => ({ door, laps: [], batchCount: 0, takenCount: 0 });
-  const ours = sideOf(doors.ours);
-  const others = isThere(doors.theirs) ? [sideOf(doors.theirs.value)] : [];
-  const sides = [ours, ...others];
-  const modes = shape.durability === 'fsync' ? run.spinners : (['none'] as const);
-  for (const side of sides) await warmUpSide(run, side, work, lapsOf(run) * modes.length);
-  await inEachMode(run.native, modes, async (spinners) => {
-    for (const { laps } of sides) laps.splice(0);
-    const turns = sides.map((side) => async () => void side.laps.push(await lap(run, side, work, side.batchCount)));
-    const logs = await otherLogsOf(run, shape);
-    await takeTurns([...turns, ...logs.turns], lapsOf(run), (turn) => turn());
+  const servers = await start(context, shape);
+  const variantOf = (target: ServerUnderTest): Variant => ({ target, laps: [], batchCount: 0, sentCount: 0 });
+  const ours = variantOf(servers.ours);
+  const others = isAvailable(servers.other) ? [variantOf(servers.other.value)] : [];
+  const variants = [ours, ...others];
+  const modes = shape.durability === 'fsync' ? context.spinners : (['none'] as const);
+  for (const side of variants) await warmUpVariant(context, side, work, runCountOf(context) * modes.length);
+  await inEachMode(context.native, modes, async (spinners) => {
+    for (const { laps } of variants) laps.splice(0);
+    const steps = variants.map((side) => async () => void side.laps.push(await runOnce(context, side, work, side.batchCount)));
+    const logs = await otherLogsOf(context, shape);
+    await interleave([...steps, ...logs.turns], runCountOf(context), (step) => step());
     const calls: Fields[] = [];
-    for (const side of sides) calls.push(await countCalls(run, side, work));
-    printFigure(run.scenario, run.case, {
+    for (const side of variants) calls.push(await countCalls(context, side, work));
+    printMeasurement(context.scenario, context.case, {
       spinners,
       ack: shape.acks === 'none' ? 'none' : guarantees[shape.durability],
-      peer: [doors.peer, ...logs.words].join('; '),
-      ...(isThere(doors.theirs) ? {} : { lacks: doors.theirs.lacks }),
+      peer: [servers.peer, ...logs.words].join('; '),
+      ...(isAvailable(servers.other) ? {} : { lacks: servers.other.lacks }),
       ...measured(ours, others, work),
-      ...(await doors.ours.work?.(ours.takenCount, ours.takenCount * work.batch.length)),
-      ...(shape.durability === 'fsync' ? { sync: syncMethod, ...ofDisk(run, ours, work) } : {}),
+      ...(await servers.ours.work?.(ours.sentCount, ours.sentCount * work.batch.length)),
+      ...(shape.durability === 'fsync' ? { sync: syncMethod, ...diskLimitNumbers(context, ours, work) } : {}),
       ...logs.numbers(),
       ...Object.assign({}, ...calls),
     });
     await logs.end();
   });
-  await Promise.all(sides.map((side) => side.door.end()));
+  await Promise.all(variants.map((side) => side.target.end()));
 }
 
-function measured(ours: Side, others: readonly Side[], work: Work): Fields {
-  const sides = [ours, ...others];
+function measured(ours: Variant, others: readonly Variant[], work: Work): Fields {
+  const variants = [ours, ...others];
   return {
     laps: ours.laps.length,
     records_a_batch: work.records,
     batch_kib: work.batch.length / 1024,
-    ...Object.assign({}, ...sides.map((side) => numbersOf(side, work))),
+    ...Object.assign({}, ...variants.map((side) => numbersOf(side, work))),
     ...Object.assign({}, ...others.map(({ laps }) => ratios(ours.laps, laps))),
-    ...(work.isAnswered ? { latencies: Object.fromEntries(sides.map(({ door, laps }) => [door.name, latenciesOf(laps)])) } : {}),
+    ...(work.isAcknowledged
+      ? { latencies: Object.fromEntries(variants.map(({ target, laps }) => [target.name, latenciesOf(laps)])) }
+      : {}),
   };
 }
 
-/** What no log on this disk can beat. */
-function ofDisk({ directory }: ScenarioRun, { laps }: Side, { batch }: Work): Numbers {
-  const most = syncedOnceRate(directory) / batch.length;
-  return { synced_once_batches_per_s: most, rate_to_synced_once: byLap(laps, (lap) => rate(lap) / most) };
+/** Compares the rate with the disk's durable write rate, the upper bound for any log on this disk. */
+function diskLimitNumbers({ directory }: ScenarioContext, { laps }: Variant, { batch }: Work): Numbers {
+  const diskLimit = syncedOnceRate(directory) / batch.length;
+  return { synced_once_batches_per_s: diskLimit, rate_to_synced_once: perRun(laps, (run) => rate(run) / diskLimit) };
 }
 
-function ratios(ours: readonly Produced[], theirs: readonly Produced[]): Numbers {
-  return { rate_ratio: ratiosByLap(ours, theirs, rate), cpu_ratio: ratiosByLap(ours, theirs, server) };
+function ratios(ours: readonly Produced[], peer: readonly Produced[]): Numbers {
+  return { rate_ratio: ratiosPerRun(ours, peer, rate), cpu_ratio: ratiosPerRun(ours, peer, server) };
 }
 
-const run = scenarioRun();
-const shape = shapes.get(run.case);
-if (shape === undefined) throw new Error(`no case "${run.case}": ${[...shapes.keys()].join(', ')}`);
-await measure(run, shape);
+const context = parseScenarioContext();
+const shape = shapes.get(context.case);
+if (shape === undefined) throw new Error(`unknown case "${context.case}": expected one of ${[...shapes.keys()].join(', ')}`);
+await measure(context, shape);

@@ -1,95 +1,100 @@
-// The same load, spread over more data threads of a node, or over more topics of one thread.
-//   node dist/bench/scenarios/spread.js --directory DIR --scenario many-topics --case "100 by WebSocket" --native PROGRAM [--quick]
+// Spreads the same load over more data threads of a node, or over more topics on one thread.
+// ```
+// node dist/bench/scenarios/spread.js --directory DIR --scenario many-topics --case "100 by WebSocket" --native PROGRAM [--quick]
+// ```
 import { join } from 'node:path';
-import { type Filled, fullBatch, keyedBatch } from '../batches.js';
-import { usual } from '../doors/shapes.js';
-import { warmUp } from '../doors/warm-up.js';
-import { unsynced } from '../kafka/side.js';
+import { type CountedBatch, fullBatch, keyedBatch } from '../batches.js';
 import { createTopic, type NewTopic, recordCounts } from '../kafka/topics.js';
-import type { WatchedLap } from '../load.js';
+import { unsynced } from '../kafka/variant.js';
+import type { MeteredRun } from '../load.js';
 import { guarantees, type MillraceNode, startMillrace } from '../node.js';
-import { microsecondsEach, requestNumbers, sendRequests } from '../request-cost.js';
-import { lapsOf, printFigure, type ScenarioRun, scenarioRun } from '../scenario.js';
-import { byLap } from '../statistics.js';
-import { kafkaProduceWire, millraceProduceWire, type Wire } from '../wires.js';
+import { cpuMicrosecondsPerRequest, requestNumbers, sendRequests } from '../request-cost.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../scenario.js';
+import { defaultShape } from '../servers/shapes.js';
+import { warmUp } from '../servers/warm-up.js';
+import { perRun } from '../statistics.js';
+import { kafkaProduceWire, type LoadSpec, millraceProduceWire } from '../wires.js';
 
 const window = 32;
-const smallLapCount = 2000;
+const warmUpRunCount = 2000;
 
 interface Work {
   readonly node: MillraceNode;
-  /** The last that has its turn. */
+  /** The last topic in the round-robin order. */
   readonly topic: NewTopic;
-  readonly wire: Wire;
-  readonly filled: Filled;
+  readonly wire: LoadSpec;
+  readonly filled: CountedBatch;
 }
 
-/** `count`: the number in the name of the case; `rest`: what stands behind it. */
-type Start = (run: ScenarioRun, count: number, rest: string) => Promise<Work | undefined>;
+/** Starts a case. `count` is the number in the case name, and `suffix` is the text after it. */
+type Start = (context: ScenarioContext, count: number, suffix: string) => Promise<Work | undefined>;
 
 const starts: ReadonlyMap<string, Start> = new Map([
   ['data-threads', startThreads],
   ['many-topics', startTopics],
 ]);
 
-const batches: ReadonlyMap<string, Filled> = new Map([
-  ['with full batches', fullBatch(usual.batchSize, usual.recordSize)],
-  ['with small batches', keyedBatch(5, usual.recordSize)],
+const batches: ReadonlyMap<string, CountedBatch> = new Map([
+  ['with full batches', fullBatch(defaultShape.batchSize, defaultShape.recordSize)],
+  ['with small batches', keyedBatch(5, defaultShape.recordSize)],
 ]);
 
-/** As many connections and partitions as spread over all of them. Both take turns: as they are not equally many, each connection writes to all. */
-async function startThreads(run: ScenarioRun, count: number, rest: string): Promise<Work | undefined> {
-  const filled = batches.get(rest);
+/**
+ * Uses enough connections and partitions to cover all threads. Both are used round-robin and their counts differ, so every
+ * connection writes to every partition.
+ */
+async function startThreads(context: ScenarioContext, count: number, suffix: string): Promise<Work | undefined> {
+  const filled = batches.get(suffix);
   if (filled === undefined) return undefined;
-  const node = await startMillrace(join(run.directory, 'data'), '--shards', String(count));
+  const node = await startMillrace(join(context.directory, 'data'), '--shards', String(count));
   const topic: NewTopic = { name: 'spread', partitions: 16, configs: unsynced };
   await createTopic(node.kafka, topic);
-  const place = { ...placeOf(run, topic), port: kafkaPortOf(node), publishers: 15 };
-  return { node, topic, filled, wire: kafkaProduceWire(place, filled.batch) };
+  const target = { ...targetOf(context, topic), port: kafkaPortOf(node), publishers: 15 };
+  return { node, topic, filled, wire: kafkaProduceWire(target, filled.batch) };
 }
 
-/** One connection writes to each of them in turn. */
-async function startTopics(run: ScenarioRun, count: number, rest: string): Promise<Work | undefined> {
-  const isWebSocket = rest === 'by WebSocket';
-  if (!isWebSocket && rest !== 'by Kafka protocol') return undefined;
-  const node = await startMillrace(join(run.directory, 'data'), '--shards', '1');
+/** One connection writes to all topics round-robin. */
+async function startTopics(context: ScenarioContext, count: number, suffix: string): Promise<Work | undefined> {
+  const isWebSocket = suffix === 'by WebSocket';
+  if (!isWebSocket && suffix !== 'by Kafka protocol') return undefined;
+  const node = await startMillrace(join(context.directory, 'data'), '--shards', '1');
   const topics = Array.from({ length: count }, (_, index) => `spread-${index}`);
   const topicOf = (name: string): NewTopic => ({ name, partitions: 1, configs: unsynced });
   for (const name of topics) await createTopic(node.kafka, topicOf(name));
   const topic = topicOf(`spread-${count - 1}`);
-  const filled = keyedBatch(5, usual.recordSize);
-  const place = { ...placeOf(run, topic), topics };
+  const filled = keyedBatch(5, defaultShape.recordSize);
+  const target = { ...targetOf(context, topic), topics };
   const wire = isWebSocket
-    ? millraceProduceWire({ ...place, port: node.port }, filled.batch)
-    : kafkaProduceWire({ ...place, port: kafkaPortOf(node) }, filled.batch);
+    ? millraceProduceWire({ ...target, port: node.port }, filled.batch)
+    : kafkaProduceWire({ ...target, port: kafkaPortOf(node) }, filled.batch);
   return { node, topic, filled, wire };
 }
 
-const placeOf = ({ directory }: ScenarioRun, { name, partitions }: NewTopic) => {
+const targetOf = ({ directory }: ScenarioContext, { name, partitions }: NewTopic) => {
   return { directory: join(directory, 'wires'), topic: name, partitions };
 };
 const kafkaPortOf = ({ kafka }: MillraceNode) => Number(kafka.split(':')[1]);
 
-async function measure(run: ScenarioRun, { node, topic, wire, filled }: Work): Promise<void> {
-  const lapOf = (count: number) => sendRequests(run, node, wire, { count, window });
-  const lapCount = lapsOf(run);
-  const count = await warmUp(run, 'ours', { count: lapCount, batchSize: filled.batch.length }, () => lapOf(smallLapCount));
-  const laps: WatchedLap[] = [];
-  for (let lap = 0; lap < lapCount; lap++) laps.push(await lapOf(count));
+async function measure(context: ScenarioContext, { node, topic, wire, filled }: Work): Promise<void> {
+  const runOnce = (count: number) => sendRequests(context, node, wire, { count, window });
+  const runCount = runCountOf(context);
+  const count = await warmUp(context, 'ours', { count: runCount, batchSize: filled.batch.length }, () => runOnce(warmUpRunCount));
+  const laps: MeteredRun[] = [];
+  for (let runIndex = 0; runIndex < runCount; runIndex++) laps.push(await runOnce(count));
   const counts = await recordCounts(node.kafka, topic.name, topic.partitions);
-  if (counts.includes(0)) throw new Error('not everybody had a turn');
-  printFigure(run.scenario, run.case, {
+  if (counts.includes(0)) throw new Error('some partitions received no records');
+  printMeasurement(context.scenario, context.case, {
     ack: guarantees.replicated,
-    laps: lapCount,
+    laps: runCount,
     ...requestNumbers('ours', laps),
-    ours_krecords_per_s: byLap(laps, ({ delivered, wall_s }) => (delivered * filled.count) / wall_s / 1000),
-    ours_cpu_per_million: byLap(laps, (lap) => microsecondsEach(lap) / filled.count),
+    ours_krecords_per_s: perRun(laps, ({ delivered, wall_s }) => (delivered * filled.count) / wall_s / 1000),
+    ours_cpu_per_million: perRun(laps, (run) => cpuMicrosecondsPerRequest(run) / filled.count),
   });
   await node.end();
 }
 
-const run = scenarioRun();
-const [, count = '', rest = ''] = /^(\d+) (.*)$/.exec(run.case) ?? [];
-const work = await starts.get(run.scenario)?.(run, Number(count), rest);
-if (work === undefined) throw new Error(`no case "${run.case}" of a scenario "${run.scenario}"`);
-await measure(run, work);
+const context = parseScenarioContext();
+const [, count = '', suffix = ''] = /^(\d+) (.*)$/.exec(context.case) ?? [];
+const work = await starts.get(context.scenario)?.(context, Number(count), suffix);
+if (work === undefined) throw new Error(`unknown case "${context.case}" for scenario "${context.scenario}"`);
+await measure(context, work);

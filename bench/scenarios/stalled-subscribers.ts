@@ -1,12 +1,14 @@
-// P12: what subscribers that have stopped reading do to those that read: the same laps without them and with them, in turn.
-//   node dist/bench/scenarios/stalled-subscribers.js --directory DIR --case 10000 --native PROGRAM [--quick]
+// How subscribers that have stopped reading affect healthy ones. Runs with and without stalled subscribers alternate.
+// ```
+// node dist/bench/scenarios/stalled-subscribers.js --directory DIR --case 10000 --native PROGRAM [--quick]
+// ```
 import { join } from 'node:path';
-import { type Lap, Load, latenciesOf, pacedNumbers, type WatchedLap, watch } from '../load.js';
+import { LoadGenerator, type LoadRun, latenciesOf, type MeteredRun, meterRun, pacedNumbers } from '../load.js';
 import { createTopic, guarantees, type MillraceNode, metricOf, startMillrace } from '../node.js';
 import { residentKibOf } from '../processes.js';
 import { sdk } from '../product.js';
-import { lapsOf, printFigure, type ScenarioRun, scenarioRun, sleep } from '../scenario.js';
-import { byLap, ratiosByLap } from '../statistics.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../scenario.js';
+import { perRun, ratiosPerRun } from '../statistics.js';
 import { millraceWire } from '../wires.js';
 
 const topic = 'stalled';
@@ -15,19 +17,21 @@ const healthyCount = 100;
 const rate = 50;
 const warmUpSeconds = 1;
 /**
- * The kernel asks those that stalled together for room together, which takes both cores for some 20 ms: after 0.2 s, then after twice as long
- * each time. It does so for any server, and with both ends on one machine it pays twice.
+ * Time for TCP zero-window probes to back off. Connections that stalled together are probed together, which occupies both
+ * cores for about 20 ms: first after 0.2 s, then at doubling intervals. This happens with any server, and costs twice as
+ * much with both ends on one machine.
  */
 const settlingSeconds = 20;
 /**
- * What fills the sockets of those that do not read. The kernel lets their buffers grow, so one that is full is not full for good: it
- * goes on until nearly all are seen to be stalled and take next to nothing of what is sent, but no longer than that many rounds.
+ * The record that fills the sockets of the stalled subscribers. The kernel grows socket buffers, so a full socket may
+ * accept more later. Filling continues until nearly all connections are reported as stalled and accept almost nothing, for
+ * at most `roundsMax` rounds.
  */
 const filler = new Uint8Array(4 << 10);
 const roundsMax = 60;
 const fillersAtOnce = 6;
 const stalledShareMin = 0.98;
-const takenShareMax = 0.02;
+const acceptedShareMax = 0.02;
 
 interface Stalled {
   readonly count: number;
@@ -35,18 +39,18 @@ interface Stalled {
   readonly residentMib: number;
 }
 
-/** Fills their sockets; tells how many the node knows as stalled. */
+/** Fills the sockets of the stalled subscribers, and returns how many the node reports as stalled. */
 async function stall(node: MillraceNode, count: number): Promise<Stalled> {
   const client = await sdk.connect(node.address);
   const producer = client.producer({ lingerMs: 0 });
   let stalled = 0;
-  let isTaking = true;
-  for (let round = 0; round < roundsMax && (isTaking || stalled < count * stalledShareMin); round++) {
+  let isAccepting = true;
+  for (let round = 0; round < roundsMax && (isAccepting || stalled < count * stalledShareMin); round++) {
     const before = await metricOf(node, 'millrace_gateway_caught_up_bytes_total');
     for (let index = 0; index < fillersAtOnce; index++) await producer.send({ topic, value: filler });
     await sleep(500);
-    const taken = (await metricOf(node, 'millrace_gateway_caught_up_bytes_total')) - before;
-    isTaking = taken > count * fillersAtOnce * filler.length * takenShareMax;
+    const accepted = (await metricOf(node, 'millrace_gateway_caught_up_bytes_total')) - before;
+    isAccepting = accepted > count * fillersAtOnce * filler.length * acceptedShareMax;
     stalled = await metricOf(node, 'millrace_gateway_stalled_connections');
   }
   await client.close();
@@ -54,58 +58,58 @@ async function stall(node: MillraceNode, count: number): Promise<Stalled> {
   return { count: stalled, unsentBytes, residentMib: residentKibOf(node.pid) / 1024 };
 }
 
-async function measure(run: ScenarioRun, count: number): Promise<void> {
-  const { directory, native, isQuick } = run;
+async function measure(context: ScenarioContext, count: number): Promise<void> {
+  const { directory, native, isQuick } = context;
   const seconds = isQuick ? 1 : 3;
-  const many = ['--connections-max', '20000', '--idle-seconds-max', '3600', '--requests-max', '65536'];
-  const node = await startMillrace(join(directory, 'data'), ...many);
+  const limits = ['--connections-max', '20000', '--idle-seconds-max', '3600', '--requests-max', '65536'];
+  const node = await startMillrace(join(directory, 'data'), ...limits);
   await createTopic(node, topic, 'replicated');
   const wire = (subscribers: number, publishes: boolean) =>
     millraceWire({ directory: join(directory, `${publishes}`), port: node.port, subscribers, topic, recordSize, publishes });
-  const healthy = await Load.start(native, wire(healthyCount, true).args);
+  const healthy = await LoadGenerator.start(native, wire(healthyCount, true).args);
   const stalledArgs = [...wire(count, false).args, '--stalled'];
-  const lap = async (warmUp: number) => {
+  const runOnce = async (warmUp: number) => {
     await healthy.deliver(rate, isQuick ? 1 : warmUp);
-    return watch(node.pid, healthy, () => healthy.deliver(rate, seconds));
+    return meterRun(node.pid, healthy, () => healthy.deliver(rate, seconds));
   };
-  const [without, beside]: [WatchedLap[], WatchedLap[]] = [[], []];
+  const [without, withStalled]: [MeteredRun[], MeteredRun[]] = [[], []];
   let most: Stalled = { count: 0, unsentBytes: 0, residentMib: 0 };
-  for (let index = 0; index < lapsOf(run); index++) {
-    without.push(await lap(warmUpSeconds));
-    const stalled = await Load.start(native, stalledArgs);
+  for (let index = 0; index < runCountOf(context); index++) {
+    without.push(await runOnce(warmUpSeconds));
+    const stalled = await LoadGenerator.start(native, stalledArgs);
     const seen = await stall(node, count);
     if (seen.count >= most.count) most = seen;
-    beside.push(await lap(settlingSeconds));
+    withStalled.push(await runOnce(settlingSeconds));
     await stalled.end();
     await sleep(1000);
   }
-  const p99 = ({ p99_ms }: Lap) => p99_ms;
-  const missing = [...without, ...beside].reduce((sum, { expected, delivered }) => sum + expected - delivered, 0);
-  printFigure('stalled-subscribers', run.case, {
+  const p99 = ({ p99_ms }: LoadRun) => p99_ms;
+  const missing = [...without, ...withStalled].reduce((sum, { expected, delivered }) => sum + expected - delivered, 0);
+  printMeasurement('stalled-subscribers', context.case, {
     ack: guarantees.replicated,
-    peer: 'the same without stalled ones',
-    laps: beside.length,
+    peer: 'the same without stalled subscribers',
+    laps: withStalled.length,
     stalled_seen: most.count,
     unsent_mib: most.unsentBytes / 2 ** 20,
     resident_mib: most.residentMib,
-    healthy_p50_ms: byLap(beside, ({ p50_ms }) => p50_ms),
-    healthy_p99_ms: byLap(beside, p99),
-    without_p99_ms: byLap(without, p99),
+    healthy_p50_ms: perRun(withStalled, ({ p50_ms }) => p50_ms),
+    healthy_p99_ms: perRun(withStalled, p99),
+    without_p99_ms: perRun(without, p99),
     without_p99_max_ms: Math.max(...without.map(p99)),
-    // Above 1: worse than the worst of the runs without them.
-    p99_to_worst_without: byLap(beside, (lap) => p99(lap) / Math.max(...without.map(p99))),
+    // Above 1 means worse than the worst run without stalled subscribers.
+    p99_to_worst_without: perRun(withStalled, (run) => p99(run) / Math.max(...without.map(p99))),
     stalled_seen_ratio: most.count / count,
     healthy_missing: missing,
-    ...pacedNumbers('healthy', beside),
+    ...pacedNumbers('healthy', withStalled),
     ...pacedNumbers('without', without),
-    cpu_ratio: ratiosByLap(beside, without, ({ server }) => server.cpuSeconds),
-    latencies: { healthy: latenciesOf(beside), without: latenciesOf(without) },
+    cpu_ratio: ratiosPerRun(withStalled, without, ({ server }) => server.cpuSeconds),
+    latencies: { healthy: latenciesOf(withStalled), without: latenciesOf(without) },
   });
   await healthy.end();
   await node.end();
 }
 
-const run = scenarioRun();
-const count = Number(run.case);
-if (!(count > 0)) throw new Error(`no case "${run.case}": a number of subscribers`);
-await measure(run, count);
+const context = parseScenarioContext();
+const count = Number(context.case);
+if (!(count > 0)) throw new Error(`unknown case "${context.case}": expected a number of subscribers`);
+await measure(context, count);

@@ -1,8 +1,8 @@
-import { doorScenarios } from './door-rows.js';
-import { kafkaScenarios } from './kafka-rows.js';
-import { logScenarios } from './log-rows.js';
-import { nodeScenarios } from './node-rows.js';
-import type { Scenario } from './row.js';
+import type { Scenario } from './definition.js';
+import { kafkaScenarios } from './kafka-scenarios.js';
+import { nodeScenarios } from './node-scenarios.js';
+import { produceScenarios } from './produce-scenarios.js';
+import { storageScenarios } from './storage-scenarios.js';
 
-/** In the order in which they run. */
-export const scenarios: readonly Scenario[] = [...logScenarios, ...nodeScenarios, ...doorScenarios, ...kafkaScenarios];
+/** All scenarios, in the order in which they run. */
+export const scenarios: readonly Scenario[] = [...storageScenarios, ...nodeScenarios, ...produceScenarios, ...kafkaScenarios];

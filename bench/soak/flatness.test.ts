@@ -8,12 +8,12 @@ const samples = (resident: (index: number) => number, descriptors: (index: numbe
     descriptors: descriptors(index),
   }));
 
-test('what only fills up in the beginning is flat, and so is noise', () => {
+test('treats initial growth and noise as flat', () => {
   expect(flatnessOf(samples((index) => 200 + (index % 5) * 10 - 100 / (index + 1))).isFlat).toBe(true);
   expect(flatnessOf(samples((index) => (index < 15 ? index * 20 : 300))).isFlat).toBe(true);
 });
 
-test('a slow leak is seen, in memory and in descriptors', () => {
+test('detects a slow leak of memory or of descriptors', () => {
   const memory = flatnessOf(samples((index) => 200 + index));
   expect(memory).toMatchObject({ isFlat: false, findings: [expect.stringContaining('memory GROWS'), expect.any(String)] });
   const descriptors = flatnessOf(
@@ -28,6 +28,6 @@ test('a slow leak is seen, in memory and in descriptors', () => {
   });
 });
 
-test('too little to tell is not flat', () => {
+test('does not report flat when there are too few samples', () => {
   expect(flatnessOf(samples(() => 200).slice(0, 9)).isFlat).toBe(false);
 });

@@ -1,6 +1,6 @@
 import { median } from '../statistics.js';
 
-/** What a node had at one moment of a soak. */
+/** A node's resource usage at one point in a soak test. */
 export interface Sample {
   readonly seconds: number;
   readonly residentMib: number;
@@ -9,11 +9,11 @@ export interface Sample {
 
 export interface Flatness {
   readonly isFlat: boolean;
-  /** One for each thing that was looked at. */
+  /** One line for each resource that was checked. */
   readonly findings: readonly string[];
 }
 
-/** The beginning fills rings, caches and the heap: it says nothing about what comes after. */
+/** The initial share of the samples is ignored, because rings, caches and the heap are still filling. */
 const warmUpShare = 0.25;
 const growthShareMax = 0.1;
 const growthMibMax = 8;
@@ -21,12 +21,13 @@ const descriptorsGrowthMax = 16;
 const samplesMin = 8;
 
 /**
- * The rule: behind the first quarter, memory rises by a line through all samples (least squares) by no more than a tenth of its
- * median or 8 MiB, whichever is more; and no descriptor count of the last quarter is above the most of the second by more than 16.
+ * Decides whether resource usage is flat. After the first quarter, a least-squares line through the memory samples may rise
+ * by at most 10% of their median or 8 MiB, whichever is more. The peak descriptor count of the last quarter may exceed that
+ * of the second quarter by at most 16.
  */
 export function flatnessOf(samples: readonly Sample[]): Flatness {
   const settled = samples.slice(Math.floor(samples.length * warmUpShare));
-  if (settled.length < samplesMin) return { isFlat: false, findings: [`${settled.length} samples tell nothing`] };
+  if (settled.length < samplesMin) return { isFlat: false, findings: [`${settled.length} samples are too few to show a trend`] };
   const resident = median(settled.map(({ residentMib }) => residentMib));
   const growth = growthOf(settled);
   const allowed = Math.max(growthMibMax, resident * growthShareMax);
@@ -38,13 +39,13 @@ export function flatnessOf(samples: readonly Sample[]): Flatness {
   return {
     isFlat: isMemoryFlat && areDescriptorsFlat,
     findings: [
-      `memory ${isMemoryFlat ? 'is flat' : 'GROWS'}: ${resident.toFixed(0)} MiB, ${growth.toFixed(1)} more by its slope, ${allowed.toFixed(1)} allowed`,
+      `memory ${isMemoryFlat ? 'is flat' : 'GROWS'}: median ${resident.toFixed(0)} MiB, trend ${growth.toFixed(1)} MiB, ${allowed.toFixed(1)} allowed`,
       `descriptors ${areDescriptorsFlat ? 'are flat' : 'GROW'}: at most ${second} in the second quarter, ${last} in the last`,
     ],
   };
 }
 
-/** What a line through the samples rises by, from the first to the last. */
+/** Returns the rise of the least-squares line from the first sample to the last. */
 function growthOf(samples: readonly Sample[]): number {
   const mean = (values: readonly number[]) => values.reduce((sum, value) => sum + value, 0) / values.length;
   const [seconds, mib] = [samples.map((sample) => sample.seconds), samples.map(({ residentMib }) => residentMib)];

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import { nameOf, soakNamed } from './run.js';
+import { nameOf, parseSoakName } from './run.js';
 
-test('a soak is told by its name', () => {
+test('soak options round-trip through the case name', () => {
   for (const soak of [
     { seconds: 600, rate: undefined },
     { seconds: 7200, rate: 1000 },
   ])
-    expect(soakNamed(nameOf(soak))).toEqual(soak);
-  expect(() => soakNamed('for long')).toThrow('"for long"');
+    expect(parseSoakName(nameOf(soak))).toEqual(soak);
+  expect(() => parseSoakName('for long')).toThrow('"for long"');
 });

@@ -1,27 +1,27 @@
-import type { Run } from '../plan.js';
-import { atMost, type Scenario, words } from '../scenarios/row.js';
+import type { PlannedCase } from '../plan.js';
+import { atMost, remark, type Scenario } from '../scenarios/definition.js';
 
 const graceSeconds = 60;
 
 export interface Soak {
   readonly seconds: number;
-  /** Records a second; undefined: as many as one client can send. */
+  /** Records per second, or `undefined` for as many as one client can send. */
   readonly rate: number | undefined;
 }
 
 const pattern = /^(?<seconds>\d+) s(?: at (?<rate>\d+)\/s)?$/;
 
-/** A soak as the name of its case, and back: the child that does it is told no more. */
+/** Encodes the soak options as a case name, which is all that the child process receives. */
 export const nameOf = ({ seconds, rate }: Soak) => `${seconds} s${rate === undefined ? '' : ` at ${rate}/s`}`;
 
-export function soakNamed(name: string): Soak {
+export function parseSoakName(name: string): Soak {
   const { seconds, rate } = pattern.exec(name)?.groups ?? {};
-  if (seconds === undefined) throw new Error(`no soak is called "${name}", but "600 s" or "600 s at 1000/s" is`);
+  if (seconds === undefined) throw new Error(`invalid soak case "${name}": expected a form like "600 s" or "600 s at 1000/s"`);
   return { seconds: Number(seconds), rate: rate === undefined ? undefined : Number(rate) };
 }
 
-/** In no table, as it takes as long as it is asked to. */
-export function soakRun(soak: Soak): Run {
+/** Builds the soak case. It is not in the scenario table, because its duration is chosen on the command line. */
+export function soakCase(soak: Soak): PlannedCase {
   const { seconds } = soak;
   const name = nameOf(soak);
   const scenario: Scenario = {
@@ -32,9 +32,9 @@ export function soakRun(soak: Soak): Run {
     shown: { ours: 'ours_p99_ms', unit: 'ms p99' },
     targets: [atMost('ours_growing', 0), atMost('ours_missing', 0)],
     remarks: [
-      words('ours_krecords_per_s', 'k records/s'),
-      words('ours_resident_mib', 'MiB resident'),
-      words('ours_descriptors', 'descriptors'),
+      remark('ours_krecords_per_s', 'k records/s'),
+      remark('ours_resident_mib', 'MiB resident'),
+      remark('ours_descriptors', 'descriptors'),
     ],
     secondsMax: seconds * 1.2 + graceSeconds,
     seconds,

@@ -1,7 +1,7 @@
-/** Records of so much time are due together: a timer for each would cost more than they do. */
+/** Records within this interval are due together, because a timer per record would cost more than sending it. */
 const groupMs = 20;
 
-/** With so many a second, when a record is due, counted from the first. */
+/** Returns when a record is due at the given rate per second, in milliseconds after the first. */
 export function dueMsOf(index: number, rate: number): number {
   return Math.floor((index * 1000) / rate / groupMs) * groupMs;
 }

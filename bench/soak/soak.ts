@@ -1,12 +1,15 @@
-// A node under as much load as one client gives it, for long: is what it takes from the machine flat?
-//   node dist/bench/soak/soak.js --directory DIR --case "600 s at 1000/s"
+// Soak test: runs a node for a long time under the load of one client, and checks that its memory and descriptor usage stay
+// flat.
+// ```
+// node dist/bench/soak/soak.js --directory DIR --case "600 s at 1000/s"
+// ```
 import { join } from 'node:path';
-import { type Distribution, type Moment, mergeDistributions } from '../distribution.js';
+import { type Distribution, mergeDistributions, type TimeSeriesPoint } from '../distribution.js';
 import { guarantees, startMillrace } from '../node.js';
 import { cpuSecondsOf, descriptorsOf, residentKibOf } from '../processes.js';
-import { printFigure, type ScenarioRun, scenarioRun, sleep } from '../scenario.js';
+import { parseScenarioContext, printMeasurement, type ScenarioContext, sleep } from '../scenario.js';
 import { flatnessOf, type Sample } from './flatness.js';
-import { soakNamed } from './run.js';
+import { parseSoakName } from './run.js';
 import { type Interval, Traffic } from './traffic.js';
 
 const intervalsWanted = 60;
@@ -29,24 +32,26 @@ function show(sample: Sample, { produced, consumed, p50Ms, p99Ms }: Interval, se
   console.log(line([sample.seconds.toFixed(0), ...rates, ...times, residentMib.toFixed(0), descriptors, share]));
 }
 
-/** How latencies went, an interval behind the other. */
+/** Combines the intervals into one latency histogram and time series. */
 function latenciesOf(intervals: readonly Measured[]): Distribution {
-  const course = intervals.map(({ sample, traffic }): Moment => [sample.seconds, traffic.p50Ms, traffic.p99Ms, traffic.maxMs]);
+  const timeSeries = intervals.map(
+    ({ sample, traffic }): TimeSeriesPoint => [sample.seconds, traffic.p50Ms, traffic.p99Ms, traffic.maxMs],
+  );
   const { histogram } = mergeDistributions(intervals.map(({ traffic }) => ({ histogram: traffic.histogram, courses: [] })));
-  return { histogram, courses: [course.filter((moment) => moment.every(Number.isFinite))] };
+  return { histogram, courses: [timeSeries.filter((point) => point.every(Number.isFinite))] };
 }
 
-async function soak({ directory, case: name }: ScenarioRun): Promise<void> {
-  const { seconds: secondsMax, rate } = soakNamed(name);
+async function soak({ directory, case: name }: ScenarioContext): Promise<void> {
+  const { seconds: secondsMax, rate } = parseSoakName(name);
   const node = await startMillrace(join(directory, 'data'));
   const traffic = await Traffic.start(node.address, rate);
   const intervals: Measured[] = [];
-  const begin = performance.now();
+  const startTime = performance.now();
   const step = Math.min(intervalSecondsMax, secondsMax / intervalsWanted);
   console.log(line(columns));
   for (let before = 0, cpuBefore = cpuSecondsOf(node.pid); before < secondsMax; ) {
     await sleep(step * 1000);
-    const seconds = (performance.now() - begin) / 1000;
+    const seconds = (performance.now() - startTime) / 1000;
     const cpu = cpuSecondsOf(node.pid);
     const sample = { seconds, residentMib: residentKibOf(node.pid) / 1024, descriptors: descriptorsOf(node.pid) };
     const measured = { sample, traffic: traffic.interval(), seconds: seconds - before };
@@ -58,7 +63,7 @@ async function soak({ directory, case: name }: ScenarioRun): Promise<void> {
   await node.end();
   const { isFlat, findings } = flatnessOf(intervals.map(({ sample }) => sample));
   console.log(findings.join('\n'));
-  printFigure('soak', name, {
+  printMeasurement('soak', name, {
     ack: guarantees.fsync,
     ours_growing: isFlat ? 0 : 1,
     ours_missing: missing,
@@ -70,4 +75,4 @@ async function soak({ directory, case: name }: ScenarioRun): Promise<void> {
   });
 }
 
-await soak(scenarioRun());
+await soak(parseScenarioContext());

@@ -7,9 +7,9 @@ import { dueMsOf } from './schedule.js';
 const topic = 'soak';
 const partitions = 4;
 const recordSize = 1024;
-/** What waits for its acknowledgement: more would only be a longer queue in this process. */
+/** Limit on unacknowledged bytes. More would only lengthen the queue in this process. */
 const bufferSizeMax = 2 << 20;
-/** So that segments are made and removed all the time; far more than a reader is ever behind. */
+/** Segments are created and deleted continuously. The retention is far more than the consumer ever lags. */
 const configs = { 'segment.bytes': String(64 << 20), 'retention.bytes': String(256 << 20), 'file.delete.delay.ms': '1000' };
 const drainMsMax = 30_000;
 
@@ -22,7 +22,7 @@ export interface Interval {
   readonly histogram: Distribution['histogram'];
 }
 
-/** A producer as quick as it can or as it may, and a consumer of all of it, on one clock. */
+/** A producer, at a fixed rate or at full speed, and a consumer of everything it sends, sharing one clock. */
 export class Traffic {
   readonly #clients: readonly Client[];
   readonly #producer: Producer;
@@ -31,7 +31,7 @@ export class Traffic {
   #isOver = false;
   #produced = 0;
   #consumed = 0;
-  /** To its arrival from when a record was due, or without a rate from the call that sent it; of the first record of each batch. */
+  /** Latency of each batch's first record: from its scheduled time (or its send call, without a rate) to its arrival. */
   #latencies: number[] = [];
   #last = { produced: 0, consumed: 0 };
   readonly #lost: string[] = [];
@@ -58,7 +58,7 @@ export class Traffic {
     return traffic;
   }
 
-  /** Since the last time it was asked. */
+  /** Returns the statistics since the previous call. */
   interval(): Interval {
     const sorted = this.#latencies.toSorted((a, b) => a - b);
     const at = (share: number) => sorted[Math.floor((sorted.length - 1) * share)] ?? Number.NaN;
@@ -75,40 +75,44 @@ export class Traffic {
     };
   }
 
-  /** Ends the producer and waits for the consumer; how many did not come, or came twice, or were said to be lost. */
+  /**
+   * Stops the producer and waits for the consumer. Returns the number of records missing or duplicated, plus the number of
+   * loss events.
+   */
   async end(): Promise<number> {
     this.#isOver = true;
     await this.#running[0];
-    for (const begin = performance.now(); this.#consumed < this.#produced && performance.now() - begin < drainMsMax; ) {
+    for (const startTime = performance.now(); this.#consumed < this.#produced && performance.now() - startTime < drainMsMax; ) {
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
     await this.#consumer.close();
     await this.#running[1];
     for (const client of this.#clients) await client.close();
-    for (const event of this.#lost) console.log(`the reader was told of ${event}`);
-    console.log(`${this.#produced} records were acknowledged, ${this.#consumed} came`);
+    for (const event of this.#lost) console.log(`the consumer received the event ${event}`);
+    console.log(`${this.#produced} records were acknowledged, ${this.#consumed} were consumed`);
     return Math.abs(this.#produced - this.#consumed) + this.#lost.length;
   }
 
   async #produce(): Promise<void> {
-    const begin = performance.now();
+    const startTime = performance.now();
     while (!this.#isOver) {
       const value = new Uint8Array(recordSize);
-      new DataView(value.buffer).setFloat64(0, await this.#nextDue(begin));
+      new DataView(value.buffer).setFloat64(0, await this.#nextDue(startTime));
       await this.#producer.write({ topic, value });
       this.#produced += 1;
-      // Promises alone never let a socket have its turn.
+      // Yield to the event loop, because resolved promises alone would starve socket I/O.
       if (this.#produced % 256 === 0) await new Promise((resolve) => setImmediate(resolve));
     }
     await this.#producer.flush();
   }
 
-  /** Waits for it. A record that had to wait behind others was due before: that belongs to its latency. */
-  async #nextDue(begin: number): Promise<number> {
+  /** Waits until the next record is due and returns its scheduled time. Time spent queued after that counts as latency. */
+  async #nextDue(startTime: number): Promise<number> {
     if (this.#rate === undefined) return performance.now();
-    const due = begin + dueMsOf(this.#produced, this.#rate);
-    // A timer may come a part of a millisecond early.
-    for (let left = due - performance.now(); left > 0; left = due - performance.now()) await sleep(left);
+    const due = startTime + dueMsOf(this.#produced, this.#rate);
+    // A timer may fire a fraction of a millisecond early.
+    for (let remainingMs = due - performance.now(); remainingMs > 0; remainingMs = due - performance.now())
+      await sleep(remainingMs);
     return due;
   }
 

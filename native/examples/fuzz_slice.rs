@@ -1,7 +1,7 @@
-//! A slice of fuzzing on a stable toolchain: `cargo run --release --no-default-features --example fuzz_slice --
-//! [--seed S] [--seconds N] [--target T] [--write-corpus]`. The last line is `N run, N failed`.
+//! Runs a short fuzzing session on a stable toolchain: `cargo run --release --no-default-features --example fuzz_slice --
+//! [--seed S] [--seconds N] [--target T] [--write-corpus]`. The last line of output is `N run, N failed`.
 
-use millrace_native::fuzzing::{run_slice, write_corpus, SliceOptions, TARGETS};
+use millrace_native::testing::fuzz::{run_slice, write_corpus, SliceOptions, TARGETS};
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -19,7 +19,7 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     }
-    // A panic is a finding here: its message is printed with the input that caused it, not from inside the run.
+    // Panics are findings here. Silence the default hook, because each message is printed later with the input that caused it.
     std::panic::set_hook(Box::new(|_| {}));
     report(run_slice(&options).map(|outcome| {
         println!("{} run, {} failed", outcome.run, outcome.failed);
@@ -29,15 +29,18 @@ fn main() -> ExitCode {
 
 fn set(options: &mut SliceOptions, flag: &str, value: Option<String>) -> Result<(), String> {
     let value = value.ok_or_else(|| format!("{flag} needs a value"))?;
-    let number = || value.parse().map_err(|_| format!("{flag} {value} is no number"));
+    let number = || value.parse().map_err(|_| format!("{flag} needs a number, got {value}"));
     match flag {
         "--seed" => options.seed = number()?,
         "--seconds" => options.duration = Duration::from_secs(number()?),
         "--target" if TARGETS.iter().any(|target| target.name == value) => options.target = Some(value),
         "--target" => {
-            return Err(format!("no target {value}: one of {}", TARGETS.iter().map(|t| t.name).collect::<Vec<_>>().join(", ")))
+            return Err(format!(
+                "unknown target {value}; expected one of {}",
+                TARGETS.iter().map(|t| t.name).collect::<Vec<_>>().join(", ")
+            ))
         }
-        _ => return Err(format!("no option {flag}")),
+        _ => return Err(format!("unknown option {flag}")),
     }
     Ok(())
 }

@@ -1,23 +1,24 @@
-//! The proof on real disks: `cargo run --release --no-default-features --example images -- [OPTIONS]`
+//! Runs the crash-image tests on real disks: `cargo run --release --no-default-features --example images -- [OPTIONS]`
 //!
 //! ```text
-//! --seed S --seconds N --images N   how much; each story has --per-story images
-//! --on DIR                          where stories are lived; its disk takes O_DIRECT
-//! --images-in DIR                   where images are opened; default: in memory if O_DIRECT works there
-//! --binary FILE                     the millrace command: it lives the stories and opens every image, too
-//! --without journal-sync|segment-sync|directory-sync   only that the loss is found; else each is asked for first
-//! --trace FILE --data DIR [--point P] [--replicated TOPIC]   a trace that is there; --seed is then the image's
+//! --seed S --seconds N --images N   first seed and limits; each scenario has --per-story images
+//! --on DIR                          where scenarios run; its disk must support O_DIRECT
+//! --images-in DIR                   where images are opened; default: /dev/shm if O_DIRECT works there
+//! --binary FILE                     the millrace command: it records the scenarios and also opens every image
+//! --without journal-sync|segment-sync|directory-sync   run only this negative control; by default all three run first
+//! --trace FILE --data DIR [--point P] [--replicated TOPIC]   use an existing trace; --seed then selects the image
 //! ```
-//! What fails is kept and printed with the arguments that repeat it. The last line is `N run, N failed`.
+//! Failing images are saved and printed with the arguments that reproduce them. The last line of output is `N run, N
+//! failed`.
 
-use millrace_native::images::binary::Binary;
-use millrace_native::images::campaign::{cuts, Campaign, Tally, Tell};
-use millrace_native::images::story::Story;
-use millrace_native::images::trial::{Cut, Trial};
-use millrace_native::images::watchdog::Watchdog;
-use millrace_native::images::without::Without;
-use millrace_native::images::workload;
 use millrace_native::io::{open_io, AlignedBuffer, Blocking, IoChoice, OpenMode, PageCache, SyncMethod, BLOCK_SIZE};
+use millrace_native::testing::crash_images::binary::Binary;
+use millrace_native::testing::crash_images::campaign::{crash_points, Campaign, RecordScenario, Stats};
+use millrace_native::testing::crash_images::omit_sync::OmittedSync;
+use millrace_native::testing::crash_images::scenario::Scenario;
+use millrace_native::testing::crash_images::trial::{CrashPoint, Trial};
+use millrace_native::testing::crash_images::watchdog::Watchdog;
+use millrace_native::testing::crash_images::workload;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
@@ -27,28 +28,28 @@ const USAGE: &str =
   [--without journal-sync|segment-sync|directory-sync] [--trace FILE --data DIR [--point P] [--replicated TOPIC]]
 example: images --seed 1 --images 60";
 
-/// The word by which this program asks itself to live a story, in a process of its own.
-const LIVE: &str = "live";
+/// The subcommand with which this program re-executes itself to record a scenario in a child process.
+const RECORD_COMMAND: &str = "live";
 
 struct Options {
     seed: u64,
     seconds: u64,
     images: u64,
-    per_story: usize,
+    per_scenario: usize,
     on: PathBuf,
     images_in: Option<PathBuf>,
     binary: Option<PathBuf>,
-    without: Option<Without>,
+    omitted_sync: Option<OmittedSync>,
     trace: Option<PathBuf>,
     data: PathBuf,
     point: Option<usize>,
-    replicated: Vec<String>,
+    buffered: Vec<String>,
 }
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
-    if args.first().is_some_and(|word| word == LIVE) {
-        return said(live(&args[1..]));
+    if args.first().is_some_and(|word| word == RECORD_COMMAND) {
+        return exit_code(record_scenario(&args[1..]));
     }
     let options = match parse(args.into_iter()) {
         Ok(options) => options,
@@ -66,11 +67,11 @@ fn main() -> ExitCode {
                 ExitCode::FAILURE
             }
         }
-        Err(message) => said(Err(message)),
+        Err(message) => exit_code(Err(message)),
     }
 }
 
-fn said(outcome: Result<(), String>) -> ExitCode {
+fn exit_code(outcome: Result<(), String>) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(message) => {
@@ -80,32 +81,32 @@ fn said(outcome: Result<(), String>) -> ExitCode {
     }
 }
 
-fn live(args: &[String]) -> Result<(), String> {
-    let [seed, data, trace, rest @ ..] = args else { return Err("live SEED DATA TRACE [WITHOUT]".into()) };
-    let without = rest.first().and_then(|name| Without::from_name(name));
-    workload::run(seed.parse().map_err(|_| "a seed is a number")?, Path::new(data), Path::new(trace), without)
+fn record_scenario(args: &[String]) -> Result<(), String> {
+    let [seed, data, trace, rest @ ..] = args else { return Err("usage: live SEED DATA TRACE [WITHOUT]".into()) };
+    let omitted_sync = rest.first().and_then(|name| OmittedSync::from_name(name));
+    workload::run(seed.parse().map_err(|_| "the seed must be a number")?, Path::new(data), Path::new(trace), omitted_sync)
 }
 
-fn tell_by_child(seed: u64, data: &Path, trace: &Path, without: Option<Without>) -> Result<(), String> {
-    let myself = std::env::current_exe().map_err(|error| error.to_string())?;
-    let mut command = Command::new(myself);
-    command.arg(LIVE).arg(seed.to_string()).arg(data).arg(trace).args(without.map(Without::name));
+fn record_in_child(seed: u64, data: &Path, trace: &Path, omitted_sync: Option<OmittedSync>) -> Result<(), String> {
+    let executable = std::env::current_exe().map_err(|error| error.to_string())?;
+    let mut command = Command::new(executable);
+    command.arg(RECORD_COMMAND).arg(seed.to_string()).arg(data).arg(trace).args(omitted_sync.map(OmittedSync::name));
     let output = command.output().map_err(|error| error.to_string())?;
     if output.status.success() {
         return Ok(());
     }
-    Err(format!("the story ended with {}: {}", output.status, String::from_utf8_lossy(&output.stderr)))
+    Err(format!("the scenario process failed with {}: {}", output.status, String::from_utf8_lossy(&output.stderr)))
 }
 
-/// Ends the process when one thing takes too long: a hang is a failure like any other. The files stay for whoever looks.
-fn watch() -> Watchdog {
+/// Starts a watchdog that fails the process if one step takes too long. The files are left in place for debugging.
+fn start_watchdog() -> Watchdog {
     const STEP_MAX: Duration = Duration::from_secs(90);
     let watchdog = Watchdog::default();
     let watched = watchdog.clone();
     std::thread::spawn(move || loop {
         std::thread::sleep(Duration::from_secs(1));
         if let Some(what) = watched.stuck(STEP_MAX) {
-            println!("hangs: {what}\n1 run, 1 failed");
+            println!("timed out: {what}\n1 run, 1 failed");
             std::process::exit(1);
         }
     });
@@ -113,126 +114,128 @@ fn watch() -> Watchdog {
 }
 
 fn run(options: &Options) -> Result<(u64, u64), String> {
-    let place = options.on.join(format!("millrace-images-{}", std::process::id()));
-    std::fs::create_dir_all(&place).map_err(|error| format!("{}: {error}", place.display()))?;
-    let images = image_place(options, &place);
+    let directory = options.on.join(format!("millrace-images-{}", std::process::id()));
+    std::fs::create_dir_all(&directory).map_err(|error| format!("{}: {error}", directory.display()))?;
+    let images = image_directory(options, &directory);
     std::fs::create_dir_all(&images).map_err(|error| format!("{}: {error}", images.display()))?;
-    println!("stories on {}, images in {}", place.display(), images.display());
+    println!("scenarios in {}, images in {}", directory.display(), images.display());
     let outcome = match &options.trace {
         Some(trace) => run_trace(options, trace, &images),
-        None => run_campaign(options, &place, &images),
+        None => run_campaign(options, &directory, &images),
     };
     let _ = std::fs::remove_dir_all(&images);
-    // Stays if something is kept in it.
-    let _ = std::fs::remove_dir(&place);
+    // This fails, leaving the directory, if it contains saved failures.
+    let _ = std::fs::remove_dir(&directory);
     outcome
 }
 
-/// Memory if it takes O_DIRECT as disks do: nothing depends on where an image is opened but the time it takes.
-fn image_place(options: &Options, place: &Path) -> PathBuf {
+/// Prefers /dev/shm if it supports O_DIRECT. The location of an image affects only how fast it is checked.
+fn image_directory(options: &Options, place: &Path) -> PathBuf {
     let memory = Path::new("/dev/shm");
     match &options.images_in {
         Some(directory) => directory.join(format!("millrace-images-{}", std::process::id())),
-        None if takes_direct(memory) => memory.join(format!("millrace-images-{}", std::process::id())),
+        None if supports_direct_io(memory) => memory.join(format!("millrace-images-{}", std::process::id())),
         None => place.join("images"),
     }
 }
 
-fn takes_direct(directory: &Path) -> bool {
+fn supports_direct_io(directory: &Path) -> bool {
     let path = directory.join(format!("millrace-direct-{}", std::process::id()));
-    let Ok(mut opened) = open_io(IoChoice::Auto, PageCache::Keep) else { return false };
+    let Ok(mut opened) = open_io(IoChoice::Auto, PageCache::Buffered) else { return false };
     let mut io = Blocking::new(opened.io.as_mut());
     let buffer = AlignedBuffer::new(BLOCK_SIZE);
     let written = io.open(&path, OpenMode::Direct).and_then(|file| {
-        let written = io.write(file, 0, &[buffer.piece(0, BLOCK_SIZE)], Some(SyncMethod::Linked));
+        let written = io.write(file, 0, &[buffer.io_slice(0, BLOCK_SIZE)], Some(SyncMethod::Linked));
         io.close(file).and(written)
     });
     let _ = std::fs::remove_file(&path);
     written.is_ok()
 }
 
-fn run_campaign(options: &Options, place: &Path, images: &Path) -> Result<(u64, u64), String> {
+fn run_campaign(options: &Options, directory: &Path, images: &Path) -> Result<(u64, u64), String> {
     let start = Instant::now();
-    let watchdog = watch();
-    let campaign = |tell: Tell, binary| Campaign {
-        tell,
-        stories: place.to_owned(),
+    let watchdog = start_watchdog();
+    let campaign = |recorder: RecordScenario, binary| Campaign {
+        record_scenario: recorder,
+        scenarios: directory.to_owned(),
         images: images.to_owned(),
-        images_per_story: options.per_story,
+        images_per_scenario: options.per_scenario,
         images_max: options.images,
         deadline: start + Duration::from_secs(options.seconds),
         binary,
         watchdog: watchdog.clone(),
     };
     let (mut run, mut failed) = (0, 0);
-    let asked = match (options.without, &options.binary) {
-        (Some(without), _) => vec![without],
-        // The installed command leaves nothing out.
+    let controls = match (options.omitted_sync, &options.binary) {
+        (Some(omitted_sync), _) => vec![omitted_sync],
+        // The installed command cannot omit syncs.
         (None, Some(_)) => Vec::new(),
-        (None, None) => Without::ALL.to_vec(),
+        (None, None) => OmittedSync::ALL.to_vec(),
     };
-    for without in asked {
+    for omitted_sync in controls {
         run += 1;
-        match campaign(Box::new(tell_by_child), None).find_loss(options.seed, without) {
-            Ok(found) => println!("without {} a loss is found, as it must be: {found}", without.name()),
-            Err(broken) => {
+        match campaign(Box::new(record_in_child), None).find_loss(options.seed, omitted_sync) {
+            Ok(found) => println!("without {}: data loss was detected as expected: {found}", omitted_sync.name()),
+            Err(violation) => {
                 failed += 1;
-                println!("without {}, seed {}: {broken}", without.name(), options.seed);
+                println!("without {}, seed {}: {violation}", omitted_sync.name(), options.seed);
             }
         }
     }
-    if options.without.is_some() {
+    if options.omitted_sync.is_some() {
         return Ok((run, failed));
     }
-    let tell: Tell = match options.binary.clone().map(Binary::new) {
+    let recorder: RecordScenario = match options.binary.clone().map(Binary::new) {
         Some(binary) => Box::new(move |seed, data, trace, _| binary.append(seed, data, trace)),
-        None => Box::new(tell_by_child),
+        None => Box::new(record_in_child),
     };
-    let tally = run_seeds(&campaign(tell, options.binary.clone().map(Binary::new)), options.seed, start);
-    Ok((run + tally.images, failed + tally.failed))
+    let stats = run_seeds(&campaign(recorder, options.binary.clone().map(Binary::new)), options.seed, start);
+    Ok((run + stats.images, failed + stats.failed))
 }
 
-fn run_seeds(campaign: &Campaign, first: u64, start: Instant) -> Tally {
-    let mut tally = Tally::default();
-    let mut told = start;
+fn run_seeds(campaign: &Campaign, first: u64, start: Instant) -> Stats {
+    let mut stats = Stats::default();
+    let mut last_report = start;
     for seed in first.. {
-        if campaign.is_over(&tally) {
+        if campaign.is_over(&stats) {
             break;
         }
-        campaign.run_seed(seed, &mut tally);
-        if told.elapsed() > Duration::from_secs(10) {
-            told = Instant::now();
-            println!("seed {seed}: {} images, {} failed, {:.0} s", tally.images, tally.failed, start.elapsed().as_secs_f64());
+        campaign.run_seed(seed, &mut stats);
+        if last_report.elapsed() > Duration::from_secs(10) {
+            last_report = Instant::now();
+            println!("seed {seed}: {} images, {} failed, {:.0} s", stats.images, stats.failed, start.elapsed().as_secs_f64());
         }
     }
-    let Tally { stories, records, acks, writes_around, images, .. } = tally;
+    let Stats { scenarios, records, acks, direct_io_writes, images, .. } = stats;
     let seconds = start.elapsed().as_secs_f64();
     println!(
-        "seeds {first} to {}: {stories} stories, {records} records, {acks} acks, {writes_around} writes around the page cache, {images} images, {seconds:.1} s",
-        first + stories.max(1) - 1
+        "seeds {first} to {}: {scenarios} scenarios, {records} records, {acks} acks, {direct_io_writes} direct I/O writes, {images} images, {seconds:.1} s",
+        first + scenarios.max(1) - 1
     );
-    tally
+    stats
 }
 
 fn run_trace(options: &Options, trace: &Path, images: &Path) -> Result<(u64, u64), String> {
-    let mut story = Story::load(trace, &options.data)?;
-    options.replicated.iter().for_each(|topic| story.excuse(topic));
-    println!("{} records, {} acks", story.records.len(), story.acks.len());
+    let mut scenario = Scenario::load(trace, &options.data)?;
+    options.buffered.iter().for_each(|topic| scenario.mark_buffered(topic));
+    println!("{} records, {} acks", scenario.records.len(), scenario.acks.len());
     let image = images.join("image");
     let binary = options.binary.clone().map(Binary::new);
-    let trial = Trial { story: &story, place: &image, binary: binary.as_ref(), watchdog: &watch() };
-    let cuts = match options.point {
-        Some(point) if point > story.records.len() => return Err(format!("the trace has {} records", story.records.len())),
-        Some(point) => vec![Cut { point, seed: options.seed }],
-        None => cuts(&story, options.images.min(1000) as usize, options.seed),
+    let trial = Trial { scenario: &scenario, directory: &image, binary: binary.as_ref(), watchdog: &start_watchdog() };
+    let points = match options.point {
+        Some(point) if point > scenario.records.len() => {
+            return Err(format!("--point is out of range: the trace has {} records", scenario.records.len()))
+        }
+        Some(point) => vec![CrashPoint { point, seed: options.seed }],
+        None => crash_points(&scenario, options.images.min(1000) as usize, options.seed),
     };
     let (mut run, mut failed) = (0, 0);
     let deadline = Instant::now() + Duration::from_secs(options.seconds);
-    trial.run(&cuts, |cut, outcome| {
+    trial.run(&points, |crash_point, outcome| {
         run += 1;
-        if let Err(broken) = outcome {
+        if let Err(violation) = outcome {
             failed += 1;
-            println!("--point {} --seed {}: {broken}", cut.point, cut.seed);
+            println!("--point {} --seed {}: {violation}", crash_point.point, crash_point.seed);
         }
         Instant::now() < deadline
     })?;
@@ -244,38 +247,43 @@ fn parse(mut args: impl Iterator<Item = String>) -> Result<Options, String> {
         seed: 1,
         seconds: 60,
         images: u64::MAX,
-        per_story: 40,
+        per_scenario: 40,
         on: std::env::temp_dir(),
         images_in: None,
         binary: None,
-        without: None,
+        omitted_sync: None,
         trace: None,
         data: PathBuf::new(),
         point: None,
-        replicated: Vec::new(),
+        buffered: Vec::new(),
     };
     while let Some(flag) = args.next() {
         let value = args.next().ok_or(format!("{flag} needs a value"))?;
-        let number = || value.parse::<u64>().map_err(|_| format!("{flag} needs a number, not {value}"));
+        let number = || value.parse::<u64>().map_err(|_| format!("{flag} needs a number, got {value}"));
         match flag.as_str() {
             "--seed" => options.seed = number()?,
             "--seconds" => options.seconds = number()?,
             "--images" => options.images = number()?,
-            "--per-story" => options.per_story = number()? as usize,
+            "--per-story" => options.per_scenario = number()? as usize,
             "--on" => options.on = value.into(),
             "--images-in" => options.images_in = Some(value.into()),
             "--binary" => options.binary = Some(value.into()),
-            "--without" => options.without = Some(Without::from_name(&value).ok_or(format!("{flag} {value} is no sync"))?),
+            "--without" => {
+                options.omitted_sync = Some(
+                    OmittedSync::from_name(&value)
+                        .ok_or(format!("{flag} {value} is invalid; expected journal-sync, segment-sync or directory-sync"))?,
+                )
+            }
             "--trace" => options.trace = Some(value.into()),
             "--data" => options.data = value.into(),
             "--point" => options.point = Some(number()? as usize),
-            "--replicated" => options.replicated.push(value),
+            "--replicated" => options.buffered.push(value),
             "--target" if value == "images" => {}
-            _ => return Err(format!("{flag} {value} is not an option")),
+            _ => return Err(format!("unknown option {flag} {value}")),
         }
     }
     if options.trace.is_some() && options.data.as_os_str().is_empty() {
-        return Err("--trace needs --data, as the trace names it".into());
+        return Err("--trace needs --data, the data directory path used in the trace".into());
     }
     Ok(options)
 }

@@ -1,7 +1,8 @@
-//! What a ring costs: `cargo run --release --no-default-features --example ring`. One line of JSON per figure.
+//! Ring buffer microbenchmark: `cargo run --release --no-default-features --example ring`. Prints one line of JSON per
+//! measurement.
 //!
-//! - throughput: slots per second from one thread to another, 64-byte and 64 KiB payloads (the large ones copied in)
-//! - hop: from publish to the consumer that a doorbell wakes, the consumer asleep every time
+//! - throughput: slots per second between two threads, with 64-byte and 64 KiB payloads, including the copy into the ring
+//! - hop: latency from publish until the sleeping consumer, woken by the doorbell, reads the slot
 
 use millrace_native::io::Doorbell;
 use millrace_native::ring::{ClaimError, OwnedRing, RingReader, RingWriter};
@@ -15,29 +16,31 @@ fn main() {
     hop(20_000);
 }
 
-struct Bells {
+struct Doorbells {
     consumer: Arc<Doorbell>,
     producer: Arc<Doorbell>,
 }
 
-fn ring() -> (RingWriter, RingReader, Bells) {
-    let bells =
-        Bells { consumer: Arc::new(Doorbell::new().expect("eventfd")), producer: Arc::new(Doorbell::new().expect("eventfd")) };
+fn ring() -> (RingWriter, RingReader, Doorbells) {
+    let bells = Doorbells {
+        consumer: Arc::new(Doorbell::new().expect("eventfd")),
+        producer: Arc::new(Doorbell::new().expect("eventfd")),
+    };
     let (writer, reader) = OwnedRing::new(8 << 20, 16).expect("memory").split();
     (writer.with_doorbell(Arc::clone(&bells.consumer)), reader.with_doorbell(Arc::clone(&bells.producer)), bells)
 }
 
 fn sleep_on(bell: &Doorbell) {
     assert!(bell.event().wait(10_000), "a wake-up was lost");
-    bell.answer();
+    bell.acknowledge();
 }
 
-fn put(writer: &mut RingWriter, bell: &Doorbell, payload: &[u8], ticket: u64) {
+fn put(writer: &mut RingWriter, bell: &Doorbell, payload: &[u8], request_id: u64) {
     loop {
         match writer.claim(payload.len()) {
             Ok(claim) => {
                 claim.payload().write(0, payload);
-                writer.publish(claim, 0, 0, ticket);
+                writer.publish(claim, 0, 0, request_id);
                 return;
             }
             Err(ClaimError::WouldBlock) => sleep_on(bell),
@@ -46,11 +49,11 @@ fn put(writer: &mut RingWriter, bell: &Doorbell, payload: &[u8], ticket: u64) {
     }
 }
 
-/// Calls `each` with every ticket until the producer has ended.
+/// Calls `each` with every slot's request id until the producer has ended.
 fn drain(reader: &mut RingReader, bell: &Doorbell, mut each: impl FnMut(u64)) {
     loop {
         while let Some(slot) = reader.next() {
-            each(slot.ticket);
+            each(slot.request_id);
             if reader.used() > reader.capacity() / 2 {
                 reader.advance_floor(reader.read_position());
             }
@@ -61,22 +64,22 @@ fn drain(reader: &mut RingReader, bell: &Doorbell, mut each: impl FnMut(u64)) {
         }
         if reader.before_sleep() {
             sleep_on(bell);
-            reader.awake();
+            reader.after_wake();
         }
     }
 }
 
 fn throughput(name: &str, size: usize, count: u64) {
     let (mut writer, mut reader, bells) = ring();
-    let begin = Instant::now();
+    let start = Instant::now();
     let producer = thread::spawn(move || {
         let payload = vec![7; size];
-        (0..count).for_each(|ticket| put(&mut writer, &bells.producer, &payload, ticket));
+        (0..count).for_each(|request_id| put(&mut writer, &bells.producer, &payload, request_id));
         writer.end();
     });
     drain(&mut reader, &bells.consumer, |_| ());
     producer.join().expect("the producer");
-    let seconds = begin.elapsed().as_secs_f64();
+    let seconds = start.elapsed().as_secs_f64();
     let (slots, bytes) = (count as f64 / seconds, count as f64 * size as f64 / seconds);
     let reclaims = reader.reclaim_count() as f64 / (count as f64 * size as f64 / 1e6);
     println!(
@@ -86,16 +89,16 @@ fn throughput(name: &str, size: usize, count: u64) {
 
 fn hop(count: u64) {
     let (mut writer, mut reader, bells) = ring();
-    let begin = Instant::now();
+    let start = Instant::now();
     let producer = thread::spawn(move || {
         for _ in 0..count {
             thread::sleep(Duration::from_micros(50));
-            put(&mut writer, &bells.producer, &[0; 64], begin.elapsed().as_nanos() as u64);
+            put(&mut writer, &bells.producer, &[0; 64], start.elapsed().as_nanos() as u64);
         }
         writer.end();
     });
     let mut hops = Vec::with_capacity(count as usize);
-    drain(&mut reader, &bells.consumer, |sent| hops.push(begin.elapsed().as_nanos() as u64 - sent));
+    drain(&mut reader, &bells.consumer, |sent| hops.push(start.elapsed().as_nanos() as u64 - sent));
     producer.join().expect("the producer");
     hops.sort_unstable();
     let at = |share: f64| hops[(hops.len() as f64 * share) as usize] as f64 / 1000.0;

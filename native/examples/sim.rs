@@ -1,8 +1,8 @@
-//! The crash campaign: `cargo run --release --no-default-features --example sim -- [--seed S] [--runs N] [--seconds N]
-//! [--target crashes]`. Each seed is a story of several lives that end in power cuts and kills; a broken promise
-//! prints its seed, and the same seed tells the same story again. The last line is `N run, N failed`.
+//! Runs the simulated crash campaign: `cargo run --release --no-default-features --example sim -- [--seed S] [--runs N]
+//! [--seconds N] [--target crashes]`. Each seed is a scenario of several node runs that end in power losses and kills. A
+//! violated guarantee prints its seed, which reproduces the scenario exactly. The last line of output is `N run, N failed`.
 
-use millrace_native::simulation::campaign::{run_seed, Tally};
+use millrace_native::testing::sim::campaign::{run_seed, Stats};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -30,24 +30,24 @@ fn main() -> ExitCode {
 
 fn run(options: &Options) -> u64 {
     let start = Instant::now();
-    let mut total = Tally::default();
+    let mut total = Stats::default();
     let (mut run, mut failed) = (0, 0);
-    let mut told = start;
+    let mut last_report = start;
     while run < options.runs && start.elapsed() < options.duration {
         let seed = options.seed + run;
         match std::panic::catch_unwind(|| run_seed(seed)) {
-            Ok(Ok(tally)) => {
-                total.lives += tally.lives;
-                total.crashes_in_recovery += tally.crashes_in_recovery;
-                total.acknowledged += tally.acknowledged;
-                total.moves += tally.moves;
-                total.writes_around += tally.writes_around;
-                total.deposits += tally.deposits;
-                total.errands += tally.errands;
+            Ok(Ok(stats)) => {
+                total.runs += stats.runs;
+                total.crashes_in_recovery += stats.crashes_in_recovery;
+                total.acknowledged += stats.acknowledged;
+                total.moves += stats.moves;
+                total.direct_io_writes += stats.direct_io_writes;
+                total.direct_appends += stats.direct_appends;
+                total.read_ahead_jobs += stats.read_ahead_jobs;
             }
-            Ok(Err(broken)) => {
+            Ok(Err(violation)) => {
                 failed += 1;
-                println!("seed {seed}: {broken}");
+                println!("seed {seed}: {violation}");
             }
             Err(_) => {
                 failed += 1;
@@ -55,21 +55,21 @@ fn run(options: &Options) -> u64 {
             }
         }
         run += 1;
-        if told.elapsed() > Duration::from_secs(10) {
-            told = Instant::now();
+        if last_report.elapsed() > Duration::from_secs(10) {
+            last_report = Instant::now();
             println!("{run} seeds, {failed} failed, {:.0} s", start.elapsed().as_secs_f64());
         }
     }
     println!(
-        "{} lives, {} crashes inside recovery, {} acknowledged batches, {} moves, {} writes around the page cache, {} of them by commits, \
-         {} errands of scouts, {:.1} s",
-        total.lives,
+        "{} node runs, {} crashes during recovery, {} acknowledged batches, {} moves, {} direct I/O writes, {} of them direct appends, \
+         {} read-ahead jobs, {:.1} s",
+        total.runs,
         total.crashes_in_recovery,
         total.acknowledged,
         total.moves,
-        total.writes_around,
-        total.deposits,
-        total.errands,
+        total.direct_io_writes,
+        total.direct_appends,
+        total.read_ahead_jobs,
         start.elapsed().as_secs_f64()
     );
     println!("{run} run, {failed} failed");
@@ -80,13 +80,13 @@ fn parse(mut args: impl Iterator<Item = String>) -> Result<Options, String> {
     let mut options = Options { seed: 1, runs: u64::MAX, duration: Duration::from_secs(30) };
     while let Some(flag) = args.next() {
         let value = args.next().ok_or(format!("{flag} needs a value"))?;
-        let number = || value.parse::<u64>().map_err(|_| format!("{flag} needs a number, not {value}"));
+        let number = || value.parse::<u64>().map_err(|_| format!("{flag} needs a number, got {value}"));
         match flag.as_str() {
             "--seed" => options.seed = number()?,
             "--runs" => options.runs = number()?,
             "--seconds" => options.duration = Duration::from_secs(number()?),
             "--target" if value == "crashes" => {}
-            _ => return Err(format!("{flag} {value} is not an option")),
+            _ => return Err(format!("unknown option {flag} {value}")),
         }
     }
     Ok(options)

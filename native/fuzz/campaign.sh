@@ -1,10 +1,10 @@
 #!/bin/sh
-# A libFuzzer campaign of one target: native/fuzz/campaign.sh TARGET [SECONDS] [libFuzzer options]
+# Runs a libFuzzer campaign for one target: native/fuzz/campaign.sh TARGET [SECONDS] [libFuzzer options]
 #
-# Coverage instrumentation and AddressSanitizer are not stable in rustc, so it is told once that this is allowed
-# (RUSTC_BOOTSTRAP); no nightly toolchain and no cargo-fuzz are needed, only a C++ compiler for libFuzzer itself.
-# New inputs go to native/fuzz/found/TARGET, failing ones to native/fuzz/artifacts/TARGET. To keep a failing one as a
-# regression test, copy it to native/fuzz/corpus/TARGET: every `cargo test` replays that folder.
+# Coverage instrumentation and AddressSanitizer are unstable in rustc, so RUSTC_BOOTSTRAP enables them. Neither a nightly
+# toolchain nor cargo-fuzz is needed, only a C++ compiler for libFuzzer itself.
+# New inputs go to native/fuzz/found/TARGET and failing ones to native/fuzz/artifacts/TARGET. To keep a failing input as a
+# regression test, copy it to native/fuzz/corpus/TARGET, which every `cargo test` replays.
 set -eu
 
 cd "$(dirname "$0")"
@@ -14,7 +14,7 @@ if [ $# -lt 1 ] || [ ! -f "fuzz_targets/$1.rs" ]; then
     exit 2
 fi
 if ! command -v c++ >/dev/null; then
-    echo "c++ is missing: libFuzzer is built from C++ (Debian: apt install g++)" >&2
+    echo "c++ was not found; it is needed to build libFuzzer (Debian: apt install g++)" >&2
     exit 1
 fi
 target=$1

@@ -1,17 +1,17 @@
-//! The exit codes (docs/generated/exit-codes.md): one table. A reason that ends the process has exactly one of them.
+//! The table of process exit codes (docs/generated/exit-codes.md). Every reason for exiting maps to exactly one code.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExitCode {
     Done = 0,
     Failed = 1,
     WrongUsage = 2,
-    /// `log verify`: recovery would cut a torn tail.
+    /// `log verify` found a torn tail that recovery would truncate.
     TornTail = 3,
-    /// `log verify`: corruption.
+    /// `log verify` found corruption.
     VerifyCorrupt = 4,
     DirectoryInUse = 10,
     Corruption = 11,
-    DiskFenced = 12,
+    DiskOffline = 12,
     InvariantBroken = 13,
     Interrupted = 130,
 }

@@ -1,35 +1,25 @@
-//! Everything that moves a byte. docs/ARCHITECTURE.md tells the life of an append through these modules.
-// Only io, ring and binding may hold unsafe code: each of the three allows it for itself.
+//! Millrace's native core: storage, networking and all other code that moves bytes. docs/ARCHITECTURE.md follows an append
+//! through these modules.
+// Only `io`, `ring` and `binding` may contain unsafe code. Each of them enables it locally.
 
-// The models of the rings (ring/loom.rs) are built of `ring` and what it stands on, or their build would take longer than they do.
+// The loom models of the rings (ring/loom.rs) build only `ring` and its dependencies. Otherwise compiling would take longer
+// than running them.
 
 #[cfg(feature = "node")]
 pub mod binding;
-pub mod codec;
 #[cfg(not(feature = "loom"))]
 pub mod consensus;
 #[cfg(not(feature = "loom"))]
-pub mod express;
+pub mod fast_path;
 pub mod fatal;
-#[cfg(not(feature = "loom"))]
-pub mod fuzzing;
-#[cfg(not(feature = "loom"))]
-pub mod images;
 pub mod io;
 #[cfg(not(feature = "loom"))]
-pub mod journal;
-#[cfg(not(feature = "loom"))]
-pub mod kafka;
-#[cfg(not(feature = "loom"))]
-pub mod log;
-#[cfg(not(feature = "loom"))]
-pub mod messages;
+pub mod latency_histogram;
 #[cfg(not(feature = "loom"))]
 pub mod net;
+pub mod protocol;
 pub mod ring;
 #[cfg(not(feature = "loom"))]
-pub mod simulation;
-#[cfg(not(feature = "loom"))]
-pub mod store;
-#[cfg(not(feature = "loom"))]
-pub mod times;
+pub mod storage;
+#[cfg(all(any(test, feature = "testing"), not(feature = "loom")))]
+pub mod testing;

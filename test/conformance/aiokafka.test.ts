@@ -5,7 +5,7 @@ testClient({
   open: (kafka) => openPythonClient('aio', kafka),
   codecs: ['none', 'gzip', 'snappy', 'lz4', 'zstd'],
   lacks: ['deleteGroup'],
-  refusals: {
+  errors: {
     unknownTopic: /UnknownTopicOrPartitionError/,
     tooLarge: /MessageSizeTooLargeError/,
     badConfig: /InvalidConfigurationError/,

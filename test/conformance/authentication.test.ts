@@ -1,26 +1,26 @@
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { SecuredListener } from '../kafka-door/listener.js';
-import { plainAuthentication } from '../kafka-door/plain.js';
-import { newDirectory, removeDirectoriesAfterwards } from '../log/directory.js';
+import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
+import { SecuredListener } from '../support/kafka/listener.js';
+import { plainAuthentication } from '../support/kafka/plain.js';
 import { killDrivers } from './driver.js';
 import { openJava } from './java.js';
 import { openNodeClient } from './node-clients.js';
 
-// Clients at a listener that wants to know who they are.
+// Third-party clients against a listener that requires SASL authentication.
 
 removeDirectoriesAfterwards();
 
 const clients = {
   kafkajs: {
     open: (kafka: string, ...login: readonly string[]) => openNodeClient('kafkajs', kafka, ...login),
-    refused: /KafkaJSSASLAuthenticationError: .*nobody is known by this name and password/,
-    unserved: /Closed connection/,
+    rejected: /KafkaJSSASLAuthenticationError: .*nobody is known by this name and password/,
+    unauthenticated: /Closed connection/,
   },
   java: {
     open: (kafka: string, ...login: readonly string[]) => openJava('KafkaClient', kafka, ...login),
-    refused: /SaslAuthenticationException: .*nobody is known by this name and password/,
-    unserved: /not present in metadata/,
+    rejected: /SaslAuthenticationException: .*nobody is known by this name and password/,
+    unauthenticated: /not present in metadata/,
   },
 };
 
@@ -28,32 +28,32 @@ let listener: SecuredListener;
 beforeAll(async () => {
   listener = await SecuredListener.open(join(await newDirectory(), 'data'), plainAuthentication({ alice: 'secret' }));
 });
-// They would go on trying.
+// The clients would otherwise keep retrying.
 afterEach(killDrivers);
 afterAll(() => listener.close());
 
-describe.each(Object.entries(clients))('%s', (name, { open, refused, unserved }) => {
+describe.each(Object.entries(clients))('%s', (name, { open, rejected, unauthenticated }) => {
   const record = { timestamp: 1000, key: null, value: 'x', headers: [] };
   const produced = { topic: name, partition: 0, records: [record, record] };
 
-  test('with its password it is served', async () => {
+  test('is served with the correct password', async () => {
     const client = await open(listener.address, 'alice', 'secret');
-    await client.ask('createTopic', { topic: name, partitions: 1 });
-    expect(await client.ask('produce', produced)).toEqual([0, 1]);
-    expect(await client.ask('offsets', { topic: name, partition: 0, time: 0 })).toMatchObject({ beginning: 0, end: 2 });
+    await client.call('createTopic', { topic: name, partitions: 1 });
+    expect(await client.call('produce', produced)).toEqual([0, 1]);
+    expect(await client.call('offsets', { topic: name, partition: 0, time: 0 })).toMatchObject({ beginning: 0, end: 2 });
   });
 
-  test('with a wrong one it is told so', async () => {
+  test('gets an authentication error with a wrong password', async () => {
     listener.reasons.length = 0;
     const client = await open(listener.address, 'alice', 'wrong');
-    await expect(client.ask('topics')).rejects.toThrow(refused);
+    await expect(client.call('topics')).rejects.toThrow(rejected);
     expect(listener.reasons).toContain('a name or password that is not known');
   });
 
-  test('without one nothing is done for it', async () => {
+  test('is disconnected when it sends a request without authenticating', async () => {
     listener.reasons.length = 0;
     const client = await open(listener.address);
-    await expect(client.ask('produce', produced)).rejects.toThrow(unserved);
+    await expect(client.call('produce', produced)).rejects.toThrow(unauthenticated);
     expect(listener.reasons).toContainEqual(expect.stringMatching(/before its client has said who it is$/));
   });
 });

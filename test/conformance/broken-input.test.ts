@@ -4,12 +4,12 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { encodeRequest } from '../../ts/wire/kafka/frames.js';
 import { metadata } from '../../ts/wire/kafka/schema/03-metadata.js';
 import { apiVersions } from '../../ts/wire/kafka/schema/18-api-versions.js';
-import { connected, KafkaSocket } from '../kafka/socket.js';
-import { removeDirectoriesAfterwards } from '../log/directory.js';
-import { killAll, type RunningNode } from '../node/process.mjs';
+import { removeDirectoriesAfterwards } from '../support/directory.js';
+import { connectTo, KafkaSocket } from '../support/kafka/socket.js';
+import { killAll, type RunningNode } from '../support/node-process.mjs';
 import { createTopic, kcat, newNode, spawnKcat } from './kafka-clients.js';
 
-// What is not Kafka's protocol ends its connection, the log says why, and a client beside it notices nothing.
+// Input that violates the Kafka protocol closes its connection and logs the reason, without affecting other clients.
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
@@ -31,7 +31,7 @@ beforeAll(async () => {
 const int16 = (value: number) => Buffer.from([(value >> 8) & 0xff, value & 0xff]);
 const int32 = (value: number) => Buffer.concat([int16(value >> 16), int16(value)]);
 
-/** A frame of any key and version, with no client id. */
+/** Builds a request frame with any API key and version and a null client id. */
 function frame(key: number, version: number, ...body: readonly Buffer[]): Buffer {
   const bytes = Buffer.concat([int16(key), int16(version), int32(1), int16(-1), ...body]);
   return Buffer.concat([int32(bytes.length), bytes]);
@@ -39,69 +39,85 @@ function frame(key: number, version: number, ...body: readonly Buffer[]): Buffer
 
 const metadataRequest = Buffer.from(encodeRequest(metadata, 5, { correlationId: 1, clientId: null }, { topics: null }).bytes);
 
-/** Behind the header, where it is flexible. */
+/** The empty tagged fields that end a flexible request header. */
 const noTags = Buffer.of(0);
 
-/** Of many ends that random bytes may have, one: their first four are a size that is none. */
+/** Random bytes could fail in many ways. Starting with a negative size makes the outcome deterministic. */
 const random = Buffer.concat([int32(-2), randomBytes(4096)]);
 
 test.each([
-  ['random bytes', random, /negative size/],
+  ['closes the connection on random bytes', random, /negative size/],
   ['HTTP', Buffer.from('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n'), /this is HTTP/],
   ['TLS', Buffer.from('16030100f8010000f40303', 'hex'), /this is TLS/],
-  ['a frame that is larger than any may be', int32(0x7fff_fff0), /larger than any may be/],
-  ['a frame of no bytes', int32(0), /bytes wanted/],
-  ['an API that nobody has', frame(999, 0), /API 999 .*not served/],
-  ['a version that the API does not have', frame(metadata.key, 99, noTags), /Metadata is served in versions 0 to 13, not 99/],
-  ['a negative version', frame(metadata.key, -1), /Metadata is served in versions 0 to 13, not -1/],
-  ['more elements than bytes', frame(metadata.key, 1, int32(0x7fff_ffff)), /Metadata request v1/],
-  ['a negative count', frame(metadata.key, 1, int32(-7)), /Metadata request v1/],
-  ['a text longer than its frame', frame(metadata.key, 1, int32(1), int16(0x7fff)), /Metadata request v1/],
-  ['a client id of negative size', Buffer.concat([int32(10), int16(3), int16(1), int32(1), int16(-9)]), /client id of -9 bytes/],
+  ['closes the connection on a frame above the maximum size', int32(0x7fff_fff0), /larger than any may be/],
+  ['closes the connection on an empty frame', int32(0), /bytes wanted/],
+  ['closes the connection on an unknown API key', frame(999, 0), /API 999 .*not served/],
+  [
+    'closes the connection on an unsupported API version',
+    frame(metadata.key, 99, noTags),
+    /Metadata is served in versions 0 to 13, not 99/,
+  ],
+  ['closes the connection on a negative API version', frame(metadata.key, -1), /Metadata is served in versions 0 to 13, not -1/],
+  [
+    'closes the connection on an array with more elements than bytes',
+    frame(metadata.key, 1, int32(0x7fff_ffff)),
+    /Metadata request v1/,
+  ],
+  ['closes the connection on a negative array length', frame(metadata.key, 1, int32(-7)), /Metadata request v1/],
+  [
+    'closes the connection on a string longer than its frame',
+    frame(metadata.key, 1, int32(1), int16(0x7fff)),
+    /Metadata request v1/,
+  ],
+  [
+    'closes the connection on a client id with a negative length',
+    Buffer.concat([int32(10), int16(3), int16(1), int32(1), int16(-9)]),
+    /client id of -9 bytes/,
+  ],
 ])('%s', async (_, bytes, reason) => {
-  const socket = await connected(node.kafka);
-  const ended = new Promise<void>((resolve) => socket.on('close', () => resolve()));
+  const socket = await connectTo(node.kafka);
+  const closed = new Promise<void>((resolve) => socket.on('close', () => resolve()));
   socket.resume().write(bytes);
-  await ended;
-  await told(reason);
+  await closed;
+  await expectCloseLogged(reason);
   await expectHealth();
 });
 
-test('a frame that its client cuts off', async () => {
-  const socket = await connected(node.kafka);
+test('logs a connection that ends in the middle of a frame', async () => {
+  const socket = await connectTo(node.kafka);
   socket.end(metadataRequest.subarray(0, metadataRequest.length - 1));
-  await told(/ended inside a request/);
+  await expectCloseLogged(/ended inside a request/);
   await expectHealth();
 });
 
-test('a frame in single bytes is a frame', async () => {
-  const socket = await connected(node.kafka);
-  const answered = new Promise<Buffer>((resolve) => socket.once('data', resolve));
+test('accepts a frame that arrives one byte at a time', async () => {
+  const socket = await connectTo(node.kafka);
+  const responded = new Promise<Buffer>((resolve) => socket.once('data', resolve));
   for (const byte of metadataRequest) {
     socket.write(Buffer.of(byte));
     await new Promise((resolve) => setImmediate(resolve));
   }
-  expect((await answered).readInt32BE(4)).toBe(1);
+  expect((await responded).readInt32BE(4)).toBe(1);
   socket.destroy();
   await expectHealth();
 });
 
-test('whoever asks for unknown versions of ApiVersions is told the known ones, in the oldest form', async () => {
-  const socket = await connected(node.kafka);
-  const answered = new Promise<Buffer>((resolve) => socket.once('data', resolve));
+test('responds to an unsupported ApiVersions version with the supported versions in v0 format', async () => {
+  const socket = await connectTo(node.kafka);
+  const responded = new Promise<Buffer>((resolve) => socket.once('data', resolve));
   socket.write(frame(apiVersions.key, 99, noTags));
-  const answer = await answered;
-  expect([answer.readInt32BE(4), answer.readInt16BE(8)]).toEqual([1, 35]);
+  const response = await responded;
+  expect([response.readInt32BE(4), response.readInt16BE(8)]).toEqual([1, 35]);
   socket.destroy();
   const kafka = await KafkaSocket.open(node.kafka);
-  expect(await kafka.ask(apiVersions, 3, { clientSoftwareName: 'raw', clientSoftwareVersion: '1' })).toMatchObject({
+  expect(await kafka.request(apiVersions, 3, { clientSoftwareName: 'raw', clientSoftwareVersion: '1' })).toMatchObject({
     errorCode: 0,
   });
   kafka.close();
 });
 
-/** One line that was not there before. */
-async function told(reason: RegExp): Promise<void> {
+/** Waits for a new log line that gives this reason for closing a connection. */
+async function expectCloseLogged(reason: RegExp): Promise<void> {
   const lines = () => node.log.slice(linesRead).filter((line) => line.includes('a Kafka connection is closed'));
   await expect.poll(lines, { timeout: 30_000 }).toContainEqual(expect.stringMatching(reason));
   linesRead = node.log.length;
@@ -111,7 +127,7 @@ let linesRead = 0;
 
 let count = 0;
 
-/** A record goes through the client that was there all the time. */
+/** Checks that the consumer that has been connected throughout still receives records. */
 async function expectHealth(): Promise<void> {
   count += 1;
   await kcat(node.kafka, ['-P', '-t', 'healthy', '-X', 'linger.ms=0'], `${count}\n`);

@@ -10,22 +10,22 @@ import { describeAcls } from '../../ts/wire/kafka/schema/29-describe-acls.js';
 import { createAcls } from '../../ts/wire/kafka/schema/30-create-acls.js';
 import { deleteAcls } from '../../ts/wire/kafka/schema/31-delete-acls.js';
 import { saslAuthenticate } from '../../ts/wire/kafka/schema/36-sasl-authenticate.js';
-import { SecuredListener } from '../kafka-door/listener.js';
-import { plainAuthentication } from '../kafka-door/plain.js';
-import { newDirectory, removeDirectoriesAfterwards } from '../log/directory.js';
-import { killAll, type RunningNode } from '../node/process.mjs';
+import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
+import { SecuredListener } from '../support/kafka/listener.js';
+import { plainAuthentication } from '../support/kafka/plain.js';
+import { killAll, type RunningNode } from '../support/node-process.mjs';
 import { type Driver, killDrivers } from './driver.js';
 import { openJava } from './java.js';
 import { createTopic, kcat, newNode } from './kafka-clients.js';
 import { openNodeClient } from './node-clients.js';
 import { Wiretap } from './wiretap.js';
 
-// What clients send, from which `npm run fuzz` starts: test/golden/kafka/requests.jsonl. Where the file is missing it is made; else it has
-// to know everything that they ask for.
+// Captures real client requests as the seed corpus of `npm run fuzz`, in test/fixtures/kafka/requests.jsonl. The file is
+// created if it is missing. Otherwise it must contain every API version that the clients use.
 
 removeDirectoriesAfterwards();
 
-const path = new URL('../golden/kafka/requests.jsonl', import.meta.url);
+const path = new URL('../fixtures/kafka/requests.jsonl', import.meta.url);
 const frameSizeMax = 1200;
 const saslKeys: readonly number[] = [saslHandshake.key, saslAuthenticate.key];
 
@@ -54,7 +54,7 @@ afterAll(async () => {
 
 const apiIn = (frame: Uint8Array) => readRequestHeader(new Reader(frame));
 
-/** Of each API and version the first and the largest. */
+/** Keeps the first and the largest request of each API and version. */
 function record(client: string, requests = tap.requests.splice(0)): void {
   const kinds = new Map<string, Line[]>();
   for (const frame of requests.filter(({ length }) => length <= frameSizeMax)) {
@@ -82,42 +82,42 @@ test('kcat', async () => {
   record('kcat');
 });
 
-/** What most clients have calls for: client-suite.ts says what each is. */
-async function goThrough(driver: Driver, topic: string, idempotent: boolean): Promise<void> {
+/** Exercises the operations that most clients support. client-suite.ts describes each command. */
+async function exerciseCommonApis(driver: Driver, topic: string, idempotent: boolean): Promise<void> {
   const group = `${topic}-group`;
   const of = { topic, partition: 0 };
   const records = [{ timestamp: 1000, key: 'key', value: 'value', headers: [['name', 'value']] }];
-  await driver.ask('createTopic', { topic, partitions: 2, configs: { 'retention.ms': '10000000000000' } });
-  await driver.ask('growTopic', { topic, partitions: 3 });
-  await driver.ask('produce', { ...of, records, idempotent });
-  for (const from of ['beginning', 'offset']) await driver.ask('read', { ...of, from, at: 0 });
-  await driver.ask('offsets', { ...of, time: 500 });
-  await driver.ask('join', { member: 'one', group, topic, sessionMs: 6000 });
-  const values = async () => (await driver.ask<{ readonly values: readonly string[] }>('member', { member: 'one' })).values;
+  await driver.call('createTopic', { topic, partitions: 2, configs: { 'retention.ms': '10000000000000' } });
+  await driver.call('growTopic', { topic, partitions: 3 });
+  await driver.call('produce', { ...of, records, idempotent });
+  for (const from of ['beginning', 'offset']) await driver.call('read', { ...of, from, at: 0 });
+  await driver.call('offsets', { ...of, time: 500 });
+  await driver.call('join', { member: 'one', group, topic, sessionMs: 6000 });
+  const values = async () => (await driver.call<{ readonly values: readonly string[] }>('member', { member: 'one' })).values;
   await expect.poll(values, { timeout: 30_000 }).toEqual(['value']);
-  await expect.poll(() => tap.asked.has(heartbeat.key), { timeout: 30_000 }).toBe(true);
-  await driver.ask('leave', { member: 'one' });
-  for (const name of ['groups', 'topics', 'nodes']) await driver.ask(name);
-  await driver.ask('describeGroup', { group });
-  await driver.ask('committed', { group, ...of });
-  await driver.ask('config', { topic, name: 'retention.ms' });
-  await driver.ask('alterConfig', { topic, name: 'retention.ms', value: '20000000000000' });
-  await driver.ask('deleteRecords', { ...of, before: 1 });
-  await driver.ask('deleteTopic', { topic });
+  await expect.poll(() => tap.requestedApiKeys.has(heartbeat.key), { timeout: 30_000 }).toBe(true);
+  await driver.call('leave', { member: 'one' });
+  for (const name of ['groups', 'topics', 'nodes']) await driver.call(name);
+  await driver.call('describeGroup', { group });
+  await driver.call('committed', { group, ...of });
+  await driver.call('config', { topic, name: 'retention.ms' });
+  await driver.call('alterConfig', { topic, name: 'retention.ms', value: '20000000000000' });
+  await driver.call('deleteRecords', { ...of, before: 1 });
+  await driver.call('deleteTopic', { topic });
 }
 
-/** What Kafka's own clients alone have calls for. */
-async function goFurther(driver: Driver): Promise<void> {
+/** Exercises the operations that only Kafka's Java client supports. */
+async function exerciseJavaOnlyApis(driver: Driver): Promise<void> {
   const of = { topic: 'further', partition: 0 };
-  await driver.ask('createTopic', { ...of, partitions: 1 });
+  await driver.call('createTopic', { ...of, partitions: 1 });
   const record = { timestamp: 1000, key: 'key', value: 'value', headers: [] };
-  await driver.ask('produce', { ...of, records: [record], idempotent: true });
-  expect(await driver.ask('producers', of)).toBe(1);
-  expect(await driver.ask('read', { ...of, from: 'epoch', at: 0 })).toMatchObject([{ value: 'value' }]);
-  for (const name of ['partitions', 'logDirs']) await driver.ask(name, of);
-  await driver.ask('deleteOffsets', { group: 'java-group', ...of });
-  expect(await driver.ask('configResources')).toContain('further');
-  expect(await driver.ask('authenticate')).toContain('Unexpected handshake request');
+  await driver.call('produce', { ...of, records: [record], idempotent: true });
+  expect(await driver.call('producers', of)).toBe(1);
+  expect(await driver.call('read', { ...of, from: 'epoch', at: 0 })).toMatchObject([{ value: 'value' }]);
+  for (const name of ['partitions', 'logDirs']) await driver.call(name, of);
+  await driver.call('deleteOffsets', { group: 'java-group', ...of });
+  expect(await driver.call('configResources')).toContain('further');
+  expect(await driver.call('authenticate')).toContain('Unexpected handshake request');
 }
 
 const drivers = {
@@ -128,28 +128,28 @@ const drivers = {
 
 test.each(Object.entries(drivers))('%s', async (name, open) => {
   const driver = await open(tap.address);
-  await goThrough(driver, name, true);
-  if (name === 'java') await goFurther(driver);
-  await driver.ask('deleteGroup', { group: `${name}-group` });
+  await exerciseCommonApis(driver, name, true);
+  if (name === 'java') await exerciseJavaOnlyApis(driver);
+  await driver.call('deleteGroup', { group: `${name}-group` });
   record(name);
 });
 
-test('how they say who they are', async () => {
+test('captures the SASL requests of each client', async () => {
   const secured = await Wiretap.open();
   const passwords = plainAuthentication({ name: 'word' });
   const listener = await SecuredListener.open(join(await newDirectory(), 'data'), passwords, secured.address);
   secured.target = listener.address;
   const keep = (client: string) => {
-    const said = secured.requests.splice(0).filter((frame) => saslKeys.includes(apiIn(frame).key));
-    expect(new Set(said.map((frame) => apiIn(frame).key))).toEqual(new Set(saslKeys));
-    record(client, said);
+    const saslRequests = secured.requests.splice(0).filter((frame) => saslKeys.includes(apiIn(frame).key));
+    expect(new Set(saslRequests.map((frame) => apiIn(frame).key))).toEqual(new Set(saslKeys));
+    record(client, saslRequests);
   };
   const login = ['security.protocol=SASL_PLAINTEXT', 'sasl.mechanisms=PLAIN', 'sasl.username=name', 'sasl.password=word'];
   await kcat(secured.address, ['-L', ...login.flatMap((setting) => ['-X', setting])]);
   keep('kcat');
   for (const name of ['kafkajs', 'java'] as const) {
     const driver = await drivers[name](secured.address, 'name', 'word');
-    await driver.ask('topics');
+    await driver.call('topics');
     keep(name);
   }
   await killDrivers();
@@ -157,22 +157,23 @@ test('how they say who they are', async () => {
   listener.close();
 });
 
-// Old clients speak old versions: Java's newest speaks them with a node that knows no others.
-test.each([1, 2, 3])('java, with version %i of what is about access control', async (version) => {
-  for (const api of [describeAcls, createAcls, deleteAcls]) tap.newest.set(api, version);
+// To capture old versions, the wiretap makes the node appear to support nothing newer, so that the current Java client uses
+// them.
+test.each([1, 2, 3])('captures version %i of the ACL APIs from the Java client', async (version) => {
+  for (const api of [describeAcls, createAcls, deleteAcls]) tap.maxVersions.set(api, version);
   const driver = await openJava('KafkaClient', tap.address);
-  expect(await driver.ask('acls', { topic: 'any' })).toEqual(Array(4).fill('SecurityDisabledException'));
+  expect(await driver.call('acls', { topic: 'any' })).toEqual(Array(4).fill('SecurityDisabledException'));
   await driver.kill();
   record('java');
 });
 
-test('what they sent is kept', () => {
+test('the golden file contains every captured API version', () => {
   const texts = lines.map((line) => JSON.stringify(line));
   if (!existsSync(path)) writeFileSync(path, `${texts.join('\n')}\n`);
   const nameOf = (text: string) => {
     const { client, api, version } = JSON.parse(text) as Line;
     return `${client}: ${api} ${version}`;
   };
-  const kept = new Set(readFileSync(path, 'utf8').trim().split('\n').map(nameOf));
-  expect(texts.map(nameOf).filter((name) => !kept.has(name))).toEqual([]);
+  const stored = new Set(readFileSync(path, 'utf8').trim().split('\n').map(nameOf));
+  expect(texts.map(nameOf).filter((name) => !stored.has(name))).toEqual([]);
 });

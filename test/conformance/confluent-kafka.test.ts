@@ -2,14 +2,14 @@ import { testClient } from './client-suite.js';
 import { openPythonClient } from './python-environment.js';
 import { testStaticMembers } from './static-members.js';
 
-// confluent-kafka for Python: the newest librdkafka, where kcat comes with the distribution's.
+// confluent-kafka for Python bundles the latest librdkafka, whereas kcat uses the distribution's version.
 
 const open = (kafka: string) => openPythonClient('confluent', kafka);
 
 testClient({
   open,
   codecs: ['none', 'gzip', 'snappy', 'lz4', 'zstd'],
-  refusals: {
+  errors: {
     unknownTopic: /UNKNOWN_TOPIC/,
     tooLarge: /MSG_SIZE_TOO_LARGE/,
     badConfig: /INVALID_CONFIG/,

@@ -2,48 +2,49 @@ import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 
-const lifeSecondsMax = 300;
+const lifetimeSecondsMax = 300;
 const running = new Set<Driver>();
 
 /**
- * A program around somebody else's client. It is asked in lines, each a JSON array of a name and an object, and answers each in its turn
- * with a line: {"answer": …} or {"error": TEXT}. What it is asked is in client-suite.ts.
+ * A child process that wraps a third-party client. Each command is one line, a JSON array of a name and an argument object.
+ * The process responds to commands in order, each with one line: {"answer": …} or {"error": TEXT}. client-suite.ts lists
+ * the commands.
  */
 export class Driver {
   readonly #child: ChildProcessWithoutNullStreams;
-  readonly #waiting: { resolve: (line: string) => void; reject: (error: Error) => void }[] = [];
+  readonly #pending: { resolve: (line: string) => void; reject: (error: Error) => void }[] = [];
   readonly #closed: Promise<unknown>;
   #errors = '';
-  #ended: Error | undefined;
+  #exitError: Error | undefined;
 
   constructor(command: string, args: readonly string[], environment: Readonly<Record<string, string>> = {}) {
     this.#child = spawn(command, args, {
       env: { ...process.env, ...environment },
-      timeout: lifeSecondsMax * 1000,
+      timeout: lifetimeSecondsMax * 1000,
       killSignal: 'SIGKILL',
     });
     running.add(this);
     this.#child.stderr.setEncoding('utf8').on('data', (chunk: string) => {
       this.#errors = (this.#errors + chunk).slice(-4000);
     });
-    createInterface({ input: this.#child.stdout }).on('line', (line) => this.#waiting.shift()?.resolve(line));
+    createInterface({ input: this.#child.stdout }).on('line', (line) => this.#pending.shift()?.resolve(line));
     this.#closed = once(this.#child, 'close').then(
-      ([code]) => this.#end(new Error(`${command} ${args.at(0)} ended with ${code}:\n${this.#errors}`)),
-      (error) => this.#end(error),
+      ([code]) => this.#onExit(new Error(`${command} ${args.at(0)} exited with ${code}:\n${this.#errors}`)),
+      (error) => this.#onExit(error),
     );
-    // What it did not take any more is told by its end.
+    // A failed write means that the process has exited, which the close handler reports.
     this.#child.stdin.on('error', () => undefined);
   }
 
-  async ask<T>(name: string, args: object = {}): Promise<T> {
-    if (this.#ended !== undefined) throw this.#ended;
+  async call<T>(name: string, args: object = {}): Promise<T> {
+    if (this.#exitError !== undefined) throw this.#exitError;
     const line = await new Promise<string>((resolve, reject) => {
-      this.#waiting.push({ resolve, reject });
+      this.#pending.push({ resolve, reject });
       this.#child.stdin.write(`${JSON.stringify([name, args])}\n`);
     });
-    const told = JSON.parse(line) as { answer: T } | { error: string };
-    if ('error' in told) throw new Error(`${name}: ${told.error}`);
-    return told.answer;
+    const response = JSON.parse(line) as { answer: T } | { error: string };
+    if ('error' in response) throw new Error(`${name}: ${response.error}`);
+    return response.answer;
   }
 
   async kill(): Promise<void> {
@@ -51,14 +52,14 @@ export class Driver {
     await this.#closed;
   }
 
-  #end(error: Error): void {
+  #onExit(error: Error): void {
     running.delete(this);
-    this.#ended ??= error;
-    for (const { reject } of this.#waiting.splice(0)) reject(error);
+    this.#exitError ??= error;
+    for (const { reject } of this.#pending.splice(0)) reject(error);
   }
 }
 
-/** For `afterAll`: none of them has anything to lose. */
+/** Kills all drivers, for use in `afterAll`. None has state worth a clean shutdown. */
 export async function killDrivers(): Promise<void> {
   await Promise.all([...running].map((driver) => driver.kill()));
 }

@@ -1,19 +1,19 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { newDirectory } from '../log/directory.js';
-import { startNode } from '../node/process.mjs';
+import { newDirectory } from '../support/directory.js';
+import { startNode } from '../support/node-process.mjs';
 import { testClient } from './client-suite.js';
 import { openGoClient } from './go-clients.js';
 import { createTopic } from './kafka-clients.js';
 
-// franz-go asks for the newest version of everything that both sides know.
+// franz-go uses the highest version of each API that both it and the broker support.
 
 const open = (kafka: string) => openGoClient('franz', kafka);
 
 const subject = testClient({
   open,
   codecs: ['none', 'gzip', 'snappy', 'lz4', 'zstd'],
-  refusals: {
+  errors: {
     unknownTopic: /UNKNOWN_TOPIC_OR_PARTITION/,
     tooLarge: /MESSAGE_TOO_LARGE/,
     badConfig: /INVALID_CONFIG/,
@@ -21,43 +21,43 @@ const subject = testClient({
   },
 });
 
-test('anomaly 27: who seeks a time while retention takes the beginning is told the first record left, never nothing', async () => {
+test('anomaly 27: a timestamp lookup during retention returns the first remaining record, never no result', async () => {
   const { node, client } = subject();
   await createTopic(node.gateway, 'retained', { 'segment.bytes': '4000', 'retention.bytes': '8000' });
   const [count, perBatch] = [200, 10];
   for (let first = 0; first < count; first += perBatch) {
     const timestamps = Array.from({ length: perBatch }, (_, index) => first + index);
     const records = timestamps.map((timestamp) => ({ timestamp, key: null, value: 'x'.repeat(200), headers: [] }));
-    await client.ask('produce', { topic: 'retained', partition: 0, records });
+    await client.call('produce', { topic: 'retained', partition: 0, records });
   }
   const wanted = count / 2;
   let beginning = 0;
   while (beginning <= wanted) {
-    const told = await client.ask<{ beginning: number; end: number; found: number }>('offsets', {
+    const offsets = await client.call<{ beginning: number; end: number; found: number }>('offsets', {
       topic: 'retained',
       partition: 0,
       time: wanted,
     });
-    // The beginning was asked for first, and moves on.
-    expect(told.end).toBe(count);
-    expect(told.found).toBeGreaterThanOrEqual(Math.max(wanted, told.beginning));
-    expect(told.found).toBeLessThan(count);
-    beginning = told.beginning;
+    // The log start offset was queried first and may have advanced since.
+    expect(offsets.end).toBe(count);
+    expect(offsets.found).toBeGreaterThanOrEqual(Math.max(wanted, offsets.beginning));
+    expect(offsets.found).toBeLessThan(count);
+    beginning = offsets.beginning;
   }
 });
 
-test('anomaly 28: where each life of a node ended is known in the next', async () => {
+test('anomaly 28: the end offset of every earlier leader epoch is known after a restart', async () => {
   const data = join(await newDirectory(), 'data');
   const ends: (readonly [number, number])[] = [];
-  for (const life of [1, 2, 3]) {
+  for (const incarnation of [1, 2, 3]) {
     const node = await startNode(data);
-    if (life === 1) await createTopic(node.gateway, 'lives');
+    if (incarnation === 1) await createTopic(node.gateway, 'lives');
     const client = await open(node.kafka);
-    const records = Array.from({ length: life }, () => ({ timestamp: 1, key: null, value: 'x', headers: [] }));
-    await client.ask('produce', { topic: 'lives', partition: 0, records });
-    const { end } = await client.ask<{ end: number }>('offsets', { topic: 'lives', partition: 0, time: 0 });
-    const endOf = (epoch: number) => client.ask('endOfEpoch', { topic: 'lives', partition: 0, time: epoch });
-    ends.push([await client.ask<number>('epoch', { topic: 'lives' }), end]);
+    const records = Array.from({ length: incarnation }, () => ({ timestamp: 1, key: null, value: 'x', headers: [] }));
+    await client.call('produce', { topic: 'lives', partition: 0, records });
+    const { end } = await client.call<{ end: number }>('offsets', { topic: 'lives', partition: 0, time: 0 });
+    const endOf = (epoch: number) => client.call('endOfEpoch', { topic: 'lives', partition: 0, time: epoch });
+    ends.push([await client.call<number>('epoch', { topic: 'lives' }), end]);
     for (const [epoch, end] of ends) expect(await endOf(epoch)).toEqual([epoch, end]);
     await client.kill();
     await node.kill('SIGKILL');

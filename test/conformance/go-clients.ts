@@ -11,7 +11,10 @@ const module = fileURLToPath(new URL('go', import.meta.url));
 
 const exporterModule = fileURLToPath(new URL('go-exporter', import.meta.url));
 
-/** Where the program is that many have between a Kafka and their Prometheus; its versions are pinned as those of the clients. */
+/**
+ * Builds kafka_exporter, the common Prometheus exporter for Kafka, and returns its path. Its version is pinned like those
+ * of the clients.
+ */
 export async function installedExporter(): Promise<string> {
   const pins = ['go.mod', 'go.sum'].map((name) => join(exporterModule, name));
   const home = await installed('go-exporter', pins, async (draft) => {
@@ -22,7 +25,7 @@ export async function installedExporter(): Promise<string> {
   return join(home, 'kafka_exporter');
 }
 
-/** A program of go/, whose modules go.mod and go.sum pin; built again when one of its files changes. */
+/** Starts a driver from go/, whose modules are pinned by go.mod and go.sum. It is rebuilt when one of its files changes. */
 export async function openGoClient(program: string, kafka: string): Promise<Driver> {
   const sources = ['lines', program].flatMap((folder) => readdirSync(join(module, folder)).map((name) => join(folder, name)));
   const pins = ['go.mod', 'go.sum', ...sources].map((name) => join(module, name));

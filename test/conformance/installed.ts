@@ -6,27 +6,30 @@ import { fileURLToPath } from 'node:url';
 
 const builds = fileURLToPath(new URL('../../dist/conformance', import.meta.url));
 
-/** Under way in this process. */
-const making = new Map<string, Promise<string>>();
+/** Installations started by this process. */
+const installations = new Map<string, Promise<string>>();
 
-/** A folder that `make` fills, once for each content of the files that pin it; folders of earlier pins go. */
-export function installed(name: string, pins: readonly string[], make: (home: string) => Promise<void>): Promise<string> {
+/**
+ * Returns a directory that `build` fills once per distinct content of the pin files. Directories of earlier pins are
+ * removed.
+ */
+export function installed(name: string, pins: readonly string[], build: (home: string) => Promise<void>): Promise<string> {
   const hash = createHash('sha256');
   for (const path of pins) hash.update(readFileSync(path));
   const pinned = `${name}-${hash.digest('hex').slice(0, 16)}`;
-  const made = making.get(pinned) ?? install(name, pinned, make);
-  making.set(pinned, made);
-  return made;
+  const installation = installations.get(pinned) ?? install(name, pinned, build);
+  installations.set(pinned, installation);
+  return installation;
 }
 
-async function install(name: string, pinned: string, make: (home: string) => Promise<void>): Promise<string> {
+async function install(name: string, pinned: string, build: (home: string) => Promise<void>): Promise<string> {
   const home = join(builds, pinned);
   if (existsSync(home)) return home;
-  // Another test file may be at it too: who is first wins.
+  // Another test file may be installing concurrently. Each builds in its own draft directory, and the first rename wins.
   const draft = `${home}.${process.pid}`;
   await mkdir(draft, { recursive: true });
   try {
-    await make(draft);
+    await build(draft);
     await rename(draft, home).catch((error) => {
       if (!existsSync(home)) throw error;
     });

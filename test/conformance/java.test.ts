@@ -5,22 +5,22 @@ import { expect, test } from 'vitest';
 import { connect } from '../../ts/sdk/node/index.js';
 import { fetch } from '../../ts/wire/kafka/schema/01-fetch.js';
 import { offsetForLeaderEpoch } from '../../ts/wire/kafka/schema/23-offset-for-leader-epoch.js';
-import { newDirectory } from '../log/directory.js';
-import { startNode } from '../node/process.mjs';
+import { newDirectory } from '../support/directory.js';
+import { startNode } from '../support/node-process.mjs';
 import { testClient } from './client-suite.js';
 import type { Driver } from './driver.js';
 import { openJava } from './java.js';
 import { createTopic, newNode } from './kafka-clients.js';
 import { Wiretap } from './wiretap.js';
 
-// Kafka's own clients, which ask for the newest version of everything.
+// Kafka's own Java clients, which use the highest version of every API.
 
 const open = (kafka: string) => openJava('KafkaClient', kafka);
 
 const subject = testClient({
   open,
   codecs: ['none', 'gzip', 'snappy', 'lz4', 'zstd'],
-  refusals: {
+  errors: {
     unknownTopic: /not present in metadata/,
     tooLarge: /RecordTooLargeException/,
     badConfig: /InvalidConfigurationException: .*retention\.ms/,
@@ -28,42 +28,42 @@ const subject = testClient({
   },
 });
 
-test('the newest record, the directories of logs', async () => {
+test('finds the offset of the maximum timestamp and describes the log directories', async () => {
   const { node, client: java } = subject();
   await createTopic(node.gateway, 'newest');
   const records = [3000, 9000, 5000].map((timestamp) => ({ timestamp, key: null, value: 'x', headers: [] }));
-  await java.ask('produce', { topic: 'newest', partition: 0, records });
-  expect(await java.ask('newest', { topic: 'newest', partition: 0 })).toBe(1);
-  expect(await java.ask('logDirs')).toBe(1);
+  await java.call('produce', { topic: 'newest', partition: 0, records });
+  expect(await java.call('newest', { topic: 'newest', partition: 0 })).toBe(1);
+  expect(await java.call('logDirs')).toBe(1);
 });
 
-test('a cooperative member gives away only what another one gets, and reads on meanwhile', async () => {
+test('a cooperative rebalance revokes only the partitions that move to the new member', async () => {
   const { node, client: java } = subject();
   await createTopic(node.gateway, 'cooperative', {}, 4);
   const assignor = 'org.apache.kafka.clients.consumer.CooperativeStickyAssignor';
   const join = (member: string) =>
-    java.ask('join', { member, group: 'cooperative', topic: 'cooperative', sessionMs: 10_000, assignor });
-  const told = (member: string) =>
-    java.ask<{ readonly assigned: readonly number[]; readonly revoked: number }>('member', { member });
-  const count = async (member: string) => (await told(member)).assigned.length;
+    java.call('join', { member, group: 'cooperative', topic: 'cooperative', sessionMs: 10_000, assignor });
+  const memberState = (member: string) =>
+    java.call<{ readonly assigned: readonly number[]; readonly revoked: number }>('member', { member });
+  const count = async (member: string) => (await memberState(member)).assigned.length;
   await join('stays');
   await expect.poll(() => count('stays'), { timeout: 30_000 }).toBe(4);
   await join('comes');
   await expect.poll(() => count('comes'), { timeout: 30_000 }).toBe(2);
-  expect(await told('stays')).toMatchObject({ assigned: { length: 2 }, revoked: 2 });
-  await java.ask('leave', { member: 'comes' });
-  await java.ask('leave', { member: 'stays' });
+  expect(await memberState('stays')).toMatchObject({ assigned: { length: 2 }, revoked: 2 });
+  await java.call('leave', { member: 'comes' });
+  await java.call('leave', { member: 'stays' });
 });
 
-test('a member of the newer group protocol is told to take the classic one', async () => {
+test('a consumer using the new group protocol gets an error that recommends the classic one', async () => {
   const { node, client: java } = subject();
   await createTopic(node.gateway, 'newer');
-  await java.ask('join', { member: 'newer', group: 'newer', topic: 'newer', protocol: 'consumer' });
-  const failure = () => java.ask('member', { member: 'newer' }).catch(String);
+  await java.call('join', { member: 'newer', group: 'newer', topic: 'newer', protocol: 'consumer' });
+  const failure = () => java.call('member', { member: 'newer' }).catch(String);
   await expect.poll(failure, { timeout: 30_000 }).toMatch(/UnsupportedVersionException: .*Set group\.protocol=classic/);
 });
 
-test('anomaly 28: a consumer that outlives its node asks where the epoch of its position ended, and goes on there', async () => {
+test('anomaly 28: after a broker restart, a consumer validates its position by leader epoch and continues', async () => {
   const wiretap = await Wiretap.open();
   const data = join(await newDirectory(), 'data');
   const options = ['--kafka-advertised', wiretap.address, '--group-initial-rebalance-delay-ms', '0'];
@@ -72,46 +72,46 @@ test('anomaly 28: a consumer that outlives its node asks where the epoch of its 
   await createTopic(first.gateway, 'epochs');
   const java = await open(wiretap.address);
   const send = (value: string) =>
-    java.ask('produce', { topic: 'epochs', partition: 0, records: [{ timestamp: 1, key: null, value, headers: [] }] });
-  const values = async () => (await java.ask<{ readonly values: readonly string[] }>('member', { member: 'reader' })).values;
-  await java.ask('join', { member: 'reader', group: 'epochs', topic: 'epochs', sessionMs: 20_000 });
+    java.call('produce', { topic: 'epochs', partition: 0, records: [{ timestamp: 1, key: null, value, headers: [] }] });
+  const values = async () => (await java.call<{ readonly values: readonly string[] }>('member', { member: 'reader' })).values;
+  await java.call('join', { member: 'reader', group: 'epochs', topic: 'epochs', sessionMs: 20_000 });
   await send('before');
   await expect.poll(values, { timeout: 30_000 }).toEqual(['before']);
-  expect(wiretap.asked).not.toContain(offsetForLeaderEpoch.key);
+  expect(wiretap.requestedApiKeys).not.toContain(offsetForLeaderEpoch.key);
   await first.kill('SIGKILL');
   const second = await startNode(data, [...options, '--kafka', first.kafka]);
   await send('after');
   await expect.poll(values, { timeout: 30_000 }).toEqual(['before', 'after']);
-  expect(wiretap.asked).toContain(offsetForLeaderEpoch.key);
+  expect(wiretap.requestedApiKeys).toContain(offsetForLeaderEpoch.key);
   wiretap.close();
   await second.kill('SIGKILL');
 });
 
-test('anomaly 28: a consumer that has read what the log lost goes back to where they parted, and skips nothing', async () => {
+test('anomaly 28: a consumer that read records lost from the log rewinds to the divergence point and skips nothing', async () => {
   const [data, lost] = [join(await newDirectory(), 'data'), join(await newDirectory(), 'data')];
   const of = { topic: 'parted', partition: 0 };
   const send = (java: Driver, ...values: readonly string[]) =>
-    java.ask('produce', { ...of, records: values.map((value) => ({ timestamp: 1, key: null, value, headers: [] })) });
+    java.call('produce', { ...of, records: values.map((value) => ({ timestamp: 1, key: null, value, headers: [] })) });
   const first = await startNode(lost);
   await createTopic(first.gateway, of.topic);
   const before = await open(first.kafka);
   await send(before, 'kept');
-  // What a power cut leaves of a topic that is not synced: the beginning of a life.
+  // Simulate a power failure on an unsynced topic: copy the directory now, so that later writes of this epoch are lost.
   process.kill(first.pid, 'SIGSTOP');
   await cp(lost, data, { recursive: true, filter: (path) => !statSync(path).isSocket() });
   process.kill(first.pid, 'SIGCONT');
   await send(before, 'lost', 'lost too');
-  expect(await before.ask('read', { ...of, from: 'epoch', at: 1 })).toMatchObject([{ value: 'lost' }, { value: 'lost too' }]);
+  expect(await before.call('read', { ...of, from: 'epoch', at: 1 })).toMatchObject([{ value: 'lost' }, { value: 'lost too' }]);
   await first.kill('SIGKILL');
   const second = await startNode(data);
-  const behind = await open(second.kafka);
-  await send(behind, 'a', 'b', 'c');
-  const read = await behind.ask('read', { ...of, from: 'epoch', at: 3 });
+  const after = await open(second.kafka);
+  await send(after, 'a', 'b', 'c');
+  const read = await after.call('read', { ...of, from: 'epoch', at: 3 });
   expect(read).toMatchObject([{ offset: 1, value: 'a' }, { value: 'b' }, { value: 'c' }]);
   await second.kill('SIGKILL');
 });
 
-test('many partitions are read in one session, which is told once what it wants', async () => {
+test('reads many partitions in one incremental fetch session', async () => {
   const tap = await Wiretap.open();
   const tapped = await newNode(['--kafka-advertised', tap.address]);
   tap.target = tapped.kafka;
@@ -119,8 +119,8 @@ test('many partitions are read in one session, which is told once what it wants'
   await createTopic(tapped.gateway, 'wide', {}, partitions);
   const reader = await open(tap.address);
   const values = Array.from({ length: partitions * rounds }, (_, index) => `${index}`);
-  // Answers that hold a few partitions each: the others wait for their turn.
-  const read = reader.ask<readonly string[]>('drain', { topic: 'wide', count: values.length, fetchSizeMax: 2000 });
+  // Each response holds only a few partitions, so the others must be served in rotation.
+  const read = reader.call<readonly string[]>('drain', { topic: 'wide', count: values.length, fetchSizeMax: 2000 });
   const client = await connect(tapped.gateway);
   const producer = client.producer();
   for (let round = 0; round < rounds; round++) {
@@ -130,11 +130,12 @@ test('many partitions are read in one session, which is told once what it wants'
   expect([...(await read)].sort()).toEqual([...values].sort());
   await client.close();
   tap.close();
-  const asked = tap.of(fetch);
-  const named = asked.map(({ topics }) => topics.reduce((sum, each) => sum + each.partitions.length, 0));
-  expect(asked.filter(({ sessionEpoch }) => sessionEpoch === 0)).toHaveLength(1);
-  expect(Math.max(...asked.map(({ sessionEpoch }) => sessionEpoch))).toBeGreaterThan(1);
+  const fetches = tap.of(fetch);
+  const named = fetches.map(({ topics }) => topics.reduce((sum, each) => sum + each.partitions.length, 0));
+  expect(fetches.filter(({ sessionEpoch }) => sessionEpoch === 0)).toHaveLength(1);
+  expect(Math.max(...fetches.map(({ sessionEpoch }) => sessionEpoch))).toBeGreaterThan(1);
   expect(named[0]).toBe(partitions);
-  // Each record moves a partition once, and what is buffered is forgotten and named again.
+  // Each record changes a partition's fetch offset once, and a partition with buffered data is removed from the session and
+  // added again.
   expect(named.reduce((sum, count) => sum + count, 0)).toBeLessThan(partitions * (2 * rounds + 1));
 });

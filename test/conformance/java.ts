@@ -10,25 +10,25 @@ import { installed } from './installed.js';
 const run = promisify(execFile);
 const folderOf = (name: string) => fileURLToPath(new URL(name, import.meta.url));
 
-/** For programs that end before a better compiler would pay. */
+/** JVM flags for programs that exit before the optimizing compiler would pay off. */
 export const quickJava = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC'];
 
-/** Those that a folder pins with its pom.xml and checksums.txt; its path begins here. */
+/** Installs the jars pinned by a folder's pom.xml and checksums.txt. The folder's path is relative to this file. */
 export function installedJars(folder: string): Promise<string> {
   const home = folderOf(folder);
   return installed(`${basename(folder)}-jars`, [join(home, 'checksums.txt')], async (jars) => {
-    const complaint = fetchJars(home, jars);
-    if (complaint !== undefined) throw new Error(complaint);
+    const failure = fetchJars(home, jars);
+    if (failure !== undefined) throw new Error(failure);
   });
 }
 
-/** A program of java/, which are compiled when they change. */
-export async function openJava(program: string, ...words: readonly string[]): Promise<Driver> {
+/** Starts a driver from java/. The sources are recompiled when they change. */
+export async function openJava(program: string, ...args: readonly string[]): Promise<Driver> {
   const jars = join(await installedJars('java'), '*');
   const sources = ['Lines', 'KafkaClient', 'KafkaCodec'].map((name) => join(folderOf('java'), `${name}.java`));
   const classes = await installed('java-classes', [...sources, join(folderOf('java'), 'checksums.txt')], async (home) => {
     await mkdir(home, { recursive: true });
     await run('javac', ['-Xlint:-options', '-d', home, '-cp', jars, ...sources]);
   });
-  return new Driver('java', [...quickJava, '-cp', `${classes}:${jars}`, program, ...words]);
+  return new Driver('java', [...quickJava, '-cp', `${classes}:${jars}`, program, ...args]);
 }

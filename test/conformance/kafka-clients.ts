@@ -3,36 +3,36 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { connect } from '../../ts/sdk/node/index.js';
 import { BatchHeader } from '../../ts/wire/records/header.js';
-import { Client } from '../gateway/client.js';
-import { newDirectory } from '../log/directory.js';
-import { type RunningNode, startNode } from '../node/process.mjs';
+import { newDirectory } from '../support/directory.js';
+import { Client } from '../support/gateway/client.js';
+import { type RunningNode, startNode } from '../support/node-process.mjs';
 
-// What tests of Kafka clients share: nodes, topics, batches, and kcat.
+// Helpers shared by the Kafka client tests: nodes, topics, batches and kcat.
 
 const commandSecondsMax = 40;
 
-/** Its groups wait for nobody who might still come. */
+/** Starts a node with no initial rebalance delay. */
 export async function newNode(options: readonly string[] = []) {
   return startNode(join(await newDirectory(), 'data'), ['--group-initial-rebalance-delay-ms', '0', ...options]);
 }
 
-/** By the other door, which knows all settings whether or not the client under test can name them. */
+/** Creates a topic over WebSocket, which supports every config, even those that the client under test cannot set. */
 export async function createTopic(gateway: string, name: string, configs: Readonly<Record<string, string>> = {}, partitions = 1) {
   const client = await connect(gateway);
   await client.admin.createTopic(name, { partitions, configs });
   await client.close();
 }
 
-/** As the WebSocket door gives them out: views on its frame. */
+/** Fetches a partition's batches over WebSocket, as views on the response frame. */
 export async function webSocketBatches(gateway: string, topic: string): Promise<readonly Uint8Array[]> {
   const client = await Client.open(Number(gateway.split(':')[1]));
-  const reply = await client.ask({ fetch: { topic, partition: 0, offset: 0, sizeMax: 16 << 20 } });
+  const reply = await client.request({ fetch: { topic, partition: 0, offset: 0, sizeMax: 16 << 20 } });
   client.close();
   if (reply.body !== 'fetch') throw new Error(JSON.stringify(reply));
   return batchesIn(reply.fetch.batches);
 }
 
-/** As the SDK decodes them from the frames of a subscription. */
+/** Returns the records that the SDK decodes from a subscription. */
 export async function pushedRecords(gateway: string, topic: string, count: number): Promise<readonly object[]> {
   const client = await connect(gateway);
   const read: object[] = [];
@@ -49,7 +49,7 @@ function asText(bytes: Uint8Array | null): string | null {
   return bytes === null ? null : Buffer.from(bytes).toString();
 }
 
-/** Fetches for which there is nothing yet. */
+/** Returns the number of fetches that are waiting for data. */
 export async function waitingFetches({ url }: RunningNode): Promise<number> {
   const metrics = await (await fetch(`${url}/metrics`)).text();
   const samples = [...metrics.matchAll(/^millrace_gateway_waiting_fetches\S* (\d+)$/gm)];
@@ -71,29 +71,29 @@ export function headerOf(batch: Uint8Array): BatchHeader {
   return parsed.value;
 }
 
-export interface Ended {
+export interface ProcessResult {
   readonly code: number | null;
   readonly out: string;
   readonly errors: string;
 }
 
-/** A child to its end; what it reads is `input`. */
-export async function ended(child: ChildProcessWithoutNullStreams, input: string | Uint8Array = ''): Promise<Ended> {
-  // What it did not take any more is told by its end.
+/** Writes `input` to a child's stdin and waits for it to exit. */
+export async function runToExit(child: ChildProcessWithoutNullStreams, input: string | Uint8Array = ''): Promise<ProcessResult> {
+  // A failed write means that the child has exited, which its exit code reports.
   child.stdin.on('error', () => undefined).end(input);
   const closed = new Promise<number | null>((resolve, reject) => child.on('error', reject).on('close', resolve));
   const [out, errors, code] = await Promise.all([text(child.stdout), text(child.stderr), closed]);
   return { code, out, errors };
 }
 
-export function kcatEnded(kafka: string, args: readonly string[], input?: string | Uint8Array): Promise<Ended> {
-  return ended(spawnKcat(kafka, args), input);
+export function runKcat(kafka: string, args: readonly string[], input?: string | Uint8Array): Promise<ProcessResult> {
+  return runToExit(spawnKcat(kafka, args), input);
 }
 
-/** What kcat printed; an error if it failed. */
+/** Runs kcat and returns its output. Throws if it fails. */
 export async function kcat(kafka: string, args: readonly string[], input: string | Uint8Array = ''): Promise<string> {
-  const { code, out, errors } = await kcatEnded(kafka, args, input);
-  if (code !== 0) throw new Error(`kcat ${args.join(' ')} ended with ${code}:\n${errors}`);
+  const { code, out, errors } = await runKcat(kafka, args, input);
+  if (code !== 0) throw new Error(`kcat ${args.join(' ')} exited with ${code}:\n${errors}`);
   return out;
 }
 
@@ -101,7 +101,7 @@ export function spawnKcat(kafka: string, args: readonly string[]) {
   return spawn('kcat', ['-b', kafka, ...args], { timeout: commandSecondsMax * 1000, killSignal: 'SIGKILL' });
 }
 
-/** As kcat tells it with -J. */
+/** A record as kcat prints it with -J. */
 export interface KcatRecord {
   readonly partition: number;
   readonly offset: number;
@@ -111,9 +111,9 @@ export interface KcatRecord {
   readonly payload: string | null;
 }
 
-/** All records of a topic from `from` on: an offset, beginning, or s@MS. */
+/** Reads all records of a topic starting at `from`: an offset, `beginning` or `s@MS`. */
 export async function kcatRead(kafka: string, topic: string, from = 'beginning'): Promise<readonly KcatRecord[]> {
-  // The end of a topic is what a fetch has waited for in vain.
+  // kcat detects the end of a topic by a fetch that times out, so keep that wait short.
   const lines = await kcat(kafka, ['-C', '-t', topic, '-o', from, '-e', '-q', '-J', '-X', 'fetch.wait.max.ms=10']);
   return lines
     .split('\n')

@@ -3,20 +3,20 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { describeGroups } from '../../ts/wire/kafka/schema/15-describe-groups.js';
-import { KafkaSocket } from '../kafka/socket.js';
-import { newDirectory, removeDirectoriesAfterwards } from '../log/directory.js';
-import { killAll, startNode } from '../node/process.mjs';
+import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
+import { KafkaSocket } from '../support/kafka/socket.js';
+import { killAll, startNode } from '../support/node-process.mjs';
 import { createTopic } from './kafka-clients.js';
 import { Framework, killFrameworks, propertiesFile } from './kafka-frameworks.js';
 
-// Kafka Connect, distributed: workers that are a group of their own kind, share work and not partitions, and keep all that they know in
-// compacted topics.
+// Kafka Connect in distributed mode. Its workers form a group with their own protocol type, share tasks instead of
+// partitions, and keep all their state in compacted topics.
 
 removeDirectoriesAfterwards();
 afterAll(killFrameworks);
 afterAll(killAll);
 
-const patience = { timeout: 60_000, interval: 200 };
+const pollOptions = { timeout: 60_000, interval: 200 };
 const group = 'workers';
 
 class Worker {
@@ -29,7 +29,7 @@ class Worker {
       'bootstrap.servers': kafka,
       'group.id': group,
       listeners: `http://${address}`,
-      // Of the workers, and of the consumers in their sinks.
+      // Session settings for the workers and for the consumers of their sinks.
       ...session(''),
       ...session('consumer.'),
       'reconnect.backoff.max.ms': 200,
@@ -50,8 +50,8 @@ class Worker {
     this.#process = process;
   }
 
-  /** Undefined while it cannot tell. */
-  async told(path: string): Promise<unknown> {
+  /** Queries the worker's REST API. Returns `undefined` while the worker is not ready. */
+  async get(path: string): Promise<unknown> {
     const reply = await fetch(`http://${this.address}/${path}`).catch(() => undefined);
     return reply?.ok ? reply.json() : undefined;
   }
@@ -66,15 +66,15 @@ class Worker {
   }
 
   kill(): Promise<void> {
-    return this.#process.end('SIGKILL');
+    return this.#process.stop('SIGKILL');
   }
 }
 
-function session(whose: '' | 'consumer.') {
-  return { [`${whose}session.timeout.ms`]: 6000, [`${whose}heartbeat.interval.ms`]: 500 };
+function session(prefix: '' | 'consumer.') {
+  return { [`${prefix}session.timeout.ms`]: 6000, [`${prefix}heartbeat.interval.ms`]: 500 };
 }
 
-/** Below those that connections are given where they come from: one of them might have it before the worker does. */
+/** Picks a port below the ephemeral range, where an outgoing connection cannot take it before the worker does. */
 async function freePort(): Promise<number> {
   const port = 20_000 + Math.floor(Math.random() * 12_000);
   const server = createServer();
@@ -86,7 +86,7 @@ async function freePort(): Promise<number> {
   return port;
 }
 
-test('lines pass from file to file over a topic; a worker that dies is replaced, and a kill -9 of the node is lived through', async () => {
+test('copies lines from file to file through a topic, surviving a worker crash and a kill -9 of the node', async () => {
   const data = join(await newDirectory(), 'data');
   const options = ['--group-initial-rebalance-delay-ms', '0'];
   const first = await startNode(data, options);
@@ -96,7 +96,7 @@ test('lines pass from file to file over a topic; a worker that dies is replaced,
   const [source, sink] = [join(folder, 'source'), join(folder, 'sink')];
   await writeFile(source, '');
   await writeFile(sink, '');
-  /** What was not told to be written before a worker died comes twice. */
+  /** The distinct lines in the sink. Lines whose offsets were not committed before a worker died are written twice. */
   const written = async () => [...new Set((await readFile(sink, 'utf8')).split('\n').filter((line) => line !== ''))].sort();
   const all: string[] = [];
   const append = async (name: string) => {
@@ -106,57 +106,58 @@ test('lines pass from file to file over a topic; a worker that dies is replaced,
   };
 
   const workers = [await Worker.start(kafka), await Worker.start(kafka)] as const;
-  for (const worker of workers) await expect.poll(() => worker.told('connectors'), patience).toEqual([]);
+  for (const worker of workers) await expect.poll(() => worker.get('connectors'), pollOptions).toEqual([]);
   const [dies, stays] = workers;
   const configs = {
     source: { 'connector.class': 'FileStreamSource', file: source, topic: 'lines' },
     sink: { 'connector.class': 'FileStreamSink', file: sink, topics: 'lines' },
   };
-  for (const [name, config] of Object.entries(configs)) await expect.poll(() => stays.connect(name, config), patience).toBe(201);
+  for (const [name, config] of Object.entries(configs))
+    await expect.poll(() => stays.connect(name, config), pollOptions).toBe(201);
   await append('early');
-  await expect.poll(written, patience).toEqual([...all].sort());
+  await expect.poll(written, pollOptions).toEqual([...all].sort());
   expect(await groupOf(kafka)).toMatchObject({ protocolType: 'connect', groupState: 'Stable', members: [{}, {}] });
 
-  /** Where the connectors and their tasks are. */
-  const places = async () => {
-    const states = (await Promise.all(Object.keys(configs).map((name) => stays.told(`connectors/${name}/status`)))) as Status[];
+  /** The worker and state of each connector and task. */
+  const placements = async () => {
+    const states = (await Promise.all(Object.keys(configs).map((name) => stays.get(`connectors/${name}/status`)))) as Status[];
     return states.flatMap((state) => [state?.connector, ...(state?.tasks ?? [])]).map((each) => [each?.worker_id, each?.state]);
   };
   const shared = [
     [dies.address, 'RUNNING'],
     [stays.address, 'RUNNING'],
   ];
-  await expect.poll(async () => new Set((await places()).map(String)), patience).toEqual(new Set(shared.map(String)));
+  await expect.poll(async () => new Set((await placements()).map(String)), pollOptions).toEqual(new Set(shared.map(String)));
   await dies.kill();
-  await expect.poll(places, patience).toEqual(Array(4).fill([stays.address, 'RUNNING']));
+  await expect.poll(placements, pollOptions).toEqual(Array(4).fill([stays.address, 'RUNNING']));
   await append('late');
-  await expect.poll(written, patience).toEqual([...all].sort());
+  await expect.poll(written, pollOptions).toEqual([...all].sort());
 
   await first.kill('SIGKILL');
   const second = await startNode(data, [...options, '--kafka', kafka]);
   await append('last');
-  await expect.poll(written, patience).toEqual([...all].sort());
+  await expect.poll(written, pollOptions).toEqual([...all].sort());
   await stays.kill();
 
-  // All that it knows of its connectors is in topics.
+  // A new worker recovers all connector state from the topics.
   const next = await Worker.start(kafka);
-  await expect.poll(() => next.told('connectors'), patience).toEqual(expect.arrayContaining(Object.keys(configs)));
+  await expect.poll(() => next.get('connectors'), pollOptions).toEqual(expect.arrayContaining(Object.keys(configs)));
   await append('anew');
-  await expect.poll(written, patience).toEqual([...all].sort());
+  await expect.poll(written, pollOptions).toEqual([...all].sort());
   await next.kill();
   await second.kill('SIGKILL');
 });
 
-interface Place {
+interface Placement {
   readonly worker_id: string;
   readonly state: string;
 }
 
-type Status = { readonly connector: Place; readonly tasks: readonly Place[] } | undefined;
+type Status = { readonly connector: Placement; readonly tasks: readonly Placement[] } | undefined;
 
 async function groupOf(kafka: string) {
   const socket = await KafkaSocket.open(kafka);
-  const { groups } = await socket.ask(describeGroups, 5, { groups: [group] });
+  const { groups } = await socket.request(describeGroups, 5, { groups: [group] });
   socket.close();
   return groups[0];
 }

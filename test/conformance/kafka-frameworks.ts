@@ -3,11 +3,12 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { installedJars, quickJava } from './java.js';
-import { fileOf } from './kafka-tools.js';
+import { writeTempFile } from './kafka-tools.js';
 
-// What others build on Kafka's clients. Each is a process that runs until it is ended, and is judged by the topics it fills.
+// Runs frameworks built on Kafka's clients (Streams, Connect). Each is a process that runs until it is stopped, and is
+// checked through the topics it writes.
 
-const lifeSecondsMax = 170;
+const lifetimeSecondsMax = 170;
 const running = new Set<Framework>();
 
 export class Framework {
@@ -15,15 +16,15 @@ export class Framework {
   readonly #closed: Promise<unknown>;
   #output = '';
 
-  /** `words` are a main class and its arguments, or a source of kafka-frameworks/. */
-  static async start(...words: readonly string[]): Promise<Framework> {
-    return new Framework(['-cp', join(await installedJars('kafka-frameworks'), '*'), ...words]);
+  /** `args` is a main class and its arguments, or a source file in kafka-frameworks/. */
+  static async start(...args: readonly string[]): Promise<Framework> {
+    return new Framework(['-cp', join(await installedJars('kafka-frameworks'), '*'), ...args]);
   }
 
-  private constructor(words: readonly string[]) {
+  private constructor(args: readonly string[]) {
     const folder = fileURLToPath(new URL('kafka-frameworks', import.meta.url));
-    const bounds = { timeout: lifeSecondsMax * 1000, killSignal: 'SIGKILL' } as const;
-    this.#child = spawn('java', [...quickJava, ...words], { cwd: folder, ...bounds });
+    const bounds = { timeout: lifetimeSecondsMax * 1000, killSignal: 'SIGKILL' } as const;
+    this.#child = spawn('java', [...quickJava, ...args], { cwd: folder, ...bounds });
     this.#closed = once(this.#child, 'close');
     running.add(this);
     for (const stream of [this.#child.stdout, this.#child.stderr]) {
@@ -33,24 +34,25 @@ export class Framework {
     }
   }
 
-  /** An error if it has ended by itself. */
-  async end(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+  /** Stops the process. Throws if it has already exited. */
+  async stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
     running.delete(this);
-    if (!this.#child.kill(signal)) throw new Error(`it has ended with ${this.#child.exitCode}:\n${this.#output}`);
+    if (!this.#child.kill(signal))
+      throw new Error(`the process had already exited with ${this.#child.exitCode}:\n${this.#output}`);
     await this.#closed;
   }
 }
 
-/** As Java reads settings. */
+/** Writes the settings to a Java properties file and returns its path. */
 export function propertiesFile(settings: Readonly<Record<string, string | number | boolean>>): Promise<string> {
-  return fileOf(
+  return writeTempFile(
     Object.entries(settings)
       .map(([name, value]) => `${name}=${value}\n`)
       .join(''),
   );
 }
 
-/** For `afterAll`: what a failed test left running. */
+/** Kills the processes that a failed test left running, for use in `afterAll`. */
 export async function killFrameworks(): Promise<void> {
-  await Promise.all([...running].map((framework) => framework.end('SIGKILL')));
+  await Promise.all([...running].map((framework) => framework.stop('SIGKILL')));
 }

@@ -5,7 +5,7 @@ testClient({
   open: (kafka) => openPythonClient('pure', kafka),
   codecs: ['none', 'gzip', 'snappy', 'lz4', 'zstd'],
   lacks: ['nullHeaders'],
-  refusals: {
+  errors: {
     unknownTopic: /KafkaTimeoutError/,
     tooLarge: /MessageSizeTooLargeError/,
     badConfig: /InvalidConfigurationError/,

@@ -1,19 +1,19 @@
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { newDirectory, removeDirectoriesAfterwards } from '../log/directory.js';
-import { killAll, startNode } from '../node/process.mjs';
+import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
+import { killAll, startNode } from '../support/node-process.mjs';
 import { createTopic, kcat, kcatRead } from './kafka-clients.js';
 import { Framework, killFrameworks } from './kafka-frameworks.js';
 import { KafkaTools, killKafkaTools } from './kafka-tools.js';
 
-// Kafka Streams: a group with an assignor of its own, topics that it makes for itself, records that it deletes when it has read them.
+// Kafka Streams uses a group with its own assignor, creates internal topics, and deletes records once it has read them.
 
 removeDirectoriesAfterwards();
 afterAll(killFrameworks);
 afterAll(killKafkaTools);
 afterAll(killAll);
 
-const patience = { timeout: 60_000, interval: 200 };
+const pollOptions = { timeout: 60_000, interval: 200 };
 const values = Array.from({ length: 10 }, (_, number) => `value ${number}`);
 const partitions = 4;
 const options = ['--group-initial-rebalance-delay-ms', '0'];
@@ -28,14 +28,14 @@ const startApplication = async (kafka: string) => Framework.start('CountByValue.
 const send = (kafka: string, times: number) => kcat(kafka, ['-P', '-t', 'values'], `${values.join('\n')}\n`.repeat(times));
 const each = (count: unknown) => Object.fromEntries(values.map((value) => [value, count]));
 
-/** The last of each. */
+/** Returns the latest count for each key. */
 async function countsAt(kafka: string) {
   const records = await kcatRead(kafka, 'counts');
   return Object.fromEntries(records.map(({ key, payload }) => [key, Number(payload)]));
 }
 
-/** The application's own topics, and how many partitions they have. */
-async function ownTopics(kafka: string) {
+/** Returns the application's internal topics and their partition counts. */
+async function internalTopics(kafka: string) {
   const { topics } = JSON.parse(await kcat(kafka, ['-L', '-J'])) as { topics: { topic: string; partitions: unknown[] }[] };
   return topics.filter(({ topic }) => topic.startsWith('counting-')).map(({ topic, partitions }) => [topic, partitions.length]);
 }
@@ -45,7 +45,7 @@ const wantedTopics = [
   ['counting-counts-changelog', partitions],
 ];
 
-test('counts survive the end of the application, which has them in a topic alone, and a kill -9 of the node', async () => {
+test('counts are restored from the changelog after an application restart, and survive a kill -9 of the node', async () => {
   const data = join(await newDirectory(), 'data');
   const first = await startNodeWithTopics(data);
   const kafka = first.kafka;
@@ -53,51 +53,51 @@ test('counts survive the end of the application, which has them in a topic alone
 
   const application = await startApplication(kafka);
   await send(kafka, 100);
-  await expect.poll(counts, patience).toEqual(each(100));
-  expect(await ownTopics(kafka)).toEqual(wantedTopics);
+  await expect.poll(counts, pollOptions).toEqual(each(100));
+  expect(await internalTopics(kafka)).toEqual(wantedTopics);
   const beginning = async () => {
-    const places = [0, 1, 2, 3].flatMap((partition) => ['-t', `counting-by-value-repartition:${partition}:-2`]);
-    return [...(await kcat(kafka, ['-Q', ...places])).matchAll(/offset (\d+)/g)].reduce((sum, [, at]) => sum + Number(at), 0);
+    const queries = [0, 1, 2, 3].flatMap((partition) => ['-t', `counting-by-value-repartition:${partition}:-2`]);
+    return [...(await kcat(kafka, ['-Q', ...queries])).matchAll(/offset (\d+)/g)].reduce((sum, [, at]) => sum + Number(at), 0);
   };
-  await expect.poll(beginning, patience).toBe(100 * values.length);
-  await application.end('SIGTERM');
+  await expect.poll(beginning, pollOptions).toBe(100 * values.length);
+  await application.stop('SIGTERM');
 
   const next = await startApplication(kafka);
   await send(kafka, 100);
-  await expect.poll(counts, patience).toEqual(each(200));
+  await expect.poll(counts, pollOptions).toEqual(each(200));
 
   await first.kill('SIGKILL');
   const second = await startNode(data, [...options, '--kafka', kafka]);
   await send(kafka, 100);
-  // What was counted, but not committed, may be counted again.
+  // Records that were counted but not committed may be counted again.
   const reached = Object.fromEntries(values.map((value) => [value, expect.toSatisfy((count: number) => count >= 300)]));
-  await expect.poll(counts, patience).toEqual(reached);
-  await next.end('SIGTERM');
+  await expect.poll(counts, pollOptions).toEqual(reached);
+  await next.stop('SIGTERM');
   await second.kill('SIGKILL');
 });
 
-test('kafka-streams-application-reset lets an application begin from nothing', async () => {
+test('kafka-streams-application-reset makes an application start from scratch', async () => {
   const node = await startNodeWithTopics(join(await newDirectory(), 'data'));
   const tools = new KafkaTools(node.kafka);
   const reset = ['--application-id', 'counting', '--input-topics', 'values'];
   const application = await startApplication(node.kafka);
   await send(node.kafka, 100);
-  await expect.poll(() => countsAt(node.kafka), patience).toEqual(each(100));
-  expect(await tools.refused('kafka-streams-application-reset', reset)).toMatch(/still active/);
-  await application.end('SIGTERM');
+  await expect.poll(() => countsAt(node.kafka), pollOptions).toEqual(each(100));
+  expect(await tools.expectFailure('kafka-streams-application-reset', reset)).toMatch(/still active/);
+  await application.stop('SIGTERM');
 
-  // It does not leave its group when it ends.
-  const planned = await tools.printed('kafka-streams-application-reset', [...reset, '--force', '--dry-run']);
+  // A Streams application does not leave its group on shutdown, hence --force.
+  const planned = await tools.expectSuccess('kafka-streams-application-reset', [...reset, '--force', '--dry-run']);
   for (const [topic] of wantedTopics) expect(planned).toContain(topic);
-  expect(await ownTopics(node.kafka)).toEqual(wantedTopics);
-  await tools.printed('kafka-streams-application-reset', reset);
-  expect(await ownTopics(node.kafka)).toEqual([]);
+  expect(await internalTopics(node.kafka)).toEqual(wantedTopics);
+  await tools.expectSuccess('kafka-streams-application-reset', reset);
+  expect(await internalTopics(node.kafka)).toEqual([]);
 
-  // It tells each step of its counting: all are taken a second time, from one on.
+  // The application emits every intermediate count, so all of them appear a second time, starting from 1.
   const next = await startApplication(node.kafka);
-  await expect.poll(async () => (await kcatRead(node.kafka, 'counts')).length, patience).toBe(2 * 100 * values.length);
+  await expect.poll(async () => (await kcatRead(node.kafka, 'counts')).length, pollOptions).toBe(2 * 100 * values.length);
   expect(await countsAt(node.kafka)).toEqual(each(100));
-  expect(await ownTopics(node.kafka)).toEqual(wantedTopics);
-  await next.end('SIGTERM');
+  expect(await internalTopics(node.kafka)).toEqual(wantedTopics);
+  await next.stop('SIGTERM');
   await node.kill('SIGKILL');
 });

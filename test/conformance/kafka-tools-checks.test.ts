@@ -3,12 +3,12 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { newDirectory, removeDirectoriesAfterwards } from '../log/directory.js';
-import { killAll, type RunningNode, startNode } from '../node/process.mjs';
+import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
+import { killAll, type RunningNode, startNode } from '../support/node-process.mjs';
 import { createTopic, kcat } from './kafka-clients.js';
 import { KafkaTools, killKafkaTools, spawnKafkaTool } from './kafka-tools.js';
 
-// Tools that look at what a broker does and keeps, and find here what they find at Kafka.
+// Kafka's verification and inspection tools must give the same results against Millrace as against Kafka.
 
 removeDirectoriesAfterwards();
 
@@ -28,21 +28,34 @@ beforeAll(async () => {
 afterAll(killAll);
 afterAll(killKafkaTools);
 
-test('Kafka’s own test of what its clients find at a broker', async () => {
-  const there = ['offsets-for-times', 'cluster-id', 'create-topics', 'describe-acls', 'describe-configs', 'idempotent-producer'];
-  const words = [...there.flatMap((each) => [`--${each}-supported`, 'true']), '--expect-record-too-large-exception', 'false'];
-  const found = await tools.printed('client-compatibility-test', ['--topic', 'compatible', '--num-cluster-nodes', '1', ...words]);
+test('passes Kafka’s ClientCompatibilityTest', async () => {
+  const features = [
+    'offsets-for-times',
+    'cluster-id',
+    'create-topics',
+    'describe-acls',
+    'describe-configs',
+    'idempotent-producer',
+  ];
+  const args = [...features.flatMap((each) => [`--${each}-supported`, 'true']), '--expect-record-too-large-exception', 'false'];
+  const found = await tools.expectSuccess('client-compatibility-test', [
+    '--topic',
+    'compatible',
+    '--num-cluster-nodes',
+    '1',
+    ...args,
+  ]);
   expect(found).toContain('SUCCESS.');
 });
 
 test('kafka-e2e-latency', async () => {
-  const words = ['--topic', 'timed', '--num-records', '20', '--producer-acks', 'all', '--record-size', '100'];
-  expect(await tools.printed('kafka-e2e-latency', words)).toContain('Avg latency');
+  const args = ['--topic', 'timed', '--num-records', '20', '--producer-acks', 'all', '--record-size', '100'];
+  expect(await tools.expectSuccess('kafka-e2e-latency', args)).toContain('Avg latency');
 });
 
-test('kafka-replica-verification compares one replica, and ends when it is ended', async () => {
-  const words = ['--topics-include', 'checked', '--report-interval-ms', '100'];
-  const child = await spawnKafkaTool('kafka-replica-verification', node.kafka, words);
+test('kafka-replica-verification reports no lag for the single replica and exits on SIGTERM', async () => {
+  const args = ['--topics-include', 'checked', '--report-interval-ms', '100'];
+  const child = await spawnKafkaTool('kafka-replica-verification', node.kafka, args);
   const closed = once(child, 'close');
   const lines: string[] = [];
   createInterface({ input: child.stdout }).on('line', (line) => lines.push(line));
@@ -51,35 +64,35 @@ test('kafka-replica-verification compares one replica, and ends when it is ended
   await closed;
 });
 
-test('what groups committed is shown by kafka-console-consumer, in the words that Kafka has for it', async () => {
+test('kafka-console-consumer decodes __consumer_offsets with Kafka’s own formatters', async () => {
   const formatter = (name: string) => ['--formatter', `org.apache.kafka.tools.consumer.${name}MessageFormatter`];
   const from = ['--topic', '__consumer_offsets', '--from-beginning', '--timeout-ms', '3000'];
-  const offsets = await tools.printed('kafka-console-consumer', [...from, ...formatter('Offsets')]);
+  const offsets = await tools.expectSuccess('kafka-console-consumer', [...from, ...formatter('Offsets')]);
   expect(offsets).toMatch(/"group":"checkers","topic":"checked","partition":0\}\},"value":\{"version":\d,"data":\{"offset":2,/);
-  const groups = await tools.printed('kafka-console-consumer', [...from, ...formatter('GroupMetadata')]);
+  const groups = await tools.expectSuccess('kafka-console-consumer', [...from, ...formatter('GroupMetadata')]);
   expect(groups).toMatch(/"group":"checkers"\}\},"value":\{"version":\d,"data":\{"protocolType":"consumer"/);
 });
 
-test('of what a node does not have there is nothing to list: client metrics, share groups, groups of Streams', async () => {
+test('lists no client metrics, share groups or Streams groups, which the node does not support', async () => {
   for (const tool of ['kafka-client-metrics', 'kafka-share-groups', 'kafka-streams-groups'] as const)
-    expect((await tools.printed(tool, ['--list'])).trim()).toBe('');
-  const altering = ['--alter', '--name', 'any', '--interval', '1000', '--metrics', 'org.apache'];
-  expect(await tools.refused('kafka-client-metrics', altering)).toMatch(/have no configs here/);
+    expect((await tools.expectSuccess(tool, ['--list'])).trim()).toBe('');
+  const alterArgs = ['--alter', '--name', 'any', '--interval', '1000', '--metrics', 'org.apache'];
+  expect(await tools.expectFailure('kafka-client-metrics', alterArgs)).toMatch(/have no configs here/);
 });
 
-test('kafka-dump-log reads the segments of a node that has ended: records, and what groups committed', async () => {
+test('kafka-dump-log reads records and committed offsets from the segments of a stopped node', async () => {
   await node.kill('SIGTERM');
   const files = (await readdir(data, { recursive: true }))
     .filter((name) => name.endsWith('.log'))
     .map((name) => join(data, name));
-  /** Of all files that have the word in them. */
-  const dumped = async (word: string, ...words: readonly string[]) => {
+  /** Dumps all segment files that contain the given text. */
+  const dumped = async (needle: string, ...args: readonly string[]) => {
     const texts = await Promise.all(files.map(async (file) => [file, await readFile(file, 'latin1')] as const));
-    const chosen = texts.filter(([, text]) => text.includes(word)).map(([file]) => file);
-    return tools.printed('kafka-dump-log', [...words, '--files', chosen.join(',')]);
+    const chosen = texts.filter(([, text]) => text.includes(needle)).map(([file]) => file);
+    return tools.expectSuccess('kafka-dump-log', [...args, '--files', chosen.join(',')]);
   };
   expect(await dumped('checkers', '--offsets-decoder')).toContain('"group":"checkers","topic":"checked"');
-  expect(await tools.printed('kafka-dump-log', ['--print-data-log', '--files', files.join(',')])).toMatch(
+  expect(await tools.expectSuccess('kafka-dump-log', ['--print-data-log', '--files', files.join(',')])).toMatch(
     /key: two payload: second/,
   );
 });

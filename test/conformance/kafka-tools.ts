@@ -2,18 +2,18 @@ import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { newDirectory } from '../log/directory.js';
+import { newDirectory } from '../support/directory.js';
 import { installedJars, quickJava } from './java.js';
-import { type Ended, ended } from './kafka-clients.js';
+import { type ProcessResult, runToExit } from './kafka-clients.js';
 
-// What operators of Kafka type. Each call is a JVM of its own, as in Kafka's scripts.
+// Runs Kafka's command-line tools. Each call starts its own JVM, as Kafka's scripts do.
 
 const toolSecondsMax = 80;
 const running = new Set<ChildProcessWithoutNullStreams>();
 
 const tools = 'org.apache.kafka.tools';
-/** The main classes behind the scripts of Kafka's distribution. */
-const mains = {
+/** The main class of each script in Kafka's distribution. */
+const mainClasses = {
   'client-compatibility-test': `${tools}.ClientCompatibilityTest`,
   'kafka-acls': `${tools}.AclCommand`,
   'kafka-broker-api-versions': `${tools}.BrokerApiVersionsCommand`,
@@ -46,7 +46,7 @@ const mains = {
   'kafka-verifiable-producer': `${tools}.VerifiableProducer`,
 } as const;
 
-export type KafkaTool = keyof typeof mains;
+export type KafkaTool = keyof typeof mainClasses;
 
 export async function spawnKafkaTool(
   tool: KafkaTool,
@@ -54,26 +54,26 @@ export async function spawnKafkaTool(
   args: readonly string[],
 ): Promise<ChildProcessWithoutNullStreams> {
   const jars = join(await installedJars('kafka-tools'), '*');
-  const words = ['-cp', jars, mains[tool], ...wordsOf(tool, kafka, args)];
-  const child = spawn('java', [...quickJava, ...words], { timeout: toolSecondsMax * 1000, killSignal: 'SIGKILL' });
+  const javaArgs = ['-cp', jars, mainClasses[tool], ...withBrokerArgs(tool, kafka, args)];
+  const child = spawn('java', [...quickJava, ...javaArgs], { timeout: toolSecondsMax * 1000, killSignal: 'SIGKILL' });
   running.add(child);
   return child.on('close', () => running.delete(child));
 }
 
-/** Each has its own way of saying where the broker is. */
-function wordsOf(tool: KafkaTool, kafka: string, args: readonly string[]): readonly string[] {
+/** Adds the broker address, which each tool takes in its own way. */
+function withBrokerArgs(tool: KafkaTool, kafka: string, args: readonly string[]): readonly string[] {
   if (tool === 'kafka-dump-log') return args;
   if (tool === 'kafka-replica-verification') return ['--broker-list', kafka, ...args];
   const server = ['--bootstrap-server', kafka];
   return tool === 'kafka-cluster' ? [...args, ...server] : [...server, ...args];
 }
 
-/** For `afterAll`: what a failed test left running. */
+/** Kills the tools that a failed test left running, for use in `afterAll`. */
 export function killKafkaTools(): void {
   for (const child of running) child.kill('SIGKILL');
 }
 
-/** The tools, at one node. */
+/** Runs the tools against one node. */
 export class KafkaTools {
   readonly #kafka: string;
 
@@ -81,27 +81,27 @@ export class KafkaTools {
     this.#kafka = kafka;
   }
 
-  async run(tool: KafkaTool, args: readonly string[], input?: string): Promise<Ended> {
-    return ended(await spawnKafkaTool(tool, this.#kafka, args), input);
+  async run(tool: KafkaTool, args: readonly string[], input?: string): Promise<ProcessResult> {
+    return runToExit(await spawnKafkaTool(tool, this.#kafka, args), input);
   }
 
-  /** What a tool prints that has to succeed. */
-  async printed(tool: KafkaTool, args: readonly string[], input?: string): Promise<string> {
+  /** Runs a tool that must succeed, and returns its stdout. */
+  async expectSuccess(tool: KafkaTool, args: readonly string[], input?: string): Promise<string> {
     const { code, out, errors } = await this.run(tool, args, input);
-    if (code !== 0) throw new Error(`${tool} ${args.join(' ')} ended with ${code}:\n${out}\n${errors}`);
+    if (code !== 0) throw new Error(`${tool} ${args.join(' ')} exited with ${code}:\n${out}\n${errors}`);
     return out;
   }
 
-  /** What it says to whom it refuses. */
-  async refused(tool: KafkaTool, args: readonly string[]): Promise<string> {
+  /** Runs a tool that must exit with code 1, and returns all its output. */
+  async expectFailure(tool: KafkaTool, args: readonly string[]): Promise<string> {
     const { code, out, errors } = await this.run(tool, args);
     expect(code).toBe(1);
     return out + errors;
   }
 }
 
-/** For options that name a file. */
-export async function fileOf(text: string): Promise<string> {
+/** Writes the text to a temporary file, for options that take a path. */
+export async function writeTempFile(text: string): Promise<string> {
   const path = join(await newDirectory(), 'file');
   await writeFile(path, text);
   return path;

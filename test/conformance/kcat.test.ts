@@ -6,21 +6,22 @@ import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../ts/sdk/node/index.js';
-import { newDirectory, removeDirectoriesAfterwards } from '../log/directory.js';
-import { killAll, type RunningNode, startNode } from '../node/process.mjs';
+import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
+import { killAll, type RunningNode, startNode } from '../support/node-process.mjs';
 import {
   createTopic,
   headerOf,
   kcat,
-  kcatEnded,
   kcatRead,
   newNode,
+  runKcat,
   spawnKcat,
   waitingFetches,
   webSocketBatches,
 } from './kafka-clients.js';
 
-// kcat, which is librdkafka. It learns by its versions what it may use: one that produces plain batches with -z was told too little.
+// kcat, which is built on librdkafka. It infers features from the broker's API versions, so uncompressed batches despite -z
+// mean that the broker advertised too few.
 
 removeDirectoriesAfterwards();
 
@@ -34,9 +35,9 @@ afterAll(killAll);
 
 const compressible = 'x'.repeat(2000);
 
-test.each(['none', 'gzip', 'snappy', 'lz4', 'zstd'])('%s: keys, headers and values come back', async (codec) => {
+test.each(['none', 'gzip', 'snappy', 'lz4', 'zstd'])('%s: keys, headers and values round-trip', async (codec) => {
   const topic = `codec-${codec}`;
-  // In one batch: one alone is not compressed if that does not make it smaller.
+  // Linger so that the records share a batch. librdkafka leaves a batch uncompressed if compression would not shrink it.
   const produce = [
     '-P',
     '-t',
@@ -64,7 +65,7 @@ test.each(['none', 'gzip', 'snappy', 'lz4', 'zstd'])('%s: keys, headers and valu
   expect(batch && headerOf(batch).compression).toBe(codec);
 });
 
-test('an idempotent producer has an id, and its batches have sequences', async () => {
+test('an idempotent producer writes batches with a producer id and sequence numbers', async () => {
   await createTopic(node.gateway, 'idempotent');
   const produce = ['-P', '-t', 'idempotent', '-X', 'enable.idempotence=true', '-X', 'batch.num.messages=10'];
   await kcat(node.kafka, produce, 'line\n'.repeat(100));
@@ -83,7 +84,7 @@ test('tombstones and absent keys are null, not empty', async () => {
   ]);
 });
 
-test('10 MiB in one message, where the topic allows it', async () => {
+test('accepts a 10 MiB message only if the topic allows it', async () => {
   const size = 10 << 20;
   const path = join(await newDirectory(), 'large');
   const message = randomBytes(size);
@@ -94,45 +95,42 @@ test('10 MiB in one message, where the topic allows it', async () => {
   await kcat(node.kafka, [...produce, '-t', 'large', path]);
   const read = await kcat(node.kafka, ['-C', '-t', 'large', '-e', '-q', '-D', '']);
   expect(read === message.toString('base64').slice(0, size)).toBe(true);
-  const refused = await kcatEnded(node.kafka, [...produce, '-t', 'usual', path]);
-  expect(refused).toMatchObject({ code: 1, errors: expect.stringContaining('Message size too large') });
+  const rejected = await runKcat(node.kafka, [...produce, '-t', 'usual', path]);
+  expect(rejected).toMatchObject({ code: 1, errors: expect.stringContaining('Message size too large') });
 });
 
-test.each(['none', 'gzip', 'snappy', 'lz4', 'zstd'])(
-  '%s: a topic that is to be compacted takes no record without a key',
-  async (codec) => {
-    const topic = `compacted-${codec}`;
-    await createTopic(node.gateway, topic, { 'cleanup.policy': 'compact' });
-    const produce = ['-P', '-t', topic, '-z', codec, '-X', 'linger.ms=200'];
-    const refused = await kcatEnded(node.kafka, produce, `${compressible}\n${compressible}\n`);
-    expect(refused).toMatchObject({ code: 1, errors: expect.stringContaining('failed to validate record') });
-    await kcat(node.kafka, [...produce, '-K:'], `key:${compressible}\nother:${compressible}\n`);
-    const read = await kcatRead(node.kafka, topic);
-    expect(read.map(({ offset, key }) => ({ offset, key }))).toEqual([
-      { offset: 0, key: 'key' },
-      { offset: 1, key: 'other' },
-    ]);
-    const [batch] = await webSocketBatches(node.gateway, topic);
-    expect(headerOf(batch ?? new Uint8Array(0)).compression).toBe(codec);
-  },
-);
+test.each(['none', 'gzip', 'snappy', 'lz4', 'zstd'])('%s: a compacted topic rejects records without a key', async (codec) => {
+  const topic = `compacted-${codec}`;
+  await createTopic(node.gateway, topic, { 'cleanup.policy': 'compact' });
+  const produce = ['-P', '-t', topic, '-z', codec, '-X', 'linger.ms=200'];
+  const rejected = await runKcat(node.kafka, produce, `${compressible}\n${compressible}\n`);
+  expect(rejected).toMatchObject({ code: 1, errors: expect.stringContaining('failed to validate record') });
+  await kcat(node.kafka, [...produce, '-K:'], `key:${compressible}\nother:${compressible}\n`);
+  const read = await kcatRead(node.kafka, topic);
+  expect(read.map(({ offset, key }) => ({ offset, key }))).toEqual([
+    { offset: 0, key: 'key' },
+    { offset: 1, key: 'other' },
+  ]);
+  const [batch] = await webSocketBatches(node.gateway, topic);
+  expect(headerOf(batch ?? new Uint8Array(0)).compression).toBe(codec);
+});
 
-test('a group commits what it has read, and goes on behind it', async () => {
+test('a group commits its offsets and resumes from them', async () => {
   await createTopic(node.gateway, 'grouped', {}, 2);
-  const grow = (first: string, second: string) =>
+  const produceToBoth = (first: string, second: string) =>
     Promise.all([first, second].map((line, at) => kcat(node.kafka, ['-P', '-t', 'grouped', '-p', `${at}`], `${line}\n`)));
   const read = async () => {
     const settings = ['-X', 'auto.offset.reset=earliest', '-X', 'fetch.wait.max.ms=10'];
     const lines = await kcat(node.kafka, ['-e', '-q', ...settings, '-G', 'group', 'grouped']);
     return lines.trim().split('\n').sort();
   };
-  await grow('a', 'b');
+  await produceToBoth('a', 'b');
   expect(await read()).toEqual(['a', 'b']);
-  await grow('c', 'd');
+  await produceToBoth('c', 'd');
   expect(await read()).toEqual(['c', 'd']);
 });
 
-test('who stays in a group takes the partitions of who leaves, and of who dies when its session is over', async () => {
+test('the remaining member takes over the partitions of a member that leaves or whose session expires', async () => {
   await createTopic(node.gateway, 'shared', {}, 2);
   const settings = ['session.timeout.ms=2000', 'heartbeat.interval.ms=200', 'auto.offset.reset=earliest', 'fetch.wait.max.ms=10'];
   const join = () => {
@@ -145,44 +143,44 @@ test('who stays in a group takes the partitions of who leaves, and of who dies w
       'shared',
       'shared',
     ]);
-    let told = '';
+    let stderr = '';
     member.stderr.on('data', (chunk) => {
-      told += chunk;
+      stderr += chunk;
     });
     const lines = createInterface({ input: member.stdout })[Symbol.asyncIterator]();
-    const assigned = () => told.split('\n').findLast((line) => line.includes('assigned: '));
+    const assigned = () => stderr.split('\n').findLast((line) => line.includes('assigned: '));
     return { member, assigned, next: async () => (await lines.next()).value };
   };
   const both = /assigned: shared \[\d\], shared \[\d\]/;
   const one = /assigned: shared \[\d\]\s*$/;
-  const patience = { timeout: 30_000 };
+  const pollOptions = { timeout: 30_000 };
   const stays = join();
-  await expect.poll(stays.assigned, patience).toMatch(both);
+  await expect.poll(stays.assigned, pollOptions).toMatch(both);
   for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
-    const goes = join();
-    await expect.poll(goes.assigned, patience).toMatch(one);
-    await expect.poll(stays.assigned, patience).toMatch(one);
-    // Until then it may read what comes.
-    const gone = once(goes.member, 'close');
-    goes.member.kill(signal);
+    const leaver = join();
+    await expect.poll(leaver.assigned, pollOptions).toMatch(one);
+    await expect.poll(stays.assigned, pollOptions).toMatch(one);
+    // Wait for it to exit, because until then it could still consume the new records.
+    const gone = once(leaver.member, 'close');
+    leaver.member.kill(signal);
     await gone;
     for (const partition of [0, 1])
       await kcat(node.kafka, ['-P', '-t', 'shared', '-p', `${partition}`], `${signal} ${partition}\n`);
     expect([await stays.next(), await stays.next()].sort()).toEqual([`${signal} 0`, `${signal} 1`]);
-    await expect.poll(stays.assigned, patience).toMatch(both);
+    await expect.poll(stays.assigned, pollOptions).toMatch(both);
   }
   stays.member.kill('SIGKILL');
 });
 
-test('an empty topic ends at once, wherever one begins', async () => {
+test('reaches the end of an empty topic at once, from any start position', async () => {
   await createTopic(node.gateway, 'empty', {}, 3);
   for (const from of ['beginning', 'end', 's@1']) expect(await kcatRead(node.kafka, 'empty', from)).toEqual([]);
 });
 
-test('an empty topic is waited at, and gives what comes', async () => {
+test('waits on an empty topic and receives a record produced later', async () => {
   await createTopic(node.gateway, 'awaited');
   await expect.poll(() => waitingFetches(node)).toBe(0);
-  const from = (place: string) => kcatEnded(node.kafka, ['-C', '-t', 'awaited', '-o', place, '-c', '1', '-q']);
+  const from = (offset: string) => runKcat(node.kafka, ['-C', '-t', 'awaited', '-o', offset, '-c', '1', '-q']);
   const readers = [from('beginning'), from('end')];
   await expect.poll(() => waitingFetches(node), { timeout: 10_000 }).toBe(readers.length);
   await sleep(1000);
@@ -190,7 +188,7 @@ test('an empty topic is waited at, and gives what comes', async () => {
   expect(await Promise.all(readers)).toMatchObject(readers.map(() => ({ code: 0, out: 'came\n' })));
 });
 
-test('seeks by offset, from the end and by time', async () => {
+test('seeks by offset, relative to the end and by timestamp', async () => {
   const client = await connect(node.gateway);
   const producer = client.producer();
   for (const timestamp of [1000, 2000, 3000, 4000]) {
@@ -205,7 +203,7 @@ test('seeks by offset, from the end and by time', async () => {
   expect(await kcat(node.kafka, ['-Q', '-t', 'seeks:0:2000'])).toContain('seeks [0] offset 1');
 });
 
-test('-L tells nodes, topics, partitions and leaders', async () => {
+test('-L lists brokers, topics, partitions and leaders', async () => {
   await createTopic(node.gateway, 'listed', {}, 3);
   const { brokers, topics } = JSON.parse(await kcat(node.kafka, ['-L', '-J', '-t', 'listed']));
   expect(brokers).toEqual([{ id: 1, name: node.kafka }]);
@@ -213,27 +211,27 @@ test('-L tells nodes, topics, partitions and leaders', async () => {
   expect(topics).toEqual([{ topic: 'listed', partitions }]);
 });
 
-test('an unknown topic is made by a producer, and named where that is forbidden', async () => {
+test('producing creates an unknown topic, or fails with an unknown topic error if auto-creation is disabled', async () => {
   await kcat(node.kafka, ['-P', '-t', 'made'], 'made\n');
   expect(await kcatRead(node.kafka, 'made')).toMatchObject([{ payload: 'made' }]);
   const strict = await newNode(['--auto-create-topics-enable', 'false']);
   const unknown = { code: 1, errors: expect.stringContaining('Unknown topic or partition') };
-  expect(await kcatEnded(strict.kafka, ['-C', '-t', 'none', '-e'])).toMatchObject(unknown);
-  expect(await kcatEnded(strict.kafka, ['-P', '-t', 'none', '-X', 'topic.metadata.propagation.max.ms=0'], 'x\n')).toMatchObject({
+  expect(await runKcat(strict.kafka, ['-C', '-t', 'none', '-e'])).toMatchObject(unknown);
+  expect(await runKcat(strict.kafka, ['-P', '-t', 'none', '-X', 'topic.metadata.propagation.max.ms=0'], 'x\n')).toMatchObject({
     code: 1,
     errors: expect.stringContaining('Unknown topic'),
   });
   await strict.kill('SIGKILL');
 });
 
-test('a producer, a consumer and the member of a group go on when the node comes back after kill -9', async () => {
+test('a producer, a consumer and a group member continue when the node restarts after kill -9', async () => {
   const data = join(await newDirectory(), 'data');
   const first = await startNode(data);
-  const patient = ['-E', '-u', '-q', '-X', 'reconnect.backoff.max.ms=200'];
-  const produce = ['-P', '-t', 'resumed', ...patient];
+  const retryArgs = ['-E', '-u', '-q', '-X', 'reconnect.backoff.max.ms=200'];
+  const produce = ['-P', '-t', 'resumed', ...retryArgs];
   await kcat(first.kafka, produce, 'before\n');
-  const reader = linesOf(first.kafka, ['-C', '-t', 'resumed', ...patient]);
-  const member = linesOf(first.kafka, ['-G', 'members', '-X', 'auto.offset.reset=earliest', ...patient, 'resumed']);
+  const reader = linesOf(first.kafka, ['-C', '-t', 'resumed', ...retryArgs]);
+  const member = linesOf(first.kafka, ['-G', 'members', '-X', 'auto.offset.reset=earliest', ...retryArgs, 'resumed']);
   const both = async () => [await reader.next(), await member.next()];
   expect(await both()).toEqual(['before', 'before']);
   await first.kill('SIGKILL');
@@ -248,7 +246,10 @@ test('a producer, a consumer and the member of a group go on when the node comes
   await second.kill('SIGKILL');
 });
 
-/** What a kcat that goes on writes, line by line: each line once, though a group may give a record again that was not committed. */
+/**
+ * Reads the output lines of a long-running kcat. Repeated lines are skipped, because a group may redeliver an uncommitted
+ * record.
+ */
 function linesOf(kafka: string, args: readonly string[]) {
   const child = spawnKcat(kafka, args);
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();

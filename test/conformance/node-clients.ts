@@ -9,7 +9,10 @@ import { installed } from './installed.js';
 const run = promisify(execFile);
 const folder = fileURLToPath(new URL('clients', import.meta.url));
 
-/** A program of clients/, whose packages the lock file there pins. `login`: its name and password. */
+/**
+ * Starts a driver from clients/, whose packages are pinned by the lock file there. `login` is an optional user name and
+ * password.
+ */
 export async function openNodeClient(program: string, kafka: string, ...login: readonly string[]): Promise<Driver> {
   const pins = ['package.json', 'package-lock.json'];
   const home = await installed(

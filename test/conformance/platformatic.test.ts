@@ -1,14 +1,14 @@
 import { testClient } from './client-suite.js';
 import { openNodeClient } from './node-clients.js';
 
-// @platformatic/kafka begins where kafkajs has long ended: Fetch 12, Metadata 9, CreateTopics 7, DeleteTopics 6, FindCoordinator 4.
+// @platformatic/kafka requires much newer API versions than kafkajs: Fetch v12, Metadata v9, CreateTopics v7, DeleteTopics v6 and FindCoordinator v4.
 
 testClient({
   open: (kafka) => openNodeClient('platformatic', kafka),
-  // zstd comes with a newer Node.
+  // zstd requires a newer Node version.
   codecs: ['none', 'gzip', 'snappy', 'lz4'],
   lacks: ['validateOnly'],
-  refusals: {
+  errors: {
     unknownTopic: /Unknown topic nowhere/,
     tooLarge: /MESSAGE_TOO_LARGE/,
     badConfig: /INVALID_CONFIG/,

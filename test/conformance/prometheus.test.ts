@@ -3,12 +3,12 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { freePort, root } from '../cli/wrapped.js';
-import { newDirectory, removeDirectoriesAfterwards } from '../log/directory.js';
-import { killAll, type RunningNode } from '../node/process.mjs';
+import { freePort, root } from '../support/cli/command-wrapper.js';
+import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
+import { killAll, type RunningNode } from '../support/node-process.mjs';
 import { createTopic, newNode } from './kafka-clients.js';
 
-// A Prometheus server that asks a node for its metrics and knows the rules of examples/alerts.yml.
+// A real Prometheus server scrapes a node and evaluates the rules in examples/alerts.yml.
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
@@ -20,17 +20,17 @@ interface Rule {
   readonly lastError?: string;
 }
 
-/** What `rules` and `query` answer, as far as it is looked at. */
-interface Answer {
+/** The parts of the `rules` and `query` API responses that the tests use. */
+interface ApiData {
   readonly groups?: readonly { readonly rules: readonly Rule[] }[];
   readonly result?: readonly { readonly value: readonly [time: number, value: string] }[];
 }
 
-/** Asks again until the answer is the one that is waited for: the time limit of the test ends what never comes. */
-async function until<Value>(ask: () => Promise<Value>, isIt: (value: Value) => boolean): Promise<Value> {
+/** Polls until the value is the expected one. The test's timeout ends a wait that never succeeds. */
+async function until<Value>(query: () => Promise<Value>, isExpected: (value: Value) => boolean): Promise<Value> {
   for (;;) {
-    const value = await ask();
-    if (isIt(value)) return value;
+    const value = await query();
+    if (isExpected(value)) return value;
     await sleep(200);
   }
 }
@@ -42,7 +42,7 @@ async function openPrometheus(node: RunningNode) {
     rule_files: [join(root, 'examples/alerts.yml')],
     scrape_configs: [{ job_name: 'millrace', static_configs: [{ targets: [node.url.replace('http://', '')] }] }],
   };
-  // JSON is YAML.
+  // JSON is valid YAML.
   await writeFile(join(folder, 'prometheus.yml'), JSON.stringify(settings));
   const address = `127.0.0.1:${await freePort()}`;
   const args = [
@@ -52,18 +52,18 @@ async function openPrometheus(node: RunningNode) {
   ];
   const server = spawn('prometheus', args, { stdio: 'ignore' });
   onTestFinished(() => void server.kill());
-  const asked = async (path: string): Promise<Answer | undefined> => {
-    const answer = await fetch(`http://${address}/api/v1/${path}`).catch(() => undefined);
-    return answer?.ok ? ((await answer.json()) as { readonly data: Answer }).data : undefined;
+  const get = async (path: string): Promise<ApiData | undefined> => {
+    const response = await fetch(`http://${address}/api/v1/${path}`).catch(() => undefined);
+    return response?.ok ? ((await response.json()) as { readonly data: ApiData }).data : undefined;
   };
   return {
-    rules: async (): Promise<readonly Rule[]> => (await asked('rules'))?.groups?.[0]?.rules ?? [],
+    rules: async (): Promise<readonly Rule[]> => (await get('rules'))?.groups?.[0]?.rules ?? [],
     value: async (query: string): Promise<number> =>
-      Number((await asked(`query?query=${encodeURIComponent(query)}`))?.result?.[0]?.value[1]),
+      Number((await get(`query?query=${encodeURIComponent(query)}`))?.result?.[0]?.value[1]),
   };
 }
 
-test('Prometheus takes the metrics of a node and every rule for alerts, and one of them tells that the node has gone', async () => {
+test('Prometheus scrapes a node and evaluates every alert rule, and only MillraceDown triggers when the node dies', async () => {
   const node = await newNode([]);
   await createTopic(node.gateway, 'orders');
   const prometheus = await openPrometheus(node);
@@ -80,14 +80,14 @@ test('Prometheus takes the metrics of a node and every rule for alerts, and one 
   expect(down.filter(({ state }) => state !== 'inactive').map(({ name }) => name)).toEqual(['MillraceDown']);
 });
 
-test('somebody is woken for a thread or a commit that stands still, not for one that has nothing to do', async () => {
+test('the stall alert fires for a stalled thread or journal write, but not for an idle one', async () => {
   const file = join(await newDirectory(), 'rules.json');
   const series = (name: string, values: string) => ({ series: `millrace_${name}`, values });
   const alert = (label: string) => ({
     labels: `ALERTS{alertname="MillraceStandsStill", alertstate="firing", severity="page", ${label}}`,
     value: 1,
   });
-  const still = {
+  const stallTest = {
     interval: '15s',
     input_series: [
       series('thread_wakes_total{thread="0"}', '0+3x40'),
@@ -106,12 +106,12 @@ test('somebody is woken for a thread or a commit that stands still, not for one 
   };
   await writeFile(
     file,
-    JSON.stringify({ rule_files: [join(root, 'examples/alerts.yml')], evaluation_interval: '15s', tests: [still] }),
+    JSON.stringify({ rule_files: [join(root, 'examples/alerts.yml')], evaluation_interval: '15s', tests: [stallTest] }),
   );
   expect(execFileSync('promtool', ['test', 'rules', file], { encoding: 'utf8' })).toContain('SUCCESS');
 });
 
-test('promtool finds nothing to say about how metrics are named and told', async () => {
+test('promtool finds no problems in the names or format of the metrics', async () => {
   const node = await newNode([]);
   await createTopic(node.gateway, 'orders');
   const input = await (await fetch(`${node.url}/metrics`)).text();

@@ -15,7 +15,7 @@ const kafkaFolder = at('python-kafka');
 const proto = at('../../proto');
 const secondsMax = 60;
 
-/** A Python with packages of its own, as a file pins them: only wheels, by their hashes. */
+/** Creates a virtual environment with the packages pinned in a requirements file: wheels only, verified by hash. */
 async function installPython(home: string, requirements: string): Promise<string> {
   await run('python3', ['-m', 'venv', join(home, 'venv')]);
   const python = join(home, 'venv/bin/python');
@@ -24,7 +24,7 @@ async function installPython(home: string, requirements: string): Promise<string
   return python;
 }
 
-/** With the classes that protoc makes of proto/. */
+/** Prepares a Python environment with the classes that protoc generates from proto/. */
 export async function preparePython(): Promise<Python> {
   const sources = readdirSync(join(proto, 'millrace/v1')).map((name) => join('millrace/v1', name));
   const requirements = join(folder, 'requirements.txt');
@@ -37,7 +37,7 @@ export async function preparePython(): Promise<Python> {
   return new Python(join(home, 'venv/bin/python'), join(home, 'classes'));
 }
 
-/** A program of python-kafka/. */
+/** Starts a driver from python-kafka/. */
 export async function openPythonClient(program: string, kafka: string): Promise<Driver> {
   const requirements = join(kafkaFolder, 'requirements.txt');
   const home = await installed('kafka-python', [requirements], async (draft) => {
@@ -56,12 +56,12 @@ export class Python {
     this.#classes = classes;
   }
 
-  /** Runs one scenario to its end and answers its report. `onLine` may answer the lines that come before it. */
-  async live(
+  /** Runs one scenario and returns its report. `onLine` responds to any lines that the scenario prints before the report. */
+  async runScenario(
     address: string,
     scenario: string,
     options: Readonly<Record<string, unknown>> = {},
-    onLine: (line: string) => Promise<string> = (line) => Promise.reject(new Error(`not expected: ${line}`)),
+    onLine: (line: string) => Promise<string> = (line) => Promise.reject(new Error(`unexpected output: ${line}`)),
   ): Promise<unknown> {
     const child = spawn(this.#executable, ['scenarios.py', address, scenario, JSON.stringify(options)], {
       cwd: folder,
@@ -76,7 +76,7 @@ export class Python {
       else child.stdin.write(`${await onLine(line)}\n`);
     }
     const { code, errors } = await exited;
-    if (code !== 0) throw new Error(`scenario ${scenario} ended with ${code}:\n${errors}`);
+    if (code !== 0) throw new Error(`scenario ${scenario} exited with ${code}:\n${errors}`);
     return report;
   }
 }

@@ -2,12 +2,12 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { connect } from '../../ts/sdk/node/index.js';
-import { newDirectory, removeDirectoriesAfterwards } from '../log/directory.js';
-import { killAll, startNode } from '../node/process.mjs';
+import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
+import { killAll, startNode } from '../support/node-process.mjs';
 import { type Python, preparePython } from './python-environment.js';
 
-// A client in another language, written from docs/PROTOCOL.md and proto/millrace/v1 alone, lives scenarios against a real node.
-// What it must have seen is here.
+// A Python client, written only from docs/PROTOCOL.md and proto/millrace/v1, runs scenarios against a real node. This file
+// holds the expected results.
 
 removeDirectoriesAfterwards();
 
@@ -21,9 +21,10 @@ beforeAll(async () => {
 
 afterAll(killAll);
 
-const live = (scenario: string, options?: Readonly<Record<string, unknown>>) => python.live(address, scenario, options);
+const runScenario = (scenario: string, options?: Readonly<Record<string, unknown>>) =>
+  python.runScenario(address, scenario, options);
 
-test('the client is small enough to be written in an afternoon', () => {
+test('the client has at most 300 lines', () => {
   const lines = ['client.py', 'batches.py'].flatMap((name) =>
     readFileSync(new URL(`python/${name}`, import.meta.url), 'utf8')
       .trimEnd()
@@ -32,14 +33,14 @@ test('the client is small enough to be written in an afternoon', () => {
   expect(lines.length).toBeLessThanOrEqual(300);
 });
 
-test('hello: version, cluster, limits, a clock that goes on', async () => {
-  const { limits, ...rest } = (await live('hello')) as { limits: Readonly<Record<string, number>> };
+test('hello returns the version, cluster, limits and a clock that does not go backwards', async () => {
+  const { limits, ...rest } = (await runScenario('hello')) as { limits: Readonly<Record<string, number>> };
   expect(rest).toEqual({ version: 1, cluster: expect.stringMatching(/./), node: 1, clock: true });
   expect(Object.entries(limits).filter(([, limit]) => !(limit > 0))).toEqual([]);
 });
 
-test('topics: created, described, deleted; a subscription ends with one event', async () => {
-  expect(await live('topics')).toEqual({
+test('creates, describes and deletes a topic, and its subscription ends with one event', async () => {
+  expect(await runScenario('topics')).toEqual({
     named: ['topics'],
     partitions: [0, 1, 2],
     leaders: [1],
@@ -52,8 +53,8 @@ test('topics: created, described, deleted; a subscription ends with one event', 
   });
 });
 
-test('acks say what they promise; the entries of a request fail one by one', async () => {
-  expect(await live('acks')).toEqual({
+test('acks report their durability, and the entries of a request fail independently', async () => {
+  expect(await runScenario('acks')).toEqual({
     all: 'DURABILITY_FSYNC',
     leader: 'DURABILITY_REPLICATED',
     none: 'DURABILITY_UNSPECIFIED',
@@ -62,22 +63,22 @@ test('acks say what they promise; the entries of a request fail one by one', asy
   });
 });
 
-test('an idempotent batch sent again is stored once, over another connection too', async () => {
-  expect(await live('idempotent')).toEqual({
+test('a resent idempotent batch is stored once, even from another connection', async () => {
+  expect(await runScenario('idempotent')).toEqual({
     isNewId: true,
     offsets: [0, 0, 2, 0],
     duplicates: [false, true, false, true],
-    gap: { error: 'OUT_OF_ORDER_SEQUENCE', retry: 'RETRY_NEVER' },
+    recordGap: { error: 'OUT_OF_ORDER_SEQUENCE', retry: 'RETRY_NEVER' },
     log: ['a', 'b', 'c'],
   });
 });
 
-test('a subscription begins at the beginning, the end, an offset, a time, a position', async () => {
+test('a subscription starts at the beginning, the end, an offset, a timestamp or a position', async () => {
   const all = ['00', '01', '10', '11', '20', '21', '30', '31', 'last'];
   const firsts = { beginning: 0, end: 8, offset: 3, timestamp: 5, afterAll: 8, position: 6 };
   const of = <T>(value: (first: number) => T) =>
     Object.fromEntries(Object.entries(firsts).map(([name, first]) => [name, value(first)]));
-  expect(await live('starts')).toEqual({
+  expect(await runScenario('starts')).toEqual({
     firsts,
     read: of((first) => all.slice(first)),
     offsets: of(() => 9),
@@ -89,8 +90,8 @@ test('a subscription begins at the beginning, the end, an offset, a time, a posi
   });
 });
 
-test('a subscription stops without credit and goes on with it', async () => {
-  expect(await live('credits')).toEqual({
+test('a subscription pauses without credit and resumes when it gets more', async () => {
+  expect(await runScenario('credits')).toEqual({
     first: [0, 1],
     unaskedWithout: 0,
     unaskedAtZero: 0,
@@ -99,8 +100,8 @@ test('a subscription stops without credit and goes on with it', async () => {
   });
 });
 
-test('a fetch waits for records; offsets are listed by end and by time', async () => {
-  expect(await live('fetches')).toEqual({
+test('a fetch waits for records, and offsets are listed by beginning, end and timestamp', async () => {
+  expect(await runScenario('fetches')).toEqual({
     empty: [0, 0, 0],
     waited: [true, true],
     small: [2, 3],
@@ -108,12 +109,12 @@ test('a fetch waits for records; offsets are listed by end and by time', async (
   });
 });
 
-test('positions of a topic that was deleted and created again', async () => {
-  expect(await live('recreated')).toEqual({ event: 'recreated', ids: [true, true], read: ['new'], fetch: 'recreated' });
+test('a position in a topic that was deleted and recreated is reported as recreated', async () => {
+  expect(await runScenario('recreated')).toEqual({ event: 'recreated', ids: [true, true], read: ['new'], fetch: 'recreated' });
 });
 
-test('errors: told in an answer, or in a last word and a close code', async () => {
-  expect(await live('errors')).toEqual({
+test('errors arrive in a response, or in a final message followed by a close code', async () => {
+  expect(await runScenario('errors')).toEqual({
     refused: {
       unknownTopic: { error: 'UNKNOWN_TOPIC', retry: 'RETRY_REFRESH' },
       unknownTopicSubscribed: { error: 'UNKNOWN_TOPIC', retry: 'RETRY_REFRESH' },
@@ -142,11 +143,11 @@ test('errors: told in an answer, or in a last word and a close code', async () =
   });
 });
 
-describe('a node that is killed and comes back', () => {
-  test('positions resume without gap or repeat, what was repeated is stored once, ids stay unique', async () => {
+describe('a node that is stopped or restarted', () => {
+  test('after kill -9, positions resume without gaps or repeats, a resent batch is stored once and producer ids stay unique', async () => {
     const data = join(await newDirectory(), 'data');
     const first = await startNode(data);
-    const report = await python.live(first.gateway, 'resume', {}, async (line) => {
+    const report = await python.runScenario(first.gateway, 'resume', {}, async (line) => {
       expect(line).toBe('kill');
       await first.kill('SIGKILL');
       return (await startNode(data, ['--gateway', first.gateway])).gateway;
@@ -161,9 +162,9 @@ describe('a node that is killed and comes back', () => {
     });
   });
 
-  test('one that stops says goodbye first', async () => {
+  test('a graceful shutdown sends a goodbye before closing', async () => {
     const node = await startNode(join(await newDirectory(), 'data'));
-    const report = await python.live(node.gateway, 'stopping', {}, async () => {
+    const report = await python.runScenario(node.gateway, 'stopping', {}, async () => {
       void node.kill('SIGTERM');
       return '';
     });
@@ -171,7 +172,7 @@ describe('a node that is killed and comes back', () => {
   });
 });
 
-// Headers may repeat a name and lack a value; keys and values may be absent, or empty, which is something else.
+// Headers may repeat a name or have no value. Keys and values may be null or empty, which are distinct.
 const records = [
   { timestamp: 1000, key: null, value: 'no key', headers: [] },
   { timestamp: 999, key: 'tombstone', value: null, headers: [['why', 'deleted']] },
@@ -195,11 +196,11 @@ describe.each([
   ['plain', 'none', 0],
   ['gzip', 'gzip', 1],
 ] as const)('%s batches', (name, compression, bits) => {
-  test('of Python are read by the SDK', async () => {
+  test('written by Python are read by the SDK', async () => {
     const topic = `from-python-${name}`;
     const client = await connect(address);
     await client.admin.createTopic(topic, { partitions: 1 });
-    expect(await live('write', { topic, compression: bits, records })).toEqual({ offset: 0 });
+    expect(await runScenario('write', { topic, compression: bits, records })).toEqual({ offset: 0 });
     const read: unknown[] = [];
     for await (const { offset, timestamp, key, value, headers } of client.consumer({ topics: [topic], from: 'beginning' })) {
       const named = headers.map((header) => [header.name, asText(header.value)]);
@@ -210,7 +211,7 @@ describe.each([
     expect(read).toEqual(numbered);
   });
 
-  test('of the SDK are read by Python', async () => {
+  test('written by the SDK are read by Python', async () => {
     const topic = `from-sdk-${name}`;
     const client = await connect(address);
     await client.admin.createTopic(topic, { partitions: 1 });
@@ -227,7 +228,7 @@ describe.each([
       ),
     );
     await client.close();
-    expect(await live('read', { topic, count: records.length })).toEqual({ records: numbered });
+    expect(await runScenario('read', { topic, count: records.length })).toEqual({ records: numbered });
   });
 });
 

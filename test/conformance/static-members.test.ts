@@ -1,8 +1,9 @@
-import { removeDirectoriesAfterwards } from '../log/directory.js';
+import { removeDirectoriesAfterwards } from '../support/directory.js';
 import { openJava } from './java.js';
 import { testStaticMembers } from './static-members.js';
 
-// As Java's consumer does it; librdkafka is asked in confluent-kafka.test.ts. Not a part of java.test.ts, which every test run waits for.
+// Static membership with the Java consumer. librdkafka is covered in confluent-kafka.test.ts. This is separate from
+// java.test.ts because that file already determines how long a test run takes.
 
 removeDirectoriesAfterwards();
 

@@ -1,22 +1,23 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { joinGroup } from '../../ts/wire/kafka/schema/11-join-group.js';
 import { heartbeat } from '../../ts/wire/kafka/schema/12-heartbeat.js';
-import { killAll, type RunningNode } from '../node/process.mjs';
+import { killAll, type RunningNode } from '../support/node-process.mjs';
 import { type Driver, killDrivers } from './driver.js';
 import { createTopic, newNode } from './kafka-clients.js';
 import { Wiretap } from './wiretap.js';
 
-// Members that have a name of their own, which outlives their process: `group.instance.id`. Beside the asks of client-suite.ts a driver
-// knows join {…, instance} and tells in `member` how many `revocations` there were; a member that is fenced fails that ask from then on.
+// Static members, whose `group.instance.id` outlives their process. In addition to the commands of client-suite.ts, a driver
+// must accept join {…, instance} and report the number of `revocations` in `member`. Once a member is fenced, its `member`
+// command fails.
 
-// Longer than a process of any client takes to come back.
+// Longer than any client process needs to restart.
 const sessionMs = 6000;
-const patience = { timeout: 40_000, interval: 50 };
+const pollOptions = { timeout: 40_000, interval: 50 };
 const partitions = [0, 1, 2, 3];
 const topic = 'static';
 const group = 'named';
 
-interface Told {
+interface MemberState {
   readonly assigned: readonly number[];
   readonly values: readonly string[];
   readonly revocations: number;
@@ -39,84 +40,87 @@ export function testStaticMembers(open: (kafka: string) => Promise<Driver> | Dri
     killAll();
   });
 
-  /** A process of its own for each, and nothing but the instance is the same in the next. */
+  /** Starts a new process each time, so that only the instance id carries over. */
   async function join(instance: string): Promise<Driver> {
     const driver = await open(tap.address);
-    await driver.ask('join', { member: 'only', group, topic, sessionMs, instance });
+    await driver.call('join', { member: 'only', group, topic, sessionMs, instance });
     return driver;
   }
 
-  const told = (driver: Driver) => driver.ask<Told>('member', { member: 'only' });
-  const assigned = async (driver: Driver) => [...(await told(driver)).assigned].sort();
-  const values = async (driver: Driver) => [...(await told(driver)).values].sort();
-  const beats = (instance: string) => tap.of(heartbeat).filter(({ groupInstanceId }) => groupInstanceId === instance);
+  const stateOf = (driver: Driver) => driver.call<MemberState>('member', { member: 'only' });
+  const assigned = async (driver: Driver) => [...(await stateOf(driver)).assigned].sort();
+  const values = async (driver: Driver) => [...(await stateOf(driver)).values].sort();
+  const heartbeats = (instance: string) => tap.of(heartbeat).filter(({ groupInstanceId }) => groupInstanceId === instance);
   const joins = (instance: string) => tap.of(joinGroup).filter(({ groupInstanceId }) => groupInstanceId === instance).length;
 
   async function send(driver: Driver, value: string): Promise<void> {
     for (const partition of partitions) {
       const records = [{ timestamp: 1, key: null, value: `${value} ${partition}`, headers: [] }];
-      await driver.ask('produce', { topic, partition, records });
+      await driver.call('produce', { topic, partition, records });
     }
   }
 
-  /** Of the second heartbeat from now on: the answer to the first would have told it to join again. */
+  /**
+   * Returns the generation in the second heartbeat from now. During a rebalance, the response to the first would have made
+   * the member rejoin.
+   */
   async function generationOf(instance: string): Promise<number | undefined> {
-    const count = beats(instance).length;
-    await expect.poll(() => beats(instance).length, patience).toBeGreaterThan(count + 1);
-    return beats(instance).at(-1)?.generationId;
+    const count = heartbeats(instance).length;
+    await expect.poll(() => heartbeats(instance).length, pollOptions).toBeGreaterThan(count + 1);
+    return heartbeats(instance).at(-1)?.generationId;
   }
 
-  /** Whatever `change` is, a member is told by no answer to its heartbeats that the group moves. */
+  /** Asserts that `change` causes no rebalance for this member. */
   async function expectUndisturbed(instance: string, driver: Driver, change: () => Promise<void>): Promise<void> {
     const generation = await generationOf(instance);
-    const [before, joinsBefore] = [await told(driver), joins(instance)];
+    const [before, joinsBefore] = [await stateOf(driver), joins(instance)];
     await change();
     expect(await generationOf(instance)).toBe(generation);
     expect(joins(instance)).toBe(joinsBefore);
-    expect(await told(driver)).toMatchObject({ assigned: before.assigned, revocations: before.revocations });
+    expect(await stateOf(driver)).toMatchObject({ assigned: before.assigned, revocations: before.revocations });
   }
 
-  test('static members: who comes back has its partitions, who is doubled is fenced, who is gone for a session is done without', async () => {
+  test('static members: a restarted member keeps its partitions, a duplicate fences the old one, and an expired one is removed', async () => {
     let leader = await join('leader');
-    await expect.poll(() => assigned(leader), patience).toEqual(partitions);
+    await expect.poll(() => assigned(leader), pollOptions).toEqual(partitions);
     let follower = await join('follower');
-    await expect.poll(async () => (await assigned(leader)).length, patience).toBe(2);
-    await expect.poll(async () => (await assigned(follower)).length, patience).toBe(2);
-    const [ofLeader, ofFollower] = [await assigned(leader), await assigned(follower)];
-    expect([...ofLeader, ...ofFollower].sort()).toEqual(partitions);
+    await expect.poll(async () => (await assigned(leader)).length, pollOptions).toBe(2);
+    await expect.poll(async () => (await assigned(follower)).length, pollOptions).toBe(2);
+    const [leaderPartitions, followerPartitions] = [await assigned(leader), await assigned(follower)];
+    expect([...leaderPartitions, ...followerPartitions].sort()).toEqual(partitions);
     const each = (value: string, some: readonly number[]) => some.map((partition) => `${value} ${partition}`);
     await send(leader, 'early');
-    await expect.poll(() => values(leader), patience).toEqual(each('early', ofLeader));
-    await expect.poll(() => values(follower), patience).toEqual(each('early', ofFollower));
+    await expect.poll(() => values(leader), pollOptions).toEqual(each('early', leaderPartitions));
+    await expect.poll(() => values(follower), pollOptions).toEqual(each('early', followerPartitions));
 
     await expectUndisturbed('leader', leader, async () => {
       await follower.kill();
       follower = await join('follower');
-      await expect.poll(() => assigned(follower), patience).toEqual(ofFollower);
+      await expect.poll(() => assigned(follower), pollOptions).toEqual(followerPartitions);
     });
-    // It is the leader who would be asked to share anew.
+    // Restart the leader too, since it is the member that would be asked for a new assignment.
     await expectUndisturbed('follower', follower, async () => {
       await leader.kill();
       leader = await join('leader');
-      await expect.poll(() => assigned(leader), patience).toEqual(ofLeader);
+      await expect.poll(() => assigned(leader), pollOptions).toEqual(leaderPartitions);
     });
     await send(leader, 'late');
-    await expect.poll(() => values(leader), patience).toEqual(each('late', ofLeader));
-    await expect.poll(() => values(follower), patience).toEqual(each('late', ofFollower));
+    await expect.poll(() => values(leader), pollOptions).toEqual(each('late', leaderPartitions));
+    await expect.poll(() => values(follower), pollOptions).toEqual(each('late', followerPartitions));
 
-    const doubled = follower;
+    const replaced = follower;
     await expectUndisturbed('leader', leader, async () => {
       follower = await join('follower');
-      await expect.poll(() => assigned(follower), patience).toEqual(ofFollower);
-      await expect.poll(() => told(doubled).catch(String), patience).toMatch(fenced);
+      await expect.poll(() => assigned(follower), pollOptions).toEqual(followerPartitions);
+      await expect.poll(() => stateOf(replaced).catch(String), pollOptions).toMatch(fenced);
     });
 
     await follower.kill();
     const killedAt = performance.now();
-    await expect.poll(() => assigned(leader), patience).toEqual(partitions);
+    await expect.poll(() => assigned(leader), pollOptions).toEqual(partitions);
     expect(performance.now() - killedAt).toBeGreaterThan(sessionMs / 2);
     await send(leader, 'last');
     const last = async () => (await values(leader)).filter((value) => value.startsWith('last'));
-    await expect.poll(last, patience).toEqual(each('last', partitions));
+    await expect.poll(last, pollOptions).toEqual(each('last', partitions));
   });
 }

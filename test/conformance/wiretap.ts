@@ -5,26 +5,26 @@ import { type RequestHeader, readRequestHeader, responseHeaderVersion } from '..
 import { Reader } from '../../ts/wire/kafka/reader.js';
 import { produce } from '../../ts/wire/kafka/schema/00-produce.js';
 import { fetch } from '../../ts/wire/kafka/schema/01-fetch.js';
-import { FrameStream } from '../kafka/frame-stream.js';
-import { connected } from '../kafka/socket.js';
+import { FrameStream } from '../support/kafka/frame-stream.js';
+import { connectTo } from '../support/kafka/socket.js';
 import { batchesIn } from './kafka-clients.js';
 
-/** Between clients and a node that advertises this port: keeps what goes by. */
+/** A TCP proxy that records the traffic between clients and a node that advertises the proxy's port. */
 export class Wiretap {
-  /** Frames, without their sizes. */
+  /** Request frames, without their size prefixes. */
   readonly requests: Uint8Array[] = [];
-  /** As above, each with the header of its request. */
-  readonly answers: { readonly to: RequestHeader | undefined; readonly frame: Uint8Array }[] = [];
+  /** Response frames, each with the header of its request. */
+  readonly responses: { readonly to: RequestHeader | undefined; readonly frame: Uint8Array }[] = [];
   readonly address: string;
   target = '';
-  /** Of an API the newest version that clients are told of, in place of the node's. */
-  readonly newest = new Map<Api, number>();
+  /** Overrides the maximum version of an API that is advertised to clients. */
+  readonly maxVersions = new Map<Api, number>();
   readonly #server: Server;
 
   private constructor(server: Server) {
     const address = server.address();
     this.address = `127.0.0.1:${typeof address === 'object' ? address?.port : 0}`;
-    this.#server = server.on('connection', (client) => void this.#join(client));
+    this.#server = server.on('connection', (client) => void this.#proxy(client));
   }
 
   static async open(): Promise<Wiretap> {
@@ -33,15 +33,15 @@ export class Wiretap {
     return new Wiretap(server);
   }
 
-  async #join(client: Socket): Promise<void> {
-    const node = await connected(this.target).catch(() => undefined);
+  async #proxy(client: Socket): Promise<void> {
+    const node = await connectTo(this.target).catch(() => undefined);
     if (node === undefined) {
       client.destroy();
       return;
     }
-    const [requests, answers] = [new FrameStream(), new FrameStream()];
+    const [requests, responses] = [new FrameStream(), new FrameStream()];
     const headers = new Map<number, RequestHeader>();
-    // A killed node resets its connections: so does this.
+    // A killed node resets its connections, so the proxy does the same.
     node.on('close', () => client.destroy());
     client.on('error', () => node.destroy());
     client.on('data', (chunk) => {
@@ -52,29 +52,32 @@ export class Wiretap {
       }
     });
     node.on('data', (chunk) => {
-      for (const frame of answers.push(chunk)) this.answers.push({ to: headers.get(new Reader(frame).int32()), frame });
+      for (const frame of responses.push(chunk)) this.responses.push({ to: headers.get(new Reader(frame).int32()), frame });
     });
     client.pipe(node);
-    node.on('data', (chunk) => client.write(this.#aged(chunk))).on('end', () => client.end());
+    node.on('data', (chunk) => client.write(this.#capVersions(chunk))).on('end', () => client.end());
     client.resume();
   }
 
-  /** An answer to ApiVersions comes in one chunk, and has the bounds of an API behind its key. */
-  #aged(chunk: Buffer): Buffer {
-    for (const [{ key, advertised }, newest] of this.newest) {
+  /**
+   * Rewrites the maximum versions in an ApiVersions response. That response arrives in one chunk, and each API's version
+   * range follows its key.
+   */
+  #capVersions(chunk: Buffer): Buffer {
+    for (const [{ key, advertised }, maxVersions] of this.maxVersions) {
       const row = Buffer.from(Uint16Array.of(key, ...advertised).buffer).swap16();
       const at = chunk.indexOf(row);
-      if (at >= 0) chunk.writeInt16BE(newest, at + 4);
+      if (at >= 0) chunk.writeInt16BE(maxVersions, at + 4);
     }
     return chunk;
   }
 
-  /** The APIs that were asked. */
-  get asked(): ReadonlySet<number> {
+  /** The keys of the APIs that clients have requested. */
+  get requestedApiKeys(): ReadonlySet<number> {
     return new Set(this.requests.map((frame) => readRequestHeader(new Reader(frame)).key));
   }
 
-  /** The requests of one API. */
+  /** Returns the decoded requests of one API. */
   of<Request extends Fields>(api: Api<number, Request>): readonly Decoded<Request>[] {
     return this.requests.flatMap((frame) => {
       const reader = new Reader(frame);
@@ -83,15 +86,15 @@ export class Wiretap {
     });
   }
 
-  /** What was produced. */
+  /** The batches that clients produced. */
   get batches(): readonly Uint8Array[] {
     const produced = this.of(produce).flatMap(({ topicData }) => topicData.flatMap(({ partitionData }) => partitionData));
     return produced.flatMap(({ records }) => batchesIn(records ?? new Uint8Array(0)));
   }
 
-  /** What clients were given. */
+  /** The batches that clients received in fetch responses. */
   get fetchedBatches(): readonly Uint8Array[] {
-    return this.answers.flatMap(({ to, frame }) => {
+    return this.responses.flatMap(({ to, frame }) => {
       if (to?.key !== fetch.key) return [];
       const reader = new Reader(frame);
       reader.int32();

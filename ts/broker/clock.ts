@@ -1,16 +1,16 @@
 import { randomBytes } from 'node:crypto';
-import type { CivilClock, Random } from '../model/ports.js';
+import type { Random, SystemClock } from '../model/ports.js';
 import { SteadyTime } from './steady-time.js';
 
-/** One per thread. */
-export function systemClock(): CivilClock {
+/** Creates the system clock. Each thread has its own. */
+export function systemClock(): SystemClock {
   const steady = new SteadyTime(performance.now(), () => Date.now());
   return {
     monotonicMs: () => performance.now(),
     wallMs: () => steady.at(performance.now()),
-    civilMs: () => Date.now(),
+    rawWallMs: () => Date.now(),
     after: (delayMs, callback) => {
-      // Rounded up: a timer that fires early would find nothing to do and be set again.
+      // Round up, because a timer that fires early would find nothing to do and have to be set again.
       const timer = setTimeout(callback, Math.min(Math.ceil(delayMs), 2 ** 31 - 1));
       timer.unref();
       return () => clearTimeout(timer);

@@ -1,15 +1,15 @@
-import { View, type ViewChange, type ViewFacts } from '../cluster/view.js';
+import { type StaticViewInfo, View, type ViewChange } from '../cluster/view.js';
 import type { TopicId } from '../model/ids.js';
 import type { ClusterView, ClusterWatch } from '../model/ports.js';
 
 type Changed = readonly { readonly name: string; readonly topicId: TopicId }[];
 
-/** The view of one gateway, and those who want to know when it changes. */
+/** Holds one gateway's cluster view and notifies listeners when it changes. */
 export class ViewWatch implements ClusterWatch {
   readonly #view: View;
   readonly #callbacks: ((changed: Changed) => void)[] = [];
 
-  constructor(facts: ViewFacts) {
+  constructor(facts: StaticViewInfo) {
     this.#view = new View(facts);
   }
 

@@ -1,13 +1,14 @@
 import { BrokenInvariant } from '../model/assert.js';
 import { fatal } from '../native/process.js';
 import { serverProblem } from '../native/server-library.js';
-import { withSourcePlaces } from './source-places.js';
+import { applySourceMaps } from './source-maps.js';
 
-/** A thread may not die alone: half a broker is worse than none. */
-export function endOnFailure(error: unknown): never {
-  // Every thread wants the server library: this is a matter of the machine, and no bug whose place somebody should know.
+/** Exits the whole process on an uncaught error in any thread, because a partly working broker is worse than a stopped one. */
+export function exitOnFailure(error: unknown): never {
+  // Every thread loads the server library. A failure to load it is an environment problem and not a bug, so it needs no
+  // stack trace.
   const problem = error instanceof Error ? serverProblem(error.message) : undefined;
   if (problem !== undefined) fatal('failed', problem);
-  const text = error instanceof Error ? withSourcePlaces(error.stack ?? error.message) : String(error);
-  fatal(error instanceof BrokenInvariant ? 'invariantBroken' : 'failed', `a thread has failed: ${text}`);
+  const text = error instanceof Error ? applySourceMaps(error.stack ?? error.message) : String(error);
+  fatal(error instanceof BrokenInvariant ? 'invariantBroken' : 'failed', `uncaught error in a thread: ${text}`);
 }

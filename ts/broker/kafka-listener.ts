@@ -1,99 +1,107 @@
-import { gatherAnswerMax } from '../gateway/gateway.js';
+import { fetchResponseSizeMax } from '../gateway/gateway.js';
 import { produceTimeoutMsMin } from '../gateway/kafka/apis/00-produce.js';
-import type { KafkaDoor } from '../gateway/kafka/door.js';
+import type { KafkaServer } from '../gateway/kafka/server.js';
 import type { GatewaySettings, KafkaSettings } from '../gateway/settings.js';
-import type { ExpressSockets } from '../gateway/sockets/express-results.js';
-import { latencyBounds } from '../metrics/probe.js';
+import type { FastPathSockets } from '../gateway/sockets/fast-path-results.js';
+import { latencyBounds } from '../metrics/definitions.js';
 import { assert } from '../model/assert.js';
 import { errorRow } from '../model/errors.js';
 import type { Clock, Random } from '../model/ports.js';
-import { addressText } from '../model/quantities.js';
+import { formatAddress } from '../model/quantities.js';
 import { failed, ok, type Result } from '../model/result.js';
 import { Net } from '../native/net.js';
-import type { BindingGuests } from '../native/net-binding.js';
+import type { BindingConnectionLimiter } from '../native/net-binding.js';
 import { allocateShared, ringBytes } from '../ring/memory.js';
 import { systemRandom } from './clock.js';
-import type { DutyCycle } from './duty-cycle.js';
-import type { ShardIsland } from './shard-island.js';
-import type { LinkEndWiring } from './wiring.js';
+import type { ShardSubsystem } from './shard-subsystem.js';
+import type { TickLoop } from './threads/tick-loop.js';
+import type { LinkEndWiring } from './threads/wiring.js';
 
-/** In the order in which native code wants their codes. */
+/** Read errors, in the order in which native code expects their codes. */
 const readFailures = ['unknown-partition', 'offset-out-of-range', 'corrupt-log', 'storage-failed'] as const;
 
-/** The Kafka door's sockets, and its turns on this thread. */
+/** Owns this thread's Kafka sockets and drives the Kafka server from the tick loop. */
 export class KafkaListener {
   readonly net: Net;
   readonly wake: () => void;
   readonly random: Random = systemRandom;
   readonly #settings: KafkaSettings;
-  readonly #duty: DutyCycle;
+  readonly #loop: TickLoop;
   readonly #clock: Clock;
   readonly #watches: { close(): void }[] = [];
-  #express: ExpressSockets | undefined;
+  #fastPath: FastPathSockets | undefined;
   #isClosed = false;
 
-  constructor(settings: KafkaSettings, guests: BindingGuests, duty: DutyCycle, clock: Clock) {
+  constructor(settings: KafkaSettings, connectionLimiter: BindingConnectionLimiter, loop: TickLoop, clock: Clock) {
     const { poolSize, requestSizeMax, idleMs } = settings;
-    const opened = Net.open({ pool: allocateShared(poolSize), guests, frameSizeMax: requestSizeMax, idleMs });
-    assert(opened.ok, opened.ok ? '' : `no sockets for Kafka clients: ${opened.error.message}`);
+    const opened = Net.open({ pool: allocateShared(poolSize), limiter: connectionLimiter, frameSizeMax: requestSizeMax, idleMs });
+    assert(opened.ok, opened.ok ? '' : `could not open the Kafka socket layer: ${opened.error.message}`);
     this.net = opened.value;
-    this.wake = () => duty.wakeSoon();
+    this.wake = () => loop.wakeSoon();
     this.#settings = settings;
-    this.#duty = duty;
+    this.#loop = loop;
     this.#clock = clock;
-    this.#watches.push(this.net.watch(() => duty.wake()));
+    this.#watches.push(this.net.watch(() => loop.wake()));
   }
 
-  /** Requests that go by themselves, between these sockets and the shards, of which the one with this number is here. */
-  openExpress({ shard, store }: ShardIsland, number: number, links: readonly LinkEndWiring[], settings: GatewaySettings): void {
+  /** Opens the fast path between these sockets and the shards. `number` identifies the shard on this thread. */
+  openFastPath(
+    { shard, store }: ShardSubsystem,
+    number: number,
+    links: readonly LinkEndWiring[],
+    settings: GatewaySettings,
+  ): void {
     const rings = links.map(({ memory }) => ringBytes(memory.batches));
-    const express = this.net.openExpress(store, rings, {
+    const fastPath = this.net.openFastPath(store, rings, {
       shard: number,
       doorbells: links.map(({ doorbell }) => doorbell),
-      answerSizeMax: Math.min(gatherAnswerMax, settings.gatherSizeMax / 4),
-      readSizeMax: settings.gatherSizeMax,
+      responseSizeMax: Math.min(fetchResponseSizeMax, settings.fetchMemoryMax / 4),
+      readSizeMax: settings.fetchMemoryMax,
       sendsFiles: settings.sendsFiles,
-      requestSizeMax: this.#settings.expressBurdenMax,
+      requestSizeMax: this.#settings.fastPathMemoryMax,
       produceTimeoutMsMin,
-      readCodes: readFailures.map((error) => errorRow(error).kafka),
+      readErrorCodes: readFailures.map((error) => errorRow(error).kafka),
       bounds: latencyBounds,
     });
-    this.#watches.push(...express.watch(() => this.#duty.wake()));
-    this.#express = { express, shard: number, failureOf: (reason) => shard.failureOf(reason) };
+    this.#watches.push(...fastPath.watch(() => this.#loop.wake()));
+    this.#fastPath = { fastPath, shard: number, failureOf: (reason) => shard.failureOf(reason) };
   }
 
-  get express(): ExpressSockets | undefined {
-    return this.#express;
+  get fastPath(): FastPathSockets | undefined {
+    return this.#fastPath;
   }
 
-  /** In each turn of the thread requests come first, and answers to all that was done leave last. */
-  serve(door: KafkaDoor): void {
+  /** Registers the server so that each tick receives requests first and sends all completed responses last. */
+  serve(server: KafkaServer): void {
     const isOpen = () => !this.#isClosed;
-    const deadlineMs = () => (isOpen() ? door.deadlineMs : undefined);
-    this.#duty.addFirst({ turn: () => isOpen() && door.receive(this.#clock.monotonicMs()), deadlineMs });
-    this.#duty.add({ turn: () => isOpen() && door.send() }, []);
+    const deadlineMs = () => (isOpen() ? server.deadlineMs : undefined);
+    this.#loop.addFirst({ tick: () => isOpen() && server.receive(this.#clock.monotonicMs()), deadlineMs });
+    this.#loop.add({ tick: () => isOpen() && server.send() }, []);
   }
 
-  /** The addresses, or why there is one too few. */
+  /** Listens on every configured address. Returns the bound addresses, or an error message for the first that fails. */
   listen(): Result<readonly string[], string> {
     const { listeners, sharesPort, socketBuffers } = this.#settings;
     const addresses: string[] = [];
     for (const { host, port } of listeners) {
       const listening = this.net.listen(host, port, { sharesPort, buffers: socketBuffers });
-      if (!listening.ok) return failed(`${addressText({ host, port })}: ${listening.error.message}; choose another --kafka`);
-      addresses.push(addressText(listening.value));
+      if (!listening.ok)
+        return failed(
+          `cannot listen on ${formatAddress({ host, port })}: ${listening.error.message}; choose a different --kafka address`,
+        );
+      addresses.push(formatAddress(listening.value));
     }
     return ok(addresses);
   }
 
-  /** Before a file that was lent may change. */
-  takeBack(file: number): void {
+  /** Stops zero-copy sends from a file. Must be called before the file can change. */
+  revokeFile(file: number): void {
     if (this.#isClosed) return;
-    this.net.takeBack(file);
+    this.net.revokeFile(file);
     this.wake();
   }
 
-  /** Before its sockets are shut. */
+  /** Must be called before the sockets are shut down. */
   close(): void {
     this.#isClosed = true;
     for (const watch of this.#watches) watch.close();

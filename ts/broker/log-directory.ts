@@ -8,18 +8,18 @@ import { lockHolder } from '../native/lock-holder.js';
 import { DataDirectory } from '../native/log.js';
 import { removeNodeFile } from './node-file.js';
 
-export interface NodeEnd {
+export interface NodeExit {
   readonly reason: ExitReason;
   readonly message: string;
 }
 
-/** Recovers the data directory as the node's settings have it, and says what its operator should know. */
+/** Opens and recovers the data directory with the broker's settings, and logs what the operator should know about it. */
 export function openLogDirectory(
   config: BrokerConfig,
   shardsCount: number,
   clock: Clock,
   log: Logger,
-): Result<DataDirectory, NodeEnd> {
+): Result<DataDirectory, NodeExit> {
   const opened = DataDirectory.open({
     data: config.data,
     shards: shardsCount,
@@ -40,38 +40,39 @@ export function openLogDirectory(
     setAsideCorrupt: config['set-aside-corrupt'],
     nodeId: config['node-id'],
   });
-  if (!opened.ok) return failed(endOf(opened.error));
-  // Not before it is ours: the file could be that of a node that runs.
+  if (!opened.ok) return failed(exitForOpenError(opened.error));
+  // Remove the file only once we hold the lock. Before that, it could belong to a running node.
   removeNodeFile(config.data, log);
-  tellOf(opened.value, config, log);
+  logRecoveryReport(opened.value, config, log);
   return opened;
 }
 
 /**
- * Of a node that has no port. Who starts one twice, the same way, meets the port of the first before its directory: that the directory is in
- * use is what has to be known then.
+ * Builds the exit error for a node that could not claim a port. If the same node is started twice, the port conflict is
+ * detected first, but the useful message is that the data directory is in use.
  */
-export function endWithoutPort(data: string, problem: string): NodeEnd {
+export function exitForPortError(data: string, problem: string): NodeExit {
   const holder = lockHolder(data);
   if (holder === undefined) return { reason: 'failed', message: problem };
-  return { reason: 'directoryInUse', message: `process ${holder} owns the data directory ${resolve(data)}` };
+  return { reason: 'directoryInUse', message: `the data directory ${resolve(data)} is in use by process ${holder}` };
 }
 
-function tellOf({ report }: DataDirectory, config: BrokerConfig, log: Logger): void {
+function logRecoveryReport({ report }: DataDirectory, config: BrokerConfig, log: Logger): void {
   if (report.isFresh) {
-    const text = 'no node had begun here: this is a new data directory, and a new cluster. Should its disk have been mounted?';
+    const text =
+      'no existing data found; created a new data directory and a new cluster. If this is unexpected, check that the disk is mounted';
     log.warn({ data: resolve(config.data) }, text);
   }
-  log.info({ recovery: report, profile: config.profile }, 'the data directory is open');
+  log.info({ recovery: report, profile: config.profile }, 'data directory opened');
   const { batchSizeMax } = report;
   if (batchSizeMax < config['message-size-max']) {
     const text =
-      'a journal holds no batch of message-size-max: larger ones than it does are refused. Raise journal, or lower the other';
+      'the journal is too small for a batch of message-size-max, so batches above batchSizeMax are rejected; raise journal or lower message-size-max';
     log.warn({ batchSizeMax, journal: config.journal, messageSizeMax: config['message-size-max'] }, text);
   }
 }
 
-function endOf({ code, message }: { readonly code: string; readonly message: string }): NodeEnd {
+function exitForOpenError({ code, message }: { readonly code: string; readonly message: string }): NodeExit {
   const reasons: Readonly<Record<string, ExitReason>> = {
     'in-use': 'directoryInUse',
     corrupt: 'corruption',

@@ -1,21 +1,21 @@
 import type { BrokerConfig } from '../model/broker-config.js';
 import type { ExitReason } from '../model/exit-codes.js';
 import { returnLargeMemory } from '../native/process.js';
-import { endOnFailure } from './fault.js';
-import type { NodeTerminal } from './lifetime.js';
-import { shardsOf } from './thread-plan.js';
-import { prepareThreads } from './threads.js';
+import { exitOnFailure } from './fault.js';
+import type { NodeTerminal } from './lifecycle.js';
+import { shardsOf } from './threads/thread-plan.js';
+import { prepareThreads } from './threads/threads.js';
 
 /**
- * Runs a node until a signal ends it. The process is the node: its pid is the one printed.
+ * Runs a node in this process until a signal stops it. The printed pid is this process's.
  *
- * Half of a start is loading code, so the data threads begin with theirs before this thread loads the rest of its own: whatever this file
- * imports they all wait for.
+ * Loading code takes half of the startup time, so the data threads start loading before this thread loads the rest of its
+ * own code. Keep this file's imports minimal, because every thread waits for them.
  */
 export async function runNode(config: BrokerConfig, terminal: NodeTerminal): Promise<ExitReason> {
-  process.on('uncaughtException', endOnFailure);
+  process.on('uncaughtException', exitOnFailure);
   returnLargeMemory();
   const workers = prepareThreads(shardsOf(config));
-  const { liveAsNode } = await import('./lifetime.js');
-  return liveAsNode(config, workers, terminal);
+  const { runUntilSignal } = await import('./lifecycle.js');
+  return runUntilSignal(config, workers, terminal);
 }

@@ -2,12 +2,16 @@ import { renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Logger } from 'pino';
 
-// DATA/node.json: the ready line of the node that runs there, for those who look for it by its directory. Written and removed by whoever owns
-// the directory, and by nobody else: it could be another node's.
+// DATA/node.json holds the ready line of the node that runs on that data directory, so that tools can find the node by its
+// directory. Only the process that holds the directory lock may write or remove it, because otherwise it could belong to
+// another node.
 
 const nodeFileOf = (data: string) => join(data, 'node.json');
 
-/** Whole or not at all: others read it while it is written. A disk without room keeps no node from serving what is on it. */
+/**
+ * Writes the file atomically, because other processes may read it at any time. A failure is only logged, so that a full
+ * disk does not stop the node from serving its data.
+ */
 export function writeNodeFile(data: string, ready: object, log: Logger): void {
   const path = nodeFileOf(data);
   try {
@@ -15,17 +19,17 @@ export function writeNodeFile(data: string, ready: object, log: Logger): void {
     renameSync(`${path}.new`, path);
   } catch (error) {
     removeFile(`${path}.new`);
-    log.error({ problem: String(error) }, 'node.json could not be written: nobody finds this node by its directory');
+    log.error({ problem: String(error) }, 'could not write node.json; tools will not find this node by its data directory');
   }
 }
 
-/** When a node has ended, and when another one begins: one that was killed leaves it behind. */
+/** Called at shutdown, and at startup because a killed node leaves the file behind. */
 export function removeNodeFile(data: string, log: Logger): void {
   const problem = removeFile(nodeFileOf(data));
-  if (problem !== undefined) log.error({ problem }, 'node.json could not be removed: it names a node that has ended');
+  if (problem !== undefined) log.error({ problem }, 'could not remove node.json; it now refers to a node that has stopped');
 }
 
-/** What went wrong, if it is still there: a file system can become read-only while a node runs. */
+/** Returns an error message if the file could not be removed, for example because the filesystem became read-only. */
 function removeFile(path: string): string | undefined {
   try {
     rmSync(path, { force: true });

@@ -2,42 +2,42 @@ import { resolve } from 'node:path';
 import type { Worker } from 'node:worker_threads';
 import type { Logger } from 'pino';
 import { Controller } from '../cluster/controller/controller.js';
-import { heaviestOf } from '../gateway/traffic.js';
+import { selectBusiest } from '../gateway/traffic.js';
 import { assert } from '../model/assert.js';
-import type { HostAnswer } from '../model/assignment.js';
+import type { HostResult } from '../model/assignment.js';
 import type { BrokerConfig } from '../model/broker-config.js';
 import { offsetsTopic } from '../model/internal-topics.js';
 import type { LogLevel } from '../model/log-level.js';
 import { nodeSettings } from '../model/node-settings.js';
-import type { Clock, ConnectionUse, Failure } from '../model/ports.js';
-import { addressText } from '../model/quantities.js';
+import type { Clock, ConnectionUsage, Failure } from '../model/ports.js';
+import { formatAddress } from '../model/quantities.js';
 import { failed, ok, type Result } from '../model/result.js';
 import { topicDefaultsOf } from '../model/topic-defaults.js';
+import { createConnectionLimiter } from '../native/connection-limiter.js';
 import { diskSpace } from '../native/disk-space.js';
-import { createGuests } from '../native/guests.js';
 import type { DataDirectory } from '../native/log.js';
-import { boundConfig } from './bound-config.js';
 import { systemRandom } from './clock.js';
-import { Condition } from './condition.js';
-import type { DataThreadStart } from './data-thread.js';
-import { DiskWatch } from './disk-watch.js';
-import { FanIn } from './fan-in.js';
-import { gatewaySettings } from './gateway-settings.js';
-import { GroupLags } from './group-lags.js';
-import { coordinatorSettings, offsetsTopicSettings } from './group-settings.js';
-import { endWithoutPort, type NodeEnd, openLogDirectory } from './log-directory.js';
-import { MachineWatch } from './machine-watch.js';
-import { planMemory } from './memory.js';
-import type { CommandCall, CommandName, NodeCondition } from './messages.js';
-import { News } from './news.js';
+import { boundConfig } from './config/bound-config.js';
+import { gatewaySettings } from './config/gateway-settings.js';
+import { coordinatorSettings, offsetsTopicSettings } from './config/group-settings.js';
+import { planMemory } from './config/memory.js';
+import { DiskWatch } from './health/disk-watch.js';
+import { GroupLags } from './health/group-lags.js';
+import { LogDeduplicator } from './health/log-dedup.js';
+import { MachineWatch } from './health/machine-watch.js';
+import { HealthMonitor } from './health/node-health.js';
+import { ShardFailures } from './health/shard-failures.js';
+import { StallDetector } from './health/stall-detector.js';
+import { UncompactedTopicWarner } from './health/uncompacted.js';
+import { exitForPortError, type NodeExit, openLogDirectory } from './log-directory.js';
 import { removeNodeFile } from './node-file.js';
 import { claimPorts, type PortClaim, releasePorts } from './port-claim.js';
-import { ShardFailures } from './shard-failures.js';
-import { Standstill } from './standstill.js';
-import { memoryOf, planThreads } from './thread-plan.js';
-import { DataThreadHost, type ThreadEvents } from './threads.js';
-import { Uncompacted } from './uncompacted.js';
-import { wire } from './wiring.js';
+import type { DataThreadStart } from './threads/data-thread.js';
+import { FanIn } from './threads/fan-in.js';
+import type { CommandCall, CommandName, NodeHealth } from './threads/messages.js';
+import { memoryOf, planThreads } from './threads/thread-plan.js';
+import { DataThreadHost, type ThreadEvents } from './threads/threads.js';
+import { wire } from './threads/wiring.js';
 
 export interface NodeAddresses {
   readonly kafka: readonly string[];
@@ -45,17 +45,28 @@ export interface NodeAddresses {
 }
 
 const reconnectAfterMs = 500;
-/** Of many topics, in one line of the log. */
-const namedMax = 20;
+/** Maximum number of topic names in one log line. */
+const loggedTopicsMax = 20;
 
-/** Refused with produce: once committed, a topic whose files find no room is there and cannot be served. */
-const makesFiles: ReadonlySet<CommandName> = new Set<CommandName>(['createTopic', 'createOffsetsTopic', 'addPartitions']);
+/**
+ * Commands that are rejected whenever produce is. Otherwise a topic could be committed to the metadata and then be offline
+ * for lack of disk space.
+ */
+const commandsThatCreateFiles: ReadonlySet<CommandName> = new Set<CommandName>([
+  'createTopic',
+  'createOffsetsTopic',
+  'addPartitions',
+]);
 
-/** Doorbells end with their last holder, and threads open them by number: they live as long as the process. */
+/**
+ * A doorbell is destroyed with its last reference, but threads open doorbells by ID. These references keep them alive until
+ * the process exits.
+ */
 const keepAlive: unknown[] = [];
 
 /**
- * A node: one process, its data directory, its threads. Lives on: the cluster thread, which is the process's first.
+ * A broker node: one process with its data directory, controller and data threads. Runs on the cluster thread, which is the
+ * process's main thread.
  */
 export class Node {
   readonly #log: Logger;
@@ -65,12 +76,12 @@ export class Node {
   readonly #threads: readonly DataThreadHost[];
   readonly #disk: DiskWatch;
   readonly #machine: MachineWatch;
-  readonly #standstill: Standstill;
+  readonly #stallDetector: StallDetector;
   #addresses: NodeAddresses | undefined;
-  readonly #condition: Condition;
+  readonly #health: HealthMonitor;
   readonly #shardFailures: ShardFailures;
-  /** Of what clients ask for again and again. */
-  readonly #news: News;
+  /** Deduplicates log messages about failing requests that clients keep retrying. */
+  readonly #logDedup: LogDeduplicator;
   #onReady: (() => void) | undefined;
 
   private constructor(
@@ -79,44 +90,45 @@ export class Node {
     workers: readonly Worker[],
     clock: Clock,
     log: Logger,
-    onEnd: (end: NodeEnd) => void,
+    onFatal: (exit: NodeExit) => void,
   ) {
     this.#log = log;
     this.#data = config.data;
     this.#directory = directory;
-    // As many as were prepared: how many cores there are may have changed since.
+    // Use the number of prepared threads, because the number of available cores may have changed since.
     const shardsCount = workers.length;
     const plan = planThreads(shardsCount);
     const memory = planMemory(memoryOf(config), plan.length, shardsCount);
-    const guests = createGuests(config['connections-max'], config['connections-per-address-max']);
-    if (guests.countMax < config['connections-max'])
+    const connectionLimiter = createConnectionLimiter(config['connections-max'], config['connections-per-address-max']);
+    if (connectionLimiter.countMax < config['connections-max'])
       log.warn(
-        { connectionsMax: guests.countMax },
-        'this process may have too few open files for connections-max: raise LimitNOFILE (systemd) or ulimit -n',
+        { connectionsMax: connectionLimiter.countMax },
+        'the open file limit is too low for connections-max; raise LimitNOFILE (systemd) or ulimit -n',
       );
     const { threads, machinePage, doorbells } = wire(plan, memory);
     const { cores = [] } = config;
-    keepAlive.push(guests, ...doorbells);
-    const viewed = new FanIn(threads.length, (version) => this.#controller.viewed(version));
+    keepAlive.push(connectionLimiter, ...doorbells);
+    const viewed = new FanIn(threads.length, (version) => this.#controller.viewApplied(version));
     const events: ThreadEvents = {
       command: (call) => this.#command(call),
-      assigned: (number, shard, answers) => this.#assigned(number, shard, answers),
-      viewed: (version) => viewed.answered(version),
-      fenced: (shard, reason) => this.#condition.fenced(shard, reason),
+      assigned: (number, shard, results) => this.#assigned(number, shard, results),
+      viewApplied: (version) => viewed.onResponse(version),
+      offline: (shard, reason) => this.#health.onOffline(shard, reason),
       noSpace: () => this.#disk.noSpace(),
       groupsProblem: (shard, problem) => log.error({ shard }, problem),
       log: ({ level, fields, text }) => log[level](fields, text),
-      usage: (thread, usage) => this.#condition.setUsage(thread, usage),
+      usage: (thread, usage) => this.#health.setUsage(thread, usage),
     };
     const topicDefaults = topicDefaultsOf(config);
-    const uncompacted = new Uncompacted(topicDefaults, (topics) => {
-      const text = 'cleanup.policy of these topics is compact, and nothing is compacted yet: they keep all records, and grow';
-      log.warn({ topicsCount: topics.length, topics: topics.slice(0, namedMax) }, text);
+    const uncompacted = new UncompactedTopicWarner(topicDefaults, (topics) => {
+      const text =
+        'these topics have cleanup.policy=compact, but compaction is not implemented yet; they keep all records and grow without limit';
+      log.warn({ topicsCount: topics.length, topics: topics.slice(0, loggedTopicsMax) }, text);
     });
     const consensus = directory.takeConsensus();
-    assert(consensus.ok, 'a directory that was just opened has its metadata log');
+    assert(consensus.ok, 'a newly opened data directory must have a metadata log');
     const nodeId = config['node-id'];
-    this.#news = new News(clock);
+    this.#logDedup = new LogDeduplicator(clock);
     this.#shardFailures = new ShardFailures(clock, log, (topicId) => {
       const { topics, deleted } = this.#controller.image;
       return topics.get(topicId)?.name ?? deleted.get(topicId);
@@ -139,16 +151,16 @@ export class Node {
       {
         onAssignment: (number, assignment) => this.#hostOf(assignment.shard).assign(number, assignment),
         onView: (change) => {
-          uncompacted.look(change);
+          uncompacted.update(change);
           for (const thread of this.#threads) thread.view(change);
         },
         onReady: () => this.#ready(),
-        onOutgoing: () => assert(false, 'a quorum of one has nobody to write to'),
-        onFatal: (reason, message) => onEnd({ reason, message }),
+        onOutgoing: () => assert(false, 'a single-node quorum must not send messages to peers'),
+        onFatal: (reason, message) => onFatal({ reason, message }),
       },
     );
     const [gatewayName = config.gateway] = config['gateway-advertised'] ?? [];
-    const nodes = [{ nodeId, gateway: addressText(gatewayName) }];
+    const nodes = [{ nodeId, gateway: formatAddress(gatewayName) }];
     const facts = { nodeId, nodes, autoCreateTopics: config['auto.create.topics.enable'], topicDefaults };
     const { batchSizeMax } = directory.report;
     const gateway = gatewaySettings(config, memory, plan.length, batchSizeMax);
@@ -156,39 +168,39 @@ export class Node {
     const coordinators = coordinatorSettings(config, batchSizeMax);
     this.#threads = workers.map((worker, index) => {
       const wiring = threads[index];
-      assert(wiring !== undefined, 'as many threads are prepared as planned');
+      assert(wiring !== undefined, 'the number of prepared threads must match the thread plan');
       const core = cores[index % cores.length];
-      const shared = { guests: guests.id, directory: directory.id, facts, gateway, node, coordinators };
+      const shared = { connectionLimiterId: connectionLimiter.id, directory: directory.id, facts, gateway, node, coordinators };
       const start: DataThreadStart = { wiring, ...shared, ...(core === undefined ? {} : { core }) };
       return new DataThreadHost(worker, start, events);
     });
     this.#machine = new MachineWatch(clock, machinePage);
-    this.#standstill = new Standstill(clock, threads[0]?.pages ?? [], log);
+    this.#stallDetector = new StallDetector(clock, threads[0]?.pages ?? [], log);
     const space = () => diskSpace(config.data);
     this.#disk = new DiskWatch(clock, space, config['disk-full-percent'], {
-      onSpace: (space) => this.#condition.setSpace(space),
-      onFull: (refusal) => {
-        this.#condition.setFullDisk(refusal);
-        if (refusal === undefined) this.#controller.roomAgain();
+      onSpace: (space) => this.#health.setSpace(space),
+      onFull: (rejection) => {
+        this.#health.setFullDisk(rejection);
+        if (rejection === undefined) this.#controller.onDiskSpaceAvailable();
       },
     });
     const groupLags = new GroupLags((topic) => this.#controller.image.byName.get(topic)?.topicId);
-    const tell = (condition: NodeCondition) => {
-      for (const thread of this.#threads) thread.setCondition(condition);
+    const broadcast = (health: NodeHealth) => {
+      for (const thread of this.#threads) thread.setHealth(health);
     };
-    this.#condition = new Condition({ log, threadsCount: workers.length, groupLags, tell }, config['log-level']);
+    this.#health = new HealthMonitor({ log, threadsCount: workers.length, groupLags, broadcast }, config['log-level']);
   }
 
-  /** Recovers the data directory and starts everything on it; resolves when clients may come. */
+  /** Recovers the data directory and starts all subsystems. Resolves when the node is ready for clients. */
   static async start(
     config: BrokerConfig,
     workers: readonly Worker[],
     clock: Clock,
     log: Logger,
-    onEnd: (end: NodeEnd) => void,
-  ): Promise<Result<Node, NodeEnd>> {
+    onFatal: (exit: NodeExit) => void,
+  ): Promise<Result<Node, NodeExit>> {
     const claimed = await claimPorts([config.gateway, ...config.kafka]);
-    if (!claimed.ok) return failed(endWithoutPort(config.data, claimed.error));
+    if (!claimed.ok) return failed(exitForPortError(config.data, claimed.error));
     const claims = claimed.value;
     const opened = openLogDirectory(config, workers.length, clock, log);
     if (!opened.ok) {
@@ -196,15 +208,15 @@ export class Node {
       return opened;
     }
     const directory = opened.value;
-    const node = new Node(boundConfig(config, claims), directory, workers, clock, log, onEnd);
+    const node = new Node(boundConfig(config, claims), directory, workers, clock, log, onFatal);
     const running = await node.#start(directory.report.incarnation, claims);
-    // Its threads run by now, and would keep the process.
-    if (!running.ok) onEnd(running.error);
-    else node.#lookAtReplicas(config['default.replication.factor']);
+    // The data threads are already running and would keep the process alive.
+    if (!running.ok) onFatal(running.error);
+    else node.#checkReplicationFactor(config['default.replication.factor']);
     return running.ok ? ok(node) : running;
   }
 
-  async #start(startCount: number, claims: readonly PortClaim[]): Promise<Result<void, NodeEnd>> {
+  async #start(startCount: number, claims: readonly PortClaim[]): Promise<Result<void, NodeExit>> {
     const isReady = new Promise<void>((resolve) => {
       this.#onReady = resolve;
     });
@@ -216,24 +228,24 @@ export class Node {
     const problem = gateways.find((gateway) => !gateway.ok);
     if (problem?.ok === false) return failed({ reason: 'failed', message: problem.error });
     const [gateway] = gateways;
-    assert(gateway?.ok === true, 'a node has a gateway');
+    assert(gateway?.ok === true, 'a node must have at least one gateway');
     this.#addresses = { kafka: gateway.value.kafka, gateway: gateway.value.gateway };
     this.#disk.start();
-    this.#standstill.start();
-    this.#condition.tell();
+    this.#stallDetector.start();
+    this.#health.broadcast();
     return ok(undefined);
   }
 
-  #lookAtReplicas(replicationFactor: number): void {
+  #checkReplicationFactor(replicationFactor: number): void {
     const nodesCount = this.#controller.image.nodes.size;
     if (replicationFactor <= nodesCount) return;
     const text =
-      'default.replication.factor is more than there are nodes: topics that do not say how many replicas they have are refused';
+      'default.replication.factor exceeds the number of nodes; topics created without an explicit replication factor will be rejected';
     this.#log.warn({ replicationFactor, nodesCount }, text);
   }
 
   get addresses(): NodeAddresses {
-    assert(this.#addresses !== undefined, 'the node is ready');
+    assert(this.#addresses !== undefined, 'addresses were read before the node was ready');
     return this.#addresses;
   }
 
@@ -247,65 +259,68 @@ export class Node {
 
   #hostOf(shard: number): DataThreadHost {
     const thread = this.#threads[shard];
-    assert(thread !== undefined, `there is no shard ${shard}`);
+    assert(thread !== undefined, `shard ${shard} does not exist`);
     return thread;
   }
 
-  #assigned(number: number, shard: number, answers: readonly HostAnswer[]): void {
-    this.#shardFailures.look(shard, answers);
-    this.#controller.assigned(number, shard, answers);
+  #assigned(number: number, shard: number, results: readonly HostResult[]): void {
+    this.#shardFailures.report(shard, results);
+    this.#controller.assigned(number, shard, results);
   }
 
   async #command(call: CommandCall): Promise<Result<unknown, Failure>> {
-    const result = await this.#answer(call);
-    this.#log.debug({ command: call.name, failure: result.ok ? undefined : result.error }, 'a command is answered');
-    if (call.name === 'createOffsetsTopic' && !result.ok) this.#tellOfGroups(result.error);
+    const result = await this.#execute(call);
+    this.#log.debug({ command: call.name, failure: result.ok ? undefined : result.error }, 'command completed');
+    if (call.name === 'createOffsetsTopic' && !result.ok) this.#logOffsetsTopicFailure(result.error);
     return result;
   }
 
-  /** Clients are told to come back, and do so for ever without a word: only the log can say why no group works. */
-  #tellOfGroups(failure: Failure): void {
+  /** Clients get a retriable error and retry silently forever, so only the log can explain why no group works. */
+  #logOffsetsTopicFailure(failure: Failure): void {
     const { error } = failure;
-    // Another gateway was faster; or there is nothing to mend.
+    // Either another gateway created the topic first, or the node is stopping and there is nothing to fix.
     if (error === 'topic-exists' || error === 'shutting-down') return;
-    if (this.#news.isNew('groups', error))
-      this.#log.warn({ failure }, `no consumer group can work: ${offsetsTopic}, in which they live, cannot be made`);
+    if (this.#logDedup.isNew('groups', error))
+      this.#log.warn({ failure }, `consumer groups are unavailable: could not create ${offsetsTopic}`);
   }
 
-  #answer(call: CommandCall): Result<unknown, Failure> | Promise<Result<unknown, Failure>> {
+  #execute(call: CommandCall): Result<unknown, Failure> | Promise<Result<unknown, Failure>> {
     if (call.name === 'setLogLevel') {
-      this.#condition.setLogLevel(call.args[0] as LogLevel);
+      this.#health.setLogLevel(call.args[0] as LogLevel);
       return ok(undefined);
     }
     return call.name === 'listConnections' ? this.#listConnections() : this.#clusterCommand(call);
   }
 
-  async #listConnections(): Promise<Result<readonly ConnectionUse[], Failure>> {
+  async #listConnections(): Promise<Result<readonly ConnectionUsage[], Failure>> {
     const connections = await Promise.all(this.#threads.map((thread) => thread.connections()));
-    return ok(heaviestOf(connections.flat()));
+    return ok(selectBusiest(connections.flat()));
   }
 
   #clusterCommand({ name, args }: CommandCall): Promise<Result<unknown, Failure>> {
-    assert(name !== 'setLogLevel' && name !== 'listConnections', 'the controller knows nothing of the node’s own affairs');
-    const refusal = makesFiles.has(name) ? this.#condition.refusal : undefined;
-    if (refusal !== undefined) return Promise.resolve(failed(refusal));
-    // A name and its arguments come from RemoteCommands, which is typed like the controller.
+    assert(name !== 'setLogLevel' && name !== 'listConnections', 'node commands must not be sent to the controller');
+    const rejection = commandsThatCreateFiles.has(name) ? this.#health.rejection : undefined;
+    if (rejection !== undefined) return Promise.resolve(failed(rejection));
+    // The name and arguments come from RemoteCommands, which has the same method types as the controller.
     const command = (this.#controller[name] as (...args: readonly unknown[]) => Promise<Result<unknown, Failure>>).bind(
       this.#controller,
     );
     return command(...args);
   }
 
-  /** Finishes what was begun, tells clients when to come back, checkpoints and lets go of the directory. */
+  /**
+   * Shuts down gracefully: completes requests in flight, tells clients when to reconnect, writes a checkpoint and releases
+   * the data directory.
+   */
   async stop(reason: string): Promise<readonly string[]> {
     this.#disk.stop();
     this.#machine.stop();
-    this.#standstill.stop();
-    this.#condition.drain();
+    this.#stallDetector.stop();
+    this.#health.drain();
     await Promise.all(this.#threads.map((thread) => thread.drain(reason, reconnectAfterMs)));
     this.#controller.close();
     const problems = await Promise.all(this.#threads.map((thread) => thread.close()));
-    // Before it can be another node's.
+    // Remove the file before releasing the lock, after which it could belong to another node.
     removeNodeFile(this.#data, this.#log);
     this.#directory.close();
     return problems.flat();

@@ -6,7 +6,7 @@ afterEach(async () => {
   await Promise.all(claims.splice(0).map((claim) => claim.release().catch(() => undefined)));
 });
 
-/** Its port, or why there is none. */
+/** Returns the claimed port, or an error message. */
 async function claim(host: string, port: number): Promise<number | string> {
   const claimed = await claimPort({ host, port });
   if (!claimed.ok) return claimed.error;
@@ -14,7 +14,7 @@ async function claim(host: string, port: number): Promise<number | string> {
   return claimed.value.port;
 }
 
-/** As a node has it when it is about to listen: the port is free, its name is not. */
+/** Reproduces the state just before a node listens: the port is free, but its lock is still held. */
 async function claimAndRelease(host: string, port = 0): Promise<number> {
   const claimed = await claim(host, port);
   await claims.pop()?.release();
@@ -23,19 +23,19 @@ async function claimAndRelease(host: string, port = 0): Promise<number> {
 
 const inUse = expect.stringMatching(/ is in use: stop what listens there, or choose another$/);
 
-test('a port that is let go of, to be listened on, is not given to another', async () => {
+test('a port that was released for listening cannot be claimed again', async () => {
   const port = await claimAndRelease('127.0.0.1');
   expect(await claim('127.0.0.1', port)).toEqual(inUse);
 });
 
-test('of many who want a port at once one gets it', async () => {
+test('exactly one of many concurrent claims succeeds', async () => {
   const port = await claimAndRelease('127.0.0.9');
   const claimed = await Promise.all(Array.from({ length: 8 }, () => claim('127.0.0.10', port)));
   expect(claimed.filter((one) => one === port)).toHaveLength(1);
   expect(claimed.filter((one) => one !== port)).toEqual(Array.from({ length: 7 }, () => inUse));
 });
 
-test('other addresses have ports of their own, a wildcard has those of all', async () => {
+test('claims on different addresses are independent, but a wildcard conflicts with all of them', async () => {
   const port = await claimAndRelease('127.0.0.1');
   expect(await claimAndRelease('127.0.0.2', port)).toBe(port);
   expect(await claim('0.0.0.0', port)).toEqual(inUse);
@@ -44,7 +44,7 @@ test('other addresses have ports of their own, a wildcard has those of all', asy
   expect(await claim('127.0.0.1', wide)).toEqual(inUse);
 });
 
-test('a port that somebody else holds, and a host that is none, are told apart', async () => {
+test('distinguishes a port in use from an invalid host', async () => {
   const port = await claim('127.0.0.3', 0);
   expect(await claim('127.0.0.3', Number(port))).toEqual(inUse);
   expect(await claim('no.such.host.invalid', 1)).toMatch(/^no.such.host.invalid:1 getaddrinfo/);

@@ -1,49 +1,49 @@
 import { lookup } from 'node:dns/promises';
 import { createServer, type Server } from 'node:net';
-import { type Address, addressText } from '../model/quantities.js';
+import { type Address, formatAddress } from '../model/quantities.js';
 import { failed, ok, type Result } from '../model/result.js';
-import { holdPortName } from './port-name.js';
+import { lockPort } from './port-lock.js';
 
 export interface PortClaim {
-  /** An address where a name was given. */
+  /** The IP address, resolved if a host name was given. */
   readonly host: string;
   readonly port: number;
-  /** Lets go of the port itself, right before it is listened on. Its name stays with this process. */
+  /** Releases the port just before the real listeners bind it. This process keeps the port's lock. */
   release(): Promise<void>;
 }
 
 /**
- * Several gateways listen on one port, which the kernel grants to every process that asks in the same way: two nodes would share
- * their clients without knowing. So the port is taken alone first, which also chooses one where any will do, and kept while the node
- * recovers. For the moment between letting go of it and listening the node has the port's name: of several nodes the one that has
- * that goes on, and no other even touches the port.
+ * Reserves a port for this node. Several gateways share one port, and the kernel would let any other process join in the
+ * same way, so two nodes could split their clients unnoticed. The node therefore first binds the port exclusively, which
+ * also picks a free one for port 0, and holds it during recovery. A lock on the port (port-lock.ts) covers the gap between
+ * releasing it and listening. Only the node that holds the lock proceeds, and no other node touches the port.
  */
 export async function claimPort(address: Address): Promise<Result<PortClaim, string>> {
-  const problem = (what: string) => failed(`${addressText(address)} ${what}`);
-  const inUse = problem('is in use: stop what listens there, or choose another');
+  const problem = (what: string) => failed(`${formatAddress(address)} ${what}`);
+  const inUse = problem('is already in use: stop the process that listens on it, or choose another address');
   const host = await lookup(address.host).then(
     ({ address: found }) => found,
     ({ message }: Error) => problem(message),
   );
   if (typeof host !== 'string') return host;
-  const name = address.port === 0 ? undefined : await holdPortName(host, address.port);
-  if (name?.ok === false) return problem(name.error);
-  if (name?.ok === true && name.value === undefined) return inUse;
-  const taken = await takePort(host, address.port);
-  if (!taken.ok) {
-    if (name?.ok === true) name.value?.close();
-    return taken.error.code === 'EADDRINUSE' ? inUse : problem(taken.error.message);
+  const lock = address.port === 0 ? undefined : await lockPort(host, address.port);
+  if (lock?.ok === false) return problem(lock.error);
+  if (lock?.ok === true && lock.value === undefined) return inUse;
+  const bindResult = await bindExclusive(host, address.port);
+  if (!bindResult.ok) {
+    if (lock?.ok === true) lock.value?.close();
+    return bindResult.error.code === 'EADDRINUSE' ? inUse : problem(bindResult.error.message);
   }
-  const { server, port } = taken.value;
+  const { server, port } = bindResult.value;
   const release = () => new Promise<void>((released) => server.close(() => released()));
-  if (name !== undefined) return ok({ host, port, release });
-  const chosen = await holdPortName(host, port);
-  if (chosen.ok && chosen.value !== undefined) return ok({ host, port, release });
+  if (lock !== undefined) return ok({ host, port, release });
+  const chosenLock = await lockPort(host, port);
+  if (chosenLock.ok && chosenLock.value !== undefined) return ok({ host, port, release });
   await release();
-  return chosen.ok ? inUse : problem(chosen.error);
+  return chosenLock.ok ? inUse : problem(chosenLock.error);
 }
 
-function takePort(host: string, port: number): Promise<Result<{ server: Server; port: number }, NodeJS.ErrnoException>> {
+function bindExclusive(host: string, port: number): Promise<Result<{ server: Server; port: number }, NodeJS.ErrnoException>> {
   return new Promise((resolve) => {
     const server = createServer((socket) => socket.destroy());
     server.once('error', (error: NodeJS.ErrnoException) => resolve(failed(error)));
@@ -54,7 +54,7 @@ function takePort(host: string, port: number): Promise<Result<{ server: Server; 
   });
 }
 
-/** Of all of them, or of none. */
+/** Claims all of the addresses, or none if any claim fails. */
 export async function claimPorts(addresses: readonly Address[]): Promise<Result<readonly PortClaim[], string>> {
   const claims: PortClaim[] = [];
   for (const address of addresses) {

@@ -4,21 +4,21 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { StaticFiles } from '../gateway/http/ports.js';
 
-// The same from ts/broker and from dist/broker: both lie two folders below the root.
+// This path works from both ts/broker and dist/broker, as each is two levels below the root.
 const dist = fileURLToPath(new URL('../../dist', import.meta.url));
 
 type Found = ReturnType<StaticFiles['find']>;
 
-/** The console and the SDK for browsers, as the build left them. Read when first asked for, then kept: they are few. */
+/** Serves the built console and browser SDK. There are few files, so each is read on first request and then cached. */
 export class ProgramFiles implements StaticFiles {
-  readonly #known = new Map<string, NonNullable<Found>>();
+  readonly #cache = new Map<string, NonNullable<Found>>();
 
   find(path: string): Found {
-    const known = this.#known.get(path);
-    if (known !== undefined) return known;
+    const cached = this.#cache.get(path);
+    if (cached !== undefined) return cached;
     const found = read(path);
-    // What is not there is not remembered: whoever asks for nonsense must not fill the memory.
-    if (found !== undefined) this.#known.set(path, found);
+    // Do not cache misses, or requests for arbitrary paths could exhaust memory.
+    if (found !== undefined) this.#cache.set(path, found);
     return found;
   }
 }

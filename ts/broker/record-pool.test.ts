@@ -11,47 +11,47 @@ afterAll(() => rmSync(folder, { recursive: true }));
 
 const decodeWith = (records: RecordPool, from = 5, size = 1) =>
   records.decode(new Uint8Array(size), offset(from), { countMax: 10, sizeMax: 1000 });
-const refusal = (why: string) => ({ ok: false, error: { error: 'overloaded', message: expect.stringContaining(why) } });
+const rejection = (why: string) => ({ ok: false, error: { error: 'overloaded', message: expect.stringContaining(why) } });
 
-test('who cannot have a pool is refused, the next one tries again, and a node ends without one', async () => {
+test('rejects requests when the pool fails to load, retries on the next request, and closes without a pool', async () => {
   let loadsCount = 0;
   const records = new RecordPool(100, async () => {
     loadsCount += 1;
     throw new Error('too many open files');
   });
-  const refused = refusal('too many open files');
+  const rejected = rejection('too many open files');
   const decode = () => decodeWith(records);
-  expect(await Promise.all([decode(), decode()])).toMatchObject([refused, refused]);
+  expect(await Promise.all([decode(), decode()])).toMatchObject([rejected, rejected]);
   expect(loadsCount).toBe(1);
-  expect(await decode()).toMatchObject(refused);
+  expect(await decode()).toMatchObject(rejected);
   expect(loadsCount).toBe(2);
   await records.close();
 });
 
-test('a thread that cannot start refuses all who wait for it, and the next one gets another', async () => {
+test('rejects all waiting requests when the thread cannot start, and starts a new thread for the next request', async () => {
   const filename = join(folder, 'late.mjs');
   let execArgv = ['--no-such-option'];
   const records = new RecordPool(100, async () => new Piscina({ filename, execArgv, minThreads: 0, maxThreads: 1 }));
-  expect(await decodeWith(records)).toMatchObject(refusal('--no-such-option'));
+  expect(await decodeWith(records)).toMatchObject(rejection('--no-such-option'));
   execArgv = [];
-  // As while an upgrade puts other files in the place of those that the node began with.
-  const missing = refusal('late.mjs');
+  // Simulates an upgrade that replaces the program files of a running node.
+  const missing = rejection('late.mjs');
   expect(await Promise.all([decodeWith(records), decodeWith(records)])).toMatchObject([missing, missing]);
   writeFileSync(filename, 'export default () => "shown";');
   expect(await decodeWith(records)).toBe('shown');
   await records.close();
 });
 
-test('a thread that dies refuses who asked it, and the next one gets another', async () => {
+test('rejects the request when the thread dies, and starts a new thread for the next request', async () => {
   const filename = join(folder, 'mortal.mjs');
   writeFileSync(filename, 'export default ({ from }) => (from === 0 ? process.exit(3) : "shown");');
   const records = new RecordPool(100, async () => new Piscina({ filename, minThreads: 0, maxThreads: 1 }));
-  expect(await decodeWith(records, 0)).toMatchObject(refusal('exited with code: 3'));
+  expect(await decodeWith(records, 0)).toMatchObject(rejection('exited with code: 3'));
   expect(await decodeWith(records)).toBe('shown');
   await records.close();
 });
 
-test('what waits is bounded by its size, but for one alone', async () => {
+test('limits the bytes queued, but always admits a single task', async () => {
   const filename = join(folder, 'sized.mjs');
   writeFileSync(filename, 'export default ({ batches }) => batches.length;');
   const records = new RecordPool(100, async () => new Piscina({ filename, minThreads: 0, maxThreads: 1 }));

@@ -13,20 +13,20 @@ export interface DecodeTask {
 }
 
 /**
- * Decodes records for REST and the console on a thread of its own, started when somebody asks and ended when nobody does. The node goes on
- * without one that cannot start, or dies: it holds nothing but what it was asked.
+ * Decodes records for the REST API and the console on a worker thread, which starts on demand and stops when idle. The node
+ * survives if the thread fails to start or dies, because the thread holds no state beyond its current tasks.
  */
 export class RecordPool implements RecordViews {
   readonly #sizeMax: number;
   readonly #load: () => Promise<Piscina>;
   #pool: Promise<Piscina> | undefined;
-  /** Why the thread ended before it took a task: those that wait for it are not told by the library. */
+  /** The error that ended the thread before it took a task. Piscina does not pass it to the waiting tasks. */
   #problem: unknown;
   #tasksCount = 0;
-  /** Of the batches that are decoded or wait for it. */
+  /** Total size of the batches that are queued or being decoded. */
   #size = 0;
 
-  /** So many bytes may wait: one task passes whatever its size, as a batch is never read in part. */
+  /** `sizeMax` limits the queued bytes. A single task is admitted whatever its size, because a batch cannot be read in part. */
   constructor(sizeMax: number, load: () => Promise<Piscina> = loadPool) {
     this.#sizeMax = sizeMax;
     this.#load = load;
@@ -44,7 +44,10 @@ export class RecordPool implements RecordViews {
       return (await this.#run(await this.#pool, task)) as Awaited<ReturnType<RecordViews['decode']>>;
     } catch (error) {
       void this.close();
-      return failed<Failure>({ error: 'overloaded', message: `records cannot be shown now: ${wordsOf(this.#problem ?? error)}` });
+      return failed<Failure>({
+        error: 'overloaded',
+        message: `records cannot be decoded at the moment: ${errorMessage(this.#problem ?? error)}`,
+      });
     } finally {
       this.#tasksCount -= 1;
       this.#size -= size;
@@ -54,7 +57,7 @@ export class RecordPool implements RecordViews {
   async #open(): Promise<Piscina> {
     this.#problem = undefined;
     const pool = await this.#load();
-    // An error that nobody listens to would end the node.
+    // An unhandled 'error' event would crash the node.
     pool.on('error', (error) => {
       this.#problem = error;
       void pool.destroy();
@@ -66,13 +69,14 @@ export class RecordPool implements RecordViews {
     try {
       return pool.run(task, { transferList: [task.batches.buffer] });
     } catch (error) {
-      // There is not even a thread. The pool keeps the task, whose promise nobody has: it must not be rejected by `close`.
+      // The thread could not even be created. The pool still holds the task, whose promise has no handler, so drop the pool
+      // instead of letting `close` reject that promise.
       this.#pool = undefined;
       throw error;
     }
   }
 
-  /** Refuses whoever waits. Who asks later gets another pool. */
+  /** Rejects all pending tasks. A later request creates a new pool. */
   async close(): Promise<void> {
     const closing = this.#pool;
     this.#pool = undefined;
@@ -83,11 +87,11 @@ export class RecordPool implements RecordViews {
   }
 }
 
-function wordsOf(error: unknown): string {
+function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** The library is loaded by whoever asks first, not by each start of a node. */
+/** Loads Piscina on first use, to keep it out of node startup. */
 async function loadPool(): Promise<Piscina> {
   const { Piscina } = await import('piscina');
   return new Piscina({

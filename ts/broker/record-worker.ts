@@ -5,7 +5,7 @@ import { failed, type Result } from '../model/result.js';
 import { decompressRecords } from '../native/codec.js';
 import type { DecodeTask } from './record-pool.js';
 
-/** What a thread of the pool runs. */
+/** The task that a `RecordPool` thread runs. */
 export function decode({ batches, from, limits }: DecodeTask): Result<DecodedRecords, Failure> {
   return decodeRecords(batches, from, limits, (batch, sizeMax) => {
     const records = decompressRecords(batch, sizeMax);

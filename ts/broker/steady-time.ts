@@ -1,34 +1,37 @@
-/** How far clocks may lie apart and still tell the same time: both are read one after the other, and a thread may be held up between. */
+/**
+ * Maximum difference at which two clock readings count as equal. The clocks are read one after the other, and the thread
+ * may be preempted in between.
+ */
 const toleranceMs = 500;
-const lookEveryMs = 1_000;
-/** A clock that is put right stays as it is; one that somebody tries out, or that is wrong for a moment, does not. */
+const checkIntervalMs = 1_000;
+/** How long a jump must last to be accepted. A real correction persists, while a glitch or an experiment does not. */
 const settledMs = 60_000;
 
 /**
- * The wall clock, but for its jumps: by it a log decides what is old enough to be deleted. A jump is believed when the clock has
- * told the new time for a minute, so a machine that was started with a wrong clock does not keep that for the life of the node.
+ * A wall clock that filters out jumps. The log uses it to decide what is old enough to delete. A jump is accepted after it
+ * has lasted a minute, so a node that started with a wrong clock still picks up the correction.
  */
 export class SteadyTime {
-  readonly #civilMs: () => number;
-  /** Wall clock less monotonic time. */
+  readonly #rawWallMs: () => number;
+  /** Wall-clock time minus monotonic time. */
   #offset: number;
-  #lookedAt: number;
+  #checkedAt: number;
   #jump: { readonly offset: number; readonly sinceMs: number } | undefined;
 
-  constructor(monotonicMs: number, civilMs: () => number) {
-    this.#civilMs = civilMs;
-    this.#offset = civilMs() - monotonicMs;
-    this.#lookedAt = monotonicMs;
+  constructor(monotonicMs: number, rawWallMs: () => number) {
+    this.#rawWallMs = rawWallMs;
+    this.#offset = rawWallMs() - monotonicMs;
+    this.#checkedAt = monotonicMs;
   }
 
   at(monotonicMs: number): number {
-    if (monotonicMs - this.#lookedAt >= lookEveryMs) this.#look(monotonicMs);
+    if (monotonicMs - this.#checkedAt >= checkIntervalMs) this.#check(monotonicMs);
     return Math.floor(this.#offset + monotonicMs);
   }
 
-  #look(monotonicMs: number): void {
-    this.#lookedAt = monotonicMs;
-    const offset = this.#civilMs() - monotonicMs;
+  #check(monotonicMs: number): void {
+    this.#checkedAt = monotonicMs;
+    const offset = this.#rawWallMs() - monotonicMs;
     if (isNear(offset, this.#offset)) this.#jump = undefined;
     else if (this.#jump === undefined || !isNear(offset, this.#jump.offset)) this.#jump = { offset, sinceMs: monotonicMs };
     else if (monotonicMs - this.#jump.sinceMs >= settledMs) {

@@ -3,22 +3,22 @@ import { accessSync, closeSync, constants, openSync } from 'node:fs';
 import type { Gateway } from '../gateway/gateway.js';
 import { receivedSizeMax } from '../gateway/gateway.js';
 import type { GatewaySettings, SocketBuffers } from '../gateway/settings.js';
-import type { ExpressSockets } from '../gateway/sockets/express-results.js';
-import { slowFrameMs } from '../gateway/websocket/hearing.js';
-import type { WebSocketDoor, WebSocketSockets } from '../gateway/websocket/native/door.js';
+import type { FastPathSockets } from '../gateway/sockets/fast-path-results.js';
+import { slowFrameMs } from '../gateway/websocket/message-assembler.js';
+import type { NativeWebSocketServer, WebSocketSockets } from '../gateway/websocket/native/server.js';
 import { assert } from '../model/assert.js';
 import type { Clock } from '../model/ports.js';
-import type { MessageLimits } from '../native/express.js';
+import type { MessageLimits } from '../native/fast-path.js';
 import { Net } from '../native/net.js';
-import type { BindingGuests } from '../native/net-binding.js';
+import type { BindingConnectionLimiter } from '../native/net-binding.js';
 import { allocateShared } from '../ring/memory.js';
-import type { DutyCycle } from './duty-cycle.js';
+import type { TickLoop } from './threads/tick-loop.js';
 
-export interface ListenerPlace {
+export interface ListenerContext {
   readonly directory: string;
-  /** Of all threads. */
-  readonly guests: BindingGuests;
-  readonly duty: DutyCycle;
+  /** The connection limiter shared by all threads. */
+  readonly connectionLimiter: BindingConnectionLimiter;
+  readonly loop: TickLoop;
   readonly clock: Clock;
 }
 
@@ -32,10 +32,11 @@ function messageLimits({ limits }: GatewaySettings): MessageLimits {
 }
 
 /**
- * Where a socket can have a name, for the moment until the node has opened it. In memory: a data directory may lie where there are no sockets,
- * or have no inode left, and a node that does not start cannot delete anything.
+ * Returns a directory for a Unix socket's path, which is needed only until the node has opened the socket. Prefers
+ * /dev/shm, because the data directory's filesystem may not support sockets or may be out of inodes, and a node that cannot
+ * start cannot delete anything either.
  */
-function placeOfSockets(dataDirectory: string): string {
+function socketDirectory(dataDirectory: string): string {
   const memory = '/dev/shm';
   try {
     accessSync(memory, constants.W_OK | constants.X_OK);
@@ -45,61 +46,65 @@ function placeOfSockets(dataDirectory: string): string {
   }
 }
 
-/** Our own sockets for WebSockets, and their turns on this thread. */
+/** Owns this thread's native WebSocket sockets and drives the WebSocket server from the tick loop. */
 export class WebSocketListener implements WebSocketSockets {
   readonly net: Net;
   readonly wake: () => void;
   readonly sharesPort: boolean;
   readonly socketBuffers: SocketBuffers;
   readonly socketPath: string;
-  readonly express: ExpressSockets | undefined;
-  readonly #duty: DutyCycle;
+  readonly fastPath: FastPathSockets | undefined;
+  readonly #loop: TickLoop;
   readonly #clock: Clock;
   readonly #directory: number;
   #stopWatching: () => void = () => undefined;
   #isClosed = false;
 
-  constructor(settings: GatewaySettings, express: ExpressSockets | undefined, { directory, guests, duty, clock }: ListenerPlace) {
+  constructor(
+    settings: GatewaySettings,
+    fastPath: FastPathSockets | undefined,
+    { directory, connectionLimiter, loop, clock }: ListenerContext,
+  ) {
     const { webSockets, limits } = settings;
-    assert(webSockets !== undefined, 'the library has the sockets');
+    assert(webSockets !== undefined, 'native WebSocket settings are missing: the library implementation is selected');
     const opened = Net.open({
       pool: allocateShared(webSockets.poolSize),
-      guests,
+      limiter: connectionLimiter,
       framing: 'websocket',
       frameSizeMax: receivedSizeMax(limits.messageSizeMax),
       idleMs: limits.idleMsMax * 2,
       slowFrameMs,
     });
-    assert(opened.ok, opened.ok ? '' : `no sockets for WebSockets: ${opened.error.message}`);
+    assert(opened.ok, opened.ok ? '' : `could not open the WebSocket socket layer: ${opened.error.message}`);
     this.net = opened.value;
-    this.express = express;
-    if (express !== undefined) this.net.joinExpress(express.express, messageLimits(settings));
+    this.fastPath = fastPath;
+    if (fastPath !== undefined) this.net.joinFastPath(fastPath.fastPath, messageLimits(settings));
     this.sharesPort = webSockets.sharesPort;
     this.socketBuffers = webSockets.socketBuffers;
-    this.wake = () => duty.wakeSoon();
-    this.#duty = duty;
+    this.wake = () => loop.wakeSoon();
+    this.#loop = loop;
     this.#clock = clock;
-    // Names of sockets are short, those of directories need not be.
-    this.#directory = openSync(placeOfSockets(directory), 'r');
+    // Unix socket paths are limited in length, so refer to the directory through its file descriptor.
+    this.#directory = openSync(socketDirectory(directory), 'r');
     this.socketPath = `/proc/self/fd/${this.#directory}/millrace-${randomUUID()}.sock`;
   }
 
-  /** In each turn of the thread messages come first. */
-  serve(door: WebSocketDoor): void {
+  /** Registers the server so that each tick receives messages first. */
+  serve(server: NativeWebSocketServer): void {
     const watch = this.net.watch(() => {
-      door.onWoken();
-      this.#duty.wake();
+      server.onWoken();
+      this.#loop.wake();
     });
     this.#stopWatching = () => watch.close();
-    this.#duty.addFirst({
-      turn: () => !this.#isClosed && door.receive(this.#clock.monotonicMs()),
-      deadlineMs: () => (this.#isClosed ? undefined : door.deadlineMs),
+    this.#loop.addFirst({
+      tick: () => !this.#isClosed && server.receive(this.#clock.monotonicMs()),
+      deadlineMs: () => (this.#isClosed ? undefined : server.deadlineMs),
     });
   }
 
-  /** After the gateway was closed: once its clients have read its last words. */
+  /** Call after closing the gateway. Waits until the clients have read their final messages. */
   async close(gateway: Gateway): Promise<void> {
-    await gateway.left();
+    await gateway.waitUntilClosed();
     this.#isClosed = true;
     this.#stopWatching();
     this.net.shut();

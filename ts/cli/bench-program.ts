@@ -5,17 +5,17 @@ import { fileURLToPath } from 'node:url';
 import type { ExitReason } from '../model/exit-codes.js';
 import type { Terminal } from './command.js';
 
-// Compiled, this file lies in dist/cli.
+// The path is relative to dist/cli, where this file is compiled to.
 const runner = fileURLToPath(new URL('../bench/runner.js', import.meta.url));
-/** The clients that make the load are built where it runs. */
+/** The load generators are built from source on the machine that runs the benchmark. */
 const sources = fileURLToPath(new URL('../../bench/native/Cargo.toml', import.meta.url));
 
-/** As a file descriptor. */
+/** The file descriptor of stderr. */
 export const stderr = 2;
 
 const reasons: Readonly<Record<number, ExitReason>> = { 0: 'done', 2: 'wrongUsage', 130: 'interrupted' };
 
-/** The bench in a process of its own: it may import anything, and nothing imports it. Output: where its stdout goes. */
+/** Runs the benchmark in a child process, so that the CLI does not import it. `output` selects where its stdout goes. */
 export async function runBench(
   args: readonly string[],
   terminal: Terminal,
@@ -23,13 +23,13 @@ export async function runBench(
 ): Promise<ExitReason> {
   if (![runner, sources].every(existsSync)) {
     terminal.error(
-      'millrace: the bench builds its load clients from source, so an installed package has none; ' +
-        'in a clone of the repository of Millrace "npm run bench" does the same\n',
+      'millrace: the benchmark builds its load generators from source and is not included in installed packages; ' +
+        'run "npm run bench" in a clone of the Millrace repository\n',
     );
     return 'failed';
   }
   const child = spawn(process.execPath, [runner, ...args], { stdio: ['inherit', output, 'inherit'] });
-  // Ctrl-C reaches it as well, and it has files to remove.
+  // The child receives Ctrl-C too. Wait for it to clean up its files.
   terminal.onInterrupt(() => undefined);
   const forward = () => void child.kill('SIGTERM');
   process.on('SIGTERM', forward);

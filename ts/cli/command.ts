@@ -2,34 +2,40 @@ import type { ExitReason } from '../model/exit-codes.js';
 import { type OptionTable, type OptionValues, parseArguments } from './options.js';
 import { UsageError } from './usage-error.js';
 
-/** What a command is given of the outside. */
+/** A command's access to stdout, stderr and signals. */
 export interface Terminal {
   out(text: string): void;
   error(text: string): void;
-  /** Bytes to stdout; where its reader is slow, what to await before more of them. They are not changed afterwards. */
+  /**
+   * Writes bytes to stdout. Under back-pressure, returns a promise to await before writing more. The caller must not modify
+   * the bytes afterwards.
+   */
   bytes(chunk: Uint8Array): Promise<void> | undefined;
-  /** A person looks at stderr: progress may be shown there. */
-  readonly isWatched: boolean;
-  /** A person looks at stdout: what is printed and progress would write over one another. */
-  readonly isScreen: boolean;
-  /** Ctrl-C ends the process at once unless the command asks to finish what it began: then this runs instead. */
+  /** Whether stderr is a terminal, where progress can be shown. */
+  readonly isStderrTty: boolean;
+  /** Whether stdout is a terminal, where output and progress would overwrite each other. */
+  readonly isStdoutTty: boolean;
+  /** Registers a handler that runs on Ctrl-C so that the command can finish its work. Without one, Ctrl-C exits immediately. */
   onInterrupt(drain: () => void): void;
-  /** What cannot be printed ends the process, unless the command says that it goes on: then nothing more is printed. */
-  onOutputLost(goesOn: (error: NodeJS.ErrnoException) => boolean): void;
+  /**
+   * Registers a handler for stdout errors. If it returns true, the command continues and further output is discarded.
+   * Otherwise the process exits.
+   */
+  onOutputLost(shouldContinue: (error: NodeJS.ErrnoException) => boolean): void;
 }
 
 export interface Positional {
-  /** As the help shows it: TOPIC, DIR. */
+  /** The name shown in the help, such as TOPIC or DIR. */
   readonly name: string;
   readonly help: string;
-  /** Only behind those that are required. */
+  /** Optional arguments must follow all required ones. */
   readonly isOptional?: true;
 }
 
 interface Definition<T extends OptionTable> {
-  /** One line, for the list of commands. */
+  /** One-line description for the command list. */
   readonly summary: string;
-  /** A whole command line that works; a test parses it. */
+  /** A complete, valid command line. A test parses it. */
   readonly example: string;
   readonly positionals?: readonly Positional[];
   readonly options: T;
@@ -46,7 +52,7 @@ export interface Command {
   readonly example: string;
   readonly positionals: readonly Positional[];
   readonly options: OptionTable;
-  /** Parses; throws UsageError. What it returns runs the command. */
+  /** Parses the arguments and returns a function that runs the command. Throws `UsageError` if they are invalid. */
   bind(args: readonly string[]): (terminal: Terminal) => Promise<ExitReason>;
 }
 
@@ -65,9 +71,10 @@ export function defineCommand<const T extends OptionTable>(definition: Definitio
   };
 }
 
-function checkPositionals(wanted: readonly Positional[], given: readonly string[]): void {
-  const missing = wanted[given.length];
-  if (missing !== undefined && missing.isOptional !== true) throw new UsageError(`${missing.name} is missing: ${missing.help}`);
-  const extra = given[wanted.length];
-  if (extra !== undefined) throw new UsageError(`"${extra}" is one argument too many`);
+function checkPositionals(expected: readonly Positional[], given: readonly string[]): void {
+  const missing = expected[given.length];
+  if (missing !== undefined && missing.isOptional !== true)
+    throw new UsageError(`missing argument ${missing.name}: ${missing.help}`);
+  const extra = given[expected.length];
+  if (extra !== undefined) throw new UsageError(`unexpected argument "${extra}"`);
 }

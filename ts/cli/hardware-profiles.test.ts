@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { findProfile, shippedProfiles, tunedProfileFile } from './hardware-profiles.js';
+import { bundledProfiles, findProfile, tunedProfileFile } from './hardware-profiles.js';
 
 let folder: string;
 beforeEach(() => {
@@ -12,13 +12,13 @@ afterEach(() => rmSync(folder, { recursive: true }));
 
 const profile = (name: string) => JSON.stringify({ name, about: '', isVerified: true, settings: {} });
 
-test('every profile that ships can be started with, and has the name of its file', () => {
-  const names = shippedProfiles();
+test('every bundled profile loads and is named after its file', () => {
+  const names = bundledProfiles();
   expect(names).toContain('laptop');
   expect(names.map((name) => findProfile(name, folder)?.profile.name)).toEqual(names);
 });
 
-test('without a word the one that was tuned for the data directory holds: beside it first, in it once it is there', () => {
+test("defaults to the data directory's tuned profile, preferring the one inside it over the one next to it", () => {
   const data = join(folder, 'data');
   expect(findProfile(undefined, data)).toBeUndefined();
   writeFileSync(tunedProfileFile(data), profile('beside'));
@@ -31,7 +31,7 @@ test('without a word the one that was tuned for the data directory holds: beside
   expect(findProfile('laptop', data)?.profile.name).toBe('laptop');
 });
 
-test('a file is one by its path or its ending', () => {
+test('loads a profile from a file path and rejects invalid JSON', () => {
   const file = join(folder, 'mine');
   writeFileSync(file, profile('mine'));
   expect(findProfile(file, folder)).toMatchObject({ file, profile: { name: 'mine' } });

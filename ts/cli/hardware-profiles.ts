@@ -5,45 +5,51 @@ import { type HardwareProfile, readProfile } from '../model/hardware-profile.js'
 import { suggestion } from '../model/nearest.js';
 import { UsageError } from './usage-error.js';
 
-// The same from ts/cli and from dist/cli: both lie two folders below the root.
-const shipped = fileURLToPath(new URL('../../hardware-profiles/', import.meta.url));
+// This path works from both ts/cli and dist/cli, which are two levels below the root.
+const bundledDirectory = fileURLToPath(new URL('../../hardware-profiles/', import.meta.url));
 
-const own = 'hardware-profile.json';
+const tunedFileName = 'hardware-profile.json';
 
 export interface FoundProfile {
   readonly file: string;
   readonly profile: HardwareProfile;
 }
 
-/** Where `millrace tune` leaves what it found for a data directory: in it, or beside it as long as there is none. */
+/**
+ * Where `millrace tune` writes the profile for a data directory: inside it, or next to it if the directory does not exist
+ * yet.
+ */
 export function tunedProfileFile(data: string): string {
-  return existsSync(data) ? join(data, own) : besideOf(data);
+  return existsSync(data) ? join(data, tunedFileName) : siblingFile(data);
 }
 
-function besideOf(data: string): string {
-  return `${resolve(data)}.${own}`;
+function siblingFile(data: string): string {
+  return `${resolve(data)}.${tunedFileName}`;
 }
 
-/** The one that was asked for, by name or as a file; else the one that was tuned for this data directory, if it was. */
-export function findProfile(asked: string | undefined, data: string): FoundProfile | undefined {
-  if (asked !== undefined) return load(isFile(asked) ? asked : shippedFile(asked));
-  const tuned = [join(data, own), besideOf(data)].find((file) => existsSync(file));
+/**
+ * Loads the requested profile, given by name or path. If none was requested, loads the data directory's tuned profile if
+ * there is one.
+ */
+export function findProfile(requested: string | undefined, data: string): FoundProfile | undefined {
+  if (requested !== undefined) return load(isFile(requested) ? requested : bundledFile(requested));
+  const tuned = [join(data, tunedFileName), siblingFile(data)].find((file) => existsSync(file));
   return tuned === undefined ? undefined : load(tuned);
 }
 
-function isFile(asked: string): boolean {
-  return asked.includes('/') || asked.endsWith('.json');
+function isFile(requested: string): boolean {
+  return requested.includes('/') || requested.endsWith('.json');
 }
 
-function shippedFile(name: string): string {
-  const names = shippedProfiles();
-  if (names.includes(name)) return join(shipped, `${name}.json`);
-  const others = `there are ${names.join(', ')}, and files`;
-  throw new UsageError(`there is no hardware profile "${name}"${suggestion(name, names)}: ${others}`);
+function bundledFile(name: string): string {
+  const names = bundledProfiles();
+  if (names.includes(name)) return join(bundledDirectory, `${name}.json`);
+  const hint = `use one of ${names.join(', ')}, or the path of a profile file`;
+  throw new UsageError(`unknown hardware profile "${name}"${suggestion(name, names)}: ${hint}`);
 }
 
-export function shippedProfiles(): readonly string[] {
-  const names = readdirSync(shipped).filter((file) => file.endsWith('.json') && file !== 'schema.json');
+export function bundledProfiles(): readonly string[] {
+  const names = readdirSync(bundledDirectory).filter((file) => file.endsWith('.json') && file !== 'schema.json');
   return names.map((file) => file.slice(0, -'.json'.length)).sort();
 }
 
@@ -57,6 +63,6 @@ function parse(file: string): unknown {
   try {
     return JSON.parse(readFileSync(file, 'utf8'));
   } catch (error) {
-    throw new UsageError(`the hardware profile ${file} cannot be read: ${(error as Error).message}`);
+    throw new UsageError(`hardware profile ${file} cannot be read: ${(error as Error).message}`);
   }
 }

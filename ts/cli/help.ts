@@ -3,36 +3,38 @@ import type { OptionSpec } from './options.js';
 import { registry } from './registry.js';
 
 export function generalHelp(): Promise<string> {
-  return listOf('COMMAND', '', [['--version', 'prints the version of this program']]);
+  return commandList('COMMAND', '', [['--version', 'Print the version']]);
 }
 
-/** Of the commands that begin with this word. */
+/** Help for the subcommands of a group, such as `topic`. */
 export function groupHelp(group: string): Promise<string> {
-  return listOf(`${group} COMMAND`, `${group} `, []);
+  return commandList(`${group} COMMAND`, `${group} `, []);
 }
 
-async function listOf(usage: string, prefix: string, others: readonly (readonly [string, string])[]): Promise<string> {
-  const listed = registry.filter(({ verb }) => verb.startsWith(prefix));
-  const rows = await Promise.all(listed.map(async ({ verb, load }) => [verb, (await load()).command.summary] as const));
+async function commandList(usage: string, prefix: string, others: readonly (readonly [string, string])[]): Promise<string> {
+  const matching = registry.filter(({ commandName }) => commandName.startsWith(prefix));
+  const rows = await Promise.all(
+    matching.map(async ({ commandName, load }) => [commandName, (await load()).command.summary] as const),
+  );
   return lines([
     `Usage: millrace ${usage} [OPTIONS]`,
     '',
     ...columns([...rows, ...others]),
     '',
-    `millrace ${usage} --help tells more about one of them.`,
+    `Run "millrace ${usage} --help" for details about a command.`,
   ]);
 }
 
-export function commandHelp(verb: string, command: Command): string {
+export function commandHelp(commandName: string, command: Command): string {
   const names = command.positionals.map(({ name, isOptional }) => (isOptional === true ? ` [${name}]` : ` ${name}`)).join('');
-  const about = command.positionals.map(({ name, help }) => [name, help] as const);
+  const argumentRows = command.positionals.map(({ name, help }) => [name, help] as const);
   const options = Object.entries(command.options).map(([name, spec]) => [signature(name, spec), describe(spec)] as const);
   return lines([
-    `Usage: millrace ${verb}${names} [OPTIONS]`,
+    `Usage: millrace ${commandName}${names} [OPTIONS]`,
     '',
     command.summary,
     '',
-    ...columns([...about, ...options, ['--help', 'this text']]),
+    ...columns([...argumentRows, ...options, ['--help', 'show this help']]),
     '',
     `Example: ${command.example}`,
   ]);
@@ -44,9 +46,9 @@ function signature(name: string, spec: OptionSpec): string {
 }
 
 function describe(spec: OptionSpec): string {
-  if (spec.kind === 'list') return `${spec.help} (may be repeated)`;
+  if (spec.kind === 'list') return `${spec.help} (repeatable)`;
   if (spec.kind === 'flag' || spec.default === undefined) return spec.help;
-  return `${spec.help} (default ${spec.default})`;
+  return `${spec.help} (default: ${spec.default})`;
 }
 
 function columns(rows: readonly (readonly [string, string])[]): readonly string[] {

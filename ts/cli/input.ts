@@ -1,18 +1,21 @@
 import { fstatSync } from 'node:fs';
 import type { Readable } from 'node:stream';
 
-/** What came on stdin cannot be taken: nothing behind it is read. */
+/** Stdin could not be read or contains invalid input. Nothing after the error is read. */
 export class InputError extends Error {
   override readonly name = 'InputError';
 }
 
-/** Of stdin where it is a file; else nobody knows how much will come. */
+/** The size of stdin if it is a non-empty regular file, otherwise undefined. */
 export function sizeOfInput(): number | undefined {
   const found = fstatSync(process.stdin.fd);
   return found.isFile() && found.size > 0 ? found.size : undefined;
 }
 
-/** Everything until the input ends, or is destroyed by Ctrl-C or by a failure: what was read until then counts. */
+/**
+ * Yields chunks until the input ends. If the stream is destroyed by Ctrl-C or by a failure elsewhere, it ends normally with
+ * what was read.
+ */
 export async function* chunksOf(input: Readable): AsyncGenerator<Buffer, void> {
   try {
     for await (const chunk of input) yield chunk as Buffer;

@@ -8,33 +8,33 @@ import { expect, test } from 'vitest';
 
 const main = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
 
-test('wrong usage ends with 2, on stderr alone', () => {
+test('a usage error exits with 2 and writes only to stderr', () => {
   const { status, stdout, stderr } = spawnSync(process.execPath, [main, 'docter'], { encoding: 'utf8' });
   expect({ status, stdout }).toEqual({ status: 2, stdout: '' });
   expect(stderr).toContain('did you mean doctor?');
 });
 
-test('a reader that leaves early is no error', async () => {
+test('a closed stdout pipe is not an error', async () => {
   const child = spawn(process.execPath, [main, '--help'], { stdio: ['ignore', 'pipe', 'pipe'] });
   child.stdout.destroy();
-  let complaint = '';
+  let stderrText = '';
   child.stderr.setEncoding('utf8').on('data', (chunk: string) => {
-    complaint += chunk;
+    stderrText += chunk;
   });
   const [code] = await once(child, 'close');
-  expect({ code, complaint }).toEqual({ code: 0, complaint: '' });
+  expect({ code, complaint: stderrText }).toEqual({ code: 0, complaint: '' });
 });
 
-test('output that finds no room is said, and fails', () => {
+test('reports a full stdout device and exits with 1', () => {
   const full = openSync('/dev/full', 'w');
   const { status, stderr } = spawnSync(process.execPath, [main, '--help'], { encoding: 'utf8', stdio: ['ignore', full, 'pipe'] });
   expect({ status, stderr }).toEqual({ status: 1, stderr: 'millrace: stdout: ENOSPC: no space left on device, write\n' });
-  // Whoever cannot be told why still has the exit code.
+  // The exit code is still correct when stderr cannot be written.
   expect(spawnSync(process.execPath, [main, 'docter'], { stdio: ['ignore', 'ignore', full] }).status).toBe(2);
   closeSync(full);
 });
 
-test('input that cannot be read is said, and fails', () => {
+test('reports unreadable stdin and exits with 1', () => {
   const data = mkdtempSync(join(tmpdir(), 'millrace-'));
   const unreadable = openSync(join(data, 'input'), 'w');
   const args = [main, 'log', 'append', '--data', join(data, 'data')];
@@ -44,7 +44,7 @@ test('input that cannot be read is said, and fails', () => {
   expect({ status, stderr }).toEqual({ status: 1, stderr: 'millrace: stdin: EBADF: bad file descriptor, read\n' });
 });
 
-test('a command without a node finds the data directory where a node would have it', () => {
+test('an offline command resolves the data directory the same way as a node', () => {
   const folder = mkdtempSync(join(tmpdir(), 'millrace-'));
   writeFileSync(join(folder, 'millrace.config.json'), '{ "data": "./of-file" }');
   const append = (env: NodeJS.ProcessEnv, ...options: readonly string[]) => {
@@ -54,14 +54,14 @@ test('a command without a node finds the data directory where a node would have 
   append({});
   append({ MILLRACE_DATA: 'of-environment' });
   append({ MILLRACE_DATA: 'of-environment' }, '--data', 'of-option');
-  const made = readdirSync(folder);
+  const created = readdirSync(folder);
   rmSync(folder, { recursive: true });
-  expect(made.sort()).toEqual(['millrace.config.json', 'of-environment', 'of-file', 'of-option']);
+  expect(created.sort()).toEqual(['millrace.config.json', 'of-environment', 'of-file', 'of-option']);
 });
 
-test('a broken invariant has an exit code of its own in every command, and says where', () => {
+test('a broken invariant exits with 13 and prints a stack trace', () => {
   const data = mkdtempSync(join(tmpdir(), 'millrace-'));
-  // A clock from before the year 0, which no record can carry.
+  // Set the clock to before year 0, which is not a valid record timestamp.
   const clock = ['--import', 'data:text/javascript,Date.now = () => -1e14'];
   const args = [...clock, main, 'log', 'append', '--journal', '1MiB', '--data', join(data, 'data')];
   const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', input: 'a line\n' });
@@ -69,7 +69,7 @@ test('a broken invariant has an exit code of its own in every command, and says 
   expect({ status, stderr }).toEqual({ status: 13, stderr: expect.stringMatching(/BrokenInvariant: a timestamp .*\n +at /) });
 });
 
-test('Ctrl-C ends with 130', async () => {
+test('Ctrl-C exits with 130', async () => {
   const script = `
     process.argv = [process.execPath, ${JSON.stringify(main)}, 'doctor'];
     process.on('newListener', (name) => { if (name === 'SIGINT') console.log('listening'); });

@@ -5,21 +5,27 @@ import { exitCodes } from '../model/exit-codes.js';
 import type { Terminal } from './command.js';
 import { runCommandLine } from './run.js';
 
-/** npm passes on the Ctrl-C that its terminal has sent to both: two signals for one. */
+/**
+ * Signals within this interval count as one Ctrl-C. Under npm the process gets two: one from the terminal and one forwarded
+ * by npm.
+ */
 const sameInterruptMs = 1_000;
 
 let drain: (() => void) | undefined;
 let drainingSinceMs = Number.NEGATIVE_INFINITY;
-let goesOn: (error: NodeJS.ErrnoException) => boolean = () => false;
+let shouldContinue: (error: NodeJS.ErrnoException) => boolean = () => false;
 let isOutputLost = false;
 let drained: Promise<void> | undefined;
 
-/** Resolves when stdout takes more. One for all who wait: a listener for each write would soon be hundreds. */
+/**
+ * Resolves when stdout can accept more data. All waiters share one promise, because a listener per write would add up to
+ * hundreds.
+ */
 function outputDrained(): Promise<void> {
   const end = () => {
     drained = undefined;
   };
-  // An error ends the wait as well; what it means is decided below.
+  // An error also ends the wait. The error handler below deals with it.
   drained ??= once(process.stdout, 'drain').then(end, end);
   return drained;
 }
@@ -32,13 +38,13 @@ const terminal: Terminal = {
   bytes: (chunk) => {
     return isOutputLost || process.stdout.write(chunk) ? undefined : outputDrained();
   },
-  isWatched: process.stderr.isTTY === true,
-  isScreen: process.stdout.isTTY === true,
+  isStderrTty: process.stderr.isTTY === true,
+  isStdoutTty: process.stdout.isTTY === true,
   onInterrupt: (callback) => {
     drain = callback;
   },
   onOutputLost: (callback) => {
-    goesOn = callback;
+    shouldContinue = callback;
   },
 };
 
@@ -50,12 +56,12 @@ process.on('SIGINT', () => {
     drainingSinceMs = performance.now();
     callback();
   } else if (performance.now() - drainingSinceMs > sameInterruptMs) {
-    // Nothing was begun, or it is asked again: whoever presses Ctrl-C a second time does not want to wait.
+    // Exit now: either the command has no interrupt handler, or this is a second Ctrl-C.
     process.exit();
   }
 });
 
-// Node says what failed, and where; what it ends with is ours to say, at the last moment only.
+// Node prints the error and its stack trace. The exit code can only be overridden in the exit handler.
 process.on('uncaughtExceptionMonitor', (error) => {
   if (!(error instanceof BrokenInvariant)) return;
   process.once('exit', () => {
@@ -65,14 +71,14 @@ process.on('uncaughtExceptionMonitor', (error) => {
 
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   isOutputLost = true;
-  if (goesOn(error)) return;
-  // `millrace log dump … | head`: the reader has what it wanted.
+  if (shouldContinue(error)) return;
+  // As in `millrace log dump … | head`: the reader has closed the pipe, which is not an error.
   if (error.code === 'EPIPE') process.exit();
   terminal.error(`millrace: stdout: ${error.message}\n`);
   process.exit(exitCodes.failed.code);
 });
 
-// Nobody is left who could be told.
+// There is nowhere left to report a stderr error.
 process.stderr.on('error', () => undefined);
 
 const reason = await runCommandLine(process.argv.slice(2), terminal);

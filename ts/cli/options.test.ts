@@ -15,23 +15,23 @@ const table = {
 
 const parse = (...args: string[]) => parseArguments(table, args);
 
-test('defaults stand where nothing is given', () => {
+test('uses defaults for options that are not given', () => {
   const expected = { data: './data', topic: undefined, config: [], batch: 10, journal: undefined, io: undefined, json: false };
   expect(parse().options).toEqual(expected);
 });
 
-test('a value follows its option or an equals sign', () => {
+test('accepts a value as the next argument or after an equals sign', () => {
   expect(parse('--data', 'd', '--topic=t=1', '--json').options).toMatchObject({ data: 'd', topic: 't=1', json: true });
 });
 
-test('a flag can be denied, and one of a setting says nothing unless it is given', () => {
+test('a flag can be set to false, and a setting flag is undefined unless given', () => {
   const settings = { insecure: { kind: 'flag', isSetting: true, help: '' } } as const;
   expect(parse('--json=true', '--json=false').options.json).toBe(false);
   const insecure = (...args: string[]) => parseArguments(settings, args).options.insecure;
   expect([insecure(), insecure('--insecure'), insecure('--insecure=false')]).toEqual([undefined, true, false]);
 });
 
-test('where an option means something without a value, the next one is not taken for it', () => {
+test('an option with an optional value does not consume the following option', () => {
   const outputs = { output: { kind: 'text', value: '[FILE]', bare: '-', help: '' }, quick: { kind: 'flag', help: '' } } as const;
   const { options } = parseArguments(outputs, ['--output', '--quick']);
   expect(options).toEqual({ output: '-', quick: true });
@@ -43,11 +43,11 @@ test('a list keeps every value in order', () => {
   expect(parse('--config', 'a=1', '--config=b=2').options.config).toEqual(['a=1', 'b=2']);
 });
 
-test('positionals stand anywhere, and behind -- nothing is an option', () => {
+test('accepts positionals anywhere and treats everything after -- as positional', () => {
   expect(parse('a', '--json', '-', '--', '--data').positionals).toEqual(['a', '-', '--data']);
 });
 
-test('a size reads back whatever unit it was written in', () => {
+test('parses a size in any unit', () => {
   const units = { '': 1, KiB: 1024, MiB: 1024 ** 2, GiB: 1024 ** 3, TiB: 1024 ** 4 };
   fc.assert(
     fc.property(fc.nat({ max: 8191 }), fc.constantFrom(...Object.entries(units)), (count, [unit, size]) => {
@@ -71,6 +71,6 @@ test.each([
   [['--journal', '5KB'], '--journal wants a size such as 64MiB, not "5KB"'],
   [['--journal', '99999999TiB'], '--journal wants a size such as 64MiB, not "99999999TiB"'],
   [['--io', 'urin'], '--io is one of uring, fallback, not "urin"; did you mean uring?'],
-])('%j is refused', (args, message) => {
+])('rejects %j', (args, message) => {
   expect(() => parse(...args)).toThrow(new UsageError(message));
 });

@@ -2,29 +2,29 @@ import { suggestion } from '../model/nearest.js';
 import { parseCount, parseSize } from '../model/quantities.js';
 import { UsageError } from './usage-error.js';
 
-interface Described {
+interface WithHelp {
   readonly help: string;
 }
 
-interface Valued<T> extends Described {
-  /** What stands for the value in the help: DIR, N, SIZE. */
+interface WithValue<T> extends WithHelp {
+  /** Placeholder for the value in the help, such as DIR, N or SIZE. */
   readonly value: string;
   readonly default?: T;
 }
 
 export type OptionSpec =
-  /** Of a setting: one that is not given is left to whoever else has a say in it. */
-  | (Described & { readonly kind: 'flag'; readonly isSetting?: true })
-  /** Bare: what it means without a value. */
-  | (Valued<string> & { readonly kind: 'text'; readonly bare?: string })
+  /** With `isSetting`, an absent flag is undefined instead of false, so that other configuration sources apply. */
+  | (WithHelp & { readonly kind: 'flag'; readonly isSetting?: true })
+  /** `bare` is the value used when the option is given without one. */
+  | (WithValue<string> & { readonly kind: 'text'; readonly bare?: string })
   /** May be given more than once. */
-  | (Described & { readonly kind: 'list'; readonly value: string })
-  | (Valued<number> & { readonly kind: 'count'; readonly min?: number; readonly max?: number })
-  /** Bytes, with an optional KiB, MiB, GiB or TiB. */
-  | (Valued<number> & { readonly kind: 'size'; readonly min?: number; readonly max?: number })
-  | (Described & { readonly kind: 'choice'; readonly choices: readonly string[]; readonly default?: string });
+  | (WithHelp & { readonly kind: 'list'; readonly value: string })
+  | (WithValue<number> & { readonly kind: 'count'; readonly min?: number; readonly max?: number })
+  /** A size in bytes, with an optional KiB, MiB, GiB or TiB suffix. */
+  | (WithValue<number> & { readonly kind: 'size'; readonly min?: number; readonly max?: number })
+  | (WithHelp & { readonly kind: 'choice'; readonly choices: readonly string[]; readonly default?: string });
 
-/** Keyed by the name without its dashes. */
+/** Option specs by name, without the leading dashes. */
 export type OptionTable = Readonly<Record<string, OptionSpec>>;
 
 type ValueOf<S extends OptionSpec> = S extends { kind: 'flag' }
@@ -46,23 +46,26 @@ export interface ParsedArguments<T extends OptionTable> {
 
 type Values = Record<string, string | number | boolean | string[] | undefined>;
 
-/** Options may stand anywhere; `--name value`, `--name=value`, `--flag` or `--flag=false`; after `--` everything is a positional. */
+/**
+ * Parses a command line. Options may appear anywhere, as `--name value`, `--name=value`, `--flag` or `--flag=false`.
+ * Everything after `--` is positional.
+ */
 export function parseArguments<const T extends OptionTable>(table: T, args: readonly string[]): ParsedArguments<T> {
   const values = defaultsOf(table);
   const positionals: string[] = [];
   const rest = [...args];
-  for (let word = rest.shift(); word !== undefined; word = rest.shift()) {
-    if (word === '--') {
+  for (let arg = rest.shift(); arg !== undefined; arg = rest.shift()) {
+    if (arg === '--') {
       positionals.push(...rest.splice(0));
-    } else if (word.startsWith('--')) {
-      takeOption(table, word, rest, values);
-    } else if (word.startsWith('-') && word !== '-') {
-      throw unknownOption(word, table);
+    } else if (arg.startsWith('--')) {
+      parseOption(table, arg, rest, values);
+    } else if (arg.startsWith('-') && arg !== '-') {
+      throw unknownOption(arg, table);
     } else {
-      positionals.push(word);
+      positionals.push(arg);
     }
   }
-  // The loop above filled `values` by the same table that T was taken from; the compiler cannot see that.
+  // The loop filled `values` from the table that defines T, but the compiler cannot prove that.
   return { options: values as OptionValues<T>, positionals };
 }
 
@@ -76,32 +79,35 @@ function defaultsOf(table: OptionTable): Values {
   return values;
 }
 
-function takeOption(table: OptionTable, word: string, rest: string[], values: Values): void {
-  const equals = word.indexOf('=');
-  const name = word.slice(2, equals < 0 ? undefined : equals);
+function parseOption(table: OptionTable, arg: string, rest: string[], values: Values): void {
+  const equals = arg.indexOf('=');
+  const name = arg.slice(2, equals < 0 ? undefined : equals);
   const spec = Object.hasOwn(table, name) ? table[name] : undefined;
   if (spec === undefined) throw unknownOption(`--${name}`, table);
   if (spec.kind === 'flag') {
-    values[name] = equals < 0 || parseFlag(name, word.slice(equals + 1));
+    values[name] = equals < 0 || parseFlag(name, arg.slice(equals + 1));
     return;
   }
-  const text = equals < 0 ? nextValue(name, spec, rest) : word.slice(equals + 1);
+  const text = equals < 0 ? nextValue(name, spec, rest) : arg.slice(equals + 1);
   if (spec.kind === 'list') values[name] = [...((values[name] as string[] | undefined) ?? []), text];
   else values[name] = parseValue(name, spec, text);
 }
 
 function parseFlag(name: string, text: string): boolean {
-  if (text !== 'true' && text !== 'false') throw new UsageError(`--${name} is true or false, not "${text}"`);
+  if (text !== 'true' && text !== 'false') throw new UsageError(`--${name} must be true or false, not "${text}"`);
   return text === 'true';
 }
 
-/** What looks like the next option is none: whoever forgets a value would wonder what became of the other. */
+/**
+ * Takes an option's value from the next argument, unless that looks like an option. Otherwise a forgotten value would
+ * silently swallow the next option.
+ */
 function nextValue(name: string, spec: OptionSpec, rest: string[]): string {
   const [text] = rest;
   if (text !== undefined && !/^--[a-z]/.test(text)) return rest.shift() ?? '';
   if (spec.kind === 'text' && spec.bare !== undefined) return spec.bare;
-  const asValue = text === undefined ? '' : ` (if it is ${text}: --${name}=${text})`;
-  throw new UsageError(`--${name} wants a value${asValue}`);
+  const asValue = text === undefined ? '' : ` (to pass ${text} as the value, write --${name}=${text})`;
+  throw new UsageError(`--${name} requires a value${asValue}`);
 }
 
 function parseValue(name: string, spec: Exclude<OptionSpec, { kind: 'flag' | 'list' }>, text: string): string | number {
@@ -110,21 +116,21 @@ function parseValue(name: string, spec: Exclude<OptionSpec, { kind: 'flag' | 'li
       return text;
     case 'choice':
       if (spec.choices.includes(text)) return text;
-      throw new UsageError(`--${name} is one of ${spec.choices.join(', ')}, not "${text}"${suggestion(text, spec.choices)}`);
+      throw new UsageError(`--${name} must be one of ${spec.choices.join(', ')}, not "${text}"${suggestion(text, spec.choices)}`);
     case 'count':
-      return bounded(name, spec, text, parseCount(text) ?? refuse(name, 'a number', text));
+      return checkRange(name, spec, text, parseCount(text) ?? throwInvalid(name, 'a number', text));
     case 'size':
-      return bounded(name, spec, text, parseSize(text) ?? refuse(name, 'a size such as 64MiB', text));
+      return checkRange(name, spec, text, parseSize(text) ?? throwInvalid(name, 'a size such as 64MiB', text));
   }
 }
 
-function refuse(name: string, wanted: string, text: string): never {
-  throw new UsageError(`--${name} wants ${wanted}, not "${text}"`);
+function throwInvalid(name: string, expected: string, text: string): never {
+  throw new UsageError(`--${name} must be ${expected}, not "${text}"`);
 }
 
-function bounded(name: string, spec: { min?: number; max?: number }, text: string, value: number): number {
+function checkRange(name: string, spec: { min?: number; max?: number }, text: string, value: number): number {
   const { min = 0, max = Number.MAX_SAFE_INTEGER } = spec;
-  if (value < min || value > max) throw new UsageError(`--${name} ${text} is outside of ${min} to ${max}`);
+  if (value < min || value > max) throw new UsageError(`--${name} must be between ${min} and ${max}, not ${text}`);
   return value;
 }
 

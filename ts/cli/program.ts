@@ -1,4 +1,5 @@
-// Where the command lies, and what it starts besides itself: the same from ts/cli, dist/cli and dist/program, all two folders below the root.
+// Locations of the CLI and of the helper programs it spawns. The paths work from ts/cli, dist/cli and dist/program, which
+// are all two levels below the root.
 
 import { readFileSync } from 'node:fs';
 

@@ -1,32 +1,32 @@
 import type { Command } from './command.js';
 
-interface Row {
-  /** One word or two: "doctor", "log verify". The file has the same name with a dash. */
-  readonly verb: string;
-  /** Loaded when asked for: the node's cold start must not pay for commands it does not run. */
+interface CommandEntry {
+  /** The command name, one or two words such as "doctor" or "log verify". Its file has the same name, joined with a dash. */
+  readonly commandName: string;
+  /** Commands are loaded on demand, so that unused ones do not slow down a node's cold start. */
   load(): Promise<{ command: Command }>;
 }
 
-export const registry: readonly Row[] = [
-  { verb: 'start', load: () => import('./commands/start.js') },
-  { verb: 'topic create', load: () => import('./commands/topic-create.js') },
-  { verb: 'topic list', load: () => import('./commands/topic-list.js') },
-  { verb: 'topic describe', load: () => import('./commands/topic-describe.js') },
-  { verb: 'topic alter', load: () => import('./commands/topic-alter.js') },
-  { verb: 'topic delete', load: () => import('./commands/topic-delete.js') },
-  { verb: 'produce', load: () => import('./commands/produce.js') },
-  { verb: 'consume', load: () => import('./commands/consume.js') },
-  { verb: 'cluster status', load: () => import('./commands/cluster-status.js') },
-  { verb: 'cluster connections', load: () => import('./commands/cluster-connections.js') },
-  { verb: 'cluster log-level', load: () => import('./commands/cluster-log-level.js') },
-  { verb: 'doctor', load: () => import('./commands/doctor.js') },
-  // The longer ones first: each is looked for by its first words.
-  { verb: 'bench compare', load: () => import('./commands/bench-compare.js') },
-  { verb: 'bench report', load: () => import('./commands/bench-report.js') },
-  { verb: 'bench keep', load: () => import('./commands/bench-keep.js') },
-  { verb: 'bench', load: () => import('./commands/bench.js') },
-  { verb: 'tune', load: () => import('./commands/tune.js') },
-  { verb: 'log append', load: () => import('./commands/log-append.js') },
-  { verb: 'log dump', load: () => import('./commands/log-dump.js') },
-  { verb: 'log verify', load: () => import('./commands/log-verify.js') },
+export const registry: readonly CommandEntry[] = [
+  { commandName: 'start', load: () => import('./commands/start.js') },
+  { commandName: 'topic create', load: () => import('./commands/topic-create.js') },
+  { commandName: 'topic list', load: () => import('./commands/topic-list.js') },
+  { commandName: 'topic describe', load: () => import('./commands/topic-describe.js') },
+  { commandName: 'topic alter', load: () => import('./commands/topic-alter.js') },
+  { commandName: 'topic delete', load: () => import('./commands/topic-delete.js') },
+  { commandName: 'produce', load: () => import('./commands/produce.js') },
+  { commandName: 'consume', load: () => import('./commands/consume.js') },
+  { commandName: 'cluster status', load: () => import('./commands/cluster-status.js') },
+  { commandName: 'cluster connections', load: () => import('./commands/cluster-connections.js') },
+  { commandName: 'cluster log-level', load: () => import('./commands/cluster-log-level.js') },
+  { commandName: 'doctor', load: () => import('./commands/doctor.js') },
+  // Commands are matched by prefix, so longer names must come first.
+  { commandName: 'bench compare', load: () => import('./commands/bench-compare.js') },
+  { commandName: 'bench report', load: () => import('./commands/bench-report.js') },
+  { commandName: 'bench keep', load: () => import('./commands/bench-keep.js') },
+  { commandName: 'bench', load: () => import('./commands/bench.js') },
+  { commandName: 'tune', load: () => import('./commands/tune.js') },
+  { commandName: 'log append', load: () => import('./commands/log-append.js') },
+  { commandName: 'log dump', load: () => import('./commands/log-dump.js') },
+  { commandName: 'log verify', load: () => import('./commands/log-verify.js') },
 ];

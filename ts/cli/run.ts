@@ -7,7 +7,7 @@ import { programVersion } from './program.js';
 import { registry } from './registry.js';
 import { UsageError } from './usage-error.js';
 
-/** The whole command line behind `millrace`. Throws nothing that the caller's input alone can cause. */
+/** Runs the `millrace` command with the given arguments. Invalid user input is reported as a usage error and never thrown. */
 export async function runCommandLine(args: readonly string[], terminal: Terminal): Promise<ExitReason> {
   try {
     return await dispatch(args, terminal);
@@ -19,7 +19,7 @@ export async function runCommandLine(args: readonly string[], terminal: Terminal
 }
 
 async function dispatch(args: readonly string[], terminal: Terminal): Promise<ExitReason> {
-  if (args.length === 0 || asksForHelp(args.slice(0, 1))) {
+  if (args.length === 0 || isHelpRequested(args.slice(0, 1))) {
     const text = await generalHelp();
     if (args.length > 0) {
       terminal.out(text);
@@ -33,39 +33,42 @@ async function dispatch(args: readonly string[], terminal: Terminal): Promise<Ex
     return 'done';
   }
   const [group = ''] = args;
-  if (isGroup(group) && asksForHelp(args.slice(1, 2))) {
+  if (isGroup(group) && isHelpRequested(args.slice(1, 2))) {
     terminal.out(await groupHelp(group));
     return 'done';
   }
-  const { verb, command, rest } = await find(args);
-  if (asksForHelp(rest, command.options)) {
-    terminal.out(commandHelp(verb, command));
+  const { commandName, command, rest } = await find(args);
+  if (isHelpRequested(rest, command.options)) {
+    terminal.out(commandHelp(commandName, command));
     return 'done';
   }
   return command.bind(rest)(terminal);
 }
 
-/** The first word of several commands, and none by itself. */
+/** Whether `word` is a command group: the first word of some commands, but not a command itself. */
 function isGroup(word: string): boolean {
-  return registry.some(({ verb }) => verb.startsWith(`${word} `)) && registry.every(({ verb }) => verb !== word);
+  return (
+    registry.some(({ commandName }) => commandName.startsWith(`${word} `)) &&
+    registry.every(({ commandName }) => commandName !== word)
+  );
 }
 
-function asksForHelp(args: readonly string[], options: OptionTable = {}): boolean {
+function isHelpRequested(args: readonly string[], options: OptionTable = {}): boolean {
   const end = args.indexOf('--');
   const words = end < 0 ? args : args.slice(0, end);
-  return words.some((word, index) => word === '--help' || (word === '-h' && !wantsValue(words[index - 1], options)));
+  return words.some((word, index) => word === '--help' || (word === '-h' && !takesValue(words[index - 1], options)));
 }
 
-function wantsValue(word = '', options: OptionTable): boolean {
+function takesValue(word = '', options: OptionTable): boolean {
   const kind = word.startsWith('--') ? options[word.slice(2)]?.kind : undefined;
   return kind !== undefined && kind !== 'flag';
 }
 
-async function find(args: readonly string[]): Promise<{ verb: string; command: Command; rest: readonly string[] }> {
-  for (const { verb, load } of registry) {
-    const words = verb.split(' ');
+async function find(args: readonly string[]): Promise<{ commandName: string; command: Command; rest: readonly string[] }> {
+  for (const { commandName, load } of registry) {
+    const words = commandName.split(' ');
     if (words.every((word, index) => args[index] === word)) {
-      return { verb, command: (await load()).command, rest: args.slice(words.length) };
+      return { commandName, command: (await load()).command, rest: args.slice(words.length) };
     }
   }
   throw unknownCommand(args);
@@ -73,10 +76,10 @@ async function find(args: readonly string[]): Promise<{ verb: string; command: C
 
 function unknownCommand(args: readonly string[]): UsageError {
   const [first = '', second = ''] = args;
-  const verbs = registry.map(({ verb }) => verb);
+  const commandNames = registry.map(({ commandName }) => commandName);
   const isTwoWords = second !== '' && !second.startsWith('-');
-  const typed = isTwoWords && (isGroup(first) || suggestion(first, verbs) === '') ? `${first} ${second}` : first;
-  const group = verbs.filter((verb) => verb.startsWith(`${first} `));
-  if (isGroup(first) && !isTwoWords) return new UsageError(`${first} wants one more word: ${group.join(', ')}`);
-  return new UsageError(`unknown command "${typed}"${suggestion(typed, verbs)} (millrace --help lists all)`);
+  const typed = isTwoWords && (isGroup(first) || suggestion(first, commandNames) === '') ? `${first} ${second}` : first;
+  const group = commandNames.filter((commandName) => commandName.startsWith(`${first} `));
+  if (isGroup(first) && !isTwoWords) return new UsageError(`${first} requires a subcommand: ${group.join(', ')}`);
+  return new UsageError(`unknown command "${typed}"${suggestion(typed, commandNames)} (see millrace --help)`);
 }

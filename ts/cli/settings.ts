@@ -4,9 +4,12 @@ import { UsageError } from './usage-error.js';
 
 export const configFile = 'millrace.config.json';
 
-/** What says something of a node's settings beside its options: the environment, and a file. That has to be there if it was named. */
-export function settingSources(named = process.env['MILLRACE_CONFIG']): SettingSources {
-  const file = readConfigFile(named);
+/**
+ * The sources of node settings other than flags: the environment and the config file. A file that is named explicitly must
+ * exist.
+ */
+export function settingSources(explicitPath = process.env['MILLRACE_CONFIG']): SettingSources {
+  const file = readConfigFile(explicitPath);
   return { environment: process.env, ...(file === undefined ? {} : { file }) };
 }
 
@@ -16,26 +19,26 @@ export function readSettings(sources: SettingSources): BrokerConfig {
   return config.value;
 }
 
-/** Of a command that looks at the data directory of a node without being one: where a node that is started here would have it. */
-export function dataDirectory(asked: string | undefined): string {
-  return asked ?? readSettings(settingSources()).data;
+/** Resolves the data directory for an offline command. Defaults to the one that `millrace start` would use here. */
+export function dataDirectory(requested: string | undefined): string {
+  return requested ?? readSettings(settingSources()).data;
 }
 
-/** What the help of such a command says behind the rest. */
-export const dataDefault = '(default: as millrace start has it, which is ./data if nothing is said)';
+/** Suffix for the `--data` help of offline commands. */
+export const dataDefault = '(default: the same as for millrace start, normally ./data)';
 
-function readConfigFile(named: string | undefined) {
-  const name = named ?? configFile;
+function readConfigFile(explicitPath: string | undefined) {
+  const name = explicitPath ?? configFile;
   let text: string;
   try {
     text = readFileSync(name, 'utf8');
   } catch (error) {
-    if (named === undefined && (error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
-    throw new UsageError(`${name} cannot be read: ${(error as Error).message}`);
+    if (explicitPath === undefined && (error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
+    throw new UsageError(`cannot read ${name}: ${(error as Error).message}`);
   }
   try {
     return { name, content: JSON.parse(text) as unknown };
   } catch (error) {
-    throw new UsageError(`${name} is no JSON: ${(error as Error).message}`);
+    throw new UsageError(`${name} is not valid JSON: ${(error as Error).message}`);
   }
 }

@@ -1,4 +1,4 @@
-/** The caller is wrong: shown without a stack, and the process ends with exit code 2. */
+/** Invalid command-line usage. It is printed without a stack trace, and the process exits with code 2. */
 export class UsageError extends Error {
   constructor(message: string) {
     super(message);

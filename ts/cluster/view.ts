@@ -1,4 +1,4 @@
-import type { HostAnswer } from '../model/assignment.js';
+import type { HostResult } from '../model/assignment.js';
 import type { TopicId } from '../model/ids.js';
 import type { ClusterView, PartitionRoute, TopicRoute } from '../model/ports.js';
 import { produceRulesOf } from '../model/produce-rules.js';
@@ -6,10 +6,10 @@ import type { TopicConfigs, TopicDefaults } from '../model/topic-config.js';
 import { shardOf } from './assignments/shard-of.js';
 import type { TopicImage } from './metadata/image.js';
 
-/** Where shards serve partitions, as they told: by topic, by partition. */
-export type Answers = ReadonlyMap<TopicId, ReadonlyMap<number, HostAnswer>>;
+/** The shards' latest result for each partition, keyed by topic and partition. */
+export type HostResults = ReadonlyMap<TopicId, ReadonlyMap<number, HostResult>>;
 
-/** The handle of a partition that its shard could not take, or that is not there yet. */
+/** The handle of a partition that its shard failed to open or has not opened yet. */
 const noHandle = -1;
 
 export interface ViewedTopic {
@@ -17,42 +17,42 @@ export interface ViewedTopic {
   readonly configs: TopicConfigs;
 }
 
-/** What changed in the view. Plain values: it crosses to the gateways' threads as it is. */
+/** A change to the cluster view. It holds only plain data, so it can be posted to the gateway threads as is. */
 export interface ViewChange {
-  /** Counts up; a gateway answers with it when it routes by the change. */
+  /** Increases with each change. A gateway acknowledges the version once it routes by the change. */
   readonly version: number;
   readonly clusterId: string;
   readonly changed: readonly ViewedTopic[];
   readonly removed: readonly { readonly topicId: TopicId; readonly name: string }[];
 }
 
-export function routeOf(topic: TopicImage, answers: Answers, shardsCount: number, defaults: TopicDefaults): TopicRoute {
+export function routeOf(topic: TopicImage, results: HostResults, shardsCount: number, defaults: TopicDefaults): TopicRoute {
   const { topicId, name, settings } = topic;
-  const known = answers.get(topicId);
+  const known = results.get(topicId);
   const partitions = topic.partitions.map(({ leaderEpoch }, partition): PartitionRoute => {
     const shard = shardOf(topicId, partition, shardsCount);
-    return { topicId, partition, shard, leaderEpoch, ...servedAs(known?.get(partition)) };
+    return { topicId, partition, shard, leaderEpoch, ...routeStatus(known?.get(partition)) };
   });
   const { durability, batchSizeMax, isLogAppendTime } = settings;
   const rules = produceRulesOf(topic.configs, defaults);
   return { topicId, name, durability, batchSizeMax, isLogAppendTime, rules, partitions };
 }
 
-function servedAs(answer: HostAnswer | undefined): Pick<PartitionRoute, 'handle' | 'unserved' | 'produceRefusal'> {
-  if (answer === undefined) return { handle: noHandle };
-  if (!('handle' in answer)) return { handle: noHandle, unserved: answer.failure };
-  const { handle } = answer;
-  return 'failure' in answer ? { handle, produceRefusal: answer.failure } : { handle };
+function routeStatus(result: HostResult | undefined): Pick<PartitionRoute, 'handle' | 'offlineReason' | 'produceRejection'> {
+  if (result === undefined) return { handle: noHandle };
+  if (!('handle' in result)) return { handle: noHandle, offlineReason: result.failure };
+  const { handle } = result;
+  return 'failure' in result ? { handle, produceRejection: result.failure } : { handle };
 }
 
-export interface ViewFacts {
+export interface StaticViewInfo {
   readonly nodeId: number;
   readonly nodes: readonly { readonly nodeId: number; readonly gateway: string }[];
   readonly autoCreateTopics: boolean;
   readonly topicDefaults: TopicDefaults;
 }
 
-/** The cluster as a gateway sees it, kept by the changes that the controller publishes. One on each gateway's thread. */
+/** A gateway's view of the cluster, updated by the changes that the controller publishes. Each gateway thread has one. */
 export class View implements ClusterView {
   readonly nodeId: number;
   readonly nodes: readonly { readonly nodeId: number; readonly gateway: string }[];
@@ -62,19 +62,19 @@ export class View implements ClusterView {
   readonly #byId = new Map<TopicId, ViewedTopic>();
   readonly #byName = new Map<string, ViewedTopic>();
 
-  constructor({ nodeId, nodes, autoCreateTopics, topicDefaults }: ViewFacts) {
+  constructor({ nodeId, nodes, autoCreateTopics, topicDefaults }: StaticViewInfo) {
     this.nodeId = nodeId;
     this.nodes = nodes;
     this.autoCreateTopics = autoCreateTopics;
     this.topicDefaults = topicDefaults;
   }
 
-  /** The names and ids of topics that came, changed or went. */
+  /** Applies a change and returns the topics that were created, changed or deleted. */
   apply({ clusterId, changed, removed }: ViewChange): readonly { readonly name: string; readonly topicId: TopicId }[] {
     this.clusterId = clusterId;
     for (const { topicId, name } of removed) {
       this.#byId.delete(topicId);
-      // Another topic may have the name by now.
+      // A new topic may have reused the name.
       if (this.#byName.get(name)?.route.topicId === topicId) this.#byName.delete(name);
     }
     for (const topic of changed) {

@@ -9,14 +9,14 @@ import './style/frame.css';
 import './style/tables.css';
 import './style/records.css';
 
-const place = document.getElementById('console');
-if (place === null) throw new Error('the page has no place for the console');
+const root = document.getElementById('console');
+if (root === null) throw new Error('the page has no #console element');
 
-const shared = new Console();
-shared.start();
+const app = new Console();
+app.start();
 render(
-  <ConsoleContext.Provider value={shared}>
+  <ConsoleContext.Provider value={app}>
     <Frame />
   </ConsoleContext.Provider>,
-  place,
+  root,
 );

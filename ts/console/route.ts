@@ -7,7 +7,7 @@ export type Route =
   | { readonly view: 'node' }
   | { readonly view: 'nowhere' };
 
-/** What stands behind # in the address. */
+/** Parses the URL hash into a route. */
 export function routeOf(hash: string): Route {
   const [first = '', name = '', tab = 'records', ...more] = hash.replace(/^#?\/?/, '').split('/');
   if (more.length > 0) return { view: 'nowhere' };

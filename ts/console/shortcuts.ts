@@ -18,42 +18,42 @@ export type Action =
 interface Shortcut {
   readonly keys: readonly string[];
   readonly action: Action;
-  readonly does: string;
-  /** Where it works; undefined: everywhere. */
+  readonly description: string;
+  /** The view in which the shortcut applies. Undefined means everywhere. */
   readonly where?: 'topics' | 'topic' | 'records';
 }
 
-/** What `?` lists. Keys are those of KeyboardEvent.key. */
+/** The shortcuts listed by `?`. Keys are `KeyboardEvent.key` values. */
 export const shortcuts: readonly Shortcut[] = [
-  { keys: ['t'], action: 'topics', does: 'Go to the topics' },
-  { keys: ['n'], action: 'node', does: 'Go to the node' },
-  { keys: ['/'], action: 'find', does: 'Filter what is shown' },
-  { keys: ['c'], action: 'create', does: 'Create a topic', where: 'topics' },
-  { keys: ['p'], action: 'produce', does: 'Produce a record', where: 'topic' },
-  { keys: [' '], action: 'pause', does: 'Pause and go on', where: 'records' },
-  { keys: ['e'], action: 'end', does: 'Jump to the end: live', where: 'records' },
-  { keys: ['b'], action: 'beginning', does: 'Jump to the beginning', where: 'records' },
-  { keys: ['g'], action: 'jump', does: 'Jump to an offset or time', where: 'records' },
-  { keys: ['j', 'ArrowDown'], action: 'next', does: 'Next record', where: 'records' },
-  { keys: ['k', 'ArrowUp'], action: 'previous', does: 'Previous record', where: 'records' },
-  { keys: ['d'], action: 'theme', does: 'Dark, light, or as the system' },
-  { keys: ['?'], action: 'shortcuts', does: 'This list' },
+  { keys: ['t'], action: 'topics', description: 'Go to topics' },
+  { keys: ['n'], action: 'node', description: 'Go to node status' },
+  { keys: ['/'], action: 'find', description: 'Focus the filter' },
+  { keys: ['c'], action: 'create', description: 'Create a topic', where: 'topics' },
+  { keys: ['p'], action: 'produce', description: 'Produce a record', where: 'topic' },
+  { keys: [' '], action: 'pause', description: 'Pause or resume', where: 'records' },
+  { keys: ['e'], action: 'end', description: 'Jump to the end (live)', where: 'records' },
+  { keys: ['b'], action: 'beginning', description: 'Jump to the beginning', where: 'records' },
+  { keys: ['g'], action: 'jump', description: 'Jump to an offset or time', where: 'records' },
+  { keys: ['j', 'ArrowDown'], action: 'next', description: 'Next record', where: 'records' },
+  { keys: ['k', 'ArrowUp'], action: 'previous', description: 'Previous record', where: 'records' },
+  { keys: ['d'], action: 'theme', description: 'Switch theme (dark, light, system)' },
+  { keys: ['?'], action: 'shortcuts', description: 'Show keyboard shortcuts' },
 ];
 
-/** What is pressed, and where the focus is. */
-export interface Press {
+/** A key press and the context needed to interpret it. */
+export interface KeyPress {
   readonly key: string;
   readonly hasModifier: boolean;
-  /** The focus is where keys are text, or is a control that has a meaning for them. */
-  readonly isTaken: boolean;
+  /** The focused element is a text field, or a control that handles this key itself. */
+  readonly isHandledByFocus: boolean;
 }
 
-export function actionOf({ key, hasModifier, isTaken }: Press, route: Route): Action | undefined {
-  if (hasModifier || isTaken) return undefined;
-  return shortcuts.find(({ keys, where }) => keys.includes(key) && isAt(where, route))?.action;
+export function actionOf({ key, hasModifier, isHandledByFocus }: KeyPress, route: Route): Action | undefined {
+  if (hasModifier || isHandledByFocus) return undefined;
+  return shortcuts.find(({ keys, where }) => keys.includes(key) && isInScope(where, route))?.action;
 }
 
-function isAt(where: Shortcut['where'], route: Route): boolean {
+function isInScope(where: Shortcut['where'], route: Route): boolean {
   if (where === undefined) return true;
   if (where === 'records') return route.view === 'topic' && route.tab === 'records';
   return route.view === where;

@@ -4,12 +4,12 @@ import type { CoordinatorLog, LogRecord } from '../model/group-ports.js';
 import { type Offset, offset } from '../model/offset.js';
 import { encodeRecord, type GroupRecord } from './records/record.js';
 
-/** Of an append: names in order, so that "all before it" is a comparison. */
+/** The sequence number of an append. Numbers increase, so "all earlier appends" is a simple comparison. */
 export type AppendNumber = number;
 
 /**
- * Records on their way into the log, and what may happen only when they are there. Of one load: after a failure it is dropped,
- * with all that waits.
+ * Appends group records to the log, and defers actions until the records are durable. An instance lasts for one load of the
+ * log. After a failure it is discarded together with its deferred actions.
  */
 export class Appender {
   readonly #log: CoordinatorLog;
@@ -27,39 +27,39 @@ export class Appender {
     this.#onFailure = onFailure;
   }
 
-  /** The last of all so far. */
+  /** The number of the latest append. */
   get appended(): AppendNumber {
     return this.#appended;
   }
 
-  /** Behind the last append that is durable; of no meaning before the first. */
+  /** The offset after the last durable append. Meaningless until the first append is durable. */
   get end(): Offset {
     return this.#end;
   }
 
-  /** Behind all before. `onDurable` learns where the first of them lies, when all of them are durable. */
+  /** Appends the records after all earlier ones. Once all of them are durable, `onDurable` receives the offset of the first. */
   append(records: readonly GroupRecord[], wallMs: number, onDurable?: (first: Offset) => void): AppendNumber {
-    const pieces = this.#pieces(records.map((record) => encodeRecord(record, wallMs)));
+    const batches = this.#splitIntoBatches(records.map((record) => encodeRecord(record, wallMs)));
     let first: Offset | undefined;
-    for (const [index, piece] of pieces.entries()) {
+    for (const [index, batch] of batches.entries()) {
       const number = this.#appended + 1;
       this.#appended = number;
-      this.#log.append(piece, (result) => {
+      this.#log.append(batch, (result) => {
         if (this.#isClosed) return;
         if (!result.ok) {
           this.#onFailure(result.error);
           return;
         }
         first ??= result.value;
-        this.#end = offset(result.value + piece.length);
-        this.#settle(number);
-        if (index === pieces.length - 1) onDurable?.(first);
+        this.#end = offset(result.value + batch.length);
+        this.#markDurable(number);
+        if (index === batches.length - 1) onDurable?.(first);
       });
     }
     return this.#appended;
   }
 
-  /** At once, if everything up to that append is durable. */
+  /** Calls `release` once all appends up to `number` are durable, immediately if they already are. */
   after(number: AppendNumber, release: () => void): void {
     if (number <= this.#durable) {
       release();
@@ -75,27 +75,27 @@ export class Appender {
     this.#waiting.clear();
   }
 
-  /** The log answers in the order of the calls: what is durable has all before it durable. */
-  #settle(number: AppendNumber): void {
-    assert(number === this.#durable + 1, 'the log answers appends out of order');
+  /** The log completes appends in call order, so all earlier appends are already durable. */
+  #markDurable(number: AppendNumber): void {
+    assert(number === this.#durable + 1, 'the log completed appends out of order');
     this.#durable = number;
     const waiting = this.#waiting.get(number) ?? [];
     this.#waiting.delete(number);
     for (const release of waiting) release();
   }
 
-  #pieces(records: readonly LogRecord[]): readonly (readonly LogRecord[])[] {
-    const pieces: LogRecord[][] = [];
-    let room = 0;
+  #splitIntoBatches(records: readonly LogRecord[]): readonly (readonly LogRecord[])[] {
+    const batches: LogRecord[][] = [];
+    let remaining = 0;
     for (const record of records) {
       const size = record.key.length + (record.value?.length ?? 0);
-      if (size > room || pieces.length === 0) {
-        pieces.push([]);
-        room = this.#sizeMax;
+      if (size > remaining || batches.length === 0) {
+        batches.push([]);
+        remaining = this.#sizeMax;
       }
-      pieces.at(-1)?.push(record);
-      room -= size;
+      batches.at(-1)?.push(record);
+      remaining -= size;
     }
-    return pieces;
+    return batches;
   }
 }

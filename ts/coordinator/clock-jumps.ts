@@ -1,12 +1,12 @@
 import type { ClockJump } from './group/retention.js';
-import type { Now } from './group/turn.js';
+import type { Now } from './group/step-context.js';
 
 /**
- * Finds out that the wall clock was wrong, when it has been put right: a machine may start years behind, until it has asked somebody for the
- * time. What was stamped until then would look old enough to go.
+ * Detects forward corrections of the wall clock. A machine may boot with its clock years behind until it syncs with a time
+ * server, and anything stamped before the correction would then look old enough to expire.
  */
-export class ClockJumps {
-  /** Wall clock less monotonic time. */
+export class ClockJumpDetector {
+  /** Wall-clock time minus monotonic time. */
   #aheadMs: number;
   #fromMs: number;
 
@@ -15,8 +15,11 @@ export class ClockJumps {
     this.#fromMs = wallMs;
   }
 
-  /** Since the last look, which was `intervalMs` ago: in a smaller jump, stamps from before and after it could not be told apart. */
-  look({ monotonicMs, wallMs }: Now, intervalMs: number): ClockJump | undefined {
+  /**
+   * Returns the forward jump since the last check, which was `intervalMs` ago. Smaller jumps are ignored, because
+   * timestamps from before and after them cannot be told apart.
+   */
+  detect({ monotonicMs, wallMs }: Now, intervalMs: number): ClockJump | undefined {
     const toMs = Math.floor(monotonicMs + this.#aheadMs);
     const byMs = wallMs - toMs;
     const fromMs = this.#fromMs;

@@ -1,21 +1,21 @@
-import { type Counter, type Gauge, type Page, PageWriter } from '../metrics/page.js';
+import { type Counter, type Gauge, type MetricsBuffer, MetricsWriter } from '../metrics/buffer.js';
 
-/** The probe of a shard's coordinators, bound to its words. */
-export class CoordinatorCounts {
+/** The metrics of a shard's coordinators, bound to their slots in the metrics buffer. */
+export class CoordinatorCounters {
   readonly groups: Gauge;
   readonly members: Gauge;
-  readonly unserved: Gauge;
+  readonly offline: Gauge;
   readonly commits: Counter;
   readonly rebalances: Counter;
   readonly loads: Counter;
   readonly failures: Counter;
   readonly rewrites: Counter;
 
-  constructor(page: Page) {
-    const writer = new PageWriter(page);
+  constructor(page: MetricsBuffer) {
+    const writer = new MetricsWriter(page);
     this.groups = writer.gauge('groups');
     this.members = writer.gauge('members');
-    this.unserved = writer.gauge('unserved');
+    this.offline = writer.gauge('unserved');
     this.commits = writer.counter('commits');
     this.rebalances = writer.counter('rebalances');
     this.loads = writer.counter('loads');

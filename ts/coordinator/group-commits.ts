@@ -1,10 +1,10 @@
-import type { Pair } from './first-come.js';
+import type { GroupTopic } from './series-selector.js';
 
-/** What a group has committed of a topic. */
-export interface GroupCommits extends Pair {
-  /** Partition and offset, partition and offset, and so on. */
+/** A group's committed offsets for one topic. */
+export interface GroupCommits extends GroupTopic {
+  /** Flat pairs of partition and offset. */
   readonly offsets: Float64Array;
 }
 
-/** So many pairs of a group and a topic are told of: each becomes a series. */
+/** Maximum number of group-topic pairs reported. Each becomes a metric series. */
 export const groupCommitsMax = 1000;

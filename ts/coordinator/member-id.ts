@@ -1,13 +1,16 @@
 import type { GroupRequest } from '../model/group-requests.js';
 import type { Random } from '../model/ports.js';
 
-/** For a member that joins without an id: the name that it goes by, and what makes it unique. Nothing for other requests. */
+/**
+ * Generates an ID for a member that joins without one: its instance or client ID, plus a UUID. Returns an empty string for
+ * any other request.
+ */
 export function freshMemberId(request: GroupRequest, random: Random): string {
-  if (request.verb !== 'join' || request.memberId !== '') return '';
+  if (request.operation !== 'join' || request.memberId !== '') return '';
   return `${request.instanceId ?? request.clientId}-${uuid(random.bytes(16))}`;
 }
 
-/** Random, version 4: what tools expect to find there. */
+/** Formats a random (version 4) UUID, which tools expect in a member ID. */
 function uuid(bytes: Uint8Array): string {
   const marked = Uint8Array.from(bytes);
   marked[6] = ((marked[6] ?? 0) & 0x0f) | 0x40;

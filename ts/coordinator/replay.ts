@@ -2,7 +2,7 @@ import type { LogRecord } from '../model/group-ports.js';
 import { StoredGroup } from './group/stored-group.js';
 import { decodeRecord } from './records/record.js';
 
-/** Records in, groups out: what the log says, whatever was rewritten or repeated in it. */
+/** Rebuilds groups from the records of the log. Rewritten or duplicated records do not affect the result. */
 export class Replay {
   readonly #groups = new Map<string, StoredGroup>();
   #count = 0;
@@ -12,24 +12,24 @@ export class Replay {
     return this.#groups.values();
   }
 
-  /** Records that were taken. */
+  /** The number of records applied. */
   get count(): number {
     return this.#count;
   }
 
-  /** What could not be read: nothing behind it was looked at. */
+  /** Describes the first unreadable record, if any. Later records were not processed. */
   get problem(): string | undefined {
     return this.#problem;
   }
 
-  take(records: readonly LogRecord[]): void {
+  applyAll(records: readonly LogRecord[]): void {
     for (const record of records) if (this.#problem === undefined) this.#apply(record);
   }
 
   #apply(logged: LogRecord): void {
     const decoded = decodeRecord(logged);
     if (!decoded.ok) {
-      this.#problem = `record ${this.#count} cannot be read: ${decoded.error}`;
+      this.#problem = `could not decode record ${this.#count}: ${decoded.error}`;
       return;
     }
     this.#count += 1;

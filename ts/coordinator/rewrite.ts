@@ -3,19 +3,20 @@ import type { Offset } from '../model/offset.js';
 import type { Appender } from './appender.js';
 import type { GroupRecord } from './records/record.js';
 
-const pieceCount = 256;
+const chunkRecordsMax = 256;
 
 /**
- * Keeps the log as short as what is alive in it, in this order:
+ * Keeps the log's size proportional to its live data by rewriting it in three steps:
  *
- *   1  The keys of the state are listed, and their records appended anew, in pieces, between the appends of those who wait. What changed
- *      since the list was made comes in its newer form, or not at all: the record that changed it lies behind the copy's start too.
- *      A crash leaves the old records and a part of the copy, which together say what the old ones said.
- *   2  When the last piece is durable, all before the first of the copy says nothing any more. A crash leaves everything twice.
- *   3  The log start moves to the copy's start: an entry of the journal, durable before a file is removed. A crash before it is as in
- *      2; after it, recovery removes what is left of the old segments.
+ * 1. List the live keys and append their records again, in chunks interleaved with client appends. A key that changed since
+ *    the listing is copied in its newer form or skipped, because the record that changed it also comes after the start of
+ *    the copy. A crash leaves the old records and part of the copy, which replay to the same state.
+ * 2. Once the last chunk is durable, everything before the copy is redundant. A crash leaves every record twice.
+ * 3. Advance the log start offset to the start of the copy. This is a journal entry, durable before any file is removed. A
+ *    crash before it is the same as in step 2, and after it recovery removes the remaining old segments.
  *
- * The next one begins when the log holds twice what is alive, and some more, so every record is copied less than once on average.
+ * The next rewrite starts when the log holds twice the live records plus a margin, so on average each record is copied less
+ * than once.
  */
 export class Rewrite {
   readonly #log: CoordinatorLog;
@@ -26,9 +27,9 @@ export class Rewrite {
   readonly #onRewritten: () => void;
   #source: Iterator<GroupRecord> | undefined;
   #start: Offset | undefined;
-  /** Records between the log start, or the start of the copy that is being made, and the end. */
+  /** The number of records after the log start, or after the start of the copy in progress. */
   #count: number;
-  #nextLook = 0;
+  #nextCheckCount = 0;
 
   constructor(options: {
     readonly log: CoordinatorLog;
@@ -48,50 +49,53 @@ export class Rewrite {
     this.#onRewritten = options.onRewritten;
   }
 
-  /** So many records were appended. Looks whether it is time; counting what is alive is not free, so it looks seldom. */
+  /**
+   * Counts appended records and starts a rewrite if one is due. Counting the live records is not free, so it is done only
+   * occasionally.
+   */
   appended(count: number, wallMs: number): void {
     this.#count += count;
-    if (this.#source !== undefined || this.#count < this.#nextLook) return;
-    this.#nextLook = 2 * this.#liveCount() + this.#deadMax;
-    if (this.#count < this.#nextLook) return;
+    if (this.#source !== undefined || this.#count < this.#nextCheckCount) return;
+    this.#nextCheckCount = 2 * this.#liveCount() + this.#deadMax;
+    if (this.#count < this.#nextCheckCount) return;
     this.#count = 0;
     this.#start = undefined;
     this.#source = this.#snapshot()[Symbol.iterator]();
     this.#next(wallMs);
   }
 
-  /** One piece is under way at a time: those who wait for answers come between. */
+  /** Appends the next chunk. Only one is in flight at a time, so that client appends can interleave. */
   #next(wallMs: number): void {
-    const piece = this.#take();
-    if (piece.length === 0) {
+    const chunk = this.#takeChunk();
+    if (chunk.length === 0) {
       this.#source = undefined;
-      this.#nextLook = 0;
+      this.#nextCheckCount = 0;
       if (this.#start !== undefined) this.#trim(this.#start);
-      // Nothing is alive, and so no copy begins anywhere: all that was said until now goes.
+      // There are no live records and therefore no copy, so everything appended so far can be trimmed.
       else this.#appender.after(this.#appender.appended, () => this.#trim(this.#appender.end));
       return;
     }
-    this.#count += piece.length;
-    this.#appender.append(piece, wallMs, (first) => {
+    this.#count += chunk.length;
+    this.#appender.append(chunk, wallMs, (first) => {
       this.#start ??= first;
       this.#next(wallMs);
     });
   }
 
-  /** Where it fails the log stays longer than it need be, until the next time. */
+  /** If trimming fails, the log just stays longer than necessary until the next rewrite. */
   #trim(start: Offset): void {
     this.#log.trim(start, (result) => {
       if (result.ok) this.#onRewritten();
     });
   }
 
-  #take(): readonly GroupRecord[] {
-    const piece: GroupRecord[] = [];
-    while (piece.length < pieceCount) {
+  #takeChunk(): readonly GroupRecord[] {
+    const chunk: GroupRecord[] = [];
+    while (chunk.length < chunkRecordsMax) {
       const next = this.#source?.next();
       if (next === undefined || next.done === true) break;
-      piece.push(next.value);
+      chunk.push(next.value);
     }
-    return piece;
+    return chunk;
   }
 }

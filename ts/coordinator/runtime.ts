@@ -1,11 +1,11 @@
 import type { GroupError } from '../model/group-errors.js';
 import type { CoordinatorLog, GroupCoordinator } from '../model/group-ports.js';
 import type {
-  GroupAnswer,
-  GroupRefusal,
+  GroupOperation,
+  GroupOperations,
+  GroupRejection,
   GroupRequest,
-  GroupVerb,
-  GroupVerbs,
+  GroupResponse,
   ListedGroup,
   ListRequest,
 } from '../model/group-requests.js';
@@ -13,26 +13,26 @@ import type { TopicId } from '../model/ids.js';
 import { partitionOfGroup } from '../model/partition-of-group.js';
 import type { Clock, DebugLog, Random } from '../model/ports.js';
 import { failed, ok, type Result } from '../model/result.js';
-import type { CoordinatorCounts } from './counts.js';
-import type { Ticket } from './group/group.js';
+import type { CoordinatorCounters } from './counts.js';
+import type { RequestId } from './group/group.js';
 import type { DeletedTopic } from './group/offsets.js';
 import { nameLengthMax } from './group/settings.js';
 import { freshMemberId } from './member-id.js';
 import { Replay } from './replay.js';
 import { type CommittedTopic, Serving } from './serving.js';
 import type { CoordinatorSettings } from './settings.js';
-import { answerWhileLoading } from './while-loading.js';
+import { responseWhileLoading } from './while-loading.js';
 
 export interface RuntimeOptions {
-  /** Of `__consumer_offsets`, and how many it has. */
+  /** The partition of `__consumer_offsets` to coordinate. `partitionsCount` is the topic's total. */
   readonly partition: number;
   readonly partitionsCount: number;
   readonly log: CoordinatorLog;
   readonly clock: Clock;
   readonly random: Random;
   readonly settings: CoordinatorSettings;
-  readonly counts: CoordinatorCounts;
-  /** For people: why it does not serve at the moment. */
+  readonly counters: CoordinatorCounters;
+  /** Receives a message for the operator that says why the partition is currently unavailable. */
   readonly onProblem: (problem: string) => void;
   readonly debug?: DebugLog;
 }
@@ -43,39 +43,39 @@ type Phase =
   | { readonly name: 'resting'; readonly cancel: () => void }
   | { readonly name: 'closed' };
 
-type Answer = GroupAnswer | Result<readonly ListedGroup[], GroupRefusal>;
+type AnyResponse = GroupResponse | Result<readonly ListedGroup[], GroupRejection>;
 
-interface Waiting {
-  readonly verb: GroupVerb | 'list';
-  readonly done: (answer: Answer) => void;
+interface PendingRequest {
+  readonly operation: GroupOperation | 'list';
+  readonly done: (response: AnyResponse) => void;
 }
 
-/** For those who never joined anything a group may be nameless: Kafka has let them. */
-const mayBeNameless: ReadonlySet<GroupVerb> = new Set(['commit', 'fetchOffsets', 'describe', 'deleteGroup']);
+/** Operations that accept an empty group ID. Kafka allows this for clients that never join a group. */
+const allowsEmptyGroupId: ReadonlySet<GroupOperation> = new Set(['commit', 'fetchOffsets', 'describe', 'deleteGroup']);
 
-/** Their answers come when other members have done something: in minutes, maybe. */
-const waitsForOthers: ReadonlySet<Waiting['verb']> = new Set(['join', 'sync']);
-const elsewhere = failed<GroupRefusal>({ error: 'not-coordinator' });
+/** Operations whose response depends on other members and can take minutes. */
+const waitsForOthers: ReadonlySet<PendingRequest['operation']> = new Set(['join', 'sync']);
+const notCoordinator = failed<GroupRejection>({ error: 'not-coordinator' });
 
 /**
- * The coordinator of all groups of one partition of `__consumer_offsets`.
+ * The coordinator of all groups in one partition of `__consumer_offsets`.
  *
- * When an append fails, everybody who waits is told `coordinator-not-available`, all groups are dropped, and after a rest the log
- * is read again. Nothing is undone in memory: an append that failed may be there all the same after the next start, and only the
- * log can say so.
+ * When an append fails, all pending requests fail with `coordinator-not-available`, all groups are dropped, and the log is
+ * reloaded after a backoff. Nothing is rolled back in memory, because a failed append may still be in the log after the
+ * next start, and only the log can tell.
  *
- * Lives on: the shard thread that leads the partition. Owned by: the broker, from becoming leader until `close`.
+ * Runs on the thread of the shard that leads the partition. The broker owns it from becoming leader until `close`.
  */
 export class GroupRuntime implements GroupCoordinator {
   readonly #options: RuntimeOptions;
-  readonly #waiting = new Map<Ticket, Waiting>();
-  /** Until nobody can see their offsets any more. */
+  readonly #waiting = new Map<RequestId, PendingRequest>();
+  /** Deleted topics, kept until the removal of their offsets is durable. */
   readonly #deletedTopics = new Set<DeletedTopic>();
   #phase: Phase = { name: 'loading' };
-  #lastTicket: Ticket = 0;
-  /** Of the last rest: when it began, and how long it was. */
-  #restedMs = Number.NEGATIVE_INFINITY;
-  #restMs = 0;
+  #lastRequestId: RequestId = 0;
+  /** The start time of the last backoff. The next field is its duration. */
+  #backoffStartedMs = Number.NEGATIVE_INFINITY;
+  #backoffMs = 0;
   #isDraining = false;
 
   constructor(options: RuntimeOptions) {
@@ -95,68 +95,76 @@ export class GroupRuntime implements GroupCoordinator {
     return this.#phase.name === 'serving' ? this.#phase.serving.membersCount : 0;
   }
 
-  /** As `Serving.commits`. */
+  /** See `Serving.commits`. */
   commits(): Iterable<CommittedTopic> {
     return this.#phase.name === 'serving' ? this.#phase.serving.commits() : [];
   }
 
-  ask<V extends GroupVerb>(verb: V, request: GroupVerbs[V]['request'], done: (answer: GroupAnswer<V>) => void): void {
-    const asked = { verb, ...request } as GroupRequest;
+  send<V extends GroupOperation>(
+    operation: V,
+    request: GroupOperations[V]['request'],
+    done: (response: GroupResponse<V>) => void,
+  ): void {
+    const tagged = { operation, ...request } as GroupRequest;
     const phase = this.#phase;
-    const error = this.#refusal(asked);
-    if (error === 'coordinator-load-in-progress') deliver(done, answerWhileLoading(verb));
+    const error = this.#rejectionFor(tagged);
+    if (error === 'coordinator-load-in-progress') deliver(done, responseWhileLoading(operation));
     else if (error !== undefined || phase.name !== 'serving') deliver(done, failed({ error: error ?? 'not-coordinator' }));
     else {
-      const ticket = this.#ticketFor(verb, done as Waiting['done']);
-      phase.serving.request(ticket, asked, freshMemberId(asked, this.#options.random));
+      const requestId = this.#register(operation, done as PendingRequest['done']);
+      phase.serving.request(requestId, tagged, freshMemberId(tagged, this.#options.random));
     }
   }
 
-  list(request: ListRequest, done: (answer: Result<readonly ListedGroup[], GroupRefusal>) => void): void {
+  list(request: ListRequest, done: (response: Result<readonly ListedGroup[], GroupRejection>) => void): void {
     const phase = this.#phase;
     if (phase.name !== 'serving') {
-      deliver(done, failed({ error: this.#absence() ?? 'not-coordinator' }));
+      deliver(done, failed({ error: this.#unavailableError() ?? 'not-coordinator' }));
       return;
     }
-    const ticket = this.#ticketFor('list', done as Waiting['done']);
-    phase.serving.list(request, (groups) => this.#reply(ticket, ok(groups)));
+    const requestId = this.#register('list', done as PendingRequest['done']);
+    phase.serving.list(request, (groups) => this.#respond(requestId, ok(groups)));
   }
 
-  #ticketFor(verb: Waiting['verb'], done: Waiting['done']): Ticket {
-    this.#lastTicket += 1;
-    this.#waiting.set(this.#lastTicket, { verb, done });
-    return this.#lastTicket;
+  #register(operation: PendingRequest['operation'], done: PendingRequest['done']): RequestId {
+    this.#lastRequestId += 1;
+    this.#waiting.set(this.#lastRequestId, { operation, done });
+    return this.#lastRequestId;
   }
 
-  /** Its offsets would put readers of a new topic of that name in the wrong place. */
+  /** Removes a deleted topic's offsets, which would otherwise misposition consumers of a new topic with the same name. */
   forgetTopic(topic: string, topicId: TopicId): void {
     this.#deletedTopics.add({ topic, topicId, deletedAtMs: this.#options.clock.wallMs() });
     this.#forgetTopics();
   }
 
-  /** The node is about to end: nobody waits for other members here any more. Commits are still taken. */
+  /** Prepares for shutdown. Join and sync requests fail from now on, but offset commits are still accepted. */
   drain(): void {
     this.#isDraining = true;
-    for (const [ticket, { verb }] of [...this.#waiting]) if (waitsForOthers.has(verb)) this.#reply(ticket, elsewhere);
+    for (const [requestId, { operation }] of [...this.#waiting])
+      if (waitsForOthers.has(operation)) this.#respond(requestId, notCoordinator);
   }
 
-  /** Another node leads the partition from now on, or this one ends. */
+  /** Called when another node becomes leader of the partition, or this node stops. */
   close(): void {
     if (this.#phase.name === 'resting') this.#phase.cancel();
-    this.#leave({ name: 'closed' }, 'not-coordinator');
+    this.#transitionTo({ name: 'closed' }, 'not-coordinator');
   }
 
-  #refusal(request: GroupRequest): GroupError | undefined {
-    const { groupId, verb } = request;
+  #rejectionFor(request: GroupRequest): GroupError | undefined {
+    const { groupId, operation } = request;
     const { partition, partitionsCount, settings } = this.#options;
-    if (groupId.length > nameLengthMax || (groupId === '' && !mayBeNameless.has(verb))) return 'invalid-group-id';
+    if (groupId.length > nameLengthMax || (groupId === '' && !allowsEmptyGroupId.has(operation))) return 'invalid-group-id';
     if (partitionOfGroup(groupId, partitionsCount) !== partition) return 'not-coordinator';
-    if (this.#isDraining && waitsForOthers.has(verb)) return 'not-coordinator';
-    return this.#absence() ?? (this.#waiting.size >= settings.requestsMax ? 'coordinator-not-available' : undefined);
+    if (this.#isDraining && waitsForOthers.has(operation)) return 'not-coordinator';
+    return this.#unavailableError() ?? (this.#waiting.size >= settings.requestsMax ? 'coordinator-not-available' : undefined);
   }
 
-  /** Never "nothing was committed": a reader would believe it, and begin somewhere else. */
-  #absence(): GroupError | undefined {
+  /**
+   * Returns the error for a coordinator that is not serving. It must never respond with "no committed offset" instead,
+   * because a consumer would then reset its position.
+   */
+  #unavailableError(): GroupError | undefined {
     switch (this.#phase.name) {
       case 'loading':
         return 'coordinator-load-in-progress';
@@ -173,32 +181,32 @@ export class GroupRuntime implements GroupCoordinator {
     const phase: Phase = { name: 'loading' };
     this.#phase = phase;
     const replay = new Replay();
-    const isStill = () => this.#phase === phase;
+    const isCurrent = () => this.#phase === phase;
     this.#options.log.load(
       (records) => {
-        if (isStill()) replay.take(records);
+        if (isCurrent()) replay.applyAll(records);
       },
       (result) => {
-        if (!isStill()) return;
+        if (!isCurrent()) return;
         const problem = result.ok ? replay.problem : (result.error.message ?? result.error.error);
         if (problem === undefined) this.#serve(replay);
-        else this.#rest(problem);
+        else this.#backOff(problem);
       },
     );
   }
 
   #serve(replay: Replay): void {
-    const { log, clock, settings, counts, debug } = this.#options;
-    counts.loads.add();
+    const { log, clock, settings, counters, debug } = this.#options;
+    counters.loads.add();
     const serving = new Serving(
       {
         log,
         clock,
         settings,
-        counts,
+        counters,
         onNote: (group, note) => debug?.debug({ group }, note),
-        onReply: (ticket, answer) => this.#reply(ticket, answer),
-        onFailure: ({ error, message }) => this.#rest(message ?? error),
+        onReply: (requestId, response) => this.#respond(requestId, response),
+        onFailure: ({ error, message }) => this.#backOff(message ?? error),
       },
       replay,
     );
@@ -212,38 +220,40 @@ export class GroupRuntime implements GroupCoordinator {
       this.#phase.serving.forgetTopic(deleted, () => void this.#deletedTopics.delete(deleted));
   }
 
-  #rest(problem: string): void {
-    const { clock, counts, onProblem } = this.#options;
-    counts.failures.add();
-    this.#restMs = this.#nextRestMs(clock.monotonicMs());
-    this.#restedMs = clock.monotonicMs();
-    const cancel = clock.after(this.#restMs, () => this.#load());
-    this.#leave({ name: 'resting', cancel }, 'coordinator-not-available');
-    const seconds = Math.ceil(this.#restMs / 1000);
-    onProblem(`groups of partition ${this.#options.partition} are read again in ${seconds} s: ${problem}`);
+  #backOff(problem: string): void {
+    const { clock, counters, onProblem } = this.#options;
+    counters.failures.add();
+    this.#backoffMs = this.#nextBackoffMs(clock.monotonicMs());
+    this.#backoffStartedMs = clock.monotonicMs();
+    const cancel = clock.after(this.#backoffMs, () => this.#load());
+    this.#transitionTo({ name: 'resting', cancel }, 'coordinator-not-available');
+    const seconds = Math.ceil(this.#backoffMs / 1000);
+    onProblem(
+      `the group coordinator for partition ${this.#options.partition} failed and will reload in ${seconds} s: ${problem}`,
+    );
   }
 
-  /** A disk that takes no more appends is asked less and less often; the log may be long. */
-  #nextRestMs(nowMs: number): number {
+  /** Backs off exponentially on repeated failures, because the disk may keep rejecting appends and each reload can be long. */
+  #nextBackoffMs(nowMs: number): number {
     const { reloadDelayMs, reloadDelayMsMax } = this.#options.settings;
-    const isSoon = nowMs - this.#restedMs < 3 * this.#restMs;
-    return isSoon ? Math.min(2 * this.#restMs, reloadDelayMsMax) : reloadDelayMs;
+    const isSoon = nowMs - this.#backoffStartedMs < 3 * this.#backoffMs;
+    return isSoon ? Math.min(2 * this.#backoffMs, reloadDelayMsMax) : reloadDelayMs;
   }
 
-  #leave(phase: Phase, error: GroupError): void {
+  #transitionTo(phase: Phase, error: GroupError): void {
     if (this.#phase.name === 'serving') this.#phase.serving.close();
     this.#phase = phase;
-    for (const ticket of [...this.#waiting.keys()]) this.#reply(ticket, failed({ error }));
+    for (const requestId of [...this.#waiting.keys()]) this.#respond(requestId, failed({ error }));
   }
 
-  #reply(ticket: Ticket, answer: Answer): void {
-    const waiting = this.#waiting.get(ticket);
-    this.#waiting.delete(ticket);
-    if (waiting !== undefined) deliver(waiting.done, answer);
+  #respond(requestId: RequestId, response: AnyResponse): void {
+    const waiting = this.#waiting.get(requestId);
+    this.#waiting.delete(requestId);
+    if (waiting !== undefined) deliver(waiting.done, response);
   }
 }
 
-/** Never before the call that asked has returned. */
-function deliver<T>(done: (answer: T) => void, answer: T): void {
-  queueMicrotask(() => done(answer));
+/** Calls back asynchronously, so never before the requesting call has returned. */
+function deliver<T>(done: (response: T) => void, response: T): void {
+  queueMicrotask(() => done(response));
 }

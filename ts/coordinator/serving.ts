@@ -1,76 +1,80 @@
 import type { Failure } from '../model/errors.js';
 import type { CoordinatorLog } from '../model/group-ports.js';
-import type { CommittedOffset, GroupAnswer, GroupRequest, ListedGroup, ListRequest } from '../model/group-requests.js';
+import type { CommittedOffset, GroupRequest, GroupResponse, ListedGroup, ListRequest } from '../model/group-requests.js';
 import type { Clock } from '../model/ports.js';
 import { failed } from '../model/result.js';
 import { Appender, type AppendNumber } from './appender.js';
-import { ClockJumps } from './clock-jumps.js';
-import type { CoordinatorCounts } from './counts.js';
-import type { Pair } from './first-come.js';
-import { isListed, listed } from './group/describe.js';
-import { type Group, isOver, newGroup, nextDeadline, restoreGroup, type Ticket } from './group/group.js';
-import { answerMissing } from './group/missing.js';
+import { ClockJumpDetector } from './clock-jumps.js';
+import type { CoordinatorCounters } from './counts.js';
+import { matchesFilter, toListedGroup } from './group/describe.js';
+import { canDiscard, type Group, newGroup, nextDeadline, type RequestId, restoreGroup } from './group/group.js';
+import { responseForMissingGroup } from './group/missing.js';
 import type { DeletedTopic } from './group/offsets.js';
 import { type GroupEvent, step } from './group/step.js';
-import type { Now } from './group/turn.js';
+import type { Now } from './group/step-context.js';
 import type { GroupRecord } from './records/record.js';
 import type { Replay } from './replay.js';
 import { Rewrite } from './rewrite.js';
+import type { GroupTopic } from './series-selector.js';
 import type { CoordinatorSettings } from './settings.js';
 
 export interface ServingOptions {
   readonly log: CoordinatorLog;
   readonly clock: Clock;
   readonly settings: CoordinatorSettings;
-  readonly counts: CoordinatorCounts;
-  /** What this shows is durable. */
-  readonly onReply: (ticket: Ticket, answer: GroupAnswer) => void;
-  /** For people who look closely. */
+  readonly counters: CoordinatorCounters;
+  /** Sends a response. Everything that it reflects is durable. */
+  readonly onReply: (requestId: RequestId, response: GroupResponse) => void;
+  /** Receives debug-level notes about a group. */
   readonly onNote: (groupId: string, note: string) => void;
-  /** An append failed: nothing more can be said from here. */
+  /** Called when an append fails. This instance cannot serve any more. */
   readonly onFailure: (failure: Failure) => void;
 }
 
-/** By partition. */
-export interface CommittedTopic extends Pair {
+/** A group's committed offsets for one topic, by partition. */
+export interface CommittedTopic extends GroupTopic {
   readonly offsets: ReadonlyMap<number, CommittedOffset>;
 }
 
 interface Entry {
   readonly group: Group;
-  /** The last append that says something about it. */
+  /** The latest append that affects this group. */
   appended: AppendNumber;
 }
 
-/** Deadlines that lie closer together share a look. */
-const lookMsMin = 20;
-/** So late only a thread looks that stood still: what members sent meanwhile is read after its timers, and has to count before they are missed. */
+/** Minimum timer delay. Deadlines closer together than this share one check. */
+const checkDelayMsMin = 20;
+/**
+ * A check this late means that the thread stalled. Timers run before sockets are read, so heartbeats sent during the stall
+ * must be processed before any member is expired.
+ */
 const lateMsMax = 1000;
-const readMs = 200;
+const stallGraceMs = 200;
 
 /**
- * The groups of one partition from a load of its log until the next. Groups change at once, as if every append succeeded, so that
- * requests need not wait for each other; but nothing leaves before all that it rests on is durable: the answer of a group waits
- * for every record about it that was appended before, a commit's own like those that a read of offsets shows.
+ * Serves the groups of one partition, from one load of its log until the next. Groups change immediately, as if every
+ * append had succeeded, so requests need not wait for each other. But no response is sent before the state that it depends
+ * on is durable: it waits for every earlier record of its group. That covers a commit's own records as well as the offsets
+ * that a fetch returns.
  */
 export class Serving {
   readonly #options: ServingOptions;
   readonly #appender: Appender;
   readonly #rewrite: Rewrite;
   readonly #groups = new Map<string, Entry>();
-  /** Of what all groups keep. */
+  /** Total memory used by all groups. */
   #size = 0;
-  #lookAtMs = Number.POSITIVE_INFINITY;
-  #cancelLook: (() => void) | undefined;
-  /** Until then nobody is missed: the thread stood still, and reads what came meanwhile. */
-  #heardByMs = Number.NEGATIVE_INFINITY;
+  #nextCheckMs = Number.POSITIVE_INFINITY;
+  #cancelCheck: (() => void) | undefined;
+  /** No member expires before this time, so that the thread can read what arrived during a stall. */
+  #graceUntilMs = Number.NEGATIVE_INFINITY;
   #cancelSweep: (() => void) | undefined;
-  readonly #jumps: ClockJumps;
+  readonly #jumps: ClockJumpDetector;
 
   constructor(options: ServingOptions, replay: Replay) {
-    const { log, settings, clock, counts } = options;
+    const { log, settings, clock, counters } = options;
     this.#options = options;
-    this.#jumps = new ClockJumps(this.#now());
+    this.#jumps = new ClockJumpDetector(this.#now());
     this.#appender = new Appender(log, settings.appendSizeMax, options.onFailure);
     this.#rewrite = new Rewrite({
       log,
@@ -79,7 +83,7 @@ export class Serving {
       liveCount: () => this.#liveCount(),
       loadedCount: replay.count,
       deadMax: settings.deadRecordsMax,
-      onRewritten: () => counts.rewrites.add(),
+      onRewritten: () => counters.rewrites.add(),
     });
     for (const stored of replay.groups) {
       const group = restoreGroup(stored, clock.monotonicMs());
@@ -100,7 +104,10 @@ export class Serving {
     return count;
   }
 
-  /** What groups have committed, as long as it is kept: one whose members have all died falls behind as well. */
+  /**
+   * Yields the committed offsets of all groups, including empty ones, because a group whose members have all died also
+   * accumulates lag.
+   */
   *commits(): Generator<CommittedTopic> {
     for (const { group } of this.#groups.values()) {
       const { groupId, members, stored } = group;
@@ -109,34 +116,37 @@ export class Serving {
     }
   }
 
-  request(ticket: Ticket, request: GroupRequest, freshId: string): void {
+  request(requestId: RequestId, request: GroupRequest, freshId: string): void {
     if (this.#size > this.#sizeMaxFor(request) && addsToGroup(request)) {
-      this.#options.onReply(ticket, failed({ error: 'policy-violation' }));
+      this.#options.onReply(requestId, failed({ error: 'policy-violation' }));
       return;
     }
-    const entry = this.#groups.get(request.groupId) ?? this.#entryFor(ticket, request);
-    if (entry !== undefined) this.#step(entry, { kind: 'request', ticket, request, freshId });
+    const entry = this.#groups.get(request.groupId) ?? this.#entryFor(requestId, request);
+    if (entry !== undefined) this.#step(entry, { kind: 'request', requestId, request, freshId });
   }
 
   /**
-   * Newcomers leave room for what members of groups commit that are there already, and both for members that come back, by a new id, to
-   * what their group has committed: a service that is started anew reads on, however much others keep.
+   * Returns the memory limit for a request. New groups get the lowest limit, commits to existing groups a higher one, and
+   * joins to groups with committed offsets the highest. A restarted service can therefore resume consuming, however much
+   * memory other groups use.
    */
-  #sizeMaxFor({ verb, groupId }: GroupRequest): number {
+  #sizeMaxFor({ operation, groupId }: GroupRequest): number {
     const { sizeMax } = this.#options.settings;
     const group = this.#groups.get(groupId)?.group;
     if (group === undefined) return sizeMax;
-    if (verb === 'commit') return 2 * sizeMax;
+    if (operation === 'commit') return 2 * sizeMax;
     return group.stored.offsetsCount > 0 ? 3 * sizeMax : sizeMax;
   }
 
-  /** Calls back when what the list shows is durable. */
+  /** Calls back once the listed state is durable. */
   list(request: ListRequest, done: (groups: readonly ListedGroup[]) => void): void {
-    const groups = Array.from(this.#groups.values(), ({ group }) => listed(group)).filter((group) => isListed(group, request));
+    const groups = Array.from(this.#groups.values(), ({ group }) => toListedGroup(group)).filter((group) =>
+      matchesFilter(group, request),
+    );
     this.#appender.after(this.#appender.appended, () => done(groups));
   }
 
-  /** Calls back when nobody will ever see its offsets again. */
+  /** Removes a deleted topic's offsets and calls back once the removal is durable. */
   forgetTopic(deleted: DeletedTopic, done: () => void): void {
     for (const entry of this.#groups.values())
       if (entry.group.stored.offsets.has(deleted.topic)) this.#step(entry, { kind: 'topic-deleted', ...deleted });
@@ -145,18 +155,21 @@ export class Serving {
 
   close(): void {
     this.#appender.close();
-    this.#cancelLook?.();
+    this.#cancelCheck?.();
     this.#cancelSweep?.();
     this.#groups.clear();
   }
 
-  /** Undefined: it has been answered. A group that was deleted just now is not there for those alone who see that. */
-  #entryFor(ticket: Ticket, request: GroupRequest): Entry | undefined {
+  /**
+   * Creates the group if the request requires it. Otherwise responds and returns `undefined`. The response waits for
+   * pending appends, because the group may have just been deleted and that is not yet durable.
+   */
+  #entryFor(requestId: RequestId, request: GroupRequest): Entry | undefined {
     const isFull = this.#groups.size >= this.#options.settings.groupsMax;
-    const answer = answerMissing(request) ?? (isFull ? failed({ error: 'policy-violation' as const }) : undefined);
+    const response = responseForMissingGroup(request) ?? (isFull ? failed({ error: 'policy-violation' as const }) : undefined);
     const { appended } = this.#appender;
-    if (answer !== undefined) {
-      this.#appender.after(appended, () => this.#options.onReply(ticket, answer));
+    if (response !== undefined) {
+      this.#appender.after(appended, () => this.#options.onReply(requestId, response));
       return undefined;
     }
     const entry = { group: newGroup(request.groupId), appended };
@@ -175,9 +188,10 @@ export class Serving {
     this.#count(records, group.generationId - generationId);
     for (const note of notes) this.#options.onNote(group.groupId, note);
     if (records.length > 0) entry.appended = this.#appender.append(records, now.wallMs);
-    for (const { ticket, answer } of replies) this.#appender.after(entry.appended, () => this.#options.onReply(ticket, answer));
-    if (isOver(group)) this.#forget(group);
-    else this.#lookBy(nextDeadline(group));
+    for (const { requestId, response } of replies)
+      this.#appender.after(entry.appended, () => this.#options.onReply(requestId, response));
+    if (canDiscard(group)) this.#forget(group);
+    else this.#scheduleCheck(nextDeadline(group));
     if (records.length > 0) this.#rewrite.appended(records.length, now.wallMs);
   }
 
@@ -187,34 +201,34 @@ export class Serving {
   }
 
   #count(records: readonly GroupRecord[], generations: number): void {
-    const { counts } = this.#options;
-    counts.rebalances.add(generations);
-    for (const record of records) if (record.kind === 'offset' && record.committed !== undefined) counts.commits.add();
+    const { counters } = this.#options;
+    counters.rebalances.add(generations);
+    for (const record of records) if (record.kind === 'offset' && record.committed !== undefined) counters.commits.add();
   }
 
-  #lookBy(deadlineMs: number): void {
-    const atMs = Math.max(deadlineMs, this.#heardByMs);
-    if (atMs >= this.#lookAtMs) return;
-    this.#cancelLook?.();
-    this.#lookAtMs = atMs;
+  #scheduleCheck(deadlineMs: number): void {
+    const atMs = Math.max(deadlineMs, this.#graceUntilMs);
+    if (atMs >= this.#nextCheckMs) return;
+    this.#cancelCheck?.();
+    this.#nextCheckMs = atMs;
     const { clock } = this.#options;
-    this.#cancelLook = clock.after(Math.max(atMs - clock.monotonicMs(), lookMsMin), () => this.#look());
+    this.#cancelCheck = clock.after(Math.max(atMs - clock.monotonicMs(), checkDelayMsMin), () => this.#checkDeadlines());
   }
 
-  /** Tells those the time whose deadlines have come, and finds out when to look again. */
-  #look(): void {
+  /** Ticks every group whose deadline has passed, and schedules the next check. */
+  #checkDeadlines(): void {
     const nowMs = this.#options.clock.monotonicMs();
-    const lateMs = nowMs - this.#lookAtMs;
-    this.#lookAtMs = Number.POSITIVE_INFINITY;
-    this.#cancelLook = undefined;
+    const lateMs = nowMs - this.#nextCheckMs;
+    this.#nextCheckMs = Number.POSITIVE_INFINITY;
+    this.#cancelCheck = undefined;
     if (lateMs > lateMsMax) {
-      this.#heardByMs = nowMs + readMs;
-      this.#lookBy(this.#heardByMs);
+      this.#graceUntilMs = nowMs + stallGraceMs;
+      this.#scheduleCheck(this.#graceUntilMs);
       return;
     }
     for (const entry of this.#groups.values()) {
       if (nextDeadline(entry.group) <= nowMs) this.#step(entry, { kind: 'tick' });
-      else this.#lookBy(nextDeadline(entry.group));
+      else this.#scheduleCheck(nextDeadline(entry.group));
     }
   }
 
@@ -222,7 +236,7 @@ export class Serving {
     const { clock, settings } = this.#options;
     const { sweepIntervalMs } = settings;
     this.#cancelSweep = clock.after(sweepIntervalMs, () => {
-      const jump = this.#jumps.look(this.#now(), sweepIntervalMs);
+      const jump = this.#jumps.detect(this.#now(), sweepIntervalMs);
       for (const entry of this.#groups.values()) {
         if (jump !== undefined) this.#step(entry, { kind: 'clock-jumped', ...jump });
         this.#step(entry, { kind: 'sweep' });
@@ -236,7 +250,10 @@ export class Serving {
     return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
   }
 
-  /** Taken in pieces, while groups come and go: those that come now are in the log behind its beginning anyhow. */
+  /**
+   * Consumed in chunks while groups come and go. Groups created meanwhile need no copy, because their records already
+   * follow the start of the rewrite.
+   */
   *#snapshot(): Generator<GroupRecord> {
     for (const { group } of [...this.#groups.values()]) yield* group.stored.snapshot();
   }
@@ -248,7 +265,7 @@ export class Serving {
   }
 }
 
-/** Of a group without members and offsets, roughly. */
+/** Approximate memory of a group without members or offsets. */
 const emptySize = 1_000;
 
 function sizeOf({ groupId, stored, members, pending }: Group): number {
@@ -256,5 +273,5 @@ function sizeOf({ groupId, stored, members, pending }: Group): number {
 }
 
 function addsToGroup(request: GroupRequest): boolean {
-  return request.verb === 'commit' || (request.verb === 'join' && request.memberId === '');
+  return request.operation === 'commit' || (request.operation === 'join' && request.memberId === '');
 }

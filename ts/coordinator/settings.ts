@@ -1,22 +1,28 @@
 import { type GroupSettings, groupDefaults } from './group/settings.js';
 
-/** What the coordinator of one partition is held to. */
+/** Limits and timings for the coordinator of one partition. */
 export interface CoordinatorSettings {
   readonly group: GroupSettings;
-  /** A commit or a join that would make one more is refused. */
+  /** A commit or join that would create more groups than this is rejected. */
   readonly groupsMax: number;
-  /** What all groups keep, in bytes, roughly: beyond it no new group is taken, nor much of those that are there (serving.ts). */
+  /**
+   * Approximate memory limit for all groups, in bytes. Above it, no new group is accepted and existing groups can grow only
+   * a little (serving.ts).
+   */
   readonly sizeMax: number;
-  /** That wait for an answer: every member of a rebalance has one. What comes on top is told to come again. */
+  /** Maximum number of pending requests. Every member in a rebalance has one. Further requests get a retriable error. */
   readonly requestsMax: number;
-  /** Of one append, unless a single record is larger: the group's own may be `groupSizeMax` and a little. */
+  /**
+   * Maximum size of one append. A single record may exceed it: a group's metadata record can be slightly larger than
+   * `groupSizeMax`.
+   */
   readonly appendSizeMax: number;
-  /** So long it rests after a failure before it reads the log again: twice as long each time that it fails soon after. */
+  /** Delay before reloading the log after a failure. It doubles with each failure that follows soon after the last. */
   readonly reloadDelayMs: number;
   readonly reloadDelayMsMax: number;
   /** `offsets.retention.check.interval.ms`. */
   readonly sweepIntervalMs: number;
-  /** The log may hold twice what is alive, and so many records more, before it is rewritten. */
+  /** The log is rewritten when it holds twice the live records plus this many. */
   readonly deadRecordsMax: number;
 }
 

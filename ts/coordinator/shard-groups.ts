@@ -1,54 +1,61 @@
-import type { Page } from '../metrics/page.js';
+import type { MetricsBuffer } from '../metrics/buffer.js';
 import type { CoordinatorLog, GroupCoordinator } from '../model/group-ports.js';
-import type { GroupAnswer, GroupRefusal, GroupVerb, GroupVerbs, ListedGroup, ListRequest } from '../model/group-requests.js';
+import type {
+  GroupOperation,
+  GroupOperations,
+  GroupRejection,
+  GroupResponse,
+  ListedGroup,
+  ListRequest,
+} from '../model/group-requests.js';
 import type { TopicId } from '../model/ids.js';
 import { listGroups } from '../model/list-groups.js';
 import { partitionOfGroup } from '../model/partition-of-group.js';
 import type { Clock, DebugLog, PartitionRoute, Random } from '../model/ports.js';
 import { failed, type Result } from '../model/result.js';
-import { CoordinatorCounts } from './counts.js';
-import { FirstCome } from './first-come.js';
+import { CoordinatorCounters } from './counts.js';
 import { groupSizeMaxIn } from './group/settings.js';
 import { type GroupCommits, groupCommitsMax } from './group-commits.js';
 import { GroupRuntime } from './runtime.js';
+import { SeriesSelector } from './series-selector.js';
 import type { CoordinatorSettings } from './settings.js';
-import { answerWhileLoading } from './while-loading.js';
+import { responseWhileLoading } from './while-loading.js';
 
 export interface ShardGroupsOptions {
   readonly openLog: (handle: number) => CoordinatorLog;
   readonly clock: Clock;
   readonly random: Random;
   readonly settings: CoordinatorSettings;
-  readonly page: Page;
-  /** For people: why some groups are not served at the moment. */
+  readonly page: MetricsBuffer;
+  /** Receives a message for the operator that says why some groups are currently unavailable. */
   readonly onProblem: (problem: string) => void;
   readonly debug: DebugLog;
 }
 
-/** Its files could not be opened: nobody knows what was committed there. */
-const notOpened: GroupRefusal = { error: 'coordinator-not-available' };
+/** The error for a partition whose files could not be opened, so that its committed offsets are unknown. */
+const notOpened: GroupRejection = { error: 'coordinator-not-available' };
 
-/** The coordinators of all partitions of `__consumer_offsets` that one shard leads. Lives on: the shard's thread. */
+/** The coordinators of all `__consumer_offsets` partitions that one shard leads. Runs on the shard's thread. */
 export class ShardGroups implements GroupCoordinator {
   readonly #options: ShardGroupsOptions;
-  readonly #counts: CoordinatorCounts;
+  readonly #counters: CoordinatorCounters;
   readonly #runtimes = new Map<number, GroupRuntime>();
   readonly #unopened = new Set<number>();
-  readonly #told = new FirstCome(groupCommitsMax);
+  readonly #seriesSelector = new SeriesSelector(groupCommitsMax);
   #partitionsCount = 0;
 
   constructor(options: ShardGroupsOptions) {
     this.#options = options;
-    this.#counts = new CoordinatorCounts(options.page);
+    this.#counters = new CoordinatorCounters(options.page);
   }
 
-  /** What of the topic this shard leads; partitions that it has already stay as they are. */
+  /** Starts coordinators for the partitions that this shard leads. Existing coordinators are unaffected. */
   lead(
     own: readonly Pick<PartitionRoute, 'partition' | 'handle'>[],
     { partitionsCount, batchSizeMax }: { readonly partitionsCount: number; readonly batchSizeMax: number },
   ): void {
     const { openLog, page: _, settings, ...rest } = this.#options;
-    // The topic may be older than what the node takes by now, and its limit stays.
+    // The topic keeps the batch size limit that it was created with, which may be lower than the node's current limit.
     const groupSizeMax = Math.min(settings.group.groupSizeMax, groupSizeMaxIn(batchSizeMax));
     const options = { ...rest, settings: { ...settings, group: { ...settings.group, groupSizeMax } } };
     this.#partitionsCount = partitionsCount;
@@ -60,7 +67,7 @@ export class ShardGroups implements GroupCoordinator {
       }
       this.#unopened.delete(partition);
       const log = openLog(handle);
-      this.#runtimes.set(partition, new GroupRuntime({ ...options, partition, partitionsCount, log, counts: this.#counts }));
+      this.#runtimes.set(partition, new GroupRuntime({ ...options, partition, partitionsCount, log, counters: this.#counters }));
     }
   }
 
@@ -68,44 +75,48 @@ export class ShardGroups implements GroupCoordinator {
     for (const runtime of this.#runtimes.values()) runtime.forgetTopic(topic, topicId);
   }
 
-  ask<V extends GroupVerb>(verb: V, request: GroupVerbs[V]['request'], done: (answer: GroupAnswer<V>) => void): void {
+  send<V extends GroupOperation>(
+    operation: V,
+    request: GroupOperations[V]['request'],
+    done: (response: GroupResponse<V>) => void,
+  ): void {
     const partition = partitionOfGroup(request.groupId, Math.max(1, this.#partitionsCount));
     const runtime = this.#runtimes.get(partition);
-    // A partition that is not known is on its way: its shard has it, and this thread has not heard of it yet.
-    if (runtime !== undefined) runtime.ask(verb, request, done);
-    else queueMicrotask(() => done(this.#unopened.has(partition) ? failed(notOpened) : answerWhileLoading(verb)));
+    // An unknown partition is treated as loading: its shard has it, but this thread has not received the view change yet.
+    if (runtime !== undefined) runtime.send(operation, request, done);
+    else queueMicrotask(() => done(this.#unopened.has(partition) ? failed(notOpened) : responseWhileLoading(operation)));
   }
 
-  list(request: ListRequest, done: (answer: Result<readonly ListedGroup[], GroupRefusal>) => void): void {
+  list(request: ListRequest, done: (response: Result<readonly ListedGroup[], GroupRejection>) => void): void {
     if (this.#unopened.size > 0) queueMicrotask(() => done(failed(notOpened)));
     else listGroups([...this.#runtimes.values()], request, done);
   }
 
-  /** Now and then: it looks at every group. */
-  measure(): void {
+  /** Updates the gauges. It visits every group, so call it only periodically. */
+  updateMetrics(): void {
     let groups = 0;
     let members = 0;
-    let unserved = this.#unopened.size;
+    let offline = this.#unopened.size;
     for (const runtime of this.#runtimes.values()) {
       groups += runtime.groupsCount;
       members += runtime.membersCount;
-      if (!runtime.isServing) unserved += 1;
+      if (!runtime.isServing) offline += 1;
     }
-    this.#counts.groups.set(groups);
-    this.#counts.members.set(members);
-    this.#counts.unserved.set(unserved);
+    this.#counters.groups.set(groups);
+    this.#counters.members.set(members);
+    this.#counters.offline.set(offline);
   }
 
-  /** Now and then, for who wants to know which groups are behind. */
+  /** Returns committed offsets for the lag metric. Called periodically. */
   commits(): readonly GroupCommits[] {
     const all = [...this.#runtimes.values()].flatMap((runtime) => [...runtime.commits()]);
-    return this.#told.choose(all).map(({ group, topic, isIdle, offsets }) => {
+    return this.#seriesSelector.choose(all).map(({ group, topic, isIdle, offsets }) => {
       const pairs = Array.from(offsets, ([partition, { offset }]) => [partition, offset]);
       return { group, topic, isIdle, offsets: Float64Array.from(pairs.flat()) };
     });
   }
 
-  /** The node is about to end. */
+  /** Prepares the coordinators for shutdown. */
   drain(): void {
     for (const runtime of this.#runtimes.values()) runtime.drain();
   }

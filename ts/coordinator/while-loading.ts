@@ -1,11 +1,11 @@
-import type { GroupAnswer, GroupVerb } from '../model/group-requests.js';
+import type { GroupOperation, GroupResponse } from '../model/group-requests.js';
 import { failed, ok } from '../model/result.js';
 
 /**
- * What is said before the log has been read. Kafka's clients give up where they do not expect to hear of a load: a member is
- * taken at its word that it is one, and whoever wants its share joins anew.
+ * Returns the response to send while the log is loading. Kafka clients fail if they get a load error where they do not
+ * expect one. A heartbeat therefore succeeds without validation, and a sync tells the member to rejoin.
  */
-export function answerWhileLoading<V extends GroupVerb>(verb: V): GroupAnswer<V> {
-  if (verb === 'heartbeat') return ok(undefined) as GroupAnswer<V>;
-  return failed({ error: verb === 'sync' ? 'rebalance-in-progress' : 'coordinator-load-in-progress' });
+export function responseWhileLoading<V extends GroupOperation>(operation: V): GroupResponse<V> {
+  if (operation === 'heartbeat') return ok(undefined) as GroupResponse<V>;
+  return failed({ error: operation === 'sync' ? 'rebalance-in-progress' : 'coordinator-load-in-progress' });
 }

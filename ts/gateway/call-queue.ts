@@ -1,59 +1,62 @@
-import type { AppendTaken, Failure, ShardPort } from '../model/ports.js';
+import type { AppendSubmitStatus, Failure, ShardPort } from '../model/ports.js';
 
 export interface CallLimits {
-  /** Bytes of batches that wait. */
+  /** Maximum total bytes of queued batches. */
   readonly sizeMax: number;
   readonly countMax: number;
 }
 
-/** What cannot be called now. */
+/** An append call that cannot be sent to the shard yet. */
 export interface Call {
   readonly partition: number;
-  /** Copied when it is to wait. */
+  /** Copied when the call is queued. */
   readonly batch: Uint8Array;
-  readonly call: (held: Uint8Array) => AppendTaken;
-  /** Why it may not be called any more, when its turn comes. */
-  readonly refusal?: () => Failure | undefined;
-  readonly give: (failure: Failure) => void;
+  readonly call: (batch: Uint8Array) => AppendSubmitStatus;
+  /** Checked just before the call is sent. Returns the error if the call is no longer allowed. */
+  readonly rejection?: () => Failure | undefined;
+  readonly fail: (failure: Failure) => void;
 }
 
-interface Waiting extends Omit<Call, 'batch'> {
-  /** A batch, as long as it may still be sent. */
-  held: Uint8Array;
+interface QueuedCall extends Omit<Call, 'batch'> {
+  /** A copy of the batch, kept until the call is sent or cancelled. */
+  batchCopy: Uint8Array;
   readonly size: number;
-  isWithdrawn: boolean;
+  isCancelled: boolean;
 }
 
-/** A call that waits: withdrawn, it never happens and is never answered. */
-export interface Ticket {
-  withdraw(): boolean;
+/** Handle to a queued call. A cancelled call is never sent and its callback never runs. */
+export interface CancelHandle {
+  cancel(): boolean;
 }
 
-/** Apart: begun, but not in the order of the others yet. */
-export type Submitted = 'begun' | 'apart' | 'overloaded' | 'closed' | Ticket;
+/** `apart` means that the call has started, but its order relative to other calls is not yet fixed. */
+export type SubmitResult = 'begun' | 'apart' | 'overloaded' | 'closed' | CancelHandle;
 
 const noBatch = new Uint8Array(0);
 const closed: Failure = { error: 'shutting-down' };
 
 /**
- * Calls that wait for room, or for an append of their own partition.
+ * Queues the append calls to one shard that are waiting for ring space, or for an earlier append to the same partition.
  *
- *     row    a1 b1 a2 c1   the ring is full: all wait, in one order
- *     held   d: d1 d2      a large batch of d is under way, or before it: those of d wait, and nobody else for them
+ * ```text
+ * queue   a1 b1 a2 c1   the ring is full: all calls wait in one FIFO queue
+ * held    d: d1 d2      a large batch for d is in flight or next in line: only d's calls wait
+ * ```
  *
- * A partition's calls in the row are behind those of it that are held: what comes goes to the row as long as anything is there.
+ * A partition's calls in the main queue are always newer than its held calls, because new calls join the main queue
+ * whenever it is not empty.
  */
 export class CallQueue {
   readonly #port: ShardPort;
   readonly #limits: CallLimits;
-  #row: Waiting[] = [];
-  /** In the row. */
-  #first = 0;
-  readonly #held = new Map<number, Waiting[]>();
+  #queue: QueuedCall[] = [];
+  /** Index of the head of `#queue`. */
+  #head = 0;
+  readonly #held = new Map<number, QueuedCall[]>();
   #heldCount = 0;
   #size = 0;
   #copiedSize = 0;
-  #isAsking = false;
+  #isWaitingForSpace = false;
 
   constructor(port: ShardPort, limits: CallLimits) {
     this.#port = port;
@@ -61,85 +64,88 @@ export class CallQueue {
   }
 
   get count(): number {
-    return this.#rowCount + this.#heldCount;
+    return this.#queueLength + this.#heldCount;
   }
 
   get size(): number {
     return this.#size;
   }
 
-  /** Of all that ever waited. */
+  /** Total bytes copied for all calls ever queued. */
   get copiedSize(): number {
     return this.#copiedSize;
   }
 
-  get #rowCount(): number {
-    return this.#row.length - this.#first;
+  get #queueLength(): number {
+    return this.#queue.length - this.#head;
   }
 
-  /** False: a call for this partition may be tried without making an object of it. */
-  holdsBack(partition: number): boolean {
-    return this.#rowCount > 0 || this.#held.has(partition);
+  /** Whether a new call for this partition must queue. If not, the caller can try it directly without allocating a `Call`. */
+  mustQueue(partition: number): boolean {
+    return this.#queueLength > 0 || this.#held.has(partition);
   }
 
-  /** Takes a call that found no room, or that may not overtake. `isHeld`: it found that its partition is. */
-  add({ batch, ...call }: Call, isHeld: boolean): Submitted {
+  /**
+   * Queues a call that found the ring full or must not overtake earlier calls. `isHeld` means that the shard port reported
+   * its partition as held.
+   */
+  add({ batch, ...call }: Call, isHeld: boolean): SubmitResult {
     const size = batch.length;
     if (this.count >= this.#limits.countMax || this.#size + size > this.#limits.sizeMax) return 'overloaded';
-    const waiting: Waiting = { ...call, held: batch.slice(), size, isWithdrawn: false };
+    const queued: QueuedCall = { ...call, batchCopy: batch.slice(), size, isCancelled: false };
     this.#size += size;
     this.#copiedSize += size;
-    if (isHeld || (this.#rowCount === 0 && this.#held.has(call.partition))) this.#hold(waiting);
-    else this.#row.push(waiting);
-    this.#ask();
-    return { withdraw: () => this.#withdraw(waiting) };
+    if (isHeld || (this.#queueLength === 0 && this.#held.has(call.partition))) this.#hold(queued);
+    else this.#queue.push(queued);
+    this.#waitForSpace();
+    return { cancel: () => this.#cancel(queued) };
   }
 
-  #hold(waiting: Waiting): void {
-    const held = this.#held.get(waiting.partition);
-    if (held === undefined) this.#held.set(waiting.partition, [waiting]);
-    else held.push(waiting);
+  #hold(queued: QueuedCall): void {
+    const held = this.#held.get(queued.partition);
+    if (held === undefined) this.#held.set(queued.partition, [queued]);
+    else held.push(queued);
     this.#heldCount += 1;
   }
 
-  /** Its place stays, but what it held is let go and counted no more. */
-  #withdraw(waiting: Waiting): boolean {
-    if (waiting.isWithdrawn) return false;
-    waiting.isWithdrawn = true;
-    waiting.held = noBatch;
-    this.#size -= waiting.size;
+  /** Releases the call's batch and stops counting its size. The entry stays in the queue and is skipped later. */
+  #cancel(queued: QueuedCall): boolean {
+    if (queued.isCancelled) return false;
+    queued.isCancelled = true;
+    queued.batchCopy = noBatch;
+    this.#size -= queued.size;
     return true;
   }
 
-  /** All that wait are told this, and nothing of them is sent. */
-  refuseAll(failure: Failure): void {
-    const all = [...this.#held.values(), this.#row.slice(this.#first)].flat();
+  /** Fails all queued calls with `failure` without sending them. */
+  rejectAll(failure: Failure): void {
+    const all = [...this.#held.values(), this.#queue.slice(this.#head)].flat();
     this.#held.clear();
     this.#heldCount = 0;
-    this.#row = [];
-    this.#first = 0;
-    for (const waiting of all) if (this.#withdraw(waiting)) waiting.give(failure);
+    this.#queue = [];
+    this.#head = 0;
+    for (const queued of all) if (this.#cancel(queued)) queued.fail(failure);
   }
 
-  #ask(): void {
-    if (this.#isAsking) return;
-    this.#isAsking = true;
-    this.#port.space(() => this.#onSpace());
+  #waitForSpace(): void {
+    if (this.#isWaitingForSpace) return;
+    this.#isWaitingForSpace = true;
+    this.#port.onSpace(() => this.#onSpace());
   }
 
   #onSpace(): void {
-    this.#isAsking = false;
-    if (this.#goOnWithHeld()) this.#goOnWithRow();
-    if (this.count > 0) this.#ask();
+    this.#isWaitingForSpace = false;
+    if (this.#drainHeld()) this.#drainQueue();
+    if (this.count > 0) this.#waitForSpace();
   }
 
-  /** False: there is no room, for nobody. */
-  #goOnWithHeld(): boolean {
+  /** Sends held calls. Returns false if the ring is full, in which case no other call can be sent either. */
+  #drainHeld(): boolean {
     for (const [partition, held] of this.#held) {
       let done = 0;
-      let taken: AppendTaken = 'taken';
+      let taken: AppendSubmitStatus = 'taken';
       for (const next of held) {
-        taken = this.#try(next);
+        taken = this.#trySend(next);
         if (taken === 'full' || taken === 'held') break;
         done += 1;
       }
@@ -151,31 +157,31 @@ export class CallQueue {
     return true;
   }
 
-  #goOnWithRow(): void {
-    for (let next = this.#row[this.#first]; next !== undefined; next = this.#row[this.#first]) {
-      const taken = this.#held.has(next.partition) ? 'held' : this.#try(next);
+  #drainQueue(): void {
+    for (let next = this.#queue[this.#head]; next !== undefined; next = this.#queue[this.#head]) {
+      const taken = this.#held.has(next.partition) ? 'held' : this.#trySend(next);
       if (taken === 'full') break;
       if (taken === 'held') this.#hold(next);
-      this.#first += 1;
+      this.#head += 1;
     }
-    if (this.#first < 64 && this.#rowCount > 0) return;
-    this.#row = this.#row.slice(this.#first);
-    this.#first = 0;
+    if (this.#head < 64 && this.#queueLength > 0) return;
+    this.#queue = this.#queue.slice(this.#head);
+    this.#head = 0;
   }
 
-  #try(waiting: Waiting): AppendTaken {
-    if (waiting.isWithdrawn) return 'taken';
-    const refusal = waiting.refusal?.();
-    if (refusal !== undefined) {
-      this.#withdraw(waiting);
-      waiting.give(refusal);
+  #trySend(queued: QueuedCall): AppendSubmitStatus {
+    if (queued.isCancelled) return 'taken';
+    const rejection = queued.rejection?.();
+    if (rejection !== undefined) {
+      this.#cancel(queued);
+      queued.fail(rejection);
       return 'taken';
     }
-    const taken = waiting.call(waiting.held);
+    const taken = queued.call(queued.batchCopy);
     if (taken === 'full' || taken === 'held') return taken;
-    // From here on it can be withdrawn no more.
-    this.#withdraw(waiting);
-    if (taken === 'closed') waiting.give(closed);
+    // The call has been sent, so it can no longer be cancelled.
+    this.#cancel(queued);
+    if (taken === 'closed') queued.fail(closed);
     return taken;
   }
 }

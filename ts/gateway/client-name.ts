@@ -1,6 +1,9 @@
 const lengthMax = 200;
 
-/** What a client calls itself. A copy: an engine cuts a text by pointing into it, and would keep the whole message for the name. */
+/**
+ * Truncates a client-supplied name and copies it. Without the copy, V8's sliced string would keep the whole source string
+ * alive.
+ */
 export function clientName(text: string): string {
   return Buffer.from(text.slice(0, lengthMax)).toString();
 }

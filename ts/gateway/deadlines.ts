@@ -1,22 +1,22 @@
 import type { Clock } from '../model/ports.js';
 
-/** Something that is called off or given up at a time. */
+/** A timeout callback. */
 export interface Deadline {
-  onTime(): void;
+  onDeadline(): void;
 }
 
 const tickMs = 20;
 
 /**
- * Thousands of deadlines behind one timer of the clock: they share ticks, so one comes up to a tick late and never early. The
- * timer is set for the earliest of them: a node where nothing happens sleeps.
+ * Runs thousands of timeouts on one timer. Deadlines are grouped into 20 ms ticks, so they fire up to one tick late and
+ * never early. The timer is armed only for the earliest deadline, so an idle node does not wake up.
  */
 export class Deadlines {
   readonly #clock: Clock;
   readonly #ticks = new Map<number, Set<Deadline>>();
   #count = 0;
   #cancelTimer: (() => void) | undefined;
-  /** What the timer is set for. */
+  /** The tick that the timer is armed for. */
   #timerTick = 0;
   #lastTick: number;
 
@@ -29,30 +29,30 @@ export class Deadlines {
     return this.#count;
   }
 
-  /** Returns the tick: with it the deadline is taken back. */
+  /** Schedules a deadline and returns its tick. Pass the tick to `remove` to cancel it. */
   add(delayMs: number, deadline: Deadline): number {
     const tick = Math.max(this.#tickOf(this.#clock.monotonicMs() + delayMs) + 1, this.#lastTick + 1);
-    let sharing = this.#ticks.get(tick);
-    if (sharing === undefined) {
-      sharing = new Set();
-      this.#ticks.set(tick, sharing);
+    let bucket = this.#ticks.get(tick);
+    if (bucket === undefined) {
+      bucket = new Set();
+      this.#ticks.set(tick, bucket);
     }
-    sharing.add(deadline);
+    bucket.add(deadline);
     this.#count += 1;
-    this.#wind(tick);
+    this.#armTimer(tick);
     return tick;
   }
 
   remove(tick: number, deadline: Deadline): void {
-    const sharing = this.#ticks.get(tick);
-    if (sharing?.delete(deadline) !== true) return;
+    const bucket = this.#ticks.get(tick);
+    if (bucket?.delete(deadline) !== true) return;
     this.#count -= 1;
-    if (sharing.size === 0) this.#ticks.delete(tick);
-    if (this.#count === 0) this.#unwind();
+    if (bucket.size === 0) this.#ticks.delete(tick);
+    if (this.#count === 0) this.#disarmTimer();
   }
 
   close(): void {
-    this.#unwind();
+    this.#disarmTimer();
     this.#ticks.clear();
     this.#count = 0;
   }
@@ -61,15 +61,15 @@ export class Deadlines {
     return Math.floor(timeMs / tickMs);
   }
 
-  #wind(tick: number): void {
+  #armTimer(tick: number): void {
     if (this.#cancelTimer !== undefined && this.#timerTick <= tick) return;
-    this.#unwind();
+    this.#disarmTimer();
     this.#timerTick = tick;
     const delayMs = Math.max(tickMs, tick * tickMs - this.#clock.monotonicMs());
     this.#cancelTimer = this.#clock.after(delayMs, () => this.#onTimer());
   }
 
-  #unwind(): void {
+  #disarmTimer(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
   }
@@ -77,12 +77,12 @@ export class Deadlines {
   #onTimer(): void {
     this.#cancelTimer = undefined;
     const now = this.#tickOf(this.#clock.monotonicMs());
-    // A clock that jumped far has more ticks behind it than there are sets to look into.
+    // After a large clock jump, scanning the existing buckets is cheaper than scanning every elapsed tick.
     const due =
       now - this.#lastTick > this.#ticks.size ? [...this.#ticks.keys()].sort((a, b) => a - b) : range(this.#lastTick + 1, now);
     this.#lastTick = now;
     for (const tick of due) if (tick <= now) this.#fire(tick);
-    if (this.#count > 0) this.#wind(this.#earliest());
+    if (this.#count > 0) this.#armTimer(this.#earliest());
   }
 
   #earliest(): number {
@@ -92,11 +92,11 @@ export class Deadlines {
   }
 
   #fire(tick: number): void {
-    const sharing = this.#ticks.get(tick);
-    if (sharing === undefined) return;
+    const bucket = this.#ticks.get(tick);
+    if (bucket === undefined) return;
     this.#ticks.delete(tick);
-    this.#count -= sharing.size;
-    for (const deadline of sharing) deadline.onTime();
+    this.#count -= bucket.size;
+    for (const deadline of bucket) deadline.onDeadline();
   }
 }
 

@@ -1,18 +1,21 @@
-import type { HeldPiece } from '../model/ports.js';
+import type { HeldChunk } from '../model/ports.js';
 
-/** Batches that go from their file to the socket, under a lease. */
+/** Batches sent zero-copy from their segment file to the socket, protected by a lease. */
 export interface FilePart {
-  readonly piece: HeldPiece;
-  /** The same bytes from elsewhere, when they cannot be sent from there any more. Undefined: they are gone. */
-  again(done: (bytes: Uint8Array | undefined) => void): void;
+  readonly piece: HeldChunk;
+  /**
+   * Reads the same bytes again when they can no longer be sent from the file. Passes `undefined` if the batches no longer
+   * exist.
+   */
+  reread(done: (bytes: Uint8Array | undefined) => void): void;
 }
 
-/** One message to a client: parts that leave behind one another. They belong to the call that sends them. */
+/** One message to a client, as a list of parts sent in order. The parts are owned by the call that sends them. */
 export interface Frame {
   readonly parts: readonly Uint8Array[];
-  /** Behind them. For sockets alone that take files. */
+  /** Sent after `parts`. Only for sockets that support sending from files. */
   readonly file?: FilePart | undefined;
-  /** Of all of it. */
+  /** Total bytes, including `file`. */
   readonly size: number;
 }
 

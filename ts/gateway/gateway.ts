@@ -1,174 +1,194 @@
-import { newPage, type Page } from '../metrics/page.js';
+import { createMetricsBuffer, type MetricsBuffer } from '../metrics/buffer.js';
 import type { MetricsRegistry } from '../metrics/registry.js';
 import type { GroupCoordinator } from '../model/group-ports.js';
 import type {
   Batches,
-  CivilClock,
   ClusterCommands,
   ClusterWatch,
-  ConnectionUse,
+  ConnectionLimiter,
+  ConnectionUsage,
   CopyInto,
   DebugLog,
-  Guests,
-  HeldPiece,
+  HeldChunk,
   NodeCommands,
   NodeView,
-  RecordWork,
+  RecordProcessor,
   ShardPort,
+  SystemClock,
 } from '../model/ports.js';
 import type { Result } from '../model/result.js';
 import { withLeases } from '../ring/link/held.js';
-import { Room } from '../ring/room.js';
-import { GatewayCounts } from './counts.js';
+import { MemoryBudget } from '../ring/memory-budget.js';
 import { type Deadline, Deadlines } from './deadlines.js';
 import { Admission } from './http/admission.js';
-import { Http } from './http/http.js';
-import type { HttpReply, HttpRequest } from './http/message.js';
+import { HttpHandler } from './http/http.js';
+import type { HttpRequest, HttpResponse } from './http/message.js';
 import type { RecordViews, StaticFiles } from './http/ports.js';
-import { type DoorSockets, KafkaDoor } from './kafka/door.js';
-import { ExpressRequests } from './kafka/express.js';
+import { KafkaFastPath } from './kafka/fast-path.js';
 import { noSecurity } from './kafka/no-security.js';
-import { Measures } from './measures.js';
-import { gatewayProbe } from './probe.js';
-import { Routing, type Served } from './routing.js';
+import { KafkaServer, type KafkaSockets } from './kafka/server.js';
+import { gatewayMetricDefinitions } from './metric-definitions.js';
+import { GatewayMetrics } from './metrics.js';
+import { MetricsSampler } from './metrics-sampler.js';
+import { Fetch } from './operations/fetch.js';
+import { Groups } from './operations/groups.js';
+import { MissingTopics } from './operations/missing-topics.js';
+import { MultiFetch } from './operations/multi-fetch.js';
+import type { Operations } from './operations/operations.js';
+import { Produce } from './operations/produce.js';
+import { type RoutedPartition, Routing } from './routing.js';
 import type { GatewaySettings } from './settings.js';
 import { ShardCalls } from './shard-calls.js';
+import { SendBudget } from './subscriptions/backpressure.js';
 import { Framer } from './subscriptions/framer.js';
-import { Outflow } from './subscriptions/outflow.js';
 import { Subscriptions } from './subscriptions/subscriptions.js';
 import { Tails } from './tails.js';
-import { TrafficLook } from './traffic.js';
-import { Fetch } from './verbs/fetch.js';
-import { Gather } from './verbs/gather.js';
-import { Groups } from './verbs/groups.js';
-import { MissingTopics } from './verbs/missing-topics.js';
-import { Produce } from './verbs/produce.js';
-import type { Verbs } from './verbs/verbs.js';
-import { Answers } from './websocket/answers.js';
+import { TrafficSampler } from './traffic.js';
 import { Connection, type ConnectionPorts, type Socket } from './websocket/connection.js';
-import type { Entrance, EntrancePorts } from './websocket/entrance.js';
-import { lentSizeMin, WebSocketDoor, type WebSocketSockets } from './websocket/native/door.js';
-import { Server } from './websocket/server.js';
+import type { WebSocketListener, WebSocketListenerPorts } from './websocket/listener.js';
+import { delegatedSizeMin, NativeWebSocketServer, type WebSocketSockets } from './websocket/native/server.js';
+import { ResponseBatcher } from './websocket/response-batcher.js';
+import { UwsServer } from './websocket/server.js';
 
 export interface GatewayPorts {
-  /** By the numbers that routes name. */
+  /** Indexed by the shard number in a partition's route. */
   readonly shards: readonly ShardPort[];
-  /** Of groups; by the same numbers. */
+  /** Group coordinators, indexed by shard number. */
   readonly coordinators: readonly GroupCoordinator[];
   readonly commands: ClusterCommands;
   readonly nodeCommands: NodeCommands;
   readonly log: DebugLog;
   readonly cluster: ClusterWatch;
   readonly node: NodeView;
-  readonly clock: CivilClock;
+  readonly clock: SystemClock;
   readonly copy: CopyInto;
-  readonly recordWork: RecordWork;
-  readonly guests: Guests;
+  readonly recordWork: RecordProcessor;
+  readonly connectionLimiter: ConnectionLimiter;
   readonly records: RecordViews;
   readonly files: StaticFiles;
-  /** Of the whole node: the gateway adds its own page and answers /metrics from it. */
+  /** The node-wide registry. The gateway adds its own metrics to it and serves /metrics from it. */
   readonly metrics: MetricsRegistry;
-  readonly page?: Page;
-  /** Sockets of the Kafka protocol; whoever gives them takes turns with `door`. */
-  readonly kafka?: DoorSockets;
-  /** Sockets for WebSockets; whoever gives them takes turns with `webSockets`. Absent: the library has its own. */
+  readonly page?: MetricsBuffer;
+  /** Sockets for Kafka clients. The caller that supplies them must tick the gateway's `kafkaServer`. */
+  readonly kafka?: KafkaSockets;
+  /**
+   * Native sockets for WebSocket clients. The caller that supplies them must tick the gateway's `webSockets`. If absent,
+   * uWebSockets.js handles WebSocket connections.
+   */
   readonly webSockets?: WebSocketSockets;
-  /** A fault of our own. The process must end: half a broker is worse than none. */
+  /** Called on an internal error. The process must exit, because a partly working broker is worse than a stopped one. */
   readonly onFault: (error: unknown) => void;
 }
 
 const sweepMs = 1_000;
-/** Of one answer to a Kafka client. */
-export const gatherAnswerMax = 8 << 20;
-const frameHeadMax = 256;
-/** A message that is only a little too large is told so before its connection is closed. */
+/** Maximum bytes of batches in one Kafka Fetch response. */
+export const fetchResponseSizeMax = 8 << 20;
+const frameHeaderMax = 256;
+/**
+ * The transport accepts 1 MiB more than the protocol limit, so that a slightly oversized message gets an error response
+ * before the connection closes.
+ */
 export const receivedSizeMax = (messageSizeMax: number) => messageSizeMax + 1024 * 1024;
-/** Up to so many live subscribers of a partition are sent to one by one. */
+/**
+ * With up to this many live subscribers, a partition's pushes are sent to each one directly instead of being published to a
+ * channel.
+ */
 const directMax = 2;
 
-/** Lives on: a gateway thread. The island's entry: everything else of it is made here. */
+/**
+ * Entry point of the gateway subsystem, which serves Kafka, WebSocket and HTTP clients. Creates and connects all of its
+ * components. Runs on a gateway thread.
+ */
 export class Gateway implements Deadline {
-  /** For the other doors of this thread. */
-  readonly verbs: Verbs;
+  /** The protocol-independent operations, exposed for other listeners on this thread. */
+  readonly operations: Operations;
   readonly #settings: GatewaySettings;
   readonly #ports: GatewayPorts;
   readonly #deadlines: Deadlines;
   readonly #shards: readonly ShardCalls[];
   readonly #tails = new Tails();
-  readonly #outflow: Outflow;
+  readonly #sendBudget: SendBudget;
   readonly #subscriptions: Subscriptions;
   readonly #connectionPorts: ConnectionPorts;
   readonly #connections = new Set<Connection>();
-  readonly #counts: GatewayCounts;
-  readonly #entrance: Entrance;
-  /** Where its sockets are our own. */
-  readonly webSockets: WebSocketDoor | undefined;
-  readonly #http: Http;
+  readonly #counts: GatewayMetrics;
+  readonly #listener: WebSocketListener;
+  /** Set when WebSockets run on native sockets. */
+  readonly webSockets: NativeWebSocketServer | undefined;
+  readonly #http: HttpHandler;
   readonly #admission: Admission;
   readonly #fetch: Fetch;
-  readonly #gather: Gather;
-  readonly #gatherRoom: Room;
-  readonly door: KafkaDoor | undefined;
-  readonly #traffic: TrafficLook;
-  readonly #measures: Measures;
+  readonly #multiFetch: MultiFetch;
+  readonly #fetchMemory: MemoryBudget;
+  readonly kafkaServer: KafkaServer | undefined;
+  readonly #traffic: TrafficSampler;
+  readonly #metricsSampler: MetricsSampler;
   #isDraining = false;
   #isClosed = false;
 
   constructor(settings: GatewaySettings, ports: GatewayPorts) {
     this.#settings = settings;
     this.#ports = ports;
-    const page = ports.page ?? newPage(gatewayProbe);
+    const page = ports.page ?? createMetricsBuffer(gatewayMetricDefinitions);
     ports.metrics.add(page);
-    this.#counts = new GatewayCounts(page);
+    this.#counts = new GatewayMetrics(page);
     this.#deadlines = new Deadlines(ports.clock);
     const calls = { sizeMax: settings.waitingSizeMax, countMax: settings.waitingCallsMax };
     this.#shards = ports.shards.map((shard) => new ShardCalls(shard, calls));
     const routing = new Routing(ports.cluster, this.#shards);
-    this.#outflow = new Outflow(outflowSettings(settings), ports.clock, this.#deadlines);
-    this.#subscriptions = this.#makeSubscriptions(
+    this.#sendBudget = new SendBudget(sendBudgetSettings(settings), ports.clock, this.#deadlines);
+    this.#subscriptions = this.#createSubscriptions(
       routing,
-      new Framer((served, batches, done) => this.#readAgain(served, batches, done)),
+      new Framer((routed, batches, done) => this.#reread(routed, batches, done)),
     );
     this.#fetch = new Fetch({ routing, tails: this.#tails, deadlines: this.#deadlines, waitingMax: settings.waitingFetchesMax });
-    this.#gatherRoom = new Room(settings.gatherSizeMax);
-    this.#gather = new Gather({
+    this.#fetchMemory = new MemoryBudget(settings.fetchMemoryMax);
+    this.#multiFetch = new MultiFetch({
       tails: this.#tails,
       deadlines: this.#deadlines,
-      room: this.#gatherRoom,
-      sizeMax: Math.min(gatherAnswerMax, settings.gatherSizeMax / 4),
+      memory: this.#fetchMemory,
+      sizeMax: Math.min(fetchResponseSizeMax, settings.fetchMemoryMax / 4),
       waitingMax: settings.waitingFetchesMax,
-      mayLend: settings.sendsFiles,
+      allowsZeroCopy: settings.sendsFiles,
     });
-    const verbs = this.#makeVerbs(routing);
-    this.verbs = verbs;
+    const operations = this.#createOperations(routing);
+    this.operations = operations;
     this.#connectionPorts = {
-      verbs,
+      operations,
       subscriptions: this.#subscriptions,
-      answers: new Answers(),
+      responses: new ResponseBatcher(),
       server: `millrace/${ports.node.version}`,
       unreadSizeMax: settings.unreadSizeMax,
       count: this.#counts,
       log: ports.log,
       onClosed: (connection) => {
-        if (this.#connections.delete(connection)) ports.guests.leave();
+        if (this.#connections.delete(connection)) ports.connectionLimiter.leave();
       },
     };
-    this.door = this.#makeDoor(verbs);
+    this.kafkaServer = this.#createKafkaServer(operations);
     this.#admission = new Admission(settings);
-    this.#http = new Http({ verbs, settings, ports, admission: this.#admission, beforeMetrics: () => this.#measureNow() });
-    this.webSockets = ports.webSockets && this.#makeDoorOfSockets(ports.webSockets);
-    this.#entrance = this.webSockets ?? this.#makeServer();
-    this.#traffic = new TrafficLook(ports.clock, () => [this.door, this.webSockets].filter((door) => door !== undefined));
-    this.#measures = new Measures({
+    this.#http = new HttpHandler({
+      operations,
+      settings,
+      ports,
+      admission: this.#admission,
+      beforeMetrics: () => this.#sampleMetricsNow(),
+    });
+    this.webSockets = ports.webSockets && this.#createNativeWebSocketServer(ports.webSockets);
+    this.#listener = this.webSockets ?? this.#createServer();
+    this.#traffic = new TrafficSampler(ports.clock, () =>
+      [this.kafkaServer, this.webSockets].filter((kafkaServer) => kafkaServer !== undefined),
+    );
+    this.#metricsSampler = new MetricsSampler({
       counts: this.#counts,
       shards: this.#shards,
-      door: this.door,
+      kafkaServer: this.kafkaServer,
       isFallback: ports.kafka?.net.fallbackReason !== undefined,
-      entrance: this.#entrance,
-      outflow: this.#outflow,
+      listener: this.#listener,
+      sendBudget: this.#sendBudget,
       subscriptions: this.#subscriptions,
       fetch: this.#fetch,
-      gather: this.#gather,
+      multiFetch: this.#multiFetch,
       connectionsCount: () => this.#connections.size,
     });
     ports.cluster.onChange((changed) => {
@@ -176,16 +196,16 @@ export class Gateway implements Deadline {
     });
   }
 
-  /** The port that it listens on, or why there is none. */
+  /** Starts listening. Returns the bound port or an error message. */
   async listen(): Promise<Result<number, string>> {
-    const port = await this.#entrance.listen();
+    const port = await this.#listener.listen();
     if (port.ok) this.#deadlines.add(sweepMs, this);
     return port;
   }
 
-  /** What its heaviest connections move in the next second. */
-  lookAtTraffic(): Promise<readonly ConnectionUse[]> {
-    return this.#traffic.look();
+  /** Samples traffic for one second and returns the busiest connections. */
+  sampleTraffic(): Promise<readonly ConnectionUsage[]> {
+    return this.#traffic.sample();
   }
 
   get connections(): number {
@@ -193,74 +213,74 @@ export class Gateway implements Deadline {
   }
 
   /**
-   * Takes no more connections and tells the others when to come back; then waits for answers that are owed, to requests of either
-   * protocol. True: all were given; false: some are still owed after this time.
+   * Stops accepting connections, tells connected clients when to reconnect, and waits for in-flight requests of both
+   * protocols. Returns true if all of them got a response within `waitMs`.
    */
   async drain(reason: string, options: { readonly reconnectAfterMs: number; readonly waitMs: number }): Promise<boolean> {
     this.#isDraining = true;
-    this.#entrance.drain(options.reconnectAfterMs);
-    for (const connection of [...this.#connections]) connection.sayGoodbye(reason, options.reconnectAfterMs);
-    this.door?.drain();
-    this.#fetch.answerAll();
-    this.#gather.answerAll();
+    this.#listener.drain(options.reconnectAfterMs);
+    for (const connection of [...this.#connections]) connection.sendGoodbye(reason, options.reconnectAfterMs);
+    this.kafkaServer?.drain();
+    this.#fetch.completeAll();
+    this.#multiFetch.completeAll();
     const endMs = this.#ports.clock.monotonicMs() + options.waitMs;
-    while (this.#owes() && this.#ports.clock.monotonicMs() < endMs) {
+    while (this.#hasRequestsInFlight() && this.#ports.clock.monotonicMs() < endMs) {
       await new Promise<void>((resolve) => void this.#ports.clock.after(5, resolve));
     }
-    return !this.#owes();
+    return !this.#hasRequestsInFlight();
   }
 
-  /** Something of the node has changed that stands against writing, or stood. */
-  onConditionChanged(): void {
-    const refusal = this.#ports.node.produceRefusal();
-    this.door?.express?.takeWrites(refusal === undefined);
-    if (refusal !== undefined) for (const calls of this.#shards) calls.refuseAppends(refusal);
+  /** Called when a node condition that blocks writes starts or ends. */
+  onHealthChanged(): void {
+    const rejection = this.#ports.node.produceRejection();
+    this.kafkaServer?.fastPath?.setAcceptsWrites(rejection === undefined);
+    if (rejection !== undefined) for (const calls of this.#shards) calls.rejectAppends(rejection);
   }
 
-  /** Ends all connections and lets go of the port. */
+  /** Closes all connections and releases the port. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     for (const connection of [...this.#connections]) connection.closeForRestart();
-    this.#entrance.close();
-    this.door?.close();
+    this.#listener.close();
+    this.kafkaServer?.close();
     for (const connection of [...this.#connections]) connection.onClosed();
     this.#deadlines.close();
   }
 
-  /** After `close`: what was said last has been read, or will not be. */
-  async left(): Promise<void> {
-    await this.#entrance.left?.();
+  /** Call after `close`. Resolves once clients have read the final messages, or the server has stopped waiting for them. */
+  async waitUntilClosed(): Promise<void> {
+    await this.#listener.waitUntilClosed?.();
   }
 
-  /** Once in a while: who has been silent for too long. */
-  onTime(): void {
+  /** Periodic sweep: closes idle and stalled connections and updates the metrics. */
+  onDeadline(): void {
     const nowMs = this.#ports.clock.monotonicMs();
     for (const connection of [...this.#connections]) connection.onTime(nowMs);
-    this.#entrance.onTime?.(nowMs);
-    this.door?.endStalled();
+    this.#listener.onTime?.(nowMs);
+    this.kafkaServer?.closeStalled();
     this.#tails.sweep();
-    this.#measures.take();
+    this.#metricsSampler.sample();
     if (!this.#isClosed) this.#deadlines.add(sweepMs, this);
   }
 
-  #measureNow(): void {
-    this.#subscriptions.look();
-    this.#measures.take();
+  #sampleMetricsNow(): void {
+    this.#subscriptions.recallFeeds();
+    this.#metricsSampler.sample();
   }
 
-  #owes(): boolean {
+  #hasRequestsInFlight(): boolean {
     for (const connection of this.#connections) if (connection.hasRequests) return true;
-    if ((this.door?.connectionsCount ?? 0) > 0) return true;
-    return this.#entrance.hasRequests;
+    if ((this.kafkaServer?.connectionsCount ?? 0) > 0) return true;
+    return this.#listener.hasRequests;
   }
 
-  #makeSubscriptions(routing: Routing, framer: Framer): Subscriptions {
+  #createSubscriptions(routing: Routing, framer: Framer): Subscriptions {
     const { limits, readsMax, partitionsPerConnectionMax } = this.#settings;
     return new Subscriptions({
       routing,
       tails: this.#tails,
-      outflow: this.#outflow,
+      sendBudget: this.#sendBudget,
       deadlines: this.#deadlines,
       limits: {
         subscriptionsMax: limits.subscriptionsMax,
@@ -272,23 +292,24 @@ export class Gateway implements Deadline {
       feeds: {
         frameSizeMax: limits.fetchSizeMax,
         directMax,
-        frame: (served, batches, ends) => framer.push(served, batches, ends),
-        publish: (channel, frame) => this.#entrance.publish(channel, frame),
+        frame: (routed, batches, ends) => framer.push(routed, batches, ends),
+        publish: (channel, frame) => this.#listener.publish(channel, frame),
         countPublished: (size, deliveries, pushes) => {
           this.#counts.pushed.add(size);
           this.#counts.publishes.add(pushes);
           this.#counts.deliveries.add(deliveries);
         },
-        lender: this.#ports.webSockets?.express && {
-          sizeMin: lentSizeMin,
-          lend: (served, ...feed) => this.#tails.hasOneFollower(served) && this.webSockets?.lend(served, ...feed) === true,
+        delegate: this.#ports.webSockets?.fastPath && {
+          sizeMin: delegatedSizeMin,
+          takeOver: (routed, ...feed) =>
+            this.#tails.hasOneFollower(routed) && this.webSockets?.delegateFeed(routed, ...feed) === true,
           recall: (channel) => this.webSockets?.recall(channel),
         },
       },
     });
   }
 
-  #makeVerbs(routing: Routing): Verbs {
+  #createOperations(routing: Routing): Operations {
     const { commands, nodeCommands, node, clock, coordinators, recordWork } = this.#ports;
     const { limits } = this.#settings;
     const missing = new MissingTopics(routing, commands, this.#settings.waitingSizeMax / 4);
@@ -305,7 +326,7 @@ export class Gateway implements Deadline {
       missing,
       produce,
       fetch: this.#fetch,
-      gather: this.#gather,
+      multiFetch: this.#multiFetch,
       groups,
       node,
       clock,
@@ -314,27 +335,27 @@ export class Gateway implements Deadline {
     };
   }
 
-  #makeDoor(verbs: Verbs): KafkaDoor | undefined {
+  #createKafkaServer(operations: Operations): KafkaServer | undefined {
     const { kafka, log } = this.#ports;
     const { kafka: settings } = this.#settings;
     if (kafka === undefined || settings === undefined) return undefined;
-    const { listeners, roomSizeMax, burdenMax, fetchSessions } = settings;
+    const { listeners, oversizeMemoryMax, requestMemoryMax, fetchSessions } = settings;
     const { clock } = this.#ports;
-    const fetchRoom = this.#gatherRoom;
+    const fetchMemory = this.#fetchMemory;
     const { stallMsMin, limits } = this.#settings;
     const { cluster } = this.#ports;
     const { batchSizeMax } = limits;
-    const countRefused = this.#counts.produce.refused;
-    const express = kafka.express && new ExpressRequests({ ...kafka.express, cluster, batchSizeMax, countRefused });
-    return new KafkaDoor({
+    const countRejected = this.#counts.produce.rejected;
+    const fastPath = kafka.fastPath && new KafkaFastPath({ ...kafka.fastPath, cluster, batchSizeMax, countRejected });
+    return new KafkaServer({
       ...kafka,
-      express,
-      verbs,
+      fastPath,
+      operations,
       listeners: listeners.map(({ advertised }) => ({ advertised, authentication: noSecurity })),
-      roomSizeMax,
-      burdenMax,
+      oversizeMemoryMax,
+      requestMemoryMax,
       fetchSessions,
-      fetchRoom,
+      fetchMemory,
       stallMsMin,
       clock,
       log,
@@ -342,39 +363,40 @@ export class Gateway implements Deadline {
     });
   }
 
-  #readAgain(served: Served, { base, next, size }: Batches, done: (bytes: Uint8Array | undefined) => void): void {
-    this.#gather.again(served, { base, next, size, pieces: [] }, (again) => {
-      // Behind the turn of replies that brought it, which has a lease of its own (ts/ring/link/held.ts).
+  #reread(routed: RoutedPartition, { base, next, size }: Batches, done: (bytes: Uint8Array | undefined) => void): void {
+    this.#multiFetch.reread(routed, { base, next, size, chunks: [] }, (result) => {
+      // Defer until the current batch of shard replies has been processed, because it holds a lease of its own
+      // (ts/ring/link/held.ts).
       queueMicrotask(() => {
-        done(again && joined(again.pieces, size));
-        again?.letGo();
+        done(result && concatPieces(result.pieces, size));
+        result?.release();
       });
     });
   }
 
-  #makeServer(socketPath?: string): Server {
+  #createServer(socketPath?: string): UwsServer {
     const { copy } = this.#ports;
-    const frameSizeMax = this.#settings.limits.fetchSizeMax + frameHeadMax;
-    return new Server(this.#entrancePorts(), { copy, frameSizeMax, ...(socketPath === undefined ? {} : { socketPath }) });
+    const frameSizeMax = this.#settings.limits.fetchSizeMax + frameHeaderMax;
+    return new UwsServer(this.#listenerPorts(), { copy, frameSizeMax, ...(socketPath === undefined ? {} : { socketPath }) });
   }
 
-  #makeDoorOfSockets(sockets: WebSocketSockets): WebSocketDoor {
+  #createNativeWebSocketServer(sockets: WebSocketSockets): NativeWebSocketServer {
     const { messagesSizeMax, sendsFiles } = this.#settings;
     const { clock, log } = this.#ports;
-    const http = this.#makeServer(sockets.socketPath);
-    return new WebSocketDoor(this.#entrancePorts(), {
+    const http = this.#createServer(sockets.socketPath);
+    return new NativeWebSocketServer(this.#listenerPorts(), {
       ...sockets,
       http,
-      roomSizeMax: messagesSizeMax,
-      mayLend: sendsFiles,
-      countRefused: this.#counts.produce.refused,
-      guests: this.#ports.guests,
+      oversizeMemoryMax: messagesSizeMax,
+      allowsZeroCopy: sendsFiles,
+      countRejected: this.#counts.produce.rejected,
+      connectionLimiter: this.#ports.connectionLimiter,
       clock,
       log,
     });
   }
 
-  #entrancePorts(): EntrancePorts {
+  #listenerPorts(): WebSocketListenerPorts {
     const { host, port, limits, bodySizeMax, bodiesSizeMax } = this.#settings;
     return {
       host,
@@ -385,38 +407,38 @@ export class Gateway implements Deadline {
       idleMsMax: limits.idleMsMax * 2,
       admit: (name, origin) => this.#admission.check(name, origin),
       open: (socket) => this.#open(socket),
-      hasRoom: () => !this.#isDraining && this.#ports.guests.hasRoom(),
+      hasCapacity: () => !this.#isDraining && this.#ports.connectionLimiter.hasCapacity(),
       serve: (request) => this.#serve(request),
-      refused: ({ by, reason, address }) => {
-        this.#counts.refused(by);
-        this.#ports.log.info({ address, reason }, 'a connection or a request is refused');
+      rejected: ({ by, reason, address }) => {
+        this.#counts.rejected(by);
+        this.#ports.log.info({ address, reason }, 'connection or request rejected');
       },
-      onFeedWanted: (channel) => this.#subscriptions.onFeedWanted(channel),
+      onRecallRequested: (channel) => this.#subscriptions.onRecallRequested(channel),
       onFault: this.#ports.onFault,
     };
   }
 
   #open(socket: Socket): Connection | undefined {
-    if (this.#isDraining || this.#isClosed || !this.#ports.guests.enter()) return undefined;
+    if (this.#isDraining || this.#isClosed || !this.#ports.connectionLimiter.enter()) return undefined;
     const connection = new Connection(socket, this.#connectionPorts);
     this.#connections.add(connection);
     this.#counts.opened.add();
     return connection;
   }
 
-  async #serve(request: HttpRequest): Promise<HttpReply> {
+  async #serve(request: HttpRequest): Promise<HttpResponse> {
     const reply = await this.#http.serve(request);
     this.#counts.http(reply.status);
     return reply;
   }
 }
 
-function outflowSettings({ unsentSizeMax, stallMsMin, unreadSizeMax }: GatewaySettings) {
+function sendBudgetSettings({ unsentSizeMax, stallMsMin, unreadSizeMax }: GatewaySettings) {
   return { sizeMax: unsentSizeMax, roundSizeMax: 64 * 1024, stallMsMin, unreadSizeMax };
 }
 
-/** Undefined: some of them have left memory just now. */
-function joined(pieces: readonly HeldPiece[], size: number): Uint8Array | undefined {
+/** Copies the pieces into one buffer. Returns `undefined` if any of them was just evicted from memory. */
+function concatPieces(pieces: readonly HeldChunk[], size: number): Uint8Array | undefined {
   const bytes = new Uint8Array(size);
   let at = 0;
   withLeases(pieces, () => {

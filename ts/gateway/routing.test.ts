@@ -18,14 +18,14 @@ const topic: TopicRoute = {
     route(0, 0, 7),
     route(1, 0, -1),
     route(2, 9, 8),
-    { ...route(3, 0, -1), unserved: { error: 'disk-full' } as const },
+    { ...route(3, 0, -1), offlineReason: { error: 'disk-full' } as const },
   ],
 };
 const view = { topic: (name: string) => (name === 't' ? topic : undefined) } as ClusterView;
 const shard = {} as ShardCalls;
 const routing = new Routing({ view, onChange: () => undefined }, [shard]);
 
-test('a partition is found with the way to its shard', () => {
+test('resolves a partition to its route and shard', () => {
   expect(routing.find('t', 0)).toEqual({ ok: true, value: { topic, route: topic.partitions[0], calls: shard } });
 });
 
@@ -33,21 +33,24 @@ test.each([
   ['u', 0, 'unknown-topic'],
   ['t', 4, 'unknown-partition'],
   ['t', 3, 'disk-full'],
-  // Asking again, which an unknown partition would invite to, would not help.
+  // unknown-partition would make the client retry, which would not help here.
   ['t', 1, 'storage-failed'],
   ['t', 2, 'not-leader'],
-])('%s-%i cannot be served: %s', (name, partition, error) => {
+])('lookup of %s-%i fails with %s', (name, partition, error) => {
   expect(routing.find(name, partition)).toMatchObject({ ok: false, error: { error } });
 });
 
-test('whoever asks for a partition that is not there costs no look at all that are', () => {
-  let looks = 0;
+test('looks up an unknown partition without scanning the existing ones', () => {
+  let accesses = 0;
   const partitions = new Proxy(topic.partitions, {
     get: (all, key) => {
-      looks += 1;
+      accesses += 1;
       return Reflect.get(all, key);
     },
   });
-  expect(routing.in({ ...topic, partitions }, 2_000_000)).toMatchObject({ ok: false, error: { error: 'unknown-partition' } });
-  expect(looks).toBe(1);
+  expect(routing.findInTopic({ ...topic, partitions }, 2_000_000)).toMatchObject({
+    ok: false,
+    error: { error: 'unknown-partition' },
+  });
+  expect(accesses).toBe(1);
 });

@@ -2,8 +2,8 @@ import type { ClusterView, ClusterWatch, Failure, PartitionRoute, TopicRoute } f
 import { failed, ok, type Result } from '../model/result.js';
 import type { ShardCalls } from './shard-calls.js';
 
-/** A partition and the way to it. */
-export interface Served {
+/** A partition's topic and route, and the handle for calling its shard. */
+export interface RoutedPartition {
   readonly topic: TopicRoute;
   readonly route: PartitionRoute;
   readonly calls: ShardCalls;
@@ -11,10 +11,13 @@ export interface Served {
 
 const unknownTopic: Failure = { error: 'unknown-topic' };
 const unknownPartition: Failure = { error: 'unknown-partition' };
-/** To ask again would not help: until the next start it stays so. */
-const notOpened: Failure = { error: 'storage-failed', message: 'the partition could not be opened: the node’s log says why' };
+/** Retrying does not help: the partition stays unavailable until the node restarts. */
+const notOpened: Failure = {
+  error: 'storage-failed',
+  message: 'the partition could not be opened; see the broker log for the cause',
+};
 
-/** From names to shards. */
+/** Resolves topic names and partition numbers to shards, using the current cluster view. */
 export class Routing {
   readonly #watch: ClusterWatch;
   readonly #shards: readonly ShardCalls[];
@@ -36,15 +39,15 @@ export class Routing {
     return this.#watch.view.topic(name);
   }
 
-  find(name: string, partition: number): Result<Served, Failure> {
+  find(name: string, partition: number): Result<RoutedPartition, Failure> {
     const topic = this.topic(name);
-    return topic === undefined ? failed(unknownTopic) : this.in(topic, partition);
+    return topic === undefined ? failed(unknownTopic) : this.findInTopic(topic, partition);
   }
 
-  in(topic: TopicRoute, partition: number): Result<Served, Failure> {
+  findInTopic(topic: TopicRoute, partition: number): Result<RoutedPartition, Failure> {
     const route = topic.partitions[partition];
     if (route === undefined) return failed(unknownPartition);
-    if (route.handle < 0) return failed(route.unserved ?? notOpened);
+    if (route.handle < 0) return failed(route.offlineReason ?? notOpened);
     const calls = this.#shards[route.shard];
     return calls === undefined ? failed({ error: 'not-leader' }) : ok({ topic, route, calls });
   }

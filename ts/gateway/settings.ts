@@ -1,16 +1,16 @@
 import type { FetchSessionsLimits } from './kafka/fetch-sessions.js';
 import type { SessionLimits } from './websocket/session.js';
 
-/** Where clients of the Kafka protocol come in. */
+/** A listener for Kafka clients. */
 export interface KafkaListenerSettings {
-  /** An address, not a name. */
+  /** An IP address, not a host name. */
   readonly host: string;
   readonly port: number;
-  /** Where those who came in here are told to connect. */
+  /** The address that Metadata responses advertise to clients of this listener. */
   readonly advertised: { readonly host: string; readonly port: number };
 }
 
-/** In the kernel, for each connection; undefined: as much as it finds right. */
+/** Kernel buffer sizes for each connection. `undefined` leaves the size to the kernel. */
 export interface SocketBuffers {
   readonly receive: number | undefined;
   readonly send: number | undefined;
@@ -18,71 +18,74 @@ export interface SocketBuffers {
 
 export interface KafkaSettings {
   readonly listeners: readonly KafkaListenerSettings[];
-  /** Other gateways of this node listen on the same port. */
+  /** Whether other gateway threads of this node listen on the same port. */
   readonly sharesPort: boolean;
-  /** Frames are received into it. */
+  /** Size of the receive buffer pool, in bytes. */
   readonly poolSize: number;
-  /** Of frames that are larger than the pool takes. */
-  readonly roomSizeMax: number;
-  /** What requests under way and answers on their way take, records left out. */
-  readonly burdenMax: number;
+  /** Memory budget for frames that are too large for the receive pool. */
+  readonly oversizeMemoryMax: number;
+  /** Memory budget for in-flight requests and unsent responses, excluding record data. */
+  readonly requestMemoryMax: number;
   readonly fetchSessions: FetchSessionsLimits;
   readonly requestSizeMax: number;
   readonly idleMs: number;
   readonly socketBuffers: SocketBuffers;
-  /** Plain requests are answered by native code alone; fetches where their partitions are served on the thread of their connection. */
-  readonly hasExpress: boolean;
-  /** What those take while they are under way. */
-  readonly expressBurdenMax: number;
+  /**
+   * Enables the fast path, on which native code handles eligible requests without JavaScript. A fetch is eligible only if
+   * its partitions are hosted on its connection's thread.
+   */
+  readonly hasFastPath: boolean;
+  /** Memory budget for in-flight fast-path requests. */
+  readonly fastPathMemoryMax: number;
 }
 
-/** Sockets of our own for WebSockets. */
+/** Settings for WebSockets on native sockets. */
 export interface WebSocketSettings {
-  /** Messages are received into it. */
+  /** Size of the receive buffer pool, in bytes. */
   readonly poolSize: number;
-  /** Other gateways of this node listen on the same port. */
+  /** Whether other gateway threads of this node listen on the same port. */
   readonly sharesPort: boolean;
   readonly socketBuffers: SocketBuffers;
 }
 
 export interface GatewaySettings {
-  /** Absent: the library that serves HTTP has them too. */
+  /** If absent, uWebSockets.js handles WebSocket connections as well as HTTP. */
   readonly webSockets?: WebSocketSettings;
-  /** Absent: none listens. */
+  /** If absent, there is no Kafka listener. */
   readonly kafka?: KafkaSettings;
   readonly host: string;
-  /** 0: a free one. */
+  /** 0 picks a free port. */
   readonly port: number;
-  /** Names under which others know this node, with or without port. */
+  /** Host names by which clients know this node, with or without a port. */
   readonly advertised: readonly string[];
-  /** Origins besides its own whose pages may use it. */
+  /** Additional origins whose web pages may use this node. */
   readonly origins: readonly string[];
   readonly limits: SessionLimits;
-  /** Of all connections, sent and not taken yet. */
+  /** Maximum bytes sent to subscribers but not yet accepted by their sockets, across all connections. */
   readonly unsentSizeMax: number;
-  /** No connection that stalls for less is ended for it. */
+  /** A connection must be stalled for at least this long before it may be closed to free memory. */
   readonly stallMsMin: number;
-  /** Batches that wait for room in one shard's ring. */
+  /** Maximum bytes of batches queued for space in one shard's ring. */
   readonly waitingSizeMax: number;
   readonly waitingCallsMax: number;
-  /** Batches that no ring can hold, on their way from files to sockets. */
+  /** Memory budget for batches too large for a ring, on their way from files to sockets. */
   readonly largeReadSizeMax: number;
-  /** What Kafka clients asked for, from the reads until their sockets took it. */
-  readonly gatherSizeMax: number;
-  /** What they asked for may go from files to sockets without being read. */
+  /** Memory budget for Kafka fetch data, held from the read until the socket accepts it. */
+  readonly fetchMemoryMax: number;
+  /** Allows fetched data to be sent zero-copy from files to sockets. */
   readonly sendsFiles: boolean;
-  /** Reads of subscribers that are under way. */
+  /** Maximum number of in-flight catch-up reads for subscribers. */
   readonly readsMax: number;
-  /** Fetches that wait for bytes. */
+  /** Maximum number of fetches waiting for data. */
   readonly waitingFetchesMax: number;
   readonly partitionsPerConnectionMax: number;
-  /** Of messages that are larger than a pool of receive memory takes, and as much of those that come in parts. */
+  /** Memory budget for messages too large for the receive pool. Fragmented messages have a separate budget of the same size. */
   readonly messagesSizeMax: number;
   readonly bodySizeMax: number;
   readonly bodiesSizeMax: number;
-  /** Records in one answer of the REST interface. */
+  /** Maximum number of records in one REST request or response. */
   readonly restRecordsMax: number;
-  /** Answers that may lie unread on one connection. */
+  /** Maximum bytes of unread responses on one connection. */
   readonly unreadSizeMax: number;
 }
 
@@ -111,7 +114,7 @@ export const defaultSettings: GatewaySettings = {
   waitingSizeMax: 32 * mebibyte,
   waitingCallsMax: 20_000,
   largeReadSizeMax: 16 * mebibyte,
-  gatherSizeMax: 32 * mebibyte,
+  fetchMemoryMax: 32 * mebibyte,
   sendsFiles: true,
   readsMax: 32,
   waitingFetchesMax: 20_000,

@@ -1,14 +1,14 @@
-import type { Appended, AppendTaken, Failure, ShardPort, Taken } from '../model/ports.js';
+import type { Appended, AppendSubmitStatus, Failure, ShardPort, SubmitStatus } from '../model/ports.js';
 import type { Result } from '../model/result.js';
-import { type CallLimits, CallQueue, type Submitted } from './call-queue.js';
-import type { InSeries } from './verbs/series.js';
+import { type CallLimits, CallQueue, type SubmitResult } from './call-queue.js';
+import type { SequenceCheck } from './operations/sequence-guard.js';
 
 const noBatch = new Uint8Array(0);
-/** Calls that are no appends wait in one row. */
+/** Calls other than appends all use this key, so they share one queue. */
 const noPartition = -1;
 const closed: Failure = { error: 'shutting-down' };
 
-/** The way to one shard. What cannot be called now waits, in the order in which it came, bounded. */
+/** Sends calls to one shard. Calls that cannot be sent yet wait in bounded FIFO queues. */
 export class ShardCalls {
   readonly port: ShardPort;
   readonly #appends: CallQueue;
@@ -21,64 +21,71 @@ export class ShardCalls {
     this.#others = new CallQueue(port, { sizeMax: Number.MAX_SAFE_INTEGER, countMax: limits.countMax });
   }
 
-  /** What waits for room in the ring. */
+  /** The number and total size of the calls waiting for ring space. */
   get waiting(): { readonly count: number; readonly size: number } {
     return { count: this.#appends.count + this.#others.count, size: this.#appends.size };
   }
 
-  /** Bytes of batches that were copied: to the shard, and before that to where they waited. */
+  /** Bytes of batches copied so far: to the shard (`sent`) and into the queue (`waiting`). */
   get copied(): { readonly sent: number; readonly waiting: number } {
     return { sent: this.#sentSize, waiting: this.#appends.copiedSize };
   }
 
-  /** The batch is copied before this returns, into the ring or to where it waits. `done` is not called for a refusal. */
+  /**
+   * Appends a batch. The batch is copied into the ring or the queue before this returns. `done` is not called if the result
+   * is `overloaded` or `closed`.
+   */
   append(
     handle: number,
     batch: Uint8Array,
     done: (result: Result<Appended, Failure>) => void,
-    inSeries?: Pick<InSeries, 'refusal'>,
-  ): Submitted {
-    let taken: AppendTaken | undefined;
-    if (!this.#appends.holdsBack(handle)) {
+    sequenceCheck?: Pick<SequenceCheck, 'rejection'>,
+  ): SubmitResult {
+    let taken: AppendSubmitStatus | undefined;
+    if (!this.#appends.mustQueue(handle)) {
       taken = this.#append(handle, batch, done);
       if (taken === 'taken') return 'begun';
       if (taken === 'closed' || taken === 'apart') return taken;
     }
-    // The copy is an argument: what a closure holds stays as long as its place in the row.
-    const call = (held: Uint8Array) => this.#append(handle, held, done);
-    // While it waits, one before it may be given up.
-    const refusal = () => inSeries?.refusal();
-    const waiting = { partition: handle, batch, call, refusal, give: (error: Failure) => done({ ok: false, error }) };
+    // The queued copy is passed as an argument. If the closure captured it, it would stay alive as long as the queue entry,
+    // even after cancellation.
+    const call = (copy: Uint8Array) => this.#append(handle, copy, done);
+    // An earlier batch of the same producer may be abandoned while this one is queued.
+    const rejection = () => sequenceCheck?.rejection();
+    const waiting = { partition: handle, batch, call, rejection, fail: (error: Failure) => done({ ok: false, error }) };
     return this.#appends.add(waiting, taken === 'held');
   }
 
-  /** A log that has failed may never let go of what fills the ring, so whoever waits for room there would wait in vain. */
-  refuseAppends(failure: Failure): void {
-    this.#appends.refuseAll(failure);
+  /**
+   * Fails all queued appends. A failed log may never release the slots that fill the ring, so they could otherwise wait
+   * forever.
+   */
+  rejectAppends(failure: Failure): void {
+    this.#appends.rejectAll(failure);
   }
 
-  #append(handle: number, batch: Uint8Array, done: (result: Result<Appended, Failure>) => void): AppendTaken {
+  #append(handle: number, batch: Uint8Array, done: (result: Result<Appended, Failure>) => void): AppendSubmitStatus {
     const taken = this.port.append(handle, batch, done);
     if (taken === 'taken' || taken === 'apart') this.#sentSize += batch.length;
     return taken;
   }
 
-  /** Any other call of the port. A refusal is given to `done` like every failure, but before this returns. */
+  /** Makes a call other than an append. If the call is rejected, `done` receives the failure synchronously. */
   call<T>(
-    begin: (port: ShardPort, done: (result: Result<T, Failure>) => void) => Taken,
+    start: (port: ShardPort, done: (result: Result<T, Failure>) => void) => SubmitStatus,
     done: (result: Result<T, Failure>) => void,
   ): void {
-    const call = () => begin(this.port, done);
-    const give = (error: Failure) => done({ ok: false, error });
-    if (!this.#others.holdsBack(noPartition)) {
+    const call = () => start(this.port, done);
+    const fail = (error: Failure) => done({ ok: false, error });
+    if (!this.#others.mustQueue(noPartition)) {
       const taken = call();
       if (taken === 'taken') return;
       if (taken === 'closed') {
-        give(closed);
+        fail(closed);
         return;
       }
     }
-    const submitted = this.#others.add({ partition: noPartition, batch: noBatch, call, give }, false);
-    if (submitted === 'overloaded') give({ error: 'overloaded' });
+    const submitted = this.#others.add({ partition: noPartition, batch: noBatch, call, fail }, false);
+    if (submitted === 'overloaded') fail({ error: 'overloaded' });
   }
 }

@@ -1,129 +1,147 @@
-import type { Failure, PartitionDescription, PartitionEnds, Tail } from '../model/ports.js';
+import type { Failure, PartitionDescription, PartitionOffsets, Tail } from '../model/ports.js';
 import type { Result } from '../model/result.js';
-import type { Served } from './routing.js';
+import type { RoutedPartition } from './routing.js';
 
-/** Of so many sweeps each looks at its share of the log starts. */
-const sharesCount = 10;
+/** Each sweep refreshes the log start offset of one in this many watched partitions. */
+const logStartRefreshSweeps = 10;
 
-/** Somebody who is told how a partition grows. */
+/** A listener that is notified when a partition's high watermark advances. */
 export interface TailFollower {
-  /** Once, maybe before `follow` returns: where the partition stands. Every tail continues from there. */
-  onOpened(ends: Result<PartitionEnds, Failure>): void;
+  /**
+   * Called once with the partition's current offsets, possibly before `follow` returns. All `onTail` calls continue from
+   * those offsets.
+   */
+  onOpened(ends: Result<PartitionOffsets, Failure>): void;
   onTail(tail: Tail): void;
-  /** Where the partition stands, of who may know more than it was told: of a partition's followers one at most. */
-  readonly ends?: PartitionEnds | undefined;
+  /**
+   * The partition's offsets, from a follower that may have newer ones than `onTail` delivered. At most one follower per
+   * partition may define this.
+   */
+  readonly ends?: PartitionOffsets | undefined;
 }
 
-/** One partition's watch, shared by everybody on this gateway. */
+/** The watch on one partition, shared by all followers on this gateway. */
 class TailWatch {
-  readonly served: Served;
+  readonly routed: RoutedPartition;
   readonly followers = new Set<TailFollower>();
-  ends: PartitionEnds | undefined;
-  #knowing: TailFollower | undefined;
-  /** It outlives as many sweeps without followers. */
+  ends: PartitionOffsets | undefined;
+  #offsetSource: TailFollower | undefined;
+  /** The number of sweeps that the watch survives without followers. */
   sweepsLeft = 0;
-  isOver = false;
+  isClosed = false;
 
-  constructor(served: Served) {
-    this.served = served;
+  constructor(routed: RoutedPartition) {
+    this.routed = routed;
   }
 
   add(follower: TailFollower): void {
     this.followers.add(follower);
-    if ('ends' in follower) this.#knowing = follower;
+    if ('ends' in follower) this.#offsetSource = follower;
   }
 
-  /** False: it does not follow. What it knows stays known. */
+  /** Removes a follower, keeping any newer offsets that it knew. Returns false if it was not following. */
   remove(follower: TailFollower): boolean {
     if (!this.followers.delete(follower)) return false;
-    if (follower !== this.#knowing) return true;
+    if (follower !== this.#offsetSource) return true;
     this.newestEnds();
-    this.#knowing = undefined;
+    this.#offsetSource = undefined;
     return true;
   }
 
-  newestEnds(): PartitionEnds | undefined {
-    const ends = this.#knowing?.ends;
+  newestEnds(): PartitionOffsets | undefined {
+    const ends = this.#offsetSource?.ends;
     if (ends !== undefined && this.ends !== undefined && ends.highWatermark > this.ends.highWatermark) this.ends = ends;
     return this.ends;
   }
 }
 
-/** A port has one watcher for each partition and gateway: here everybody else shares it. */
+/**
+ * Fans out partition tail notifications. A shard port allows one watcher per partition and gateway, so all subscriptions
+ * and fetches on this gateway share it through this class.
+ */
 export class Tails {
   readonly #watches = new Map<number, TailWatch>();
-  #share = 0;
+  #sweepPhase = 0;
 
   get count(): number {
     return this.#watches.size;
   }
 
-  /** Where a partition stands, if it is watched: as of the shard's last turn. */
-  ends(served: Served): PartitionEnds | undefined {
-    return this.#watches.get(keyOf(served))?.newestEnds();
+  /** A watched partition's offsets as of the shard's last tick. `undefined` if it is not watched. */
+  ends(routed: RoutedPartition): PartitionOffsets | undefined {
+    return this.#watches.get(keyOf(routed))?.newestEnds();
   }
 
-  /** Nobody else is told of it: who follows may do without being told. */
-  hasOneFollower(served: Served): boolean {
-    return this.#watches.get(keyOf(served))?.followers.size === 1;
+  /** Whether the partition has exactly one follower. If so, that follower may forgo notifications without affecting others. */
+  hasOneFollower(routed: RoutedPartition): boolean {
+    return this.#watches.get(keyOf(routed))?.followers.size === 1;
   }
 
-  follow(served: Served, follower: TailFollower): void {
-    const key = keyOf(served);
-    const known = this.#watches.get(key);
-    if (known !== undefined) {
-      known.add(follower);
-      const ends = known.newestEnds();
+  follow(routed: RoutedPartition, follower: TailFollower): void {
+    const key = keyOf(routed);
+    const existing = this.#watches.get(key);
+    if (existing !== undefined) {
+      existing.add(follower);
+      const ends = existing.newestEnds();
       if (ends !== undefined) follower.onOpened({ ok: true, value: ends });
       return;
     }
-    const watch = new TailWatch(served);
+    const watch = new TailWatch(routed);
     watch.add(follower);
     this.#watches.set(key, watch);
-    served.calls.call<PartitionEnds>(
-      (port, done) => port.watch(served.route.handle, (tail) => this.#onTail(watch, tail), done),
+    routed.calls.call<PartitionOffsets>(
+      (port, done) => port.watch(routed.route.handle, (tail) => this.#onTail(watch, tail), done),
       (result) => this.#onOpened(key, watch, result),
     );
   }
 
-  unfollow(served: Served, follower: TailFollower): void {
-    const key = keyOf(served);
+  unfollow(routed: RoutedPartition, follower: TailFollower): void {
+    const key = keyOf(routed);
     const watch = this.#watches.get(key);
-    if (watch?.remove(follower) === true) this.#endIfUnused(key, watch);
+    if (watch?.remove(follower) === true) this.#closeIfUnused(key, watch);
   }
 
-  /** As `unfollow`, for who will come back: until the sweep after next the watch goes on, and tells then whether anything is new. */
-  pause(served: Served, follower: TailFollower): void {
-    const watch = this.#watches.get(keyOf(served));
+  /**
+   * Like `unfollow`, for a follower that will return soon. The watch stays open for two more sweeps, so its offsets are
+   * still current when the follower returns.
+   */
+  pause(routed: RoutedPartition, follower: TailFollower): void {
+    const watch = this.#watches.get(keyOf(routed));
     if (watch?.remove(follower) === true) watch.sweepsLeft = 2;
   }
 
-  /** Where a partition stands, for who will ask again soon: `ends` goes on to know it, as behind a `pause`. */
-  glance(served: Served, done: TailFollower['onOpened']): void {
+  /**
+   * Gets a partition's offsets for a caller that will ask again soon. The watch stays open as after `pause`, so `ends`
+   * keeps returning them.
+   */
+  peek(routed: RoutedPartition, done: TailFollower['onOpened']): void {
     const follower: TailFollower = {
       onOpened: (ends) => {
-        this.pause(served, follower);
+        this.pause(routed, follower);
         done(ends);
       },
       onTail: () => undefined,
     };
-    this.follow(served, follower);
+    this.follow(routed, follower);
   }
 
-  /** Once in a while. */
+  /** Called periodically. Closes unused watches and refreshes the log start offsets of paused ones. */
   sweep(): void {
-    this.#share = (this.#share + 1) % sharesCount;
+    this.#sweepPhase = (this.#sweepPhase + 1) % logStartRefreshSweeps;
     for (const [key, watch] of this.#watches) {
       if (watch.sweepsLeft === 0) continue;
       watch.sweepsLeft -= 1;
-      this.#endIfUnused(key, watch);
-      if (!watch.isOver && watch.served.route.handle % sharesCount === this.#share) this.#lookAtLogStart(watch);
+      this.#closeIfUnused(key, watch);
+      if (!watch.isClosed && watch.routed.route.handle % logStartRefreshSweeps === this.#sweepPhase) this.#refreshLogStart(watch);
     }
   }
 
-  /** No tail tells of it where nothing else is new, and who fetches is told what is known here. */
-  #lookAtLogStart(watch: TailWatch): void {
-    const { calls, route } = watch.served;
+  /**
+   * Refreshes the cached log start offset, which fetch responses report. A change to it alone triggers no tail
+   * notification.
+   */
+  #refreshLogStart(watch: TailWatch): void {
+    const { calls, route } = watch.routed;
     calls.call<PartitionDescription>(
       (port, done) => port.describe(route.handle, done),
       (result) => {
@@ -132,40 +150,41 @@ export class Tails {
     );
   }
 
-  #endIfUnused(key: number, watch: TailWatch): void {
-    // While it opens it is kept: the answer ends it, or finds a new follower.
-    if (watch.followers.size === 0 && watch.sweepsLeft === 0 && watch.ends !== undefined) this.#end(key, watch);
+  #closeIfUnused(key: number, watch: TailWatch): void {
+    // A watch that is still opening is kept. When the shard responds, it is closed unless it has a follower again.
+    if (watch.followers.size === 0 && watch.sweepsLeft === 0 && watch.ends !== undefined) this.#close(key, watch);
   }
 
-  #end(key: number, watch: TailWatch): void {
-    watch.isOver = true;
+  #close(key: number, watch: TailWatch): void {
+    watch.isClosed = true;
     this.#watches.delete(key);
-    watch.served.calls.port.unwatch(watch.served.route.handle);
+    watch.routed.calls.port.unwatch(watch.routed.route.handle);
   }
 
-  #onOpened(key: number, watch: TailWatch, result: Result<PartitionEnds, Failure>): void {
+  #onOpened(key: number, watch: TailWatch, result: Result<PartitionOffsets, Failure>): void {
     if (!result.ok) {
-      watch.isOver = true;
+      watch.isClosed = true;
       this.#watches.delete(key);
     } else {
       watch.ends = result.value;
-      this.#endIfUnused(key, watch);
+      this.#closeIfUnused(key, watch);
     }
     for (const follower of [...watch.followers]) follower.onOpened(result);
   }
 
   #onTail(watch: TailWatch, tail: Tail): void {
-    // Before the answer to `watch` it may be the last tail of an earlier one, or is in the ends that the answer gives: till then nothing is open.
-    if (watch.isOver || watch.ends === undefined) return;
+    // Ignore tails until `watch` has responded. Such a tail either belongs to an earlier watch or is already covered by the
+    // offsets in the response.
+    if (watch.isClosed || watch.ends === undefined) return;
     watch.ends = { logStart: tail.logStart, highWatermark: tail.highWatermark };
     for (const follower of [...watch.followers]) follower.onTail(tail);
   }
 }
 
-/** No node has more shards. */
+/** Upper bound on the number of shards in a node. */
 const shardsMax = 256;
 
-// A number, as thousands of them are asked for in each fetch of a client that reads as many partitions.
-function keyOf({ route }: Served): number {
+// The key is a number for speed: a fetch of thousands of partitions looks up one key for each.
+function keyOf({ route }: RoutedPartition): number {
   return route.handle * shardsMax + route.shard;
 }

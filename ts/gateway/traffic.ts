@@ -1,46 +1,49 @@
-import type { Clock, ConnectionUse } from '../model/ports.js';
+import type { Clock, ConnectionUsage } from '../model/ports.js';
 
-/** So many are told of. */
-export const heaviestMax = 20;
-const lookMs = 1000;
+/** Maximum number of connections reported. */
+export const busiestMax = 20;
+const sampleMs = 1000;
 
-/** Sockets that know what each of them moves. */
-export interface Carrier {
-  /** `heaviest` counts from here on. */
+/** A server that tracks traffic per connection. */
+export interface TrafficSource {
+  /** Starts the measurement interval for `busiest`. */
   markTraffic(): void;
-  heaviest(): readonly ConnectionUse[];
+  busiest(): readonly ConnectionUsage[];
 }
 
-/** A quarter of them are those that are blocked longest, who may move nothing; the others have moved most. */
-export function heaviestOf(uses: readonly ConnectionUse[]): readonly ConnectionUse[] {
-  const weightOf = ({ received, sent }: ConnectionUse) => received + sent;
-  const byTime = uses.toSorted((one, other) => other.blockedMs - one.blockedMs);
-  const blocked = byTime.slice(0, heaviestMax / 4).filter(({ blockedMs }) => blockedMs > 0);
+/**
+ * Selects the connections to report. Up to a quarter are those blocked the longest, which may have no traffic at all. The
+ * rest are those that transferred the most bytes.
+ */
+export function selectBusiest(usages: readonly ConnectionUsage[]): readonly ConnectionUsage[] {
+  const weightOf = ({ received, sent }: ConnectionUsage) => received + sent;
+  const byTime = usages.toSorted((one, other) => other.blockedMs - one.blockedMs);
+  const blocked = byTime.slice(0, busiestMax / 4).filter(({ blockedMs }) => blockedMs > 0);
   const others = byTime.slice(blocked.length).sort((one, other) => weightOf(other) - weightOf(one));
-  return [...others.slice(0, heaviestMax - blocked.length), ...blocked];
+  return [...others.slice(0, busiestMax - blocked.length), ...blocked];
 }
 
-/** Looks at single connections for a second, when somebody asks. */
-export class TrafficLook {
+/** Samples per-connection traffic for one second, on demand. */
+export class TrafficSampler {
   readonly #clock: Clock;
-  readonly #carriers: () => readonly Carrier[];
-  #underWay: Promise<readonly ConnectionUse[]> | undefined;
+  readonly #sources: () => readonly TrafficSource[];
+  #inProgress: Promise<readonly ConnectionUsage[]> | undefined;
 
-  constructor(clock: Clock, carriers: () => readonly Carrier[]) {
+  constructor(clock: Clock, sources: () => readonly TrafficSource[]) {
     this.#clock = clock;
-    this.#carriers = carriers;
+    this.#sources = sources;
   }
 
-  /** Who asks while others wait gets their answer: a second mark would cut theirs short. */
-  look(): Promise<readonly ConnectionUse[]> {
-    this.#underWay ??= this.#look();
-    return this.#underWay;
+  /** Concurrent callers share one sample, because starting a second one would cut the first short. */
+  sample(): Promise<readonly ConnectionUsage[]> {
+    this.#inProgress ??= this.#sample();
+    return this.#inProgress;
   }
 
-  async #look(): Promise<readonly ConnectionUse[]> {
-    for (const carrier of this.#carriers()) carrier.markTraffic();
-    await new Promise<void>((resolve) => void this.#clock.after(lookMs, resolve));
-    this.#underWay = undefined;
-    return heaviestOf(this.#carriers().flatMap((carrier) => carrier.heaviest()));
+  async #sample(): Promise<readonly ConnectionUsage[]> {
+    for (const source of this.#sources()) source.markTraffic();
+    await new Promise<void>((resolve) => void this.#clock.after(sampleMs, resolve));
+    this.#inProgress = undefined;
+    return selectBusiest(this.#sources().flatMap((source) => source.busiest()));
   }
 }

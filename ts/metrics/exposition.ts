@@ -1,15 +1,18 @@
-import type { Page } from './page.js';
-import { fullName, layoutOf, type Metric, wordsOf } from './probe.js';
+import type { MetricsBuffer } from './buffer.js';
+import { fullName, layoutOf, type Metric, wordsPerSeries } from './definitions.js';
 import type { MetricsRegistry } from './registry.js';
 
 export const expositionType = 'text/plain; version=0.0.4; charset=utf-8';
 
 type Labels = Readonly<Record<string, string>>;
 
-/** All metrics in Prometheus' text format: every metric once, with all series of all pages behind its two lines of text. */
+/**
+ * Renders all metrics in the Prometheus text format. Each metric appears once, with its HELP and TYPE lines followed by its
+ * series from all buffers.
+ */
 export function exposition(registry: MetricsRegistry): string {
   const families = new Map<string, string[]>();
-  for (const page of registry.pages) putPage(families, page);
+  for (const buffer of registry.buffers) addBuffer(families, buffer);
   for (const { metric, samples } of registry.collected()) {
     const lines = family(families, metric);
     for (const { labels, value } of samples) lines.push(line(fullName(metric), labels, value));
@@ -21,23 +24,24 @@ function family(families: Map<string, string[]>, metric: Metric): string[] {
   const name = fullName(metric);
   const known = families.get(name);
   if (known !== undefined) return known;
-  const made = [
+  const header = [
     `# HELP ${name} ${metric.help.replaceAll('\\', '\\\\').replaceAll('\n', '\\n')}`,
     `# TYPE ${name} ${metric.kind}`,
   ];
-  families.set(name, made);
-  return made;
+  families.set(name, header);
+  return header;
 }
 
-function putPage(families: Map<string, string[]>, { probe, memory, labels }: Page): void {
+function addBuffer(families: Map<string, string[]>, { definitions, memory, labels }: MetricsBuffer): void {
   const words = new Float64Array(memory);
-  const { starts } = layoutOf(probe);
-  for (const [key, metric] of Object.entries(probe)) {
+  const { starts } = layoutOf(definitions);
+  for (const [key, metric] of Object.entries(definitions)) {
     const lines = family(families, metric);
     for (const [index, series] of metric.series.entries()) {
-      const start = (starts[key] ?? 0) + index * wordsOf(metric);
+      const start = (starts[key] ?? 0) + index * wordsPerSeries(metric);
       const all = { ...labels, ...series };
-      if (metric.kind === 'histogram') lines.push(...histogramLines(metric, all, words.subarray(start, start + wordsOf(metric))));
+      if (metric.kind === 'histogram')
+        lines.push(...histogramLines(metric, all, words.subarray(start, start + wordsPerSeries(metric))));
       else lines.push(line(fullName(metric), all, words[start] ?? 0));
     }
   }

@@ -1,28 +1,28 @@
 import { expect, test } from 'vitest';
+import { createMetricsBuffer, MetricsWriter } from './buffer.js';
+import { counter, fullName, gauge, histogram, valuesOf } from './definitions.js';
 import { exposition } from './exposition.js';
-import { newPage, PageWriter } from './page.js';
-import { counter, fullName, gauge, histogram, valuesOf } from './probe.js';
 import { MetricsRegistry } from './registry.js';
 
-const probe = {
+const definitions = {
   batches: counter('batches', 'none', 'Batches taken.', valuesOf('acks', ['all', 'none'])),
   depth: gauge('queue_size', 'bytes', 'Waiting.'),
   time: histogram('wait', 'seconds', 'How long.', [0.1, 1]),
 };
 
-test('names carry unit and kind', () => {
-  expect(Object.values(probe).map(fullName)).toEqual([
+test('appends the unit and kind suffixes to metric names', () => {
+  expect(Object.values(definitions).map(fullName)).toEqual([
     'millrace_batches_total',
     'millrace_queue_size_bytes',
     'millrace_wait_seconds',
   ]);
 });
 
-test('the text has every series of every page below one head', () => {
+test('groups the series of all buffers under one HELP and TYPE header', () => {
   const registry = new MetricsRegistry();
-  const pages = ['0', '1'].map((gateway) => newPage(probe, { gateway }));
-  for (const page of pages) registry.add(page);
-  const [first, second] = pages.map((page) => new PageWriter(page));
+  const buffers = ['0', '1'].map((gateway) => createMetricsBuffer(definitions, { gateway }));
+  for (const buffer of buffers) registry.add(buffer);
+  const [first, second] = buffers.map((buffer) => new MetricsWriter(buffer));
   first?.counter('batches', 1).add(3);
   second?.gauge('depth').set(-2);
   for (const value of [0.1, 0.5, 7]) second?.histogram('time').observe(value);
@@ -43,8 +43,8 @@ test('the text has every series of every page below one head', () => {
   expect(lines.at(-1)).toBe('');
 });
 
-test('a wrong key or series is our own mistake', () => {
-  const writer = new PageWriter(newPage(probe));
+test('throws for an unknown key, a wrong kind or an unknown series', () => {
+  const writer = new MetricsWriter(createMetricsBuffer(definitions));
   expect(() => writer.counter('depth')).toThrow();
   expect(() => writer.counter('batches', 2)).toThrow();
   expect(() => writer.gauge('nothing')).toThrow();

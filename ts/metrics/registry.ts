@@ -1,34 +1,34 @@
-import type { Page } from './page.js';
-import type { Metric } from './probe.js';
+import type { MetricsBuffer } from './buffer.js';
+import type { Metric } from './definitions.js';
 
-/** One number of a metric that is computed when somebody asks: what no thread keeps in words. */
+/** One value of a metric that is computed at scrape time instead of being kept in a buffer. */
 export interface Sample {
   readonly labels: Readonly<Record<string, string>>;
   readonly value: number;
 }
 
 export interface Collected {
-  /** A counter or a gauge; its series are those of the samples. */
+  /** A counter or a gauge. The samples define its series. */
   readonly metric: Metric;
   readonly samples: Iterable<Sample>;
 }
 
-/** Everything that /metrics shows. */
+/** The sources of everything that /metrics exposes. */
 export class MetricsRegistry {
-  readonly #pages: Page[] = [];
+  readonly #buffers: MetricsBuffer[] = [];
   readonly #collectors: (() => Iterable<Collected>)[] = [];
 
-  add(page: Page): void {
-    this.#pages.push(page);
+  add(buffer: MetricsBuffer): void {
+    this.#buffers.push(buffer);
   }
 
-  /** For series that come and go, such as those of topics. */
+  /** Registers a collector for series that come and go, such as per-topic ones. */
   collect(collector: () => Iterable<Collected>): void {
     this.#collectors.push(collector);
   }
 
-  get pages(): readonly Page[] {
-    return this.#pages;
+  get buffers(): readonly MetricsBuffer[] {
+    return this.#buffers;
   }
 
   collected(): readonly Collected[] {

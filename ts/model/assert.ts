@@ -1,11 +1,15 @@
-/** Our own bug: an invariant that did not hold. The thread's entry ends the process with its exit code. */
+/**
+ * Thrown when an internal invariant is violated, which always means a bug in Millrace. The thread's entry point catches it
+ * and exits the process with the matching exit code.
+ */
 export class BrokenInvariant extends Error {
   override readonly name = 'BrokenInvariant';
 }
 
 /**
- * Stays on in production. Never for what a client, a peer or a disk may send: those answer with a `Result`. Where it is asked for each
- * batch, a function makes the message: the text of a large number costs more than the question.
+ * Checks an internal invariant, in production too. Never use it to validate input from a client, a peer or the disk: return
+ * a `Result` for those. On per-batch paths, pass the message as a function, because formatting a large number costs more
+ * than the check.
  */
 export function assert(condition: boolean, message: string | (() => string)): asserts condition {
   if (!condition) throw new BrokenInvariant(typeof message === 'string' ? message : message());

@@ -7,26 +7,35 @@ export interface PartitionName {
   readonly partition: number;
 }
 
-/** Host it like this from now on: make it if it is not there, else take over what differs. */
+/**
+ * A partition that a shard must host from now on. The shard creates it if it does not exist, and otherwise applies any
+ * changes.
+ */
 export interface HostedPartition extends PartitionName {
   readonly leaderEpoch: number;
   readonly settings: CompleteSettings;
 }
 
-/** For one shard. What stands in no list stays as it is. */
+/** The changes to one shard's set of partitions. Partitions in neither list are unaffected. */
 export interface ShardAssignment {
   readonly shard: number;
   readonly host: readonly HostedPartition[];
-  /** Their topic is deleted, durably: no more appends, and a tombstone before it is answered. */
+  /**
+   * Partitions whose topic has been durably deleted. The shard stops accepting appends and writes a tombstone before it
+   * responds.
+   */
   readonly remove: readonly PartitionName[];
 }
 
-/** A shard's answer for a partition that it was to host or to remove. */
-export type HostAnswer =
+/** A shard's result for one partition that it was asked to host or remove. */
+export type HostResult =
   | (PartitionName & { readonly handle: number })
-  /** It is there, and not as it was to be: it is read, and takes nothing until it is. */
+  /**
+   * The partition exists, but the change could not be applied. It serves reads and rejects appends until the change
+   * succeeds.
+   */
   | (PartitionName & { readonly handle: number; readonly failure: Failure; readonly isRemoval?: undefined })
-  /** It cannot: the partition has no route. */
+  /** The shard cannot host the partition, so the partition has no route. */
   | (PartitionName & { readonly failure: Failure; readonly isRemoval?: undefined })
-  /** Its topic is deleted, its files are still there. */
+  /** The topic is deleted, but the partition's files could not be removed. */
   | (PartitionName & { readonly failure: Failure; readonly isRemoval: true });

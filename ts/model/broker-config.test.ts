@@ -3,7 +3,7 @@ import { describeSettings, readBrokerConfig, settingsConflict } from './broker-c
 
 const read = (sources: Parameters<typeof readBrokerConfig>[0]) => readBrokerConfig(sources);
 
-test('without any setting it is a durable node on loopback', () => {
+test('defaults to a durable node on loopback', () => {
   const config = read({});
   expect(config).toMatchObject({
     ok: true,
@@ -12,7 +12,7 @@ test('without any setting it is a durable node on loopback', () => {
   if (config.ok) expect(settingsConflict(config.value)).toBeUndefined();
 });
 
-test('options win over the environment, the environment over the file', () => {
+test('options override the environment, which overrides the file', () => {
   const file = { name: 'f.json', content: { shards: 1, memory: '128MiB', 'num.partitions': 3, setAsideCorrupt: true } };
   const environment = { MILLRACE_SHARDS: '2', MILLRACE_MEMORY: '256MiB', MILLRACE_NO_SKIP: '1', PATH: '/bin' };
   expect(read({ file, environment, options: { shards: '3' } })).toMatchObject({
@@ -21,8 +21,8 @@ test('options win over the environment, the environment over the file', () => {
   });
 });
 
-test('what Kubernetes says of a service of this name is no setting, nor what builds and tests read', () => {
-  const of = (service: string) => ({
+test('ignores Kubernetes service variables and variables used by builds and tests', () => {
+  const serviceVariables = (service: string) => ({
     [`${service}_SERVICE_HOST`]: '10.0.0.11',
     [`${service}_SERVICE_PORT`]: '9092',
     [`${service}_SERVICE_PORT_KAFKA`]: '9092',
@@ -33,11 +33,11 @@ test('what Kubernetes says of a service of this name is no setting, nor what bui
     [`${service}_PORT_9092_TCP_ADDR`]: '10.0.0.11',
   });
   const others = { MILLRACE_CHROMIUM: '/usr/bin/chromium', MILLRACE_WRITE_GOLDEN: '1' };
-  const environment = { ...of('MILLRACE'), ...of('MILLRACE_KAFKA'), ...others };
+  const environment = { ...serviceVariables('MILLRACE'), ...serviceVariables('MILLRACE_KAFKA'), ...others };
   expect(read({ environment })).toEqual(read({}));
 });
 
-test('whatever else is said wins over a hardware profile, and that over defaults', () => {
+test('a hardware profile overrides defaults, and every other source overrides the profile', () => {
   const profile = { name: 'p.json', settings: { shards: 5, memory: '512MiB', 'commits-max': 2, cores: '2-3' } };
   const file = { name: 'f.json', content: { memory: '128MiB', shards: 4 } };
   const sources = { profile, file, environment: { MILLRACE_SHARDS: '3' } };
@@ -66,7 +66,7 @@ test.each([
   [{ options: { quorum: '1@a:1,1@b:1' } }, '--quorum wants voters such as 1@HOST:PORT,2@HOST:PORT, not "1@a:1,1@b:1"'],
   [{ environment: { MILLRACE_KAFKA_PORT: '9092' } }, 'MILLRACE_KAFKA_PORT is no setting'],
   [{ environment: { MILLRACE_INSECURE: 'yes' } }, 'MILLRACE_INSECURE is true or false, not "yes"'],
-])('%j is refused', (sources, error) => {
+])('rejects %j', (sources, error) => {
   expect(read(sources)).toEqual({ ok: false, error });
 });
 
@@ -82,7 +82,7 @@ test.each([
   [{ quorum: '2@a:1' }, /this is node 1/],
   [{ quorum: '1@a:1,2@b:1' }, /needs the setting peer/],
   [{ 'group-min-session-timeout-ms': '7', 'group-max-session-timeout-ms': '6' }, /is above group.max.session.timeout.ms/],
-])('%j does not go together', (options, conflict) => {
+])('reports a conflict for %j', (options, conflict) => {
   const config = read({ options });
   expect(config.ok && settingsConflict(config.value)).toMatch(conflict);
 });
@@ -91,12 +91,12 @@ test.each([
   { gateway: '0.0.0.0:0', insecure: 'true' },
   { kafka: '0.0.0.0:9092', 'kafka-advertised': 'broker.example:9092', insecure: 'true' },
   { kafka: '127.0.0.1:0, [::1]:0' },
-])('%j goes together', (options) => {
+])('reports no conflict for %j', (options) => {
   const config = read({ options });
   expect(config.ok && settingsConflict(config.value)).toBeUndefined();
 });
 
-test('every setting has one spelling per source', () => {
+test('every setting has a unique, well-formed option and environment variable', () => {
   const described = describeSettings();
   expect(new Set(described.map(({ variable }) => variable)).size).toBe(described.length);
   for (const { name, option, variable } of described) {

@@ -1,20 +1,20 @@
-// The settings of a node, once: `millrace start --NAME`, MILLRACE_NAME in the environment, and the same names in
-// millrace.config.json; later sources win in this order: hardware profile, file, environment, options. docs/generated/broker-configs.md is made
-// from this table.
+// The table of all broker settings, and their parser. Each setting can be given as `millrace start --NAME`, as MILLRACE_NAME
+// in the environment, or by name in millrace.config.json. Later sources override earlier ones: hardware profile, file,
+// environment, options. docs/generated/broker-configs.md is generated from this table.
 
 import { parseCores } from './core-list.js';
 import { logLevels } from './log-level.js';
 import { nearest, suggestion } from './nearest.js';
-import { type Address, addressText, isEverywhere, parseAddress, parseCount, parseSize } from './quantities.js';
+import { type Address, formatAddress, isWildcard, parseAddress, parseCount, parseSize } from './quantities.js';
 import { failed, ok, type Result } from './result.js';
 import { checkTopicDefault, type TopicDefaultRow, topicDefaultSettings, topicDefaultsConflict } from './topic-defaults.js';
 
-interface Described {
+interface WithHelp {
   readonly help: string;
 }
 
-interface WithBounds<D> extends Described {
-  /** What stands for the value in the help: N, SIZE. */
+interface WithBounds<D> extends WithHelp {
+  /** Placeholder for the value in help output, such as N or SIZE. */
   readonly value: string;
   readonly default?: D;
   readonly min?: number;
@@ -22,22 +22,22 @@ interface WithBounds<D> extends Described {
 }
 
 export type SettingRow =
-  | (Described & { readonly kind: 'flag'; readonly default: boolean })
-  | (Described & { readonly kind: 'text'; readonly value: string; readonly default?: string })
-  | (Described & { readonly kind: 'choice'; readonly choices: readonly string[]; readonly default: string })
+  | (WithHelp & { readonly kind: 'flag'; readonly default: boolean })
+  | (WithHelp & { readonly kind: 'text'; readonly value: string; readonly default?: string })
+  | (WithHelp & { readonly kind: 'choice'; readonly choices: readonly string[]; readonly default: string })
   | (WithBounds<number> & { readonly kind: 'count' })
   /** Bytes, with an optional KiB, MiB, GiB or TiB. */
   | (WithBounds<string> & { readonly kind: 'size' })
   /** HOST:PORT; port 0 picks a free one. */
-  | (Described & { readonly kind: 'address'; readonly default?: string })
+  | (WithHelp & { readonly kind: 'address'; readonly default?: string })
   /** HOST:PORT,HOST:PORT */
-  | (Described & { readonly kind: 'addresses'; readonly default?: string })
-  /** Of processors, as the kernel writes them: 0-3,8 */
-  | (Described & { readonly kind: 'cores' })
+  | (WithHelp & { readonly kind: 'addresses'; readonly default?: string })
+  /** A CPU list in the kernel's format: 0-3,8 */
+  | (WithHelp & { readonly kind: 'cores' })
   /** Voters of the metadata quorum: 1@HOST:PORT,2@HOST:PORT. */
-  | (Described & { readonly kind: 'voters' })
-  /** Of web pages: https://HOST:PORT,https://HOST */
-  | (Described & { readonly kind: 'origins' })
+  | (WithHelp & { readonly kind: 'voters' })
+  /** Web origins: https://HOST:PORT,https://HOST */
+  | (WithHelp & { readonly kind: 'origins' })
   | TopicDefaultRow;
 
 const nodeIdMax = 2 ** 31 - 1;
@@ -49,74 +49,83 @@ export const brokerSettings = {
     default: 1,
     min: 1,
     max: nodeIdMax,
-    help: 'the node’s number in the cluster; its data directory keeps it',
+    help: 'ID of this node in the cluster. It is recorded in the data directory.',
   },
-  data: { kind: 'text', value: 'DIR', default: './data', help: 'the data directory; made if it is not there' },
+  data: { kind: 'text', value: 'DIR', default: './data', help: 'Data directory. It is created if it does not exist.' },
   'data-must-exist': {
     kind: 'flag',
     default: false,
-    help: 'begin no new data directory, which is what one looks like whose disk is not mounted: fail instead',
+    help: 'Fail instead of creating a new data directory. This guards against starting empty when the disk is not mounted.',
   },
-  kafka: { kind: 'addresses', default: '127.0.0.1:9092', help: 'where Kafka clients connect: one address or several' },
+  kafka: { kind: 'addresses', default: '127.0.0.1:9092', help: 'Addresses to listen on for Kafka clients.' },
   'kafka-advertised': {
     kind: 'addresses',
-    help: 'what Kafka clients are told to connect to, one for each address of kafka; port 0: the same port; default: as bound',
+    help: 'Addresses advertised to Kafka clients. Give one for each address in kafka; port 0 means the bound port. Defaults to the bound addresses.',
   },
-  gateway: { kind: 'address', default: '127.0.0.1:9080', help: 'where WebSocket and HTTP clients connect' },
+  gateway: { kind: 'address', default: '127.0.0.1:9080', help: 'Address to listen on for WebSocket and HTTP clients.' },
   'gateway-advertised': {
     kind: 'addresses',
-    help: 'names under which clients know the gateway: requests for another Host are refused, and the first is what clients are told; port 0: the same port; default: as bound',
+    help: 'Addresses that WebSocket and HTTP clients use to reach this node. The first is advertised to clients, and requests with any other Host header are rejected. Port 0 means the bound port. Defaults to the bound address.',
   },
-  peer: { kind: 'address', help: 'where other nodes will connect: without effect, as a cluster is one node in this version' },
+  peer: {
+    kind: 'address',
+    help: 'Address to listen on for other nodes. It has no effect, because this version supports only single-node clusters.',
+  },
   quorum: {
     kind: 'voters',
-    help: 'the voters of the metadata quorum: this node alone, as a cluster is one node in this version',
+    help: 'Voters of the metadata quorum. This version supports only single-node clusters, so list this node alone.',
   },
   profile: {
     kind: 'text',
     value: 'NAME/FILE',
-    help: 'a hardware profile, whose settings hold where nothing else is said; default: the one that millrace tune wrote for the data directory, if it did',
+    help: 'Hardware profile to take default settings from. Any setting given elsewhere overrides the profile. Defaults to the profile that millrace tune wrote for the data directory, if there is one.',
   },
   shards: {
     kind: 'count',
     value: 'N',
     min: 1,
-    // As many readers as a ring has words for their leases (ring/layout.ts).
+    // A ring has lease words for at most this many readers (ring/layout.ts).
     max: 32,
-    help: 'shards that partitions are spread over, each on a thread of its own with a gateway; default: one less than there are cores, as far as memory has room for the rings between them: 4 with 256MiB, 12 with 2GiB',
+    help: 'Number of shards to spread partitions over. Each shard runs on its own thread with its own gateway. Defaults to the number of cores minus one, limited by the memory available for the rings between threads: at most 4 with 256MiB and 12 with 2GiB.',
   },
   cores: {
     kind: 'cores',
-    help: 'cores that these threads are kept on, one after the other; their memory comes from the NUMA node they are on; default: where the kernel puts them',
+    help: 'CPU cores to pin the shard threads to, in order. Each thread allocates memory from the NUMA node of its core. By default threads are not pinned.',
   },
   memory: {
     kind: 'size',
     value: 'SIZE',
     min: 64 * 2 ** 20,
-    help: 'what rings, buffers and caches may take together, beside the 90 MiB of the process; default: an eighth of the machine’s, from 256MiB to 2GiB',
+    help: 'Total memory for rings, buffers and caches. The process itself needs about 90 MiB more. Defaults to one eighth of the machine memory, but at least 256MiB and at most 2GiB.',
   },
-  journal: { kind: 'size', value: 'SIZE', default: '512MiB', min: 2 ** 20, help: 'bytes that one shard’s journal may grow to' },
+  journal: {
+    kind: 'size',
+    value: 'SIZE',
+    default: '512MiB',
+    min: 2 ** 20,
+    help: 'Maximum size of the write-ahead journal of each shard.',
+  },
   'commits-max': {
     kind: 'count',
     value: 'N',
     default: 3,
     min: 1,
     max: 4,
-    help: 'commits of one journal that are under way at once',
+    help: 'Maximum number of writes in flight per journal.',
   },
   'commit-size-min': {
     kind: 'size',
     value: 'SIZE',
     default: '128KiB',
     max: 8 * 2 ** 20,
-    help: 'while others are under way, a commit waits until it has so much, or one of them is done',
+    help: 'Minimum size of a journal write while others are in flight. A smaller write waits until it reaches this size or another write completes.',
   },
   'deposit-size-min': {
     kind: 'size',
     value: 'SIZE',
     default: '384KiB',
     min: 2 ** 15,
-    help: 'from this size on, what a commit has of one partition is written to its segment alone, and not to the journal as well',
+    help: 'Size at which appends bypass the journal. If a group commit holds at least this much for one partition, that data is written only to its segment.',
   },
   'segment-writes-max': {
     kind: 'count',
@@ -124,7 +133,7 @@ export const brokerSettings = {
     default: 16,
     min: 1,
     max: 256,
-    help: 'writes of one shard to its segments that are under way at once',
+    help: 'Maximum number of segment writes in flight per shard.',
   },
   'segment-reserve-max': {
     kind: 'size',
@@ -132,61 +141,70 @@ export const brokerSettings = {
     default: '16MiB',
     min: 2 ** 16,
     max: 2 ** 30,
-    help: 'a segment reserves as much room ahead as it holds, but no more than this at once',
+    help: 'Maximum disk space that a segment preallocates at a time. Up to this limit, a segment preallocates as much as it already holds.',
   },
-  io: { kind: 'choice', choices: ['auto', 'uring', 'fallback'], default: 'auto', help: 'how files are written' },
+  io: { kind: 'choice', choices: ['auto', 'uring', 'fallback'], default: 'auto', help: 'File I/O backend.' },
   'page-cache': {
     kind: 'choice',
     choices: ['auto', 'direct', 'pass', 'keep'],
     default: 'auto',
-    help: 'what becomes of segment writes of 128 KiB and more: direct, of whole blocks around the page cache; pass, to the disk at once and out of memory; or keep, in the page cache until the kernel wants its memory; auto: the first of these that kernel (6.14) and filesystem can',
+    help: 'Page cache mode for segment writes of 128 KiB or more. direct writes whole blocks with direct I/O. pass writes to disk at once and then drops the pages. keep leaves the pages cached until the kernel reclaims them. auto picks the first of these that the kernel (6.14) and the filesystem support.',
   },
   'fetch-strategy': {
     kind: 'choice',
     choices: ['auto', 'buffer', 'sendfile'],
     default: 'auto',
-    help: 'how Kafka clients get what lies in files: read into a buffer, or sent from the page cache where it was checked before; auto: the latter',
+    help: 'How data on disk is sent to Kafka clients. buffer reads it into memory first. sendfile sends already verified data straight from the page cache. auto means sendfile.',
   },
   'websocket-sockets': {
     kind: 'choice',
     choices: ['auto', 'native', 'library'],
     default: 'auto',
-    help: 'what carries WebSocket connections: sockets of our own, as for Kafka clients, or those of uWebSockets.js, which serves HTTP in either case; auto: the former',
+    help: 'WebSocket implementation. native uses the same socket layer as Kafka clients, library uses uWebSockets.js, and auto means native. HTTP always uses uWebSockets.js.',
   },
   'express-requests': {
     kind: 'flag',
     default: true,
-    help: 'what needs no decision passes without JavaScript, produce and fetch requests of Kafka clients and messages of WebSocket clients alike; off: to compare, or to look for a fault',
+    help: 'Serve routine requests on the native fast path. It handles Kafka produce and fetch requests and WebSocket messages without entering JavaScript. Turn it off to compare performance or to isolate a bug.',
   },
-  sync: { kind: 'choice', choices: ['linked', 'dsync'], default: 'linked', help: 'how a commit is synced' },
+  sync: {
+    kind: 'choice',
+    choices: ['linked', 'dsync'],
+    default: 'linked',
+    help: 'How journal writes are synced. linked follows each write with fdatasync, and dsync writes with RWF_DSYNC.',
+  },
   'set-aside-corrupt': {
     kind: 'flag',
     default: false,
-    help: 'serve what is whole and refuse what is damaged, instead of not starting',
+    help: 'Start even if some data is corrupt. Intact data is served, and requests for corrupt data are rejected.',
   },
   insecure: {
     kind: 'flag',
     default: false,
-    help: 'bind beyond loopback, although there is no TLS, no login and no access control: whoever reaches a port may read, write and delete everything',
+    help: 'Allow listening on non-loopback addresses. There is no TLS, authentication or access control, so any client that can reach a port can read, write and delete all data.',
   },
   'log-level': {
     kind: 'choice',
     choices: logLevels,
     default: 'info',
-    help: 'what is logged; millrace cluster log-level changes it while the node runs',
+    help: 'Minimum severity of log messages. Use millrace cluster log-level to change it at runtime.',
   },
   origins: {
     kind: 'origins',
-    help: 'other places whose web pages may use this node: by default only those that it serves itself',
+    help: 'Additional web origins allowed to use this node. By default only pages served by the node itself are allowed.',
   },
-  'auto.create.topics.enable': { kind: 'flag', default: true, help: 'producing to an unknown topic creates it' },
+  'auto.create.topics.enable': {
+    kind: 'flag',
+    default: true,
+    help: 'Create a topic automatically when a client produces to it.',
+  },
   'num.partitions': {
     kind: 'count',
     value: 'N',
     default: 1,
     min: 1,
     max: 100_000,
-    help: 'partitions of a topic that says nothing of them',
+    help: 'Default number of partitions for new topics.',
   },
   'default.replication.factor': {
     kind: 'count',
@@ -194,7 +212,7 @@ export const brokerSettings = {
     default: 1,
     min: 1,
     max: 32_767,
-    help: 'replicas of a topic that says nothing of them',
+    help: 'Default replication factor for new topics.',
   },
   'partitions-max': {
     kind: 'count',
@@ -202,7 +220,7 @@ export const brokerSettings = {
     default: 20_000,
     min: 1,
     max: 1_000_000,
-    help: 'partitions of all topics together',
+    help: 'Maximum number of partitions across all topics.',
   },
   'connections-max': {
     kind: 'count',
@@ -210,14 +228,14 @@ export const brokerSettings = {
     default: 10_000,
     min: 1,
     max: 1_000_000,
-    help: 'clients connected at once, at either door',
+    help: 'Maximum number of client connections across all listeners.',
   },
   'connections-per-address-max': {
     kind: 'count',
     value: 'N',
     min: 1,
     max: 1_000_000,
-    help: 'Kafka clients connected at once from one address; default: as many as at all',
+    help: 'Maximum number of Kafka connections from one IP address. Defaults to connections-max.',
   },
   'subscriptions-max': {
     kind: 'count',
@@ -225,7 +243,7 @@ export const brokerSettings = {
     default: 1024,
     min: 1,
     max: 1_000_000,
-    help: 'subscriptions of one connection',
+    help: 'Maximum number of subscriptions per connection.',
   },
   'requests-max': {
     kind: 'count',
@@ -233,7 +251,7 @@ export const brokerSettings = {
     default: 256,
     min: 1,
     max: 65_536,
-    help: 'requests of one WebSocket connection that wait for their answer; 64 of a Kafka client',
+    help: 'Maximum number of requests in flight per WebSocket connection. Kafka connections have a fixed limit of 64.',
   },
   'message-size-max': {
     kind: 'size',
@@ -241,14 +259,14 @@ export const brokerSettings = {
     default: '16MiB',
     min: 2 ** 20,
     max: 2 ** 30,
-    help: 'the largest request, and so the largest batch',
+    help: 'Maximum size of a request, and therefore of a record batch.',
   },
   'in-flight-size-max': {
     kind: 'size',
     value: 'SIZE',
     default: '32MiB',
     min: 2 ** 20,
-    help: 'bytes of one WebSocket connection that wait for their acknowledgement',
+    help: 'Maximum unacknowledged bytes per WebSocket connection.',
   },
   'idle-seconds-max': {
     kind: 'count',
@@ -256,7 +274,7 @@ export const brokerSettings = {
     default: 120,
     min: 1,
     max: 86_400,
-    help: 'a silent connection is closed after so long',
+    help: 'Seconds after which an idle connection is closed.',
   },
   'socket.request.max.bytes': {
     kind: 'size',
@@ -264,21 +282,21 @@ export const brokerSettings = {
     default: '100MiB',
     min: 2 ** 16,
     max: 352 * 2 ** 20,
-    help: 'the largest request of a Kafka client',
+    help: 'Maximum size of a Kafka request.',
   },
   'socket.receive.buffer.bytes': {
     kind: 'size',
     value: 'SIZE',
     min: 2 ** 12,
     max: 2 ** 30,
-    help: 'what the kernel may hold of what a client sends, where its socket is our own; default: as much as it finds right',
+    help: 'Kernel receive buffer size (SO_RCVBUF) of native sockets. By default the kernel tunes it.',
   },
   'socket.send.buffer.bytes': {
     kind: 'size',
     value: 'SIZE',
     min: 2 ** 12,
     max: 2 ** 30,
-    help: 'what the kernel may hold of what a client is sent, where its socket is our own; default: as much as it finds right',
+    help: 'Kernel send buffer size (SO_SNDBUF) of native sockets. By default the kernel tunes it.',
   },
   'connections.max.idle.ms': {
     kind: 'count',
@@ -286,7 +304,7 @@ export const brokerSettings = {
     default: 600_000,
     min: 100,
     max: 2 ** 31 - 1,
-    help: 'a silent connection of a Kafka client is closed after so long',
+    help: 'Time after which an idle Kafka connection is closed.',
   },
   'disk-full-percent': {
     kind: 'count',
@@ -294,7 +312,7 @@ export const brokerSettings = {
     default: 95,
     min: 1,
     max: 100,
-    help: 'produce is refused when the disk is as full',
+    help: 'Disk usage at which produce requests are rejected.',
   },
   'max.incremental.fetch.session.cache.slots': {
     kind: 'count',
@@ -302,7 +320,7 @@ export const brokerSettings = {
     default: 1_000,
     min: 0,
     max: 1_000_000,
-    help: 'Kafka clients of which the node keeps what they fetch, so that they need not name it each time',
+    help: 'Maximum number of incremental fetch sessions. A session remembers the partitions that a Kafka client fetches, so the client need not list them in every request.',
   },
   'offsets.topic.num.partitions': {
     kind: 'count',
@@ -310,7 +328,7 @@ export const brokerSettings = {
     default: 16,
     min: 1,
     max: 1_000,
-    help: 'partitions of the topic in which groups live, over which they are spread; fixed once it is made',
+    help: 'Number of partitions of __consumer_offsets. Consumer groups are spread over them. It cannot be changed once the topic exists.',
   },
   'offsets.topic.segment.bytes': {
     kind: 'size',
@@ -318,7 +336,7 @@ export const brokerSettings = {
     default: '100MiB',
     min: 2 ** 20,
     max: 2 ** 30,
-    help: 'size of its segments, when it is made',
+    help: 'Segment size of __consumer_offsets. It is applied when the topic is created.',
   },
   'offsets.retention.minutes': {
     kind: 'count',
@@ -326,7 +344,7 @@ export const brokerSettings = {
     default: 10_080,
     min: 1,
     max: 2 ** 31 - 1,
-    help: 'offsets of a group without members are kept for so long',
+    help: 'How long to keep the offsets of a group that has no members.',
   },
   'offsets.retention.check.interval.ms': {
     kind: 'count',
@@ -334,7 +352,7 @@ export const brokerSettings = {
     default: 600_000,
     min: 1,
     max: 2 ** 31 - 1,
-    help: 'time between two looks at what has outlived it',
+    help: 'Interval between checks for expired offsets.',
   },
   'offset.metadata.max.bytes': {
     kind: 'count',
@@ -342,7 +360,7 @@ export const brokerSettings = {
     default: 4_096,
     min: 0,
     max: 10_000,
-    help: 'what may be committed beside an offset, in characters',
+    help: 'Maximum length of offset commit metadata, in characters.',
   },
   'group.min.session.timeout.ms': {
     kind: 'count',
@@ -350,7 +368,7 @@ export const brokerSettings = {
     default: 6_000,
     min: 1,
     max: 2 ** 31 - 1,
-    help: 'the shortest session that a member of a group may ask for',
+    help: 'Minimum session timeout that a group member may request.',
   },
   'group.max.session.timeout.ms': {
     kind: 'count',
@@ -358,7 +376,7 @@ export const brokerSettings = {
     default: 1_800_000,
     min: 1,
     max: 2 ** 31 - 1,
-    help: 'the longest',
+    help: 'Maximum session timeout that a group member may request.',
   },
   'group.initial.rebalance.delay.ms': {
     kind: 'count',
@@ -366,9 +384,16 @@ export const brokerSettings = {
     default: 3_000,
     min: 0,
     max: 2 ** 31 - 1,
-    help: 'an empty group waits so long for more members after the first',
+    help: 'Delay before the first rebalance of an empty group. It gives more members time to join.',
   },
-  'group.max.size': { kind: 'count', value: 'N', default: 5_000, min: 1, max: 100_000, help: 'members of one group' },
+  'group.max.size': {
+    kind: 'count',
+    value: 'N',
+    default: 5_000,
+    min: 1,
+    max: 100_000,
+    help: 'Maximum number of members in a group.',
+  },
   ...topicDefaultSettings,
 } as const satisfies Readonly<Record<string, SettingRow>>;
 
@@ -404,17 +429,17 @@ export type BrokerSettingName = keyof typeof brokerSettings;
 export type BrokerConfig = { readonly [K in BrokerSettingName]: ValueOf<(typeof brokerSettings)[K]> };
 
 export interface SettingSources {
-  /** What a hardware profile decides, and its name for messages: any other source wins. */
+  /** The settings of a hardware profile, and its name for error messages. Every other source overrides them. */
   readonly profile?: { readonly name: string; readonly settings: Readonly<Record<string, string | number>> };
-  /** The parsed content of the file, and its name for messages. */
+  /** The parsed content of the config file, and its name for error messages. */
   readonly file?: { readonly name: string; readonly content: unknown };
   readonly environment?: Readonly<Record<string, string | undefined>>;
-  /** Without their dashes; a flag that was given is "true". */
+  /** Command-line options without their leading dashes. A flag that was passed has the value "true". */
   readonly options?: Readonly<Record<string, string>>;
 }
 
-/** In the environment, and no setting: where the file is, and what the tests of this repository read. */
-const environmentOthers: ReadonlySet<string> = new Set([
+/** MILLRACE_ variables that are not settings: the config file path, and variables read by this repository's tests. */
+const nonSettingVariables: ReadonlySet<string> = new Set([
   'MILLRACE_CONFIG',
   'MILLRACE_CHROMIUM',
   'MILLRACE_MAY_SKIP',
@@ -423,25 +448,30 @@ const environmentOthers: ReadonlySet<string> = new Set([
 ]);
 const environmentPrefix = 'MILLRACE_';
 
-// Kubernetes tells every container of every service in its namespace. Of one named millrace, or millrace-kafka, that looks like settings:
+// Kubernetes injects variables for every service in the namespace into each container. For a service named millrace or
+// millrace-kafka, they look like settings:
 //
-//   MILLRACE_SERVICE_HOST=10.0.0.11     MILLRACE_SERVICE_PORT=9092     MILLRACE_SERVICE_PORT_KAFKA=9092
-//   MILLRACE_PORT=tcp://10.0.0.11:9092  MILLRACE_PORT_9092_TCP=tcp://10.0.0.11:9092, and the same with _ADDR, _PORT and _PROTO
-const ofService =
+// ```
+// MILLRACE_SERVICE_HOST=10.0.0.11     MILLRACE_SERVICE_PORT=9092     MILLRACE_SERVICE_PORT_KAFKA=9092
+// MILLRACE_PORT=tcp://10.0.0.11:9092  MILLRACE_PORT_9092_TCP=tcp://10.0.0.11:9092 (also with _ADDR, _PORT and _PROTO)
+// ```
+const kubernetesServicePattern =
   /^MILLRACE_(\w+_)?(SERVICE_(HOST|PORT(_\w+)?)|PORT_\d+_(TCP|UDP|SCTP)(_(ADDR|PORT|PROTO))?)=|_PORT=(tcp|udp|sctp):/;
 
 function isSetting(name: string, text: string): boolean {
-  return name.startsWith(environmentPrefix) && !environmentOthers.has(name) && !ofService.test(`${name}=${text}`);
+  return (
+    name.startsWith(environmentPrefix) && !nonSettingVariables.has(name) && !kubernetesServicePattern.test(`${name}=${text}`)
+  );
 }
 
-interface Given {
+interface RawSetting {
   readonly setting: BrokerSettingName;
-  /** How the source calls it. */
+  /** The setting's name as its source spells it, for error messages. */
   readonly as: string;
   readonly text: string;
 }
 
-/** All settings, or the first that is wrong, in words for people. */
+/** Merges and parses all sources. Returns the complete configuration, or an error message for the first invalid setting. */
 export function readBrokerConfig(sources: SettingSources): Result<BrokerConfig, string> {
   const values: Record<string, unknown> = {};
   for (const [name, row] of Object.entries<SettingRow>(brokerSettings)) values[name] = defaultOf(row);
@@ -452,11 +482,11 @@ export function readBrokerConfig(sources: SettingSources): Result<BrokerConfig, 
     if (!parsed.ok) return failed(`${as} ${parsed.error}`);
     values[setting] = parsed.value;
   }
-  // Every row has left a value of its kind; the compiler cannot see that.
+  // Every row has produced a value of its own kind, which the compiler cannot prove.
   return ok(values as BrokerConfig);
 }
 
-function collect({ profile, file, environment = {}, options = {} }: SettingSources): Result<readonly Given[], string> {
+function collect({ profile, file, environment = {}, options = {} }: SettingSources): Result<readonly RawSetting[], string> {
   const fromProfile = profile === undefined ? ok([]) : fileEntries(profile.name, profile.settings);
   if (!fromProfile.ok) return fromProfile;
   const fromFile = file === undefined ? ok([]) : fileEntries(file.name, file.content);
@@ -464,12 +494,17 @@ function collect({ profile, file, environment = {}, options = {} }: SettingSourc
   const fromEnvironment = Object.entries(environment)
     .filter(([name, text]) => text !== undefined && isSetting(name, text))
     .map(([name, text]) =>
-      named(name.slice(environmentPrefix.length), name, text ?? '', (known) => environmentPrefix + upper(known)),
+      resolveSetting(
+        name.slice(environmentPrefix.length),
+        name,
+        text ?? '',
+        (known) => environmentPrefix + toUpperSnakeCase(known),
+      ),
     );
   const fromOptions = Object.entries(options).map(([name, text]) =>
-    named(name, `--${name}`, text, (known) => `--${dashed(known)}`),
+    resolveSetting(name, `--${name}`, text, (known) => `--${toKebabCase(known)}`),
   );
-  const given: Given[] = [];
+  const given: RawSetting[] = [];
   for (const entry of [...fromProfile.value, ...fromFile.value, ...fromEnvironment, ...fromOptions]) {
     if (!entry.ok) return entry;
     given.push(entry.value);
@@ -477,37 +512,37 @@ function collect({ profile, file, environment = {}, options = {} }: SettingSourc
   return ok(given);
 }
 
-function fileEntries(name: string, content: unknown): Result<readonly Result<Given, string>[], string> {
+function fileEntries(name: string, content: unknown): Result<readonly Result<RawSetting, string>[], string> {
   if (typeof content !== 'object' || content === null || Array.isArray(content))
-    return failed(`${name} holds no settings: it is one JSON object`);
+    return failed(`${name} must contain a single JSON object of settings`);
   const entries = Object.entries(content).map(([key, value]) => {
     const as = `"${key}" in ${name}`;
-    if (!['string', 'number', 'boolean'].includes(typeof value)) return failed(`${as} is neither text, a number, true nor false`);
-    return named(key, as, String(value), (known) => `"${known}"`);
+    if (!['string', 'number', 'boolean'].includes(typeof value)) return failed(`${as} must be a string, a number or a boolean`);
+    return resolveSetting(key, as, String(value), (known) => `"${known}"`);
   });
   return ok(entries);
 }
 
-function named(name: string, as: string, text: string, spell: (known: string) => string): Result<Given, string> {
-  const setting = settingByDashed.get(dashed(name));
+function resolveSetting(name: string, as: string, text: string, spell: (known: string) => string): Result<RawSetting, string> {
+  const setting = settingByKebabName.get(toKebabCase(name));
   if (setting !== undefined) return ok({ setting, as, text });
-  const meant = nearest(dashed(name), [...settingByDashed.keys()]);
-  const known = meant === undefined ? undefined : settingByDashed.get(meant);
-  return failed(`${as} is no setting${known === undefined ? '' : `; did you mean ${spell(known)}?`}`);
+  const closest = nearest(toKebabCase(name), [...settingByKebabName.keys()]);
+  const known = closest === undefined ? undefined : settingByKebabName.get(closest);
+  return failed(`${as} is not a known setting${known === undefined ? '' : `; did you mean ${spell(known)}?`}`);
 }
 
-/** One spelling of all: "nodeId", "NODE_ID" and "num.partitions" are node-id and num-partitions. */
-function dashed(name: string): string {
+/** Normalizes a name to kebab case: "nodeId" and "NODE_ID" become node-id, and "num.partitions" becomes num-partitions. */
+function toKebabCase(name: string): string {
   const words = /[a-z]/.test(name) ? name.replace(/([a-z0-9])([A-Z])/g, '$1-$2') : name;
   return words.toLowerCase().replace(/[._]/g, '-');
 }
 
-function upper(name: string): string {
-  return dashed(name).toUpperCase().replaceAll('-', '_');
+function toUpperSnakeCase(name: string): string {
+  return toKebabCase(name).toUpperCase().replaceAll('-', '_');
 }
 
-const settingByDashed: ReadonlyMap<string, BrokerSettingName> = new Map(
-  Object.keys(brokerSettings).map((name) => [dashed(name), name as BrokerSettingName]),
+const settingByKebabName: ReadonlyMap<string, BrokerSettingName> = new Map(
+  Object.keys(brokerSettings).map((name) => [toKebabCase(name), name as BrokerSettingName]),
 );
 
 function defaultOf(row: SettingRow): unknown {
@@ -522,45 +557,45 @@ type Value = string | number | boolean | Address | readonly Address[] | readonly
 function parseSetting(row: SettingRow, text: string): Result<Value, string> {
   switch (row.kind) {
     case 'flag':
-      return text === 'true' || text === 'false' ? ok(text === 'true') : failed(`is true or false, not "${text}"`);
+      return text === 'true' || text === 'false' ? ok(text === 'true') : failed(`must be true or false, not "${text}"`);
     case 'text':
-      return text === '' ? failed('wants a value') : ok(text);
+      return text === '' ? failed('requires a value') : ok(text);
     case 'choice':
       return row.choices.includes(text)
         ? ok(text)
-        : failed(`is one of ${row.choices.join(', ')}, not "${text}"${suggestion(text, row.choices)}`);
+        : failed(`must be one of ${row.choices.join(', ')}, not "${text}"${suggestion(text, row.choices)}`);
     case 'count':
-      return bounded(row, text, parseCount(text), 'a number');
+      return requireInRange(row, text, parseCount(text), 'a number');
     case 'size':
-      return bounded(row, text, parseSize(text), 'a size such as 64MiB');
+      return requireInRange(row, text, parseSize(text), 'a size such as 64MiB');
     case 'address':
-      return wanted(parseAddress(text), 'HOST:PORT', text);
+      return requireParsed(parseAddress(text), 'HOST:PORT', text);
     case 'addresses':
-      return wanted(parseAddresses(text), 'HOST:PORT,HOST:PORT', text);
+      return requireParsed(parseAddresses(text), 'HOST:PORT,HOST:PORT', text);
     case 'voters':
-      return wanted(parseVoters(text), 'voters such as 1@HOST:PORT,2@HOST:PORT', text);
+      return requireParsed(parseVoters(text), 'a list of voters such as 1@HOST:PORT,2@HOST:PORT', text);
     case 'cores':
-      return wanted(parseCores(text), 'cores such as 0-3,8', text);
+      return requireParsed(parseCores(text), 'a list of cores such as 0-3,8', text);
     case 'origins':
-      return wanted(parseOrigins(text), 'origins such as https://dashboard.example,http://localhost:8000', text);
+      return requireParsed(parseOrigins(text), 'a list of origins such as https://dashboard.example,http://localhost:8000', text);
     case 'topic-default':
       return checkTopicDefault(row, text);
   }
 }
 
-function wanted<T extends Value>(value: T | undefined, what: string, text: string): Result<T, string> {
-  return value === undefined ? failed(`wants ${what}, not "${text}"`) : ok(value);
+function requireParsed<T extends Value>(value: T | undefined, what: string, text: string): Result<T, string> {
+  return value === undefined ? failed(`must be ${what}, not "${text}"`) : ok(value);
 }
 
-function bounded(
+function requireInRange(
   row: { min?: number; max?: number },
   text: string,
   value: number | undefined,
   what: string,
 ): Result<number, string> {
   const { min = 0, max = Number.MAX_SAFE_INTEGER } = row;
-  if (value === undefined) return failed(`wants ${what}, not "${text}"`);
-  return value < min || value > max ? failed(`is from ${min} to ${max}, not ${text}`) : ok(value);
+  if (value === undefined) return failed(`must be ${what}, not "${text}"`);
+  return value < min || value > max ? failed(`must be between ${min} and ${max}, not ${text}`) : ok(value);
 }
 
 function parseAddresses(text: string): readonly Address[] | undefined {
@@ -581,7 +616,7 @@ function parseVoters(text: string): readonly Voter[] | undefined {
   return voters;
 }
 
-/** As browsers write them, without path: what is compared is this text. */
+/** Origins must be written as browsers send them, without a path, because they are compared as plain strings. */
 function parseOrigins(text: string): readonly string[] | undefined {
   const origins = text.split(',').map((each) => each.trim());
   return origins.every((origin) => /^https?:\/\/[^\s/?#@]+$/.test(origin)) ? origins : undefined;
@@ -593,26 +628,26 @@ export interface SettingDescription {
   readonly variable: string;
   readonly value: string;
   readonly default: string;
-  /** As an option it is said without a value. */
+  /** Whether the command-line option takes no value. */
   readonly isFlag: boolean;
   readonly help: string;
 }
 
-/** For help and docs. */
+/** Describes every setting for `--help` and the generated docs. */
 export function describeSettings(): readonly SettingDescription[] {
   return Object.entries<SettingRow>(brokerSettings).map(([name, row]) => ({
     name,
-    option: `--${dashed(name)}`,
-    variable: environmentPrefix + upper(name),
+    option: `--${toKebabCase(name)}`,
+    variable: environmentPrefix + toUpperSnakeCase(name),
     value: valueName(row),
-    default: usualOf(row),
+    default: displayedDefault(row),
     isFlag: row.kind === 'flag' && !row.default,
     help: row.help,
   }));
 }
 
-function usualOf(row: SettingRow): string {
-  if (row.kind === 'topic-default') return row.usual;
+function displayedDefault(row: SettingRow): string {
+  if (row.kind === 'topic-default') return row.builtInDefault;
   return 'default' in row && row.default !== undefined ? String(row.default) : '';
 }
 
@@ -637,37 +672,38 @@ function valueName(row: SettingRow): string {
   }
 }
 
-/** What cannot be together, in words for people; undefined: all is well. */
+/** Returns an error message if settings contradict each other, or `undefined` if they are consistent. */
 export function settingsConflict(config: BrokerConfig): string | undefined {
   const { quorum, peer, insecure } = config;
   const nodeId = config['node-id'];
   if (quorum !== undefined && !quorum.some((voter) => voter.nodeId === nodeId)) {
-    return `quorum names ${quorum.map((voter) => voter.nodeId).join(', ')}, but this is node ${nodeId}`;
+    return `quorum must include this node (${nodeId}), but it lists only ${quorum.map((voter) => voter.nodeId).join(', ')}`;
   }
-  if (quorum !== undefined && quorum.length > 1 && peer === undefined) return 'a quorum of several nodes needs the setting peer';
+  if (quorum !== undefined && quorum.length > 1 && peer === undefined)
+    return 'a quorum with more than one voter requires the peer setting';
   if (config['group.min.session.timeout.ms'] > config['group.max.session.timeout.ms'])
-    return 'group.min.session.timeout.ms is above group.max.session.timeout.ms';
-  const open = [...config.kafka, config.gateway, peer].find((address) => address !== undefined && !isLoopback(address.host));
-  if (open !== undefined && !insecure)
-    return `${addressText(open)} is beyond loopback and no security is configured: bind to 127.0.0.1, or say insecure`;
+    return 'group.min.session.timeout.ms must not exceed group.max.session.timeout.ms';
+  const exposed = [...config.kafka, config.gateway, peer].find((address) => address !== undefined && !isLoopback(address.host));
+  if (exposed !== undefined && !insecure)
+    return `${formatAddress(exposed)} is not a loopback address and no security is configured: bind to 127.0.0.1, or pass --insecure`;
   return advertisedConflict(config) ?? topicDefaultsConflict(config, config['message-size-max']);
 }
 
-/** Clients connect where they are told to, and nobody can connect to "everywhere". */
+/** Checks that advertised addresses are usable. Clients connect to the advertised address, so it cannot be a wildcard. */
 function advertisedConflict(config: BrokerConfig): string | undefined {
   const { kafka, 'kafka-advertised': advertised } = config;
   if (advertised !== undefined && advertised.length !== kafka.length)
-    return `kafka names ${kafka.length} addresses and kafka-advertised ${advertised.length}: one for each, in the same order`;
-  const everywhere = kafka.find(isEverywhere);
-  if (advertised === undefined && everywhere !== undefined)
-    return `kafka is bound to every address (${addressText(everywhere)}): say in kafka-advertised which of them clients are told`;
-  return unreachable('kafka-advertised', advertised) ?? unreachable('gateway-advertised', config['gateway-advertised']);
+    return `kafka has ${kafka.length} addresses but kafka-advertised has ${advertised.length}: give one advertised address per listener, in the same order`;
+  const wildcard = kafka.find(isWildcard);
+  if (advertised === undefined && wildcard !== undefined)
+    return `kafka is bound to a wildcard address (${formatAddress(wildcard)}): set kafka-advertised to the address that clients should connect to`;
+  return wildcardConflict('kafka-advertised', advertised) ?? wildcardConflict('gateway-advertised', config['gateway-advertised']);
 }
 
-function unreachable(setting: BrokerSettingName, addresses: readonly Address[] = []): string | undefined {
-  const everywhere = addresses.find(isEverywhere);
-  if (everywhere === undefined) return undefined;
-  return `${setting} names ${addressText(everywhere)}, to which nobody can connect: name an address of this host`;
+function wildcardConflict(setting: BrokerSettingName, addresses: readonly Address[] = []): string | undefined {
+  const wildcard = addresses.find(isWildcard);
+  if (wildcard === undefined) return undefined;
+  return `${setting} contains the wildcard address ${formatAddress(wildcard)}, which clients cannot connect to: use an address of this host`;
 }
 
 function isLoopback(host: string): boolean {

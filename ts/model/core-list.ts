@@ -1,4 +1,4 @@
-// Processors as the kernel lists them: "0-3,8". Undefined: it is no such list.
+// Parses and formats CPU lists in the kernel's format, such as "0-3,8". The parser returns `undefined` for invalid input.
 
 import { parseCount } from './quantities.js';
 
@@ -15,7 +15,7 @@ export function parseCores(text: string): readonly number[] | undefined {
   return new Set(cores).size === cores.length ? cores : undefined;
 }
 
-export function coresText(cores: readonly number[]): string {
+export function formatCores(cores: readonly number[]): string {
   const ranges: [number, number][] = [];
   for (const core of cores) {
     const range = ranges.at(-1);

@@ -8,12 +8,12 @@ function rustTable(): Map<string, number> {
   return new Map([...rows].map(([, name = '', code]) => [name.charAt(0).toLowerCase() + name.slice(1), Number(code)]));
 }
 
-test('Rust and TypeScript end a process with the same codes', () => {
-  const ours = new Map(Object.entries(exitCodes).map(([name, { code }]) => [name, code]));
-  expect(ours).toEqual(rustTable());
+test('Rust and TypeScript define the same exit codes', () => {
+  const typescriptTable = new Map(Object.entries(exitCodes).map(([name, { code }]) => [name, code]));
+  expect(typescriptTable).toEqual(rustTable());
 });
 
-test('no two reasons share a code', () => {
+test('exit codes are unique', () => {
   const codes = Object.values(exitCodes).map(({ code }) => code);
   expect(new Set(codes).size).toBe(codes.length);
 });

@@ -1,16 +1,17 @@
-// The Rust twin is native/src/fatal.rs; a test holds both equal. docs/generated/exit-codes.md is made from this table.
+// Process exit codes. native/src/fatal.rs has the same table, and a test keeps the two equal. docs/generated/exit-codes.md
+// is generated from this table.
 
 export const exitCodes = {
   done: { code: 0, meaning: 'done' },
   failed: { code: 1, meaning: 'failed; the reason is on stderr' },
-  wrongUsage: { code: 2, meaning: 'wrong usage: an unknown command or option, or a value or setting that cannot be' },
-  tornTail: { code: 3, meaning: '`log verify`: recovery would cut a torn tail' },
+  wrongUsage: { code: 2, meaning: 'usage error: an unknown command or option, or an invalid value or setting' },
+  tornTail: { code: 3, meaning: '`log verify`: recovery would truncate a torn tail' },
   verifyCorrupt: { code: 4, meaning: '`log verify`: the log is corrupt' },
-  directoryInUse: { code: 10, meaning: 'another process owns the data directory' },
-  corruption: { code: 11, meaning: 'acknowledged data is corrupt: start refused' },
-  diskFenced: { code: 12, meaning: 'the disk failed, and no log directory is left to serve from' },
-  invariantBroken: { code: 13, meaning: 'our own bug: an invariant did not hold' },
-  interrupted: { code: 130, meaning: 'stopped by Ctrl-C' },
+  directoryInUse: { code: 10, meaning: 'another process has locked the data directory' },
+  corruption: { code: 11, meaning: 'acknowledged data is corrupt, so the node did not start' },
+  diskFenced: { code: 12, meaning: 'the disk failed and all log directories are offline' },
+  invariantBroken: { code: 13, meaning: 'internal error: an invariant was violated' },
+  interrupted: { code: 130, meaning: 'interrupted by Ctrl-C' },
 } as const;
 
 export type ExitReason = keyof typeof exitCodes;

@@ -1,4 +1,4 @@
-/** Why a group's coordinator refuses, by Kafka's names, with the codes of Kafka's protocol: clients of both doors act on them. */
+/** Group coordinator errors, with Kafka's names and protocol codes. Clients of both protocols act on them. */
 export const groupErrors = {
   'unknown-server-error': -1,
   'offset-out-of-range': 1,

@@ -1,36 +1,49 @@
 import type { Failure } from './errors.js';
-import type { GroupAnswer, GroupRefusal, GroupVerb, GroupVerbs, ListedGroup, ListRequest } from './group-requests.js';
+import type {
+  GroupOperation,
+  GroupOperations,
+  GroupRejection,
+  GroupResponse,
+  ListedGroup,
+  ListRequest,
+} from './group-requests.js';
 import type { Offset } from './offset.js';
 import type { Result } from './result.js';
 
-// Callbacks as in ports.ts: once, never before the call that took them has returned, on the caller's thread.
+// Callbacks follow the rules in ports.ts: each is called exactly once, on the caller's thread, and never before the call
+// that received it has returned.
 
-/** The groups of one partition of `__consumer_offsets`, as a gateway sees them. */
+/** A gateway's interface to the coordinator of one `__consumer_offsets` partition. */
 export interface GroupCoordinator {
-  ask<V extends GroupVerb>(verb: V, request: GroupVerbs[V]['request'], done: (answer: GroupAnswer<V>) => void): void;
-  list(request: ListRequest, done: (answer: Result<readonly ListedGroup[], GroupRefusal>) => void): void;
+  send<V extends GroupOperation>(
+    operation: V,
+    request: GroupOperations[V]['request'],
+    done: (response: GroupResponse<V>) => void,
+  ): void;
+  list(request: ListRequest, done: (response: Result<readonly ListedGroup[], GroupRejection>) => void): void;
 }
 
-/** A record as it lies in the partition. */
+/** A record as stored in the partition. */
 export interface LogRecord {
   readonly key: Uint8Array;
-  /** Undefined: a tombstone. */
+  /** `undefined` for a tombstone. */
   readonly value: Uint8Array | undefined;
   readonly timestampMs: number;
 }
 
-/** The partition of `__consumer_offsets`, as its coordinator sees it. */
+/** A coordinator's interface to its `__consumer_offsets` partition. */
 export interface CoordinatorLog {
   /**
-   * One batch, behind all that came before it. Answers with the offset of its first record when it is as durable as the topic
-   * promises, in the order of the calls. Once one has failed, all that were called before the next `load` fail too.
+   * Appends the records as one batch, after all earlier appends. Calls `done` with the offset of the first record once the
+   * batch has the topic's durability. Callbacks run in call order. After one append fails, all appends issued before the
+   * next `load` also fail.
    */
   append(records: readonly LogRecord[], done: (result: Result<Offset, Failure>) => void): void;
   /**
-   * Everything from the log start to the end, in order and in pieces; appends that are still under way have come to their end
-   * before the first piece. `done` with the log start, or why it could not be read to the end.
+   * Reads the whole log from the log start offset, in order and in chunks. Appends still in flight complete before the
+   * first chunk. Calls `done` with the log start offset, or with the error that stopped the read.
    */
-  load(piece: (records: readonly LogRecord[]) => void, done: (result: Result<Offset, Failure>) => void): void;
-  /** Moves the log start: all that is below will not be asked for again. */
+  load(onChunk: (records: readonly LogRecord[]) => void, done: (result: Result<Offset, Failure>) => void): void;
+  /** Advances the log start offset. Records below it will not be read again. */
   trim(to: Offset, done: (result: Result<void, Failure>) => void): void;
 }

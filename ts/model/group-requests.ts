@@ -3,10 +3,13 @@ import type { TopicId } from './ids.js';
 import type { Offset } from './offset.js';
 import type { Result } from './result.js';
 
-// What is asked of a group's coordinator, whichever door it came through. What differs between versions of Kafka's requests is
-// said here by what the client can do, never by a number.
+// Protocol-independent requests and responses of the group coordinator. Differences between Kafka API versions are expressed
+// as client capabilities, never as version numbers.
 
-/** One of the assignors, or the like, that a member can live with. The broker never looks into it, but for topics in `consumer`. */
+/**
+ * A protocol that a member supports, typically a partition assignor. The metadata is opaque to the broker, except that it
+ * reads the subscribed topics when the protocol type is `consumer`.
+ */
 export interface GroupProtocol {
   readonly name: string;
   readonly metadata: Uint8Array;
@@ -14,20 +17,23 @@ export interface GroupProtocol {
 
 export interface JoinRequest {
   readonly groupId: string;
-  /** Empty: a member that has no id yet. */
+  /** Empty if the member has no ID yet. */
   readonly memberId: string;
   readonly instanceId?: string | undefined;
   readonly clientId: string;
   readonly clientHost: string;
   readonly sessionTimeoutMs: number;
-  /** Absent in the oldest version: the session timeout. */
+  /** Absent in the oldest API version, where it defaults to the session timeout. */
   readonly rebalanceTimeoutMs?: number | undefined;
   readonly protocolType: string;
-  /** The one it likes best first. */
+  /** Supported protocols in order of preference. */
   readonly protocols: readonly GroupProtocol[];
-  /** From version 4 on a member without an id is given one and comes again with it: a lost answer leaves no ghost behind. */
-  readonly comesAgainWithId: boolean;
-  /** From version 9 on: a leader that came back can be told that nobody waits for an assignment. */
+  /**
+   * True from version 4. A member without an ID is assigned one and must rejoin with it, so a lost response does not leave
+   * a phantom member in the group.
+   */
+  readonly requiresKnownMemberId: boolean;
+  /** True from version 9. A returning leader can be told to skip the assignment, because no member is waiting for one. */
   readonly canSkipAssignment: boolean;
   readonly reason?: string | undefined;
 }
@@ -38,18 +44,18 @@ export interface JoinedMember {
   readonly metadata: Uint8Array;
 }
 
-export interface Joined {
+export interface JoinResult {
   readonly memberId: string;
   readonly generationId: number;
   readonly protocolType: string;
   readonly protocolName: string;
   readonly leaderId: string;
   readonly skipAssignment: boolean;
-  /** All of them, for the leader; none for others. */
+  /** All members in the leader's response, and empty for the other members. */
   readonly members: readonly JoinedMember[];
 }
 
-/** Who speaks, and for which generation it believes to speak. */
+/** The member that sent a request, and the generation that it claims to be in. */
 export interface MemberClaim {
   readonly groupId: string;
   readonly memberId: string;
@@ -58,21 +64,21 @@ export interface MemberClaim {
 }
 
 export interface SyncRequest extends MemberClaim {
-  /** From version 5 on. */
+  /** Present from version 5. */
   readonly protocolType?: string | undefined;
   readonly protocolName?: string | undefined;
-  /** The leader's alone count. */
+  /** Ignored unless the sender is the leader. */
   readonly assignments: readonly { readonly memberId: string; readonly assignment: Uint8Array }[];
 }
 
-export interface Synced {
+export interface SyncResult {
   readonly protocolType: string;
   readonly protocolName: string;
   readonly assignment: Uint8Array;
 }
 
 export interface LeavingMember {
-  /** Empty: found by its instance id, for those who administer static members. */
+  /** If empty, the member is looked up by instance ID. Admin clients use this to remove static members. */
   readonly memberId: string;
   readonly instanceId?: string | undefined;
   readonly reason?: string | undefined;
@@ -91,12 +97,12 @@ export interface LeftMember {
 
 export interface CommittedOffset {
   readonly offset: Offset;
-  /** Of the last record read: with it a reader notices that the log was cut below the committed offset. */
+  /** Leader epoch of the last record read. It lets a consumer detect that the log was truncated below the committed offset. */
   readonly leaderEpoch: number | undefined;
   readonly metadata: string;
   readonly topicId: TopicId | undefined;
   readonly committedAtMs: number;
-  /** Asked for by the oldest clients alone. */
+  /** Explicit expiry time, which only the oldest clients request. */
   readonly expiresAtMs: number | undefined;
 }
 
@@ -108,10 +114,10 @@ export interface PartitionCommit {
 }
 
 export interface CommitRequest extends MemberClaim {
-  /** By versions 2 to 4; else the node's setting rules. */
+  /** Sent by versions 2 to 4. Otherwise the broker's retention setting applies. */
   readonly retentionMs?: number | undefined;
-  /** From version 9 on: it understands `group-id-not-found`. */
-  readonly knowsMissingGroups: boolean;
+  /** True from version 9, where the client understands `group-id-not-found`. */
+  readonly supportsGroupIdNotFound: boolean;
   readonly topics: readonly {
     readonly topic: string;
     readonly topicId?: TopicId | undefined;
@@ -119,7 +125,7 @@ export interface CommitRequest extends MemberClaim {
   }[];
 }
 
-/** What became of each partition that was named. */
+/** The result for each partition in the request. */
 export interface PartitionOutcomes {
   readonly topics: readonly {
     readonly topic: string;
@@ -129,11 +135,12 @@ export interface PartitionOutcomes {
 }
 
 /**
- * There are no transactional commits here, so every committed offset is stable and nothing is said of whether that is required.
+ * Transactional offset commits are not supported, so every committed offset is stable and the request needs no
+ * `requireStable` flag.
  */
 export interface FetchOffsetsRequest {
   readonly groupId: string;
-  /** Undefined: all there are. */
+  /** `undefined` fetches all committed offsets of the group. */
   readonly topics:
     | readonly { readonly topic: string; readonly topicId?: TopicId | undefined; readonly partitions: readonly number[] }[]
     | undefined;
@@ -155,7 +162,7 @@ export interface DeleteOffsetsRequest {
 export type GroupStateName = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable' | 'Dead';
 
 export interface ListRequest {
-  /** In any case; empty: all. */
+  /** State filter, case-insensitive. An empty list matches all groups. */
   readonly states: readonly string[];
   readonly types: readonly string[];
 }
@@ -169,10 +176,10 @@ export interface ListedGroup {
 
 export interface DescribedGroup {
   readonly groupId: string;
-  /** `Dead`: there is no such group. */
+  /** `Dead` if the group does not exist. */
   readonly state: GroupStateName;
   readonly protocolType: string;
-  /** Empty unless stable, and so are the members' metadata. */
+  /** Empty unless the group is stable. The same applies to each member's metadata. */
   readonly protocolName: string;
   readonly members: readonly {
     readonly memberId: string;
@@ -184,28 +191,30 @@ export interface DescribedGroup {
   }[];
 }
 
-/** Every verb, once: what is asked and what is answered. */
-export interface GroupVerbs {
-  readonly join: { readonly request: JoinRequest; readonly answer: Joined };
-  readonly sync: { readonly request: SyncRequest; readonly answer: Synced };
-  readonly heartbeat: { readonly request: MemberClaim; readonly answer: undefined };
-  readonly leave: { readonly request: LeaveRequest; readonly answer: { readonly members: readonly LeftMember[] } };
-  readonly commit: { readonly request: CommitRequest; readonly answer: PartitionOutcomes };
-  readonly fetchOffsets: { readonly request: FetchOffsetsRequest; readonly answer: FetchedOffsets };
-  readonly deleteOffsets: { readonly request: DeleteOffsetsRequest; readonly answer: PartitionOutcomes };
-  readonly describe: { readonly request: { readonly groupId: string }; readonly answer: DescribedGroup };
-  readonly deleteGroup: { readonly request: { readonly groupId: string }; readonly answer: undefined };
+/** Maps each group operation to its request and response types. */
+export interface GroupOperations {
+  readonly join: { readonly request: JoinRequest; readonly response: JoinResult };
+  readonly sync: { readonly request: SyncRequest; readonly response: SyncResult };
+  readonly heartbeat: { readonly request: MemberClaim; readonly response: undefined };
+  readonly leave: { readonly request: LeaveRequest; readonly response: { readonly members: readonly LeftMember[] } };
+  readonly commit: { readonly request: CommitRequest; readonly response: PartitionOutcomes };
+  readonly fetchOffsets: { readonly request: FetchOffsetsRequest; readonly response: FetchedOffsets };
+  readonly deleteOffsets: { readonly request: DeleteOffsetsRequest; readonly response: PartitionOutcomes };
+  readonly describe: { readonly request: { readonly groupId: string }; readonly response: DescribedGroup };
+  readonly deleteGroup: { readonly request: { readonly groupId: string }; readonly response: undefined };
 }
 
-export type GroupVerb = keyof GroupVerbs;
+export type GroupOperation = keyof GroupOperations;
 
-/** A request with its verb, of any kind. */
-export type GroupRequest = { readonly [V in GroupVerb]: { readonly verb: V } & GroupVerbs[V]['request'] }[GroupVerb];
+/** Any group request, tagged with its operation. */
+export type GroupRequest = {
+  readonly [V in GroupOperation]: { readonly operation: V } & GroupOperations[V]['request'];
+}[GroupOperation];
 
-export interface GroupRefusal {
+export interface GroupRejection {
   readonly error: GroupError;
-  /** What a joining member goes by from now on, or what it came with. */
+  /** The ID that a joining member must use from now on, or the ID that it sent. */
   readonly memberId?: string;
 }
 
-export type GroupAnswer<V extends GroupVerb = GroupVerb> = Result<GroupVerbs[V]['answer'], GroupRefusal>;
+export type GroupResponse<V extends GroupOperation = GroupOperation> = Result<GroupOperations[V]['response'], GroupRejection>;

@@ -1,10 +1,11 @@
-// A hardware profile: what a kind of machine, or this one, asks of a node's settings. hardware-profiles/schema.json is made from here.
+// Hardware profiles: recommended broker settings for a class of machine or for one measured machine.
+// hardware-profiles/schema.json is generated from this file.
 
 import { type BrokerSettingName, readBrokerConfig } from './broker-config.js';
 import { nearest } from './nearest.js';
 import { failed, ok, type Result } from './result.js';
 
-/** The settings that follow from a machine, and from nothing else. Each is read by the broker wherever it comes from. */
+/** The settings that depend only on the hardware. The broker treats them the same whichever source they come from. */
 export const profileSettings = [
   'shards',
   'cores',
@@ -29,42 +30,45 @@ export type ProfileSettings = Readonly<Partial<Record<ProfileSetting, string | n
 
 export interface HardwareProfile {
   readonly name: string;
-  /** For people: which machines it is for, and where its values come from. */
+  /** Free text that says which machines the profile is for and where its values come from. */
   readonly about: string;
-  /** It was measured on a machine of its kind; else it is a place to begin. */
+  /** Whether the profile was measured on this class of machine. An unverified profile is only a starting point. */
   readonly isVerified: boolean;
   readonly settings: ProfileSettings;
-  /** What speaks for each of them, and for the defaults of others: for people. */
+  /** Human-readable rationale for each setting, and for leaving other settings at their defaults. */
   readonly reasons?: Readonly<Record<string, unknown>>;
-  /** What was found when it was measured: for people and the bench, and for a start that asks whether this is still the machine. */
+  /**
+   * The raw measurements. They are read by operators, by the benchmarks, and at startup to check that the machine has not
+   * changed.
+   */
   readonly measured?: Readonly<Record<string, unknown>>;
 }
 
 const fields: readonly string[] = ['$schema', 'name', 'about', 'isVerified', 'settings', 'reasons', 'measured'];
 const known: ReadonlySet<string> = new Set(profileSettings);
 
-/** The profile, or what is wrong with it, in words for people. `source` names the file. */
+/** Validates a parsed profile and returns it, or an error message. `source` is the file name to use in messages. */
 export function readProfile(source: string, content: unknown): Result<HardwareProfile, string> {
-  if (!isObject(content)) return failed(`${source} holds no hardware profile: it is one JSON object`);
+  if (!isObject(content)) return failed(`${source} is not a hardware profile: it must contain a single JSON object`);
   const { name, about, isVerified, settings, reasons, measured } = content;
-  const strange = Object.keys(content).find((field) => !fields.includes(field));
-  if (strange !== undefined) return failed(`"${strange}" in ${source} is no part of a hardware profile`);
+  const unknownKey = Object.keys(content).find((field) => !fields.includes(field));
+  if (unknownKey !== undefined) return failed(`"${unknownKey}" in ${source} is not a hardware profile field`);
   if (typeof name !== 'string' || typeof about !== 'string' || typeof isVerified !== 'boolean' || !isObject(settings))
-    return failed(`${source} lacks some of name, about, isVerified and settings`);
-  if (!isAbsentOrObject(measured)) return failed(`"measured" in ${source} is no object`);
-  if (!isAbsentOrObject(reasons)) return failed(`"reasons" in ${source} is no object`);
+    return failed(`${source} must have the fields name, about, isVerified and settings`);
+  if (!isAbsentOrObject(measured)) return failed(`"measured" in ${source} must be an object`);
+  if (!isAbsentOrObject(reasons)) return failed(`"reasons" in ${source} must be an object`);
   const checked = checkSettings(source, settings);
   if (!checked.ok) return checked;
   return ok({ name, about, isVerified, settings: checked.value, ...(reasons && { reasons }), ...(measured && { measured }) });
 }
 
-/** A profile that says where a node listens, or what it keeps, would change more than its speed. */
+/** Allows only performance settings. A profile must not change behavior such as listen addresses or retention. */
 function checkSettings(source: string, settings: Readonly<Record<string, unknown>>): Result<ProfileSettings, string> {
-  const strange = Object.keys(settings).find((name) => !known.has(name));
-  if (strange !== undefined) {
-    const meant = nearest(strange, profileSettings);
+  const unknownKey = Object.keys(settings).find((name) => !known.has(name));
+  if (unknownKey !== undefined) {
+    const closest = nearest(unknownKey, profileSettings);
     return failed(
-      `"${strange}" in ${source} is nothing that a hardware profile decides${meant === undefined ? '' : `; did you mean "${meant}"?`}`,
+      `"${unknownKey}" in ${source} cannot be set by a hardware profile${closest === undefined ? '' : `; did you mean "${closest}"?`}`,
     );
   }
   const profile = { name: source, settings: settings as ProfileSettings };

@@ -1,4 +1,4 @@
-/** 32 hexadecimal digits. Never used again, whatever becomes of the topic. */
+/** A topic's unique ID, as 32 hexadecimal digits. It is never reused, even after the topic is deleted. */
 export type TopicId = string & { readonly brand: 'topic-id' };
 
 const pattern = /^[0-9a-f]{32}$/;

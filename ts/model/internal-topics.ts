@@ -1,9 +1,9 @@
-/** Where groups keep what they must not forget. */
+/** The internal topic that stores committed offsets and group metadata. */
 export const offsetsTopic = '__consumer_offsets';
 
 const names: ReadonlySet<string> = new Set([offsetsTopic, '__transaction_state', '__share_group_state', '__cluster_metadata']);
 
-/** Topics that the cluster makes for itself: clients may read them, nothing else. */
+/** Whether the name is reserved for an internal topic. Clients may only read internal topics. */
 export function isInternalTopic(name: string): boolean {
   return names.has(name);
 }

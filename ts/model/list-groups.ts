@@ -1,23 +1,26 @@
 import type { GroupCoordinator } from './group-ports.js';
-import type { GroupRefusal, ListedGroup, ListRequest } from './group-requests.js';
+import type { GroupRejection, ListedGroup, ListRequest } from './group-requests.js';
 import { ok, type Result } from './result.js';
 
-type Listed = Result<readonly ListedGroup[], GroupRefusal>;
+type ListResult = Result<readonly ListedGroup[], GroupRejection>;
 
-/** The groups of all of them, or the first refusal: half a list would look like groups that are gone. Never calls back at once. */
+/**
+ * Lists the groups of all coordinators. Fails with the first error, because a partial list would look as if groups had been
+ * deleted. Never calls `done` synchronously.
+ */
 export function listGroups(
   coordinators: readonly Pick<GroupCoordinator, 'list'>[],
   request: ListRequest,
-  done: (listed: Listed) => void,
+  done: (listed: ListResult) => void,
 ): void {
-  let waiting = coordinators.length;
-  let all: Listed = ok([]);
-  if (waiting === 0) queueMicrotask(() => done(all));
+  let pendingCount = coordinators.length;
+  let all: ListResult = ok([]);
+  if (pendingCount === 0) queueMicrotask(() => done(all));
   for (const coordinator of coordinators) {
     coordinator.list(request, (listed) => {
       if (all.ok) all = listed.ok ? ok([...all.value, ...listed.value]) : listed;
-      waiting -= 1;
-      if (waiting === 0) done(all);
+      pendingCount -= 1;
+      if (pendingCount === 0) done(all);
     });
   }
 }

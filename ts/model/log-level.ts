@@ -1,4 +1,4 @@
-/** What is logged, from the least to the most. */
+/** Log levels, from least to most verbose. */
 export const logLevels = ['fatal', 'error', 'warn', 'info', 'debug', 'trace'] as const;
 
 export type LogLevel = (typeof logLevels)[number];
@@ -7,7 +7,7 @@ export function isLogLevel(value: unknown): value is LogLevel {
   return logLevels.some((level) => level === value);
 }
 
-/** Whether at this level lines of the other one are logged. */
-export function logsAt(level: LogLevel, line: LogLevel): boolean {
+/** Whether a message of severity `line` is logged when the configured level is `level`. */
+export function isLevelEnabled(level: LogLevel, line: LogLevel): boolean {
   return logLevels.indexOf(line) <= logLevels.indexOf(level);
 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { suggestion } from './nearest.js';
 
-const verbs = ['doctor', 'log append', 'log dump', 'log verify', 'start'];
+const commands = ['doctor', 'log append', 'log dump', 'log verify', 'start'];
 
 test.each([
   ['docter', 'doctor'],
@@ -9,9 +9,9 @@ test.each([
   ['strat', 'start'],
   ['log apend', 'log append'],
 ])('%s means %s', (typed, meant) => {
-  expect(suggestion(typed, verbs)).toBe(`; did you mean ${meant}?`);
+  expect(suggestion(typed, commands)).toBe(`; did you mean ${meant}?`);
 });
 
-test.each(['', 'x', 'benchmark', 'consume'])('%j resembles nothing', (typed) => {
-  expect(suggestion(typed, verbs)).toBe('');
+test.each(['', 'x', 'benchmark', 'consume'])('makes no suggestion for %j', (typed) => {
+  expect(suggestion(typed, commands)).toBe('');
 });

@@ -1,25 +1,26 @@
 const distanceMax = 3;
 
-/** The candidate a mistyped name most likely meant; undefined if none is close. */
+/** Returns the candidate closest to a mistyped name, or `undefined` if none is close. */
 export function nearest(typed: string, candidates: readonly string[]): string | undefined {
   let best: { name: string; distance: number } | undefined;
   for (const name of candidates) {
-    // Such lengths alone say that they are far apart: what a client may send would take a second to compare.
+    // The length difference alone rules this candidate out. Skipping it matters, because a client can send a name long
+    // enough to take a second to compare.
     if (Math.abs(typed.length - name.length) > distanceMax) continue;
     const distance = editDistance(typed, name);
     if (best === undefined || distance < best.distance) best = { name, distance };
   }
-  // Half of a short name changed is another name.
+  // If more than half of a short name differs, it is a different name and not a typo.
   return best !== undefined && best.distance <= Math.min(distanceMax, best.name.length / 2) ? best.name : undefined;
 }
 
-/** "; did you mean X?" or nothing: the end of a message about an unknown name. */
+/** Returns "; did you mean X?" to append to a message about an unknown name, or an empty string. */
 export function suggestion(typed: string, candidates: readonly string[], prefix = ''): string {
   const name = nearest(typed, candidates);
   return name === undefined ? '' : `; did you mean ${prefix}${name}?`;
 }
 
-// Insertions, deletions and substitutions, row by row; `row[j]` is the distance to the first j characters of b.
+// Levenshtein distance, computed row by row. `row[j]` is the distance to the first j characters of b.
 function editDistance(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, j) => j);
   for (let i = 1; i <= a.length; i++) {

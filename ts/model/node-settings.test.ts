@@ -8,7 +8,7 @@ function settingsOf(options: Record<string, string>) {
   return new Map(nodeSettings(config.value).map((setting) => [setting.name, setting]));
 }
 
-test('settings have their own names and Kafka’s, and say whether somebody chose them', () => {
+test('lists settings under Millrace and Kafka names and reports whether each is a default', () => {
   const settings = settingsOf({
     'node-id': '7',
     kafka: '127.0.0.1:1,[::1]:2',
@@ -29,7 +29,7 @@ test('settings have their own names and Kafka’s, and say whether somebody chos
   expect([settings.get('kafka')?.isDefault, settings.get('gateway')?.isDefault]).toEqual([false, true]);
 });
 
-test('defaults of topics are shown as they hold, whatever unit they were given in', () => {
+test('shows the effective topic defaults whatever unit they were given in', () => {
   const settings = settingsOf({ 'log.retention.hours': '1', 'log.cleanup.policy': 'compact' });
   expect(settings.get('log.retention.ms')).toMatchObject({ value: '3600000', isDefault: false, type: 'long' });
   expect(settings.get('log.retention.minutes')).toMatchObject({ value: null, isDefault: true });
@@ -38,7 +38,7 @@ test('defaults of topics are shown as they hold, whatever unit they were given i
   expect(settings.get('log.roll.ms')).toMatchObject({ value: '604800000', isDefault: true });
 });
 
-test('each is named once, in order', () => {
+test('lists each setting once, sorted by name', () => {
   const config = readBrokerConfig({});
   const names = config.ok ? nodeSettings(config.value).map(({ name }) => name) : [];
   expect(names).toEqual([...new Set(names)].sort());

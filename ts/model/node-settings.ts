@@ -1,21 +1,21 @@
 import { type BrokerConfig, type BrokerSettingName, brokerSettings, type SettingRow, type Voter } from './broker-config.js';
-import { type Address, addressText } from './quantities.js';
+import { type Address, formatAddress } from './quantities.js';
 import { effectiveConfig, type TopicConfigRow, type TopicDefaults, topicConfigs } from './topic-config.js';
 import { type TopicDefaultRow, topicDefaultsOf } from './topic-defaults.js';
 
 type PlainRow = Exclude<SettingRow, TopicDefaultRow>;
 
-/** One setting of a node as it runs, for those who look at it from outside. */
+/** One setting of the running node, as reported to admin clients. */
 export interface NodeSetting {
   readonly name: string;
-  /** Null: nothing was said, and nothing stands for it. */
+  /** `null` if the setting is unset and has no default. */
   readonly value: string | null;
   readonly isDefault: boolean;
   readonly type: 'boolean' | 'int' | 'long' | 'double' | 'string' | 'list';
   readonly documentation: string;
 }
 
-/** Under which names Kafka's tools look for a setting of ours; many have the same. */
+/** Kafka's names for settings that Millrace names differently. Kafka tools look settings up by these names. */
 const kafkaNames: Readonly<Partial<Record<BrokerSettingName, readonly string[]>>> = {
   'node-id': ['node.id', 'broker.id'],
   data: ['log.dirs', 'log.dir'],
@@ -24,8 +24,8 @@ const kafkaNames: Readonly<Partial<Record<BrokerSettingName, readonly string[]>>
   'connections-max': ['max.connections'],
 };
 
-/** What Kafka has a setting for, and what here is always so. */
-const always: readonly NodeSetting[] = [
+/** Kafka settings that have a fixed value in Millrace. */
+const fixedSettings: readonly NodeSetting[] = [
   {
     name: 'delete.topic.enable',
     value: 'true',
@@ -38,7 +38,8 @@ const always: readonly NodeSetting[] = [
     value: '4.0-IV3',
     isDefault: true,
     type: 'string',
-    documentation: 'Kafka 4 has this setting no more; user interfaces tell by it what a broker can do.',
+    documentation:
+      'Reported for compatibility only. Kafka 4 removed this setting, but user interfaces read it to detect broker features.',
   },
 ];
 
@@ -55,14 +56,14 @@ const typeOfKind = {
   origins: 'list',
 } as const;
 
-/** Our own names, Kafka's for the same, and the defaults that topics have. */
+/** Lists all settings under their Millrace names and their Kafka aliases, including the topic defaults. */
 export function nodeSettings(config: BrokerConfig): readonly NodeSetting[] {
   const defaults = topicDefaultsOf(config);
   const own = Object.entries<SettingRow>(brokerSettings).flatMap(([key, row]): readonly NodeSetting[] => {
     const name = key as BrokerSettingName;
     return row.kind === 'topic-default' ? [topicDefault(name, row, config, defaults)] : settingsOf(name, row, config);
   });
-  return [...own, ...always].sort((one, other) => (one.name < other.name ? -1 : 1));
+  return [...own, ...fixedSettings].sort((one, other) => (one.name < other.name ? -1 : 1));
 }
 
 function settingsOf(name: BrokerSettingName, row: PlainRow, config: BrokerConfig): readonly NodeSetting[] {
@@ -74,7 +75,10 @@ function settingsOf(name: BrokerSettingName, row: PlainRow, config: BrokerConfig
   return [setting, ...(kafkaNames[name] ?? []).map((other) => ({ ...setting, name: other, value: shown }))];
 }
 
-/** Of one config the finest unit shows what holds, whichever was given; a coarser one only what was said in it. */
+/**
+ * Describes a topic default. The setting in the finest unit shows the effective value, whichever unit was configured. A
+ * setting in a coarser unit shows only a value given in that unit.
+ */
 function topicDefault(
   name: BrokerSettingName,
   { key, unit, help }: TopicDefaultRow,
@@ -91,7 +95,7 @@ function topicDefault(
 function textOf(value: BrokerConfig[BrokerSettingName]): string | null {
   if (value === undefined) return null;
   if (typeof value !== 'object') return String(value);
-  return isAddress(value) ? addressText(value) : value.map(partText).join(',');
+  return isAddress(value) ? formatAddress(value) : value.map(partText).join(',');
 }
 
 function isAddress(value: object): value is Address {
@@ -100,5 +104,5 @@ function isAddress(value: object): value is Address {
 
 function partText(part: string | number | Address | Voter): string {
   if (typeof part !== 'object') return String(part);
-  return isAddress(part) ? addressText(part) : `${part.nodeId}@${addressText(part.address)}`;
+  return isAddress(part) ? formatAddress(part) : `${part.nodeId}@${formatAddress(part.address)}`;
 }

@@ -1,6 +1,6 @@
 import { assert } from './assert.js';
 
-/** A record's number in its partition. A number, since no log of ours ever grows beyond what one holds exactly. */
+/** A record's position in its partition. A JavaScript number is enough, because no log grows beyond the safe integer range. */
 export type Offset = number & { readonly brand: 'offset' };
 
 export const offsetMax = Number.MAX_SAFE_INTEGER as Offset;
@@ -9,8 +9,8 @@ export function isOffset(value: number): value is Offset {
   return Number.isSafeInteger(value) && value >= 0;
 }
 
-/** For numbers of our own. What came from outside is asked with `isOffset` first. */
+/** Converts a trusted number to an offset. Validate external input with `isOffset` first. */
 export function offset(value: number): Offset {
-  assert(isOffset(value), () => `${value} is no offset`);
+  assert(isOffset(value), () => `${value} is not a valid offset`);
   return value;
 }

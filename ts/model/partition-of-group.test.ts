@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { partitionOfGroup } from './partition-of-group.js';
 
-// What Java makes of them, with the 50 partitions that Kafka gives the topic by default.
+// Expected values come from Java, with Kafka's default of 50 partitions for the topic.
 test.each([
   ['', 0],
   ['g', 3],
@@ -10,6 +10,6 @@ test.each([
   ['grüppe-€', 23],
   ['😀', 49],
   ['connect-cluster', 13],
-])('the group "%s" lies in partition %i', (groupId, partition) => {
+])('maps group "%s" to partition %i', (groupId, partition) => {
   expect(partitionOfGroup(groupId, 50)).toBe(partition);
 });

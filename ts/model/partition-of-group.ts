@@ -1,10 +1,10 @@
 /**
- * Which partition of `__consumer_offsets` holds a group: Kafka's own rule, the hash that Java gives a string, so that tools that
- * look there find it.
+ * Returns the `__consumer_offsets` partition that stores a group. Uses Java's `String.hashCode`, as Kafka does, so that
+ * tools find the group in the expected partition.
  */
 export function partitionOfGroup(groupId: string, partitionsCount: number): number {
   const hash = javaStringHash(groupId);
-  // Java's smallest integer has no positive twin; Kafka takes zero for it.
+  // `Integer.MIN_VALUE` has no positive counterpart, so Kafka maps it to zero.
   return (hash === -(2 ** 31) ? 0 : Math.abs(hash)) % partitionsCount;
 }
 

@@ -9,21 +9,28 @@ import type { Assignments, ConfigChange } from './topic-changes.js';
 import type { TopicConfigs, TopicDefaults } from './topic-config.js';
 import type { Durability } from './topic-settings.js';
 
-// What the islands are given by ts/broker, and what a simulator stands behind. Callbacks are called once, never before the call
-// that took them has returned, and on the caller's thread.
+// Interfaces between the subsystems. ts/broker supplies the real implementations, and simulators supply fakes. Every
+// completion callback is called exactly once, on the caller's thread, and never before the call that received it has
+// returned.
 
 export interface Clock {
-  /** For ages, delays and deadlines. */
+  /** Monotonic time, for ages, delays and deadlines. */
   monotonicMs(): number;
-  /** Whole. A jump of the wall clock is believed only when it has lasted: what is deleted by age does not come back. */
+  /**
+   * Wall-clock time in whole milliseconds. A clock jump takes effect only after it has persisted for a while, because
+   * deletion by age cannot be undone.
+   */
   wallMs(): number;
-  /** Calls back after a delay, once; the answer takes the call back. */
+  /** Calls `callback` once after the delay. Returns a function that cancels the timer. */
   after(delayMs: number, callback: () => void): () => void;
 }
 
-export interface CivilClock extends Clock {
-  /** The wall clock as it stands, jumps included: by it times are judged that others claim, whose clocks were put right as this one was. */
-  civilMs(): number;
+export interface SystemClock extends Clock {
+  /**
+   * The unfiltered wall clock, including jumps. Used to validate timestamps from clients, whose clocks were presumably
+   * corrected along with this one.
+   */
+  rawWallMs(): number;
 }
 
 export interface Random {
@@ -34,31 +41,37 @@ export type { Failure } from './errors.js';
 export type { Assignments, ConfigChange } from './topic-changes.js';
 export type { Durability } from './topic-settings.js';
 
-// The data plane, as a gateway sees it.
+// The data plane, as seen by a gateway.
 
-/** Where a partition is served on this node. A new object when anything of it changes. */
+/** Where a partition is served on this node. Immutable: any change creates a new object. */
 export interface PartitionRoute {
   readonly topicId: TopicId;
   readonly partition: number;
   readonly shard: number;
-  /** The shard's name for it, good for this life of the node; below zero: the shard could not open it. */
+  /**
+   * The shard's handle for the partition, valid until the node restarts. Negative if the shard could not open the
+   * partition.
+   */
   readonly handle: number;
   readonly leaderEpoch: number;
-  /** Why it could not. */
-  readonly unserved?: Failure;
-  /** Why it takes no batches though it is read: its log does not promise yet what the topic does, say. */
-  readonly produceRefusal?: Failure;
+  /** Why the shard could not open the partition. */
+  readonly offlineReason?: Failure;
+  /**
+   * Why the partition rejects appends although it serves reads. For example, its log may not yet provide the durability
+   * that the topic requires.
+   */
+  readonly produceRejection?: Failure;
 }
 
 export interface TopicRoute {
   readonly topicId: TopicId;
   readonly name: string;
   readonly durability: Durability;
-  /** Of a batch, in bytes. */
+  /** Maximum batch size in bytes. */
   readonly batchSizeMax: number;
   readonly isLogAppendTime: boolean;
   readonly rules: ProduceRules;
-  /** All there are, each at its own number. */
+  /** All partitions, indexed by partition number. */
   readonly partitions: readonly PartitionRoute[];
 }
 
@@ -67,109 +80,121 @@ export interface Appended {
   readonly next: Offset;
   readonly leaderEpoch: number;
   readonly logStart: Offset;
-  /** Of the batch: what its topic stamped, or its largest. */
+  /** The batch's log append time if the topic assigns one, and otherwise its largest timestamp. */
   readonly timestampMs: number;
   readonly durability: Durability;
   readonly isDuplicate: boolean;
 }
 
-/** Whole batches, one behind the other. The bytes belong to the callback: they may change once it has returned. */
+/** Whole, consecutive batches. The bytes are valid only until the callback returns. */
 export interface Batches {
   readonly parts: readonly Uint8Array[];
-  /** They lie in a file instead, under a lease, until it lets go. Only for who asked for it so. */
-  readonly file?: HeldPiece;
+  /**
+   * Set instead of `parts` if the batches are in a file region, which is leased until it is released. Only returned to
+   * callers that accept file regions.
+   */
+  readonly file?: HeldChunk;
   readonly size: number;
   readonly base: Offset;
   readonly next: Offset;
-  /** Of the last batch. */
+  /** Leader epoch of the last batch. */
   readonly leaderEpoch: number;
 }
 
-export interface PartitionEnds {
+export interface PartitionOffsets {
   readonly logStart: Offset;
   readonly highWatermark: Offset;
 }
 
-export interface ReadResult extends PartitionEnds {
-  /** Absent: nothing between the offset and the high watermark. */
+export interface ReadResult extends PartitionOffsets {
+  /** Absent if there is no data between the offset and the high watermark. */
   readonly batches?: Batches | undefined;
 }
 
-/** Bytes of a file that any thread may send from, by a number that no other file ever gets. */
-export interface FilePlace {
+/** A position in a file that any thread may send from. The file number is never reused. */
+export interface FileLocation {
   readonly file: number;
   readonly position: number;
 }
 
-/** A batch, or several, that lie where they were found until they are sent: ts/ring/link/held.ts. */
-export interface HeldPiece {
+/** One or more batches that stay where they were found, without a copy, until they are sent. See ts/ring/link/held.ts. */
+export interface HeldChunk {
   readonly size: number;
-  /** In memory that whoever asked has reserved. */
+  /** Whether the bytes are in memory that the caller reserved. */
   readonly isOwn: boolean;
-  /** Undefined: they have left memory meanwhile, and are read again by offset; or `place` tells where they are. */
+  /**
+   * Returns `undefined` if the bytes have been evicted from memory and must be read again by offset, or if `location` gives
+   * their location.
+   */
   bytes(): Uint8Array | undefined;
-  /** In a file, under a lease. Undefined: not, or not any more. */
-  readonly place?: FilePlace | undefined;
-  /** Whatever held it where it is ends. Once, and by all that were asked for. */
-  letGo?(): void;
+  /** The location in a leased file. `undefined` if the bytes are not in a file or the lease has ended. */
+  readonly location?: FileLocation | undefined;
+  /** Releases whatever keeps the bytes in place. The caller must call it exactly once for every chunk that it requested. */
+  release?(): void;
 }
 
-/** Whole batches, one behind the other. */
+/** Whole, consecutive batches. */
 export interface HeldBatches {
   readonly size: number;
   readonly base: Offset;
   readonly next: Offset;
-  readonly pieces: readonly HeldPiece[];
+  readonly chunks: readonly HeldChunk[];
 }
 
-/** What is asked for of them. */
+/** The range to read with `hold`. */
 export interface HeldRange {
   readonly offset: Offset;
   readonly sizeMax: number;
-  /** Parts of files are welcome. */
-  readonly mayLend: boolean;
+  /** Whether the result may contain zero-copy file regions. */
+  readonly allowFileRegion: boolean;
 }
 
-export interface HeldRead extends PartitionEnds {
-  /** Absent: nothing between the offset and the high watermark. */
+export interface HeldRead extends PartitionOffsets {
+  /** Absent if there is no data between the offset and the high watermark. */
   readonly batches: HeldBatches | undefined;
 }
 
-/** Nothing was read: the first batch is larger than what was asked for. */
+/** Nothing was read, because the first batch is larger than the requested size. */
 export interface LargerBatch {
-  readonly sizeWanted: number;
+  readonly sizeNeeded: number;
 }
 
-/** `target.set(source, at)`, by whatever does it best for the memory that rings share. */
+/** Equivalent to `target.set(source, at)`, using the fastest method for the rings' shared memory. */
 export type CopyInto = (target: Uint8Array, at: number, source: Uint8Array) => void;
 
-/** The index of the first record of a batch that is meant, if there is one; or why the records cannot be read. */
+/**
+ * The index of the first matching record in a batch, `undefined` if none matches, or an error if the records cannot be
+ * decoded.
+ */
 export type FoundRecord = Result<number | undefined, { readonly message: string }>;
 
-/** Looks into a whole batch. */
-export interface RecordWork {
-  withoutKey(batch: Uint8Array): FoundRecord;
-  /** A record without a timestamp is not. */
-  olderThan(batch: Uint8Array, timestampMs: number): FoundRecord;
-  /** The same records; itself, if it has this compression. */
-  recompressed(batch: Uint8Array, compression: TopicCompression): Result<Uint8Array, { readonly message: string }>;
+/** Operations that decode the records of a whole batch. */
+export interface RecordProcessor {
+  findWithoutKey(batch: Uint8Array): FoundRecord;
+  /** Finds the first record older than the timestamp. Records without a timestamp never match. */
+  findOlderThan(batch: Uint8Array, timestampMs: number): FoundRecord;
+  /** Returns the same records with the given compression, or the batch itself if it already uses that compression. */
+  recompress(batch: Uint8Array, compression: TopicCompression): Result<Uint8Array, { readonly message: string }>;
 }
 
-/** The clients of all gateways. Each that `enter` let in leaves once. */
-export interface Guests {
-  hasRoom(): boolean;
+/** Limits client connections across all gateways. Every successful `enter` must be matched by exactly one `leave`. */
+export interface ConnectionLimiter {
+  hasCapacity(): boolean;
   enter(): boolean;
   leave(): void;
-  /** Of those that the process may have beside its files; false: there are not so many left. */
+  /** Reserves sockets from the file descriptors that the process does not need for files. Returns false if too few are left. */
   takeSockets(count: number): boolean;
   returnSockets(count: number): void;
 }
 
-/** The high watermark has moved. */
-export interface Tail extends PartitionEnds {
-  /** What lies below it since the last call, if it is still in memory; else it is read by offset. */
+/** Notification that the high watermark has advanced. */
+export interface Tail extends PartitionOffsets {
+  /**
+   * The batches that became readable since the last notification, if they are still in memory. Otherwise the watcher reads
+   * them by offset.
+   */
   readonly batches?: Batches | undefined;
-  /** The same, to be used later as those of `hold` are; asked for within the call. */
+  /** Returns the same batches for later use, like the result of `hold`. Must be called during the notification. */
   readonly held?: (() => HeldBatches | undefined) | undefined;
 }
 
@@ -179,96 +204,104 @@ export interface FoundOffset {
   readonly leaderEpoch: number;
 }
 
-/** A producer with an id, as it last wrote to a partition. */
+/** The state of an idempotent producer as of its last write to a partition. */
 export interface KnownProducer {
   readonly producerId: number;
   readonly producerEpoch: number;
-  /** Negative: none under this epoch. */
+  /** Negative if the producer has not written in this epoch. */
   readonly lastSequence: number;
   readonly timestampMs: number;
 }
 
-export interface PartitionDescription extends PartitionEnds {
+export interface PartitionDescription extends PartitionOffsets {
   readonly leaderEpoch: number;
   readonly size: number;
   readonly segmentsCount: number;
 }
 
-/** A call that found no room in a ring did nothing: the caller waits for `space` and calls again, in its old order. */
-export type Taken = 'taken' | 'full' | 'closed';
+/**
+ * Whether a call was accepted. `full` means that the ring had no space and the call had no effect: the caller waits for
+ * `onSpace` and retries its calls in their original order.
+ */
+export type SubmitStatus = 'taken' | 'full' | 'closed';
 
 /**
- * Held: this partition's appends wait for one of theirs that is under way; those of others may go on. Apart: taken, on a way of its own, and
- * what others write may come before it until it is told.
+ * Two further outcomes of an append. `held`: appends to this partition must wait for an earlier one that is in flight,
+ * while other partitions may continue. `apart`: the batch was accepted but bypasses the ring, so appends from other writers
+ * may overtake it until its callback runs.
  */
-export type AppendTaken = Taken | 'held' | 'apart';
+export type AppendSubmitStatus = SubmitStatus | 'held' | 'apart';
 
-/** One gateway's way to one shard. Calls of one kind about one partition are begun in their order. */
+/** One gateway's interface to one shard. Calls of the same kind for the same partition start in call order. */
 export interface ShardPort {
   /** The batch is copied before this returns. */
-  append(handle: number, batch: Uint8Array, done: (result: Result<Appended, Failure>) => void): AppendTaken;
+  append(handle: number, batch: Uint8Array, done: (result: Result<Appended, Failure>) => void): AppendSubmitStatus;
   /**
-   * Whole batches from the one that holds `offset` on: at most `sizeMax` bytes, but at least one batch. `mayLend`: who asks can send from
-   * files.
+   * Reads whole batches, starting with the one that contains `offset`. Returns at most `sizeMax` bytes, but always at least
+   * one batch. Set `allowFileRegion` if the caller can send from file regions.
    */
   read(
     handle: number,
     offset: Offset,
     sizeMax: number,
     done: (result: Result<ReadResult, Failure>) => void,
-    mayLend?: boolean,
-  ): Taken;
+    allowFileRegion?: boolean,
+  ): SubmitStatus;
   /**
-   * As `read`, of bytes that are used later: what is in ring memory stays there, what is in files may where the caller says so, the rest
-   * is memory that the caller has reserved, and never more than that.
+   * Like `read`, but the bytes stay usable after the callback. Data in ring memory stays there, and data in files stays
+   * there if the caller allows it. The rest is read into memory that the caller has reserved, and never exceeds that
+   * reservation.
    */
-  hold(handle: number, range: HeldRange, done: (result: Result<HeldRead | LargerBatch, Failure>) => void): Taken;
-  /** The first record of this time or later; undefined: there is none. */
-  find(handle: number, timestampMs: number, done: (result: Result<FoundOffset | undefined, Failure>) => void): Taken;
-  /** Where the records of a leader epoch end: the largest epoch not above the one asked for, and the offset behind it. */
+  hold(handle: number, range: HeldRange, done: (result: Result<HeldRead | LargerBatch, Failure>) => void): SubmitStatus;
+  /** Finds the first record at or after the timestamp. The result is `undefined` if there is none. */
+  find(handle: number, timestampMs: number, done: (result: Result<FoundOffset | undefined, Failure>) => void): SubmitStatus;
+  /** Returns the largest leader epoch that is not above the requested one, and that epoch's end offset. */
   epochEnd(
     handle: number,
     leaderEpoch: number,
     done: (result: Result<{ readonly leaderEpoch: number; readonly end: Offset }, Failure>) => void,
-  ): Taken;
-  describe(handle: number, done: (result: Result<PartitionDescription, Failure>) => void): Taken;
+  ): SubmitStatus;
+  describe(handle: number, done: (result: Result<PartitionDescription, Failure>) => void): SubmitStatus;
   /**
-   * Nothing below the offset, or below the high watermark where none is given, is there any more. Answers, once that is durable, where
-   * the log starts: it never moves back.
+   * Advances the log start offset to `to`, or to the high watermark if `to` is undefined. Responds with the log start
+   * offset once the change is durable. The log start offset never decreases.
    */
-  raiseLogStart(handle: number, to: Offset | undefined, done: (result: Result<Offset, Failure>) => void): Taken;
-  /** Those that the partition knows, whoever wrote last first; of very many the latest. */
-  producers(handle: number, done: (result: Result<readonly KnownProducer[], Failure>) => void): Taken;
-  /** Calls `tail` whenever the high watermark moves, until `unwatch`. One watcher per partition and gateway. */
-  watch(handle: number, tail: (tail: Tail) => void, done: (result: Result<PartitionEnds, Failure>) => void): Taken;
+  raiseLogStart(handle: number, to: Offset | undefined, done: (result: Result<Offset, Failure>) => void): SubmitStatus;
+  /**
+   * Lists the partition's known producers, most recent writer first. If there are very many, only the most recent are
+   * returned.
+   */
+  producers(handle: number, done: (result: Result<readonly KnownProducer[], Failure>) => void): SubmitStatus;
+  /** Calls `tail` whenever the high watermark advances, until `unwatch`. Each gateway may have one watcher per partition. */
+  watch(handle: number, tail: (tail: Tail) => void, done: (result: Result<PartitionOffsets, Failure>) => void): SubmitStatus;
   unwatch(handle: number): void;
-  /** Calls back once, when a refused call is worth another try. */
-  space(callback: () => void): void;
+  /** Calls back once, when a call that was not accepted is worth retrying. */
+  onSpace(callback: () => void): void;
 }
 
-// The control plane, as a gateway sees it.
+// The control plane, as seen by a gateway.
 
 export interface NewTopic {
   readonly name: string;
-  /** Absent: the node's default. */
+  /** Defaults to the broker setting. */
   readonly partitions?: number;
   readonly replicationFactor?: number;
-  /** Where each of its partitions lies, instead of the two. */
+  /** Explicit replica assignment, as an alternative to `partitions` and `replicationFactor`. */
   readonly assignments?: Assignments;
   readonly configs: Readonly<Record<string, string>>;
 }
 
 /**
- * Asks the controller. An answer comes when the change is committed and every gateway of this node routes by it. All fail with a
- * row of the error table; a `validateOnly` request changes nothing and fails as the real one would.
+ * Commands for the controller. Each resolves once the change is committed and every gateway on this node routes by it.
+ * Failures use the error table in errors.ts. A `validateOnly` request changes nothing, but fails as the real request would.
  */
 export interface ClusterCommands {
   createTopic(topic: NewTopic, validateOnly: boolean): Promise<Result<TopicRoute, Failure>>;
-  /** The one of the cluster's own that groups need, as the node's settings want it. */
+  /** Creates the internal `__consumer_offsets` topic from the broker settings. */
   createOffsetsTopic(): Promise<Result<TopicRoute, Failure>>;
-  /** With an id: only the topic that has it. */
+  /** If `topicId` is given, the topic is deleted only if it has that ID. */
   deleteTopic(name: string, topicId?: TopicId): Promise<Result<TopicId, Failure>>;
-  /** With assignments: one for each new partition. */
+  /** If `assignments` is given, it must have one entry per new partition. */
   addPartitions(
     name: string,
     partitions: number,
@@ -276,61 +309,64 @@ export interface ClusterCommands {
     assignments?: Assignments,
   ): Promise<Result<TopicRoute, Failure>>;
   alterTopic(name: string, change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>>;
-  /** An id that no producer has had. */
+  /** Allocates a producer ID that has never been used. */
   allocateProducer(): Promise<Result<{ readonly producerId: number; readonly producerEpoch: number }, Failure>>;
 }
 
-/** What can be asked of the node that is asked, rather than of the cluster. */
+/** Commands that apply to the receiving node and not to the whole cluster. */
 export interface NodeCommands {
-  /** Until the node is started again. Answered when its threads have been told. */
+  /** Sets the log level until the next restart. Resolves once all threads have been notified. */
   setLogLevel(level: LogLevel): Promise<Result<void, Failure>>;
-  /** Those that move most in the second after this, the heaviest first. */
-  listConnections(): Promise<Result<readonly ConnectionUse[], Failure>>;
+  /** Samples traffic for one second and returns the busiest connections, busiest first. */
+  listConnections(): Promise<Result<readonly ConnectionUsage[], Failure>>;
 }
 
-/** A client's connection, and what it has moved in a second. */
-export interface ConnectionUse {
+/** A client connection and its traffic over one second. */
+export interface ConnectionUsage {
   readonly address: string;
   readonly protocol: 'kafka' | 'websocket';
-  /** As it calls itself; absent: it has not. */
+  /** The name that the client reported, if any. */
   readonly client?: string | undefined;
-  /** Bytes from the client, and to it. */
+  /** Bytes received from the client. `sent` counts the bytes sent to it. */
   readonly received: number;
   readonly sent: number;
-  /** So long it has taken nothing of what waits for it; 0: nothing waits. */
+  /** How long the client has not read any of its pending output, or 0 if no output is pending. */
   readonly blockedMs: number;
 }
 
 export interface DebugLog {
-  /** For those who look closely: nothing is said, and little is done, where nobody does. */
+  /** Logs diagnostic detail. It costs very little when debug logging is off. */
   debug(fields: Readonly<Record<string, unknown>>, text: string): void;
-  /** What somebody on call wants to see without asking for it. Of many in one second the rest is counted. */
+  /**
+   * Logs an event that an operator should see by default. Rate-limited: beyond a per-second limit, messages are only
+   * counted.
+   */
   info(fields: Readonly<Record<string, unknown>>, text: string): void;
 }
 
-/** What this gateway knows of the cluster: replaced as a whole, never changed. */
+/** A gateway's immutable snapshot of the cluster metadata. Each change replaces the whole view. */
 export interface ClusterView {
   readonly clusterId: string;
   readonly nodeId: number;
   readonly nodes: readonly { readonly nodeId: number; readonly gateway: string }[];
   readonly autoCreateTopics: boolean;
-  /** What the node's settings give to topics that say nothing. */
+  /** The broker's defaults for configs that a topic does not set. */
   readonly topicDefaults: TopicDefaults;
   topic(name: string): TopicRoute | undefined;
   topicById(id: TopicId): TopicRoute | undefined;
   topics(): Iterable<TopicRoute>;
-  /** What was set for the topic itself. */
+  /** The configs set explicitly on the topic. */
   configsOf(name: string): TopicConfigs | undefined;
 }
 
-/** The view as it changes. */
+/** Provides the current cluster view and notifies of changes. */
 export interface ClusterWatch {
   readonly view: ClusterView;
-  /** Called after each change, with the names and ids of topics that came, changed or went. */
+  /** Registers a callback that runs after each change, with the topics that were created, changed or deleted. */
   onChange(callback: (changed: readonly { readonly name: string; readonly topicId: TopicId }[]) => void): void;
 }
 
-/** One setting of a topic as it is now. */
+/** The current value of one topic config. */
 export interface ConfigDescription {
   readonly name: string;
   readonly value: string;
@@ -339,23 +375,26 @@ export interface ConfigDescription {
   readonly isReadOnly: boolean;
 }
 
-/** What the node knows of itself, for whoever asks it over the network. */
+/** The node's own status, as reported over the network. */
 export interface NodeView {
   readonly version: string;
   uptimeMs(): number;
-  /** Why it does not serve, in sentences; empty: it is ready. */
-  reasons(): readonly string[];
-  /** Why no batch is taken at the moment: the disk is full, or has failed. Undefined: batches are taken. */
-  produceRefusal(): Failure | undefined;
-  /** Partitions that are there and cannot be served, though the node is ready: of topics, and of those in which groups live. */
-  unserved(): { readonly partitions: number; readonly coordinators: number };
+  /** Human-readable reasons why the node is not ready. Empty if it is ready. */
+  notReadyReasons(): readonly string[];
+  /** Why appends are currently rejected (the disk is full or has failed), or `undefined` if they are accepted. */
+  produceRejection(): Failure | undefined;
+  /**
+   * Counts the partitions that are offline although the node is ready, separately for user topics and for group
+   * coordinators.
+   */
+  offlineCounts(): { readonly partitions: number; readonly coordinators: number };
   dataSize(): number;
   diskFree(): number;
-  /** Where the data lies; sizes as of some seconds ago. */
+  /** The data directory's path and disk sizes. The sizes may be a few seconds old. */
   disk(): { readonly path: string; readonly totalSize: number; readonly freeSize: number };
-  /** As it was started. */
+  /** The settings that the node was started with. */
   readonly settings: readonly NodeSetting[];
   logLevel(): LogLevel;
-  /** Every setting of a topic that exists. */
+  /** All configs of an existing topic. */
   configsOf(topic: string): readonly ConfigDescription[];
 }

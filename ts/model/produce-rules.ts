@@ -1,30 +1,36 @@
 import { effectiveConfig, listOf, type TopicConfigKey, type TopicConfigs, type TopicDefaults } from './topic-config.js';
 
-/** What a topic asks of those who write to it, looked at where requests come in: its log knows nothing of it. */
+/** A topic's validation rules for produced batches. The gateway enforces them, and the log is unaware of them. */
 export interface ProduceRules {
-  /** How far behind and ahead of the clock a producer's timestamps may be. Infinite: no limit, and where the log stamps, both. */
+  /**
+   * How far a producer's timestamps may be before and after the broker's clock. Infinity means no limit; both are infinite
+   * with LogAppendTime.
+   */
   readonly timestampBeforeMaxMs: number;
   readonly timestampAfterMaxMs: number;
-  /** Compaction keeps the last record of each key: one without could never go, nor be told from others. */
+  /**
+   * True for compacted topics. Compaction keeps the last record of each key, so a record without a key could never be
+   * identified or removed.
+   */
   readonly needsKeys: boolean;
-  /** Absent: batches stay as their producer compressed them. */
+  /** If absent, batches keep the producer's compression. */
   readonly compression?: TopicCompression;
 }
 
 export interface TopicCompression {
-  /** As batches number it. */
+  /** The codec ID used in batch attributes. */
   readonly id: number;
-  /** Of gzip and zstd. */
+  /** Compression level, used by gzip and zstd. */
   readonly level: number;
 }
 
-/** By their numbers. */
+/** Codec names, indexed by codec ID. */
 const compressions = ['uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'];
 
 export function produceRulesOf(configs: TopicConfigs, defaults: TopicDefaults): ProduceRules {
   const text = (key: TopicConfigKey) => effectiveConfig(configs, key, defaults);
-  const isStamped = text('message.timestamp.type') === 'LogAppendTime';
-  const limit = (key: TopicConfigKey) => (isStamped ? Number.POSITIVE_INFINITY : limitOf(text(key)));
+  const isLogAppendTime = text('message.timestamp.type') === 'LogAppendTime';
+  const limit = (key: TopicConfigKey) => (isLogAppendTime ? Number.POSITIVE_INFINITY : limitOf(text(key)));
   return {
     timestampBeforeMaxMs: limit('message.timestamp.before.max.ms'),
     timestampAfterMaxMs: limit('message.timestamp.after.max.ms'),
@@ -41,7 +47,7 @@ function compressionOf(text: (key: TopicConfigKey) => string): Pick<ProduceRules
   return { compression: { id, level } };
 }
 
-/** Beyond what a number holds exactly there is no time that a batch can claim. */
+/** Values beyond the safe integer range mean no limit, because no batch can carry such a timestamp. */
 function limitOf(value: string): number {
   const limit = Number(value);
   return limit > Number.MAX_SAFE_INTEGER ? Number.POSITIVE_INFINITY : limit;

@@ -1,4 +1,5 @@
-// Numbers as people write them in options, files and the environment. Undefined: it is none.
+// Parsers for counts, sizes and addresses in options, config files and environment variables. Each returns `undefined` for
+// invalid input.
 
 const unitSizes: Readonly<Record<string, number>> = { '': 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 };
 
@@ -7,7 +8,7 @@ export function parseCount(text: string): number | undefined {
   return /^\d+$/.test(text) && Number.isSafeInteger(value) ? value : undefined;
 }
 
-/** Bytes, with an optional unit: "512MiB". */
+/** Parses a byte count with an optional unit, such as "512MiB". */
 export function parseSize(text: string): number | undefined {
   const found = /^(\d+)([KMGT]iB)?$/.exec(text);
   const unitSize = unitSizes[found?.[2] ?? ''];
@@ -18,13 +19,13 @@ export function parseSize(text: string): number | undefined {
 
 export interface Address {
   readonly host: string;
-  /** 0: any that is free. */
+  /** 0 picks a free port. */
   readonly port: number;
 }
 
 const portMax = 65_535;
 
-/** "host:port"; an IPv6 address in brackets: "[::1]:9092". */
+/** Parses "host:port". An IPv6 address must be in brackets: "[::1]:9092". */
 export function parseAddress(text: string): Address | undefined {
   const found = /^(?:\[([0-9a-fA-F:.%\w]+)\]|([^:\s[\]/]+)):(\d{1,5})$/.exec(text);
   const host = found?.[1] ?? found?.[2];
@@ -32,11 +33,11 @@ export function parseAddress(text: string): Address | undefined {
   return host === undefined || port > portMax ? undefined : { host, port };
 }
 
-export function addressText({ host, port }: Address): string {
+export function formatAddress({ host, port }: Address): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** To bind there is to be found under every address of the host; to connect there, under none. */
-export function isEverywhere({ host }: Pick<Address, 'host'>): boolean {
+/** Whether the host is a wildcard address, which a server can bind to but a client cannot connect to. */
+export function isWildcard({ host }: Pick<Address, 'host'>): boolean {
   return host === '0.0.0.0' || host === '::';
 }

@@ -1,4 +1,7 @@
-/** What may fail because of the world: a value, or the reason why there is none. Nothing throws across a ring or a port. */
+/**
+ * The outcome of an operation that can fail for external reasons: a value or an error. Exceptions never cross a ring or a
+ * port.
+ */
 export type Result<T, E> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly error: E };
 
 export function ok<T>(value: T): { readonly ok: true; readonly value: T } {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { smallInteger } from './small-integer.js';
 
-test('whatever it is given comes out as the same number', () => {
+test('returns every number unchanged', () => {
   const numbers = [0, 1, -1, 2 ** 31 - 1, -(2 ** 31), 2 ** 31, 2 ** 32 + 5, 2 ** 53, 0.5, -1.25, Number.POSITIVE_INFINITY];
   expect(numbers.map(smallInteger)).toEqual(numbers);
   expect(smallInteger(Number.NaN)).toBeNaN();

@@ -1,6 +1,7 @@
 /**
- * The same number, kept as V8 keeps small integers. What comes out of a Float64Array it keeps otherwise, and once a field has held both, every
- * object of its class is changed when it is next touched: with ten thousand connections that is a pause of 30 ms.
+ * Returns the same number in V8's small integer (Smi) representation where it fits. Values read from a Float64Array are
+ * doubles. Once a field has held both representations, V8 migrates every object of that class on its next access, which
+ * pauses for 30 ms with 10,000 connections.
  */
 export function smallInteger(value: number): number {
   const small = value | 0;

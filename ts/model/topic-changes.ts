@@ -1,15 +1,15 @@
-// What a client may want of a topic, in the words of the control plane.
+// Topic changes that a client can request from the control plane.
 
-/** For each partition the nodes that have a replica, the leader first. */
+/** The replica node IDs of each partition, leader first. */
 export type Assignments = readonly (readonly number[])[];
 
 export interface ConfigChange {
   readonly set: Readonly<Record<string, string>>;
   readonly reset: readonly string[];
-  /** To what a list has in it now. */
+  /** Values to add to list configs. */
   readonly append?: Readonly<Record<string, readonly string[]>>;
-  /** Out of what a list has in it now. */
+  /** Values to remove from list configs. */
   readonly subtract?: Readonly<Record<string, readonly string[]>>;
-  /** What the change does not name goes back to its default. */
+  /** If true, configs that the change does not mention are reset to their defaults. */
   readonly resetsOthers?: boolean;
 }

@@ -13,13 +13,13 @@ import {
 } from './topic-config.js';
 import { areSameSettings, type CompleteSettings, configsOf, logDefaults, settingsOf } from './topic-settings.js';
 
-test('every default passes its own check', () => {
+test('every default value is valid', () => {
   for (const [key, row] of Object.entries(topicConfigs)) {
     expect(checkTopicConfig(key as TopicConfigKey, row.default), key).toEqual({ ok: true, value: row.default });
   }
 });
 
-test('durability is a view on flush.messages', () => {
+test('durability is an alias for flush.messages', () => {
   expect(check({ durability: 'replicated' })).toEqual({ ok: true, value: { 'flush.messages': String(longMax) } });
   expect(check({ durability: 'fsync', 'flush.messages': '1' })).toEqual({ ok: true, value: { 'flush.messages': '1' } });
   expect(check({ durability: 'fsync', 'flush.messages': '2' })).toMatchObject({ ok: false });
@@ -49,18 +49,18 @@ test.each([
   ],
   [{ durability: 'always' }, 'durability is one of fsync, replicated, not "always"'],
   [{ 'min.cleanable.dirty.ratio': '2' }, 'min.cleanable.dirty.ratio is a number from 0 to 1, not "2"'],
-])('%j is refused', (configs, error) => {
+])('rejects %j', (configs, error) => {
   expect(check(configs)).toEqual({ ok: false, error });
 });
 
-test('values are stored as Kafka reads them: trimmed, in one spelling', () => {
+test('trims and normalizes values as Kafka does', () => {
   expect(check({ 'retention.ms': ' 0100 ', preallocate: 'TRUE', 'cleanup.policy': 'compact, delete' })).toEqual({
     ok: true,
     value: { 'retention.ms': '100', preallocate: 'true', 'cleanup.policy': 'compact,delete' },
   });
 });
 
-test('settings of a topic without configs are Kafka’s defaults, synced', () => {
+test('a topic without configs gets the Kafka defaults with fsync durability', () => {
   expect(settingsOf({}, {})).toEqual({ ...logDefaults, batchSizeMax: 1_048_588 });
   expect(settingsOf({ 'cleanup.policy': 'compact', 'retention.bytes': '5' }, {})).toMatchObject({
     retentionMs: -1,
@@ -69,8 +69,8 @@ test('settings of a topic without configs are Kafka’s defaults, synced', () =>
   expect(settingsOf({ 'segment.ms': String(longMax) }, {}).segmentAgeMaxMs).toBe(Number.MAX_SAFE_INTEGER);
 });
 
-test('logDefaults is the twin of LogConfig::default', () => {
-  const source = readFileSync(new URL('../../native/src/log/config.rs', import.meta.url), 'utf8');
+test('logDefaults matches LogConfig::default', () => {
+  const source = readFileSync(new URL('../../native/src/storage/log/config.rs', import.meta.url), 'utf8');
   expect(source).toMatch(
     /batch_size_max: 1 << 20,\s+segment_size_max: 1 << 30,\s+segment_age_max_ms: 7 \* DAY_MS,\s+index_interval: 4096,/,
   );
@@ -90,13 +90,13 @@ const settings: fc.Arbitrary<CompleteSettings> = fc.record({
   retentionSize: fc.integer({ min: -1, max: Number.MAX_SAFE_INTEGER }),
 });
 
-test('settings made without a broker become configs that come to the same', () => {
+test('settings created offline round-trip through topic configs', () => {
   fc.assert(
-    fc.property(settings, (made) => {
-      const configs = configsOf(made);
-      // What equals the log's own default counts as not set, and Kafka's default of a batch's size is another one.
-      const batchSizeMax = made.batchSizeMax === logDefaults.batchSizeMax ? 1_048_588 : made.batchSizeMax;
-      expect(areSameSettings(settingsOf(configs, {}), { ...made, batchSizeMax })).toBe(true);
+    fc.property(settings, (desired) => {
+      const configs = configsOf(desired);
+      // A value equal to the log's own default counts as unset, and Kafka's default maximum batch size differs from the log's.
+      const batchSizeMax = desired.batchSizeMax === logDefaults.batchSizeMax ? 1_048_588 : desired.batchSizeMax;
+      expect(areSameSettings(settingsOf(configs, {}), { ...desired, batchSizeMax })).toBe(true);
       for (const [key, value] of Object.entries(configs)) {
         expect(effectiveConfig(configs, key as TopicConfigKey, {})).toBe(value);
         expect(check({ [key]: value })).toEqual({ ok: true, value: { [key]: value } });
@@ -111,14 +111,14 @@ const knownConfigs = fc.constantFrom<TopicConfigs>(
   { 'segment.jitter.ms': '5', 'retention.ms': '77', 'cleanup.policy': 'compact' },
 );
 
-test('settings changed without a broker do, too, and what is as it was stays as it was said', () => {
+test('settings changed offline round-trip through topic configs and leave other configs intact', () => {
   fc.assert(
-    fc.property(settings, knownConfigs, (made, configs) => {
+    fc.property(settings, knownConfigs, (desired, configs) => {
       const known = { settings: settingsOf(configs, {}), configs };
       expect(configsOf(known.settings, known)).toEqual(configs);
-      const changed = configsOf(made, known);
+      const changed = configsOf(desired, known);
       expect(changed['segment.jitter.ms']).toBe('5');
-      expect(settingsOf(changed, {})).toEqual(made);
+      expect(settingsOf(changed, {})).toEqual(desired);
     }),
   );
 });

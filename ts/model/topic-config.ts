@@ -1,37 +1,40 @@
-// Kafka's topic configs, once: key, type, default, bounds, what each does, who reads it, and which of the broker's settings has its
-// default in Kafka. Names, types and bounds are those of Kafka 4.3. docs/generated/topic-configs.md is made from this table, and so are
-// what a client describes and the node's settings for all topics (topic-defaults.ts). All are accepted, checked, stored and shown; one
-// without a reader says why it has no effect. Refused is what would have somebody rely on what is not here, as Kafka does.
+// The table of Kafka topic configs. Each row has the key, type, default, bounds and description, the component that uses the
+// config, and the broker setting that supplies its default. Names, types and bounds match Kafka 4.3.
+// docs/generated/topic-configs.md, the config descriptions sent to clients and the broker-level topic defaults
+// (topic-defaults.ts) are all derived from this table.
+//
+// Every config is accepted, validated, stored and reported. A config that no component uses states why it has no effect. As
+// in Kafka, a value is rejected if it would let users rely on a feature that is not available.
 
 import { suggestion } from './nearest.js';
 import { failed, ok, type Result } from './result.js';
 
-/** What was set for a topic, by Kafka's names. */
+/** The configs set explicitly on a topic, keyed by Kafka's names. */
 export type TopicConfigs = Readonly<Record<string, string>>;
 
-/** Kafka's word for "no limit": the largest int64. */
+/** The largest int64, which Kafka uses to mean "no limit". */
 export const longMax = 2n ** 63n - 1n;
 const intMax = 2n ** 31n - 1n;
 
-/** The native log acts on it, or who takes batches from producers, or nobody does. */
+/** The component that acts on a config: the native log, the produce path, or none. */
 type Effect = { readonly reader: 'log' | 'produce' } | { readonly reader: 'nobody'; readonly why: string };
 
 type Row = Effect & {
   readonly default: string;
   readonly doc: string;
-  /** The broker's setting of the same meaning, by Kafka's name: it holds for topics that say nothing. */
+  /** Kafka's name for the broker setting that supplies the default for topics that do not set this config. */
   readonly synonym?: string;
-  /** The same in larger units, finest first, with how many of ours are one of theirs: the finest that is set wins. */
+  /** Synonyms in larger units, finest first, each with its multiplier to the config's unit. The finest one that is set wins. */
   readonly coarser?: Readonly<Record<string, number>>;
-  /** What one topic may have, and a node may not give to all: it would be a mistake. */
-  readonly notForAll?: { readonly value: string; readonly why: string };
+  /** A value that is valid for a single topic but is rejected as a broker-wide default, where it is certainly a mistake. */
+  readonly invalidAsDefault?: { readonly value: string; readonly why: string };
 };
 
-type WholeRow = Row & {
+type IntegerRow = Row & {
   readonly type: 'int' | 'long';
   readonly min: bigint;
   readonly max?: bigint;
-  /** Allowed besides. */
+  /** One additional allowed value outside the range. */
   readonly other?: bigint;
 };
 
@@ -45,26 +48,26 @@ type ListRow = Row & {
   readonly of: readonly string[] | 'replicas';
 };
 
-type FractionRow = Row & {
+type DoubleRow = Row & {
   readonly type: 'double';
   readonly min: number;
   readonly max: number;
 };
 
-type TruthRow = Row & {
+type BooleanRow = Row & {
   readonly type: 'boolean';
-  /** Why it cannot be true. */
-  readonly neverTrue?: string;
+  /** If set, `true` is rejected with this reason. */
+  readonly unsupportedReason?: string;
 };
 
-export type TopicConfigRow = WholeRow | ChoiceRow | ListRow | FractionRow | TruthRow;
+export type TopicConfigRow = IntegerRow | ChoiceRow | ListRow | DoubleRow | BooleanRow;
 
 const longMin = -(2n ** 63n);
 const unlimited = String(longMax);
 
-const noCompaction = 'Logs are not compacted.';
-const oneReplica = 'A partition has one replica.';
-const noTiers = 'There is no remote storage: the local log is the whole log.';
+const noCompaction = 'Log compaction is not implemented.';
+const oneReplica = 'Each partition has only one replica.';
+const noTieredStorage = 'Remote storage is not supported, so the whole log is local.';
 
 export const topicConfigs = {
   'cleanup.policy': {
@@ -73,7 +76,7 @@ export const topicConfigs = {
     default: 'delete',
     reader: 'log',
     synonym: 'log.cleanup.policy',
-    doc: 'delete: old segments go by retention. Without it nothing goes by age or size. compact: each record needs a key; nothing is compacted yet, records are kept as they are.',
+    doc: 'Retention policy for old segments. With delete, segments are removed by age or size; without it they are never removed. With compact, every record must have a key, but compaction is not implemented yet and all records are kept.',
   },
   'compression.gzip.level': {
     type: 'int',
@@ -83,7 +86,7 @@ export const topicConfigs = {
     default: '-1',
     reader: 'produce',
     synonym: 'compression.gzip.level',
-    doc: 'Level of gzip where compression.type has the node compress. -1: as gzip has it, 6.',
+    doc: 'Compression level used when compression.type is gzip. -1 selects the gzip default, which is 6.',
   },
   'compression.lz4.level': {
     type: 'int',
@@ -91,9 +94,9 @@ export const topicConfigs = {
     max: 17n,
     default: '9',
     reader: 'nobody',
-    why: 'The node has one level of lz4, the fastest.',
+    why: 'The broker always uses the fastest lz4 level.',
     synonym: 'compression.lz4.level',
-    doc: 'Level of lz4 where compression.type has the node compress.',
+    doc: 'Compression level used when compression.type is lz4.',
   },
   'compression.type': {
     type: 'choice',
@@ -101,7 +104,7 @@ export const topicConfigs = {
     default: 'producer',
     reader: 'produce',
     synonym: 'compression.type',
-    doc: 'producer: batches stay as they came. Anything else: what came otherwise is compressed anew, on the thread that received it, which has no time for others meanwhile; best is a producer that compresses so itself. zstd: Kafka’s consumers that do not know it yet, before version 10 of Fetch, are refused.',
+    doc: 'Compression codec for stored batches. With producer, batches are stored as received. With any other value, batches in a different codec are recompressed on the thread that received them, which blocks its other clients, so it is best to configure the same codec on the producer. With zstd, Kafka consumers that use a Fetch version below 10 are rejected.',
   },
   'compression.zstd.level': {
     type: 'int',
@@ -110,7 +113,7 @@ export const topicConfigs = {
     default: '3',
     reader: 'produce',
     synonym: 'compression.zstd.level',
-    doc: 'Level of zstd where compression.type has the node compress.',
+    doc: 'Compression level used when compression.type is zstd.',
   },
   'delete.retention.ms': {
     type: 'long',
@@ -126,9 +129,9 @@ export const topicConfigs = {
     min: 0n,
     default: '60000',
     reader: 'nobody',
-    why: 'Files are removed as soon as no reader holds them.',
+    why: 'Files are deleted as soon as no reader is using them.',
     synonym: 'log.segment.delete.delay.ms',
-    doc: 'How long a file that is not needed any more is kept.',
+    doc: 'How long to wait before deleting an obsolete file.',
   },
   'flush.messages': {
     type: 'long',
@@ -136,16 +139,16 @@ export const topicConfigs = {
     default: '1',
     reader: 'log',
     synonym: 'log.flush.interval.messages',
-    doc: '1, the default here: acknowledged when synced. Anything larger: acknowledged from the page cache and the replicas, as Kafka does by default.',
+    doc: 'Whether writes are synced to disk before they are acknowledged. With 1, the Millrace default, they are. With any larger value, they are acknowledged from the page cache and the replicas, as Kafka does by default.',
   },
   'flush.ms': {
     type: 'long',
     min: 0n,
     default: unlimited,
     reader: 'nobody',
-    why: 'Syncs happen at each acknowledgement, or by checkpoints, every ten seconds at least.',
+    why: 'Data is synced before each acknowledgement, or by a checkpoint at least every ten seconds.',
     synonym: 'log.flush.interval.ms',
-    doc: 'How long a record may stay unsynced.',
+    doc: 'Maximum time that a record may stay unsynced.',
   },
   'follower.replication.throttled.replicas': {
     type: 'list',
@@ -153,7 +156,7 @@ export const topicConfigs = {
     default: '',
     reader: 'nobody',
     why: oneReplica,
-    doc: 'Followers whose replication is throttled: PARTITION:BROKER,… or *.',
+    doc: 'Follower replicas whose replication is throttled. The value is * or a list of PARTITION:BROKER.',
   },
   'index.interval.bytes': {
     type: 'int',
@@ -161,7 +164,7 @@ export const topicConfigs = {
     default: '4096',
     reader: 'log',
     synonym: 'log.index.interval.bytes',
-    doc: 'Bytes of log between two entries of the offset index.',
+    doc: 'Bytes of log data between offset index entries.',
   },
   'leader.replication.throttled.replicas': {
     type: 'list',
@@ -169,25 +172,25 @@ export const topicConfigs = {
     default: '',
     reader: 'nobody',
     why: oneReplica,
-    doc: 'Leaders whose replication is throttled: PARTITION:BROKER,… or *.',
+    doc: 'Leader replicas whose replication is throttled. The value is * or a list of PARTITION:BROKER.',
   },
   'local.retention.bytes': {
     type: 'long',
     min: -2n,
     default: '-2',
     reader: 'nobody',
-    why: noTiers,
+    why: noTieredStorage,
     synonym: 'log.local.retention.bytes',
-    doc: 'Retention by size of the local part of tiered storage.',
+    doc: 'Maximum size of the local log with tiered storage.',
   },
   'local.retention.ms': {
     type: 'long',
     min: -2n,
     default: '-2',
     reader: 'nobody',
-    why: noTiers,
+    why: noTieredStorage,
     synonym: 'log.local.retention.ms',
-    doc: 'Retention by age of the local part of tiered storage.',
+    doc: 'Maximum age of the local log with tiered storage.',
   },
   'max.compaction.lag.ms': {
     type: 'long',
@@ -196,7 +199,7 @@ export const topicConfigs = {
     reader: 'nobody',
     why: noCompaction,
     synonym: 'log.cleaner.max.compaction.lag.ms',
-    doc: 'The longest a record stays uncompacted.',
+    doc: 'Maximum time that a record stays uncompacted.',
   },
   'max.message.bytes': {
     type: 'int',
@@ -204,7 +207,7 @@ export const topicConfigs = {
     default: '1048588',
     reader: 'log',
     synonym: 'message.max.bytes',
-    doc: 'The largest batch that is taken, in bytes as sent. The node’s own limit, message-size-max, holds beside it.',
+    doc: 'Maximum size of a record batch, in bytes as sent. The broker setting message-size-max also applies.',
   },
   'message.timestamp.after.max.ms': {
     type: 'long',
@@ -212,7 +215,7 @@ export const topicConfigs = {
     default: '3600000',
     reader: 'produce',
     synonym: 'log.message.timestamp.after.max.ms',
-    doc: 'How far ahead of the clock the largest timestamp of a batch may be, with CreateTime: else it is refused.',
+    doc: 'Maximum time that a timestamp may be ahead of the broker clock. With CreateTime, a batch whose largest timestamp exceeds this is rejected.',
   },
   'message.timestamp.before.max.ms': {
     type: 'long',
@@ -220,7 +223,7 @@ export const topicConfigs = {
     default: unlimited,
     reader: 'produce',
     synonym: 'log.message.timestamp.before.max.ms',
-    doc: 'How far behind the clock the timestamp of each record may be, with CreateTime: else its batch is refused. A limit means that each batch is looked into.',
+    doc: 'Maximum time that a timestamp may be behind the broker clock. With CreateTime, a batch that contains an older record is rejected. Setting a limit makes the broker decode every batch.',
   },
   'message.timestamp.type': {
     type: 'choice',
@@ -228,7 +231,7 @@ export const topicConfigs = {
     default: 'CreateTime',
     reader: 'log',
     synonym: 'log.message.timestamp.type',
-    doc: 'Whether a record keeps its producer’s timestamp or gets the time of its append.',
+    doc: 'Whether records keep the producer timestamp or get the log append time.',
   },
   'min.cleanable.dirty.ratio': {
     type: 'double',
@@ -238,7 +241,7 @@ export const topicConfigs = {
     reader: 'nobody',
     why: noCompaction,
     synonym: 'log.cleaner.min.cleanable.ratio',
-    doc: 'The share of uncompacted log that starts compaction.',
+    doc: 'Fraction of the log that must be uncompacted to trigger compaction.',
   },
   'min.compaction.lag.ms': {
     type: 'long',
@@ -247,7 +250,7 @@ export const topicConfigs = {
     reader: 'nobody',
     why: noCompaction,
     synonym: 'log.cleaner.min.compaction.lag.ms',
-    doc: 'The shortest a record stays uncompacted.',
+    doc: 'Minimum time that a record stays uncompacted.',
   },
   'min.insync.replicas': {
     type: 'int',
@@ -256,37 +259,37 @@ export const topicConfigs = {
     reader: 'nobody',
     why: oneReplica,
     synonym: 'min.insync.replicas',
-    doc: 'With fewer replicas in sync, what is sent with acks=all is refused. As in Kafka, it asks for no more than a partition has.',
+    doc: 'Minimum number of in-sync replicas for writes with acks=all. With fewer, such writes are rejected. As in Kafka, the value is capped at the replication factor.',
   },
   preallocate: {
     type: 'boolean',
     default: 'false',
     reader: 'nobody',
-    why: 'Space is always reserved before a batch is taken.',
+    why: 'Disk space is always reserved before a batch is accepted.',
     synonym: 'log.preallocate',
-    doc: 'Whether the space of a segment is reserved when it is made.',
+    doc: 'Whether to preallocate disk space when a segment is created.',
   },
   'remote.log.copy.disable': {
     type: 'boolean',
     default: 'false',
     reader: 'nobody',
-    why: noTiers,
-    doc: 'Stops tiering to remote storage.',
+    why: noTieredStorage,
+    doc: 'Whether to stop copying segments to remote storage.',
   },
   'remote.log.delete.on.disable': {
     type: 'boolean',
     default: 'false',
     reader: 'nobody',
-    why: noTiers,
-    doc: 'Deletes remote segments when tiering ends.',
+    why: noTieredStorage,
+    doc: 'Whether to delete remote segments when tiered storage is disabled.',
   },
   'remote.storage.enable': {
     type: 'boolean',
     default: 'false',
     reader: 'nobody',
-    why: noTiers,
-    neverTrue: 'there is no remote storage, and the records would fill this disk',
-    doc: 'Tiering to remote storage. Only false is taken.',
+    why: noTieredStorage,
+    unsupportedReason: 'remote storage is not supported, so the records would fill the local disk',
+    doc: 'Whether to enable tiered storage. Only false is accepted.',
   },
   'retention.bytes': {
     type: 'long',
@@ -294,7 +297,7 @@ export const topicConfigs = {
     default: '-1',
     reader: 'log',
     synonym: 'log.retention.bytes',
-    doc: 'Old segments go when a partition is larger; below 0: no limit.',
+    doc: 'Partition size above which old segments are deleted. A negative value means no limit.',
   },
   'retention.ms': {
     type: 'long',
@@ -303,8 +306,8 @@ export const topicConfigs = {
     reader: 'log',
     synonym: 'log.retention.ms',
     coarser: { 'log.retention.minutes': 60_000, 'log.retention.hours': 3_600_000 },
-    notForAll: { value: '0', why: 'every topic would lose its records at once; -1 keeps them without limit' },
-    doc: 'Segments go when their newest record is older; -1: no limit.',
+    invalidAsDefault: { value: '0', why: 'every topic would lose its records immediately; use -1 for unlimited retention' },
+    doc: 'Age after which segments are deleted. The age of a segment is that of its newest record. -1 means no limit.',
   },
   'segment.bytes': {
     type: 'int',
@@ -312,26 +315,26 @@ export const topicConfigs = {
     default: '1073741824',
     reader: 'log',
     synonym: 'log.segment.bytes',
-    doc: 'Size at which a new segment begins. Kafka asks for a mebibyte at least.',
+    doc: 'Size at which a new segment is started. Kafka, unlike Millrace, requires at least 1 MiB.',
   },
   'segment.index.bytes': {
     type: 'int',
     min: 4n,
     default: '10485760',
     reader: 'nobody',
-    why: 'Indexes take what they need.',
+    why: 'Indexes grow as needed.',
     synonym: 'log.index.size.max.bytes',
-    doc: 'The size of a segment’s offset index.',
+    doc: 'Maximum size of the offset index of a segment.',
   },
   'segment.jitter.ms': {
     type: 'long',
     min: 0n,
     default: '0',
     reader: 'nobody',
-    why: 'Segments of many partitions that begin at the same time cost no more than others.',
+    why: 'Rolling the segments of many partitions at the same time has no extra cost.',
     synonym: 'log.roll.jitter.ms',
     coarser: { 'log.roll.jitter.hours': 3_600_000 },
-    doc: 'Spread of the age at which a new segment begins.',
+    doc: 'Maximum random jitter applied to segment.ms.',
   },
   'segment.ms': {
     type: 'long',
@@ -340,7 +343,7 @@ export const topicConfigs = {
     reader: 'log',
     synonym: 'log.roll.ms',
     coarser: { 'log.roll.hours': 3_600_000 },
-    doc: 'Age at which a new segment begins.',
+    doc: 'Age at which a new segment is started.',
   },
   'unclean.leader.election.enable': {
     type: 'boolean',
@@ -348,7 +351,7 @@ export const topicConfigs = {
     reader: 'nobody',
     why: oneReplica,
     synonym: 'unclean.leader.election.enable',
-    doc: 'Whether a replica that is not in sync may lead.',
+    doc: 'Whether an out-of-sync replica may become leader.',
   },
 } as const satisfies Readonly<Record<string, TopicConfigRow>>;
 
@@ -358,142 +361,142 @@ function isTopicConfigKey(key: string): key is TopicConfigKey {
   return Object.hasOwn(topicConfigs, key);
 }
 
-/** A view on `flush.messages`, and no key of its own: it is never stored. */
-const durabilityView = 'durability';
+/** An alias for `flush.messages`. It is never stored under its own name. */
+const durabilityAlias = 'durability';
 
 const flushByDurability: Readonly<Record<string, string>> = { fsync: '1', replicated: unlimited };
 
-/** Every topic's configs are in memory on every node. */
+/** Values are limited because every node keeps the configs of all topics in memory. */
 const valueLengthMax = 4096;
 
-/** The value as it is stored, or why it cannot be one. */
+/** Validates a value and returns its normalized form, or an error message. */
 export function checkTopicConfig(key: TopicConfigKey, text: string): Result<string, string> {
   const checked = checkValue(topicConfigs[key], text);
   return checked.ok ? checked : failed(`${key} ${checked.error}`);
 }
 
-/** The same for whoever has another name for it: what is wrong comes without one. */
+/** Like `checkTopicConfig`, but the error message omits the config name so that the caller can prepend its own. */
 export function checkValue(row: TopicConfigRow, text: string): Result<string, string> {
-  if (text.length > valueLengthMax) return failed(`has at most ${valueLengthMax} characters`);
+  if (text.length > valueLengthMax) return failed(`must be at most ${valueLengthMax} characters long`);
   const value = text.trim();
   switch (row.type) {
     case 'int':
     case 'long':
-      return checkWhole(row, value);
+      return checkInteger(row, value);
     case 'double':
-      return checkFraction(row, value);
+      return checkDouble(row, value);
     case 'boolean':
-      return checkTruth(row, value.toLowerCase());
+      return checkBoolean(row, value.toLowerCase());
     case 'choice':
-      return isOneOf(row.choices, value) ? ok(value) : failed(noChoice(row.choices, value));
+      return isOneOf(row.choices, value) ? ok(value) : failed(invalidChoiceMessage(row.choices, value));
     case 'list':
       return checkList(row, value);
   }
 }
 
-function checkTruth({ neverTrue }: TruthRow, value: string): Result<string, string> {
-  if (!isOneOf(['true', 'false'], value)) return failed(`is true or false, not "${value}"`);
-  return neverTrue !== undefined && value === 'true' ? failed(`cannot be true: ${neverTrue}`) : ok(value);
+function checkBoolean({ unsupportedReason }: BooleanRow, value: string): Result<string, string> {
+  if (!isOneOf(['true', 'false'], value)) return failed(`must be true or false, not "${value}"`);
+  return unsupportedReason !== undefined && value === 'true' ? failed(`cannot be true: ${unsupportedReason}`) : ok(value);
 }
 
 function isOneOf(choices: readonly string[], value: string): boolean {
   return choices.includes(value);
 }
 
-function noChoice(choices: readonly string[], value: string): string {
-  return `is one of ${choices.join(', ')}, not "${value}"${suggestion(value, choices)}`;
+function invalidChoiceMessage(choices: readonly string[], value: string): string {
+  return `must be one of ${choices.join(', ')}, not "${value}"${suggestion(value, choices)}`;
 }
 
-function checkWhole(row: WholeRow, value: string): Result<string, string> {
+function checkInteger(row: IntegerRow, value: string): Result<string, string> {
   const max = row.max ?? (row.type === 'int' ? intMax : longMax);
-  // 20 characters hold every int64; a longer text would only cost time.
-  if (!/^[+-]?\d{1,20}$/.test(value)) return failed(`is a whole number, not "${value}"`);
+  // Every int64 fits in 20 digits, so longer input is not worth parsing.
+  if (!/^[+-]?\d{1,20}$/.test(value)) return failed(`must be an integer, not "${value}"`);
   const number = BigInt(value.replace('+', ''));
   if ((number >= row.min && number <= max) || number === row.other) return ok(String(number));
-  const besides = row.other === undefined ? '' : `, or ${row.other}`;
-  return failed(`is from ${row.min} to ${max}${besides}, not ${number}`);
+  const otherAllowed = row.other === undefined ? '' : `, or ${row.other}`;
+  return failed(`must be between ${row.min} and ${max}${otherAllowed}, not ${number}`);
 }
 
-function checkFraction(row: FractionRow, value: string): Result<string, string> {
+function checkDouble(row: DoubleRow, value: string): Result<string, string> {
   const number = /^[+-]?[\d.]+(e[+-]?\d+)?$/i.test(value) ? Number(value) : Number.NaN;
   return number >= row.min && number <= row.max
     ? ok(String(number))
-    : failed(`is a number from ${row.min} to ${row.max}, not "${value}"`);
+    : failed(`must be a number between ${row.min} and ${row.max}, not "${value}"`);
 }
 
 function checkList({ of }: ListRow, value: string): Result<string, string> {
   const parts = listOf(value);
   if (of === 'replicas') {
-    const isWhole = value === '*' || parts.every((part) => /^\d+:\d+$/.test(part));
-    return isWhole ? ok(parts.join(',')) : failed(`is * or a list of PARTITION:BROKER, not "${value}"`);
+    const isValid = value === '*' || parts.every((part) => /^\d+:\d+$/.test(part));
+    return isValid ? ok(parts.join(',')) : failed(`must be * or a list of PARTITION:BROKER, not "${value}"`);
   }
   const wrong = parts.find((part) => !isOneOf(of, part));
-  return wrong === undefined ? ok([...new Set(parts)].join(',')) : failed(noChoice(of, wrong));
+  return wrong === undefined ? ok([...new Set(parts)].join(',')) : failed(invalidChoiceMessage(of, wrong));
 }
 
-/** What a list has in it, as it is written. */
+/** Splits a comma-separated config value into trimmed items. */
 export function listOf(value: string): readonly string[] {
   return value.trim() === '' ? [] : value.split(',').map((part) => part.trim());
 }
 
-/** As a client names them, `durability` among them, checked and as they are stored. */
-export function checkTopicConfigs(asked: Readonly<Record<string, string>>): Result<TopicConfigs, string> {
+/** Validates configs as a client sent them, including the `durability` alias, and returns them in stored form. */
+export function checkTopicConfigs(requested: Readonly<Record<string, string>>): Result<TopicConfigs, string> {
   const stored: Record<string, string> = {};
-  for (const [name, text] of Object.entries(asked)) {
+  for (const [name, text] of Object.entries(requested)) {
     const checked = checkNamed(name, text);
     if (!checked.ok) return checked;
     const [key, value] = checked.value;
-    // `durability` and `flush.messages` in one request are one thing said twice.
+    // `durability` and `flush.messages` set the same key, so they must agree if a request has both.
     if (Object.hasOwn(stored, key) && stored[key] !== value)
-      return failed(`${durabilityView} and flush.messages contradict each other`);
+      return failed(`${durabilityAlias} and flush.messages have conflicting values`);
     stored[key] = value;
   }
   return ok(stored);
 }
 
-/** What cannot hold together, though each could alone; undefined: all is well. */
+/** Returns an error message if individually valid configs contradict each other, or `undefined` if they are consistent. */
 export function topicConfigsConflict(configs: TopicConfigs, defaults: TopicDefaults): string | undefined {
   const min = effectiveConfig(configs, 'min.compaction.lag.ms', defaults);
   const max = effectiveConfig(configs, 'max.compaction.lag.ms', defaults);
-  return BigInt(min) > BigInt(max) ? `min.compaction.lag.ms, ${min}, is above max.compaction.lag.ms, ${max}` : undefined;
+  return BigInt(min) > BigInt(max) ? `min.compaction.lag.ms (${min}) must not exceed max.compaction.lag.ms (${max})` : undefined;
 }
 
 function checkNamed(name: string, text: string): Result<readonly [TopicConfigKey, string], string> {
   const key = storedKey(name);
   if (key === undefined) return failed(unknownConfig(name));
-  if (name !== durabilityView) {
+  if (name !== durabilityAlias) {
     const checked = checkTopicConfig(key, text);
     return checked.ok ? ok([key, checked.value]) : checked;
   }
   const flush = Object.hasOwn(flushByDurability, text.trim()) ? flushByDurability[text.trim()] : undefined;
-  return flush === undefined ? failed(`${name} ${noChoice(Object.keys(flushByDurability), text)}`) : ok([key, flush]);
+  return flush === undefined ? failed(`${name} ${invalidChoiceMessage(Object.keys(flushByDurability), text)}`) : ok([key, flush]);
 }
 
-/** Whether a name only looks at a config that has another one. */
-export function isView(name: string): boolean {
-  return name === durabilityView;
+/** Whether the name is an alias for a config that is stored under another key. */
+export function isAlias(name: string): boolean {
+  return name === durabilityAlias;
 }
 
-/** The key under which a name is stored; undefined: there is no such config. */
+/** Returns the key under which a config is stored, or `undefined` if the name is unknown. */
 export function storedKey(name: string): TopicConfigKey | undefined {
-  if (name === durabilityView) return 'flush.messages';
+  if (name === durabilityAlias) return 'flush.messages';
   return isTopicConfigKey(name) ? name : undefined;
 }
 
 export function unknownConfig(name: string): string {
-  return `there is no topic config ${name}${suggestion(name, [...Object.keys(topicConfigs), durabilityView])}`;
+  return `Unknown topic config name: ${name}${suggestion(name, [...Object.keys(topicConfigs), durabilityAlias])}`;
 }
 
-/** What a node's settings give to topics that say nothing of it. */
+/** The broker-level default for a config that a topic does not set. */
 export interface TopicDefault {
   readonly value: string;
-  /** By the names and in the units in which it was given, the one that counts first. */
+  /** The broker settings that were given for it, with their own names and units, in order of precedence. */
   readonly given: readonly { readonly name: string; readonly value: string }[];
 }
 
 export type TopicDefaults = { readonly [K in TopicConfigKey]?: TopicDefault };
 
-/** What holds: set for the topic, for the node, or by the table. */
+/** Returns the effective value: the topic's own, otherwise the broker default, otherwise the built-in default. */
 export function effectiveConfig(configs: TopicConfigs, key: TopicConfigKey, defaults: TopicDefaults): string {
   return (Object.hasOwn(configs, key) ? configs[key] : undefined) ?? defaults[key]?.value ?? topicConfigs[key].default;
 }
@@ -506,24 +509,26 @@ export interface DescribedConfig {
 }
 
 function documentationOf(row: TopicConfigRow): string {
-  return row.reader === 'nobody' ? `${row.doc} Without effect: ${row.why.charAt(0).toLowerCase()}${row.why.slice(1)}` : row.doc;
+  return row.reader === 'nobody'
+    ? `${row.doc} This config has no effect: ${row.why.charAt(0).toLowerCase()}${row.why.slice(1)}`
+    : row.doc;
 }
 
-/** Every config of a topic, `durability` in front. */
+/** Describes every config of a topic, starting with `durability`. */
 export function describeConfigs(configs: TopicConfigs, defaults: TopicDefaults): readonly DescribedConfig[] {
   const described = Object.entries<TopicConfigRow>(topicConfigs).map(([name, row]): DescribedConfig => {
     const key = name as TopicConfigKey;
-    const otherwise = defaults[key] === undefined ? 'default' : 'node';
-    const source = Object.hasOwn(configs, name) ? 'topic' : otherwise;
+    const fallbackSource = defaults[key] === undefined ? 'default' : 'node';
+    const source = Object.hasOwn(configs, name) ? 'topic' : fallbackSource;
     return { name, value: effectiveConfig(configs, key, defaults), source, doc: documentationOf(row) };
   });
   const flush = described.find(({ name }) => name === 'flush.messages');
   const value = flush?.value === '1' ? 'fsync' : 'replicated';
-  const view = {
-    name: durabilityView,
+  const alias = {
+    name: durabilityAlias,
     value,
     source: flush?.source ?? 'default',
-    doc: 'What an acknowledgement promises: a view on flush.messages.',
+    doc: 'Durability guarantee of an acknowledged write. This is an alias for flush.messages.',
   };
-  return [view, ...described];
+  return [alias, ...described];
 }

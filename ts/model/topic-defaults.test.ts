@@ -9,7 +9,7 @@ function defaultsOf(options: Readonly<Record<string, string>>) {
   return topicDefaultsOf(config.value);
 }
 
-test('every topic config that has a counterpart in Kafka’s broker settings can be given for all topics, and nothing is by itself', () => {
+test('every topic config with a broker synonym can be given a broker default, and none has one initially', () => {
   expect(defaultsOf({})).toEqual({});
   for (const [key, row] of Object.entries<TopicConfigRow>(topicConfigs)) {
     if (row.synonym === undefined) continue;
@@ -18,7 +18,7 @@ test('every topic config that has a counterpart in Kafka’s broker settings can
   }
 });
 
-test('what a topic says goes before what its node says, and that before the table', () => {
+test('a topic config overrides the broker default, which overrides the built-in default', () => {
   const defaults = defaultsOf({ 'log.retention.ms': '5000' });
   const value = (configs: Record<string, string>, key: TopicConfigKey) => effectiveConfig(configs, key, defaults);
   expect([value({ 'retention.ms': '7' }, 'retention.ms'), value({}, 'retention.ms'), value({}, 'segment.ms')]).toEqual([
@@ -28,7 +28,7 @@ test('what a topic says goes before what its node says, and that before the tabl
   ]);
 });
 
-test('the finest unit wins, wherever it was said, and all stay known', () => {
+test('the finest unit wins regardless of source, and all given values are recorded', () => {
   const file = { name: 'f.json', content: { 'log.retention.minutes': 3 } };
   const config = readBrokerConfig({ file, options: { 'log-retention-hours': '2', 'log-roll-hours': '1' } });
   expect(config.ok && topicDefaultsOf(config.value)).toEqual({
@@ -44,7 +44,7 @@ test('the finest unit wins, wherever it was said, and all stay known', () => {
   expect(defaultsOf({ 'log-retention-hours': '-1' })['retention.ms']?.value).toBe('-1');
 });
 
-test('sizes may have a unit, as those of other settings', () => {
+test('accepts units in size values', () => {
   expect(defaultsOf({ 'log-segment-bytes': '64MiB', 'log-retention-bytes': '-1' })).toMatchObject({
     'segment.bytes': { value: '67108864' },
     'retention.bytes': { value: '-1' },
@@ -60,19 +60,19 @@ test.each([
   ],
   [{ 'log-cleanup-policy': 'delet' }, '--log-cleanup-policy is one of delete, compact, not "delet"; did you mean delete?'],
   [{ 'log-retention-days': '1' }, '--log-retention-days is no setting; did you mean --log-retention-ms?'],
-])('%j is refused', (options, error) => {
+])('rejects %j', (options, error) => {
   expect(readBrokerConfig({ options })).toEqual({ ok: false, error });
 });
 
 test.each([
   [{ 'message-max-bytes': '17MiB' }, /message.max.bytes, 17825792, is above message-size-max, 16777216: lower/],
   [{ 'log-cleaner-max-compaction-lag-ms': '4', 'log-cleaner-min-compaction-lag-ms': '5' }, /min.compaction.lag.ms, 5, is above/],
-])('%j does not go together', (options, conflict) => {
+])('reports a conflict for %j', (options, conflict) => {
   const config = readBrokerConfig({ options });
   expect(config.ok && settingsConflict(config.value)).toMatch(conflict);
 });
 
-test('the help names what holds without them', () => {
+test('help shows the built-in default of each setting', () => {
   const described = new Map(describeSettings().map((setting) => [setting.name, setting]));
   const shown = (name: TopicDefaultName) => described.get(name);
   expect(shown('log.retention.ms')).toMatchObject({ option: '--log-retention-ms', value: 'N', default: '604800000' });

@@ -1,5 +1,5 @@
-// The node's settings that hold for all topics, derived from the table of topic configs: by each config's synonym in Kafka, and for
-// some in larger units besides.
+// Broker settings that supply defaults for topic configs. They are derived from the topic config table: one for each
+// config's Kafka synonym, plus variants in larger units for some configs.
 
 import { parseSize } from './quantities.js';
 import { failed, type Result } from './result.js';
@@ -24,12 +24,12 @@ export type TopicDefaultName = { readonly [K in TopicConfigKey]: NamesOf<Table[K
 export interface TopicDefaultRow {
   readonly kind: 'topic-default';
   readonly key: TopicConfigKey;
-  /** How many of the config's unit are one of this setting's. */
+  /** Multiplier from this setting's unit to the topic config's unit. */
   readonly unit: number;
-  /** What stands for the value in the help. */
+  /** Placeholder for the value in help output. */
   readonly value: string;
-  /** What holds without it, for the help; it is no value of the setting. */
-  readonly usual: string;
+  /** The built-in default, for help output only. It is not treated as a value of this setting. */
+  readonly builtInDefault: string;
   readonly help: string;
 }
 
@@ -37,13 +37,21 @@ function rowsOf([name, row]: [string, TopicConfigRow]): readonly (readonly [stri
   const { synonym, coarser = {}, reader } = row;
   if (synonym === undefined) return [];
   const key = name as TopicConfigKey;
-  const help = `${name} of topics that do not set it${reader === 'nobody' ? '; without effect' : ''}`;
+  const help = `Default for the topic config ${name}.${reader === 'nobody' ? ' It has no effect.' : ''}`;
   const setting = { kind: 'topic-default', key, value: valueName(key, row) } as const;
   const others = Object.entries(coarser).map(([other, unit]) => {
     const unitName = other.slice(other.lastIndexOf('.') + 1);
-    return [other, { ...setting, unit, usual: '', help: `${synonym} in ${unitName}; the finer unit wins` }] as const;
+    return [
+      other,
+      {
+        ...setting,
+        unit,
+        builtInDefault: '',
+        help: `Same as ${synonym}, in ${unitName}. If several units are set, the finest wins.`,
+      },
+    ] as const;
   });
-  return [[synonym, { ...setting, unit: 1, usual: row.default, help }], ...others];
+  return [[synonym, { ...setting, unit: 1, builtInDefault: row.default, help }], ...others];
 }
 
 function valueName(key: string, row: TopicConfigRow): string {
@@ -63,46 +71,50 @@ function isSize(key: string): boolean {
   return key.endsWith('.bytes');
 }
 
-/** Of one config the finest unit comes first. */
+/** For each config, the setting with the finest unit comes first. */
 export const topicDefaultSettings = Object.fromEntries(Object.entries<TopicConfigRow>(topicConfigs).flatMap(rowsOf)) as Readonly<
   Record<TopicDefaultName, TopicDefaultRow>
 >;
 
 export type TopicDefaultValues = Readonly<Record<TopicDefaultName, string | undefined>>;
 
-/** The value in the setting's own unit, or what is wrong with it. */
+/** Validates a value and returns it in the setting's own unit, or an error message. */
 export function checkTopicDefault({ key, unit }: TopicDefaultRow, text: string): Result<string, string> {
   const row: TopicConfigRow = topicConfigs[key];
   const size = isSize(key) ? parseSize(text.trim()) : undefined;
   const scaled = row.type === 'long' ? { ...row, max: longMax / BigInt(unit) } : row;
   const checked = checkValue(scaled, size === undefined ? text : String(size));
-  const { notForAll } = row;
-  return checked.ok && checked.value === notForAll?.value ? failed(`cannot be ${notForAll.value}: ${notForAll.why}`) : checked;
+  const { invalidAsDefault } = row;
+  return checked.ok && checked.value === invalidAsDefault?.value
+    ? failed(`cannot be ${invalidAsDefault.value}: ${invalidAsDefault.why}`)
+    : checked;
 }
 
-/** What the settings of a node come to for topics that say nothing. */
+/** Computes the topic config defaults from the broker settings. */
 export function topicDefaultsOf(settings: TopicDefaultValues): TopicDefaults {
   const defaults: { [K in TopicConfigKey]?: TopicDefault } = {};
   for (const [name, { key, unit }] of Object.entries(topicDefaultSettings)) {
     const value = settings[name as TopicDefaultName];
     if (value === undefined) continue;
-    const { value: finest, given } = defaults[key] ?? { value: inUnits(value, unit), given: [] };
+    const { value: finest, given } = defaults[key] ?? { value: toConfigUnit(value, unit), given: [] };
     defaults[key] = { value: finest, given: [...given, { name, value }] };
   }
   return defaults;
 }
 
-/** Below zero stands for "no limit", in every unit. */
-function inUnits(value: string, unit: number): string {
+/** Converts a value to the topic config's unit. Negative values mean "no limit" in every unit and are not scaled. */
+function toConfigUnit(value: string, unit: number): string {
   return unit === 1 || value.startsWith('-') ? value : String(BigInt(value) * BigInt(unit));
 }
 
-/** What cannot hold for all topics of a node, though each setting could alone, in words for people; undefined: all is well. */
+/** Returns an error message if individually valid topic defaults are in conflict, or `undefined` if they are consistent. */
 export function topicDefaultsConflict(settings: TopicDefaultValues, batchSizeMax: number): string | undefined {
   const defaults = topicDefaultsOf(settings);
   const largest = defaults['max.message.bytes']?.value;
   if (largest !== undefined && Number(largest) > batchSizeMax && largest !== topicConfigs['max.message.bytes'].default)
-    return `message.max.bytes, ${largest}, is above message-size-max, ${batchSizeMax}: lower the one or raise the other`;
+    return `message.max.bytes (${largest}) must not exceed message-size-max (${batchSizeMax}): lower the former or raise the latter`;
   const conflict = topicConfigsConflict({}, defaults);
-  return conflict && `${conflict}, for all topics: change log.cleaner.min.compaction.lag.ms or log.cleaner.max.compaction.lag.ms`;
+  return (
+    conflict && `${conflict} in the topic defaults: change log.cleaner.min.compaction.lag.ms or log.cleaner.max.compaction.lag.ms`
+  );
 }

@@ -2,13 +2,15 @@ import { isInternalTopic } from './internal-topics.js';
 
 const nameMax = 249;
 
-/** Why no client may create a topic of this name, by Kafka's rules; undefined: it may. */
-export function nameFault(name: string): string | undefined {
-  if (name === '') return 'a topic has a name';
-  if (name === '.' || name === '..') return `no topic is called "${name}"`;
-  if (name.length > nameMax) return `a topic’s name has at most ${nameMax} characters, not ${name.length}`;
-  if (!/^[a-zA-Z0-9._-]+$/.test(name)) return 'a topic’s name has letters, digits, ".", "_" and "-" only';
-  // One that is merely like it would keep the cluster from making its own.
-  if (isInternalTopic(name.replaceAll('.', '_'))) return `${name} belongs to the cluster itself`;
+/** Validates a name for a new topic by Kafka's rules. Returns an error message, or `undefined` if clients may use the name. */
+export function topicNameError(name: string): string | undefined {
+  if (name === '') return 'Topic name is invalid: the empty string is not allowed';
+  if (name === '.' || name === '..') return `Topic name is invalid: '${name}' is not allowed`;
+  if (name.length > nameMax)
+    return `Topic name is invalid: its length, ${name.length}, is longer than the max allowed length ${nameMax}`;
+  if (!/^[a-zA-Z0-9._-]+$/.test(name))
+    return "Topic name is invalid: it contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'";
+  // '.' and '_' collide in topic names, so a lookalike name would prevent the cluster from creating the internal topic.
+  if (isInternalTopic(name.replaceAll('.', '_'))) return `Topic name is invalid: '${name}' is reserved for an internal topic`;
   return undefined;
 }

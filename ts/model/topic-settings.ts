@@ -2,7 +2,10 @@ import { effectiveConfig, listOf, longMax, type TopicConfigKey, type TopicConfig
 
 export type Durability = 'fsync' | 'replicated';
 
-/** A topic's configuration as the data plane reads it; what is absent stays as it is, or has its default in a new topic. */
+/**
+ * A topic's configuration in the form that the data plane uses. An absent field keeps its current value, or takes its
+ * default in a new topic.
+ */
 export interface TopicSettings {
   readonly durability?: Durability;
   readonly batchSizeMax?: number;
@@ -10,14 +13,14 @@ export interface TopicSettings {
   readonly segmentAgeMaxMs?: number;
   readonly indexInterval?: number;
   readonly isLogAppendTime?: boolean;
-  /** Below zero: keeps everything. */
+  /** A negative value means unlimited retention. */
   readonly retentionMs?: number;
   readonly retentionSize?: number;
 }
 
 export type CompleteSettings = Required<TopicSettings>;
 
-/** What the native log gives a topic of which nobody said anything. native/src/log/config.rs is the twin. */
+/** The native log's default settings. They must match native/src/storage/log/config.rs. */
 export const logDefaults: CompleteSettings = {
   durability: 'fsync',
   batchSizeMax: 1_048_576,
@@ -29,7 +32,7 @@ export const logDefaults: CompleteSettings = {
   retentionSize: -1,
 };
 
-/** The settings that configs come to. */
+/** Converts topic configs to data plane settings. */
 export function settingsOf(configs: TopicConfigs, defaults: TopicDefaults): CompleteSettings {
   const text = (key: TopicConfigKey) => effectiveConfig(configs, key, defaults);
   const number = (key: TopicConfigKey) => numberOf(text(key));
@@ -46,13 +49,13 @@ export function settingsOf(configs: TopicConfigs, defaults: TopicDefaults): Comp
   };
 }
 
-/** Beyond what a number holds exactly no age or size ever gets: 285 thousand years, 8 PiB. */
+/** Clamps to the largest safe integer. No real age or size reaches it: it is 285,000 years or 8 PiB. */
 function numberOf(value: string): number {
   const number = BigInt(value);
   return number > BigInt(Number.MAX_SAFE_INTEGER) ? Number.MAX_SAFE_INTEGER : Number(number);
 }
 
-const wholeKeys: readonly (readonly [TopicConfigKey, keyof CompleteSettings])[] = [
+const integerKeys: readonly (readonly [TopicConfigKey, keyof CompleteSettings])[] = [
   ['max.message.bytes', 'batchSizeMax'],
   ['segment.bytes', 'segmentSizeMax'],
   ['segment.ms', 'segmentAgeMaxMs'],
@@ -61,23 +64,23 @@ const wholeKeys: readonly (readonly [TopicConfigKey, keyof CompleteSettings])[] 
   ['retention.bytes', 'retentionSize'],
 ];
 
-/** What is known of a topic before its settings are changed without a broker. */
+/** A topic's state before its settings are changed offline, without a running broker. */
 export interface KnownTopic {
   readonly settings: CompleteSettings;
   readonly configs: TopicConfigs;
 }
 
-/** Nothing yet: it is being made. */
+/** The initial state of a topic that is being created. */
 const unknownTopic: KnownTopic = { settings: logDefaults, configs: {} };
 
 /**
- * The configs of a topic whose settings were made or changed without a broker. What is as it was counts as not said: it may have come
- * from the native log or from a node's settings for all topics, and goes on following them.
+ * Derives the configs of a topic whose settings were created or changed offline. An unchanged setting is not treated as
+ * explicit: it may have come from the native log's defaults or the broker's topic defaults, and it keeps following them.
  */
 export function configsOf(settings: CompleteSettings, known: KnownTopic = unknownTopic): TopicConfigs {
   const configs: Record<string, string> = { ...known.configs };
   const isChanged = (name: keyof CompleteSettings) => settings[name] !== known.settings[name];
-  for (const [key, name] of wholeKeys) {
+  for (const [key, name] of integerKeys) {
     if (isChanged(name)) configs[key] = String(settings[name]);
   }
   if (isChanged('durability')) configs['flush.messages'] = settings.durability === 'fsync' ? '1' : String(longMax);

@@ -1,26 +1,31 @@
-import { parseCores } from '../model/core-list.js';
-import { textIn } from './system-files.js';
+// Reads CPU utilisation and cgroup throttling from /proc and /sys.
 
-/** In some unit, since some moment: only differences mean something. */
-export interface PartTime {
+import { parseCores } from '../model/core-list.js';
+import { tryReadText } from './system-files.js';
+
+/** Busy and total time in an arbitrary unit since an arbitrary moment. Only differences are meaningful. */
+export interface BusyTime {
   readonly busy: number;
   readonly all: number;
 }
 
-const nothing: PartTime = { busy: 0, all: 0 };
+const zero: BusyTime = { busy: 0, all: 0 };
 
-/** That this process may use. */
+/** The cores that this process may run on. */
 export function coresAllowed(): readonly number[] {
-  const allowed = /^Cpus_allowed_list:\s*(\S+)$/m.exec(textIn('/proc/self/status') ?? '')?.[1];
+  const allowed = /^Cpus_allowed_list:\s*(\S+)$/m.exec(tryReadText('/proc/self/status') ?? '')?.[1];
   return parseCores(allowed ?? '0') ?? [0];
 }
 
-export function coresTime(cores: readonly number[]): PartTime {
-  return timeOfCores(textIn('/proc/stat') ?? '', cores);
+export function coresTime(cores: readonly number[]): BusyTime {
+  return timeOfCores(tryReadText('/proc/stat') ?? '', cores);
 }
 
-/** By /proc/stat, whose lines are: cpuN user nice system idle iowait irq softirq steal, and parts of these. */
-export function timeOfCores(stat: string, cores: readonly number[]): PartTime {
+/**
+ * Parses /proc/stat, whose lines are `cpuN user nice system idle iowait irq softirq steal`, followed by columns already
+ * included in those.
+ */
+export function timeOfCores(stat: string, cores: readonly number[]): BusyTime {
   const wanted = new Set(cores.map((core) => `cpu${core}`));
   let [busy, all] = [0, 0];
   for (const line of stat.split('\n')) {
@@ -28,21 +33,21 @@ export function timeOfCores(stat: string, cores: readonly number[]): PartTime {
     if (!wanted.has(name)) continue;
     const sum = times.slice(0, 8).reduce((total, time) => total + Number(time), 0);
     all += sum;
-    // A core that waits for a disk has time for others.
+    // A core in iowait is available for other work.
     busy += sum - Number(times[3]) - Number(times[4]);
   }
   return { busy, all };
 }
 
-/** Of the two versions of control groups, as a container sees its own. */
+/** The cgroup v2 and v1 paths, as a container sees its own group. */
 const quotaFiles = ['/sys/fs/cgroup/cpu.stat', '/sys/fs/cgroup/cpu/cpu.stat'];
 
-export function quotaTime(): PartTime {
-  return timeOfQuota(quotaFiles.map(textIn).find((text) => text !== undefined) ?? '');
+export function quotaTime(): BusyTime {
+  return timeOfQuota(quotaFiles.map(tryReadText).find((text) => text !== undefined) ?? '');
 }
 
-/** Periods in which a quota was used up, of all. Without a quota there are none. */
-export function timeOfQuota(stat: string): PartTime {
+/** Throttled periods out of all periods. Both are 0 without a CPU quota. */
+export function timeOfQuota(stat: string): BusyTime {
   const [all, busy] = ['nr_periods', 'nr_throttled'].map((name) => new RegExp(`^${name} (\\d+)$`, 'm').exec(stat)?.[1]);
-  return all === undefined || busy === undefined ? nothing : { busy: Number(busy), all: Number(all) };
+  return all === undefined || busy === undefined ? zero : { busy: Number(busy), all: Number(all) };
 }

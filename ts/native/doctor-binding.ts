@@ -4,14 +4,14 @@ export interface DoctorBinding {
   probeSockets(): BindingSockets;
   probeDirectory(path: string): BindingDirectory;
   diskSpace(path: string): BindingSpace;
-  /** Blocks for the budget at most, or for one write if that takes longer. */
-  measureDisk(path: string, ask: BindingDiskAsk): BindingDiskPace;
+  /** Blocks for at most the time budget, or for one write if that takes longer. */
+  measureDisk(path: string, workload: BindingDiskWorkload): BindingDiskTimings;
   measureSend(path: string, way: 'sendfile' | 'buffer', budgetMs: number): BindingSend;
-  /** Over loopback, between two threads that sleep before. */
+  /** Measures the loopback round-trip time between two threads that are asleep before each message. */
   measureRoundTrip(budgetMs: number): BindingRoundTrip;
 }
 
-/** `error` is empty where the probe succeeded; only then the other fields mean something. */
+/** Result of probing io_uring. The other fields are valid only if `error` is empty. */
 export interface BindingUring {
   readonly error: string;
   readonly hasSingleIssuer: boolean;
@@ -19,7 +19,7 @@ export interface BindingUring {
   readonly registeredSizeMax: number;
 }
 
-/** `fallbackReason` is empty where sockets of Kafka clients are of the kind that is preferred. */
+/** Result of probing the socket backend. `fallbackReason` is empty if the preferred backend is available. */
 export interface BindingSockets {
   readonly error: string;
   readonly kind: string;
@@ -31,46 +31,47 @@ export interface BindingDirectory {
   readonly freeSize: number;
   readonly totalSize: number;
   readonly directError: string;
-  /** 0: the kernel or the filesystem does not tell. */
+  /** 0 if the kernel or the filesystem does not report it. */
   readonly directMemoryAlignment: number;
   readonly directPositionAlignment: number;
-  /** The kernel says what is in the page cache. */
+  /** Whether the kernel reports which pages are in the page cache. */
   readonly tellsResidency: boolean;
-  /** What becomes of large writes when nobody says otherwise; empty beside an error. */
+  /** The default page cache mode for large writes. Empty if `error` is set. */
   readonly pageCache: 'direct' | 'pass' | 'keep' | '';
 }
 
 export interface BindingSpace {
   readonly error: string;
-  /** What an unprivileged process may still take. */
+  /** Bytes available to an unprivileged process. */
   readonly freeSize: number;
   readonly totalSize: number;
 }
 
-export interface BindingDiskAsk {
+export interface BindingDiskWorkload {
   readonly io: 'uring' | 'fallback';
   /**
-   * As a journal writes, synced; as segments are filled, by what becomes of the page cache; read, past it; both of the first; as large
-   * commits go to their segments at once; or room reserved in segments.
+   * The workload: synced journal writes (`linked`, `dsync`), segment writes by page cache mode (`direct`, `pass`, `keep`),
+   * uncached reads (`read`), journal and segment writes together (`stored-*`), direct appends (`deposited`), or segment
+   * preallocation (`reserved`).
    */
   readonly way:
     | ('linked' | 'dsync' | 'direct' | 'pass' | 'keep' | 'read')
     | ('stored-linked' | 'stored-dsync' | 'deposited' | 'reserved');
   readonly areCoresAwake: boolean;
   readonly size: number;
-  /** Writes under way at once. */
+  /** Number of writes in flight at once. */
   readonly depth: number;
-  /** From the beginning of one to that of the next, at least. */
+  /** Minimum time between the starts of two operations. */
   readonly intervalUs?: number;
   readonly budgetMs: number;
   readonly countMax: number;
 }
 
-export interface BindingDiskPace {
+export interface BindingDiskTimings {
   readonly error: string;
   readonly p50Us: number;
   readonly p99Us: number;
-  /** The middles of a hundred parts of all that were measured, in order. */
+  /** The latency distribution: the midpoints of 100 equal groups of the sorted samples. */
   readonly spreadUs: readonly number[];
   readonly count: number;
   readonly elapsedMs: number;
@@ -86,6 +87,6 @@ export interface BindingSend {
   readonly error: string;
   readonly size: number;
   readonly elapsedMs: number;
-  /** Of the sender's thread. */
+  /** CPU time of the sending thread. */
   readonly cpuMs: number;
 }

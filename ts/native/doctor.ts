@@ -1,7 +1,9 @@
+// Hardware probes and micro-benchmarks for `millrace doctor` and `millrace tune`.
+
 import type {
   BindingDirectory,
-  BindingDiskAsk,
-  BindingDiskPace,
+  BindingDiskTimings,
+  BindingDiskWorkload,
   BindingRoundTrip,
   BindingSend,
   BindingSockets,
@@ -11,8 +13,8 @@ import { loadAddon } from './load.js';
 
 export type {
   BindingDirectory,
-  BindingDiskAsk,
-  BindingDiskPace,
+  BindingDiskTimings,
+  BindingDiskWorkload,
   BindingRoundTrip,
   BindingSend,
   BindingSockets,
@@ -31,8 +33,8 @@ export function probeDirectory(path: string): BindingDirectory {
   return loadAddon().probeDirectory(path);
 }
 
-export function measureDisk(path: string, ask: BindingDiskAsk): BindingDiskPace {
-  return loadAddon().measureDisk(path, ask);
+export function measureDisk(path: string, workload: BindingDiskWorkload): BindingDiskTimings {
+  return loadAddon().measureDisk(path, workload);
 }
 
 export function measureSend(path: string, way: 'sendfile' | 'buffer', budgetMs: number): BindingSend {

@@ -2,7 +2,7 @@ import { constants } from 'node:os';
 import { getSystemErrorMap } from 'node:util';
 import { failed, ok, type Result } from '../model/result.js';
 
-/** What native code answers instead of throwing. The codes are those of native/src/binding/failure.rs. */
+/** Codes of the failures that native code returns instead of throwing. Must match native/src/binding/failure.rs. */
 export const failureCodes = [
   'in-use',
   'no-data',
@@ -27,27 +27,30 @@ export interface Failure {
   readonly message: string;
 }
 
-/** Tells a failure from what was asked for: no object of the binding has a `code`. */
-export function resultOf<T extends object | string | number>(answer: T | Failure): Result<T, Failure> {
-  return isFailure(answer) ? failed(answer) : ok(answer);
+/**
+ * Converts a native return value to a `Result`. Failures are recognised by their `code`, which no other object of the
+ * binding has.
+ */
+export function resultOf<T extends object | string | number>(value: T | Failure): Result<T, Failure> {
+  return isFailure(value) ? failed(value) : ok(value);
 }
 
-function isFailure(answer: unknown): answer is Failure {
-  return typeof answer === 'object' && answer !== null && 'code' in answer;
+function isFailure(value: unknown): value is Failure {
+  return typeof value === 'object' && value !== null && 'code' in value;
 }
 
-/** "ENOSPC: no space left on device". */
+/** Formats an errno, for example "ENOSPC: no space left on device". */
 export function errnoText(errno: number): string {
   const known = getSystemErrorMap().get(-errno);
   return known === undefined ? `error ${errno}` : `${known[0]}: ${known[1]}`;
 }
 
-/** Too many files are open, in the process or on the machine: it may pass. */
+/** Whether the process or the system has too many open files. This may be temporary. */
 export function isOutOfFiles(errno: number): boolean {
   return errno === constants.errno.EMFILE || errno === constants.errno.ENFILE;
 }
 
-/** The disk may have room again later; whatever else fails does not mend itself. */
+/** Whether the disk or quota is full. Unlike other disk errors, this can clear by itself. */
 export function isNoSpace(errno: number): boolean {
   return errno === constants.errno.ENOSPC || errno === constants.errno.EDQUOT;
 }

@@ -7,19 +7,19 @@ import type { BindingInspection, BindingInspectOptions, BindingTopicName, Findin
 export type { Failure } from './failure.js';
 export type { Finding } from './log-binding.js';
 
-/** Of whoever waits for an inspection. */
+/** Progress reporting and cancellation for an inspection. */
 export interface InspectionWatch {
-  /** Bytes that were looked at so far, now and then. */
+  /** Called periodically with the bytes scanned so far. */
   onRead(size: number): void;
-  /** Ends it: it fails as `cancelled`. */
+  /** Aborting it makes the inspection fail as `cancelled`. */
   readonly signal: AbortSignal;
 }
 
 /** A batch as recovery would leave it. */
 export interface InspectedBatch {
-  /** By which `bytes` fetches it. */
+  /** The index by which `bytes` fetches the batch. */
   readonly number: number;
-  /** Its name. */
+  /** The topic name. */
   readonly topic: string;
   /** 32 hexadecimal digits. */
   readonly topicId: string;
@@ -36,11 +36,11 @@ export interface InspectedBatch {
 
 const batchWords = 9;
 const batchesPerCall = 1024;
-/** Between two looks at how far it is. */
-const lookMsMin = 1;
-const lookMsMax = 50;
+/** Bounds of the interval at which progress is polled. */
+const pollMsMin = 1;
+const pollMsMax = 50;
 
-/** What recovery would leave of a data directory, found out without changing a byte of it. */
+/** Reports what recovery would leave of a data directory, without modifying it. */
 export class Inspection {
   readonly outcome: 'clean' | 'torn-tail' | 'corrupt';
   readonly findings: readonly Finding[];
@@ -64,9 +64,9 @@ export class Inspection {
 
   static async #open(options: BindingInspectOptions, { onRead, signal }: InspectionWatch): Promise<Result<Inspection, Failure>> {
     const native = loadAddon().inspectLog(options);
-    for (let lookMs = lookMsMin; native.isRunning(); lookMs = Math.min(2 * lookMs, lookMsMax)) {
+    for (let pollMs = pollMsMin; native.isRunning(); pollMs = Math.min(2 * pollMs, pollMsMax)) {
       if (signal.aborted) native.cancel();
-      await sleep(lookMs);
+      await sleep(pollMs);
       onRead(native.readSize());
     }
     const failure = native.failure();
@@ -75,7 +75,7 @@ export class Inspection {
     return failed(failure);
   }
 
-  /** By partition, in offset order. Once. */
+  /** Yields the batches by partition and offset. Can be iterated only once. */
   *batches(): Generator<InspectedBatch, void> {
     const words = new Float64Array(batchesPerCall * batchWords);
     let number = 0;
@@ -95,7 +95,7 @@ export class Inspection {
     return resultOf(this.#native.batchBytes(batch.number));
   }
 
-  /** Lets go of the directory. */
+  /** Releases the directory. */
   close(): void {
     this.#native.close();
   }

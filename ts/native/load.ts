@@ -7,15 +7,18 @@ import type { NetBinding } from './net-binding.js';
 import type { ProcessBinding } from './process-binding.js';
 import type { RingBinding, WakeupBinding } from './ring-binding.js';
 
-/** What native/src/binding exports, file by file. Every façade in this folder takes its functions from here. */
+/** Everything that native/src/binding exports. All wrappers in this folder get their native functions through this type. */
 export type Addon = DoctorBinding & LogBinding & NetBinding & ProcessBinding & RingBinding & WakeupBinding;
 
-// The same from ts/native and from dist/native: both lie two folders below the root.
+// The path is the same from ts/native and dist/native, because both are two levels below the root.
 const addonFile = fileURLToPath(new URL('../../dist/millrace.node', import.meta.url));
 
 let loaded: Addon | undefined;
 
-/** The one importer of the .node file. Node gives every thread that calls this its own instance. */
+/**
+ * Loads the native addon. This is the only place that imports the .node file. Node gives each calling thread its own
+ * instance.
+ */
 export function loadAddon(): Addon {
   loaded ??= requireAddon();
   return loaded;

@@ -3,7 +3,7 @@ import type { Failure } from './failure.js';
 import type { BindingConsensus } from './raft-binding.js';
 import type { BindingDoorbell, BindingWakeup } from './ring-binding.js';
 
-/** What native/src/binding/data_directory.rs, store.rs, trace.rs, inspection.rs, codec.rs and event_words.rs export. */
+/** What native/src/binding/data_directory.rs, store.rs, trace.rs, inspection.rs, codec.rs and event_abi.rs export. */
 export interface LogBinding {
   openDataDirectory(options: BindingOpenOptions, trace?: BindingTrace): BindingDataDirectory | Failure;
   openStore(directory: number, shard: number, monotonicMs: number, wallMs: number): BindingStore | Failure;
@@ -14,25 +14,28 @@ export interface LogBinding {
   copyInto(target: Uint8Array, at: number, source: Uint8Array): boolean;
   firstRecordWithoutKey(batch: Uint8Array, sizeMax: number): number | Failure;
   firstRecordOlderThan(batch: Uint8Array, timestamp: number, sizeMax: number): number | Failure;
-  /** Null: it has this compression. */
+  /** Returns null if the batch already uses this codec. */
   recompressBatch(batch: Uint8Array, compression: number, level: number, sizeMax: number): Uint8Array | Failure | null;
   decompressRecords(batch: Uint8Array, sizeMax: number): Uint8Array | Failure;
 }
 
 export type IoName = 'auto' | 'uring' | 'fallback';
-/** Of large writes to segments: `auto` lets them pass where kernel and filesystem can. */
+/** Page cache mode for large segment writes. `auto` avoids the page cache where the kernel and the filesystem allow it. */
 export type PageCacheUse = 'auto' | 'direct' | 'pass' | 'keep';
 
-/** What a machine asks of each shard's log; what is absent is as it is everywhere. */
+/** Hardware-specific settings for each shard's log. An absent field keeps its default. */
 export interface LogTuning {
-  /** Commits of one journal that are under way at once. */
+  /** Maximum in-flight writes per journal. */
   readonly commitsMax?: number;
-  /** With others under way, a commit waits until it has so many bytes, or one of them completes. */
+  /** While other journal writes are in flight, a write waits until it has this many bytes or one of them completes. */
   readonly commitSizeMin?: number;
-  /** What a partition has in a commit from this size on goes to its segment alone. */
+  /**
+   * A partition with at least this many bytes in one journal write bypasses the journal with a direct append to its
+   * segment.
+   */
   readonly depositSizeMin?: number;
   readonly segmentWritesMax?: number;
-  /** The most that is reserved ahead in a segment at once. */
+  /** Maximum bytes preallocated in a segment at once. */
   readonly segmentReserveMax?: number;
 }
 
@@ -54,11 +57,11 @@ export interface BindingOpenOptions {
 }
 
 export interface Topic {
-  /** 32 hexadecimal digits. */
+  /** The topic id as 32 hexadecimal digits. */
   readonly id: string;
   readonly name: string;
   readonly partitions: number;
-  /** All of them: what its partitions are made with. */
+  /** The complete settings with which the topic's partitions are created. */
   readonly settings: Required<TopicSettings>;
 }
 
@@ -68,18 +71,21 @@ export interface RecoveryReport {
   readonly entries: number;
   readonly size: number;
   readonly cutSize: number;
-  /** Last ones that did not bring all their batches to the segments: nothing of them was acknowledged, and nothing is kept. */
+  /**
+   * Final journal writes whose direct appends did not all reach their segments. They were never acknowledged and are
+   * discarded.
+   */
   readonly tornCommits: readonly string[];
   readonly setAside: readonly string[];
   readonly damaged: readonly string[];
-  /** The start count of the directory. */
+  /** Number of times the directory has been opened. */
   readonly incarnation: number;
   readonly io: 'uring' | 'fallback';
-  /** Empty, or why "auto" did not choose io_uring. */
+  /** Why "auto" did not choose io_uring, or empty. */
   readonly whyNotUring: string;
-  /** What large writes to segments do: where they can, they go around the page cache, or leave it when they are on the disk. */
+  /** The mode in use for large segment writes: direct I/O, dropped from the page cache once on disk, or buffered. */
   readonly pageCache: 'direct' | 'pass' | 'keep';
-  /** What was asked for, or less, where a journal holds no more. */
+  /** The requested maximum batch size, reduced if a journal cannot hold a batch that large. */
   readonly batchSizeMax: number;
 }
 
@@ -94,7 +100,7 @@ export interface BindingDataDirectory {
 }
 
 export interface NewPartition {
-  /** 32 hexadecimal digits. */
+  /** The topic id as 32 hexadecimal digits. */
   readonly topic: string;
   readonly index: number;
   readonly leaderEpoch: number;
@@ -105,38 +111,41 @@ export interface PartitionState {
   readonly handle: number;
   readonly topic: string;
   readonly index: number;
-  /** Under which this node leads it; after a start and before `lead`, the largest that may have written there. -1: none. */
+  /**
+   * The epoch under which this node leads the partition. After a start and before `lead`, the largest epoch that may have
+   * written to it, or -1 if none.
+   */
   readonly leaderEpoch: number;
   readonly logStart: number;
   readonly end: number;
-  /** Below it a reader may be served. */
-  readonly stableEnd: number;
+  /** Readers may be served below this offset. */
+  readonly localDurableOffset: number;
   readonly durability: Durability;
   readonly isDamaged: boolean;
-  /** Of its segments, in bytes. */
+  /** Total size of the segments, in bytes. */
   readonly size: number;
   readonly segmentsCount: number;
 }
 
-/** What a shard holds of one topic. */
+/** One topic's disk usage on a shard. */
 export interface TopicUsage {
   readonly topicId: string;
   readonly partitionsCount: number;
-  /** Of all segments, in bytes. */
+  /** Total size of all segments, in bytes. */
   readonly size: number;
   readonly segmentsCount: number;
-  /** Bytes that came since the store was opened. */
+  /** Bytes appended since the store was opened. */
   readonly appendedSize: number;
 }
 
 export interface EpochEnd {
-  /** The one found: the largest that is not above the one asked for. */
+  /** The largest known epoch that does not exceed the requested one. */
   readonly leaderEpoch: number;
   readonly end: number;
 }
 
 export interface StoreCounters {
-  /** Calls from JavaScript into the store. */
+  /** Number of N-API calls into the store. */
   readonly crossings: number;
   readonly systemCalls: number;
   readonly turns: number;
@@ -144,24 +153,24 @@ export interface StoreCounters {
   readonly appendedSize: number;
   readonly segmentWrites: number;
   readonly segmentSize: number;
-  /** Of them: copied into aligned memory, to go around the page cache. */
+  /** Segment bytes that were copied into aligned bounce buffers for direct I/O. */
   readonly stagedSize: number;
   readonly checkpoints: number;
   readonly fileSyncs: number;
-  /** Read and checked ahead of readers. */
-  readonly scoutedSize: number;
+  /** Bytes prefetched and verified by read-ahead. */
+  readonly readAheadSize: number;
   readonly commits: number;
-  /** Seconds in which any was under way. */
+  /** Seconds during which at least one journal write was in flight. */
   readonly commitTime: number;
   readonly journalEntries: number;
   readonly journalSize: number;
-  /** Of the journal's room, the share that is in use now; 1: a commit waits for some. */
+  /** Fraction of the journal currently in use. 1 means that a write is waiting for space. */
   readonly journalUsed: number;
-  /** Bytes read from files that were copied to whoever sends them. */
+  /** Bytes read from files and copied out to JavaScript for sending. */
   readonly takenSize: number;
 }
 
-export type ControlOperation = 'truncate' | 'log-start' | 'reset' | 'delete' | Durability;
+export type PartitionOperation = 'truncate' | 'log-start' | 'reset' | 'delete' | Durability;
 
 export interface BindingStore {
   attachRing(memory: Uint8Array, producer?: BindingDoorbell): number | Failure;
@@ -170,38 +179,38 @@ export interface BindingStore {
   partitions(): readonly PartitionState[];
   topics(): readonly TopicUsage[];
   partition(handle: number): PartitionState | null;
-  createPartitions(ticket: number, partitions: readonly NewPartition[]): readonly number[] | Failure;
-  append(partition: number, ticket: number, origin: number, batch: Uint8Array): Failure | null;
-  control(partition: number, ticket: number, operation: ControlOperation, to: number): Failure | null;
+  createPartitions(requestId: number, partitions: readonly NewPartition[]): readonly number[] | Failure;
+  append(partition: number, requestId: number, origin: number, batch: Uint8Array): Failure | null;
+  control(partition: number, requestId: number, operation: PartitionOperation, to: number): Failure | null;
   configure(partition: number, config: TopicSettings): Failure | null;
   lead(partition: number, leaderEpoch: number): Failure | null;
   epochEnd(partition: number, leaderEpoch: number): EpochEnd | null;
   producers(partition: number, words: Float64Array): number;
   applyRetention(): number;
-  turn(monotonicMs: number, wallMs: number, words: Float64Array): void;
+  tick(monotonicMs: number, wallMs: number, words: Float64Array): void;
   takeAdvances(words: Float64Array): number;
   wait(monotonicMs: number, wallMs: number, words: Float64Array): void;
   takeEvents(words: Float64Array): void;
   extent(partition: number, words: Float64Array): boolean;
   read(
     partition: number,
-    ticket: number,
+    requestId: number,
     offset: number,
     limit: number,
     sizeMax: number,
-    mayLend: boolean,
+    allowFileRegion: boolean,
     words: Float64Array,
   ): number;
-  giveBack(lease: number): void;
+  releaseLease(lease: number): void;
   readTails(wanted: Float64Array, count: number, words: Float64Array): number;
-  takeRead(partition: number, ticket: number, target: Uint8Array): number | null;
-  find(partition: number, ticket: number, timestamp: number): Failure | null;
+  takeRead(partition: number, requestId: number, target: Uint8Array): number | null;
+  find(partition: number, requestId: number, timestamp: number): Failure | null;
   wakeupDescriptor(): number;
   watch(callback: () => void): BindingWakeup | string;
   isIdle(): boolean;
   counters(): StoreCounters | null;
-  timeCommits(bounds: readonly number[]): void;
-  takeCommitTimes(): readonly number[];
+  timeJournalWrites(bounds: readonly number[]): void;
+  takeJournalWriteTimes(): readonly number[];
   close(monotonicMs: number, wallMs: number): Failure | null;
   release(): void;
 }
@@ -221,7 +230,7 @@ export interface BindingInspectOptions {
 export interface Finding {
   readonly kind: 'torn-tail' | 'torn-commit' | 'torn-metadata' | 'corrupt-batch' | 'corrupt' | 'damaged-copy' | 'unknown';
   readonly message: string;
-  /** Its name; empty where the finding is not about one partition. */
+  /** The topic name. Empty if the finding is not about one partition. */
   readonly topic: string;
   readonly partition: number;
 }
@@ -230,7 +239,7 @@ export interface BindingInspection {
   isRunning(): boolean;
   readSize(): number;
   cancel(): void;
-  /** Once it has ended; null: there is something to be asked. */
+  /** Call after the inspection has ended. Null means that its results can be queried. */
   failure(): Failure | null;
   outcome(): 'clean' | 'torn-tail' | 'corrupt';
   findings(): readonly Finding[];
@@ -241,7 +250,7 @@ export interface BindingInspection {
 }
 
 export interface BindingTopicName {
-  /** 32 hexadecimal digits. */
+  /** The topic id as 32 hexadecimal digits. */
   readonly id: string;
   readonly name: string;
 }

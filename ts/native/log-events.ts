@@ -1,14 +1,14 @@
 import { failed, ok, type Result } from '../model/result.js';
 import { errnoText, isNoSpace, isOutOfFiles } from './failure.js';
-import { type LentSlice, lentIn } from './slices.js';
+import { decodeFileRegion, type FileRegion } from './slices.js';
 
-// The words that native/src/binding/event_words.rs writes, read back; its head draws them.
+// Decodes the store events that native/src/binding/event_abi.rs encodes. That file's header describes the layout.
 
 export const headerWords = 4;
 export const eventWords = 10;
 
-/** Why an append was refused: the batch was not written, and nothing of the log's state changed, unless it is `unconfirmed`. */
-export const refusalCodes = [
+/** Reasons for rejecting an append. Except for `unconfirmed`, the batch was not written and the log is unchanged. */
+export const rejectionCodes = [
   'too-short',
   'unsupported-magic',
   'invalid-length',
@@ -42,9 +42,9 @@ export const refusalCodes = [
   'out-of-files',
 ] as const;
 
-type RefusalCode = (typeof refusalCodes)[number];
+type RejectionCode = (typeof rejectionCodes)[number];
 
-/** Why a control operation or a read failed; the first stands for success. */
+/** Reasons why a partition operation or a read failed. Index 0 means success. */
 export const storeCodes = [
   'none',
   'io',
@@ -64,59 +64,59 @@ export interface StoreFailure {
 
 export interface Ack {
   readonly partition: number;
-  readonly ticket: number;
+  readonly requestId: number;
   readonly base: number;
-  /** The offset behind the batch. */
+  /** The offset after the batch. */
   readonly next: number;
   readonly crc: number;
   readonly timestamp: number;
-  readonly isReplicated: boolean;
-  /** Stored before: these are the offsets it got then. */
+  readonly isBuffered: boolean;
+  /** The batch was already stored, and the offsets are those it received then. */
   readonly isDuplicate: boolean;
-  /** Under which it is stored; -1: before the history's start. */
+  /** The leader epoch under which the batch is stored, or -1 if it precedes the epoch history. */
   readonly leaderEpoch: number;
 }
 
-export interface RefusalReason {
-  readonly code: RefusalCode;
-  /** What was expected and got, stored and computed, size and maximum: as the code has it. */
+export interface RejectionReason {
+  readonly code: RejectionCode;
+  /** Depends on the code: for example expected and actual, stored and computed, or size and maximum. */
   readonly details: readonly [number, number, number];
 }
 
-export interface Refusal extends RefusalReason {
+export interface Rejection extends RejectionReason {
   readonly partition: number;
-  readonly ticket: number;
+  readonly requestId: number;
 }
 
 export interface FileRead {
-  /** Bytes that wait for `takeRead`. */
+  /** Number of bytes that `takeRead` will copy. */
   readonly size: number;
-  /** The offset behind the last batch. */
+  /** The offset after the last batch. */
   readonly next: number;
-  /** Above zero: the first batch is of this size, which is more than was asked for, and was not read. */
-  readonly roomWanted: number;
+  /** If positive, the size of the first batch, which exceeded the requested size and was not read. */
+  readonly requiredSize: number;
 }
 
-export interface Found {
+export interface TimestampMatch {
   readonly offset: number;
   readonly timestamp: number;
   readonly leaderEpoch: number;
 }
 
-/** Who is told, in the order in which things happened. */
+/** Receives the store's events in the order in which they occurred. */
 export interface LogEvents {
   appended(ack: Ack): void;
-  refused(refusal: Refusal): void;
-  done(partition: number, ticket: number): void;
-  controlFailed(partition: number, ticket: number, failure: StoreFailure): void;
-  read(partition: number, ticket: number, result: Result<FileRead, StoreFailure>): void;
-  /** Undefined: no record is that young. */
-  found(partition: number, ticket: number, result: Result<Found | undefined, StoreFailure>): void;
-  /** Of a read in place that was pending, because something of it had left memory. */
-  lent?(partition: number, ticket: number, slice: LentSlice): void;
-  /** Something waits for the file of a lease: give it back. For those who read in place. */
+  rejected(rejection: Rejection): void;
+  done(partition: number, requestId: number): void;
+  controlFailed(partition: number, requestId: number, failure: StoreFailure): void;
+  read(partition: number, requestId: number, result: Result<FileRead, StoreFailure>): void;
+  /** The result is undefined if no record is that recent. */
+  found(partition: number, requestId: number, result: Result<TimestampMatch | undefined, StoreFailure>): void;
+  /** Completes a zero-copy read that was pending because some of its pages had been evicted. */
+  fileRegion?(partition: number, requestId: number, slice: FileRegion): void;
+  /** The store needs the leased file, so the lease must be released. Only for callers of zero-copy reads. */
   recalled?(partition: number, lease: number): void;
-  fenced(by: 'journal' | 'segment' | 'checkpoint', reason: string): void;
+  offline(by: 'journal' | 'segment' | 'checkpoint', reason: string): void;
 }
 
 type Deliver = (words: Float64Array, at: number, events: LogEvents) => void;
@@ -124,22 +124,22 @@ type Deliver = (words: Float64Array, at: number, events: LogEvents) => void;
 const deliveries: readonly (Deliver | undefined)[] = [
   undefined,
   deliverAppended,
-  deliverRefused,
+  deliverRejected,
   (words, at, events) => events.done(word(words, at + 1), word(words, at + 2)),
   (words, at, events) => events.controlFailed(word(words, at + 1), word(words, at + 2), storeFailure(words, at + 3)),
   deliverRead,
   deliverFound,
-  deliverFenced,
+  deliverOffline,
   (words, at, events) => events.recalled?.(word(words, at + 1), word(words, at + 2)),
-  (words, at, events) => events.lent?.(word(words, at + 1), word(words, at + 2), lentIn(words, at + 3)),
+  (words, at, events) => events.fileRegion?.(word(words, at + 1), word(words, at + 2), decodeFileRegion(words, at + 3)),
 ];
 
-/** Tells of each event in the words. */
+/** Decodes the events in `words` and calls the matching handler for each. */
 export function deliverEvents(words: Float64Array, events: LogEvents): void {
   const end = headerWords + word(words, 0) * eventWords;
   for (let at = headerWords; at < end; at += eventWords) {
     const deliver = deliveries[word(words, at)];
-    if (deliver === undefined) throw new Error(`an event of kind ${word(words, at)}`);
+    if (deliver === undefined) throw new Error(`unknown store event kind ${word(words, at)}`);
     deliver(words, at, events);
   }
 }
@@ -151,37 +151,37 @@ function word(words: ArrayLike<number>, at: number): number {
 function deliverAppended(words: Float64Array, at: number, events: LogEvents): void {
   events.appended({
     partition: word(words, at + 1),
-    ticket: word(words, at + 2),
+    requestId: word(words, at + 2),
     base: word(words, at + 3),
     next: word(words, at + 4),
     crc: word(words, at + 5),
     timestamp: word(words, at + 6),
-    isReplicated: (word(words, at + 7) & 1) !== 0,
+    isBuffered: (word(words, at + 7) & 1) !== 0,
     isDuplicate: (word(words, at + 7) & 2) !== 0,
     leaderEpoch: word(words, at + 8),
   });
 }
 
-function deliverRefused(words: Float64Array, at: number, events: LogEvents): void {
-  const { code, details } = reasonIn(words, at + 3);
-  events.refused({ partition: word(words, at + 1), ticket: word(words, at + 2), code, details });
+function deliverRejected(words: Float64Array, at: number, events: LogEvents): void {
+  const { code, details } = decodeRejectionReason(words, at + 3);
+  events.rejected({ partition: word(words, at + 1), requestId: word(words, at + 2), code, details });
 }
 
-/** A code and its details. */
-export function reasonIn(words: ArrayLike<number>, at: number): RefusalReason {
-  const code = refusalCodes[word(words, at)];
-  if (code === undefined) throw new Error(`a refusal of code ${word(words, at)}`);
+/** Decodes a rejection code and its details. */
+export function decodeRejectionReason(words: ArrayLike<number>, at: number): RejectionReason {
+  const code = rejectionCodes[word(words, at)];
+  if (code === undefined) throw new Error(`unknown rejection code ${word(words, at)}`);
   return { code, details: [word(words, at + 1), word(words, at + 2), word(words, at + 3)] };
 }
 
 function deliverRead(words: Float64Array, at: number, events: LogEvents): void {
   const isRead = word(words, at + 3) === 0;
-  const result = isRead ? ok(fileReadIn(words, at + 4)) : failed(storeFailure(words, at + 3));
+  const result = isRead ? ok(decodeFileRead(words, at + 4)) : failed(storeFailure(words, at + 3));
   events.read(word(words, at + 1), word(words, at + 2), result);
 }
 
-function fileReadIn(words: Float64Array, at: number): FileRead {
-  return { size: word(words, at), next: word(words, at + 1), roomWanted: word(words, at + 2) };
+function decodeFileRead(words: Float64Array, at: number): FileRead {
+  return { size: word(words, at), next: word(words, at + 1), requiredSize: word(words, at + 2) };
 }
 
 function deliverFound(words: Float64Array, at: number, events: LogEvents): void {
@@ -189,27 +189,27 @@ function deliverFound(words: Float64Array, at: number, events: LogEvents): void 
   events.found(
     word(words, at + 1),
     word(words, at + 2),
-    isSearched ? ok(foundIn(words, at + 4)) : failed(storeFailure(words, at + 3)),
+    isSearched ? ok(decodeTimestampMatch(words, at + 4)) : failed(storeFailure(words, at + 3)),
   );
 }
 
-function foundIn(words: Float64Array, at: number): Found | undefined {
+function decodeTimestampMatch(words: Float64Array, at: number): TimestampMatch | undefined {
   const offset = word(words, at);
   return offset < 0 ? undefined : { offset, timestamp: word(words, at + 1), leaderEpoch: word(words, at + 2) };
 }
 
-function deliverFenced(words: Float64Array, at: number, events: LogEvents): void {
+function deliverOffline(words: Float64Array, at: number, events: LogEvents): void {
   const by = (['journal', 'segment', 'checkpoint'] as const)[word(words, at + 3)];
-  if (by === undefined) throw new Error(`fenced by ${word(words, at + 3)}`);
-  events.fenced(by, errnoText(word(words, at + 4)));
+  if (by === undefined) throw new Error(`unknown file kind ${word(words, at + 3)} in an offline event`);
+  events.offline(by, errnoText(word(words, at + 4)));
 }
 
-/** A code and its details, as a failure. */
+/** Decodes a failure code and its details. */
 function storeFailure(words: Float64Array, at: number): StoreFailure {
   return storeFailureOf(word(words, at), word(words, at + 1), word(words, at + 2), word(words, at + 3));
 }
 
-/** What may pass has a code of its own. */
+/** Temporary errors get their own codes. */
 function codeOfErrno(errno: number): StoreFailure['code'] {
   if (isNoSpace(errno)) return 'no-space';
   return isOutOfFiles(errno) ? 'busy' : 'io';
@@ -217,23 +217,26 @@ function codeOfErrno(errno: number): StoreFailure['code'] {
 
 export function storeFailureOf(index: number, first: number, second: number, third: number): StoreFailure {
   const code = storeCodes[index];
-  if (code === undefined || code === 'none') throw new Error(`a failure of code ${index}`);
+  if (code === undefined || code === 'none') throw new Error(`unknown store failure code ${index}`);
   switch (code) {
     case 'io':
       return { code: codeOfErrno(first), message: errnoText(first) };
     case 'out-of-range':
-      return { code, message: `the log reaches from ${first} to ${second}` };
+      return { code, message: `offset out of range: the log spans offsets ${first} to ${second}` };
     case 'corrupt':
-      return { code, message: `the batch of offset ${first} is damaged: segment ${second}, position ${third}` };
+      return { code, message: `the batch with offset ${first} is damaged: segment ${second}, position ${third}` };
     case 'unknown-partition':
-      return { code, message: 'there is no such partition' };
+      return { code, message: 'the partition does not exist' };
     case 'damaged':
       return { code, message: 'the partition is damaged' };
     case 'fenced':
-      return { code, message: 'a write or sync failed: the log directory takes no more' };
+      return { code, message: 'the log directory is offline because a write or sync failed' };
     case 'busy':
-      return { code, message: 'another change of this partition is under way' };
+      return { code, message: 'another operation on this partition is in progress' };
     case 'leader-epoch-used':
-      return { code, message: `leader epoch ${second} is not above ${first}, which may have written here` };
+      return {
+        code,
+        message: `leader epoch ${second} must be greater than ${first}, which may already have written to this partition`,
+      };
   }
 }

@@ -2,18 +2,18 @@ import { randomBytes } from 'node:crypto';
 import { assert } from '../model/assert.js';
 import { failed, ok, type Result } from '../model/result.js';
 import type { TopicSettings } from '../model/topic-settings.js';
-import type { BindingExpress } from './express-binding.js';
 import { type Failure, resultOf } from './failure.js';
+import type { BindingFastPath } from './fast-path-binding.js';
 import { loadAddon } from './load.js';
 import type {
   BindingDataDirectory,
   BindingStore,
-  ControlOperation,
   EpochEnd,
   IoName,
   LogTuning,
   NewPartition,
   PageCacheUse,
+  PartitionOperation,
   PartitionState,
   RecoveryReport,
   StoreCounters,
@@ -23,39 +23,39 @@ import type {
 import { deliverEvents, eventWords, headerWords, type LogEvents, type StoreFailure, storeFailureOf } from './log-events.js';
 import { Consensus } from './raft.js';
 import type { BindingDoorbell, BindingWakeup } from './ring-binding.js';
-import { type HotSlice, type LentSlice, lentIn, logSliceWords, sliceIn } from './slices.js';
-import { TailReader, type ToldTail, type WantedTail } from './tails.js';
+import { decodeFileRegion, decodeSlice, type FileRegion, type HotSlice, logSliceWords } from './slices.js';
+import { type TailCallback, TailReader, type TailRequest } from './tails.js';
 import type { IoTrace } from './trace.js';
-import { started } from './wakeup.js';
+import { wakeupOrThrow } from './wakeup.js';
 
 export type { TopicSettings } from '../model/topic-settings.js';
 export type {
-  ControlOperation,
   EpochEnd,
   IoName,
   NewPartition,
+  PartitionOperation,
   PartitionState,
   RecoveryReport,
   StoreCounters,
   Topic,
   TopicUsage,
 } from './log-binding.js';
-export type { Ack, FileRead, Found, LogEvents, Refusal, RefusalReason, StoreFailure } from './log-events.js';
-export type { HotSlice, LentSlice } from './slices.js';
-export type { Tail, ToldTail, WantedTail } from './tails.js';
+export type { Ack, FileRead, LogEvents, Rejection, RejectionReason, StoreFailure, TimestampMatch } from './log-events.js';
+export type { FileRegion, HotSlice } from './slices.js';
+export type { Tail, TailCallback, TailRequest } from './tails.js';
 
-/** Times are given, so that a simulator can stand behind them. */
+/** The log's time source. It is injected so that a simulator can replace it. */
 export interface LogClock {
   /** For ages and delays. */
   monotonicMs(): number;
-  /** Wall clock at start plus monotonic time since, so that a jump of the wall clock deletes nothing early. */
+  /** The wall clock at start plus the monotonic time since, so that a clock jump cannot delete data early. */
   wallMs(): number;
 }
 
 export interface DataDirectoryOptions {
-  /** Made if it is not there. */
+  /** Path of the data directory. Created if it does not exist. */
   readonly data: string;
-  /** Where journals are made; default: in the data directory. */
+  /** Directory for the journals. Defaults to the data directory. */
   readonly journals?: string;
   readonly shards: number;
   readonly journalSize: number;
@@ -64,24 +64,24 @@ export interface DataDirectoryOptions {
   readonly io?: IoName;
   readonly pageCache?: PageCacheUse;
   readonly sync?: 'linked' | 'dsync';
-  /** Refused where no node has begun before, instead of beginning there. */
+  /** Fail instead of initializing a directory that no node has used before. */
   readonly mustExist?: boolean;
   readonly setAsideCorrupt?: boolean;
   readonly tuning?: LogTuning;
-  /** The node that opens it: a directory that none had before becomes its own. Absent: whoever owns it. */
+  /** Id of the opening node. An unowned directory is assigned to it. If absent, any owner is accepted. */
   readonly nodeId?: number;
   readonly trace?: IoTrace;
 }
 
-// Native code has only the addresses of ring memory, and a store that nobody remembers would be a crash at the whim of the
-// garbage collector. So what is open is remembered here until it is closed.
+// Native code holds only the addresses of ring memory, and garbage collecting an unreferenced store would act like a crash
+// at an arbitrary time. This set keeps open objects alive until they are closed.
 const open = new Set<DataDirectory | LogStore>();
 
 /**
- * A data directory that this process owns, recovered. Blocks while it opens. The lock ends with the last of the directory and
- * its stores.
+ * A recovered data directory owned by this process. Opening it blocks. The lock is held until the directory and all its
+ * stores are closed.
  *
- * Lives on: the thread that opened it. Its `id` may cross: any thread opens a store by it.
+ * Used only on the thread that opened it, but any thread can open a store with its `id`.
  */
 export class DataDirectory {
   readonly id: number;
@@ -115,12 +115,15 @@ export class DataDirectory {
     return this.#native.topics();
   }
 
-  /** The topic of this name, with at least so many partitions and these settings: durable when this returns. */
+  /**
+   * Creates or updates the named topic so that it has at least `partitions` partitions and these settings. The change is
+   * durable on return.
+   */
   ensureTopic(name: string, partitions: number, settings: TopicSettings): Result<Topic, Failure> {
     return resultOf(this.#native.ensureTopic(name, partitions, settings, randomBytes(16)));
   }
 
-  /** The metadata log, once: topics change there from now on, and `ensureTopic` fails. */
+  /** Hands over the metadata log. Can be called once. Later topic changes go through that log, and `ensureTopic` fails. */
   takeConsensus(): Result<Consensus, Failure> {
     const taken = resultOf(this.#native.takeConsensus());
     return taken.ok ? ok(new Consensus(taken.value)) : taken;
@@ -137,36 +140,40 @@ export class DataDirectory {
   }
 }
 
-/** `pending`: the bytes come as an event with the ticket. `empty`: nothing between the offset and the limit yet. */
+/**
+ * `pending` means that the read completes with an event carrying its request id. `empty` means that there are no records
+ * between the offset and the limit yet.
+ */
 export type ReadOutcome = 'pending' | 'empty' | readonly HotSlice[];
 
-export interface ReadAnswer<Outcome> {
-  /** Retention moves it without a word. */
+export interface ReadResult<Outcome> {
+  /** Included because retention advances it without an event. */
   readonly logStart: number;
   readonly found: Outcome;
 }
 
 export interface Extent {
   readonly logStart: number;
-  /** Of its segments, in bytes. */
+  /** Total size of the segments, in bytes. */
   readonly size: number;
   readonly segmentsCount: number;
-  /** Below it a reader may be served. */
+  /** Readers may be served below this offset. */
   readonly end: number;
 }
 
-/** What native/src/binding/store.rs answers when a part of a file was lent. */
-const lentAnswer = -100;
+/** What a native read (native/src/binding/store.rs) returns when the result is a zero-copy file region. */
+const fileRegionResult = -100;
 
-/** id · epoch · last sequence · timestamp */
+/** Numbers per producer: id, epoch, last sequence and timestamp. */
 const producerWords = 4;
 const eventsPerCall = 512;
 const slicesMax = 256;
 
 /**
- * One shard's store. Errors are values; what happens comes as events, in one crossing per wake-up.
+ * One shard's store. Errors are returned as values, and results arrive as events, in one N-API call per wake-up.
  *
- * Lives on: the thread that opened it. Ends when: `close` (drained, nothing to replay) or `release` (a crash, and as safe).
+ * Runs on the thread that opened it. `close` drains it so that nothing needs replaying. `release` alone is equivalent to a
+ * crash, and equally safe.
  */
 export class LogStore {
   readonly #native: BindingStore;
@@ -174,12 +181,12 @@ export class LogStore {
   readonly #words = new Float64Array(headerWords + eventsPerCall * eventWords);
   readonly #readWords = new Float64Array(1 + slicesMax * logSliceWords);
   readonly #tails: TailReader;
-  #isTelling = false;
-  /** It has requests that JavaScript has no part in. */
-  #express: BindingExpress | undefined;
-  /** Memory of attached rings, which native code uses until the release. */
+  #isDelivering = false;
+  /** Set if the fast path is open, which serves requests that JavaScript never sees. */
+  #fastPath: BindingFastPath | undefined;
+  /** Keeps the memory of attached rings alive, because native code uses it until `release`. */
   readonly #memory: Uint8Array[] = [];
-  /** When `turn` wants to be called again though nothing completes; undefined: never. */
+  /** When `tick` must be called again even if no I/O completes. Undefined if there is no deadline. */
   deadlineMs: number | undefined;
 
   private constructor(native: BindingStore, clock: LogClock) {
@@ -195,7 +202,7 @@ export class LogStore {
     return opened.ok ? ok(new LogStore(opened.value, clock)) : opened;
   }
 
-  /** The ring's number, by which slices name it. `memory` begins where the ring begins. */
+  /** Attaches a ring and returns the number by which slices refer to it. `memory` must start at the ring's first byte. */
   attachRing(memory: Uint8Array, producer?: BindingDoorbell): Result<number, Failure> {
     this.#memory.push(memory);
     return resultOf(this.#native.attachRing(memory, producer));
@@ -205,7 +212,7 @@ export class LogStore {
     return this.#native.partitions();
   }
 
-  /** What its partitions take, for each topic. */
+  /** Disk usage by topic. */
   topics(): readonly TopicUsage[] {
     return this.#native.topics();
   }
@@ -214,107 +221,117 @@ export class LogStore {
     return this.#native.partition(handle) ?? undefined;
   }
 
-  /** Of what `partition` tells, what moves: for those who ask often. */
+  /** The frequently changing fields of `partition`, for callers that poll them often. */
   extent(handle: number): Extent | undefined {
     const words = this.#readWords;
     if (!this.#native.extent(handle, words)) return undefined;
     return { logStart: words[0] ?? 0, size: words[1] ?? 0, segmentsCount: words[2] ?? 0, end: words[3] ?? 0 };
   }
 
-  /** Their handles. Appends are taken at once; `done` is told for each when its directory is durable. */
-  createPartitions(ticket: number, partitions: readonly NewPartition[]): Result<readonly number[], Failure> {
-    return resultOf(this.#native.createPartitions(exact(ticket), partitions));
+  /**
+   * Creates partitions and returns their handles. Appends are accepted immediately. A `done` event follows for each
+   * partition once its directory is durable.
+   */
+  createPartitions(requestId: number, partitions: readonly NewPartition[]): Result<readonly number[], Failure> {
+    return resultOf(this.#native.createPartitions(exact(requestId), partitions));
   }
 
-  /** Appends a batch that is too large for a ring. Copied: the bytes are the caller's again on return. */
-  appendLarge(partition: number, ticket: number, batch: Uint8Array): Failure | undefined {
-    return this.#native.append(partition, exact(ticket), 0, batch) ?? undefined;
+  /** Appends a batch that is too large for a ring. The bytes are copied, so the caller may reuse them on return. */
+  appendLarge(partition: number, requestId: number, batch: Uint8Array): Failure | undefined {
+    return this.#native.append(partition, exact(requestId), 0, batch) ?? undefined;
   }
 
-  /** As `appendLarge`, by a coordinator of this shard, who may write what clients may not. */
-  appendInternal(partition: number, ticket: number, batch: Uint8Array): Failure | undefined {
-    return this.#native.append(partition, exact(ticket), 1, batch) ?? undefined;
+  /** Like `appendLarge`, for a coordinator on this shard, which may write batches that clients may not. */
+  appendInternal(partition: number, requestId: number, batch: Uint8Array): Failure | undefined {
+    return this.#native.append(partition, exact(requestId), 1, batch) ?? undefined;
   }
 
-  /** Begins an operation; `to` is the offset of those that have one. Ends with `done` or `controlFailed`. */
-  control(partition: number, ticket: number, operation: ControlOperation, to = 0): Failure | undefined {
-    return this.#native.control(partition, exact(ticket), operation, exact(to)) ?? undefined;
+  /**
+   * Starts a partition operation, which ends with a `done` or `controlFailed` event. `to` is the offset for operations that
+   * take one.
+   */
+  control(partition: number, requestId: number, operation: PartitionOperation, to = 0): Failure | undefined {
+    return this.#native.control(partition, exact(requestId), operation, exact(to)) ?? undefined;
   }
 
-  /** What its topic asks for, from now on; what is absent stays as it is. Durability changes by `control` alone. */
+  /** Applies new topic settings. Absent fields stay unchanged, and durability changes only through `control`. */
   configure(partition: number, settings: TopicSettings): Failure | undefined {
     return this.#native.configure(partition, settings) ?? undefined;
   }
 
   /**
-   * This node leads the partition under the epoch from now on. Refused if it is not above all that may have written there. A
-   * recovered partition waits for it: what is appended before is stamped with the directory's start count.
+   * Makes this node the partition's leader under `leaderEpoch`. Fails unless the epoch is greater than every epoch that may
+   * have written to the partition. A recovered partition expects this call: batches appended before it are stamped with the
+   * directory's incarnation number.
    */
   lead(partition: number, leaderEpoch: number): Failure | undefined {
     return this.#native.lead(partition, leaderEpoch) ?? undefined;
   }
 
-  /** The largest leader epoch not above the one asked for, and where it ends. Undefined: newer than any known here. */
+  /**
+   * The largest known epoch that does not exceed `leaderEpoch`, and its end offset. Undefined if `leaderEpoch` is newer
+   * than any known.
+   */
   epochEnd(partition: number, leaderEpoch: number): EpochEnd | undefined {
     return this.#native.epochEnd(partition, leaderEpoch) ?? undefined;
   }
 
-  /** Those that a partition knows, whoever wrote last first, at most so many: id, epoch, last sequence and timestamp of each. */
+  /** Up to `countMax` of the partition's producers, most recent first: id, epoch, last sequence and timestamp of each. */
   producers(partition: number, countMax: number): Float64Array {
     const words = new Float64Array(Math.max(1, countMax) * producerWords);
     return words.subarray(0, this.#native.producers(partition, words) * producerWords);
   }
 
-  /** Raises the log start of each partition whose oldest segments have outlived their retention; how many. Now and then. */
+  /** Advances log start offsets past expired segments and returns the number of partitions affected. Call periodically. */
   applyRetention(): number {
     return this.#native.applyRetention();
   }
 
-  /** For `Net.openExpress`. */
-  withExpress(open: (native: BindingStore) => BindingExpress | string): BindingExpress {
+  /** Gives `Net.openFastPath` access to the native store. */
+  withFastPath(open: (native: BindingStore) => BindingFastPath | string): BindingFastPath {
     const opened = open(this.#native);
-    assert(typeof opened !== 'string', () => `no express requests: ${opened}`);
-    this.#express = opened;
+    assert(typeof opened !== 'string', () => `failed to open the fast path: ${opened}`);
+    this.#fastPath = opened;
     return opened;
   }
 
-  /** Tells of partitions whose end has moved by express requests: before anybody is answered from what was known of it. */
-  takeAdvances(told: (partition: number, end: number) => void): void {
-    if (this.#express === undefined) return;
+  /** Reports the partitions whose end offset the fast path has advanced. Call before responding from cached end offsets. */
+  takeAdvances(onAdvance: (partition: number, end: number) => void): void {
+    if (this.#fastPath === undefined) return;
     const words = this.#readWords;
     let count: number;
     do {
       count = this.#native.takeAdvances(words);
-      for (let at = 0; at < count * 2; at += 2) told(words[at] ?? 0, words[at + 1] ?? 0);
+      for (let at = 0; at < count * 2; at += 2) onAdvance(words[at] ?? 0, words[at + 1] ?? 0);
     } while (count * 2 + 2 > words.length);
   }
 
-  /** For how many this thread is to be woken when the partition's end moves by them. */
-  follow(partition: number, followersCount: number): void {
-    this.#express?.watchPartition(partition, followersCount);
+  /** Sets the number of watchers for which this thread is woken when the fast path advances the partition. */
+  watchPartition(partition: number, watchersCount: number): void {
+    this.#fastPath?.watchPartition(partition, watchersCount);
   }
 
-  /** One round of work. True: there is more to do at once. */
-  turn(events: LogEvents): boolean {
-    this.#assertNotTelling();
-    this.#native.turn(this.#clock.monotonicMs(), this.#clock.wallMs(), this.#words);
-    return this.#tell(events);
+  /** Runs one tick. Returns true if more work is ready immediately. */
+  tick(events: LogEvents): boolean {
+    this.#assertNotDelivering();
+    this.#native.tick(this.#clock.monotonicMs(), this.#clock.wallMs(), this.#words);
+    return this.#deliver(events);
   }
 
-  /** As `turn`, but blocks the thread until something completes, if anything is in flight. */
+  /** Like `tick`, but if any I/O is in flight, blocks the thread until some completes. */
   wait(events: LogEvents): void {
-    this.#assertNotTelling();
+    this.#assertNotDelivering();
     this.#native.wait(this.#clock.monotonicMs(), this.#clock.wallMs(), this.#words);
-    this.#tell(events);
+    this.#deliver(events);
   }
 
-  /** Hands on what the words say, and what had no room in them. */
-  #tell(events: LogEvents): boolean {
+  /** Delivers the events in the buffer, then those that did not fit in it. */
+  #deliver(events: LogEvents): boolean {
     const words = this.#words;
     const hasMore = words[1] === 1;
     const deadline = words[2] ?? -1;
     this.deadlineMs = deadline < 0 ? undefined : deadline;
-    this.#isTelling = true;
+    this.#isDelivering = true;
     try {
       deliverEvents(words, events);
       while (words[3] === 1) {
@@ -322,100 +339,106 @@ export class LogStore {
         deliverEvents(words, events);
       }
     } finally {
-      this.#isTelling = false;
+      this.#isDelivering = false;
     }
     return hasMore;
   }
 
-  // The words are read while listeners run: a listener may append and ask, but not turn.
-  #assertNotTelling(): void {
-    assert(!this.#isTelling, 'a listener of a turn begins another one');
+  // The event buffer is being read while handlers run, so a handler may append and read but must not tick.
+  #assertNotDelivering(): void {
+    assert(!this.#isDelivering, 'an event handler must not start another tick');
   }
 
-  /** Whole batches from the one that holds `offset` on, below `limit`: at most `sizeMax` bytes, but at least one batch. */
+  /**
+   * Reads whole batches, starting with the one that contains `offset` and ending below `limit`. Returns at most `sizeMax`
+   * bytes, but at least one batch.
+   */
   read(
     partition: number,
-    ticket: number,
+    requestId: number,
     offset: number,
     limit: number,
     sizeMax: number,
-  ): Result<ReadAnswer<ReadOutcome>, StoreFailure> {
+  ): Result<ReadResult<ReadOutcome>, StoreFailure> {
     const words = this.#readWords;
-    const answer = this.#native.read(partition, exact(ticket), exact(offset), exact(limit), sizeMax, false, words);
-    return this.#answerOf(answer);
+    const result = this.#native.read(partition, exact(requestId), exact(offset), exact(limit), sizeMax, false, words);
+    return this.#decodeRead(result);
   }
 
-  /** As `read`, for somebody who can send from files: what was checked before may come as a place in one. */
+  /**
+   * Like `read`, for callers that can send from files. Batches that were verified earlier may be returned as a zero-copy
+   * file region.
+   */
   readInPlace(
     partition: number,
-    ticket: number,
+    requestId: number,
     offset: number,
     limit: number,
     sizeMax: number,
-  ): Result<ReadAnswer<ReadOutcome | LentSlice>, StoreFailure> {
+  ): Result<ReadResult<ReadOutcome | FileRegion>, StoreFailure> {
     const words = this.#readWords;
-    const answer = this.#native.read(partition, exact(ticket), exact(offset), exact(limit), sizeMax, true, words);
-    if (answer !== lentAnswer) return this.#answerOf(answer);
-    return ok({ logStart: words[0] ?? 0, found: lentIn(words, 1) });
+    const result = this.#native.read(partition, exact(requestId), exact(offset), exact(limit), sizeMax, true, words);
+    if (result !== fileRegionResult) return this.#decodeRead(result);
+    return ok({ logStart: words[0] ?? 0, found: decodeFileRegion(words, 1) });
   }
 
-  /** Nobody sends from what was lent any more. */
-  giveBack(lease: number): void {
-    this.#native.giveBack(lease);
+  /** Releases the lease on a file region that is no longer being sent. */
+  releaseLease(lease: number): void {
+    this.#native.releaseLease(lease);
   }
 
-  #answerOf(answer: number): Result<ReadAnswer<ReadOutcome>, StoreFailure> {
+  #decodeRead(result: number): Result<ReadResult<ReadOutcome>, StoreFailure> {
     const words = this.#readWords;
-    if (answer < -1) return failed(storeFailureOf(-1 - answer, words[1] ?? 0, words[2] ?? 0, words[3] ?? 0));
-    return ok({ logStart: words[0] ?? 0, found: this.#found(answer) });
+    if (result < -1) return failed(storeFailureOf(-1 - result, words[1] ?? 0, words[2] ?? 0, words[3] ?? 0));
+    return ok({ logStart: words[0] ?? 0, found: this.#found(result) });
   }
 
-  #found(answer: number): ReadOutcome {
-    if (answer === -1) return 'pending';
-    return answer === 0 ? 'empty' : this.#slices(answer);
+  #found(result: number): ReadOutcome {
+    if (result === -1) return 'pending';
+    return result === 0 ? 'empty' : this.#slices(result);
   }
 
   #slices(count: number): readonly HotSlice[] {
-    assert(count <= slicesMax, 'more slices than had room');
+    assert(count <= slicesMax, 'the read returned more slices than fit in the buffer');
     const slices: HotSlice[] = [];
-    for (let index = 0; index < count; index++) slices.push(sliceIn(this.#readWords, 1 + index * logSliceWords));
+    for (let index = 0; index < count; index++) slices.push(decodeSlice(this.#readWords, 1 + index * logSliceWords));
     return slices;
   }
 
-  /** What became stable of many partitions and is still in ring memory: one crossing per turn, whatever their number. */
-  readTails(wanted: readonly WantedTail[], told: ToldTail): void {
-    this.#tails.read(wanted, told);
+  /** Reads the newly durable batches of many partitions from ring memory, in one N-API call per tick. */
+  readTails(wanted: readonly TailRequest[], onTail: TailCallback): void {
+    this.#tails.read(wanted, onTail);
   }
 
-  /** Copies what a read event announced, once. False: the target is too small, or nothing waits. */
-  takeRead(partition: number, ticket: number, target: Uint8Array): boolean {
-    return this.#native.takeRead(partition, exact(ticket), target) !== null;
+  /** Copies the bytes announced by a read event, once. Returns false if the target is too small or no such read is waiting. */
+  takeRead(partition: number, requestId: number, target: Uint8Array): boolean {
+    return this.#native.takeRead(partition, exact(requestId), target) !== null;
   }
 
-  /** The first record at or above a timestamp: `found` tells. */
-  find(partition: number, ticket: number, timestamp: number): Failure | undefined {
-    return this.#native.find(partition, exact(ticket), timestamp) ?? undefined;
+  /** Searches for the first record at or after a timestamp. The result arrives as a `found` event. */
+  find(partition: number, requestId: number, timestamp: number): Failure | undefined {
+    return this.#native.find(partition, exact(requestId), timestamp) ?? undefined;
   }
 
-  /** Every ring agrees that this thread may sleep. */
+  /** Returns true if all rings are empty and this thread may sleep. */
   beforeSleep(): boolean {
     return this.#native.beforeSleep();
   }
 
-  /** After every wake, before the turn: producers need not ring any more. */
+  /** Call after every wake-up, before the tick, so that producers stop ringing the doorbell. */
   awake(): void {
     this.#native.awake();
   }
 
   /**
-   * Calls back on this thread when a turn has something to do, until closed; keeps its event loop alive meanwhile. What follows from
-   * completions without JavaScript does not wait for it. For those whose rings have doorbells.
+   * Calls back on this thread when a tick has work to do, and keeps the event loop alive until closed. Completions that
+   * need no JavaScript are handled without it. For stores whose rings have doorbells.
    */
   watch(callback: () => void): BindingWakeup {
-    return started(this.#native.watch(callback));
+    return wakeupOrThrow(this.#native.watch(callback));
   }
 
-  /** The eventfd of completions, for `watchEvent`, which then calls back for each of them. */
+  /** The eventfd for I/O completions. Pass it to `watchEvent` to be called back for every completion. */
   wakeupDescriptor(): number {
     return this.#native.wakeupDescriptor();
   }
@@ -430,27 +453,33 @@ export class LogStore {
     return counters;
   }
 
-  /** Counts from now on how long commits take, in buckets with these upper bounds, in seconds. */
-  timeCommits(bounds: readonly number[]): void {
-    this.#native.timeCommits(bounds);
+  /** Starts recording journal write latencies in a histogram with these upper bounds, in seconds. */
+  timeJournalWrites(bounds: readonly number[]): void {
+    this.#native.timeJournalWrites(bounds);
   }
 
-  /** Those since the last call: how many in each bucket, then the sum of all times. */
-  takeCommitTimes(): readonly number[] {
-    return this.#native.takeCommitTimes();
+  /** Journal write latencies since the last call: the count in each bucket, followed by the sum of all latencies. */
+  takeJournalWriteTimes(): readonly number[] {
+    return this.#native.takeJournalWriteTimes();
   }
 
-  /** Drains, checkpoints and releases; blocks meanwhile. The next start has nothing to replay unless this fails. */
+  /**
+   * Drains, checkpoints and releases the store, blocking meanwhile. Unless this fails, the next start has nothing to
+   * replay.
+   */
   close(events: LogEvents): Failure | undefined {
-    this.#assertNotTelling();
+    this.#assertNotDelivering();
     const failure = this.#native.close(this.#clock.monotonicMs(), this.#clock.wallMs()) ?? undefined;
     this.#native.takeEvents(this.#words);
-    this.#tell(events);
+    this.#deliver(events);
     this.release();
     return failure;
   }
 
-  /** Frees everything, after what the kernel still does with our memory. Safe at any time, and again. */
+  /**
+   * Frees everything, after waiting for the kernel to finish with the store's memory. Safe to call at any time and
+   * repeatedly.
+   */
   release(): void {
     this.#native.release();
     this.#memory.length = 0;
@@ -459,6 +488,6 @@ export class LogStore {
 }
 
 function exact(value: number): number {
-  assert(Number.isSafeInteger(value) && value >= 0, () => `${value} is neither an offset nor a ticket`);
+  assert(Number.isSafeInteger(value) && value >= 0, () => `${value} is not a valid offset or request id`);
   return value;
 }

@@ -1,22 +1,22 @@
-import type { BindingExpress, BindingExpressOptions, MessageLimits } from './express-binding.js';
 import type { Failure } from './failure.js';
+import type { BindingFastPath, BindingFastPathOptions, MessageLimits } from './fast-path-binding.js';
 import type { BindingStore } from './log-binding.js';
 import type { BindingWakeup } from './ring-binding.js';
 
-/** What native/src/binding/net.rs, posting.rs, net_words.rs and guests.rs export. */
+/** What native/src/binding/net.rs, websocket.rs, net_abi.rs and connection_limiter.rs export. */
 export interface NetBinding {
   parseRequestHead(bytes: Uint8Array): RequestHead | null;
-  openNet(options: BindingNetOptions, pool: Uint8Array, guests: BindingGuests): BindingNet | Failure;
-  createGuests(countMax: number, perAddressMax: number): BindingGuests;
-  openGuests(id: number): BindingGuests | null;
+  openNet(options: BindingNetOptions, pool: Uint8Array, limiter: BindingConnectionLimiter): BindingNet | Failure;
+  createConnectionLimiter(countMax: number, perAddressMax: number): BindingConnectionLimiter;
+  openConnectionLimiter(id: number): BindingConnectionLimiter | null;
   describeNetCodes(): string;
 }
 
-/** Of an HTTP request. */
+/** The request line and headers of an HTTP request. */
 export interface RequestHead {
   readonly method: string;
   readonly target: string;
-  /** Names in lower case and their values, in turn. */
+  /** Alternating lower-case names and values. */
   readonly headers: readonly string[];
 }
 
@@ -26,27 +26,30 @@ export interface BindingNetOptions {
   readonly frameSizeMax: number;
   readonly chunkSize: number;
   readonly inFlightMax: number;
-  readonly turnSizeMax: number;
+  readonly tickSizeMax: number;
   readonly idleMs: number;
   readonly slowFrameMs: number;
   readonly lingerMs: number;
-  readonly keptMax: number;
-  readonly keptTotalMax: number;
+  readonly unsentMax: number;
+  readonly unsentTotalMax: number;
 }
 
-export interface BindingGuests {
+export interface BindingConnectionLimiter {
   readonly id: number;
-  /** As was asked, or as many as this process may have sockets. */
+  /** The requested limit, or the number of sockets this process may have if that is lower. */
   readonly countMax: number;
-  hasRoom(): boolean;
+  hasCapacity(): boolean;
   enter(): boolean;
   leave(): void;
   takeSockets(count: number): boolean;
   returnSockets(count: number): void;
 }
 
-/** Rows of what leaves, the memory that they name, then commands; `words` is filled with what became of it. */
-type Sending = (
+/**
+ * A native send call: the rows to send, the memory they refer to, and commands to apply afterwards. `words` receives the
+ * result.
+ */
+type NativeSend = (
   rows: Float64Array,
   rowsCount: number,
   scratch: Uint8Array,
@@ -58,24 +61,24 @@ type Sending = (
 
 export interface BindingNet {
   readonly sockets: 'uring' | 'epoll';
-  /** Why they are not the kind that is preferred. */
+  /** Why the preferred socket backend is not in use. */
   readonly fallbackReason: string | null;
   listen(host: string, port: number, sharesPort: boolean): Listener | Failure;
   setBuffers(listener: number, receive: number | undefined, send: number | undefined): Failure | null;
-  turn(monotonicMs: number, commands: Float64Array, commandsCount: number, words: Float64Array): void;
-  readonly flush: Sending;
-  readonly post: Sending;
-  mend(connection: number, bytes: Uint8Array): void;
-  giveAway(connection: number): GivenAway | null;
-  takeBack(file: number): void;
+  tick(monotonicMs: number, commands: Float64Array, commandsCount: number, words: Float64Array): void;
+  readonly flush: NativeSend;
+  readonly sendBuffered: NativeSend;
+  resumeInterruptedSend(connection: number, bytes: Uint8Array): void;
+  detach(connection: number): DetachedSocket | null;
+  revokeFile(file: number): void;
   addMemory(memory: Uint8Array): number;
-  grantRoom(room: number, memory: Uint8Array): boolean;
-  takeBroken(connection: number): string | null;
-  /** The address that was refused last for the sake of a limit. */
-  lastRefused(): string | null;
-  heardMs(connection: number): number;
-  joinExpress(express: BindingExpress, limits: MessageLimits): void;
-  openExpress(store: BindingStore, rings: readonly Uint8Array[], options: BindingExpressOptions): BindingExpress | string;
+  grantOversizeBuffer(bufferId: number, memory: Uint8Array): boolean;
+  takeMalformedPrefix(connection: number): string | null;
+  /** The address of the connection most recently rejected by a connection limit. */
+  lastRejected(): string | null;
+  lastReceivedMs(connection: number): number;
+  joinFastPath(fastPath: BindingFastPath, limits: MessageLimits): void;
+  openFastPath(store: BindingStore, rings: readonly Uint8Array[], options: BindingFastPathOptions): BindingFastPath | string;
   peer(connection: number): string | null;
   watch(callback: () => void): BindingWakeup | string;
   markTraffic(): void;
@@ -84,41 +87,41 @@ export interface BindingNet {
   release(): void;
 }
 
-/** A connection that left the net. */
-export interface GivenAway {
-  /** Whoever has it closes it. */
+/** A connection detached from the native socket layer. */
+export interface DetachedSocket {
+  /** The socket's file descriptor. Its new owner must close it. */
   readonly descriptor: number;
-  /** What came behind the last frame. */
+  /** Bytes received after the last frame. */
   readonly rest: Uint8Array;
 }
 
 export interface ListenOptions {
   readonly sharesPort?: boolean;
-  /** Of each connection, in the kernel; absent: as much as it finds right. */
+  /** Kernel buffer sizes of each connection. An absent size leaves the choice to the kernel. */
   readonly buffers?: { readonly receive?: number | undefined; readonly send?: number | undefined };
 }
 
-/** Where a net listens. */
+/** A listening socket. */
 export interface Listener {
-  /** By which events name it. */
+  /** Identifies the listener in events. */
   readonly index: number;
   readonly host: string;
   readonly port: number;
 }
 
-/** What a connection has moved since the last mark; sizes in bytes. */
+/** A connection's traffic in bytes since the last `markTraffic`. */
 export interface ConnectionTraffic {
   readonly connection: number;
   readonly address: string;
   readonly received: number;
   readonly sent: number;
-  /** So long its socket has taken nothing of what waits for it; 0: nothing waits. */
+  /** How long the socket has accepted none of its pending output, or 0 if none is pending. */
   readonly blockedMs: number;
 }
 
-/** Since the net was opened; sizes in bytes. */
+/** Cumulative counters since the sockets were opened. Sizes are in bytes. */
 export interface NetCounters {
-  /** Calls from JavaScript into the net. */
+  /** Number of N-API calls into the socket layer. */
   readonly crossings: number;
   readonly systemCalls: number;
   readonly turns: number;
@@ -128,24 +131,24 @@ export interface NetCounters {
   readonly frames: number;
   readonly receivedSize: number;
   readonly sentSize: number;
-  /** Of these, sent from files. */
+  /** The part of `sentSize` that was sent from files. */
   readonly fileSize: number;
-  /** Sent on without JavaScript. */
-  readonly trailedSize: number;
+  /** Bytes whose sending was resumed by native code, without JavaScript. */
+  readonly resumedSize: number;
   readonly receives: number;
   readonly sends: number;
-  /** Of partial frames that moved to a larger place: what was copied on the way in. */
+  /** Inbound bytes copied because a partial frame moved to a larger receive buffer. */
   readonly movedSize: number;
-  /** Of what sockets did not take: what was copied on the way out. */
+  /** Outbound bytes copied because a socket did not accept them. */
   readonly keptSize: number;
-  /** Times that a connection waited for receive memory. */
+  /** Number of times a connection waited for receive memory. */
   readonly waits: number;
   readonly poolUsed: number;
   readonly poolUsedMax: number;
-  /** Connections that wait for receive memory now. */
+  /** Connections currently waiting for receive memory. */
   readonly waiting: number;
-  /** Sockets that take no more. */
+  /** Sockets whose send buffer is full. */
   readonly fullSockets: number;
-  /** Of them: those that wait for nothing but their reader. Where there are many, about. */
+  /** Full sockets that are waiting only for their peer to read. Approximate if there are many. */
   readonly unreadSockets: number;
 }

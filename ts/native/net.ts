@@ -1,67 +1,76 @@
 import { assert } from '../model/assert.js';
-import type { FilePlace } from '../model/ports.js';
+import type { FileLocation } from '../model/ports.js';
 import { failed, ok, type Result } from '../model/result.js';
-import { Express } from './express.js';
-import type { BindingExpressOptions, MessageLimits } from './express-binding.js';
 import { type Failure, resultOf } from './failure.js';
+import { FastPath } from './fast-path.js';
+import type { BindingFastPathOptions, MessageLimits } from './fast-path-binding.js';
 import { loadAddon } from './load.js';
 import type { LogStore } from './log.js';
+import {
+  closeCode,
+  commands,
+  isMalformed,
+  type NetEvents,
+  netEventWords,
+  netHeaderWords,
+  partialFrame,
+  Rows,
+  rejectCode,
+  type SlowPathState,
+  slowPathStates,
+} from './net-abi.js';
 import type {
-  BindingGuests,
+  BindingConnectionLimiter,
   BindingNet,
   BindingNetOptions,
   ConnectionTraffic,
-  GivenAway,
+  DetachedSocket,
   Listener,
   ListenOptions,
   NetCounters,
   RequestHead,
 } from './net-binding.js';
-import {
-  closeCode,
-  commands,
-  isBroken,
-  type NetEvents,
-  netEventWords,
-  netHeaderWords,
-  partialFrame,
-  type Rest,
-  Rows,
-  refuseCode,
-  rests,
-} from './net-words.js';
-import { Posts } from './posts.js';
 import type { BindingWakeup } from './ring-binding.js';
-import { started } from './wakeup.js';
+import { SendQueue } from './send-queue.js';
+import { wakeupOrThrow } from './wakeup.js';
 
+export type { NetEvents } from './net-abi.js';
 export type { Listener, NetCounters } from './net-binding.js';
-export type { NetEvents } from './net-words.js';
 
 export interface NetOptions {
-  /** All memory that frames are received into, rooms left out: the node's budget, shared memory as rings are. */
+  /**
+   * All the memory that frames are received into, apart from oversize buffers. Shared memory like the rings, sized from the
+   * node's budget.
+   */
   readonly pool: Uint8Array;
-  /** Who may connect, and counts the connections of other nets too. */
-  readonly guests: BindingGuests;
-  /** What its connections speak. Default: Kafka's protocol. */
+  /** Limits the connections, counting those of other `Net` instances too. */
+  readonly limiter: BindingConnectionLimiter;
+  /** The protocol of the connections. Default: Kafka. */
   readonly framing?: 'kafka' | 'websocket';
-  /** Default: what was measured as the better one. */
+  /** The socket backend. Default: the one that measured faster. */
   readonly sockets?: 'auto' | 'uring' | 'epoll';
-  /** Of a frame without its prefix. Default 100 MiB, as Kafka's `socket.request.max.bytes`; at most 352 MiB. */
+  /**
+   * Maximum frame size without the length prefix. Default 100 MiB, like Kafka's `socket.request.max.bytes`. At most 352
+   * MiB.
+   */
   readonly frameSizeMax?: number;
-  /** What an active connection takes of the pool. Default 16 KiB; frames of up to an eighth of the pool fit in it. */
+  /**
+   * Pool memory that an active connection takes. Default 16 KiB. Frames of up to an eighth of the pool are received into
+   * the pool.
+   */
   readonly chunkSize?: number;
-  /** Frames of a connection handed out and not answered; beyond it its socket is not read. */
+  /** Maximum frames per connection awaiting a response. Beyond it, the socket is not read. */
   readonly inFlightMax?: number;
-  /** What one connection receives in one turn. */
-  readonly turnSizeMax?: number;
+  /** Maximum bytes that one connection receives per tick. */
+  readonly tickSizeMax?: number;
   readonly idleMs?: number;
-  /** What a frame may take to arrive while others wait for receive memory. */
+  /** How long a frame may take to arrive while other connections wait for receive memory. */
   readonly slowFrameMs?: number;
-  /** How long an ended connection is still read, so that its peer sees the end and not a reset. */
+  /** How long a closing connection is still read, so that its peer sees an orderly close instead of a reset. */
   readonly lingerMs?: number;
-  /** Bytes that sockets did not take: of one connection, and of all. */
-  readonly keptMax?: number;
-  readonly keptTotalMax?: number;
+  /** Maximum unsent bytes buffered for one connection. The next field limits the total. */
+  readonly unsentMax?: number;
+  readonly unsentTotalMax?: number;
 }
 
 const defaults: BindingNetOptions = {
@@ -70,27 +79,28 @@ const defaults: BindingNetOptions = {
   frameSizeMax: 100 << 20,
   chunkSize: 16 << 10,
   inFlightMax: 64,
-  turnSizeMax: 256 << 10,
+  tickSizeMax: 256 << 10,
   idleMs: 600_000,
   slowFrameMs: 30_000,
   lingerMs: 2000,
-  keptMax: 1 << 20,
-  keptTotalMax: 16 << 20,
+  unsentMax: 1 << 20,
+  unsentTotalMax: 16 << 20,
 };
 
 /**
- * A connection whose socket did not take everything that was queued. Unreadable: it would have, but the next part cannot be had from its
- * file; `writable` will not be told, and the caller queues exactly these bytes from elsewhere.
+ * Reports a connection whose socket did not accept everything queued. `isUnreadable` means that the socket has space but
+ * the next part cannot be sent from its file. No `writable` event follows then, and the caller must queue exactly those
+ * bytes from another source.
  */
 export type Unfinished = (
   connection: number,
   partsTaken: number,
   partSizeTaken: number,
-  keptSize: number,
+  unsentSize: number,
   isUnreadable: boolean,
 ) => void;
 
-/** Of an HTTP/1.1 request, up to the empty line; undefined: it is none. */
+/** Parses an HTTP/1.1 request up to the empty line. Returns undefined if it is not valid. */
 export function parseRequestHead(bytes: Uint8Array): RequestHead | undefined {
   return loadAddon().parseRequestHead(bytes) ?? undefined;
 }
@@ -99,25 +109,26 @@ const eventsMax = 1024;
 const scratchSize = 256 << 10;
 const flushedHeaderWords = 4;
 const flushedWords = 5;
-/** How native/src/binding/net_words.rs calls them. */
-const partKind = { lent: 0, owned: 1, ofFile: 2 } as const;
+/** Part kinds, as defined in native/src/binding/net_abi.rs. */
+const partKind = { borrowed: 0, owned: 1, file: 2 } as const;
 
-// Native code has only the addresses of the memory that it was lent, and sockets that nobody remembers would close at the whim of
-// the garbage collector. So what is open is remembered here until it is shut.
+// Native code holds only the addresses of the memory it was given, and garbage collecting an unreferenced `Net` would close
+// its sockets at an arbitrary time. This set keeps each one alive until it is shut.
 const open = new Set<Net>();
 
 /**
- * The sockets of the Kafka door. A thread's turn is `turn`, whose events the gateway answers by `send`, `sendSpan`, `release`,
- * `answered` and so on, and then one `flush`. All of these only note; two crossings carry them, whatever their number.
+ * The native sockets of a listener. On each wake-up the thread calls `tick`, the gateway handles the events with `send`,
+ * `sendSpan`, `release`, `responded` and so on, and one `flush` follows. Those methods only queue work, so a wake-up costs
+ * two N-API calls however much is done.
  *
- * Order: parts of a connection leave in the order in which they were queued, and before a close, an abort or an `answered` of the
- * same flush. Every frame is released once and answered once, also those of connections that have ended meanwhile.
+ * Ordering: a connection's parts are sent in the order queued, and before any close, abort or `responded` in the same
+ * flush. Every frame must be released once and marked as responded once, even if its connection has closed.
  *
- * Slow readers: where `flush` tells a connection as unfinished with parts not taken, some are sent on without it: those of files, and
- * small bytes among them, of which `progress` tells. After `writable` the caller queues exactly the bytes that are left, and nothing else
- * before; or closes the connection.
+ * Slow readers: when `flush` reports a connection as unfinished, native code keeps sending its file regions and the small
+ * parts between them, and reports that through `progress`. After `writable`, the caller must either queue exactly the
+ * remaining bytes before anything else, or close the connection.
  *
- * Lives on: one data thread. Ends when: `shut`.
+ * Runs on one data thread, until `shut`.
  */
 export class Net {
   readonly #native: BindingNet;
@@ -129,20 +140,23 @@ export class Net {
   #scratchUsed = 0;
   #views: Uint8Array[] = [];
   #flushed = new Float64Array(flushedHeaderWords + 64 * flushedWords);
-  #isTelling = false;
-  /** A room was granted since the last turn, which has to receive into it. */
-  #isTurnDue = false;
-  readonly #rooms = new Map<number, Uint8Array>();
-  /** For WebSockets. */
-  readonly posts = new Posts();
-  /** Kept alive: native code has their addresses. */
+  #isDelivering = false;
+  /** An immediate tick is needed, for example to receive into a newly granted oversize buffer. */
+  #isTickDue = false;
+  readonly #oversizeBuffers = new Map<number, Uint8Array>();
+  /** Queued output for WebSocket connections. */
+  readonly posts = new SendQueue();
+  /** Keeps the memory alive, because native code holds its addresses. */
   readonly #memories: Uint8Array[] = [];
-  /** When `turn` wants to be called though nothing wakes it; undefined: never. */
+  /** When `tick` must be called even without a wake-up. Undefined if there is no deadline. */
   deadlineMs: number | undefined;
-  /** Express requests that wait for the words of their refusal, as of the last turn. */
-  refusalsCount = 0;
-  /** Bytes that sockets did not take: above its liking the caller begins no more reads for slow readers. */
-  keptSize = 0;
+  /** Rejected fast-path requests waiting for their error response, as of the last tick. */
+  rejectionsCount = 0;
+  /**
+   * Bytes buffered because sockets did not accept them. When this is high, the caller starts no more reads for slow
+   * consumers.
+   */
+  unsentSize = 0;
   connectionsCount = 0;
 
   private constructor(native: BindingNet, pool: Uint8Array) {
@@ -151,81 +165,88 @@ export class Net {
     open.add(this);
   }
 
-  static open({ pool, guests, ...options }: NetOptions): Result<Net, Failure> {
-    const opened = resultOf(loadAddon().openNet({ ...defaults, ...options }, pool, guests));
+  static open({ pool, limiter, ...options }: NetOptions): Result<Net, Failure> {
+    const opened = resultOf(loadAddon().openNet({ ...defaults, ...options }, pool, limiter));
     return opened.ok ? ok(new Net(opened.value, pool)) : opened;
   }
 
-  /** Which kind of sockets it has. */
+  /** The socket backend in use. */
   get sockets(): 'uring' | 'epoll' {
     return this.#native.sockets;
   }
 
-  /** Why they are not the kind that is preferred; undefined: they are, or another one was asked for. */
+  /** Why the preferred socket backend is not in use. Undefined if it is, or if another was requested. */
   get fallbackReason(): string | undefined {
     return this.#native.fallbackReason ?? undefined;
   }
 
-  /** The address of the connection that was refused last for the sake of a limit. */
-  get lastRefused(): string | undefined {
-    return this.#native.lastRefused() ?? undefined;
+  /** The address of the connection most recently rejected by a connection limit. */
+  get lastRejected(): string | undefined {
+    return this.#native.lastRejected() ?? undefined;
   }
 
   /**
-   * On an address, not a name; port 0 picks a free one. `sharesPort` lets several nets of this user listen on one port, each getting
-   * its share of the connections: who needs to be the only one asks for it elsewhere first.
+   * Listens on an IP address. Host names are not resolved, and port 0 picks a free port. `sharesPort` lets several `Net`
+   * instances of this user listen on one port and share its connections. A caller that needs exclusive use of the port must
+   * check for that separately first.
    */
   listen(host: string, port: number, { sharesPort = false, buffers = {} }: ListenOptions = {}): Result<Listener, Failure> {
     const listener = resultOf(this.#native.listen(host, port, sharesPort));
     if (!listener.ok || (buffers.receive === undefined && buffers.send === undefined)) return listener;
-    const refused = this.#native.setBuffers(listener.value.index, buffers.receive, buffers.send) ?? undefined;
-    return refused === undefined ? listener : failed(refused);
+    const failure = this.#native.setBuffers(listener.value.index, buffers.receive, buffers.send) ?? undefined;
+    return failure === undefined ? listener : failed(failure);
   }
 
-  /** From now on plain requests go between these sockets and the logs by themselves. `rings` lead there, by shard; `store` is of this thread. */
-  openExpress(store: LogStore, rings: readonly Uint8Array[], options: BindingExpressOptions): Express {
+  /**
+   * Opens the fast path between these sockets and the logs. `rings` holds the ring into each shard, and `store` is this
+   * thread's store.
+   */
+  openFastPath(store: LogStore, rings: readonly Uint8Array[], options: BindingFastPathOptions): FastPath {
     this.#memories.push(...rings);
-    return new Express(store.withExpress((native) => this.#native.openExpress(native, rings, options)));
+    return new FastPath(store.withFastPath((native) => this.#native.openFastPath(native, rings, options)));
   }
 
-  /** For these sockets, of WebSocket clients, what `express` has no need of JavaScript for is done by it. */
-  joinExpress(express: Express, limits: MessageLimits): void {
-    express.withNative((native) => this.#native.joinExpress(native, limits));
+  /** Lets `fastPath` also serve the eligible messages of these WebSocket clients. */
+  joinFastPath(fastPath: FastPath, limits: MessageLimits): void {
+    fastPath.withNative((native) => this.#native.joinFastPath(native, limits));
   }
 
-  /** Memory that `sendMemory` names by the number it gets: rings, once each. Kept until it is shut. */
+  /**
+   * Registers a memory region, such as a ring, and returns the number by which `sendMemory` refers to it. Register each
+   * region once. It is kept until `shut`.
+   */
   addMemory(memory: Uint8Array): number {
     this.#memories.push(memory);
     return this.#native.addMemory(memory);
   }
 
-  /** One round of work. True: there is more to do at once. Whatever was queued before has been flushed. */
-  turn(monotonicMs: number, events: NetEvents): boolean {
-    assert(!this.#isTelling, 'a listener of a turn begins another one');
-    assert(this.#parts.count === 0, 'parts wait for their flush');
+  /** Runs one tick. Returns true if more work is ready immediately. Everything queued earlier must have been flushed. */
+  tick(monotonicMs: number, events: NetEvents): boolean {
+    assert(!this.#isDelivering, 'an event handler must not start another tick');
+    assert(this.#parts.count === 0, 'queued parts must be flushed before the next tick');
     const words = this.#words;
-    this.#isTurnDue = false;
-    this.#native.turn(monotonicMs, this.#commands.words, this.#commands.count, words);
+    this.#isTickDue = false;
+    this.#native.tick(monotonicMs, this.#commands.words, this.#commands.count, words);
     this.#commands.count = 0;
-    const [count = 0, hasMore = 0, deadlineMs = -1, keptSize = 0, connectionsCount = 0, refusalsCount = 0] = words;
+    const [count = 0, hasMore = 0, deadlineMs = -1, unsentSize = 0, connectionsCount = 0, rejectionsCount = 0] = words;
     this.#setDeadline(deadlineMs);
-    this.keptSize = keptSize;
+    this.unsentSize = unsentSize;
     this.connectionsCount = connectionsCount;
-    this.refusalsCount = refusalsCount;
-    this.#isTelling = true;
+    this.rejectionsCount = rejectionsCount;
+    this.#isDelivering = true;
     try {
-      for (let index = 0; index < count; index++) this.#tell(netHeaderWords + index * netEventWords, events);
+      for (let index = 0; index < count; index++) this.#deliver(netHeaderWords + index * netEventWords, events);
     } finally {
-      this.#isTelling = false;
+      this.#isDelivering = false;
     }
-    return hasMore === 1 || this.#isTurnDue;
+    return hasMore === 1 || this.#isTickDue;
   }
 
   #setDeadline(deadlineMs: number): void {
     this.deadlineMs = deadlineMs < 0 ? undefined : deadlineMs;
   }
 
-  #tell(at: number, events: NetEvents): void {
+  #deliver(at: number, events: NetEvents): void {
     const words = this.#words;
     const connection = words[at + 1] ?? 0;
     const first = words[at + 2] ?? 0;
@@ -238,10 +259,10 @@ export class Net {
         events.frame(connection, first, this.#memory(second), words[at + 4] ?? 0, words[at + 5] ?? 0, words[at + 6] ?? 0);
         break;
       case 3:
-        events.roomWanted(connection, first, second);
+        events.oversizeBufferNeeded(connection, first, second);
         break;
       case 4:
-        this.#returnRoom(first, events);
+        this.#returnOversizeBuffer(first, events);
         break;
       case 5:
         events.writable(connection, first === 1);
@@ -251,76 +272,79 @@ export class Net {
         break;
       case 7: {
         const code = closeCode(first);
-        const shown = isBroken(code) ? (this.#native.takeBroken(connection) ?? undefined) : undefined;
+        const shown = isMalformed(code) ? (this.#native.takeMalformedPrefix(connection) ?? undefined) : undefined;
         events.closed(connection, code, second, shown, partialFrame(words[at + 4] ?? 0, words[at + 5] ?? 0));
         break;
       }
       case 8:
-        events.refused(first, refuseCode(second), words[at + 4] ?? 0);
+        events.rejected(first, rejectCode(second), words[at + 4] ?? 0);
         break;
       case 9:
         events.progress(connection, first, second);
         break;
       case 10:
-        events.breach?.(connection, closeCode(first), this.#native.takeBroken(connection) ?? undefined);
+        events.protocolError?.(connection, closeCode(first), this.#native.takeMalformedPrefix(connection) ?? undefined);
         break;
       case 11:
         events.drained?.(connection, first);
         break;
       case 12:
-        events.torn?.(connection, first);
+        events.sendInterrupted?.(connection, first);
         break;
       case 13:
-        events.feedWanted?.(first);
+        events.feedNeedsAttention?.(first);
         break;
       default:
-        assert(false, `no event ${words[at]}`);
+        assert(false, `unknown socket event kind ${words[at]}`);
     }
   }
 
   #memory(number: number): Uint8Array {
-    const memory = number === 0 ? this.#pool : this.#rooms.get(number);
-    assert(memory !== undefined, `no room ${number}`);
+    const memory = number === 0 ? this.#pool : this.#oversizeBuffers.get(number);
+    assert(memory !== undefined, `unknown oversize buffer ${number}`);
     return memory;
   }
 
-  #returnRoom(room: number, events: NetEvents): void {
-    const size = this.#memory(room).length;
-    this.#rooms.delete(room);
-    events.roomReturned(room, size);
+  #returnOversizeBuffer(bufferId: number, events: NetEvents): void {
+    const size = this.#memory(bufferId).length;
+    this.#oversizeBuffers.delete(bufferId);
+    events.oversizeBufferReturned(bufferId, size);
   }
 
-  // What became of frames.
+  // Frame lifecycle.
 
-  /** The frame's bytes are not read any more. */
-  release(place: number): void {
-    this.#command(commands.release, place);
+  /** Releases a frame's receive buffer. Its bytes must not be read afterwards. */
+  release(recvBuffer: number): void {
+    this.#command(commands.release, recvBuffer);
   }
 
-  /** The frame was answered by what was queued, or will not be. */
-  answered(connection: number): void {
-    this.#command(commands.answered, connection);
+  /** Marks a frame as finished: its response has been queued, or it gets none. */
+  responded(connection: number): void {
+    this.#command(commands.responded, connection);
   }
 
   /**
-   * Memory for the frame that wants it, of at least the size it asked for. True: a turn is due. False: its connection is gone, the
-   * memory is not used.
+   * Supplies an oversize buffer of at least the requested size. Returns true if it is used, in which case a tick is due,
+   * and false if the connection is gone.
    */
-  grantRoom(room: number, memory: Uint8Array): boolean {
-    const isUsed = this.#native.grantRoom(room, memory);
-    if (isUsed) this.#rooms.set(room, memory);
-    this.#isTurnDue ||= isUsed;
+  grantOversizeBuffer(bufferId: number, memory: Uint8Array): boolean {
+    const isUsed = this.#native.grantOversizeBuffer(bufferId, memory);
+    if (isUsed) this.#oversizeBuffers.set(bufferId, memory);
+    this.#isTickDue ||= isUsed;
     return isUsed;
   }
 
-  /** Closes the connection that asked. */
-  refuseRoom(room: number): void {
-    this.#command(commands.refuseRoom, room);
+  /** Denies an oversize buffer, which closes the connection that needed it. */
+  denyOversizeBuffer(bufferId: number): void {
+    this.#command(commands.denyOversizeBuffer, bufferId);
   }
 
-  // Out.
+  // Output.
 
-  /** Queues small bytes of ours, copied: headers of replies. They are kept if the socket is full, as far as budgets go. */
+  /**
+   * Queues a copy of a small piece of output, such as a response header. If the socket is full, it is buffered within the
+   * configured limits.
+   */
   send(connection: number, bytes: Uint8Array): void {
     if (this.#scratchUsed + bytes.length <= scratchSize) {
       this.#scratch.set(bytes, this.#scratchUsed);
@@ -331,22 +355,22 @@ export class Net {
     }
   }
 
-  /** Queues bytes that stay as they are until the flush returns, and are not needed longer: no copy. */
+  /** Queues bytes without copying. They must stay unchanged until the flush returns, and are not needed afterwards. */
   sendSpan(connection: number, bytes: Uint8Array): void {
-    this.#part(connection, this.#view(bytes), 0, bytes.length, partKind.lent);
+    this.#part(connection, this.#view(bytes), 0, bytes.length, partKind.borrowed);
   }
 
-  /** As above, in memory that was added: ring memory under a lease that lasts beyond the flush. */
+  /** Like `sendSpan`, for registered memory: ring memory under a lease that outlasts the flush. */
   sendMemory(connection: number, memory: number, position: number, size: number): void {
-    this.#part(connection, memory, position, size, partKind.lent);
+    this.#part(connection, memory, position, size, partKind.borrowed);
   }
 
   /**
-   * Bytes of a file that was lent: they are neither read nor copied by us. What of them the socket does not take is sent on, with
-   * small bytes behind it, until `progress` tells that it left or `takeBack` that nothing more will.
+   * Queues a leased file region for zero-copy sending. Native code keeps sending whatever the socket does not accept, along
+   * with small parts after it, until `progress` reports it as sent or `revokeFile` cancels it.
    */
-  sendFile(connection: number, { file, position }: FilePlace, size: number): void {
-    this.#part(connection, file, position, size, partKind.ofFile);
+  sendFile(connection: number, { file, position }: FileLocation, size: number): void {
+    this.#part(connection, file, position, size, partKind.file);
   }
 
   #view(bytes: Uint8Array): number {
@@ -365,49 +389,59 @@ export class Net {
   }
 
   /**
-   * Sends all that was queued and carries out the rest. `unfinished` is told of each connection that has not taken everything: so
-   * many of its parts in this flush went or are kept, then so many bytes of the next. True: a turn has something to do at once.
+   * Sends everything queued and applies the commands. `unfinished` is called for each connection that did not accept
+   * everything, with the number of its parts in this flush that were sent or buffered, and the bytes sent of the next.
+   * Returns true if a tick has work to do immediately.
    */
   flush(unfinished: Unfinished): boolean {
     const parts = this.#parts;
-    if (parts.count === 0 && this.#commands.count === 0) return this.#isTurnDue;
+    if (parts.count === 0 && this.#commands.count === 0) return this.#isTickDue;
     const words = this.#flushedWords(parts.count);
-    const noted = this.#commands;
-    this.#native.flush(parts.words, parts.count, this.#scratch, this.#views, noted.words, noted.count, words);
+    const queuedCommands = this.#commands;
+    this.#native.flush(parts.words, parts.count, this.#scratch, this.#views, queuedCommands.words, queuedCommands.count, words);
     parts.count = 0;
-    noted.count = 0;
+    queuedCommands.count = 0;
     this.#scratchUsed = 0;
     this.#views = [];
-    const [count = 0, hasMore = 0, keptSize = 0, deadlineMs = -1] = words;
-    this.keptSize = keptSize;
+    const [count = 0, hasMore = 0, unsentSize = 0, deadlineMs = -1] = words;
+    this.unsentSize = unsentSize;
     this.#setDeadline(deadlineMs);
     for (let index = 0; index < count; index++) {
       const at = flushedHeaderWords + index * flushedWords;
       unfinished(words[at] ?? 0, words[at + 1] ?? 0, words[at + 2] ?? 0, words[at + 3] ?? 0, words[at + 4] === 1);
     }
-    return hasMore === 1 || this.#isTurnDue;
+    return hasMore === 1 || this.#isTickDue;
   }
 
   /**
-   * For WebSockets in place of `flush`: sends all posts, whatever the sockets take of them, and carries out the rest. `kept` is told of
-   * each connection for which bytes lie here now; `drained` tells when some of them have left. True: a turn has something to do at once.
+   * The WebSocket counterpart of `flush`: sends all queued messages, buffers what the sockets do not accept, and applies
+   * the commands. `onUnsent` is called for each connection that now has buffered bytes, and `drained` reports later
+   * progress. Returns true if a tick has work to do immediately.
    */
-  post(kept: (connection: number, keptSize: number) => void): boolean {
+  sendBuffered(onUnsent: (connection: number, unsentSize: number) => void): boolean {
     const { posts } = this;
-    const noted = this.#commands;
-    if (posts.rows.count === 0 && noted.count === 0) return this.#isTurnDue;
+    const queuedCommands = this.#commands;
+    if (posts.rows.count === 0 && queuedCommands.count === 0) return this.#isTickDue;
     const words = this.#flushedWords(this.connectionsCount);
     const { rows } = posts;
-    this.#native.post(rows.words, rows.count, posts.scratch, posts.views, noted.words, noted.count, words);
+    this.#native.sendBuffered(
+      rows.words,
+      rows.count,
+      posts.scratch,
+      posts.views,
+      queuedCommands.words,
+      queuedCommands.count,
+      words,
+    );
     posts.clear();
-    noted.count = 0;
-    const [count = 0, hasMore = 0, keptSize = 0, deadlineMs = -1] = words;
-    this.keptSize = keptSize;
+    queuedCommands.count = 0;
+    const [count = 0, hasMore = 0, unsentSize = 0, deadlineMs = -1] = words;
+    this.unsentSize = unsentSize;
     this.#setDeadline(deadlineMs);
-    // Whoever is told may post again, over these words.
-    const told = count === 0 ? [] : [...words.subarray(flushedHeaderWords, flushedHeaderWords + count * flushedWords)];
-    for (let at = 0; at < told.length; at += flushedWords) kept(told[at] ?? 0, told[at + 3] ?? 0);
-    return hasMore === 1 || this.#isTurnDue;
+    // Copy the results, because the callback may send again and overwrite them.
+    const results = count === 0 ? [] : [...words.subarray(flushedHeaderWords, flushedHeaderWords + count * flushedWords)];
+    for (let at = 0; at < results.length; at += flushedWords) onUnsent(results[at] ?? 0, results[at + 3] ?? 0);
+    return hasMore === 1 || this.#isTickDue;
   }
 
   #flushedWords(rowsMax: number): Float64Array {
@@ -416,41 +450,50 @@ export class Net {
     return this.#flushed;
   }
 
-  /** The bytes that `torn` asked for. */
-  mend(connection: number, bytes: Uint8Array): void {
-    this.#native.mend(connection, bytes);
-    this.#isTurnDue = true;
+  /** Supplies the bytes that a `sendInterrupted` event asked for. */
+  resumeInterruptedSend(connection: number, bytes: Uint8Array): void {
+    this.#native.resumeInterruptedSend(connection, bytes);
+    this.#isTickDue = true;
   }
 
-  /** The connection is the caller's from now on, with what came behind its last frame. Undefined: it has ended. */
-  giveAway(connection: number): GivenAway | undefined {
-    return this.#native.giveAway(connection) ?? undefined;
+  /**
+   * Transfers the connection to the caller, along with any bytes after its last frame. Returns undefined if it has already
+   * closed.
+   */
+  detach(connection: number): DetachedSocket | undefined {
+    return this.#native.detach(connection) ?? undefined;
   }
 
-  /** Before a file that was lent may change: nothing is sent from it any more. A turn is due, which tells what was. */
-  takeBack(file: number): void {
-    this.#native.takeBack(file);
-    this.#isTurnDue = true;
+  /**
+   * Cancels all queued sends from a leased file, which must happen before the file may change. A tick is then due and
+   * reports how much was sent.
+   */
+  revokeFile(file: number): void {
+    this.#native.revokeFile(file);
+    this.#isTickDue = true;
   }
 
-  // Ends.
+  // Closing.
 
-  /** Takes no more frames of it, sends what is queued and kept, then ends it; `closed` tells when. */
+  /** Stops reading frames, sends all queued and buffered output, then closes the connection. A `closed` event follows. */
   close(connection: number): void {
     this.#command(commands.close, connection);
   }
 
-  /** At once, whatever is kept. */
+  /** Closes the connection immediately, discarding buffered output. */
   abort(connection: number): void {
     this.#command(commands.abort, connection);
   }
 
-  /** No more connections; those that are there go on. */
+  /** Stops accepting connections. Existing ones continue. */
   stopListening(): void {
     this.#command(commands.stopListening, 0);
   }
 
-  /** No more connections and no more frames; each connection ends when its frames are answered: until `connectionsCount` is 0. */
+  /**
+   * Stops accepting connections and frames. Each connection closes once its frames are responded to, until
+   * `connectionsCount` is 0.
+   */
   drain(): void {
     this.#command(commands.drain, 0);
   }
@@ -461,46 +504,49 @@ export class Net {
     this.#commands.words[at + 1] = subject;
   }
 
-  /** What is under way here for a WebSocket client: until this tells otherwise all that it sends comes here. */
-  rest(connection: number, rest: Rest): void {
-    this.#command(rests[rest], connection);
+  /**
+   * Reports what JavaScript has in flight for a WebSocket client. The fast path starts none of the client's messages until
+   * the state is `nothing`.
+   */
+  setSlowPathState(connection: number, setSlowPathState: SlowPathState): void {
+    this.#command(slowPathStates[setSlowPathState], connection);
   }
 
-  /** When the last byte of it came, in monotonic milliseconds. */
-  heardMs(connection: number): number {
-    return this.#native.heardMs(connection);
+  /** When the connection last received a byte, in monotonic milliseconds. */
+  lastReceivedMs(connection: number): number {
+    return this.#native.lastReceivedMs(connection);
   }
 
-  /** Its address and port; undefined once it has ended. */
+  /** The peer's address and port, or undefined once the connection has closed. */
   peer(connection: number): string | undefined {
     return this.#native.peer(connection) ?? undefined;
   }
 
-  /** `heaviest` counts from here on. */
+  /** Resets the traffic counts that `heaviest` uses. */
   markTraffic(): void {
     this.#native.markTraffic();
   }
 
-  /** Of the connections that have moved most since then, at most so many. */
+  /** Returns up to `countMax` connections with the most traffic since the last `markTraffic`. */
   heaviest(countMax: number): readonly ConnectionTraffic[] {
     return this.#native.heaviest(countMax);
   }
 
-  /** Calls back on this thread when a turn is due, until closed; keeps its event loop alive meanwhile. */
+  /** Calls back on this thread when a tick is due, and keeps the event loop alive until closed. */
   watch(callback: () => void): BindingWakeup {
-    return started(this.#native.watch(callback));
+    return wakeupOrThrow(this.#native.watch(callback));
   }
 
   counters(): NetCounters {
     const counters = this.#native.counters();
-    assert(counters !== null, 'the net was shut');
+    assert(counters !== null, 'the sockets have been shut down');
     return counters;
   }
 
-  /** Closes every socket and lets go of all memory. Safe at any time, and again. */
+  /** Closes every socket and releases all memory. Safe to call at any time and repeatedly. */
   shut(): void {
     this.#native.release();
-    this.#rooms.clear();
+    this.#oversizeBuffers.clear();
     this.#memories.length = 0;
     open.delete(this);
   }

@@ -1,14 +1,14 @@
 import { readlinkSync, realpathSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { namesIn, textIn } from './system-files.js';
+import { tryListDirectory, tryReadText } from './system-files.js';
 
-/** A way to other machines, as the kernel describes it. What it does not tell is absent. */
+/** A physical network interface as the kernel describes it. Fields that the kernel does not report are absent. */
 export interface NetworkCard {
   readonly name: string;
-  /** Bytes a second, each way. Cards of virtual machines have none. */
+  /** Link speed in bytes per second in each direction. Interfaces of virtual machines report none. */
   readonly speed?: number;
   readonly driver?: string;
-  /** Of a packet, in bytes. */
+  /** The MTU, in bytes. */
   readonly packetSizeMax: number;
   readonly receiveQueues: number;
   readonly sendQueues: number;
@@ -18,11 +18,14 @@ export interface NetworkCard {
 
 const folder = '/sys/class/net';
 
-/** Those that are up. Loopback, bridges and tunnels are no cards: whatever leaves the machine by them leaves by one. */
+/**
+ * The interfaces that are up. Loopback, bridges and tunnels are excluded, because their outbound traffic also passes
+ * through a physical interface.
+ */
 export function networkCards(root = folder): readonly NetworkCard[] {
-  return namesIn(root).flatMap((name) => {
+  return tryListDirectory(root).flatMap((name) => {
     const at = join(root, name);
-    return isCard(at) && textIn(join(at, 'operstate')) === 'up' ? [describe(name, at)] : [];
+    return isCard(at) && tryReadText(join(at, 'operstate')) === 'up' ? [describe(name, at)] : [];
   });
 }
 
@@ -35,24 +38,24 @@ function isCard(at: string): boolean {
 }
 
 function describe(name: string, at: string): NetworkCard {
-  const queues = namesIn(join(at, 'queues'));
+  const queues = tryListDirectory(join(at, 'queues'));
   const speed = speedAt(at);
   const driver = linkAt(join(at, 'device/driver'));
-  const numaNode = Number(textIn(join(at, 'device/numa_node')) ?? -1);
+  const numaNode = Number(tryReadText(join(at, 'device/numa_node')) ?? -1);
   return {
     name,
     ...(speed === undefined ? {} : { speed }),
     ...(driver === undefined ? {} : { driver: basename(driver) }),
-    packetSizeMax: Number(textIn(join(at, 'mtu'))),
+    packetSizeMax: Number(tryReadText(join(at, 'mtu'))),
     receiveQueues: queues.filter((queue) => queue.startsWith('rx-')).length,
     sendQueues: queues.filter((queue) => queue.startsWith('tx-')).length,
     ...(numaNode < 0 ? {} : { numaNode }),
   };
 }
 
-/** The kernel tells megabits, and -1 where there is nothing to tell. */
+/** The kernel reports megabits per second, or -1 if the speed is unknown. */
 function speedAt(at: string): number | undefined {
-  const megabits = Number(textIn(join(at, 'speed')) ?? -1);
+  const megabits = Number(tryReadText(join(at, 'speed')) ?? -1);
   return megabits > 0 ? (megabits * 1e6) / 8 : undefined;
 }
 
@@ -64,7 +67,7 @@ function linkAt(path: string): string | undefined {
   }
 }
 
-/** Bytes since the card is up. */
+/** Bytes transferred since the interface came up. */
 export interface CardTraffic {
   readonly name: string;
   readonly speed: number;
@@ -72,13 +75,13 @@ export interface CardTraffic {
   readonly sent: number;
 }
 
-/** Of cards whose speed is known: with others nobody can say how much is left. */
+/** Traffic of the interfaces with a known speed. For others, the spare capacity cannot be calculated. */
 export function trafficOfCards(root = folder): readonly CardTraffic[] {
-  return namesIn(root).flatMap((name) => {
+  return tryListDirectory(root).flatMap((name) => {
     const at = join(root, name);
     const speed = speedAt(at);
     if (speed === undefined || !isCard(at)) return [];
-    const [received, sent] = ['rx_bytes', 'tx_bytes'].map((count) => Number(textIn(join(at, 'statistics', count)) ?? 0));
+    const [received, sent] = ['rx_bytes', 'tx_bytes'].map((count) => Number(tryReadText(join(at, 'statistics', count)) ?? 0));
     return [{ name, speed, received: received ?? 0, sent: sent ?? 0 }];
   });
 }

@@ -2,7 +2,7 @@
 export interface ProcessBinding {
   endProcess(code: number): void;
   returnLargeMemory(): void;
-  stayOn(core: number): string | null;
+  pinToCore(core: number): string | null;
   threadCpuMs(): number;
   notifySystemd(socket: string, message: string): string | null;
 }

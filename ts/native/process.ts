@@ -3,35 +3,38 @@ import { type ExitReason, exitCodes } from '../model/exit-codes.js';
 import { loadAddon } from './load.js';
 
 /**
- * Ends the process with a reason: an invariant is broken, or nothing is left to serve from. `process.exit` would first end the other
- * threads, which may be in the middle of anything.
+ * Exits the process immediately, because an invariant is broken or nothing is left to serve from. `process.exit` would
+ * first stop the other threads, which may be in the middle of any operation.
  */
 export function fatal(reason: ExitReason, message: string): never {
   try {
     writeSync(2, `millrace: ${message}\n`);
   } catch {
-    // The log's disk is full, or its reader is gone: the exit code still says what happened.
+    // Writing to stderr failed because its disk is full or its reader is gone. The exit code still gives the reason.
   }
   loadAddon().endProcess(exitCodes[reason].code);
-  throw new Error('the process has ended');
+  throw new Error('unreachable: the process has exited');
 }
 
-/** For the whole process and from now on: large buffers that are freed go back to the system, or no budget would hold. */
+/**
+ * Makes the allocator return freed large buffers to the operating system, for the whole process. Memory budgets would not
+ * hold otherwise.
+ */
 export function returnLargeMemory(): void {
   loadAddon().returnLargeMemory();
 }
 
-/** Keeps this thread on one core, and with it what it starts from now on. Why not, if it does not. */
-export function stayOn(core: number): string | undefined {
-  return loadAddon().stayOn(core) ?? undefined;
+/** Pins this thread, and any thread it starts later, to one core. Returns an error message on failure. */
+export function pinToCore(core: number): string | undefined {
+  return loadAddon().pinToCore(core) ?? undefined;
 }
 
-/** What this thread has used of the cores so far. */
+/** CPU time used by this thread so far, in milliseconds. */
 export function threadCpuMs(): number {
   return loadAddon().threadCpuMs();
 }
 
-/** Tells systemd, if it is who started this process. What went wrong, if it did not arrive. */
+/** Notifies systemd if it started this process. Returns an error message on failure. */
 export function notifySupervisor(message: string): string | undefined {
   const socket = process.env['NOTIFY_SOCKET'];
   if (socket === undefined || socket === '') return undefined;

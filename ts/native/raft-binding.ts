@@ -5,29 +5,29 @@ export interface BindingConsensus {
   state(): ConsensusState | null;
   snapshot(): LogEntry | null;
   campaign(): Failure | null;
-  propose(content: Uint8Array): LogPlace | Failure;
+  propose(content: Uint8Array): LogPosition | Failure;
   step(message: Uint8Array): Failure | null;
   tick(): Failure | null;
-  turn(): ConsensusTurn | Failure;
+  processReady(): ConsensusReady | Failure;
   compact(index: number, content: Uint8Array): Failure | null;
-  rest(): Failure | null;
+  writeCommitMarker(): Failure | null;
   close(): Failure | null;
 }
 
-/** Where something stands in the metadata log. */
-export interface LogPlace {
+/** A position in the metadata log. */
+export interface LogPosition {
   readonly index: number;
   /** Raft's term. */
   readonly quorumEpoch: number;
 }
 
-export interface LogEntry extends LogPlace {
-  /** Records one behind the other; empty where a new leader began. */
+export interface LogEntry extends LogPosition {
+  /** Concatenated metadata records. Empty for the first entry of a new leader. */
   readonly content: Uint8Array;
 }
 
-export interface ConsensusTurn {
-  /** A leader sent it: it replaces everything handed out before, and comes before `committed`. */
+export interface ConsensusReady {
+  /** A snapshot sent by the leader. It replaces all state delivered so far and must be applied before `committed`. */
   readonly snapshot?: LogEntry;
   readonly committed: readonly LogEntry[];
   readonly outgoing: readonly { readonly to: number; readonly message: Uint8Array }[];
@@ -35,7 +35,7 @@ export interface ConsensusTurn {
 
 export interface ConsensusState {
   readonly node: number;
-  /** 0: none is known. */
+  /** The leader's node id, or 0 if no leader is known. */
   readonly leader: number;
   readonly isLeader: boolean;
   readonly quorumEpoch: number;

@@ -1,15 +1,15 @@
 import { assert } from '../model/assert.js';
 import type { Result } from '../model/result.js';
 import { type Failure, resultOf } from './failure.js';
-import type { BindingConsensus, ConsensusState, ConsensusTurn, LogEntry, LogPlace } from './raft-binding.js';
+import type { BindingConsensus, ConsensusReady, ConsensusState, LogEntry, LogPosition } from './raft-binding.js';
 
-export type { ConsensusState, ConsensusTurn, LogEntry, LogPlace } from './raft-binding.js';
+export type { ConsensusReady, ConsensusState, LogEntry, LogPosition } from './raft-binding.js';
 
 /**
- * The metadata log: raft on the metadata journal. Every call blocks until what it answers is durable. After a failure of the device
- * every call fails: the node ends, and the next start tells what became of the last proposals.
+ * The metadata log: Raft on top of the metadata journal. Every call blocks until its result is durable. After a disk
+ * failure every call fails. The node then exits, and the next start shows which of the last proposals survived.
  *
- * Lives on: the thread that opened the data directory. Ends when: `close`, before the directory's own.
+ * Runs on the thread that opened the data directory, and must be closed before that directory.
  */
 export class Consensus {
   readonly #native: BindingConsensus;
@@ -24,25 +24,25 @@ export class Consensus {
     return state;
   }
 
-  /** What everything that turns hand out follows on: entries behind it come out of the first turns. */
+  /** The stored snapshot. The first calls of `processReady` deliver the entries after it. */
   snapshot(): LogEntry {
     const snapshot = this.#native.snapshot();
     assert(snapshot !== null, 'the metadata log was closed');
     return snapshot;
   }
 
-  /** Stands for election now: a quorum of one is its own leader at once. */
+  /** Starts an election now. A quorum of one becomes leader immediately. */
   campaign(): Failure | undefined {
     return this.#native.campaign() ?? undefined;
   }
 
-  /** Where the content will stand if it is committed: there with this quorum epoch, or nowhere. */
-  propose(content: Uint8Array): Result<LogPlace, Failure> {
-    assert(content.length > 0, 'an entry without content is a new leader’s first');
+  /** Proposes an entry and returns its position. It is either committed at that index with that quorum epoch, or not at all. */
+  propose(content: Uint8Array): Result<LogPosition, Failure> {
+    assert(content.length > 0, 'an empty entry is reserved for the first entry of a new leader');
     return resultOf(this.#native.propose(content));
   }
 
-  /** A message of another node. */
+  /** Processes a message from another node. */
   step(message: Uint8Array): Failure | undefined {
     return this.#native.step(message) ?? undefined;
   }
@@ -51,19 +51,19 @@ export class Consensus {
     return this.#native.tick() ?? undefined;
   }
 
-  /** Makes durable what is due and hands out what rests on it. */
-  turn(): Result<ConsensusTurn, Failure> {
-    return resultOf(this.#native.turn());
+  /** Persists pending Raft state, then returns the committed entries and outgoing messages that depend on it. */
+  processReady(): Result<ConsensusReady, Failure> {
+    return resultOf(this.#native.processReady());
   }
 
-  /** Replaces everything up to an index that was handed out by records that make the same image. */
+  /** Replaces the log up to an already delivered index with records that produce the same metadata image. */
   compact(index: number, content: Uint8Array): Failure | undefined {
     return this.#native.compact(index, content) ?? undefined;
   }
 
-  /** Due when commands pause: the last append gets its witness. */
-  rest(): Failure | undefined {
-    return this.#native.rest() ?? undefined;
+  /** Writes the commit marker for the last append. Call when commands pause. */
+  writeCommitMarker(): Failure | undefined {
+    return this.#native.writeCommitMarker() ?? undefined;
   }
 
   close(): Failure | undefined {

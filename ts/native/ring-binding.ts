@@ -13,7 +13,7 @@ export interface BindingSlot {
   readonly end: bigint;
   readonly target: number;
   readonly flags: number;
-  readonly ticket: bigint;
+  readonly requestId: bigint;
   readonly payload: Uint8Array;
 }
 
@@ -29,7 +29,7 @@ export interface BindingRingReader {
 }
 
 export interface BindingRingWriter {
-  put(target: number, flags: number, ticket: bigint, payload: Uint8Array): 'would-block' | 'too-large' | 'closed' | null;
+  put(target: number, flags: number, requestId: bigint, payload: Uint8Array): 'would-block' | 'too-large' | 'closed' | null;
   leaveHole(size: number): boolean;
   end(): void;
 }

@@ -1,27 +1,27 @@
 import { loadAddon } from './load.js';
 import type { BindingDoorbell, BindingRingReader, BindingRingWriter, BindingSlot } from './ring-binding.js';
 
-/** Every number of the native layout by name. */
+/** Every constant of the native ring layout, by name. */
 export function describeRingLayout(): Readonly<Record<string, string>> {
   return JSON.parse(loadAddon().describeRingLayout());
 }
 
-/** Writes the header of a new ring somewhere inside the memory; returns the byte offset at which the ring begins. */
+/** Initialises a ring inside `memory` and returns the byte offset at which it starts. */
 export function initialiseRing(memory: Uint8Array, capacity: number, leaseCount: number, start: bigint): number {
   return orThrow(loadAddon().initialiseRing(memory, capacity, leaseCount, start));
 }
 
-/** A worker that produced into the ring has ended: what it left unpublished will never come. */
+/** Records that the ring's producer has exited, so its unpublished slots will never be published. */
 export function declareProducerDead(memory: Uint8Array): void {
   throwIf(loadAddon().declareRingProducerDead(memory));
 }
 
-/** A worker that held a lease on the ring has ended. */
+/** Releases the lease of a worker that has exited. */
 export function dropDeadLease(memory: Uint8Array, index: number): void {
   throwIf(loadAddon().dropDeadRingLease(memory, index));
 }
 
-/** The native consumer of a ring. Keeps the memory, of which native code has only the address. */
+/** The native consumer of a ring. Keeps the memory alive, because native code holds only its address. */
 export class NativeRingReader {
   readonly memory: Uint8Array;
   readonly #reader: BindingRingReader;
@@ -64,7 +64,7 @@ export class NativeRingReader {
   }
 }
 
-/** The native producer of a ring. Keeps the memory, as above. */
+/** The native producer of a ring. Keeps the memory alive, because native code holds only its address. */
 export class NativeRingWriter {
   readonly memory: Uint8Array;
   readonly #writer: BindingRingWriter;
@@ -74,8 +74,8 @@ export class NativeRingWriter {
     this.#writer = orThrow(loadAddon().attachRingWriter(memory, consumer));
   }
 
-  put(target: number, flags: number, ticket: bigint, payload: Uint8Array): 'would-block' | 'too-large' | 'closed' | null {
-    return this.#writer.put(target, flags, ticket, payload);
+  put(target: number, flags: number, requestId: bigint, payload: Uint8Array): 'would-block' | 'too-large' | 'closed' | null {
+    return this.#writer.put(target, flags, requestId, payload);
   }
 
   leaveHole(size: number): boolean {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { serverProblem } from './server-library.js';
 
-const wrapped = (said: string) => `This version of uWS.js supports only Node.js versions 16 to 25.\n\n${said}`;
+const wrapped = (cause: string) => `This version of uWS.js supports only Node.js versions 16 to 25.\n\n${cause}`;
 
 test.each([
   [wrapped("Error: /lib/libc.so.6: version `GLIBC_2.99' not found"), /GLIBC_2.99' not found; it needs glibc 2.99, here is /],
@@ -10,12 +10,12 @@ test.each([
     /there is no build for Node \d/,
   ],
   ["Cannot find package 'uWebSockets.js' imported from /srv/data-worker.js", /; npm run build installs it$/],
-])('%j names what to do', (message, problem) => {
+])('gives advice for the load error %j', (message, problem) => {
   expect(serverProblem(message)).toMatch(problem);
   expect(serverProblem(`Error: ${message}`)).toMatch(problem);
 });
 
-test('any other failure is not its', () => {
+test('returns undefined for unrelated errors', () => {
   expect(serverProblem('Cannot find module ./other.js')).toBeUndefined();
   expect(serverProblem('an invariant that names uWS.js')).toBeUndefined();
 });

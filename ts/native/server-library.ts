@@ -1,21 +1,21 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
-/** The library under the gateway: compiled, one build for each platform and version of Node. */
+/** Status of uWebSockets.js, the gateway's HTTP library. It is a native module with one build per platform and Node version. */
 export interface ServerLibrary {
-  /** The package, with its version; empty where it is not installed. */
+  /** The package name and version. Empty if it is not installed. */
   readonly package: string;
-  /** The file that belongs to this Node on this machine. */
+  /** The file name of the build for this Node version and platform. */
   readonly build: string;
-  /** Why it does not load, in one line; empty: it does. */
+  /** Why the library fails to load, in one line. Empty if it loads. */
   readonly error: string;
-  /** Of the C library; undefined where there is another one. */
+  /** The glibc version, or undefined if the system uses another C library. */
   readonly glibc: string | undefined;
 }
 
 const name = 'uWebSockets.js';
 
-/** Loads the library as a node would. It begins nothing until it is told to. */
+/** Loads the library as a node would. Loading it starts nothing. */
 export async function serverLibrary(): Promise<ServerLibrary> {
   const { platform, arch, versions } = process;
   const build = `uws_${platform}_${arch}_${versions.modules}.node`;
@@ -28,33 +28,32 @@ export async function serverLibrary(): Promise<ServerLibrary> {
   }
 }
 
-/** What to do where it does not load, for that reason. */
+/** Advice for fixing the given load error. */
 export function serverAdvice({ error, glibc }: Pick<ServerLibrary, 'error' | 'glibc'>, node: string): string {
   if (/Cannot find package/.test(error)) return 'npm run build installs it';
   if (/Cannot find module/.test(error)) {
-    return `there is no build for Node ${node} here: run Node 20, 22 or 24, and npm run build with it, which installs the right one`;
+    return `there is no build for Node ${node} on this platform: use Node 20, 22 or 24 and run npm run build with it to install the right build`;
   }
   const wanted = /GLIBC_([\d.]+)/.exec(error)?.[1];
   if (wanted !== undefined) {
-    return `it needs glibc ${wanted}, here is ${glibc ?? 'an older one'}: run Node 20, whose build asks for 2.27, or a newer Linux`;
+    return `it needs glibc ${wanted}, but this system has ${glibc ?? 'an older version'}: use Node 20, whose build needs only 2.27, or a newer Linux`;
   }
-  if (glibc === undefined)
-    return 'it is built for glibc, and this system has another C library: run it on a distribution with glibc';
-  return 'remove node_modules/uWebSockets.js, then npm run build installs it anew';
+  if (glibc === undefined) return 'it is built for glibc, but this system has another C library: use a distribution with glibc';
+  return 'remove node_modules/uWebSockets.js and run npm run build to reinstall it';
 }
 
-/** Of something that has failed: why the library does not load and what to do, if that is what it says. */
+/** If the error message means that the library failed to load, returns the reason and advice. */
 export function serverProblem(message: string): string | undefined {
   if (!/^(Error: )?This version of uWS\.js|Cannot find package 'uWebSockets\.js'/.test(message)) return undefined;
   const error = reasonIn(message);
-  return `${name} does not load: ${error}; ${serverAdvice({ error, glibc: glibcVersion() }, process.versions.node)}`;
+  return `${name} failed to load: ${error}; ${serverAdvice({ error, glibc: glibcVersion() }, process.versions.node)}`;
 }
 
-/** The library puts what the system said below a text of its own. */
+/** Extracts the system's error, which the library prints below its own text. */
 export function reasonIn(text: string): string {
   const [first = '', ...rest] = text.split('\n').filter((line) => line.trim() !== '');
-  const said = rest.find((line) => !line.trim().startsWith('- ') && !line.startsWith('Require stack')) ?? first;
-  return said.replace(/^Error: /, '').trim();
+  const cause = rest.find((line) => !line.trim().startsWith('- ') && !line.startsWith('Require stack')) ?? first;
+  return cause.replace(/^Error: /, '').trim();
 }
 
 function installed(): string {

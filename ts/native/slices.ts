@@ -2,28 +2,28 @@
 export interface HotSlice {
   readonly ring: number;
   readonly position: bigint;
-  /** In the ring's data area. */
+  /** Byte offset in the ring's data area. */
   readonly offset: number;
   readonly size: number;
   readonly base: number;
   readonly next: number;
 }
 
-/** Whole batches in a file, which stay as they are until the lease is given back. */
-export interface LentSlice {
+/** A zero-copy file region of whole batches. It stays unchanged until the lease is released. */
+export interface FileRegion {
   readonly lease: number;
   readonly file: number;
   readonly position: number;
   readonly size: number;
   readonly base: number;
-  /** The offset behind them. */
+  /** The offset after the last batch. */
   readonly next: number;
-  /** Of the last of them. */
+  /** The leader epoch of the last batch. */
   readonly leaderEpoch: number;
 }
 
-/** As native/src/binding/event_words.rs writes one. */
-export function lentIn(words: Float64Array, at: number): LentSlice {
+/** Decodes a file region as native/src/binding/event_abi.rs encodes it. */
+export function decodeFileRegion(words: Float64Array, at: number): FileRegion {
   return {
     lease: words[at] ?? 0,
     file: words[at + 1] ?? 0,
@@ -35,10 +35,10 @@ export function lentIn(words: Float64Array, at: number): LentSlice {
   };
 }
 
-/** As native/src/binding/store.rs writes one. */
+/** Numbers per slice, as native/src/binding/store.rs encodes it. */
 export const logSliceWords = 7;
 
-export function sliceIn(words: Float64Array, at: number): HotSlice {
+export function decodeSlice(words: Float64Array, at: number): HotSlice {
   return {
     ring: words[at] ?? 0,
     position: (BigInt(words[at + 1] ?? 0) << 32n) | BigInt(words[at + 2] ?? 0),

@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 
-// Of /proc and /sys. Containers hide much of it: what cannot be read is not known.
+// Helpers for reading /proc and /sys. Containers hide much of both, so anything unreadable is treated as unknown.
 
-export function textIn(path: string): string | undefined {
+export function tryReadText(path: string): string | undefined {
   try {
     return readFileSync(path, 'utf8').trim();
   } catch {
@@ -10,7 +10,7 @@ export function textIn(path: string): string | undefined {
   }
 }
 
-export function namesIn(folder: string): readonly string[] {
+export function tryListDirectory(folder: string): readonly string[] {
   try {
     return readdirSync(folder);
   } catch {

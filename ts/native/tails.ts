@@ -1,67 +1,68 @@
 import { assert } from '../model/assert.js';
 import type { BindingStore } from './log-binding.js';
-import { type HotSlice, logSliceWords, sliceIn } from './slices.js';
+import { decodeSlice, type HotSlice, logSliceWords } from './slices.js';
 
-/** What a live reader wants of one partition. */
-export interface WantedTail {
+/** A live reader's request for the newest batches of one partition. */
+export interface TailRequest {
   readonly handle: number;
-  /** Behind the last batch that it was told of. */
+  /** The offset after the last batch already delivered. */
   readonly from: number;
-  /** At most so many bytes, but at least one batch. */
+  /** Maximum bytes to return, except that at least one batch is returned. */
   readonly sizeMax: number;
 }
 
 export interface Tail {
   readonly logStart: number;
-  readonly stableEnd: number;
+  readonly localDurableOffset: number;
   /**
-   * Whole batches below the stable end, the one that holds `from` first. None though the stable end lies above `from`: they are
-   * not in ring memory, or not any more, and are read by offset. They may end before the stable end: ask again from there.
+   * Whole batches below the durable offset, starting with the one that contains `from`. If this is empty although the
+   * durable offset is above `from`, the batches are not in ring memory and must be read by offset. If they end before the
+   * durable offset, request again from there.
    */
   readonly slices: readonly HotSlice[];
 }
 
-/** Undefined: the partition is not served here. */
-export type ToldTail = (wanted: WantedTail, tail: Tail | undefined) => void;
+/** Receives one tail. It is undefined if this store does not serve the partition. */
+export type TailCallback = (wanted: TailRequest, tail: Tail | undefined) => void;
 
-const wantedWords = 3;
+const requestWords = 3;
 const tailWords = 3;
-const wantedMax = 256;
-const wordsMax = wantedMax * tailWords + 1024 * logSliceWords;
+const requestsMax = 256;
+const wordsMax = requestsMax * tailWords + 1024 * logSliceWords;
 
 /**
- * Asks for many tails in one crossing: once per turn, for the partitions that were appended to and are watched.
+ * Reads many tails in one N-API call, once per tick, for the watched partitions that were appended to.
  *
- * Lives on: the store's thread. Owned by: its LogStore.
+ * Runs on the store's thread and is owned by its `LogStore`.
  */
 export class TailReader {
   readonly #native: BindingStore;
-  readonly #wanted = new Float64Array(wantedMax * wantedWords);
+  readonly #wanted = new Float64Array(requestsMax * requestWords);
   readonly #words = new Float64Array(wordsMax);
 
   constructor(native: BindingStore) {
     this.#native = native;
   }
 
-  /** Tells of each in its order. `told` must not ask for tails itself. */
-  read(wanted: readonly WantedTail[], told: ToldTail): void {
+  /** Calls `onTail` for each request in order. `onTail` must not read tails itself. */
+  read(wanted: readonly TailRequest[], onTail: TailCallback): void {
     for (let at = 0; at < wanted.length; ) {
-      const group = wanted.slice(at, at + wantedMax);
-      const count = this.#native.readTails(this.#wordsOf(group), group.length, this.#words);
+      const group = wanted.slice(at, at + requestsMax);
+      const count = this.#native.readTails(this.#encode(group), group.length, this.#words);
       if (count === 0) {
         // The store was released.
-        for (const one of wanted.slice(at)) told(one, undefined);
+        for (const one of wanted.slice(at)) onTail(one, undefined);
         return;
       }
-      this.#tell(group.slice(0, count), told);
+      this.#deliver(group.slice(0, count), onTail);
       at += count;
     }
   }
 
-  #wordsOf(group: readonly WantedTail[]): Float64Array {
+  #encode(group: readonly TailRequest[]): Float64Array {
     let at = 0;
     for (const { handle, from, sizeMax } of group) {
-      assert(Number.isSafeInteger(from) && from >= 0, () => `${from} is no offset`);
+      assert(Number.isSafeInteger(from) && from >= 0, () => `${from} is not a valid offset`);
       this.#wanted[at++] = handle;
       this.#wanted[at++] = from;
       this.#wanted[at++] = sizeMax;
@@ -69,17 +70,17 @@ export class TailReader {
     return this.#wanted;
   }
 
-  #tell(group: readonly WantedTail[], told: ToldTail): void {
+  #deliver(group: readonly TailRequest[], onTail: TailCallback): void {
     const words = this.#words;
     let at = 0;
     for (const one of group) {
       const logStart = words[at] ?? -1;
-      const stableEnd = words[at + 1] ?? -1;
+      const localDurableOffset = words[at + 1] ?? -1;
       const count = words[at + 2] ?? 0;
       at += tailWords;
       const slices: HotSlice[] = [];
-      for (; slices.length < count; at += logSliceWords) slices.push(sliceIn(words, at));
-      told(one, logStart < 0 ? undefined : { logStart, stableEnd, slices });
+      for (; slices.length < count; at += logSliceWords) slices.push(decodeSlice(words, at));
+      onTail(one, logStart < 0 ? undefined : { logStart, localDurableOffset, slices });
     }
   }
 }

@@ -3,10 +3,10 @@ import { type Failure, resultOf } from './failure.js';
 import { loadAddon } from './load.js';
 import type { BindingTrace } from './log-binding.js';
 
-/** What a note of the trace marks; the bytes of an ack are its whole line. */
+/** Kinds of trace markers. The payload of an `ack` marker is the whole output line. */
 export const noteKinds = { ack: 1 } as const;
 
-/** Everything that the Ios of a data directory did, for a checker that rebuilds what a crash could have left. */
+/** A trace of all I/O on a data directory, for a checker that rebuilds the states a crash could have left. */
 export class IoTrace {
   readonly native: BindingTrace;
 
@@ -14,18 +14,18 @@ export class IoTrace {
     this.native = native;
   }
 
-  /** Replaces the file. */
+  /** Creates the trace file, replacing any existing one. */
   static create(path: string): Result<IoTrace, Failure> {
     const created = resultOf(loadAddon().createTrace(path));
     return created.ok ? ok(new IoTrace(created.value)) : created;
   }
 
-  /** Marks this moment. The kernel has the note, and all before it, on return. */
+  /** Appends a marker. On return, the kernel has the marker and everything before it. */
   note(kind: number, bytes: Uint8Array): void {
     this.native.note(kind, bytes);
   }
 
-  /** A failure if the trace has a hole. */
+  /** Returns a failure if part of the trace could not be written. */
   flush(): Failure | undefined {
     return this.native.flush() ?? undefined;
   }

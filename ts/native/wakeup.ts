@@ -1,30 +1,36 @@
 import { loadAddon } from './load.js';
 import type { BindingDoorbell, BindingWakeup } from './ring-binding.js';
 
-/** A doorbell that any thread opens by `id`. Lives until its last holder lets go: whoever starts threads keeps it. */
+/**
+ * Creates a doorbell that any thread can open by `id`. It exists until its last holder is gone, so the code that starts the
+ * threads must keep it.
+ */
 export function createDoorbell(): BindingDoorbell {
   const doorbell = loadAddon().createDoorbell();
-  if (typeof doorbell === 'string') throw new Error(`no doorbell: ${doorbell}`);
+  if (typeof doorbell === 'string') throw new Error(`failed to create a doorbell: ${doorbell}`);
   return doorbell;
 }
 
 export function openDoorbell(id: number): BindingDoorbell {
   const doorbell = loadAddon().openDoorbell(id);
-  if (doorbell === null) throw new Error(`doorbell ${id} is gone`);
+  if (doorbell === null) throw new Error(`doorbell ${id} no longer exists`);
   return doorbell;
 }
 
-/** Calls back on this thread once per wake until closed; keeps its event loop alive meanwhile. One watcher per doorbell. */
+/**
+ * Calls back on this thread once per wake-up, and keeps the event loop alive until closed. A doorbell may have only one
+ * watcher.
+ */
 export function watchDoorbell(doorbell: BindingDoorbell, callback: () => void): BindingWakeup {
-  return started(loadAddon().watchDoorbell(doorbell, callback));
+  return wakeupOrThrow(loadAddon().watchDoorbell(doorbell, callback));
 }
 
-/** As above for the eventfd of an Io. The descriptor is duplicated: its owner may close it first. */
+/** Like `watchDoorbell`, for the eventfd of an `Io`. The descriptor is duplicated, so its owner may close it first. */
 export function watchEvent(descriptor: number, callback: () => void): BindingWakeup {
-  return started(loadAddon().watchEvent(descriptor, callback));
+  return wakeupOrThrow(loadAddon().watchEvent(descriptor, callback));
 }
 
-export function started(wakeup: BindingWakeup | string): BindingWakeup {
+export function wakeupOrThrow(wakeup: BindingWakeup | string): BindingWakeup {
   if (typeof wakeup === 'string') throw new Error(wakeup);
   return wakeup;
 }

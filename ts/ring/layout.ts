@@ -1,28 +1,30 @@
-// The bytes of a ring, and who writes them. Twin of native/src/ring/layout.rs, which draws the slots too and tells why;
-// test/golden/ring-layout.json freezes both.
+// The memory layout of a ring, and the writer of each field. Mirrors native/src/ring/layout.rs, which also describes the
+// slots and the rationale. test/fixtures/ring-layout.json pins both.
 //
+// ```
 //  byte   word             size  single writer  read by
 //     0   magic             8    initialise     all          written once, before any other
 //     8   format            4    initialise     all          thread knows the ring
 //    12   lease count       4    initialise     all
 //    16   capacity          8    initialise     all
-//   128   tail              8    producer       consumer     end of what is published
-//   136   wanted head       8    producer       consumer     0, or the head at which the refused claim fits
+//   128   tail              8    producer       consumer     end of the published slots
+//   136   wanted head       8    producer       consumer     0, or the head at which a failed claim would fit
 //   144   ended             4    producer       consumer     1: nothing more will be published
-//   256   head              8    consumer       producer     freed up to here: may be overwritten
+//   256   head              8    consumer       producer     bytes below it are free to overwrite
 //   264   sleeping          4    consumer       producer     1: ring the doorbell after publishing
-//   268   closed            4    consumer       producer     1: claims are refused
-//   384   floor             8    consumer       readers      below it a lease cannot be taken any more
-//   512   read position     8    consumer       inspection   everything below was read
-//   640   producer dead     4    supervisor     consumer     1: the producer's thread ended without `ended`
+//   268   closed            4    consumer       producer     1: claims are rejected
+//   384   floor             8    consumer       readers      no new lease can be taken below it
+//   512   read position     8    consumer       inspection   everything below it has been read
+//   640   producer dead     4    supervisor     consumer     1: the producer's thread exited without `ended`
 //  2048   lease[0..32]      8    reader N       consumer     oldest position in use, or NONE; one per 64 bytes
 //  4096   data              capacity
+// ```
 //
-// JavaScript's Atomics are sequentially consistent, so each handshake of native/src/ring/header.rs (store one's own word,
-// fence, load the other's) is here a store and a load in that order, without a fence between.
+// JavaScript's Atomics are sequentially consistent. Each handshake of native/src/ring/header.rs (store own word, fence, load
+// the other side's) is therefore just a store followed by a load here, with no fence.
 //
-// Positions are 64-bit and outlast what a double counts exactly (35 days at 3 GB/s). The words are therefore bigints, which
-// cost 15 ns per slot more than 32-bit ones; sizes and byte offsets within the ring are numbers.
+// Positions are 64-bit and exceed a double's exact range after 35 days at 3 GB/s. They are therefore bigints, which cost 15
+// ns more per slot than 32-bit values. Sizes and byte offsets within the ring are numbers.
 
 export const layout = {
   magic: 7453010373510981997n,
@@ -61,7 +63,7 @@ export const layout = {
   wordLeases: 2048,
 } as const;
 
-/** Bytes of the ring that a payload of this size takes. */
+/** Ring bytes occupied by a slot with a payload of this size. */
 export function slotSize(payloadSize: number): number {
   const size = layout.slotHeaderSize + payloadSize;
   return (size + layout.slotAlignment - 1) & -layout.slotAlignment;

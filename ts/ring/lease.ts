@@ -3,10 +3,10 @@ import { type RingMemory, RingViews, word } from './memory.js';
 import type { Doorbell } from './wakeup.js';
 
 /**
- * One reader thread's lease on one ring (DURABILITY.md rule 17): while it holds a position, no byte from there on is
- * overwritten. Taken and let go once per wake-up, never per batch. native/src/ring/lease.rs is its twin.
+ * One reader thread's lease on one ring (DURABILITY.md rule 17). While it holds a position, no byte from that position on
+ * is overwritten. It is acquired and released once per wake-up, never per batch. Mirrors native/src/ring/lease.rs.
  *
- * Lives on: one thread. Which thread has which index is decided where threads are started.
+ * Used by a single thread. Lease indices are assigned where the threads are started.
  */
 export class Lease {
   readonly #views: RingViews;
@@ -16,14 +16,18 @@ export class Lease {
 
   constructor(memory: RingMemory, index: number, owner: Doorbell) {
     this.#views = new RingViews(memory);
-    if (!(index >= 0 && index < (this.#views.flags[word.leaseCount] ?? 0))) throw new Error('no such lease in this ring');
+    if (!(index >= 0 && index < (this.#views.flags[word.leaseCount] ?? 0)))
+      throw new Error('the lease index is out of range for this ring');
     this.#word = word.leases + (index * layout.leaseStride) / 8;
     this.#owner = owner;
   }
 
-  /** Protects everything from a slot's position on. False: the bytes may be overwritten already, read them by offset. */
+  /**
+   * Protects everything from a slot's position on. Returns false if the bytes may already be overwritten, in which case
+   * they must be read by offset.
+   */
   acquire(position: bigint): boolean {
-    if (this.#held !== layout.leaseNone) throw new Error('a lease is moved or released before it is taken again');
+    if (this.#held !== layout.leaseNone) throw new Error('the lease is already held: move or release it instead');
     Atomics.store(this.#views.positions, this.#word, position);
     if (Atomics.load(this.#views.positions, word.floor) > position) {
       this.#store(layout.leaseNone);
@@ -33,14 +37,15 @@ export class Lease {
     return true;
   }
 
-  /** What lies below it may be overwritten already. It never goes back. */
+  /** Bytes below this position may already be overwritten. It never decreases. */
   get floor(): bigint {
     return Atomics.load(this.#views.positions, word.floor);
   }
 
-  /** Lets go of everything below a position that lies above the one held. */
+  /** Moves the lease forward, releasing everything below `position`. */
   moveTo(position: bigint): void {
-    if (this.#held === layout.leaseNone || position < this.#held) throw new Error('a lease moves forward only');
+    if (this.#held === layout.leaseNone || position < this.#held)
+      throw new Error('a lease must be held and can only move forward');
     this.#store(position);
   }
 
@@ -48,7 +53,10 @@ export class Lease {
     if (this.#held !== layout.leaseNone) this.#store(layout.leaseNone);
   }
 
-  /** A producer may wait for what was let go, while the owner, who alone can free it, sleeps. */
+  /**
+   * Stores the lease position and wakes the ring's owner if necessary. A producer may be waiting for the released space,
+   * which only the owner can free.
+   */
   #store(position: bigint): void {
     const { positions, flags } = this.#views;
     this.#held = position;

@@ -1,25 +1,25 @@
 import { layout } from './layout.js';
 
-/** A ring's memory: what a port message carries to the threads at both ends. Lives as long as any thread uses it. */
+/** A ring's shared memory, as sent in a port message to the threads at both ends. It lives as long as any thread uses it. */
 export interface RingMemory {
   readonly buffer: SharedArrayBuffer;
-  /** Where in the buffer the ring begins: at a block boundary of the address space, which only native code can see. */
+  /** Start of the ring within the buffer. It is block-aligned in the address space, which only native code can determine. */
   readonly byteOffset: number;
   readonly capacity: number;
 }
 
 export interface RingShape {
   readonly capacity: number;
-  /** Reader threads that serve bytes from this ring in place, each under a lease of its own. */
+  /** Number of reader threads that serve bytes from this ring in place, each under its own lease. */
   readonly leaseCount?: number;
-  /** The first position: 0, or where a test wants to begin. */
+  /** The initial position: 0, except in tests. */
   readonly start?: bigint;
 }
 
-/** Writes the header and returns the byte offset of the ring: native/src/binding/ring.rs. */
+/** Writes the ring header and returns the ring's byte offset. Implemented in native/src/binding/ring.rs. */
 export type InitialiseRing = (memory: Uint8Array, capacity: number, leaseCount: number, start: bigint) => number;
 
-/** Memory that native code is lent for as long as a thread lives, and that does not move. */
+/** Allocates memory that never moves, so that native code can use it for the lifetime of a thread. */
 export function allocateShared(size: number): Uint8Array {
   return new Uint8Array(new SharedArrayBuffer(size));
 }
@@ -31,12 +31,12 @@ export function allocateRing(initialise: InitialiseRing, { capacity, leaseCount 
   return { buffer, byteOffset, capacity };
 }
 
-/** The ring from its first byte to its last: what native code attaches to. */
+/** A view of the whole ring, header included, for native code to attach to. */
 export function ringBytes(memory: RingMemory): Uint8Array {
   return new Uint8Array(memory.buffer, memory.byteOffset, layout.headerSize + memory.capacity);
 }
 
-/** The same memory as its three kinds of words. */
+/** Typed views of a ring's header and data area. */
 export class RingViews {
   /** 64-bit words of the header. */
   readonly positions: BigUint64Array;
@@ -52,9 +52,10 @@ export class RingViews {
     this.flags = new Int32Array(buffer, byteOffset, layout.headerSize / 4);
     this.slots = new Uint32Array(buffer, byteOffset + layout.headerSize, capacity / 4);
     this.data = new Uint8Array(buffer, byteOffset + layout.headerSize, capacity);
-    if (this.positions[layout.wordMagic / 8] !== layout.magic) throw new Error('the memory holds no ring');
-    if (this.flags[layout.wordFormat / 4] !== layout.format) throw new Error('the ring has another format');
-    if (this.positions[layout.wordCapacity / 8] !== BigInt(capacity)) throw new Error('the ring has another capacity');
+    if (this.positions[layout.wordMagic / 8] !== layout.magic) throw new Error('the memory does not contain a ring');
+    if (this.flags[layout.wordFormat / 4] !== layout.format) throw new Error('the ring has an unsupported format version');
+    if (this.positions[layout.wordCapacity / 8] !== BigInt(capacity))
+      throw new Error('the ring capacity does not match its header');
   }
 }
 
@@ -79,6 +80,6 @@ export const slotWord = {
   state: layout.slotState / 4,
   target: layout.slotTarget / 4,
   flags: layout.slotFlags / 4,
-  ticketLow: layout.slotTicket / 4,
-  ticketHigh: layout.slotTicket / 4 + 1,
+  requestIdLow: layout.slotTicket / 4,
+  requestIdHigh: layout.slotTicket / 4 + 1,
 } as const;

@@ -4,37 +4,37 @@ import type { Doorbell } from './wakeup.js';
 
 /** One published slot, valid until the next call of `next`. */
 export interface RingSlot {
-  /** Of its payload in `data`. */
+  /** Byte offset of the payload in `data`. */
   readonly offset: number;
   readonly size: number;
   readonly target: number;
   readonly flags: number;
-  readonly ticket: number;
+  readonly requestId: number;
 }
 
 /**
- * The consumer's side of a ring that JavaScript reads: replies. Such a ring has no leases, so what was read can be freed at
- * once; rings with leases are owned by native code (native/src/ring/reader.rs, the twin).
+ * The consumer side of a ring that JavaScript reads, used for replies. Such a ring has no leases, so slots can be freed as
+ * soon as they are read. Rings with leases are consumed by the native counterpart, native/src/ring/reader.rs.
  *
- * Lives on: one thread. Never crosses threads.
+ * Used by a single thread.
  */
 export class RingReader {
-  /** The data area. The bytes of a slot stay until `free`. */
+  /** The data area. A slot's bytes stay valid until `free`. */
   readonly data: Uint8Array;
   readonly #views: RingViews;
   readonly #producer: Doorbell;
   readonly #mask: number;
   /** The end of the last slot returned or skipped. */
   #read: bigint;
-  /** The same as a byte offset in the data area. */
+  /** The read position as a byte offset in the data area. */
   #offset: number;
-  /** Bytes from there to the tail as last seen; the truth may be more. */
+  /** Bytes between the read position and the tail as last loaded. More may have been published since. */
   #ahead = 0;
-  readonly #slot = { offset: 0, size: 0, target: 0, flags: 0, ticket: 0 };
+  readonly #slot = { offset: 0, size: 0, target: 0, flags: 0, requestId: 0 };
 
   constructor(memory: RingMemory, producer: Doorbell) {
     this.#views = new RingViews(memory);
-    if (this.#views.flags[word.leaseCount] !== 0) throw new Error('a ring with leases is owned by native code');
+    if (this.#views.flags[word.leaseCount] !== 0) throw new Error('a ring with leases must be consumed by native code');
     this.data = this.#views.data;
     this.#producer = producer;
     this.#mask = memory.capacity - 1;
@@ -43,19 +43,19 @@ export class RingReader {
     this.awake();
   }
 
-  /** The next published slot; holes and pads are skipped. The object is used again by the next call. */
+  /** Returns the next published slot, skipping holes and padding. The next call reuses the returned object. */
   next(): RingSlot | undefined {
     const { slots } = this.#views;
     while (this.#hasMore()) {
       const offset = this.#offset;
       const header = offset >>> 2;
-      this.#pass(slotSize(slots[header + slotWord.payloadSize] ?? 0));
-      if (slots[header + slotWord.state] === layout.statePublished) return this.#show(offset, header);
+      this.#advance(slotSize(slots[header + slotWord.payloadSize] ?? 0));
+      if (slots[header + slotWord.state] === layout.statePublished) return this.#decodeSlot(offset, header);
     }
     return undefined;
   }
 
-  /** Frees everything that was read, and wakes a producer whose claim fits now. Once per wake-up, not per slot. */
+  /** Frees everything read so far, and wakes the producer if its claim now fits. Call once per wake-up, not per slot. */
   free(): void {
     const { positions } = this.#views;
     Atomics.store(positions, word.readPosition, this.#read);
@@ -65,7 +65,7 @@ export class RingReader {
     if (wantedHead !== 0n && wantedHead <= this.#read) this.#producer.ring();
   }
 
-  /** Announces that this thread stops looking; true: it may sleep until its doorbell rings. */
+  /** Announces that this thread is about to sleep. Returns true if it may sleep until its doorbell rings. */
   beforeSleep(): boolean {
     Atomics.store(this.#views.flags, word.sleeping, 1);
     if (!this.#hasMore()) return true;
@@ -73,18 +73,18 @@ export class RingReader {
     return false;
   }
 
-  /** After every wake, before reading: producers need not ring any more. */
+  /** Call after every wake-up, before reading, so that producers stop ringing the doorbell. */
   awake(): void {
     Atomics.store(this.#views.flags, word.sleeping, 0);
   }
 
-  /** No more claims. What is published already can still be read. */
+  /** Rejects further claims. Slots already published can still be read. */
   close(): void {
     Atomics.store(this.#views.flags, word.closed, 1);
     this.#producer.ring();
   }
 
-  /** The producer ended or died, and all it published was read: nothing will ever come. */
+  /** Whether the producer has ended or died and everything it published has been read. */
   isDrained(): boolean {
     const { flags } = this.#views;
     const isGone = Atomics.load(flags, word.ended) !== 0 || Atomics.load(flags, word.producerDead) !== 0;
@@ -96,7 +96,7 @@ export class RingReader {
     return this.#ahead > 0;
   }
 
-  #pass(size: number): void {
+  #advance(size: number): void {
     if (size > this.#ahead)
       throw new Error(`a slot of ${size} bytes crosses the tail at position ${this.#read + BigInt(this.#ahead)}`);
     this.#read += BigInt(size);
@@ -104,14 +104,14 @@ export class RingReader {
     this.#ahead -= size;
   }
 
-  #show(offset: number, header: number): RingSlot {
+  #decodeSlot(offset: number, header: number): RingSlot {
     const { slots } = this.#views;
     const slot = this.#slot;
     slot.offset = offset + layout.slotHeaderSize;
     slot.size = slots[header + slotWord.payloadSize] ?? 0;
     slot.target = slots[header + slotWord.target] ?? 0;
     slot.flags = slots[header + slotWord.flags] ?? 0;
-    slot.ticket = (slots[header + slotWord.ticketLow] ?? 0) + (slots[header + slotWord.ticketHigh] ?? 0) * 2 ** 32;
+    slot.requestId = (slots[header + slotWord.requestIdLow] ?? 0) + (slots[header + slotWord.requestIdHigh] ?? 0) * 2 ** 32;
     return slot;
   }
 }

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Sleeper, Wakeup } from './wakeup.js';
 
-/** An event loop of our own, a turn at a time. */
+/** A manual event loop, run one iteration at a time. */
 class Loop {
   #callbacks: (() => void)[] = [];
 
@@ -9,8 +9,8 @@ class Loop {
     this.#callbacks.push(callback);
   };
 
-  /** Runs what waits now; false: nothing did. */
-  turn(): boolean {
+  /** Runs the callbacks queued so far. Returns false if there were none. */
+  tick(): boolean {
     const callbacks = this.#callbacks;
     this.#callbacks = [];
     for (const callback of callbacks) callback();
@@ -32,32 +32,32 @@ class FakeRing implements Sleeper {
   }
 }
 
-/** A thread with two rings that reads one slot of each per turn. */
+/** A thread with two rings that reads one slot of each per tick. */
 function thread() {
   const [loop, rings] = [new Loop(), [new FakeRing(), new FakeRing()] as const];
-  let turns = 0;
+  let ticks = 0;
   const wakeup = new Wakeup(() => {
-    turns += 1;
+    ticks += 1;
     for (const ring of rings) ring.work = Math.max(0, ring.work - 1);
     return rings.some((ring) => ring.work > 0);
   }, loop.later);
   for (const ring of rings) wakeup.consume(ring);
-  return { loop, rings, wakeup, turns: () => turns };
+  return { loop, rings, wakeup, ticks: () => ticks };
 }
 
-describe('a thread that serves rings', () => {
-  it('sleeps once nothing is left, and takes its turns behind other events', () => {
-    const { loop, rings, wakeup, turns } = thread();
+describe('Wakeup', () => {
+  it('yields to other events between ticks and sleeps when no work is left', () => {
+    const { loop, rings, wakeup, ticks } = thread();
     expect(rings.map((ring) => ring.isAsleep)).toEqual([true, true]);
-    const before = turns();
+    const before = ticks();
     rings[0].work = 3;
     wakeup.wake();
-    expect([turns() - before, rings[0].isAsleep, rings[1].isAsleep]).toEqual([1, false, false]);
-    expect([loop.turn(), loop.turn(), loop.turn()]).toEqual([true, true, false]);
-    expect([turns() - before, rings[0].isAsleep, rings[1].isAsleep]).toEqual([3, true, true]);
+    expect([ticks() - before, rings[0].isAsleep, rings[1].isAsleep]).toEqual([1, false, false]);
+    expect([loop.tick(), loop.tick(), loop.tick()]).toEqual([true, true, false]);
+    expect([ticks() - before, rings[0].isAsleep, rings[1].isAsleep]).toEqual([3, true, true]);
   });
 
-  it('stays awake for work that came while it fell asleep', () => {
+  it('stays awake when work arrives while it is going to sleep', () => {
     const { loop, rings, wakeup } = thread();
     const asleep = rings[1].beforeSleep.bind(rings[1]);
     rings[1].beforeSleep = () => {
@@ -67,35 +67,35 @@ describe('a thread that serves rings', () => {
     };
     wakeup.wake();
     expect(rings.map((ring) => ring.isAsleep)).toEqual([false, false]);
-    expect(loop.turn()).toBe(true);
+    expect(loop.tick()).toBe(true);
     expect(rings.map((ring) => [ring.work, ring.isAsleep])).toEqual([
       [0, true],
       [0, true],
     ]);
   });
 
-  it('takes one more turn when woken during a turn', () => {
+  it('runs one more tick when woken during a tick', () => {
     const loop = new Loop();
-    let turns = 0;
+    let ticks = 0;
     const wakeup: Wakeup = new Wakeup(() => {
-      turns += 1;
-      if (turns === 1) wakeup.wake();
+      ticks += 1;
+      if (ticks === 1) wakeup.wake();
       return false;
     }, loop.later);
     wakeup.wake();
-    expect(turns).toBe(1);
-    expect([loop.turn(), loop.turn()]).toEqual([true, false]);
-    expect(turns).toBe(2);
+    expect(ticks).toBe(1);
+    expect([loop.tick(), loop.tick()]).toEqual([true, false]);
+    expect(ticks).toBe(2);
   });
 
   it('does nothing once stopped', () => {
-    const { loop, rings, wakeup, turns } = thread();
+    const { loop, rings, wakeup, ticks } = thread();
     rings[0].work = 5;
     wakeup.wake();
-    const before = turns();
+    const before = ticks();
     wakeup.stop();
-    loop.turn();
+    loop.tick();
     wakeup.wake();
-    expect(turns()).toBe(before);
+    expect(ticks()).toBe(before);
   });
 });

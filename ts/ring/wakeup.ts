@@ -1,50 +1,53 @@
-/** Wakes one thread from any other: native/src/io/doorbell.rs. */
+/** Wakes one thread from any other. Implemented in native/src/io/os/doorbell.rs. */
 export interface Doorbell {
   ring(): void;
 }
 
-/** For ends that live on one thread, where nobody sleeps beside work. */
+/** A no-op doorbell for rings with both ends on one thread, where the consumer cannot be asleep while there is work. */
 export const noDoorbell: Doorbell = { ring: () => undefined };
 
-/** The consumer of a ring, as far as sleeping goes. */
+/** The sleep protocol of a ring's consumer. */
 export interface Sleeper {
   beforeSleep(): boolean;
   awake(): void;
 }
 
 /**
- * Decides when a thread that serves rings sleeps: after a turn that left nothing to do, once every ring has agreed. While
- * work is left it takes the next turn behind whatever else waits in the event loop, so that sockets and timers come in
- * between; nobody rings a thread that is awake.
+ * Schedules the ticks of a thread that serves rings. The thread sleeps after a tick that leaves no work, once every ring
+ * has agreed. While work remains, the next tick is queued after the event loop's other events, so that sockets and timers
+ * are served in between. Producers do not ring the doorbell of a thread that is awake.
  *
- * Lives on: the thread whose doorbell calls `wake`. Ends when: `stop`.
+ * Runs on the thread whose doorbell calls `wake`, until `stop`.
  */
 export class Wakeup {
-  readonly #turn: () => boolean;
+  readonly #tick: () => boolean;
   readonly #later: (callback: () => void) => void;
   readonly #sleepers: Sleeper[] = [];
-  /** A turn runs or is scheduled. */
+  /** A tick is running or scheduled. */
   #isAwake = false;
-  /** Woken while awake: one more turn before sleep. */
-  #isAskedAgain = false;
+  /** The thread was woken while awake, so it runs one more tick before sleeping. */
+  #isWakePending = false;
   #isWakeScheduled = false;
   #isStopped = false;
 
-  /** `turn` does a bounded amount of work; true: some is left. `later` runs a callback after the events that wait. */
-  constructor(turn: () => boolean, later: (callback: () => void) => void = setImmediate) {
-    this.#turn = turn;
+  /**
+   * `tick` does a bounded amount of work and returns true if some is left. `later` runs a callback after the pending
+   * events.
+   */
+  constructor(tick: () => boolean, later: (callback: () => void) => void = setImmediate) {
+    this.#tick = tick;
     this.#later = later;
   }
 
-  /** A ring that this thread consumes. */
+  /** Registers a ring that this thread consumes. */
   consume(sleeper: Sleeper): void {
     this.#sleepers.push(sleeper);
     this.wake();
   }
 
-  /** The doorbell rang, or there is work that no ring tells of. */
+  /** Call when the doorbell rang, or when there is work that no ring signals. */
   wake(): void {
-    this.#isAskedAgain = true;
+    this.#isWakePending = true;
     if (this.#isAwake || this.#isStopped) return;
     this.#isAwake = true;
     for (const sleeper of this.#sleepers) sleeper.awake();
@@ -52,8 +55,8 @@ export class Wakeup {
   }
 
   /**
-   * As `wake`, but behind the events that wait: one turn takes all that they bring, and whoever calls from within a turn, or may not
-   * be answered before its call returns, is safe.
+   * Like `wake`, but after the pending events, so that one tick handles all their work. Safe to call from within a tick,
+   * and for callers that must not be called back before they return.
    */
   wakeLater(): void {
     if (this.#isWakeScheduled) return;
@@ -70,13 +73,13 @@ export class Wakeup {
 
   #run(): void {
     if (this.#isStopped) return;
-    this.#isAskedAgain = false;
-    const isDone = !this.#turn() && !this.#isAskedAgain;
+    this.#isWakePending = false;
+    const isDone = !this.#tick() && !this.#isWakePending;
     if (isDone && this.#fallAsleep()) this.#isAwake = false;
     else this.#later(() => this.#run());
   }
 
-  /** All or none: one ring with work keeps the thread awake, and then the others need not ring. */
+  /** Puts all rings to sleep or none. One ring with work keeps the thread awake, and then the other producers need not ring. */
   #fallAsleep(): boolean {
     if (this.#sleepers.every((sleeper) => sleeper.beforeSleep())) return true;
     for (const sleeper of this.#sleepers) sleeper.awake();

@@ -2,67 +2,73 @@ import { layout, slotSize } from './layout.js';
 import { type RingMemory, RingViews, slotWord, word } from './memory.js';
 import type { Doorbell } from './wakeup.js';
 
-/** Why a claim was refused, in place of its byte offset. Nothing was written. */
-export const refusal = {
-  /** Does not fit now. The wish is on record: the consumer rings when it does. */
+/** Negative results that `claim` returns instead of a byte offset. Nothing was written. */
+export const claimError = {
+  /** The ring is full. The needed space is recorded, and the consumer rings the doorbell once it is free. */
   wouldBlock: -1,
-  /** Can never fit: the batch takes an aligned buffer of its own (DURABILITY.md rule 19). */
+  /** The payload can never fit, so the batch needs its own aligned buffer (DURABILITY.md rule 19). */
   tooLarge: -2,
-  /** The consumer takes no more. */
+  /** The consumer has closed the ring. */
   closed: -3,
 } as const;
 
 /**
- * The producer's side of a ring; native/src/ring/writer.rs is its twin.
+ * The producer side of a ring. Mirrors native/src/ring/writer.rs.
  *
- * A claim is the byte offset of its payload in `data`: nothing is allocated for it. Claims are taken in ring order and may be
- * published or aborted in any order; the slots' own headers say which are still open.
+ * A claim is just the byte offset of its payload in `data`, so claiming allocates nothing. Claims are taken in ring order
+ * and may be published or aborted in any order. The slot headers record which are still open.
  *
- * Lives on: one thread. Ends when: `end`, or its thread dies and the supervisor says so. Never crosses threads.
+ * Used by a single thread, until `end` or until the supervisor declares that thread dead.
  */
 export class RingWriter {
-  /** The data area. Between claim and publish, the bytes of the claim are this thread's. */
+  /** The data area. Between claim and publish, this thread owns the claimed bytes. */
   readonly data: Uint8Array;
   readonly #views: RingViews;
   readonly #consumer: Doorbell;
-  readonly #takesTurns: boolean;
+  readonly #isSharedWithNative: boolean;
   readonly #capacity: number;
-  /** The end of what the consumer may see, as last stored. */
+  /** The end of the slots visible to the consumer, as last stored. */
   #tail: bigint;
-  /** The same as a byte offset in the data area. */
+  /** The tail as a byte offset in the data area. */
   #tailOffset: number;
-  /** Bytes claimed behind the tail. */
+  /** Bytes claimed after the tail. */
   #open = 0;
-  /** Bytes known to be free behind the last claim; the truth may be more. */
+  /** Bytes known to be free after the last claim. More may have been freed since. */
   #free = 0;
-  /** The head at which the smallest of the refused claims fits, as last stored; 0 if none waits. */
+  /** The head at which the smallest blocked claim would fit, as last stored. 0 if none is blocked. */
   #wantedHead = 0n;
 
-  /** `takesTurns`: native code of this thread writes as well, between two calls from JavaScript. Whoever has a turn settles its claims in it. */
-  constructor(memory: RingMemory, consumer: Doorbell, takesTurns = false) {
+  /**
+   * `isSharedWithNative` means that this thread's native code also writes to the ring, between calls from JavaScript. Each
+   * writer must publish or abort all its claims before the other runs.
+   */
+  constructor(memory: RingMemory, consumer: Doorbell, isSharedWithNative = false) {
     this.#views = new RingViews(memory);
     this.data = this.#views.data;
     this.#consumer = consumer;
-    this.#takesTurns = takesTurns;
+    this.#isSharedWithNative = isSharedWithNative;
     this.#capacity = memory.capacity;
     this.#tail = Atomics.load(this.#views.positions, word.tail);
     this.#tailOffset = Number(this.#tail % BigInt(memory.capacity));
     this.#refresh();
   }
 
-  /** The byte offset of the payload in `data`, or a refusal (below zero). So many bytes stay free for others behind it. */
+  /**
+   * Claims a slot and returns the byte offset of its payload in `data`, or a negative `claimError`. The claim succeeds only
+   * if `reserved` more bytes remain free for others.
+   */
   claim(payloadSize: number, reserved = 0): number {
-    if (payloadSize > this.#capacity / 4) return refusal.tooLarge;
-    if (Atomics.load(this.#views.flags, word.closed) !== 0) return refusal.closed;
-    if (this.#takesTurns && this.#open === 0) this.#resume();
+    if (payloadSize > this.#capacity / 4) return claimError.tooLarge;
+    if (Atomics.load(this.#views.flags, word.closed) !== 0) return claimError.closed;
+    if (this.#isSharedWithNative && this.#open === 0) this.#resume();
     const size = slotSize(payloadSize);
     const pad = this.#padBefore(size);
-    if (!this.#makeRoom(pad + size + reserved)) return refusal.wouldBlock;
+    if (!this.#ensureSpace(pad + size + reserved)) return claimError.wouldBlock;
     if (pad > 0) this.#take(pad - layout.slotHeaderSize, layout.statePad);
     return this.#take(payloadSize, layout.stateClaimed);
   }
 
-  /** Goes on where the other writer has ended. */
+  /** Catches up with the tail that the native writer left. */
   #resume(): void {
     const tail = Atomics.load(this.#views.positions, word.tail);
     if (tail === this.#tail) return;
@@ -71,14 +77,17 @@ export class RingWriter {
     this.#refresh();
   }
 
-  /** Hands the claim to the consumer, once all older ones are settled. The ticket is a safe integer. */
-  publish(claim: number, target: number, flags: number, ticket: number): void {
+  /**
+   * Publishes the claim. The consumer sees it once all older claims are published or aborted. `requestId` must be a safe
+   * integer.
+   */
+  publish(claim: number, target: number, flags: number, requestId: number): void {
     const { slots } = this.#views;
     const header = (claim - layout.slotHeaderSize) >>> 2;
     slots[header + slotWord.target] = target;
     slots[header + slotWord.flags] = flags;
-    slots[header + slotWord.ticketLow] = ticket;
-    slots[header + slotWord.ticketHigh] = ticket / 2 ** 32;
+    slots[header + slotWord.requestIdLow] = requestId;
+    slots[header + slotWord.requestIdHigh] = requestId / 2 ** 32;
     this.#settle(header, layout.statePublished);
   }
 
@@ -87,36 +96,39 @@ export class RingWriter {
     this.#settle((claim - layout.slotHeaderSize) >>> 2, layout.stateHole);
   }
 
-  /** Nothing more will be published. Claims that are still open are lost. */
+  /** Marks the ring as ended. Claims that are still open are lost. */
   end(): void {
     Atomics.store(this.#views.flags, word.ended, 1);
     this.#ringIfAsleep();
   }
 
-  /** The rest of the data area, if a slot of this size would cross its end. */
+  /** The padding needed to reach the end of the data area if a slot of this size would cross it, otherwise 0. */
   #padBefore(size: number): number {
     const rest = this.#capacity - this.#claimOffset();
     return size > rest ? rest : 0;
   }
 
-  #makeRoom(size: number): boolean {
+  #ensureSpace(size: number): boolean {
     if (size > this.#free || this.#wantedHead !== 0n) this.#refresh();
-    if (size > this.#free) this.#wishFor(size);
+    if (size > this.#free) this.#requestSpace(size);
     if (size <= this.#free) return true;
-    // A lease that blocked the last reclaim may be gone, and only the owner can look.
+    // A lease that blocked the last reclaim may have been released, and only the consumer can check.
     this.#ringIfAsleep();
     return false;
   }
 
-  /** The smallest wish wins: whoever waits claims again after every wake, and a larger wish is then put on record again. */
-  #wishFor(size: number): void {
+  /**
+   * Records the space needed. The smallest request wins: blocked callers claim again after every wake-up, which records a
+   * larger request again.
+   */
+  #requestSpace(size: number): void {
     const wantedHead = this.#tail + BigInt(this.#open + size - this.#capacity);
     if (this.#wantedHead === 0n || wantedHead < this.#wantedHead) this.#wantedHead = wantedHead;
     Atomics.store(this.#views.positions, word.wantedHead, this.#wantedHead);
     this.#refresh();
   }
 
-  /** Looks at the head. A wish stays on record until then, even if a smaller claim fits meanwhile. */
+  /** Reloads the head. A recorded request is cleared only when the head reaches it, even if a smaller claim fits meanwhile. */
   #refresh(): void {
     const head = Atomics.load(this.#views.positions, word.head);
     this.#free = this.#capacity - this.#open - Number(this.#tail - head);

@@ -1,6 +1,6 @@
 import { layout } from '../wire/records/layout.js';
 
-/** The base offset of the first of whole batches that lie one behind the other, and the leader epoch of the last. */
+/** For consecutive whole batches, returns the base offset of the first and the leader epoch of the last. */
 export function endsOfBatches(bytes: Uint8Array): { readonly base: number; readonly leaderEpoch: number } {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   let last = 0;

@@ -1,10 +1,10 @@
 import type { ErrorName } from '../model/errors.js';
 import type { Failure } from '../model/ports.js';
-import type { Refusal, RefusalReason, StoreFailure } from '../native/log.js';
+import type { Rejection, RejectionReason, StoreFailure } from '../native/log.js';
 
-// What the log's own words mean to whoever asked.
+// Maps the log's rejection and failure codes to the errors that clients see.
 
-const ofRefusal: Readonly<Record<Refusal['code'], ErrorName>> = {
+const rejectionErrors: Readonly<Record<Rejection['code'], ErrorName>> = {
   'too-short': 'corrupt-batch',
   'unsupported-magic': 'corrupt-batch',
   'invalid-length': 'corrupt-batch',
@@ -38,59 +38,64 @@ const ofRefusal: Readonly<Record<Refusal['code'], ErrorName>> = {
   'out-of-files': 'overloaded',
 };
 
-/** What was wrong with the batch, for who wrote it; `details` are those of native/src/binding/event_words.rs. */
-const messages: Readonly<Partial<Record<Refusal['code'], (...details: Refusal['details']) => string>>> = {
-  'too-short': (size, needed) => `there are ${size} bytes of a batch of ${needed} or more`,
+/**
+ * Messages that tell the producer what was wrong with its batch. The arguments are the details encoded by
+ * native/src/binding/event_abi.rs.
+ */
+const messages: Readonly<Partial<Record<Rejection['code'], (...details: Rejection['details']) => string>>> = {
+  'too-short': (size, needed) => `the batch is truncated: got ${size} bytes, expected at least ${needed}`,
   'unsupported-magic': (magic) =>
     isOldFormat(magic)
-      ? `a batch of format ${magic}: only format 2 is stored, which clients write since Kafka 0.11`
-      : `its magic is ${magic}, which no record batch has`,
-  'invalid-length': (length) => `the batch gives its length as ${length}, which no batch has`,
+      ? `message format version ${magic} is not supported: use a client that writes format 2 (Kafka 0.11 or later)`
+      : `the batch has an invalid magic byte: ${magic}`,
+  'invalid-length': (length) => `the batch has an invalid length: ${length}`,
   'trailing-bytes': (size, batchSize) =>
-    `behind the batch of ${batchSize} bytes there are ${size - batchSize} more: one request carries one batch for each partition`,
-  'too-large': (size, max) => `a batch of ${size} bytes where at most ${max} are allowed`,
-  'corrupt-batch': () => 'the batch’s CRC is not that of its bytes: they were changed on their way',
-  'unknown-compression': (id) => `the batch’s compression has number ${id}, which no codec has`,
+    `found ${size - batchSize} extra bytes after the batch of ${batchSize} bytes: a request must contain exactly one record batch per partition`,
+  'too-large': (size, max) => `the batch of ${size} bytes exceeds the maximum of ${max} bytes`,
+  'corrupt-batch': () => 'the batch is corrupt: its CRC does not match its contents',
+  'unknown-compression': (id) => `the batch has an unknown compression type: ${id}`,
   'records-count': (count, lastOffsetDelta) =>
-    `the batch counts ${count} records where its last offset delta is ${lastOffsetDelta}`,
-  'records-count-implausible': (count, size) => `the batch counts ${count} records, and has ${size} bytes of them`,
-  'last-offset-delta': (delta) => `the batch’s last offset delta is ${delta}`,
-  'offset-overflow': (base, lastOffsetDelta) => `no log has room for ${lastOffsetDelta} offsets behind ${base}`,
-  'base-offset': (base) => `the batch’s base offset is ${base}: a producer writes 0, the log gives the offsets`,
-  'control-batch-from-client': () => 'a producer cannot write control batches',
-  'delete-horizon-from-client': () => 'a producer cannot set a delete horizon',
-  'log-append-time-from-client': () => 'a producer cannot set the timestamp type to LogAppendTime',
-  'transactional-from-client': () => 'a transactional batch: there are no transactions here, leave transactional.id out',
-  'timestamp-out-of-bounds': (timestamp, min, max) => `timestamp ${timestamp} is not from ${min} to ${max}`,
+    `the batch’s record count ${count} is inconsistent with its last offset delta ${lastOffsetDelta}`,
+  'records-count-implausible': (count, size) => `the batch’s record count ${count} is impossible for ${size} bytes of records`,
+  'last-offset-delta': (delta) => `the batch has an invalid last offset delta: ${delta}`,
+  'offset-overflow': (base, lastOffsetDelta) =>
+    `base offset ${base} plus last offset delta ${lastOffsetDelta} exceeds the maximum offset`,
+  'base-offset': (base) => `the batch’s base offset must be 0, but is ${base}: the broker assigns offsets`,
+  'control-batch-from-client': () => 'clients are not allowed to write control batches',
+  'delete-horizon-from-client': () => 'producers are not allowed to set a delete horizon',
+  'log-append-time-from-client': () => 'producers are not allowed to set the timestamp type to LogAppendTime',
+  'transactional-from-client': () => 'transactions are not supported: remove transactional.id from the producer configuration',
+  'timestamp-out-of-bounds': (timestamp, min, max) =>
+    `timestamp ${timestamp} is out of range: it must be within [${min}, ${max}]`,
   'producer-fields': (id, epoch, sequence) =>
-    `the batch of producer ${id} has epoch ${epoch} and base sequence ${sequence}: none of the three can be below 0`,
-  'transactional-without-producer': () => 'a transactional batch without a producer id',
-  'out-of-order-sequence': (expected, got) => `expected sequence ${expected}, got ${got}`,
-  'stale-producer-epoch': (current, got) => `producer epoch ${got} is older than ${current}`,
-  'offset-below-end': (end, got) => `offset ${got} is below the log’s end, ${end}`,
-  'log-full': () => 'the log has no more offsets',
-  'out-of-files': () => 'too many files are open on the node: nothing was stored',
+    `the batch has producer id ${id}, epoch ${epoch} and base sequence ${sequence}: none of them may be negative`,
+  'transactional-without-producer': () => 'a transactional batch must have a producer id',
+  'out-of-order-sequence': (expected, got) => `out of order sequence number: expected sequence ${expected}, got ${got}`,
+  'stale-producer-epoch': (current, got) => `producer epoch ${got} is older than the current epoch ${current}`,
+  'offset-below-end': (end, got) => `offset ${got} is below the log end offset ${end}`,
+  'log-full': () => 'the log has reached the maximum offset',
+  'out-of-files': () => 'the node has too many open files: the batch was not stored',
 };
 
-/** Before record batches there were message sets, and clients in use that still write them. Any other number is damage. */
+/** Magic 0 and 1 are the legacy message sets, which some clients still write. Any other unsupported value means corruption. */
 function isOldFormat(magic: number): boolean {
   return magic === 0 || magic === 1;
 }
 
-function errorOf({ code, details }: RefusalReason): ErrorName {
-  return code === 'unsupported-magic' && isOldFormat(details[0]) ? 'invalid-batch' : ofRefusal[code];
+function errorOf({ code, details }: RejectionReason): ErrorName {
+  return code === 'unsupported-magic' && isOldFormat(details[0]) ? 'invalid-batch' : rejectionErrors[code];
 }
 
-/** `fence`: why the log takes no more. */
-export function failureOfRefusal(refusal: RefusalReason, fence: string | undefined): Failure {
-  const { code, details } = refusal;
-  const isFence = code === 'fenced' || code === 'unconfirmed';
-  const message = isFence ? fence : messages[code]?.(...details);
-  const error = errorOf(refusal);
+/** `offlineReason` says why the log directory is offline, if it is. */
+export function failureOfRejection(rejection: RejectionReason, offlineReason: string | undefined): Failure {
+  const { code, details } = rejection;
+  const isOffline = code === 'fenced' || code === 'unconfirmed';
+  const message = isOffline ? offlineReason : messages[code]?.(...details);
+  const error = errorOf(rejection);
   return message === undefined ? { error } : { error, message };
 }
 
-const ofStore: Readonly<Record<StoreFailure['code'], ErrorName>> = {
+const storeErrors: Readonly<Record<StoreFailure['code'], ErrorName>> = {
   io: 'storage-failed',
   'no-space': 'disk-full',
   'unknown-partition': 'unknown-partition',
@@ -103,5 +108,5 @@ const ofStore: Readonly<Record<StoreFailure['code'], ErrorName>> = {
 };
 
 export function failureOfStore({ code, message }: StoreFailure): Failure {
-  return { error: ofStore[code], message };
+  return { error: storeErrors[code], message };
 }

@@ -7,17 +7,17 @@ import { BatchPlan } from '../wire/records/build.js';
 
 type Done = (result: Result<Offset, Failure>) => void;
 
-/** Appends that share a batch share its header, and what the log does once for each. */
+/** Maximum size of a shared batch. Appends in one batch share its header and the log's per-batch costs. */
 const batchSizeMax = 256 << 10;
 
-/** Records that become one batch, and who waits for which of them. */
+/** Records accumulated for one batch, with the callback of each append. */
 export class OpenBatch {
   readonly #records: LogRecord[] = [];
   readonly #waiting: { readonly index: number; readonly done: Done }[] = [];
   #size = 0;
 
-  /** The first takes what it gets: one record may be larger than many others together. */
-  hasRoom(records: readonly LogRecord[]): boolean {
+  /** An empty batch accepts any append, because one record can exceed the limit. */
+  hasCapacity(records: readonly LogRecord[]): boolean {
     return this.#records.length === 0 || this.#size + sizeOf(records) <= batchSizeMax;
   }
 
@@ -40,7 +40,7 @@ export class OpenBatch {
     for (const { index, done } of this.#waiting) done(ok(offset(base + index)));
   }
 
-  refused(failure: { readonly ok: false; readonly error: Failure }): void {
+  rejected(failure: { readonly ok: false; readonly error: Failure }): void {
     for (const { done } of this.#waiting) done(failure);
   }
 }

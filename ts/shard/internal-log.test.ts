@@ -8,7 +8,7 @@ import { BatchHeader } from '../wire/records/header.js';
 import type { InternalStore } from './internal-log.js';
 import { InternalLogs } from './internal-logs.js';
 import { Partition } from './partition.js';
-import { Tickets } from './tickets.js';
+import { RequestIds } from './request-ids.js';
 
 const handle = 4;
 const failure: Failure = { error: 'disk-full' };
@@ -18,8 +18,8 @@ const record = (text: string, size = 0): LogRecord => ({
   timestampMs: 1,
 });
 
-/** One partition, whose log answers when the test does. */
-class Rig {
+/** One partition on a fake store whose operations the test completes by hand. */
+class Harness {
   readonly partition = new Partition({
     handle,
     topicId: '1'.repeat(32) as TopicId,
@@ -28,58 +28,58 @@ class Rig {
     logStart: 0,
     highWatermark: 0,
   });
-  readonly appends: { readonly ticket: number; readonly records: number; readonly batch: Uint8Array }[] = [];
-  readonly reads: { readonly ticket: number; readonly from: number; readonly limit: number; readonly sizeMax: number }[] = [];
-  readonly trims: { readonly ticket: number; readonly to: number }[] = [];
-  readonly heard: (readonly [string, Result<Offset, Failure>])[] = [];
+  readonly appends: { readonly requestId: number; readonly records: number; readonly batch: Uint8Array }[] = [];
+  readonly reads: { readonly requestId: number; readonly from: number; readonly limit: number; readonly sizeMax: number }[] = [];
+  readonly trims: { readonly requestId: number; readonly to: number }[] = [];
+  readonly results: (readonly [string, Result<Offset, Failure>])[] = [];
   logStart = 0;
   stored = new Uint8Array(0);
   readonly #store: InternalStore = {
-    appendInternal: (_handle, ticket, batch) => {
+    appendInternal: (_handle, requestId, batch) => {
       const header = BatchHeader.parse(batch);
       if (!header.ok) throw new Error(header.error);
-      this.appends.push({ ticket, records: header.value.recordsCount, batch });
+      this.appends.push({ requestId, records: header.value.recordsCount, batch });
       return undefined;
     },
-    read: (_handle, ticket, from, limit, sizeMax) => {
-      this.reads.push({ ticket, from, limit, sizeMax });
+    read: (_handle, requestId, from, limit, sizeMax) => {
+      this.reads.push({ requestId, from, limit, sizeMax });
       return ok({ logStart: this.logStart, found: 'pending' as const });
     },
-    takeRead: (_handle, _ticket, target) => {
+    takeRead: (_handle, _requestId, target) => {
       target.set(this.stored);
       return true;
     },
-    control: (_handle, ticket, _operation, to = 0) => {
-      this.trims.push({ ticket, to });
+    control: (_handle, requestId, _operation, to = 0) => {
+      this.trims.push({ requestId, to });
       return undefined;
     },
     extent: () => ({ logStart: this.logStart, size: 0, segmentsCount: 1, end: 0 }),
   };
-  readonly logs = new InternalLogs(this.#store, new Map([[handle, this.partition]]), new Tickets(), () => undefined);
+  readonly logs = new InternalLogs(this.#store, new Map([[handle, this.partition]]), new RequestIds(), () => undefined);
   readonly log = this.logs.open(handle);
 
   append(...records: readonly LogRecord[]): void {
     const name = new TextDecoder().decode(records[0]?.key);
-    this.log.append(records, (result) => this.heard.push([name, result]));
+    this.log.append(records, (result) => this.results.push([name, result]));
   }
 
-  ticket(at: number): number {
-    return this.appends[at]?.ticket ?? -1;
+  requestId(at: number): number {
+    return this.appends[at]?.requestId ?? -1;
   }
 }
 
-test('what a turn brings together is one batch, and each learns where its own first record lies', () => {
-  const rig = new Rig();
-  rig.append(record('a'), record('b'));
-  rig.append(record('c'));
-  rig.append(record('large', 300 << 10));
-  rig.append(record('d'));
-  rig.logs.flush();
-  expect(rig.appends.map(({ records }) => records)).toEqual([3, 1, 1]);
-  rig.logs.appended(rig.ticket(0), 10);
-  rig.logs.appended(rig.ticket(1), 13);
-  rig.logs.appended(rig.ticket(2), 14);
-  expect(rig.heard).toEqual([
+test('combines the appends of a tick into one batch and gives each the offset of its first record', () => {
+  const harness = new Harness();
+  harness.append(record('a'), record('b'));
+  harness.append(record('c'));
+  harness.append(record('large', 300 << 10));
+  harness.append(record('d'));
+  harness.logs.flush();
+  expect(harness.appends.map(({ records }) => records)).toEqual([3, 1, 1]);
+  harness.logs.appended(harness.requestId(0), 10);
+  harness.logs.appended(harness.requestId(1), 13);
+  harness.logs.appended(harness.requestId(2), 14);
+  expect(harness.results).toEqual([
     ['a', ok(10)],
     ['c', ok(12)],
     ['large', ok(13)],
@@ -87,89 +87,89 @@ test('what a turn brings together is one batch, and each learns where its own fi
   ]);
 });
 
-test('when one append fails all behind it do, whatever the log says of them, until it is read again', async () => {
-  const rig = new Rig();
+test('fails all later appends after one fails, until the log is reloaded', async () => {
+  const harness = new Harness();
   for (const name of ['a', 'b', 'c']) {
-    rig.append(record(name));
-    rig.logs.flush();
+    harness.append(record(name));
+    harness.logs.flush();
   }
-  rig.append(record('d'));
-  rig.logs.appended(rig.ticket(0), 0);
-  rig.logs.appendFailed(rig.ticket(1), failure);
-  expect(rig.heard).toEqual([
+  harness.append(record('d'));
+  harness.logs.appended(harness.requestId(0), 0);
+  harness.logs.appendFailed(harness.requestId(1), failure);
+  expect(harness.results).toEqual([
     ['a', ok(0)],
     ['b', failed(failure)],
     ['c', failed(failure)],
     ['d', failed(failure)],
   ]);
-  rig.append(record('e'));
+  harness.append(record('e'));
   await undefined;
-  expect(rig.heard.at(-1)).toEqual(['e', failed(failure)]);
+  expect(harness.results.at(-1)).toEqual(['e', failed(failure)]);
 
-  const pieces: (readonly LogRecord[])[] = [];
+  const chunks: (readonly LogRecord[])[] = [];
   const ends: Result<Offset, Failure>[] = [];
-  rig.log.load(
-    (piece) => pieces.push(piece),
+  harness.log.load(
+    (chunk) => chunks.push(chunk),
     (end) => ends.push(end),
   );
   await undefined;
-  // What is still under way may be stored: it is read too.
-  expect(rig.reads).toEqual([]);
-  rig.stored = Uint8Array.from(rig.appends[2]?.batch ?? []);
-  rig.partition.advance(1);
-  rig.logs.appended(rig.ticket(2), 0);
-  expect(rig.reads).toMatchObject([{ from: 0, limit: 1 }]);
-  rig.logs.read(rig.reads[0]?.ticket ?? -1, ok({ size: rig.stored.length, next: 1, roomWanted: 0 }));
-  expect(pieces.flat().map(({ key }) => new TextDecoder().decode(key))).toEqual(['c']);
+  // In-flight appends may still be stored, so the load waits for them and reads them too.
+  expect(harness.reads).toEqual([]);
+  harness.stored = Uint8Array.from(harness.appends[2]?.batch ?? []);
+  harness.partition.advance(1);
+  harness.logs.appended(harness.requestId(2), 0);
+  expect(harness.reads).toMatchObject([{ from: 0, limit: 1 }]);
+  harness.logs.read(harness.reads[0]?.requestId ?? -1, ok({ size: harness.stored.length, next: 1, requiredSize: 0 }));
+  expect(chunks.flat().map(({ key }) => new TextDecoder().decode(key))).toEqual(['c']);
   expect(ends).toEqual([ok(0)]);
-  expect(rig.heard.length).toBe(5);
-  rig.append(record('f'));
-  rig.logs.flush();
-  expect(rig.appends.length).toBe(4);
+  expect(harness.results.length).toBe(5);
+  harness.append(record('f'));
+  harness.logs.flush();
+  expect(harness.appends.length).toBe(4);
 });
 
-test('a load begins at the log start, asks for more room where a batch is larger, and leaves out what lies before', async () => {
-  const rig = new Rig();
-  rig.append(record('a'), record('b'), record('c'));
-  rig.logs.flush();
-  rig.logs.appended(rig.ticket(0), 0);
-  rig.partition.advance(3);
-  rig.logStart = 1;
-  rig.stored = Uint8Array.from(rig.appends[0]?.batch ?? []);
+test('loads from the log start offset, retries with a larger size for a large batch, and skips earlier records', async () => {
+  const harness = new Harness();
+  harness.append(record('a'), record('b'), record('c'));
+  harness.logs.flush();
+  harness.logs.appended(harness.requestId(0), 0);
+  harness.partition.advance(3);
+  harness.logStart = 1;
+  harness.stored = Uint8Array.from(harness.appends[0]?.batch ?? []);
   const names: string[] = [];
   const ends: Result<Offset, Failure>[] = [];
-  rig.log.load(
-    (piece) => names.push(...piece.map(({ key }) => new TextDecoder().decode(key))),
+  harness.log.load(
+    (chunk) => names.push(...chunk.map(({ key }) => new TextDecoder().decode(key))),
     (end) => ends.push(end),
   );
   await undefined;
-  rig.logs.read(rig.reads[0]?.ticket ?? -1, ok({ size: 0, next: 1, roomWanted: 5 << 20 }));
-  expect(rig.reads.map(({ from, sizeMax }) => [from, sizeMax])).toEqual([
+  harness.logs.read(harness.reads[0]?.requestId ?? -1, ok({ size: 0, next: 1, requiredSize: 5 << 20 }));
+  expect(harness.reads.map(({ from, sizeMax }) => [from, sizeMax])).toEqual([
     [1, 1 << 20],
     [1, 5 << 20],
   ]);
-  rig.logs.read(rig.reads[1]?.ticket ?? -1, ok({ size: rig.stored.length, next: 3, roomWanted: 0 }));
+  harness.logs.read(harness.reads[1]?.requestId ?? -1, ok({ size: harness.stored.length, next: 3, requiredSize: 0 }));
   expect([names, ends]).toEqual([['b', 'c'], [ok(1)]]);
 });
 
-test('what cannot be read is told, and so is a trim that fails', async () => {
-  const rig = new Rig();
-  rig.partition.advance(9);
+test('reports failed reads and failed trims', async () => {
+  const harness = new Harness();
+  harness.partition.advance(9);
   const ends: unknown[] = [];
   const load = async () => {
-    rig.log.load(
+    harness.log.load(
       () => undefined,
       (end) => ends.push(end),
     );
     await undefined;
-    return rig.reads.at(-1)?.ticket ?? -1;
+    return harness.reads.at(-1)?.requestId ?? -1;
   };
-  rig.logs.read(await load(), failed({ code: 'corrupt', message: 'damaged' }));
-  rig.stored = new Uint8Array(70);
-  rig.logs.read(await load(), ok({ size: 70, next: 9, roomWanted: 0 }));
-  rig.log.trim(offset(5), (end) => ends.push(end));
-  expect(rig.trims).toMatchObject([{ to: 5 }]);
-  expect(rig.logs.controlEnded(rig.trims[0]?.ticket ?? -1, { error: 'overloaded' })).toBe(true);
+  harness.logs.read(await load(), failed({ code: 'corrupt', message: 'damaged' }));
+  harness.stored = new Uint8Array(70);
+  harness.logs.read(await load(), ok({ size: 70, next: 9, requiredSize: 0 }));
+  harness.log.trim(offset(5), (end) => ends.push(end));
+  expect(harness.trims).toMatchObject([{ to: 5 }]);
+  expect(harness.logs.controlEnded(harness.trims[0]?.requestId ?? -1, { error: 'overloaded' })).toBe(true);
   expect(ends).toMatchObject([
     { ok: false, error: { error: 'corrupt-log', message: 'damaged' } },
     { ok: false, error: { error: 'corrupt-log' } },
@@ -177,8 +177,8 @@ test('what cannot be read is told, and so is a trim that fails', async () => {
   ]);
 });
 
-test('answers to others are left to them', () => {
-  const { logs } = new Rig();
+test('ignores events with unknown request ids', () => {
+  const { logs } = new Harness();
   expect(logs.controlEnded(127)).toBe(false);
   expect(logs.read(127, failed({ code: 'io', message: '' }))).toBe(false);
 });

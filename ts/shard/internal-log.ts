@@ -9,44 +9,45 @@ import { OpenBatch } from './internal-batches.js';
 import { recordsFrom } from './internal-records.js';
 import type { Partition } from './partition.js';
 
-/** What a load reads at once, unless a batch is larger. */
+/** Size of one read during a load, unless a batch is larger. */
 const readSizeMax = 1 << 20;
 
 interface Load {
   readonly from: Offset;
   readonly to: number;
-  readonly piece: (records: readonly LogRecord[]) => void;
+  readonly onRecords: (records: readonly LogRecord[]) => void;
   readonly done: (result: Result<Offset, Failure>) => void;
   next: number;
 }
 
-/** What of the shard's log is needed here. */
+/** The part of the shard's store that internal logs use. */
 export type InternalStore = Pick<LogStore, 'appendInternal' | 'read' | 'takeRead' | 'control' | 'extent'>;
 
 export interface InternalLogPorts {
   readonly store: InternalStore;
-  /** The shard's thread has work: a turn takes it along. */
+  /** Schedules a tick of the shard's thread. */
   readonly wake: () => void;
-  /** For an append of this log: its answer finds the way back by it. */
-  readonly appendTicket: (log: InternalLog) => number;
-  /** For anything else. */
-  readonly ticket: (log: InternalLog) => number;
+  /** Allocates the request id for an append, so that its result is routed back to this log. */
+  readonly appendRequestId: (log: InternalLog) => number;
+  /** Allocates the request id for any other operation. */
+  readonly requestId: (log: InternalLog) => number;
 }
 
 /**
- * A partition of an internal topic as its coordinator has it: what a turn brings together becomes one batch, written by this shard
- * itself, with no ring in which clients could be in the way.
+ * A coordinator's view of one partition of an internal topic. The appends of a tick are combined into one batch, which the
+ * shard writes directly, so that client traffic in the rings cannot delay it.
  *
- * Lives on: the shard's thread. Owned by: `InternalLogs`. Bounded by its coordinator, which keeps few requests waiting.
+ * Runs on the shard's thread and is owned by `InternalLogs`. Its memory is bounded by the coordinator, which keeps few
+ * requests pending.
  */
 export class InternalLog implements CoordinatorLog {
   readonly #partition: Partition;
   readonly #ports: InternalLogPorts;
-  /** Not given to the log yet. */
+  /** Batches not yet passed to the store. */
   #open: OpenBatch[] = [];
   readonly #inFlight = new Map<number, OpenBatch>();
   readonly #trims = new Map<number, (result: Result<void, Failure>) => void>();
-  /** Whose answers are still to come, though nobody waits for them any more. */
+  /** In-flight appends whose callers have already been failed, but whose results are still to come. */
   readonly #abandoned = new Set<number>();
   #failure: { readonly ok: false; readonly error: Failure } | undefined;
   #load: Load | undefined;
@@ -63,7 +64,7 @@ export class InternalLog implements CoordinatorLog {
       return;
     }
     let batch = this.#open.at(-1);
-    if (batch?.hasRoom(records) !== true) {
+    if (batch?.hasCapacity(records) !== true) {
       batch = new OpenBatch();
       this.#open.push(batch);
     }
@@ -71,58 +72,58 @@ export class InternalLog implements CoordinatorLog {
     this.#ports.wake();
   }
 
-  /** Once a turn. */
+  /** Passes the open batches to the store. Called once per tick. */
   flush(): void {
-    const { store, appendTicket } = this.#ports;
+    const { store, appendRequestId } = this.#ports;
     for (const batch of this.#open.splice(0)) {
       if (this.#failure !== undefined) {
-        batch.refused(this.#failure);
+        batch.rejected(this.#failure);
         continue;
       }
-      const ticket = appendTicket(this);
-      this.#inFlight.set(ticket, batch);
-      const refused = store.appendInternal(this.#partition.handle, ticket, batch.encode());
-      if (refused !== undefined) this.appendFailed(ticket, { error: 'internal', message: refused.message });
+      const requestId = appendRequestId(this);
+      this.#inFlight.set(requestId, batch);
+      const rejection = store.appendInternal(this.#partition.handle, requestId, batch.encode());
+      if (rejection !== undefined) this.appendFailed(requestId, { error: 'internal', message: rejection.message });
     }
   }
 
-  appended(ticket: number, base: number): void {
-    const batch = this.#inFlight.get(ticket);
-    this.#inFlight.delete(ticket);
+  appended(requestId: number, base: number): void {
+    const batch = this.#inFlight.get(requestId);
+    this.#inFlight.delete(requestId);
     batch?.stored(base);
-    this.#ended(ticket);
+    this.#ended(requestId);
   }
 
-  /** Later ones may be stored all the same: the next load will say. */
-  appendFailed(ticket: number, error: Failure): void {
+  /** Fails this append and all later ones. Those may still be stored, which the next load reveals. */
+  appendFailed(requestId: number, error: Failure): void {
     this.#fail(error);
-    this.#ended(ticket);
+    this.#ended(requestId);
   }
 
   #fail(error: Failure): void {
     const failure = failed(error);
     this.#failure ??= failure;
     const waiting = [...this.#inFlight.values(), ...this.#open];
-    for (const ticket of this.#inFlight.keys()) this.#abandoned.add(ticket);
+    for (const requestId of this.#inFlight.keys()) this.#abandoned.add(requestId);
     this.#inFlight.clear();
     this.#open = [];
-    for (const batch of waiting) batch.refused(failure);
+    for (const batch of waiting) batch.rejected(failure);
   }
 
-  #ended(ticket: number): void {
-    if (this.#abandoned.delete(ticket)) this.#beginReading();
+  #ended(requestId: number): void {
+    if (this.#abandoned.delete(requestId)) this.#startReading();
   }
 
-  load(piece: Load['piece'], done: Load['done']): void {
-    assert(this.#load === undefined, 'a log is loaded by one at a time');
-    this.#fail({ error: 'not-leader', message: 'the log is read anew' });
-    // From here on until the state that is read now has failed in its turn.
+  load(onRecords: Load['onRecords'], done: Load['done']): void {
+    assert(this.#load === undefined, 'only one load may be in progress');
+    this.#fail({ error: 'not-leader', message: 'the log is being reloaded' });
+    // Accept appends again, until the state loaded now fails in its turn.
     this.#failure = undefined;
-    this.#load = { from: offset(0), to: 0, next: -1, piece, done };
-    queueMicrotask(() => this.#beginReading());
+    this.#load = { from: offset(0), to: 0, next: -1, onRecords, done };
+    queueMicrotask(() => this.#startReading());
   }
 
-  #beginReading(): void {
+  #startReading(): void {
     const load = this.#load;
     if (load === undefined || load.next >= 0 || this.#abandoned.size > 0) return;
     const { handle, highWatermark } = this.#partition;
@@ -133,43 +134,46 @@ export class InternalLog implements CoordinatorLog {
 
   #read(sizeMax: number): void {
     const load = this.#load;
-    assert(load !== undefined, 'reads belong to a load');
-    const { store, ticket: newTicket, wake } = this.#ports;
+    assert(load !== undefined, 'a load is in progress');
+    const { store, requestId: newRequestId, wake } = this.#ports;
     if (load.next >= load.to) {
       this.#endLoad(ok(load.from));
       return;
     }
-    const ticket = newTicket(this);
-    const read = store.read(this.#partition.handle, ticket, load.next, load.to, sizeMax);
+    const requestId = newRequestId(this);
+    const read = store.read(this.#partition.handle, requestId, load.next, load.to, sizeMax);
     if (!read.ok) {
       this.#endLoad(failed(failureOfStore(read.error)));
       return;
     }
-    assert(read.value.found === 'pending', 'what coordinators write lies in no ring');
+    assert(read.value.found === 'pending', 'coordinator batches are never in ring memory');
     wake();
   }
 
-  read(ticket: number, result: Result<FileRead, StoreFailure>): void {
+  read(requestId: number, result: Result<FileRead, StoreFailure>): void {
     const load = this.#load;
-    assert(load !== undefined, 'reads belong to a load');
+    assert(load !== undefined, 'a load is in progress');
     if (!result.ok) {
       this.#endLoad(failed(failureOfStore(result.error)));
       return;
     }
-    const { size, next, roomWanted } = result.value;
-    if (roomWanted > 0) {
-      this.#read(roomWanted);
+    const { size, next, requiredSize } = result.value;
+    if (requiredSize > 0) {
+      this.#read(requiredSize);
       return;
     }
     const bytes = new Uint8Array(size);
-    assert(this.#ports.store.takeRead(this.#partition.handle, ticket, bytes), 'what was read is there once');
+    assert(
+      this.#ports.store.takeRead(this.#partition.handle, requestId, bytes),
+      'the bytes of a completed read can be taken once',
+    );
     const records = recordsFrom(bytes, load.from);
     if (!records.ok) {
       this.#endLoad(records);
       return;
     }
-    load.piece(records.value);
-    // Nothing is left up to the limit, where compaction has taken the last of it.
+    load.onRecords(records.value);
+    // A read that makes no progress means that compaction removed everything up to the limit.
     load.next = next > load.next ? next : load.to;
     this.#read(readSizeMax);
   }
@@ -181,17 +185,17 @@ export class InternalLog implements CoordinatorLog {
   }
 
   trim(to: Offset, done: (result: Result<void, Failure>) => void): void {
-    const { store, ticket: newTicket, wake } = this.#ports;
-    const ticket = newTicket(this);
-    this.#trims.set(ticket, done);
-    const failure = store.control(this.#partition.handle, ticket, 'log-start', to);
-    if (failure !== undefined) queueMicrotask(() => this.trimEnded(ticket, { error: 'internal', message: failure.message }));
+    const { store, requestId: newRequestId, wake } = this.#ports;
+    const requestId = newRequestId(this);
+    this.#trims.set(requestId, done);
+    const failure = store.control(this.#partition.handle, requestId, 'log-start', to);
+    if (failure !== undefined) queueMicrotask(() => this.trimEnded(requestId, { error: 'internal', message: failure.message }));
     wake();
   }
 
-  trimEnded(ticket: number, failure?: Failure): void {
-    const done = this.#trims.get(ticket);
-    this.#trims.delete(ticket);
+  trimEnded(requestId: number, failure?: Failure): void {
+    const done = this.#trims.get(requestId);
+    this.#trims.delete(requestId);
     done?.(failure === undefined ? ok(undefined) : failed(failure));
   }
 }

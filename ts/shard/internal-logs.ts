@@ -3,37 +3,43 @@ import type { Failure } from '../model/errors.js';
 import type { CoordinatorLog } from '../model/group-ports.js';
 import type { Result } from '../model/result.js';
 import type { FileRead, StoreFailure } from '../native/log.js';
-import { internalTicket } from '../ring/link/layout.js';
+import { internalRequestId } from '../ring/link/layout.js';
 import { InternalLog, type InternalStore } from './internal-log.js';
 import type { Partition } from './partition.js';
-import type { Tickets } from './tickets.js';
+import type { RequestIds } from './request-ids.js';
 
-/** The logs that coordinators of this shard write, and which of the log's answers are theirs. Lives on: the shard's thread. */
+/**
+ * The internal logs that this shard's coordinators write. Routes each store event to the log that requested it. Runs on the
+ * shard's thread.
+ */
 export class InternalLogs {
   readonly #store: InternalStore;
-  readonly #tickets: Tickets;
+  readonly #requestIds: RequestIds;
   readonly #partitions: ReadonlyMap<number, Partition>;
   readonly #wake: () => void;
   readonly #logs = new Map<number, InternalLog>();
   readonly #appends = new Map<number, InternalLog>();
   readonly #others = new Map<number, InternalLog>();
 
-  constructor(store: InternalStore, partitions: ReadonlyMap<number, Partition>, tickets: Tickets, wake: () => void) {
+  constructor(store: InternalStore, partitions: ReadonlyMap<number, Partition>, requestIds: RequestIds, wake: () => void) {
     this.#store = store;
     this.#partitions = partitions;
-    this.#tickets = tickets;
+    this.#requestIds = requestIds;
     this.#wake = wake;
   }
 
-  /** Of a partition that this shard leads: once. */
+  /** Opens the log of a partition that this shard leads. Each can be opened only once. */
   open(handle: number): CoordinatorLog {
     const partition = this.#partitions.get(handle);
-    assert(partition !== undefined && !this.#logs.has(handle), () => `partition ${handle} is not there, or has its coordinator`);
+    assert(
+      partition !== undefined && !this.#logs.has(handle),
+      () => `partition ${handle} does not exist or already has a coordinator`,
+    );
     const log = new InternalLog(partition, {
       store: this.#store,
       wake: this.#wake,
-      appendTicket: (log) => remember(this.#appends, internalTicket(this.#tickets.next()), log),
-      ticket: (log) => remember(this.#others, this.#tickets.next(), log),
+      appendRequestId: (log) => remember(this.#appends, internalRequestId(this.#requestIds.next()), log),
+      requestId: (log) => remember(this.#others, this.#requestIds.next(), log),
     });
     this.#logs.set(handle, log);
     return log;
@@ -43,38 +49,38 @@ export class InternalLogs {
     for (const log of this.#logs.values()) log.flush();
   }
 
-  appended(ticket: number, base: number): void {
-    take(this.#appends, ticket)?.appended(ticket, base);
+  appended(requestId: number, base: number): void {
+    take(this.#appends, requestId)?.appended(requestId, base);
   }
 
-  appendFailed(ticket: number, failure: Failure): void {
-    take(this.#appends, ticket)?.appendFailed(ticket, failure);
+  appendFailed(requestId: number, failure: Failure): void {
+    take(this.#appends, requestId)?.appendFailed(requestId, failure);
   }
 
-  /** False: somebody else's. */
-  read(ticket: number, result: Result<FileRead, StoreFailure>): boolean {
-    const log = take(this.#others, ticket);
-    log?.read(ticket, result);
+  /** Returns false if the request id does not belong to an internal log. */
+  read(requestId: number, result: Result<FileRead, StoreFailure>): boolean {
+    const log = take(this.#others, requestId);
+    log?.read(requestId, result);
     return log !== undefined;
   }
 
-  /** False: somebody else's. */
-  controlEnded(ticket: number, failure?: Failure): boolean {
-    const log = take(this.#others, ticket);
-    log?.trimEnded(ticket, failure);
+  /** Returns false if the request id does not belong to an internal log. */
+  controlEnded(requestId: number, failure?: Failure): boolean {
+    const log = take(this.#others, requestId);
+    log?.trimEnded(requestId, failure);
     return log !== undefined;
   }
 }
 
 type Expected = Map<number, InternalLog>;
 
-function remember(expected: Expected, ticket: number, log: InternalLog): number {
-  expected.set(ticket, log);
-  return ticket;
+function remember(expected: Expected, requestId: number, log: InternalLog): number {
+  expected.set(requestId, log);
+  return requestId;
 }
 
-function take(expected: Expected, ticket: number): InternalLog | undefined {
-  const log = expected.get(ticket);
-  expected.delete(ticket);
+function take(expected: Expected, requestId: number): InternalLog | undefined {
+  const log = expected.get(requestId);
+  expected.delete(requestId);
   return log;
 }

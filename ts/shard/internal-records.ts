@@ -4,7 +4,7 @@ import { failed, ok, type Result } from '../model/result.js';
 import { BatchHeader, recordsOf } from '../wire/records/header.js';
 import { iterateRecords } from '../wire/records/iterate.js';
 
-/** The records of whole batches from an offset on, as views on them. */
+/** Decodes the records at or after offset `from` in consecutive whole batches. Keys and values are views of `bytes`. */
 export function recordsFrom(bytes: Uint8Array, from: number): Result<readonly LogRecord[], Failure> {
   const records: LogRecord[] = [];
   for (let at = 0; at < bytes.length; ) {
@@ -13,9 +13,9 @@ export function recordsFrom(bytes: Uint8Array, from: number): Result<readonly Lo
     if (!parsed.ok) return unreadable(parsed.error);
     const header = parsed.value;
     at += header.size;
-    // Nobody writes others there; a marker of a transaction says nothing to groups.
+    // Coordinators write no control batches, and a transaction marker means nothing to groups.
     if (header.isControl) continue;
-    if (header.compression !== 'none') return unreadable(`a batch compressed by ${header.compression ?? 'nobody knows what'}`);
+    if (header.compression !== 'none') return unreadable(`unexpected batch compression ${header.compression ?? 'unknown'}`);
     for (const read of iterateRecords(header, recordsOf(batch, header))) {
       if (!read.ok) return unreadable(read.error);
       const { offset, timestamp, key, value } = read.value;
@@ -26,5 +26,5 @@ export function recordsFrom(bytes: Uint8Array, from: number): Result<readonly Lo
 }
 
 function unreadable(problem: string): Result<never, Failure> {
-  return failed({ error: 'corrupt-log', message: `what is stored in the internal topic cannot be read: ${problem}` });
+  return failed({ error: 'corrupt-log', message: `failed to read the internal topic: ${problem}` });
 }

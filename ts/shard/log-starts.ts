@@ -4,7 +4,7 @@ import { failureOfStore } from './failures.js';
 import type { Operations } from './operations.js';
 import type { Partition } from './partition.js';
 
-/** Moves where logs start, because somebody wants their records gone. */
+/** Advances log start offsets on request, to delete records. */
 export class LogStarts {
   readonly #store: LogStore;
   readonly #operations: Operations;
@@ -14,18 +14,18 @@ export class LogStarts {
     this.#operations = operations;
   }
 
-  /** Below zero: to the high watermark. */
-  raise(gateway: ShardEnd, partition: Partition, ticket: number, asked: number): void {
-    const to = asked < 0 ? partition.highWatermark : asked;
-    const tell = () => gateway.answer(partition.handle, ticket, [partition.logStart]);
+  /** Advances the log start offset to `requested`, or to the high watermark if that is negative. */
+  raise(gateway: ShardEnd, partition: Partition, requestId: number, requested: number): void {
+    const to = requested < 0 ? partition.highWatermark : requested;
+    const respond = () => gateway.respond(partition.handle, requestId, [partition.logStart]);
     if (this.#hasPassed(partition, to)) {
-      tell();
+      respond();
       return;
     }
-    this.#operations.begin(partition.handle, 'log-start', to, (failure) => {
-      // Retention may have moved it further while this one waited.
-      if (this.#hasPassed(partition, to)) tell();
-      else gateway.failed(partition.handle, ticket, failureOfStore(failure ?? unmoved));
+    this.#operations.start(partition.handle, 'log-start', to, (failure) => {
+      // Retention may have advanced it further while this operation waited.
+      if (this.#hasPassed(partition, to)) respond();
+      else gateway.failed(partition.handle, requestId, failureOfStore(failure ?? partitionDeleted));
     });
   }
 
@@ -35,4 +35,4 @@ export class LogStarts {
   }
 }
 
-const unmoved: StoreFailure = { code: 'unknown-partition', message: 'the partition was deleted meanwhile' };
+const partitionDeleted: StoreFailure = { code: 'unknown-partition', message: 'the partition was deleted during the operation' };

@@ -1,64 +1,65 @@
 import type { Clock } from '../model/ports.js';
-import type { ControlOperation, LogStore, StoreFailure } from '../native/log.js';
-import type { Tickets } from './tickets.js';
+import type { LogStore, PartitionOperation, StoreFailure } from '../native/log.js';
+import type { RequestIds } from './request-ids.js';
 
-/** Between two attempts: twice as long each time. */
+/** Bounds of the retry delay, which doubles with each attempt. */
 const retryMinMs = 2;
 const retryMaxMs = 100;
 
 interface Operation {
   readonly handle: number;
-  readonly kind: ControlOperation;
+  readonly kind: PartitionOperation;
   readonly to: number;
   readonly done: (failure: StoreFailure | undefined) => void;
   waitMs: number;
 }
 
 /**
- * Changes of partitions that the log makes one at a time, in the order in which they were asked for. Retention moves a log start without
- * being asked: whoever meets it tries again. As many wait as gateways and assignments may ask for.
+ * Queues partition operations, because the log runs only one at a time per partition. They run in request order. Retention
+ * also moves log start offsets, so an operation that finds the partition busy is retried. The queues are bounded by the
+ * request limits of gateways and assignments.
  */
 export class Operations {
   readonly #store: LogStore;
-  readonly #tickets: Tickets;
+  readonly #requestIds: RequestIds;
   readonly #clock: Clock;
-  /** By partition; the first of each is under way, or due again. */
-  readonly #rows = new Map<number, Operation[]>();
-  readonly #asked = new Map<number, Operation>();
-  /** When the first of a partition is tried again. */
+  /** Queues by partition. The first operation of each is in flight or waiting for a retry. */
+  readonly #queues = new Map<number, Operation[]>();
+  readonly #inFlight = new Map<number, Operation>();
+  /** When to attempt the first operation of each partition. */
   readonly #due = new Map<number, number>();
 
-  constructor(store: LogStore, tickets: Tickets, clock: Clock) {
+  constructor(store: LogStore, requestIds: RequestIds, clock: Clock) {
     this.#store = store;
-    this.#tickets = tickets;
+    this.#requestIds = requestIds;
     this.#clock = clock;
   }
 
-  /** `done` when it is durable, or with why it is not. */
-  begin(handle: number, kind: ControlOperation, to: number, done: Operation['done']): void {
+  /** Queues an operation. `done` is called once it is durable, or with the failure. */
+  start(handle: number, kind: PartitionOperation, to: number, done: Operation['done']): void {
     const operation = { handle, kind, to, done, waitMs: retryMinMs };
-    const row = this.#rows.get(handle);
-    if (row !== undefined) {
-      row.push(operation);
+    const queue = this.#queues.get(handle);
+    if (queue !== undefined) {
+      queue.push(operation);
       return;
     }
-    this.#rows.set(handle, [operation]);
+    this.#queues.set(handle, [operation]);
     this.#attempt(operation);
   }
 
   #attempt(operation: Operation): void {
     const { handle, kind, to } = operation;
-    const ticket = this.#tickets.next();
-    this.#asked.set(ticket, operation);
-    const failure = this.#store.control(handle, ticket, kind, to);
-    if (failure !== undefined) this.ended(ticket, { code: 'fenced', message: failure.message });
+    const requestId = this.#requestIds.next();
+    this.#inFlight.set(requestId, operation);
+    const failure = this.#store.control(handle, requestId, kind, to);
+    if (failure !== undefined) this.ended(requestId, { code: 'fenced', message: failure.message });
   }
 
-  /** False: the ticket is not of an operation. */
-  ended(ticket: number, failure?: StoreFailure): boolean {
-    const operation = this.#asked.get(ticket);
+  /** Returns false if the request id does not belong to an operation. */
+  ended(requestId: number, failure?: StoreFailure): boolean {
+    const operation = this.#inFlight.get(requestId);
     if (operation === undefined) return false;
-    this.#asked.delete(ticket);
+    this.#inFlight.delete(requestId);
     if (failure?.code === 'busy') this.#wait(operation);
     else this.#done(operation, failure);
     return true;
@@ -66,11 +67,12 @@ export class Operations {
 
   #done(operation: Operation, failure: StoreFailure | undefined): void {
     const { handle, done } = operation;
-    const row = this.#rows.get(handle);
-    row?.shift();
+    const queue = this.#queues.get(handle);
+    queue?.shift();
     done(failure);
-    if (row === undefined || row.length === 0) this.#rows.delete(handle);
-    // Not now: the log tells of this one within its turn, and what is begun then it would bring on in a later one that nobody asks for.
+    if (queue === undefined || queue.length === 0) this.#queues.delete(handle);
+    // Defer the next operation to the next tick. This runs inside the log's tick, and an operation started now would need a
+    // further tick that nothing requests.
     else this.#due.set(handle, 0);
   }
 
@@ -79,14 +81,14 @@ export class Operations {
     operation.waitMs = Math.min(2 * operation.waitMs, retryMaxMs);
   }
 
-  /** Tries again what is due. */
-  turn(): void {
+  /** Attempts the operations that are due. */
+  tick(): void {
     if (this.#due.size === 0) return;
     const now = this.#clock.monotonicMs();
     for (const [handle, dueMs] of [...this.#due]) {
       if (dueMs > now) continue;
       this.#due.delete(handle);
-      const operation = this.#rows.get(handle)?.[0];
+      const operation = this.#queues.get(handle)?.[0];
       if (operation !== undefined) this.#attempt(operation);
     }
   }

@@ -10,16 +10,16 @@ export interface PartitionStart {
   readonly highWatermark: number;
 }
 
-/** One partition that this shard leads. Lives on: the shard's thread. */
+/** One partition that this shard leads. Used only on the shard's thread. */
 export class Partition {
   readonly handle: number;
   readonly topicId: TopicId;
   readonly index: number;
   leaderEpoch: number;
   logStart: number;
-  /** The replica set is this node: what is stable here is visible. */
+  /** This node is the only replica, so the high watermark equals the local durable offset. */
   #highWatermark: number;
-  /** Gateways that want to be told, and up to where each was. */
+  /** The watching gateways, each with the offset it was last notified of. */
   readonly #watchers = new Map<ShardEnd, number>();
 
   constructor({ handle, topicId, index, leaderEpoch, logStart, highWatermark }: PartitionStart) {
@@ -35,7 +35,10 @@ export class Partition {
     return this.#highWatermark;
   }
 
-  /** True: it has moved, and somebody wants to know. A duplicate's acknowledgement tells of an older end. */
+  /**
+   * Advances the high watermark. Returns true if it moved and has watchers. The acknowledgement of a duplicate reports an
+   * older end offset, which is ignored.
+   */
   advance(end: number): boolean {
     if (end <= this.#highWatermark) return false;
     this.#highWatermark = end;
@@ -46,7 +49,7 @@ export class Partition {
     return this.#watchers.size;
   }
 
-  /** Again, if the end of an earlier watch found no room in the gateway's ring before it was not wanted any more. */
+  /** Adds a watcher. It may already be one, if its unwatch request found the ring full and was then no longer wanted. */
   watch(gateway: ShardEnd): void {
     this.#watchers.set(gateway, this.#highWatermark);
   }
@@ -55,17 +58,17 @@ export class Partition {
     this.#watchers.delete(gateway);
   }
 
-  /** It is served here no more. */
-  forget(): void {
+  /** Drops all watchers, because the partition is no longer served here. */
+  clearWatchers(): void {
     this.#watchers.clear();
   }
 
-  /** Those who have not been told of the high watermark, with the offset up to which they were. */
-  *behind(): Generator<readonly [gateway: ShardEnd, from: number], void> {
+  /** The watchers not yet notified of the high watermark, each with the offset it was last notified of. */
+  *laggingWatchers(): Generator<readonly [gateway: ShardEnd, from: number], void> {
     for (const [gateway, from] of this.#watchers) if (from < this.#highWatermark) yield [gateway, from];
   }
 
-  told(gateway: ShardEnd): void {
+  markNotified(gateway: ShardEnd): void {
     this.#watchers.set(gateway, this.#highWatermark);
   }
 }

@@ -1,142 +1,147 @@
 import { assert } from '../model/assert.js';
 import type { Result } from '../model/result.js';
-import type { FileRead, Found, HotSlice, LentSlice, LogStore, StoreFailure } from '../native/log.js';
+import type { FileRead, FileRegion, HotSlice, LogStore, StoreFailure, TimestampMatch } from '../native/log.js';
 import { slicesMax } from '../ring/link/layout.js';
 import type { ShardEnd } from '../ring/link/shard-end.js';
 import { endsOfBatches } from './batch-walk.js';
 import { failureOfStore } from './failures.js';
 import type { Partition } from './partition.js';
-import type { Tickets } from './tickets.js';
+import type { RequestIds } from './request-ids.js';
 
-/** Who waits for the log. */
-interface Asked {
+/** A gateway request that is waiting for the store. */
+interface PendingRead {
   readonly gateway: ShardEnd;
   readonly partition: Partition;
-  readonly ticket: number;
-  /** Of a read: what its reply may take of the reply ring. */
-  readonly room: number;
-  readonly mayKeep: boolean;
+  readonly requestId: number;
+  /** For a read, the space reserved for its bytes in the reply ring. */
+  readonly reservedSize: number;
+  readonly allowPooledBuffer: boolean;
 }
 
 interface Search {
   readonly gateway: ShardEnd;
   readonly partition: Partition;
-  readonly ticket: number;
+  readonly requestId: number;
   readonly timestampMs: number;
 }
 
-/** What a read asks for. */
+/** The parameters of a read. */
 export interface Range {
   readonly from: number;
   readonly sizeMax: number;
-  readonly room: number;
-  /** Who asks gives back memory that it was answered in. */
-  readonly mayKeep: boolean;
-  /** Who asks can send from files. */
-  readonly mayLend: boolean;
+  readonly reservedSize: number;
+  /** Whether the gateway accepts a pooled reply buffer, which it must release later. */
+  readonly allowPooledBuffer: boolean;
+  /** Whether the gateway can send from files with zero-copy. */
+  readonly allowFileRegion: boolean;
 }
 
-/** Each holds a batch and its records, decompressed: more of them wait. */
+/** Maximum concurrent timestamp searches. Each holds a batch and its decompressed records, so further ones wait. */
 const searchesMax = 4;
 
 const noSlices: readonly HotSlice[] = [];
 
-/** Reads and searches: from memory at once, from files when the log tells. */
+/** Serves reads and timestamp searches: immediately from ring memory, or from files when the store reports completion. */
 export class Reads {
   readonly #store: LogStore;
   readonly #rings: readonly Uint8Array[];
-  readonly #asked = new Map<number, Asked>();
-  readonly #tickets: Tickets;
-  /** Who has which lease; the store bounds them. */
-  readonly #lent = new Map<number, ShardEnd>();
+  readonly #pending = new Map<number, PendingRead>();
+  readonly #requestIds: RequestIds;
+  /** The gateway that holds each lease. The store bounds the number of leases. */
+  readonly #leaseHolders = new Map<number, ShardEnd>();
   #recalls: { readonly handle: number; readonly lease: number }[] = [];
-  /** Requests bound their number. */
+  /** Queued searches. The gateways' request limits bound their number. */
   readonly #searches: Search[] = [];
   #searching = 0;
 
-  constructor(store: LogStore, rings: readonly Uint8Array[], tickets: Tickets) {
+  constructor(store: LogStore, rings: readonly Uint8Array[], requestIds: RequestIds) {
     this.#store = store;
     this.#rings = rings;
-    this.#tickets = tickets;
+    this.#requestIds = requestIds;
   }
 
-  read(gateway: ShardEnd, partition: Partition, ticket: number, { from, sizeMax, room, mayKeep, mayLend }: Range): void {
+  read(
+    gateway: ShardEnd,
+    partition: Partition,
+    requestId: number,
+    { from, sizeMax, reservedSize, allowPooledBuffer, allowFileRegion }: Range,
+  ): void {
     const { handle, highWatermark } = partition;
-    const own = this.#tickets.next();
-    const read = mayLend
-      ? this.#store.readInPlace(handle, own, from, highWatermark, sizeMax)
-      : this.#store.read(handle, own, from, highWatermark, sizeMax);
+    const storeRequestId = this.#requestIds.next();
+    const read = allowFileRegion
+      ? this.#store.readInPlace(handle, storeRequestId, from, highWatermark, sizeMax)
+      : this.#store.read(handle, storeRequestId, from, highWatermark, sizeMax);
     if (!read.ok) {
-      gateway.failed(handle, ticket, failureOfStore(read.error));
+      gateway.failed(handle, requestId, failureOfStore(read.error));
       return;
     }
     const { logStart, found } = read.value;
     partition.logStart = logStart;
     if (found === 'pending') {
-      this.#asked.set(own, { gateway, partition, ticket, room, mayKeep });
+      this.#pending.set(storeRequestId, { gateway, partition, requestId, reservedSize, allowPooledBuffer });
       return;
     }
     if (typeof found === 'object' && 'lease' in found) {
-      this.#lend(gateway, partition, ticket, found);
+      this.#replyWithFileRegion(gateway, partition, requestId, found);
       return;
     }
     const slices = found === 'empty' ? noSlices : found;
-    const told = slices.length > slicesMax ? slices.slice(0, slicesMax) : slices;
-    gateway.slices(handle, ticket, headOf(partition, told, this.#rings), told);
+    const limited = slices.length > slicesMax ? slices.slice(0, slicesMax) : slices;
+    gateway.slices(handle, requestId, headOf(partition, limited, this.#rings), limited);
   }
 
-  #lend(gateway: ShardEnd, partition: Partition, ticket: number, slice: LentSlice): void {
+  #replyWithFileRegion(gateway: ShardEnd, partition: Partition, requestId: number, slice: FileRegion): void {
     const { handle, logStart, highWatermark } = partition;
-    this.#lent.set(slice.lease, gateway);
+    this.#leaseHolders.set(slice.lease, gateway);
     const { base, next, leaderEpoch } = slice;
-    gateway.lent(handle, ticket, { logStart, highWatermark, base, next, leaderEpoch }, slice);
+    gateway.fileRegion(handle, requestId, { logStart, highWatermark, base, next, leaderEpoch }, slice);
   }
 
-  /** What was pending is to be had in its place after all. */
-  lent(own: number, slice: LentSlice): void {
-    const { gateway, partition, ticket } = this.#take(own);
-    this.#lend(gateway, partition, ticket, slice);
+  /** Completes a pending read with a zero-copy file region. */
+  onFileRegion(storeRequestId: number, slice: FileRegion): void {
+    const { gateway, partition, requestId } = this.#take(storeRequestId);
+    this.#replyWithFileRegion(gateway, partition, requestId, slice);
   }
 
-  /** The gateway sends from it no more, also if its partition is gone. */
-  giveBack(lease: number): void {
-    this.#lent.delete(lease);
-    this.#store.giveBack(lease);
+  /** Releases a lease that the gateway has finished with, even if its partition no longer exists. */
+  releaseLease(lease: number): void {
+    this.#leaseHolders.delete(lease);
+    this.#store.releaseLease(lease);
   }
 
   recalled(handle: number, lease: number): void {
     this.#recalls.push({ handle, lease });
   }
 
-  /** Asks for leases that are wanted back. True: some gateway has no room to be asked now. */
+  /** Asks gateways to release recalled leases. Returns true if some gateway's reply ring had no space for the request. */
   recall(): boolean {
     const recalls = this.#recalls;
     if (recalls.length === 0) return false;
-    // Of what was given back meanwhile nobody is asked.
-    this.#recalls = recalls.filter(({ handle, lease }) => this.#lent.get(lease)?.recalled(handle, lease) === false);
+    // Leases released in the meantime are skipped.
+    this.#recalls = recalls.filter(({ handle, lease }) => this.#leaseHolders.get(lease)?.recalled(handle, lease) === false);
     return this.#recalls.length > 0;
   }
 
-  told(handle: number, own: number, result: Result<FileRead, StoreFailure>): void {
-    const { gateway, partition, ticket, room, mayKeep } = this.#take(own);
+  onRead(handle: number, storeRequestId: number, result: Result<FileRead, StoreFailure>): void {
+    const { gateway, partition, requestId, reservedSize, allowPooledBuffer } = this.#take(storeRequestId);
     if (!result.ok) {
-      gateway.failed(handle, ticket, failureOfStore(result.error));
+      gateway.failed(handle, requestId, failureOfStore(result.error));
       return;
     }
-    const { size, next, roomWanted } = result.value;
-    if (roomWanted > 0) {
-      gateway.roomWanted(handle, ticket, roomWanted);
+    const { size, next, requiredSize } = result.value;
+    if (requiredSize > 0) {
+      gateway.sizeRequired(handle, requestId, requiredSize);
       return;
     }
-    gateway.bytes(handle, ticket, { size, room, mayKeep }, (target) => {
-      assert(this.#store.takeRead(handle, own, target), 'what was read is there once');
+    gateway.bytes(handle, requestId, { size, reservedSize, allowPooledBuffer }, (target) => {
+      assert(this.#store.takeRead(handle, storeRequestId, target), 'the bytes of a completed read can be taken once');
       const { logStart, highWatermark } = partition;
       return { logStart, highWatermark, next, ...endsOfBatches(target) };
     });
   }
 
-  find(gateway: ShardEnd, partition: Partition, ticket: number, timestampMs: number): void {
-    this.#searches.push({ gateway, partition, ticket, timestampMs });
+  find(gateway: ShardEnd, partition: Partition, requestId: number, timestampMs: number): void {
+    this.#searches.push({ gateway, partition, requestId, timestampMs });
     this.#search();
   }
 
@@ -144,46 +149,49 @@ export class Reads {
     while (this.#searching < searchesMax) {
       const search = this.#searches.shift();
       if (search === undefined) return;
-      const { gateway, partition, ticket, timestampMs } = search;
-      const own = this.#tickets.next();
-      const failure = this.#store.find(partition.handle, own, timestampMs);
+      const { gateway, partition, requestId, timestampMs } = search;
+      const storeRequestId = this.#requestIds.next();
+      const failure = this.#store.find(partition.handle, storeRequestId, timestampMs);
       if (failure !== undefined) {
-        gateway.failed(partition.handle, ticket, { error: 'internal', message: failure.message });
+        gateway.failed(partition.handle, requestId, { error: 'internal', message: failure.message });
         continue;
       }
       this.#searching += 1;
-      this.#asked.set(own, { gateway, partition, ticket, room: 0, mayKeep: false });
+      this.#pending.set(storeRequestId, { gateway, partition, requestId, reservedSize: 0, allowPooledBuffer: false });
     }
   }
 
-  found(handle: number, own: number, result: Result<Found | undefined, StoreFailure>): void {
-    const { gateway, ticket } = this.#take(own);
+  onFound(handle: number, storeRequestId: number, result: Result<TimestampMatch | undefined, StoreFailure>): void {
+    const { gateway, requestId } = this.#take(storeRequestId);
     this.#searching -= 1;
     this.#search();
     if (!result.ok) {
-      gateway.failed(handle, ticket, failureOfStore(result.error));
+      gateway.failed(handle, requestId, failureOfStore(result.error));
       return;
     }
     const { offset = -1, timestamp = 0, leaderEpoch = 0 } = result.value ?? {};
-    gateway.answer(handle, ticket, [offset, timestamp, leaderEpoch]);
+    gateway.respond(handle, requestId, [offset, timestamp, leaderEpoch]);
   }
 
-  /** An epoch newer than any known here ends where the log does: a reader that has it knows more than is left. */
-  epochEnd(gateway: ShardEnd, partition: Partition, ticket: number, asked: number): void {
+  /**
+   * Replies with the end offset of an epoch. An epoch newer than any known ends at the log end, because a consumer that has
+   * seen it knows of records that no longer exist.
+   */
+  epochEnd(gateway: ShardEnd, partition: Partition, requestId: number, requestedEpoch: number): void {
     const { handle, leaderEpoch, highWatermark } = partition;
-    const found = this.#store.epochEnd(handle, asked) ?? { leaderEpoch, end: highWatermark };
-    gateway.answer(handle, ticket, [found.leaderEpoch, found.end]);
+    const found = this.#store.epochEnd(handle, requestedEpoch) ?? { leaderEpoch, end: highWatermark };
+    gateway.respond(handle, requestId, [found.leaderEpoch, found.end]);
   }
 
-  #take(own: number): Asked {
-    const asked = this.#asked.get(own);
-    assert(asked !== undefined, () => `the log answers read ${own} twice`);
-    this.#asked.delete(own);
-    return asked;
+  #take(storeRequestId: number): PendingRead {
+    const pending = this.#pending.get(storeRequestId);
+    assert(pending !== undefined, () => `the store completed read ${storeRequestId} twice`);
+    this.#pending.delete(storeRequestId);
+    return pending;
   }
 }
 
-/** What precedes slices in a reply. The epoch is read from the last batch itself. */
+/** Builds the header of a reply with slices. The leader epoch is read from the last batch itself. */
 export function headOf(
   { logStart, highWatermark, leaderEpoch }: Partition,
   slices: readonly HotSlice[],
@@ -192,7 +200,7 @@ export function headOf(
   const [first, last] = [slices[0], slices.at(-1)];
   if (first === undefined || last === undefined) return { logStart, highWatermark, base: 0, next: 0, leaderEpoch };
   const data = rings[last.ring];
-  assert(data !== undefined, () => `a slice in ring ${last.ring}`);
+  assert(data !== undefined, () => `a slice refers to unknown ring ${last.ring}`);
   const ends = endsOfBatches(data.subarray(last.offset, last.offset + last.size));
   return { logStart, highWatermark, base: first.base, next: last.next, leaderEpoch: ends.leaderEpoch };
 }

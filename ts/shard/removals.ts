@@ -2,70 +2,70 @@ import type { Failure } from '../model/errors.js';
 import type { Clock } from '../model/ports.js';
 import type { LogStore, StoreFailure } from '../native/log.js';
 import type { Partition } from './partition.js';
-import type { Tickets } from './tickets.js';
+import type { RequestIds } from './request-ids.js';
 
-/** Between two attempts: twice as long each time. */
+/** Bounds of the retry delay, which doubles with each attempt. */
 const retryMinMs = 10;
 const retryMaxMs = 1000;
-/** So long whoever deletes a topic waits for files that cannot be removed yet. */
-const patienceMs = 2000;
+/** How long a topic deletion waits for files that cannot be removed yet. */
+const reportAfterMs = 2000;
 
-type Told = (failure: Failure | undefined) => void;
+type RemovalCallback = (failure: Failure | undefined) => void;
 
 interface Removal {
   readonly handle: number;
   readonly index: number;
-  readonly beganMs: number;
-  /** Undefined: told. */
-  done: Told | undefined;
+  readonly startedMs: number;
+  /** Undefined once the result has been reported. */
+  done: RemovalCallback | undefined;
   waitMs: number;
-  /** Of the next attempt. */
+  /** When the next attempt is due. */
   dueMs: number;
 }
 
 /**
- * Partitions whose topic is deleted, until their files are out of the way. One that another change keeps busy, or whose directory finds no
- * room for its new name, is tried again; what else the disk refuses stays where it is, and the next start removes it.
+ * Removes the files of deleted partitions. A removal is retried if another operation keeps the partition busy, or if there
+ * is no disk space to rename its directory. After any other disk error the files stay until the next start removes them.
  */
 export class Removals {
   readonly #store: LogStore;
-  readonly #tickets: Tickets;
+  readonly #requestIds: RequestIds;
   readonly #clock: Clock;
   readonly #onOverdue: (count: number) => void;
-  readonly #asked = new Map<number, Removal>();
+  readonly #inFlight = new Map<number, Removal>();
   #waiting: readonly Removal[] = [];
-  /** Told to be incomplete, and not done since. */
+  /** Removals reported as incomplete that have not finished since. */
   readonly #overdue = new Set<Removal>();
 
-  constructor(store: LogStore, tickets: Tickets, clock: Clock, onOverdue: (count: number) => void) {
+  constructor(store: LogStore, requestIds: RequestIds, clock: Clock, onOverdue: (count: number) => void) {
     this.#store = store;
-    this.#tickets = tickets;
+    this.#requestIds = requestIds;
     this.#clock = clock;
     this.#onOverdue = onOverdue;
   }
 
-  /** `done` with a failure: its files are still there. */
-  begin({ handle, index }: Partition, done: Told): void {
+  /** Starts a removal. `done` receives a failure if the files still exist. */
+  start({ handle, index }: Partition, done: RemovalCallback): void {
     const now = this.#clock.monotonicMs();
-    this.#attempt({ handle, index, beganMs: now, done, waitMs: retryMinMs, dueMs: now });
+    this.#attempt({ handle, index, startedMs: now, done, waitMs: retryMinMs, dueMs: now });
   }
 
   #attempt(removal: Removal): void {
-    const ticket = this.#tickets.next();
-    this.#asked.set(ticket, removal);
-    const failure = this.#store.control(removal.handle, ticket, 'delete');
-    if (failure !== undefined) this.ended(ticket, { code: 'fenced', message: failure.message });
+    const requestId = this.#requestIds.next();
+    this.#inFlight.set(requestId, removal);
+    const failure = this.#store.control(removal.handle, requestId, 'delete');
+    if (failure !== undefined) this.ended(requestId, { code: 'fenced', message: failure.message });
   }
 
-  /** False: the ticket is not of a removal. */
-  ended(ticket: number, failure?: StoreFailure): boolean {
-    const removal = this.#asked.get(ticket);
+  /** Returns false if the request id does not belong to a removal. */
+  ended(requestId: number, failure?: StoreFailure): boolean {
+    const removal = this.#inFlight.get(requestId);
     if (removal === undefined) return false;
-    this.#asked.delete(ticket);
-    // Recovery has met its deletion already, or it is on its way out.
+    this.#inFlight.delete(requestId);
+    // An unknown partition was already deleted by recovery, or is being deleted.
     if (failure === undefined || failure.code === 'unknown-partition') this.#done(removal);
     else if (failure.code === 'busy' || failure.code === 'no-space') this.#wait(removal, failure);
-    else this.#tell(removal, `${failure.message}; the next start of the node removes them`);
+    else this.#reportIncomplete(removal, `${failure.message}; they will be removed when the node next starts`);
     return true;
   }
 
@@ -79,19 +79,19 @@ export class Removals {
     removal.dueMs = now + removal.waitMs;
     removal.waitMs = Math.min(2 * removal.waitMs, retryMaxMs);
     this.#waiting = [...this.#waiting, removal];
-    if (now - removal.beganMs > patienceMs) this.#tell(removal, `${message}; the node goes on trying`);
+    if (now - removal.startedMs > reportAfterMs) this.#reportIncomplete(removal, `${message}; the node keeps retrying`);
   }
 
-  #tell(removal: Removal, why: string): void {
+  #reportIncomplete(removal: Removal, why: string): void {
     this.#overdue.add(removal);
     this.#onOverdue(this.#overdue.size);
-    const message = `the topic is deleted, but the files of its partition ${removal.index} are not removed: ${why}`;
+    const message = `the topic was deleted, but the files of partition ${removal.index} could not be removed: ${why}`;
     removal.done?.({ error: 'deletion-incomplete', message });
     removal.done = undefined;
   }
 
-  /** Tries again what is due. */
-  turn(): void {
+  /** Retries the removals that are due. */
+  tick(): void {
     if (this.#waiting.length === 0) return;
     const now = this.#clock.monotonicMs();
     const due = this.#waiting.filter(({ dueMs }) => dueMs <= now);

@@ -1,4 +1,4 @@
-import type { Page } from '../metrics/page.js';
+import type { MetricsBuffer } from '../metrics/buffer.js';
 import { assert } from '../model/assert.js';
 import type { TopicId } from '../model/ids.js';
 import type { Clock, Failure } from '../model/ports.js';
@@ -6,63 +6,63 @@ import type { Result } from '../model/result.js';
 import type {
   Ack,
   FileRead,
-  Found,
-  LentSlice,
+  FileRegion,
   LogEvents,
   LogStore,
-  Refusal,
-  RefusalReason,
+  Rejection,
+  RejectionReason,
   StoreFailure,
+  TimestampMatch,
 } from '../native/log.js';
-import { appendedMark, gatewayOf, heldBits, isInternal, requestKind } from '../ring/link/layout.js';
+import { appendedFlag, gatewayOf, isInternal, replyForms, requestKind } from '../ring/link/layout.js';
 import type { ShardEnd } from '../ring/link/shard-end.js';
 import type { RingSlot } from '../ring/reader.js';
-import { Control } from './control.js';
-import { failureOfRefusal, failureOfStore } from './failures.js';
+import { AssignmentHandler } from './assignment-handler.js';
+import { failureOfRejection, failureOfStore } from './failures.js';
 import { InternalLogs } from './internal-logs.js';
 import { LogStarts } from './log-starts.js';
-import { Measures } from './measures.js';
+import { MetricsSampler } from './metrics-sampler.js';
 import { Operations } from './operations.js';
 import type { Partition } from './partition.js';
 import { Reads } from './reads.js';
 import { Removals } from './removals.js';
+import { RequestIds } from './request-ids.js';
 import { Tails } from './tails.js';
-import { Tickets } from './tickets.js';
 import { type TopicEnds, topicEnds } from './topic-ends.js';
 
-/** Served for one gateway in one turn: no gateway keeps the others waiting. */
-const requestsPerTurn = 256;
-/** Between two looks at what has outlived its retention. */
+/** Maximum requests served per gateway and tick, so that no gateway starves the others. */
+const requestsPerTick = 256;
+/** Interval between retention checks. */
 const retentionIntervalMs = 10_000;
 const noSpaceIntervalMs = 1000;
 
 export interface ShardPorts {
   readonly store: LogStore;
   readonly clock: Clock;
-  /** By the gateway's number. */
+  /** Indexed by gateway number. */
   readonly gateways: readonly ShardEnd[];
-  /** Where /metrics finds what it counts. */
-  readonly page: Page;
-  /** The data areas of the rings that the store reads, by its numbers. */
+  /** The buffer from which /metrics reads the shard's metrics. */
+  readonly metricsBuffer: MetricsBuffer;
+  /** The data areas of the store's rings, indexed by ring number. */
   readonly rings: readonly Uint8Array[];
-  /** The log directory has failed: nothing more is acknowledged, reads go on. */
-  readonly onFenced: (reason: string) => void;
-  /** The disk has no room for what comes; told once in a while, as long as it is so. */
+  /** Called when the log directory goes offline. No more appends are acknowledged, but reads continue. */
+  readonly onOffline: (reason: string) => void;
+  /** Called when an append finds the disk full, at most once per second. */
   readonly onNoSpace: () => void;
-  /** The shard has work that nobody has woken it for. */
+  /** Schedules a tick for work that no doorbell signals. */
   readonly wake: () => void;
 }
 
 /**
- * The data plane of one thread: what gateways ask, the log does, and gateways are told.
+ * The data plane of one thread: passes the gateways' requests to the log and sends the results back.
  *
- * Lives on: the shard's thread. `turn` does a bounded amount of work. The log decides about batches (native/src/store/append.rs):
- * they reach it through the rings, without a detour through here.
+ * Runs on the shard's thread, and `tick` does a bounded amount of work. Batches do not pass through this class: they reach
+ * the log directly through the rings, and the log validates them (native/src/storage/append.rs).
  */
 export class Shard implements LogEvents {
-  readonly control: Control;
+  readonly assignments: AssignmentHandler;
   readonly internalLogs: InternalLogs;
-  readonly measures: Measures;
+  readonly metricsSampler: MetricsSampler;
   readonly #ports: ShardPorts;
   readonly #partitions = new Map<number, Partition>();
   readonly #reads: Reads;
@@ -72,87 +72,87 @@ export class Shard implements LogEvents {
   readonly #logStarts: LogStarts;
   #retentionDueMs: number;
   #noSpaceDueMs = 0;
-  /** Why the log takes no more; told before the refusals that follow from it. */
-  #fence: string | undefined;
+  /** Why the log directory is offline. The store reports this before the resulting rejections. */
+  #offlineReason: string | undefined;
 
   constructor(ports: ShardPorts) {
     this.#ports = ports;
     this.#retentionDueMs = ports.clock.monotonicMs() + retentionIntervalMs;
-    const tickets = new Tickets();
-    this.measures = new Measures(ports.store, ports.page);
-    this.#removals = new Removals(ports.store, tickets, ports.clock, (count) => this.measures.unremoved(count));
-    this.#operations = new Operations(ports.store, tickets, ports.clock);
+    const requestIds = new RequestIds();
+    this.metricsSampler = new MetricsSampler(ports.store, ports.metricsBuffer);
+    this.#removals = new Removals(ports.store, requestIds, ports.clock, (count) => this.metricsSampler.setUnremovedCount(count));
+    this.#operations = new Operations(ports.store, requestIds, ports.clock);
     this.#logStarts = new LogStarts(ports.store, this.#operations);
-    this.control = new Control({
+    this.assignments = new AssignmentHandler({
       store: ports.store,
       partitions: this.#partitions,
-      tickets,
+      requestIds,
       operations: this.#operations,
       removals: this.#removals,
     });
-    this.internalLogs = new InternalLogs(ports.store, this.#partitions, tickets, ports.wake);
-    this.#reads = new Reads(ports.store, ports.rings, tickets);
+    this.internalLogs = new InternalLogs(ports.store, this.#partitions, requestIds, ports.wake);
+    this.#reads = new Reads(ports.store, ports.rings, requestIds);
     this.#tails = new Tails(ports.store, ports.rings);
     for (const gateway of ports.gateways) {
-      gateway.onLargeAppend(({ handle, ticket, batch }) => this.#appendLarge(gateway, handle, ticket, batch));
+      gateway.onLargeAppend(({ handle, requestId, batch }) => this.#appendLarge(gateway, handle, requestId, batch));
     }
   }
 
-  /** True: there is more to do at once. */
-  turn(): boolean {
+  /** Runs one tick. Returns true if more work is ready immediately. */
+  tick(): boolean {
     let isBusy = false;
     this.#ports.store.takeAdvances((handle, end) => this.#advance(handle, end));
     for (const gateway of this.#ports.gateways) isBusy = this.#serve(gateway) || isBusy;
     this.internalLogs.flush();
-    // Before the log's turn, which is what brings them on.
-    this.#removals.turn();
-    this.#operations.turn();
-    isBusy = this.#ports.store.turn(this) || isBusy;
-    this.#keepHouse();
+    // Start these before the log's tick, which is what advances them.
+    this.#removals.tick();
+    this.#operations.tick();
+    isBusy = this.#ports.store.tick(this) || isBusy;
+    this.#applyRetentionIfDue();
     isBusy = this.#reads.recall() || isBusy;
-    this.#tails.tell();
+    this.#tails.notify();
     for (const gateway of this.#ports.gateways) gateway.flush();
     return isBusy;
   }
 
-  #keepHouse(): void {
+  #applyRetentionIfDue(): void {
     const now = this.#ports.clock.monotonicMs();
     if (now < this.#retentionDueMs) return;
     this.#retentionDueMs = now + retentionIntervalMs;
     this.#ports.store.applyRetention();
   }
 
-  /** When it wants a turn though nothing wakes it. */
+  /** When the next tick is due even without a wake-up. */
   deadlineMs(): number {
-    const ofLog = this.#ports.store.deadlineMs ?? Number.POSITIVE_INFINITY;
-    return Math.min(ofLog, this.#retentionDueMs, this.#removals.deadlineMs(), this.#operations.deadlineMs());
+    const storeDeadlineMs = this.#ports.store.deadlineMs ?? Number.POSITIVE_INFINITY;
+    return Math.min(storeDeadlineMs, this.#retentionDueMs, this.#removals.deadlineMs(), this.#operations.deadlineMs());
   }
 
   #serve(gateway: ShardEnd): boolean {
     let served = 0;
-    while (served < requestsPerTurn) {
+    while (served < requestsPerTick) {
       const slot = gateway.next();
       if (slot === undefined) break;
       this.#request(gateway, slot);
       served += 1;
     }
     gateway.freeRequests();
-    return served === requestsPerTurn;
+    return served === requestsPerTick;
   }
 
   #request(gateway: ShardEnd, slot: RingSlot): void {
-    const { target: handle, flags: kind, ticket } = slot;
-    if (kind === requestKind.giveBack) {
-      this.#reads.giveBack(gateway.word(slot, 0));
+    const { target: handle, flags: kind, requestId } = slot;
+    if (kind === requestKind.releaseLease) {
+      this.#reads.releaseLease(gateway.word(slot, 0));
       return;
     }
-    if (kind === requestKind.giveBackMemory) {
-      gateway.giveBackMemory(gateway.word(slot, 0));
+    if (kind === requestKind.releaseBuffer) {
+      gateway.releaseBuffer(gateway.word(slot, 0));
       return;
     }
     const partition = this.#partitions.get(handle);
     if (partition === undefined) {
-      if (kind !== requestKind.unwatch) gateway.failed(handle, ticket, { error: 'unknown-partition' });
+      if (kind !== requestKind.unwatch) gateway.failed(handle, requestId, { error: 'unknown-partition' });
       return;
     }
     const first = gateway.word(slot, 0);
@@ -163,140 +163,147 @@ export class Shard implements LogEvents {
         return;
       }
       case requestKind.find:
-        this.#reads.find(gateway, partition, ticket, first);
+        this.#reads.find(gateway, partition, requestId, first);
         return;
       case requestKind.epochEnd:
-        this.#reads.epochEnd(gateway, partition, ticket, first);
+        this.#reads.epochEnd(gateway, partition, requestId, first);
         return;
       case requestKind.describe:
-        this.#describe(gateway, partition, ticket);
+        this.#describe(gateway, partition, requestId);
         return;
       case requestKind.raiseLogStart:
-        this.#logStarts.raise(gateway, partition, ticket, first);
+        this.#logStarts.raise(gateway, partition, requestId, first);
         return;
       case requestKind.producers:
-        gateway.answer(handle, ticket, this.#ports.store.producers(handle, first));
+        gateway.respond(handle, requestId, this.#ports.store.producers(handle, first));
         return;
       case requestKind.watch:
-        this.#watch(gateway, partition, ticket);
+        this.#watch(gateway, partition, requestId);
         return;
       case requestKind.unwatch:
         partition.unwatch(gateway);
-        this.#ports.store.follow(handle, partition.watchersCount);
+        this.#ports.store.watchPartition(handle, partition.watchersCount);
         return;
       default:
-        assert(false, `a request of kind ${kind}`);
+        assert(false, `unknown request kind ${kind}`);
     }
   }
 
   #read(gateway: ShardEnd, partition: Partition, slot: RingSlot): void {
     const [from, sizeMax] = [gateway.word(slot, 0), gateway.word(slot, 1)];
     const isLarge = slot.flags === requestKind.largeRead;
-    const held = gateway.word(slot, 2);
-    const [mayKeep, mayLend] = [(held & heldBits.inAnswerMemory) !== 0, (held & heldBits.inFiles) !== 0];
-    this.#reads.read(gateway, partition, slot.ticket, { from, sizeMax, room: isLarge ? 0 : sizeMax, mayKeep, mayLend });
+    const forms = gateway.word(slot, 2);
+    const [allowPooledBuffer, allowFileRegion] = [(forms & replyForms.inReplyBuffer) !== 0, (forms & replyForms.inFiles) !== 0];
+    this.#reads.read(gateway, partition, slot.requestId, {
+      from,
+      sizeMax,
+      reservedSize: isLarge ? 0 : sizeMax,
+      allowPooledBuffer,
+      allowFileRegion,
+    });
   }
 
-  #describe(gateway: ShardEnd, partition: Partition, ticket: number): void {
+  #describe(gateway: ShardEnd, partition: Partition, requestId: number): void {
     const extent = this.#ports.store.extent(partition.handle);
     if (extent === undefined) {
-      gateway.failed(partition.handle, ticket, { error: 'unknown-partition' });
+      gateway.failed(partition.handle, requestId, { error: 'unknown-partition' });
       return;
     }
     partition.logStart = extent.logStart;
     const { logStart, highWatermark, leaderEpoch } = partition;
-    gateway.answer(partition.handle, ticket, [logStart, highWatermark, leaderEpoch, extent.size, extent.segmentsCount]);
+    gateway.respond(partition.handle, requestId, [logStart, highWatermark, leaderEpoch, extent.size, extent.segmentsCount]);
   }
 
-  #watch(gateway: ShardEnd, partition: Partition, ticket: number): void {
+  #watch(gateway: ShardEnd, partition: Partition, requestId: number): void {
     partition.watch(gateway);
-    this.#ports.store.follow(partition.handle, partition.watchersCount);
-    // Retention tells nobody.
+    this.#ports.store.watchPartition(partition.handle, partition.watchersCount);
+    // Refresh the log start offset, because retention advances it without an event.
     partition.logStart = this.#ports.store.extent(partition.handle)?.logStart ?? partition.logStart;
     const { logStart, highWatermark } = partition;
-    gateway.answer(partition.handle, ticket, [logStart, highWatermark]);
+    gateway.respond(partition.handle, requestId, [logStart, highWatermark]);
   }
 
-  #appendLarge(gateway: ShardEnd, handle: number, ticket: number, batch: Uint8Array): void {
-    const failure = this.#ports.store.appendLarge(handle, ticket, batch);
-    if (failure !== undefined) gateway.failed(handle, ticket, { error: 'internal', message: failure.message });
+  #appendLarge(gateway: ShardEnd, handle: number, requestId: number, batch: Uint8Array): void {
+    const failure = this.#ports.store.appendLarge(handle, requestId, batch);
+    if (failure !== undefined) gateway.failed(handle, requestId, { error: 'internal', message: failure.message });
   }
 
-  appended({ partition: handle, ticket, base, next, timestamp, isReplicated, isDuplicate, leaderEpoch }: Ack): void {
+  appended({ partition: handle, requestId, base, next, timestamp, isBuffered, isDuplicate, leaderEpoch }: Ack): void {
     const partition = this.#advance(handle, next);
-    if (isInternal(ticket)) {
-      this.internalLogs.appended(ticket, base);
+    if (isInternal(requestId)) {
+      this.internalLogs.appended(requestId, base);
       return;
     }
-    const marks = (isReplicated ? appendedMark.replicated : 0) | (isDuplicate ? appendedMark.duplicate : 0);
+    const flags = (isBuffered ? appendedFlag.buffered : 0) | (isDuplicate ? appendedFlag.duplicate : 0);
     const logStart = partition?.logStart ?? 0;
-    this.#gatewayOf(ticket).appended({ ticket, base, next, timestampMs: timestamp, leaderEpoch, logStart, marks });
+    this.#gatewayOf(requestId).appended({ requestId, base, next, timestampMs: timestamp, leaderEpoch, logStart, flags });
   }
 
-  /** A deletion that was asked for meanwhile does not take back what was promised. */
+  /** Advances the high watermark. The append is acknowledged even if the partition has been deleted in the meantime. */
   #advance(handle: number, end: number): Partition | undefined {
     const partition = this.#partitions.get(handle);
-    if (partition?.advance(end)) this.#tails.isBehind(partition);
+    if (partition?.advance(end)) this.#tails.markAdvanced(partition);
     return partition;
   }
 
-  /** Of partitions that are led here. */
+  /** The end offsets of these topics' partitions that this shard leads. */
   endsOf(topicIds: ReadonlySet<TopicId>): readonly TopicEnds[] {
     return topicEnds(this.#ports.store, this.#partitions.values(), topicIds);
   }
 
-  /** What a refusal means to whoever asked, through whichever door. */
-  failureOf(reason: RefusalReason): Failure {
-    if (reason.code === 'no-space') this.#tellNoSpace();
-    return failureOfRefusal(reason, this.#fence);
+  /** Maps a rejection to the failure that the client sees, for either protocol. */
+  failureOf(reason: RejectionReason): Failure {
+    if (reason.code === 'no-space') this.#reportNoSpace();
+    return failureOfRejection(reason, this.#offlineReason);
   }
 
-  refused(refusal: Refusal): void {
-    const failure = this.failureOf(refusal);
-    if (isInternal(refusal.ticket)) this.internalLogs.appendFailed(refusal.ticket, failure);
-    else this.#gatewayOf(refusal.ticket).failed(refusal.partition, refusal.ticket, failure);
+  rejected(rejection: Rejection): void {
+    const failure = this.failureOf(rejection);
+    if (isInternal(rejection.requestId)) this.internalLogs.appendFailed(rejection.requestId, failure);
+    else this.#gatewayOf(rejection.requestId).failed(rejection.partition, rejection.requestId, failure);
   }
 
-  #tellNoSpace(): void {
+  #reportNoSpace(): void {
     const now = this.#ports.clock.monotonicMs();
     if (now < this.#noSpaceDueMs) return;
     this.#noSpaceDueMs = now + noSpaceIntervalMs;
     this.#ports.onNoSpace();
   }
 
-  #gatewayOf(ticket: number): ShardEnd {
-    const gateway = this.#ports.gateways[gatewayOf(ticket)];
-    assert(gateway !== undefined, () => `ticket ${ticket} is of no gateway`);
+  #gatewayOf(requestId: number): ShardEnd {
+    const gateway = this.#ports.gateways[gatewayOf(requestId)];
+    assert(gateway !== undefined, () => `request id ${requestId} belongs to no gateway`);
     return gateway;
   }
 
-  done(_partition: number, ticket: number): void {
-    if (!this.internalLogs.controlEnded(ticket)) this.control.done(ticket);
+  done(_partition: number, requestId: number): void {
+    if (!this.internalLogs.controlEnded(requestId)) this.assignments.done(requestId);
   }
 
-  controlFailed(partition: number, ticket: number, failure: StoreFailure): void {
-    if (!this.internalLogs.controlEnded(ticket, failureOfStore(failure))) this.control.failed(partition, ticket, failure);
+  controlFailed(partition: number, requestId: number, failure: StoreFailure): void {
+    if (!this.internalLogs.controlEnded(requestId, failureOfStore(failure)))
+      this.assignments.failed(partition, requestId, failure);
   }
 
-  read(partition: number, ticket: number, result: Result<FileRead, StoreFailure>): void {
-    if (!this.internalLogs.read(ticket, result)) this.#reads.told(partition, ticket, result);
+  read(partition: number, requestId: number, result: Result<FileRead, StoreFailure>): void {
+    if (!this.internalLogs.read(requestId, result)) this.#reads.onRead(partition, requestId, result);
   }
 
-  lent(_partition: number, ticket: number, slice: LentSlice): void {
-    this.#reads.lent(ticket, slice);
+  fileRegion(_partition: number, requestId: number, slice: FileRegion): void {
+    this.#reads.onFileRegion(requestId, slice);
   }
 
-  found(partition: number, ticket: number, result: Result<Found | undefined, StoreFailure>): void {
-    this.#reads.found(partition, ticket, result);
+  found(partition: number, requestId: number, result: Result<TimestampMatch | undefined, StoreFailure>): void {
+    this.#reads.onFound(partition, requestId, result);
   }
 
   recalled(partition: number, lease: number): void {
     this.#reads.recalled(partition, lease);
   }
 
-  fenced(by: string, reason: string): void {
-    this.#fence = `the ${by} failed: ${reason}`;
-    this.measures.fenced();
-    this.#ports.onFenced(this.#fence);
+  offline(by: string, reason: string): void {
+    this.#offlineReason = `the ${by} failed: ${reason}`;
+    this.metricsSampler.setOffline();
+    this.#ports.onOffline(this.#offlineReason);
   }
 }

@@ -1,64 +1,67 @@
-import type { LogStore, Tail, WantedTail } from '../native/log.js';
+import type { LogStore, Tail, TailRequest } from '../native/log.js';
 import { slicesMax } from '../ring/link/layout.js';
 import type { ShardEnd } from '../ring/link/shard-end.js';
 import type { Partition } from './partition.js';
 import { headOf } from './reads.js';
 
-/** Of one notice. A gateway that is further behind reads by offset. */
+/** Maximum batch bytes in one notification. A gateway that lags further reads by offset. */
 const noticeSizeMax = 4 << 20;
 
-/** A partition of which some gateways have not been told, all of them up to the same offset. */
-interface Behind extends WantedTail {
+/** The gateways watching one partition that were all last notified of the same offset. */
+interface LaggingGroup extends TailRequest {
   readonly partition: Partition;
   readonly gateways: ShardEnd[];
 }
 
-/** Tells gateways of partitions whose high watermark has moved: once per turn, with the batches if they are in memory. */
+/**
+ * Notifies watching gateways when a partition's high watermark advances: once per tick, including the batches if they are
+ * in ring memory.
+ */
 export class Tails {
   readonly #store: LogStore;
   readonly #rings: readonly Uint8Array[];
-  readonly #behind = new Set<Partition>();
+  readonly #advanced = new Set<Partition>();
 
   constructor(store: LogStore, rings: readonly Uint8Array[]) {
     this.#store = store;
     this.#rings = rings;
   }
 
-  isBehind(partition: Partition): void {
-    this.#behind.add(partition);
+  markAdvanced(partition: Partition): void {
+    this.#advanced.add(partition);
   }
 
-  tell(): void {
-    if (this.#behind.size === 0) return;
-    const wanted: Behind[] = [];
-    for (const partition of this.#behind) addGroups(wanted, partition);
-    this.#store.readTails(wanted, (one, tail) => this.#tell(one as Behind, tail));
-    for (const partition of this.#behind) {
-      // Who had no room in its ring is told in a later turn: the ring wakes this thread.
-      if (partition.behind().next().done === true) this.#behind.delete(partition);
+  notify(): void {
+    if (this.#advanced.size === 0) return;
+    const wanted: LaggingGroup[] = [];
+    for (const partition of this.#advanced) addGroups(wanted, partition);
+    this.#store.readTails(wanted, (one, tail) => this.#notify(one as LaggingGroup, tail));
+    for (const partition of this.#advanced) {
+      // A gateway whose ring was full is notified in a later tick. Its ring wakes this thread when there is space.
+      if (partition.laggingWatchers().next().done === true) this.#advanced.delete(partition);
     }
   }
 
-  #tell({ partition, gateways }: Behind, tail: Tail | undefined): void {
+  #notify({ partition, gateways }: LaggingGroup, tail: Tail | undefined): void {
     if (tail === undefined) {
-      partition.forget();
+      partition.clearWatchers();
       return;
     }
     partition.logStart = tail.logStart;
-    const isAll = tail.slices.length <= slicesMax && tail.slices.at(-1)?.next === partition.highWatermark;
-    const slices = isAll ? tail.slices : [];
+    const isComplete = tail.slices.length <= slicesMax && tail.slices.at(-1)?.next === partition.highWatermark;
+    const slices = isComplete ? tail.slices : [];
     const head = headOf(partition, slices, this.#rings);
     for (const gateway of gateways) {
-      if (gateway.tail(partition.handle, head, slices)) partition.told(gateway);
+      if (gateway.tail(partition.handle, head, slices)) partition.markNotified(gateway);
     }
   }
 }
 
-/** One group for each offset up to which gateways were told: nearly always one. */
-function addGroups(groups: Behind[], partition: Partition): void {
-  const own = groups.length;
-  for (const [gateway, from] of partition.behind()) {
-    let index = own;
+/** Groups a partition's lagging watchers by the offset they were last notified of. There is nearly always one group. */
+function addGroups(groups: LaggingGroup[], partition: Partition): void {
+  const firstIndex = groups.length;
+  for (const [gateway, from] of partition.laggingWatchers()) {
+    let index = firstIndex;
     while (index < groups.length && groups[index]?.from !== from) index++;
     if (index < groups.length) groups[index]?.gateways.push(gateway);
     else groups.push({ handle: partition.handle, from, sizeMax: noticeSizeMax, partition, gateways: [gateway] });

@@ -4,11 +4,11 @@ import type { Partition } from './partition.js';
 
 export interface TopicEnds {
   readonly topicId: TopicId;
-  /** Partition and offset, partition and offset, and so on. */
+  /** Alternating partition indices and end offsets. */
   readonly ends: readonly number[];
 }
 
-/** Where partitions of these topics end. */
+/** The end offsets of the given topics' partitions. */
 export function topicEnds(
   store: LogStore,
   partitions: Iterable<Partition>,

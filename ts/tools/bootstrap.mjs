@@ -1,17 +1,20 @@
-// The door of every npm script, on a fresh clone too: nothing is installed yet, so this and bootstrap/ import only Node.
-// It brings dependencies and build up to date, then becomes the tool asked for: by import, not as a parent, so that
-// signals reach it, its exit code is the exit code, and its pid is the one that was started.
+// Entry point of every npm script. It must work on a fresh clone with nothing installed, so this file and bootstrap/ import
+// only Node built-ins. It brings the dependencies and the build up to date and then runs the requested tool. The tool is
+// imported and not spawned, so it receives signals, sets the exit code and keeps the original pid.
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { products } from './bootstrap/build.mjs';
 import { install, isInstalled } from './bootstrap/install.mjs';
 import { takeLock } from './bootstrap/lock.mjs';
 import { dist, nodeModules } from './bootstrap/paths.mjs';
-import { Problem } from './bootstrap/problem.mjs';
+import { UserError } from './bootstrap/problem.mjs';
 import { requireHost, requireTools } from './bootstrap/requirements.mjs';
 import { usageOf } from './bootstrap/usage.mjs';
 
-/** @type {Readonly<Record<string, readonly string[]>>} script → compiled module and first arguments; none: only build */
+/**
+ * Maps each script to its compiled module and leading arguments. An empty list only builds.
+ * @type {Readonly<Record<string, readonly string[]>>}
+ */
 const scripts = {
   start: ['cli/main.js', 'start'],
   build: [],
@@ -30,11 +33,11 @@ function isReady() {
   return isInstalled() && products.every((product) => product.isFresh());
 }
 
-async function makeReady() {
+async function prepare() {
   await requireTools();
-  // Beside node_modules, not in it: npm ci removes that folder.
+  // The lock is next to node_modules and not inside it, because npm ci deletes that folder.
   const lock = await takeLock(join(nodeModules, '..', '.bootstrap-lock'), () => {
-    process.stderr.write('another build runs in this folder: waiting for it\n');
+    process.stderr.write('waiting for another build in this folder to finish\n');
   });
   try {
     if (!isInstalled()) await install(lock);
@@ -49,14 +52,14 @@ async function makeReady() {
 /** @param {readonly string[]} args */
 async function main([script = '', ...args]) {
   const target = scripts[script];
-  if (target === undefined) throw new Problem(`no script "${script}": one of ${Object.keys(scripts).join(', ')}`);
+  if (target === undefined) throw new UserError(`unknown script "${script}"; expected one of ${Object.keys(scripts).join(', ')}`);
   const usage = args.includes('--help') ? usageOf(script) : undefined;
   if (usage !== undefined) {
     process.stdout.write(usage);
     return;
   }
   requireHost({ platform: process.platform, nodeVersion: process.versions.node });
-  if (!isReady()) await makeReady();
+  if (!isReady()) await prepare();
   const [module, ...first] = target;
   if (module === undefined) return;
   const path = join(dist, module);
@@ -67,7 +70,7 @@ async function main([script = '', ...args]) {
 try {
   await main(process.argv.slice(2));
 } catch (error) {
-  if (!(error instanceof Problem)) throw error;
+  if (!(error instanceof UserError)) throw error;
   process.stderr.write(`${error.message}\n`);
   process.exitCode = 1;
 }

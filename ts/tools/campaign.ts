@@ -3,34 +3,37 @@ import { type Campaign, campaigns, type Target } from './stages/campaigns.js';
 import { spawnStage } from './stages/spawn-stage.js';
 import { lastPair } from './stages/tally.js';
 
-// npm run sim|fuzz -- --seed S --seconds N --target T: shows what its targets print, then the summed last line.
+// Runs `npm run sim|fuzz -- --seed S --seconds N --target T`. Streams each target's output, then prints the summed totals as
+// the last line.
 
-// A target ends by itself when its seconds are over; this ends one that hangs. The first run compiles, too.
+// A target stops by itself when its time is up. This extra time, which also covers compiling on the first run, is for
+// killing one that hangs.
 const marginSeconds = 600;
 
 async function main([name = '', ...args]: readonly string[]): Promise<number> {
   const campaign = campaigns.find((row) => row.name === name);
-  if (campaign === undefined) return complain(`no campaign "${name}": one of ${campaigns.map((row) => row.name).join(', ')}`);
+  if (campaign === undefined)
+    return usageError(`unknown campaign "${name}"; expected one of ${campaigns.map((row) => row.name).join(', ')}`);
   const parsed = parseCampaignArguments(args);
-  if (typeof parsed === 'string') return complain(parsed);
+  if (typeof parsed === 'string') return usageError(parsed);
   return runTargets(campaign, ...chooseTargets(campaign.targets, parsed));
 }
 
-// A row may be a program with targets of its own: a name that is no row's is for the rows to understand.
-function chooseTargets(all: readonly Target[], ask: CampaignArguments): [readonly Target[], CampaignArguments] {
-  const named = all.filter(({ name }) => ask.targets.includes(name));
-  const inner = ask.targets.filter((name) => !named.some((target) => target.name === name));
-  const rest = [...inner.flatMap((name) => ['--target', name]), ...ask.rest];
-  return [named.length === 0 ? all : named, { ...ask, rest }];
+// A target may be a program with its own sub-targets, so names that match no target are passed through to the programs.
+function chooseTargets(all: readonly Target[], options: CampaignArguments): [readonly Target[], CampaignArguments] {
+  const named = all.filter(({ name }) => options.targets.includes(name));
+  const inner = options.targets.filter((name) => !named.some((target) => target.name === name));
+  const rest = [...inner.flatMap((name) => ['--target', name]), ...options.rest];
+  return [named.length === 0 ? all : named, { ...options, rest }];
 }
 
-async function runTargets(campaign: Campaign, targets: readonly Target[], ask: CampaignArguments): Promise<number> {
+async function runTargets(campaign: Campaign, targets: readonly Target[], options: CampaignArguments): Promise<number> {
   const [goodWord, badWord] = campaign.words;
   const line = new RegExp(`^(\\d+) ${goodWord}, (\\d+) ${badWord}$`, 'gm');
   const sum = { good: 0, bad: 0 };
   for (const target of targets) {
-    console.log(`${campaign.name} ${target.name}, seed ${ask.seed}`);
-    const { good, bad } = await runTarget(target, ask, ask.seconds / targets.length, line);
+    console.log(`${campaign.name} ${target.name}, seed ${options.seed}`);
+    const { good, bad } = await runTarget(target, options, options.seconds / targets.length, line);
     sum.good += good;
     sum.bad += bad;
   }
@@ -47,7 +50,7 @@ async function runTarget(target: Target, { seed, isUnoptimized, rest }: Campaign
   return { good, bad: ended.exitCode === 0 ? bad : Math.max(bad, 1) };
 }
 
-function complain(text: string): number {
+function usageError(text: string): number {
   console.error(text);
   return 2;
 }

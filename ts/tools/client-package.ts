@@ -3,7 +3,7 @@ import { cpSync, mkdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { root } from './stages/spawn-stage.js';
 
-// Lays out the package @millrace/client in a folder: `npm pack` or `npm publish` there.
+// Assembles the @millrace/client package in a folder, ready for `npm pack` or `npm publish`.
 
 const target = resolve(process.argv[2] ?? join(root, 'dist', 'client'));
 const generated = 'wire/proto/generated';

@@ -7,7 +7,7 @@ import { expect, test } from 'vitest';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
-/** Plants the files in a tree of their own and answers the names of the rules they break. */
+/** Writes the files to a temporary tree and returns the names of the import rules that they violate. */
 function brokenRules(files: Readonly<Record<string, string>>): readonly string[] {
   const tree = mkdtempSync(join(tmpdir(), 'millrace-imports-'));
   try {
@@ -22,7 +22,7 @@ function brokenRules(files: Readonly<Record<string, string>>): readonly string[]
     const args = ['--config', '.dependency-cruiser.mjs', 'ts'];
     const { stdout, status } = spawnSync(join(root, 'node_modules/.bin/depcruise'), args, { cwd: tree, encoding: 'utf8' });
     const names = [...stdout.matchAll(/^\s*error ([\w-]+): /gm)].map(([, name = '']) => name);
-    // Both must agree: a rule that only warns would print its name and pass.
+    // The exit status must agree, because a rule that only warns would be printed without failing the check.
     expect(status === 0).toBe(names.length === 0);
     return [...new Set(names)].sort();
   } finally {
@@ -35,7 +35,7 @@ const type = 'export interface T { x: number }\n';
 const importOf = (path: string) => `import { x } from '${path}';\nexport const y = x;\n`;
 const typeImportOf = (path: string) => `import type { T } from '${path}';\nexport type U = T;\n`;
 
-test('a clean tree passes, with every kind of allowed import', () => {
+test('accepts a tree with every kind of allowed import', () => {
   const files = {
     'ts/model/a.ts': value,
     'ts/native/a.ts': importOf('../model/a.js'),
@@ -49,30 +49,30 @@ test('a clean tree passes, with every kind of allowed import', () => {
 
 test.each([
   ['a breach', 'shard-imports', { 'ts/gateway/a.ts': value, 'ts/shard/a.ts': importOf('../gateway/a.js') }],
-  ['a breach that is only a type', 'ring-imports', { 'ts/shard/a.ts': type, 'ts/ring/a.ts': typeImportOf('../shard/a.js') }],
-  ['tools imported', 'model-imports', { 'ts/tools/a.ts': value, 'ts/model/a.ts': importOf('../tools/a.js') }],
+  ['a forbidden type-only import', 'ring-imports', { 'ts/shard/a.ts': type, 'ts/ring/a.ts': typeImportOf('../shard/a.js') }],
+  ['an import of tools', 'model-imports', { 'ts/tools/a.ts': value, 'ts/model/a.ts': importOf('../tools/a.js') }],
   [
-    'native from an ordinary command',
+    'an import of native by an ordinary command',
     'cli-imports',
     { 'ts/native/a.ts': value, 'ts/cli/commands/x.ts': importOf('../../native/a.js') },
   ],
   [
-    'ring from an api',
-    'apis-through-verbs',
+    'an import of ring by an API handler',
+    'apis-through-operations',
     { 'ts/ring/a.ts': value, 'ts/gateway/kafka/apis/a.ts': importOf('../../../ring/a.js') },
   ],
   [
-    'Node in the browser',
+    'a Node import in browser code',
     'runs-in-a-browser',
     { 'ts/wire/a.ts': "import { readFileSync } from 'node:fs';\nexport const y = readFileSync;\n" },
   ],
-  ['a folder nobody listed', 'folder-not-in-table', { 'ts/surprise/a.ts': value, 'ts/tools/a.ts': importOf('../surprise/a.js') }],
-  ['a module that is not there', 'resolvable', { 'ts/model/a.ts': importOf('./gone.js') }],
-])('%s is refused', (_name, rule, files) => {
+  ['an unlisted folder', 'folder-not-in-table', { 'ts/surprise/a.ts': value, 'ts/tools/a.ts': importOf('../surprise/a.js') }],
+  ['an unresolvable import', 'resolvable', { 'ts/model/a.ts': importOf('./gone.js') }],
+])('rejects %s', (_name, rule, files) => {
   expect(brokenRules(files)).toContain(rule);
 });
 
-test('a cycle is refused, of values and of types', () => {
+test('rejects cycles of value imports and of type imports', () => {
   const a = (path: string) => `import { x } from '${path}';\nexport const y = () => x;\n`;
   const b = (path: string) => `import { y } from '${path}';\nexport const x = () => y;\n`;
   expect(brokenRules({ 'ts/model/a.ts': a('./b.js'), 'ts/model/b.ts': b('./a.js') })).toEqual(['no-cycles']);

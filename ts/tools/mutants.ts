@@ -1,49 +1,49 @@
 import { chooseMutants } from './mutants/choose.js';
 import { problemsOf } from './mutants/fit.js';
-import { Laboratory } from './mutants/laboratory.js';
+import { MutantSandbox } from './mutants/sandbox.js';
 import { type Mutant, readTable } from './mutants/table.js';
 import { parseCampaignArguments } from './stages/campaign-arguments.js';
 
-// npm run mutants -- [--seed S] [--seconds N] [--target NAME]: breaks a copy of native/ in one way after the other, and wants
-// the named test to notice. --check looks only whether the table fits the sources.
+// Mutation testing: `npm run mutants -- [--seed S] [--seconds N] [--target NAME]`. Applies one mutation at a time to a copy
+// of native/ and expects the named test to fail. `--check` only verifies that the mutant table matches the sources.
 
 async function main(args: readonly string[]): Promise<number> {
   const table = readTable();
   const problems = problemsOf(table);
-  if (problems.length > 0) return complain(problems);
+  if (problems.length > 0) return usageError(problems);
   if (args.includes('--check')) {
-    console.log(`${table.length} mutants fit the sources`);
+    console.log(`${table.length} mutants match the sources`);
     return 0;
   }
-  const asked = parseCampaignArguments(args);
-  if (typeof asked === 'string') return complain([asked]);
-  const mutants = chooseMutants(table, asked);
-  if (mutants.length === 0) return complain([`no such mutant: ${asked.targets.join(', ')}`]);
+  const options = parseCampaignArguments(args);
+  if (typeof options === 'string') return usageError([options]);
+  const mutants = chooseMutants(table, options);
+  if (mutants.length === 0) return usageError([`no mutant matches: ${options.targets.join(', ')}`]);
   const isBounded = args.some((word) => /^--seconds(=|$)/.test(word));
-  return tryAll(mutants, isBounded ? asked.seconds : Number.POSITIVE_INFINITY);
+  return tryAll(mutants, isBounded ? options.seconds : Number.POSITIVE_INFINITY);
 }
 
-/** One at least, then until the seconds are over: all of them, where nobody set a limit. */
+/** Runs at least one mutant and continues until the time is up. Without a time limit it runs all of them. */
 async function tryAll(mutants: readonly Mutant[], seconds: number): Promise<number> {
-  const begin = performance.now();
+  const startedMs = performance.now();
   const sum = { killed: 0, survived: 0 };
-  const laboratory = Laboratory.open();
+  const sandbox = MutantSandbox.open();
   try {
     for (const mutant of mutants) {
-      const verdict = await laboratory.judge(mutant);
+      const verdict = await sandbox.judge(mutant);
       sum[verdict.isKilled ? 'killed' : 'survived'] += 1;
       console.log(`${verdict.isKilled ? 'killed  ' : 'SURVIVED'}  ${mutant.name}: ${verdict.reason}`);
-      if ((performance.now() - begin) / 1000 > seconds) break;
+      if ((performance.now() - startedMs) / 1000 > seconds) break;
     }
   } finally {
-    laboratory.close();
+    sandbox.close();
   }
   console.log(`${sum.killed} killed, ${sum.survived} survived`);
   return sum.survived === 0 ? 0 : 1;
 }
 
-function complain(sentences: readonly string[]): number {
-  for (const sentence of sentences) console.error(sentence);
+function usageError(messages: readonly string[]): number {
+  for (const message of messages) console.error(message);
   return 2;
 }
 

@@ -21,18 +21,21 @@ const SCENARIOS: [(&str, Scenario); 12] = [
 
 const USAGE: &str = "usage: millrace-bench SCENARIO --directory DIR [--case NAME]… [--spinners off|on|both] [--quick]";
 
+/// Parses the command line into a scenario and its options.
+///
 /// # Errors
-/// A sentence for whoever typed it.
+/// Returns a usage message if the arguments are invalid.
 pub fn parse(arguments: &[String]) -> Result<(Scenario, Plan), String> {
     let (name, rest) = arguments.split_first().ok_or(USAGE)?;
     let names: Vec<&str> = SCENARIOS.iter().map(|(known, _)| *known).collect();
     let scenario = SCENARIOS.iter().find(|(known, _)| known == name);
-    let (_, scenario) = scenario.ok_or_else(|| format!("no scenario {name}: one of {}\n{USAGE}", names.join(", ")))?;
+    let (_, scenario) =
+        scenario.ok_or_else(|| format!("unknown scenario {name}: expected one of {}\n{USAGE}", names.join(", ")))?;
     let mut plan =
         Plan { directory: PathBuf::new(), cases: Vec::new(), spinners: vec![Spinning::Off, Spinning::On], is_quick: false };
     let mut rest = rest.iter();
     while let Some(option) = rest.next() {
-        let mut value = || rest.next().map(String::as_str).ok_or_else(|| format!("{option} wants a value\n{USAGE}"));
+        let mut value = || rest.next().map(String::as_str).ok_or_else(|| format!("{option} requires a value\n{USAGE}"));
         match option.as_str() {
             "--directory" => plan.directory = PathBuf::from(value()?),
             "--case" => plan.cases.push(value()?.to_owned()),

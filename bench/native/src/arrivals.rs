@@ -1,47 +1,47 @@
 use std::time::{Duration, Instant};
 
-/// Requests at given times, whether earlier ones were answered or not.
+/// An open-loop schedule: requests become due at fixed times, whether or not earlier ones have completed.
 pub struct Arrivals {
     next: Instant,
-    left: u32,
+    remaining: u32,
     mean: Duration,
-    /// None: evenly spaced.
+    /// State of the random generator, or `None` for evenly spaced arrivals.
     random: Option<u64>,
 }
 
 impl Arrivals {
-    /// Gaps are even between nothing and twice the mean; the same seed gives the same gaps.
+    /// Gaps are uniformly distributed between zero and twice the mean. The same seed gives the same gaps.
     #[must_use]
     pub fn new(count: u32, mean: Duration, seed: u64) -> Self {
-        Self { next: Instant::now() + mean, left: count, mean, random: Some(seed | 1) }
+        Self { next: Instant::now() + mean, remaining: count, mean, random: Some(seed | 1) }
     }
 
-    /// All gaps are the same.
+    /// Creates a schedule with equal gaps.
     #[must_use]
     pub fn even(count: u32, gap: Duration) -> Self {
-        Self { next: Instant::now() + gap, left: count, mean: gap, random: None }
+        Self { next: Instant::now() + gap, remaining: count, mean: gap, random: None }
     }
 
-    /// The time at which a request was due, if one is.
+    /// Takes the next request if it is due, and returns its scheduled time.
     pub fn take_due(&mut self) -> Option<Instant> {
         let due = self.next;
-        if self.left == 0 || due > Instant::now() {
+        if self.remaining == 0 || due > Instant::now() {
             return None;
         }
-        self.left -= 1;
+        self.remaining -= 1;
         self.next = due + self.gap();
         Some(due)
     }
 
-    /// None when all have come.
+    /// Time until the next request is due, or `None` if all have been taken.
     #[must_use]
     pub fn until_next(&self) -> Option<Duration> {
-        (self.left > 0).then(|| self.next.saturating_duration_since(Instant::now()))
+        (self.remaining > 0).then(|| self.next.saturating_duration_since(Instant::now()))
     }
 
     fn gap(&mut self) -> Duration {
         let Some(random) = &mut self.random else { return self.mean };
-        // xorshift64: any even spread will do.
+        // xorshift64: any uniform distribution will do.
         *random ^= *random << 13;
         *random ^= *random >> 7;
         *random ^= *random << 17;

@@ -1,18 +1,18 @@
-use millrace_native::codec::batch::HEADER_SIZE;
-use millrace_native::codec::build::BatchBuilder;
+use millrace_native::protocol::records::batch::HEADER_SIZE;
+use millrace_native::protocol::records::build::BatchBuilder;
 
-/// A whole batch of exactly this many bytes with a single record.
+/// Builds a valid single-record batch of exactly `size` bytes.
 ///
 /// # Panics
-/// If no batch has that size.
+/// If no batch of that size exists.
 #[must_use]
 pub fn batch_of(size: usize) -> Vec<u8> {
     let payload = vec![0x5a; size];
-    // A record costs a few bytes more than its value, and its length's own size depends on it.
+    // A record's overhead varies by a few bytes because its lengths are varints, so try each possibility.
     (HEADER_SIZE + 6..HEADER_SIZE + 20)
         .map(|overhead| BatchBuilder::new().value(&payload[..size - overhead]).finish())
         .find(|batch| batch.len() == size)
-        .expect("some value fills the batch")
+        .expect("no value length yields a batch of this size")
 }
 
 #[cfg(test)]
@@ -20,7 +20,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_are_exact() {
+    fn batches_have_exactly_the_requested_size() {
         for size in [100, 1024, 16 << 10, 64 << 10] {
             assert_eq!(batch_of(size).len(), size);
         }

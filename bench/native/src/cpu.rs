@@ -1,13 +1,13 @@
-//! CPU time of a measurement: the process with its io workers, and the kernel threads that work for it (writeback,
-//! the filesystem's journal, reclaim).
+//! Measures CPU time: that of this process, including its I/O workers, and that of the kernel threads that work for it
+//! (writeback, the filesystem journal, reclaim).
 
 use crate::system;
 use std::collections::HashMap;
 use std::fs;
 use std::time::{Duration, Instant};
 
-/// A moment, to be compared with a later one.
-pub struct Mark {
+/// Resource counters at one instant, to be compared with a later one.
+pub struct UsageSnapshot {
     at: Instant,
     user: Duration,
     system: Duration,
@@ -16,17 +16,17 @@ pub struct Mark {
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Spent {
+pub struct Usage {
     pub wall: f64,
     pub user: f64,
     pub system: f64,
-    /// Of the whole machine: other work's writeback is in it too.
+    /// CPU time of the kernel's storage threads. It is machine-wide, so it includes the writeback of other processes.
     pub kernel_threads: f64,
-    /// Bytes that the process sent towards the device, by the kernel's count.
+    /// Bytes that the process sent to the block layer, as counted by the kernel.
     pub written: u64,
 }
 
-impl Spent {
+impl Usage {
     #[must_use]
     pub fn process(&self) -> f64 {
         self.user + self.system
@@ -38,7 +38,7 @@ impl Spent {
     }
 }
 
-impl Mark {
+impl UsageSnapshot {
     #[must_use]
     pub fn now() -> Self {
         let kernel_threads = kernel_threads();
@@ -47,12 +47,12 @@ impl Mark {
     }
 
     #[must_use]
-    pub fn spent(&self) -> Spent {
+    pub fn usage_since(&self) -> Usage {
         let wall = self.at.elapsed();
         let end = Self::now();
         let growth =
             |(id, time): (&u32, &Duration)| time.saturating_sub(self.kernel_threads.get(id).copied().unwrap_or_default());
-        Spent {
+        Usage {
             wall: wall.as_secs_f64(),
             user: (end.user - self.user).as_secs_f64(),
             system: (end.system - self.system).as_secs_f64(),
@@ -62,20 +62,20 @@ impl Mark {
     }
 }
 
-/// What works for storage among the kernel's threads, by process id. Others (DAMON, RCU) would only add noise.
-const NAMES: [&str; 4] = ["(kworker/", "(jbd2/", "(kswapd", "(ksoftirqd/"];
+/// Name prefixes of the kernel threads that do storage work. Other threads (DAMON, RCU) would only add noise.
+const STORAGE_THREAD_NAMES: [&str; 4] = ["(kworker/", "(jbd2/", "(kswapd", "(ksoftirqd/"];
 
 fn kernel_threads() -> HashMap<u32, Duration> {
     let Ok(entries) = fs::read_dir("/proc") else { return HashMap::new() };
     let ids = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-    ids.filter(|id| works_for_storage(*id))
+    ids.filter(|id| is_storage_thread(*id))
         .filter_map(|id| Some((id, run_time(format!("/proc/{id}/schedstat").as_ref())?)))
         .collect()
 }
 
-fn works_for_storage(id: u32) -> bool {
+fn is_storage_thread(id: u32) -> bool {
     let stat = fs::read_to_string(format!("/proc/{id}/stat")).unwrap_or_default();
-    NAMES.iter().any(|name| stat.split_once(' ').is_some_and(|(_, rest)| rest.starts_with(name)))
+    STORAGE_THREAD_NAMES.iter().any(|name| stat.split_once(' ').is_some_and(|(_, rest)| rest.starts_with(name)))
 }
 
 fn run_time(schedstat: &std::path::Path) -> Option<Duration> {
@@ -89,7 +89,7 @@ fn written_size() -> u64 {
     line.and_then(|value| value.parse().ok()).unwrap_or(0)
 }
 
-/// The machine's load average over the last minute: what else ran.
+/// Returns the one-minute load average, which shows what else was running.
 #[must_use]
 pub fn load() -> f64 {
     let text = fs::read_to_string("/proc/loadavg").unwrap_or_default();

@@ -1,22 +1,22 @@
-//! The native half of the bench: runs one scenario and prints a JSON object per figure. bench/runner.ts starts it.
+//! The native benchmark program: runs one scenario and prints one JSON object per measurement. bench/runner.ts starts it.
 //!
-//! Every figure stands beside a bare loop that does only the system calls for the same bytes, taken in turn with it in the
-//! same process on the same disk.
+//! Every measurement is compared with a bare loop that makes only the system calls for the same bytes. The two alternate in
+//! the same process on the same disk.
 
 mod arguments;
 mod arrivals;
 mod bare;
 mod batches;
-mod bed;
 mod clients;
 mod cpu;
-mod figure;
-mod lap;
 mod latencies;
 mod load;
+mod measurement;
 mod node;
 mod plan;
+mod runs;
 mod scenarios;
+mod scratch_dir;
 mod spinners;
 mod system;
 mod victim;
@@ -30,21 +30,21 @@ fn main() -> ExitCode {
         spinners::spin();
         return ExitCode::SUCCESS;
     }
-    if let Some((_, words)) = arguments.split_first().filter(|(first, _)| *first == victim::COMMAND) {
-        return if victim::append(words) { ExitCode::SUCCESS } else { ExitCode::from(2) };
+    if let Some((_, args)) = arguments.split_first().filter(|(first, _)| *first == victim::COMMAND) {
+        return if victim::append(args) { ExitCode::SUCCESS } else { ExitCode::from(2) };
     }
-    if let Some((first, words)) = arguments.split_first() {
+    if let Some((first, args)) = arguments.split_first() {
         let run = [
             (clients::COMMAND, clients::run as fn(&[String]) -> _),
             (clients::KAFKA_COMMAND, clients::run_kafka),
             (clients::KAFKA_READER_COMMAND, clients::run_kafka_reader),
             (clients::WRITER_COMMAND, clients::run_writer),
             (bare::sending::COMMAND, bare::sending::discard),
-            (bare::sending::ASKING_COMMAND, bare::sending::ask),
+            (bare::sending::REQUESTING_COMMAND, bare::sending::request_loop),
         ];
         if let Some((_, run)) = run.into_iter().find(|(name, _)| first == name) {
             system::raise_descriptor_limit();
-            return exit_code(run(words));
+            return exit_code(run(args));
         }
     }
     match parse(&arguments) {
@@ -53,8 +53,8 @@ fn main() -> ExitCode {
             scenario(&plan);
             ExitCode::SUCCESS
         }
-        Err(complaint) => {
-            eprintln!("{complaint}");
+        Err(message) => {
+            eprintln!("{message}");
             ExitCode::from(2)
         }
     }
@@ -63,8 +63,8 @@ fn main() -> ExitCode {
 fn exit_code(outcome: Result<(), String>) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
-        Err(complaint) => {
-            eprintln!("{complaint}");
+        Err(message) => {
+            eprintln!("{message}");
             ExitCode::FAILURE
         }
     }

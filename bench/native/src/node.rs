@@ -1,12 +1,12 @@
-//! A store over real files with one ring that feeds it, as a shard has it.
+//! A store on real files, fed by one ring, set up as in a shard.
 
 use millrace_native::io::{open_io, Io, IoChoice, PageCache};
-use millrace_native::journal::entry::Durability;
-use millrace_native::journal::writer::JournalConfig;
-use millrace_native::log::config::LogConfig;
-use millrace_native::log::ids::{PartitionId, TopicId};
 use millrace_native::ring::{OwnedRing, RingWriter};
-use millrace_native::store::{recover, Catalog, Event, Now, OpenOptions, RecoveryReport, Store, StoreConfig};
+use millrace_native::storage::journal::entry::Durability;
+use millrace_native::storage::journal::writer::JournalConfig;
+use millrace_native::storage::log::config::LogConfig;
+use millrace_native::storage::log::ids::{PartitionId, TopicId};
+use millrace_native::storage::{recover, Catalog, Event, Now, OpenOptions, RecoveryReport, Store, StoreConfig};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -15,7 +15,7 @@ pub struct Node {
     pub ring: RingWriter,
     pub report: RecoveryReport,
     clock: Clock,
-    /// Holds the directory's lock.
+    /// Holds the data directory's lock.
     _lock: Box<dyn Io>,
 }
 
@@ -51,7 +51,7 @@ pub fn log_config(durability: Durability) -> LogConfig {
 
 impl Node {
     /// # Panics
-    /// If the store can't be opened: there is nothing to measure then.
+    /// If the store cannot be opened, since there is then nothing to measure.
     #[must_use]
     pub fn open(data: &Path, config: StoreConfig, ring_capacity: usize, catalog: &Catalog) -> Self {
         let clock = Clock::start();
@@ -62,16 +62,16 @@ impl Node {
             journal: config.journal,
             batch_size_max: 1 << 20,
             wall_ms: clock.now().wall_ms,
-            set_aside_corrupt: false,
+            quarantine_corrupt: false,
             nonce: nonce(),
         };
-        let mut lock = io(PageCache::Keep);
+        let mut lock = io(PageCache::Buffered);
         let mut recovered = recover(lock.as_mut(), &options, catalog).unwrap_or_else(|error| panic!("recover: {error:?}"));
-        let shard = recovered.shards.pop().expect("one shard");
-        // As a node does that was not told otherwise.
+        let shard = recovered.shards.pop().expect("recovery returned no shard");
+        // Use the same page cache mode that a node uses by default.
         let segments = io(PageCache::best_in(data));
-        let mut store = Store::open(segments, config, shard, clock.now()).expect("the journal opens");
-        let (ring, reader) = OwnedRing::new(ring_capacity, 4).expect("a legal capacity").split();
+        let mut store = Store::open(segments, config, shard, clock.now()).expect("failed to open the journal");
+        let (ring, reader) = OwnedRing::new(ring_capacity, 4).expect("invalid ring capacity").split();
         store.attach_ring(reader);
         Self { store, ring, report: recovered.report, clock, _lock: lock }
     }
@@ -81,19 +81,19 @@ impl Node {
         self.clock.now()
     }
 
-    /// Creates the partitions and waits until they take appends; their handles.
+    /// Creates the partitions, waits until they accept appends and returns their handles.
     ///
     /// # Panics
-    /// If one can't be created.
+    /// If a partition cannot be created.
     pub fn create(&mut self, ids: &[PartitionId], config: LogConfig) -> Vec<u32> {
         let epoch = self.store.incarnation() as i32;
         let wanted: Vec<(PartitionId, LogConfig, i32)> = ids.iter().map(|id| (*id, config, epoch)).collect();
         let handles = self.store.create(u64::MAX, &wanted);
-        let mut left = handles.len();
-        while left > 0 {
+        let mut remaining = handles.len();
+        while remaining > 0 {
             for event in self.step() {
                 match event {
-                    Event::Done { .. } => left -= 1,
+                    Event::Done { .. } => remaining -= 1,
                     other => panic!("create: {other:?}"),
                 }
             }
@@ -101,10 +101,10 @@ impl Node {
         handles
     }
 
-    /// One turn; blocks for a completion if it brought nothing.
+    /// Runs one tick, and blocks for a completion if it produced no events.
     pub fn step(&mut self) -> Vec<Event> {
         let now = self.now();
-        let has_more = self.store.turn(now);
+        let has_more = self.store.tick(now);
         let events = self.store.take_events();
         if has_more || !events.is_empty() {
             return events;
@@ -117,7 +117,7 @@ impl Node {
         self.store.take_events()
     }
 
-    /// Waits for a completion, or, when nothing is under way, for the time given.
+    /// Waits for a completion or, if no I/O is in flight, sleeps for `idle_for` (at most 5 ms).
     pub fn pause(&mut self, idle_for: Duration) {
         if self.store.io().in_flight() > 0 {
             self.store.wait(self.clock.now());
@@ -127,7 +127,7 @@ impl Node {
     }
 }
 
-/// What the machine has; said beside every figure.
+/// Opens the best I/O backend that this machine supports, which is reported with every measurement.
 #[must_use]
 pub fn io(page_cache: PageCache) -> Box<dyn Io> {
     open_io(IoChoice::Auto, page_cache).unwrap_or_else(|why| panic!("{why}")).io

@@ -2,16 +2,16 @@ use crate::spinners::SpinnerProcess;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// What the command line asks for.
+/// The parsed command-line options.
 pub struct Plan {
     pub directory: PathBuf,
-    /// Empty: all of the scenario.
+    /// The cases to run. An empty list selects all cases of the scenario.
     pub cases: Vec<String>,
     pub spinners: Vec<Spinning>,
     pub is_quick: bool,
 }
 
-/// Rule 24 of DURABILITY.md: every synced figure is taken as is, and with the cores kept awake.
+/// Whether spinners keep the cores awake. Rule 24 of DURABILITY.md requires every synced measurement to be taken both ways.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Spinning {
     Off,
@@ -45,7 +45,7 @@ impl Plan {
         self.spinners.clone()
     }
 
-    /// For one figure; a quarter of it in a quick run.
+    /// Returns the time allowed for one measurement: `whole`, or a quarter of it in a quick run.
     #[must_use]
     pub fn time(&self, whole: Duration) -> Duration {
         if self.is_quick {

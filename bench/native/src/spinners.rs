@@ -4,8 +4,8 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 
 pub const COMMAND: &str = "spin";
 
-/// A SCHED_IDLE spinner per core, in a process of its own: its CPU time is nobody's. Ends with this value, and with this
-/// process, whose end closes its standard input.
+/// One SCHED_IDLE spinner per core, in a separate process so that their CPU time is not charged to any variant. The process
+/// exits when its stdin closes, which happens when this value is dropped or this process exits.
 pub struct SpinnerProcess {
     child: Child,
     input: Option<ChildStdin>,
@@ -13,12 +13,16 @@ pub struct SpinnerProcess {
 
 impl SpinnerProcess {
     /// # Panics
-    /// If the process can't be started.
+    /// If the process cannot be started.
     #[must_use]
     pub fn start() -> Self {
-        let program = std::env::current_exe().expect("the name of this program");
-        let mut child =
-            Command::new(program).arg(COMMAND).stdin(Stdio::piped()).stdout(Stdio::null()).spawn().expect("the spinners start");
+        let program = std::env::current_exe().expect("cannot determine the path of this program");
+        let mut child = Command::new(program)
+            .arg(COMMAND)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .spawn()
+            .expect("failed to start the spinners");
         let input = child.stdin.take();
         Self { child, input }
     }
@@ -31,7 +35,7 @@ impl Drop for SpinnerProcess {
     }
 }
 
-/// What the process does.
+/// Entry point of the spinner process.
 pub fn spin() {
     let _spinners = Spinners::start();
     let _ = std::io::stdin().read_to_end(&mut Vec::new());

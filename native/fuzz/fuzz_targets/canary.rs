@@ -1,3 +1,3 @@
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| millrace_native::fuzzing::run("canary", bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| millrace_native::testing::fuzz::run("canary", bytes));

@@ -1,3 +1,3 @@
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| millrace_native::fuzzing::run("producer_state", bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| millrace_native::testing::fuzz::run("producer_state", bytes));

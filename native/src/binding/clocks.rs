@@ -1,29 +1,30 @@
-use crate::store::Now;
+use crate::storage::Now;
 use std::time::Instant;
 
-/// The clocks of JavaScript, as it told them last, gone on since: for what is done between its calls.
+/// JavaScript's clocks as it last reported them, extrapolated by the time elapsed since. Used for work done between calls
+/// from JavaScript.
 #[derive(Clone, Copy)]
 pub struct Clocks {
-    told: Instant,
+    synced_at: Instant,
     monotonic_ms: f64,
     wall_ms: f64,
 }
 
 impl Clocks {
     #[must_use]
-    pub fn told(monotonic_ms: f64, wall_ms: f64) -> Self {
-        Self { told: Instant::now(), monotonic_ms, wall_ms }
+    pub fn synced(monotonic_ms: f64, wall_ms: f64) -> Self {
+        Self { synced_at: Instant::now(), monotonic_ms, wall_ms }
     }
 
     #[must_use]
     pub fn now(&self) -> Now {
-        let passed_ms = self.told.elapsed().as_secs_f64() * 1e3;
-        Now { monotonic_ms: (self.monotonic_ms + passed_ms) as u64, wall_ms: (self.wall_ms + passed_ms) as i64 }
+        let elapsed_ms = self.synced_at.elapsed().as_secs_f64() * 1e3;
+        Now { monotonic_ms: (self.monotonic_ms + elapsed_ms) as u64, wall_ms: (self.wall_ms + elapsed_ms) as i64 }
     }
 
-    /// The monotonic clock, for measuring.
+    /// The monotonic clock in microseconds, for latency measurements.
     #[must_use]
     pub fn now_us(&self) -> u64 {
-        (self.monotonic_ms * 1e3 + self.told.elapsed().as_secs_f64() * 1e6) as u64
+        (self.monotonic_ms * 1e3 + self.synced_at.elapsed().as_secs_f64() * 1e6) as u64
     }
 }

@@ -1,34 +1,38 @@
+//! Exports checksums, memory copies and record batch inspection to JavaScript.
+
 use super::failure::BindingFailure;
 use super::guarded;
 use super::shared_memory::SharedMemory;
-use crate::codec::batch::{BatchHeader, HEADER_SIZE, NO_TIMESTAMP};
-use crate::codec::compression::{decompress, Compression};
-use crate::codec::recompress::recompress;
-use crate::codec::records::{Record, RecordError, Records};
+use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE, NO_TIMESTAMP};
+use crate::protocol::records::compression::{decompress, Compression};
+use crate::protocol::records::decode::{Record, RecordError, Records};
+use crate::protocol::records::recompress::recompress;
 use napi::bindgen_prelude::{Either, Uint8Array};
 use napi_derive::napi;
 
 #[napi(js_name = "crc32c")]
 pub fn crc32c(bytes: &[u8]) -> u32 {
-    guarded(|| crate::codec::crc32c::crc32c(bytes))
+    guarded(|| crate::protocol::records::crc32c::crc32c(bytes))
 }
 
-/// The engine copies into shared memory word by word where both sides lie alike, and else byte by byte, which takes five times as
-/// long; batches lie wherever their frame has them. False: the target is too small, and nothing was done.
+/// Copies `source` into `target` at offset `at`. V8 copies into shared memory byte by byte, five times slower, unless both
+/// sides have the same alignment, and a batch can have any alignment within its frame. Returns false, copying nothing, if
+/// the target is too small.
 #[napi]
 pub fn copy_into(target: SharedMemory, at: u32, source: SharedMemory) -> bool {
     guarded(|| {
         let at = at as usize;
-        let fits = target.size().checked_sub(at).is_some_and(|room| source.size() <= room);
+        let fits = target.size().checked_sub(at).is_some_and(|available| source.size() <= available);
         if fits {
-            // SAFETY: both views are of memory that lasts for the call, checked to be large enough; what is written belongs to the caller.
+            // SAFETY: both views stay valid for the call, the bounds were checked above, and the caller owns the bytes being
+            // written.
             unsafe { std::ptr::copy(source.pointer(), target.pointer().add(at), source.size()) };
         }
         fits
     })
 }
 
-/// The records of a whole batch, uncompressed: at most `size_max` bytes of them.
+/// Returns the uncompressed records of a whole batch. Fails if they exceed `size_max` bytes.
 #[napi]
 pub fn decompress_records(batch: &[u8], size_max: u32) -> Either<Uint8Array, BindingFailure> {
     guarded(|| match records_of(batch, size_max as usize) {
@@ -37,20 +41,22 @@ pub fn decompress_records(batch: &[u8], size_max: u32) -> Either<Uint8Array, Bin
     })
 }
 
-/// The index of a record of a whole batch, or -1: each of them has a key. At most `size_max` bytes are decompressed for it.
+/// Returns the index of the batch's first record without a key, or -1 if all have one. Decompresses at most `size_max` bytes.
 #[napi]
 pub fn first_record_without_key(batch: &[u8], size_max: u32) -> Either<i32, BindingFailure> {
     first_record(batch, size_max, |record| record.key.is_none())
 }
 
-/// As above; -1: none is older. One without a timestamp is not.
+/// Returns the index of the batch's first record older than `timestamp`, or -1 if there is none. Records without a timestamp
+/// do not count. Decompresses at most `size_max` bytes.
 #[napi]
 pub fn first_record_older_than(batch: &[u8], timestamp: f64, size_max: u32) -> Either<i32, BindingFailure> {
     let timestamp = timestamp as i64;
     first_record(batch, size_max, |record| record.timestamp != NO_TIMESTAMP && record.timestamp < timestamp)
 }
 
-/// A whole batch under another compression; null: it has it. `level`: of gzip and zstd. At most `size_max` bytes are decompressed for it.
+/// Re-encodes a whole batch with another compression codec, or returns null if it already uses that codec. `level` applies
+/// to gzip and zstd. Decompresses at most `size_max` bytes.
 #[napi]
 pub fn recompress_batch(batch: &[u8], compression: u32, level: i32, size_max: u32) -> Option<Either<Uint8Array, BindingFailure>> {
     guarded(|| {
@@ -64,16 +70,16 @@ pub fn recompress_batch(batch: &[u8], compression: u32, level: i32, size_max: u3
     })
 }
 
-fn first_record(batch: &[u8], size_max: u32, is_meant: impl Fn(&Record<'_>) -> bool) -> Either<i32, BindingFailure> {
-    guarded(|| match position(batch, size_max as usize, is_meant) {
+fn first_record(batch: &[u8], size_max: u32, predicate: impl Fn(&Record<'_>) -> bool) -> Either<i32, BindingFailure> {
+    guarded(|| match position(batch, size_max as usize, predicate) {
         Ok(found) => Either::A(found.map_or(-1, |index| index as i32)),
         Err(error) => Either::B(BindingFailure::new("corrupt", error.to_string())),
     })
 }
 
-fn position(batch: &[u8], size_max: usize, is_meant: impl Fn(&Record<'_>) -> bool) -> Result<Option<usize>, RecordError> {
+fn position(batch: &[u8], size_max: usize, predicate: impl Fn(&Record<'_>) -> bool) -> Result<Option<usize>, RecordError> {
     for (index, record) in Records::open(batch, size_max)?.iter().enumerate() {
-        if is_meant(&record?) {
+        if predicate(&record?) {
             return Ok(Some(index));
         }
     }
@@ -84,6 +90,6 @@ fn records_of(batch: &[u8], size_max: usize) -> Result<Vec<u8>, String> {
     let header = BatchHeader::parse(batch).map_err(|error| error.to_string())?;
     let id = header.attributes.compression_id();
     let compression = Compression::from_id(id).ok_or_else(|| format!("unknown compression type {id}"))?;
-    let stored = batch.get(HEADER_SIZE..header.size as usize).ok_or("the batch is cut")?;
+    let stored = batch.get(HEADER_SIZE..header.size as usize).ok_or("the batch is truncated")?;
     decompress(compression, stored, size_max).map_err(|error| error.to_string())
 }

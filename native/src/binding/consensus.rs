@@ -1,28 +1,28 @@
-//! The metadata log. Everything blocks until it is durable.
+//! Exports the Raft metadata log to JavaScript. Every call blocks until its effects are durable.
 //!
-//! Lives on: the thread that opened the data directory, as the Io it shares with the directory object does.
+//! Runs on the thread that opened the data directory, because it shares that directory's `Io`.
 
 use super::data_directory::Directory;
-use super::event_words::exact;
+use super::event_abi::exact;
 use super::failure::BindingFailure;
 use super::guarded;
-use crate::consensus::{Consensus, ConsensusError, LogEntry, Turn};
+use crate::consensus::{Consensus, ConsensusError, LogEntry, ReadyOutput};
 use crate::io::Io;
 use napi::bindgen_prelude::{Either, Uint8Array};
 use napi_derive::napi;
 use std::sync::Arc;
 
-/// A content and where it stands: an index, and the term of the leader that proposed it.
+/// A log entry: its content, its index, and the term of the leader that proposed it.
 #[napi(object)]
 pub struct BindingLogEntry {
     pub index: f64,
     pub quorum_epoch: f64,
-    /// Records; empty where a new leader began.
+    /// Encoded metadata records. Empty for the first entry of a new leader.
     pub content: Uint8Array,
 }
 
 #[napi(object)]
-pub struct BindingLogPlace {
+pub struct BindingLogPosition {
     pub index: f64,
     pub quorum_epoch: f64,
 }
@@ -34,8 +34,8 @@ pub struct BindingOutgoing {
 }
 
 #[napi(object)]
-pub struct BindingTurn {
-    /// Replaces everything handed out before, and comes before `committed`.
+pub struct BindingReady {
+    /// If present, replaces all state delivered so far and must be applied before `committed`.
     pub snapshot: Option<BindingLogEntry>,
     pub committed: Vec<BindingLogEntry>,
     pub outgoing: Vec<BindingOutgoing>,
@@ -44,7 +44,7 @@ pub struct BindingTurn {
 #[napi(object)]
 pub struct BindingConsensusState {
     pub node: f64,
-    /// 0: none is known.
+    /// The leader's node id, or 0 if no leader is known.
     pub leader: f64,
     pub is_leader: bool,
     pub quorum_epoch: f64,
@@ -83,7 +83,7 @@ fn either<T, U>(result: Result<T, BindingFailure>, convert: impl FnOnce(T) -> U)
 
 #[napi]
 impl BindingConsensus {
-    /// None once it is closed.
+    /// Returns `None` after `close`.
     #[napi]
     pub fn state(&self) -> Option<BindingConsensusState> {
         guarded(|| {
@@ -102,7 +102,7 @@ impl BindingConsensus {
         })
     }
 
-    /// What stands in front of everything that turns hand out.
+    /// The stored snapshot, which precedes every entry that `process_ready` delivers.
     #[napi]
     pub fn snapshot(&self) -> Option<BindingLogEntry> {
         guarded(|| {
@@ -117,10 +117,10 @@ impl BindingConsensus {
     }
 
     #[napi]
-    pub fn propose(&mut self, content: Uint8Array) -> Either<BindingLogPlace, BindingFailure> {
+    pub fn propose(&mut self, content: Uint8Array) -> Either<BindingLogPosition, BindingFailure> {
         guarded(|| {
             let proposed = self.run(|consensus, _| consensus.propose(content.to_vec()));
-            either(proposed, |(index, term)| BindingLogPlace { index: exact(index), quorum_epoch: exact(term) })
+            either(proposed, |(index, term)| BindingLogPosition { index: exact(index), quorum_epoch: exact(term) })
         })
     }
 
@@ -141,8 +141,8 @@ impl BindingConsensus {
     }
 
     #[napi]
-    pub fn turn(&mut self) -> Either<BindingTurn, BindingFailure> {
-        guarded(|| either(self.run(Consensus::turn), turn_of))
+    pub fn process_ready(&mut self) -> Either<BindingReady, BindingFailure> {
+        guarded(|| either(self.run(Consensus::process_ready), ready_of))
     }
 
     #[napi]
@@ -151,17 +151,17 @@ impl BindingConsensus {
     }
 
     #[napi]
-    pub fn rest(&mut self) -> Option<BindingFailure> {
-        guarded(|| self.run(Consensus::rest).err())
+    pub fn write_commit_marker(&mut self) -> Option<BindingFailure> {
+        guarded(|| self.run(Consensus::write_commit_marker).err())
     }
 
-    /// Rests, and lets go of the directory.
+    /// Writes the final commit marker and releases the data directory.
     #[napi]
     pub fn close(&mut self) -> Option<BindingFailure> {
         guarded(|| {
-            let rested = if self.open.is_some() { self.run(Consensus::close).err() } else { None };
+            let failure = if self.open.is_some() { self.run(Consensus::close).err() } else { None };
             drop(self.open.take());
-            rested
+            failure
         })
     }
 }
@@ -170,13 +170,13 @@ fn entry_of(index: u64, term: u64, content: Vec<u8>) -> BindingLogEntry {
     BindingLogEntry { index: exact(index), quorum_epoch: exact(term), content: content.into() }
 }
 
-fn turn_of(turn: Turn) -> BindingTurn {
-    let own = |entry: LogEntry| entry_of(entry.index, entry.term, entry.content);
+fn ready_of(ready: ReadyOutput) -> BindingReady {
+    let convert = |entry: LogEntry| entry_of(entry.index, entry.term, entry.content);
     let outgoing =
         |message: crate::consensus::Outgoing| BindingOutgoing { to: exact(message.to), message: message.message.into() };
-    BindingTurn {
-        snapshot: turn.snapshot.map(|snapshot| entry_of(snapshot.index, snapshot.term, snapshot.content)),
-        committed: turn.committed.into_iter().map(own).collect(),
-        outgoing: turn.outgoing.into_iter().map(outgoing).collect(),
+    BindingReady {
+        snapshot: ready.snapshot.map(|snapshot| entry_of(snapshot.index, snapshot.term, snapshot.content)),
+        committed: ready.committed.into_iter().map(convert).collect(),
+        outgoing: ready.outgoing.into_iter().map(outgoing).collect(),
     }
 }

@@ -1,29 +1,30 @@
-//! A data directory that this process owns: recovered on the thread that opens it, its shards handed to theirs.
+//! A data directory owned by this process. It is recovered on the thread that opens it, and each shard is then handed to its
+//! own thread.
 //!
 //! ```text
 //!   openDataDirectory ─► lock ─► catalogue ─► recover ─► BindingDataDirectory (id) ─┬─► openStore(id, 0)   any thread,
 //!                                                                                   └─► openStore(id, 1)   once each
 //! ```
-//! The lock ends with the last holder, the directory or any of its stores, so that no one else opens the directory while
-//! writes of ours may still be under way.
+//! The lock is held until the directory and all its stores are released, so that no other process can open the directory
+//! while writes may still be in flight.
 
 use super::consensus::BindingConsensus;
-use super::event_words::exact;
+use super::event_abi::exact;
 use super::failure::BindingFailure;
 use super::guarded;
 use super::trace::BindingTrace;
 use super::tuning::BindingTuning;
-use crate::io::task::{block_on, Files};
-use crate::io::trace::{Trace, TraceIo};
-use crate::io::{open_io, BlameIo, Io, IoChoice, IoError, IoResult, PageCache, SyncMethod};
-use crate::journal::entry::Durability;
-use crate::journal::space::JOURNAL_START;
-use crate::journal::writer::JournalConfig;
-use crate::log::config::LogConfig;
-use crate::log::ids::{PartitionId, TopicId};
-use crate::log::segment::{absent_is_empty, DataPaths};
-use crate::store::topics::{is_fresh, was_begun, Topic, Topics};
-use crate::store::{recover, shard_of, OpenError, OpenOptions, Recovered, RecoveredShard, RecoveryReport, StoreConfig};
+use crate::io::disk::task::{block_on, Files};
+use crate::io::disk::trace::{Trace, TraceIo};
+use crate::io::{open_io, ErrorPathIo, Io, IoChoice, IoError, IoResult, PageCache, SyncMethod};
+use crate::storage::journal::entry::Durability;
+use crate::storage::journal::space::JOURNAL_START;
+use crate::storage::journal::writer::JournalConfig;
+use crate::storage::log::config::LogConfig;
+use crate::storage::log::ids::{PartitionId, TopicId};
+use crate::storage::log::segment::{absent_is_empty, DataPaths};
+use crate::storage::topics::{is_fresh, was_initialized, Topic, Topics};
+use crate::storage::{recover, shard_of, OpenError, OpenOptions, Recovered, RecoveredShard, RecoveryReport, StoreConfig};
 use napi::bindgen_prelude::{Either, Uint8Array};
 use napi_derive::napi;
 use std::collections::HashMap;
@@ -32,24 +33,24 @@ use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
 
 #[napi(object)]
 pub struct BindingOpenOptions {
-    /// Made if it is not there.
+    /// Path of the data directory. Created if it does not exist.
     pub data: String,
-    /// Refused if no node has begun there: the disk that should be there is not.
+    /// Fail if no node has initialized the directory, which suggests that the expected disk is not mounted.
     pub must_exist: bool,
-    /// Where journals are made; default: in the data directory.
+    /// Directory for the journals. Defaults to the data directory.
     pub journals: Option<String>,
     pub shards: u32,
-    /// Bytes that one journal may grow to.
+    /// Maximum size of one journal, in bytes.
     pub journal_size: f64,
     /// "linked" or "dsync".
     pub sync: String,
     pub batch_size_max: f64,
     pub set_aside_corrupt: bool,
-    /// The node that opens it, from 1 up: a directory that none had before becomes its own. Absent: whoever owns it.
+    /// Id of the opening node, 1 or greater. An unowned directory is assigned to it. If absent, any owner is accepted.
     pub node_id: Option<u32>,
     /// "auto", "uring" or "fallback".
     pub io: String,
-    /// "auto", "pass" or "keep".
+    /// "auto", "direct", "pass" or "keep".
     pub page_cache: String,
     pub tuning: Option<BindingTuning>,
     /// 16 fresh random bytes.
@@ -57,7 +58,7 @@ pub struct BindingOpenOptions {
     pub wall_ms: f64,
 }
 
-/// A topic's configuration as the data plane reads it; what is absent stays as it is, or has its default in a new topic.
+/// The topic settings that the data plane uses. An absent field keeps its current value, or takes its default for a new topic.
 #[napi(object)]
 #[derive(Default)]
 pub struct BindingTopicConfig {
@@ -68,18 +69,18 @@ pub struct BindingTopicConfig {
     pub segment_age_max_ms: Option<f64>,
     pub index_interval: Option<u32>,
     pub is_log_append_time: Option<bool>,
-    /// Below zero: keeps everything.
+    /// A negative value means unlimited retention.
     pub retention_ms: Option<f64>,
     pub retention_size: Option<f64>,
 }
 
 #[napi(object)]
 pub struct BindingTopic {
-    /// 32 hexadecimal digits.
+    /// The topic id as 32 hexadecimal digits.
     pub id: String,
     pub name: String,
     pub partitions: u32,
-    /// All of them named.
+    /// Every field is present.
     pub settings: BindingTopicConfig,
 }
 
@@ -90,26 +91,27 @@ pub struct BindingRecoveryReport {
     pub entries: f64,
     pub size: f64,
     pub cut_size: f64,
-    /// Last ones that did not bring all their batches to the segments: nothing of them was acknowledged, and nothing is kept.
+    /// Final journal writes whose direct appends did not all reach their segments. They were never acknowledged and are
+    /// discarded.
     pub torn_commits: Vec<String>,
     pub set_aside: Vec<String>,
     pub damaged: Vec<String>,
-    /// The start count of the directory: the leader epoch of what is appended now, where no broker is.
+    /// Number of times the directory has been opened. Used as the leader epoch of appends made without a broker.
     pub incarnation: f64,
     /// "uring" or "fallback".
     pub io: String,
-    /// Empty, or why "auto" did not choose io_uring.
+    /// Why "auto" did not choose io_uring, or empty.
     pub why_not_uring: String,
-    /// "pass" or "keep".
+    /// "direct", "pass" or "keep".
     pub page_cache: String,
-    /// What was asked for, or less, where a journal holds no more.
+    /// The requested maximum batch size, reduced if a journal cannot hold a batch that large.
     pub batch_size_max: f64,
 }
 
-/// What a store needs beside its shard. Held by the directory object and by every store of it.
+/// State shared by the directory object and all its stores.
 pub(super) struct Directory {
-    shards: Mutex<Vec<Option<Parcel>>>,
-    io: Mutex<Keeper>,
+    shards: Mutex<Vec<Option<SendableShard>>>,
+    io: Mutex<LockedIo>,
     pub shards_count: u32,
     pub store: StoreConfig,
     pub choice: IoChoice,
@@ -117,21 +119,21 @@ pub(super) struct Directory {
     pub trace: Option<Trace>,
 }
 
-/// A recovered shard on its way to the thread that will own it.
-struct Parcel(RecoveredShard);
+/// A recovered shard waiting to be moved to the thread that will own it.
+struct SendableShard(RecoveredShard);
 
-// SAFETY: fresh from recovery its partitions have neither batches nor buffers, the only places that count references
-// without atomics. It is moved once, as a whole.
-unsafe impl Send for Parcel {}
+// SAFETY: right after recovery its partitions hold no batches or buffers, which are the only values with non-atomic
+// reference counts. It is moved once, as a whole.
+unsafe impl Send for SendableShard {}
 
-/// The Io of recovery, which holds the lock and serves the metadata log.
-struct Keeper(Box<dyn Io>);
+/// The `Io` used for recovery. It holds the directory lock and serves the metadata log.
+struct LockedIo(Box<dyn Io>);
 
-// SAFETY: nothing is in flight between two calls, and calls come from the thread that opened the directory only, as its
-// object cannot leave that thread. Another one may at most drop it, which closes descriptors.
-unsafe impl Send for Keeper {}
+// SAFETY: no I/O is in flight between calls, and all calls come from the thread that opened the directory, because its
+// JavaScript object cannot leave that thread. Another thread can only drop it, which closes file descriptors.
+unsafe impl Send for LockedIo {}
 
-/// Directories by number: a number fits a port message. A number never comes back.
+/// Open directories by id, because an id can be sent in a `MessagePort` message. Ids are never reused.
 static DIRECTORIES: LazyLock<Mutex<Registry>> = LazyLock::new(Mutex::default);
 
 #[derive(Default)]
@@ -145,7 +147,7 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Directory {
-    /// The Io that holds the lock, for the thread that opened the directory.
+    /// Runs `work` with the `Io` that holds the lock. Only for the thread that opened the directory.
     pub fn with_io<T>(&self, work: impl FnOnce(&mut dyn Io) -> T) -> T {
         work(locked(&self.io).0.as_mut())
     }
@@ -160,14 +162,14 @@ fn register(directory: &Arc<Directory>) -> u32 {
     id
 }
 
-/// The directory of a number and one of its shards, which nobody gets twice.
+/// Looks up a directory by id and takes one of its shards. Each shard can be taken only once.
 pub(super) fn take_shard(id: u32, shard: u32) -> Result<(Arc<Directory>, RecoveredShard), BindingFailure> {
     let directory = locked(&DIRECTORIES).directories.get(&id).and_then(Weak::upgrade).ok_or_else(BindingFailure::closed)?;
-    let parcel = match locked(&directory.shards).get_mut(shard as usize) {
-        Some(slot) => slot.take().ok_or_else(|| BindingFailure::new("busy", format!("shard {shard} was opened before")))?,
-        None => return Err(BindingFailure::new("wrong-setting", format!("there is no shard {shard}"))),
+    let sendable = match locked(&directory.shards).get_mut(shard as usize) {
+        Some(slot) => slot.take().ok_or_else(|| BindingFailure::new("busy", format!("shard {shard} has already been opened")))?,
+        None => return Err(BindingFailure::new("wrong-setting", format!("shard {shard} does not exist"))),
     };
-    Ok((directory, parcel.0))
+    Ok((directory, sendable.0))
 }
 
 #[napi]
@@ -184,7 +186,7 @@ pub struct BindingDataDirectory {
     why_not_uring: String,
 }
 
-/// Blocks until the directory is recovered.
+/// Opens and recovers a data directory. Blocks until recovery has finished.
 #[napi]
 pub fn open_data_directory(
     options: BindingOpenOptions,
@@ -199,12 +201,12 @@ pub fn open_data_directory(
 fn open(options: &BindingOpenOptions, trace: Option<Trace>) -> Result<BindingDataDirectory, BindingFailure> {
     let choice = io_choice(&options.io)?;
     let core = core_options(options)?;
-    let (mut io, why_not_uring) = open_traced(choice, PageCache::Keep, trace.as_ref())?;
+    let (mut io, why_not_uring) = open_traced(choice, PageCache::Buffered, trace.as_ref())?;
     let node = options.node_id.map(u64::from);
     if node == Some(0) {
-        return Err(BindingFailure::new("wrong-setting", "node ids begin at 1"));
+        return Err(BindingFailure::new("wrong-setting", "the node id must be at least 1"));
     }
-    if options.must_exist && !absent_is_empty(was_begun(io.as_mut(), &core.data)).unwrap_or(true) {
+    if options.must_exist && !absent_is_empty(was_initialized(io.as_mut(), &core.data)).unwrap_or(true) {
         return Err(BindingFailure::no_data(&core.data));
     }
     let (topics, recovered) = recover_directory(io.as_mut(), &core, node)?;
@@ -213,8 +215,8 @@ fn open(options: &BindingOpenOptions, trace: Option<Trace>) -> Result<BindingDat
     let io_name = io.name();
     let batch_size_max = shards.iter().map(|shard| shard.batch_size_max).min().unwrap_or(0);
     let directory = Arc::new(Directory {
-        shards: Mutex::new(shards.into_iter().map(|shard| Some(Parcel(shard))).collect()),
-        io: Mutex::new(Keeper(io)),
+        shards: Mutex::new(shards.into_iter().map(|shard| Some(SendableShard(shard))).collect()),
+        io: Mutex::new(LockedIo(io)),
         shards_count: core.shards,
         store: options.tuning.unwrap_or_default().applied_to(core.journal),
         choice,
@@ -235,11 +237,11 @@ fn open(options: &BindingOpenOptions, trace: Option<Trace>) -> Result<BindingDat
     })
 }
 
-/// The lock comes first: the catalogue is read under it.
+/// Locks the directory before reading its catalogue, then recovers it.
 fn recover_directory(io: &mut dyn Io, options: &OpenOptions, node: Option<u64>) -> Result<(Topics, Recovered), BindingFailure> {
-    let mut io = BlameIo::new(io);
+    let mut io = ErrorPathIo::new(io);
     recover_with(&mut io, options, node).map_err(|error| match error {
-        OpenError::Io { what, error } => BindingFailure::opening(&what, io.culprit(error), error),
+        OpenError::Io { what, error } => BindingFailure::opening(&what, io.failed_path(error), error),
         other => other.into(),
     })
 }
@@ -249,7 +251,7 @@ fn recover_with(io: &mut dyn Io, options: &OpenOptions, node: Option<u64>) -> Re
         let what = what.to_owned();
         move |error| OpenError::Io { what, error }
     };
-    make_directory(io, &options.data).map_err(failed("make the data directory"))?;
+    create_directory(io, &options.data).map_err(failed("create the data directory"))?;
     match io.lock(&DataPaths::new(&options.data).lock()) {
         Ok(()) => {}
         Err(IoError::WOULD_BLOCK) => return Err(OpenError::InUse),
@@ -261,8 +263,8 @@ fn recover_with(io: &mut dyn Io, options: &OpenOptions, node: Option<u64>) -> Re
     Ok((topics, recovered))
 }
 
-/// Makes the directory and all above it that are missing; each name is durable before something is made below it.
-fn make_directory(io: &mut dyn Io, path: &Path) -> IoResult<()> {
+/// Creates the directory and any missing ancestors. Each directory entry is made durable before anything is created below it.
+fn create_directory(io: &mut dyn Io, path: &Path) -> IoResult<()> {
     let mut missing: Vec<PathBuf> = Vec::new();
     let mut at = path;
     while !at.as_os_str().is_empty() && !at.is_dir() {
@@ -272,10 +274,10 @@ fn make_directory(io: &mut dyn Io, path: &Path) -> IoResult<()> {
             None => break,
         }
     }
-    block_on(io, |files| async move { make_each(&files, missing).await })
+    block_on(io, |files| async move { create_each(&files, missing).await })
 }
 
-async fn make_each(files: &Files, missing: Vec<PathBuf>) -> IoResult<()> {
+async fn create_each(files: &Files, missing: Vec<PathBuf>) -> IoResult<()> {
     for path in missing.into_iter().rev() {
         files.make_directory(&path).await?;
         let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
@@ -300,25 +302,25 @@ pub(super) fn open_traced(
 fn page_cache_of(name: &str, data: &Path) -> Result<PageCache, BindingFailure> {
     let wanted = match name {
         "auto" => return Ok(PageCache::best_in(data)),
-        "keep" => PageCache::Keep,
-        "pass" => PageCache::Pass,
+        "keep" => PageCache::Buffered,
+        "pass" => PageCache::DontCache,
         "direct" => PageCache::Direct,
         other => {
-            let why = format!("the page cache is auto, direct, pass or keep, not {other}");
+            let why = format!("page-cache must be auto, direct, pass or keep, not {other}");
             return Err(BindingFailure::new("wrong-setting", why));
         }
     };
-    if wanted.is_possible_in(data) {
+    if wanted.is_supported_in(data) {
         return Ok(wanted);
     }
-    let why = "large writes to the data directory cannot go so: to pass the page cache takes Linux 6.14 and a filesystem that knows of it, direct takes O_DIRECT besides";
-    Err(BindingFailure::new("wrong-setting", format!("page-cache {name}: {why}; auto takes what there is")))
+    let why = "this mode is not supported in the data directory: 'pass' requires Linux 6.14 and filesystem support for uncached writes, and 'direct' also requires O_DIRECT";
+    Err(BindingFailure::new("wrong-setting", format!("page-cache {name}: {why}; use 'auto' to select the best supported mode")))
 }
 
 pub(super) fn page_cache_name(page_cache: PageCache) -> String {
     match page_cache {
-        PageCache::Keep => "keep",
-        PageCache::Pass => "pass",
+        PageCache::Buffered => "keep",
+        PageCache::DontCache => "pass",
         PageCache::Direct => "direct",
     }
     .to_owned()
@@ -329,38 +331,41 @@ pub(super) fn io_choice(name: &str) -> Result<IoChoice, BindingFailure> {
         "auto" => Ok(IoChoice::Auto),
         "uring" => Ok(IoChoice::Uring),
         "fallback" => Ok(IoChoice::Fallback),
-        other => Err(BindingFailure::new("wrong-setting", format!("no io named {other}"))),
+        other => {
+            Err(BindingFailure::new("wrong-setting", format!("unknown I/O backend {other}: expected auto, uring or fallback")))
+        }
     }
 }
 
 fn describe_torn((shard, number, position): &(u32, u64, u64)) -> String {
-    format!("journal {shard}: commit {number} at position {position}")
+    format!("journal {shard}: write {number} at position {position}")
 }
 
 fn core_options(options: &BindingOpenOptions) -> Result<OpenOptions, BindingFailure> {
-    let wrong = |what: &str| BindingFailure::new("wrong-setting", what);
-    let nonce = options.nonce.as_ref().try_into().map_err(|_| wrong("a nonce has 16 bytes"))?;
+    let invalid = |what: &str| BindingFailure::new("wrong-setting", what);
+    let nonce = options.nonce.as_ref().try_into().map_err(|_| invalid("the nonce must be 16 bytes"))?;
     let sync = match options.sync.as_str() {
         "linked" => SyncMethod::Linked,
         "dsync" => SyncMethod::Dsync,
-        _ => return Err(wrong("a sync method is linked or dsync")),
+        _ => return Err(invalid("the sync method must be linked or dsync")),
     };
     if options.shards == 0 {
-        return Err(wrong("there is at least one shard"));
+        return Err(invalid("the shard count must be at least 1"));
     }
     Ok(OpenOptions {
         data: PathBuf::from(&options.data),
-        journals: journals_of(options).map_err(|error| wrong(&error.to_string()))?,
+        journals: journals_of(options).map_err(|error| invalid(&error.to_string()))?,
         shards: options.shards,
         journal: journal_config(options.journal_size as u64, sync),
         batch_size_max: options.batch_size_max as u64,
-        set_aside_corrupt: options.set_aside_corrupt,
+        quarantine_corrupt: options.set_aside_corrupt,
         nonce,
         wall_ms: options.wall_ms as i64,
     })
 }
 
-/// The superblock names them, and whoever opens it next may stand elsewhere. What lies in the data directory is named by way of it.
+/// Resolves the journal directory. The superblock stores this path and the next process may have another working directory,
+/// so it is made absolute, or expressed through the data directory if it lies inside it.
 fn journals_of(options: &BindingOpenOptions) -> std::io::Result<Option<PathBuf>> {
     let Some(journals) = &options.journals else { return Ok(None) };
     let (data, journals) = (std::path::absolute(&options.data)?, std::path::absolute(journals)?);
@@ -370,14 +375,15 @@ fn journals_of(options: &BindingOpenOptions) -> std::io::Result<Option<PathBuf>>
     }))
 }
 
-/// A small journal grows in small steps, and takes small commits: several must fit before a checkpoint frees the first.
+/// Scales the growth step and the write size down for a small journal, because several writes must fit before a checkpoint
+/// frees the first.
 fn journal_config(size: u64, sync: SyncMethod) -> JournalConfig {
     let default = JournalConfig::default();
     let eighth = (size / 8).next_multiple_of(JOURNAL_START);
     JournalConfig {
         size_max: size,
         step: default.step.min(eighth.max(JOURNAL_START * 16)),
-        commit_size_max: default.commit_size_max.min(eighth as usize),
+        write_size_max: default.write_size_max.min(eighth as usize),
         sync,
         ..default
     }
@@ -394,12 +400,12 @@ impl BindingDataDirectory {
     pub fn report(&self) -> BindingRecoveryReport {
         guarded(|| BindingRecoveryReport {
             is_fresh: self.report.is_fresh,
-            commits: exact(self.report.commits),
+            commits: exact(self.report.journal_writes),
             entries: exact(self.report.entries),
             size: exact(self.report.bytes),
-            cut_size: exact(self.report.cut_size),
-            torn_commits: self.report.torn_commits.iter().map(describe_torn).collect(),
-            set_aside: self.report.set_aside.clone(),
+            cut_size: exact(self.report.truncated_size),
+            torn_commits: self.report.torn_writes.iter().map(describe_torn).collect(),
+            set_aside: self.report.quarantined.clone(),
             damaged: self.report.damaged.clone(),
             incarnation: exact(self.incarnation),
             io: self.io_name.to_owned(),
@@ -414,7 +420,8 @@ impl BindingDataDirectory {
         guarded(|| self.topics.list().map(describe).collect())
     }
 
-    /// The topic of this name, with at least so many partitions and these settings: durable when this returns.
+    /// Creates or updates the named topic so that it has at least `partitions` partitions and these settings. The change is
+    /// durable on return.
     #[napi]
     pub fn ensure_topic(
         &mut self,
@@ -437,21 +444,21 @@ impl BindingDataDirectory {
         fresh_id: &[u8],
     ) -> Result<BindingTopic, BindingFailure> {
         let directory = self.directory.as_ref().ok_or_else(BindingFailure::closed)?;
-        let fresh_id = fresh_id.try_into().map_err(|_| BindingFailure::new("wrong-setting", "a topic id has 16 bytes"))?;
+        let fresh_id = fresh_id.try_into().map_err(|_| BindingFailure::new("wrong-setting", "a topic id must be 16 bytes"))?;
         let known = self.topics.get(name).map_or_else(LogConfig::default, |topic| topic.config);
         let config = log_config(config, known)?;
         self.topics.ensure(locked(&directory.io).0.as_mut(), name, partitions, &config, fresh_id)?;
-        Ok(describe(self.topics.get(name).expect("ensured just now")))
+        Ok(describe(self.topics.get(name).expect("the topic was just ensured")))
     }
 
-    /// The metadata log, once: from now on topics change there.
+    /// Hands over the metadata log. Can be called once, and all later topic changes go through that log.
     #[napi]
     pub fn take_consensus(&mut self) -> Either<BindingConsensus, BindingFailure> {
         guarded(|| {
             let Some(directory) = &self.directory else { return Either::B(BindingFailure::closed()) };
             match self.topics.take_consensus() {
                 Some(consensus) => Either::A(BindingConsensus::new(consensus, directory.clone())),
-                None => Either::B(BindingFailure::new("busy", "the metadata log was taken before")),
+                None => Either::B(BindingFailure::new("busy", "the metadata log has already been taken")),
             }
         })
     }
@@ -465,7 +472,7 @@ impl BindingDataDirectory {
         })
     }
 
-    /// Lets go of the directory; the lock ends with the last store.
+    /// Releases this reference to the directory. The lock is held until the last store is released.
     #[napi]
     pub fn close(&mut self) {
         guarded(|| drop(self.directory.take()));
@@ -496,27 +503,27 @@ fn settings_of(config: &LogConfig) -> BindingTopicConfig {
 }
 
 pub(super) fn partition_id(topic: &str, index: u32) -> Result<PartitionId, BindingFailure> {
-    let topic =
-        TopicId::from_hex(topic).ok_or_else(|| BindingFailure::new("wrong-setting", format!("{topic} is no topic id")))?;
+    let topic = TopicId::from_hex(topic)
+        .ok_or_else(|| BindingFailure::new("wrong-setting", format!("{topic} is not a valid topic id")))?;
     Ok(PartitionId { topic, index })
 }
 
 pub(super) fn durability_name(durability: Durability) -> &'static str {
     match durability {
         Durability::Fsync => "fsync",
-        Durability::Replicated => "replicated",
+        Durability::Buffered => "replicated",
     }
 }
 
 pub(super) fn durability(name: &str) -> Result<Durability, BindingFailure> {
     match name {
         "fsync" => Ok(Durability::Fsync),
-        "replicated" => Ok(Durability::Replicated),
-        other => Err(BindingFailure::new("wrong-setting", format!("no durability named {other}"))),
+        "replicated" => Ok(Durability::Buffered),
+        other => Err(BindingFailure::new("wrong-setting", format!("unknown durability {other}"))),
     }
 }
 
-/// `base` with what the configuration names.
+/// Returns `base` overridden by the fields present in `config`.
 pub(super) fn log_config(config: &BindingTopicConfig, base: LogConfig) -> Result<LogConfig, BindingFailure> {
     let durability = config.durability.as_deref().map_or(Ok(base.durability), durability)?;
     let bound = |given: Option<f64>, base: Option<u64>| match given {

@@ -1,16 +1,18 @@
+//! Exports the hardware probes and micro-benchmarks behind `millrace doctor` and `millrace tune`.
+
 use super::data_directory::page_cache_name;
 use super::guarded;
 use crate::io::probe::{
-    measure_disk, measure_round_trip, measure_send, probe_directory, probe_uring, quantiles, space, spread, DiskAsk, DiskPace,
-    DiskWork, RoundTrip, SendPace, SendWay, Spinners,
+    measure_disk, measure_round_trip, measure_send, percentiles, probe_directory, probe_uring, quantiles, space, DiskBenchmark,
+    DiskMeasurement, DiskWorkload, RoundTrip, SendMeasurement, SendMethod, Spinners,
 };
-use crate::io::sockets::{open_sockets, SocketsChoice};
+use crate::io::socket::{open_sockets, SocketsChoice};
 use crate::io::{open_io, IoChoice, PageCache, SyncMethod, BLOCK_SIZE};
 use napi_derive::napi;
 use std::path::Path;
 use std::time::Duration;
 
-/// `error` is empty where the probe succeeded; only then the other fields mean something.
+/// Result of probing io_uring. The other fields are valid only if `error` is empty.
 #[derive(Default)]
 #[napi(object)]
 pub struct BindingUring {
@@ -20,7 +22,7 @@ pub struct BindingUring {
     pub registered_size_max: f64,
 }
 
-/// `fallback_reason`: empty where sockets of Kafka clients are of the kind that is preferred.
+/// Result of probing the socket backend. `fallback_reason` is empty if the preferred backend is available.
 #[derive(Default)]
 #[napi(object)]
 pub struct BindingSockets {
@@ -36,26 +38,31 @@ pub struct BindingDirectory {
     pub free_size: f64,
     pub total_size: f64,
     pub direct_error: String,
-    /// 0: the kernel or the filesystem does not tell.
+    /// 0 if the kernel or the filesystem does not report it.
     pub direct_memory_alignment: u32,
     pub direct_position_alignment: u32,
     pub tells_residency: bool,
-    /// "direct", "pass" or "keep": what becomes of large writes when nobody says otherwise.
+    /// The default page cache mode for large writes: "direct", "pass" or "keep".
     pub page_cache: String,
 }
 
 #[napi(object)]
-pub struct BindingDiskAsk {
+pub struct BindingDiskWorkload {
     /// "uring" or "fallback".
     pub io: String,
-    /// "linked" or "dsync", as a journal writes; "direct", "pass" or "keep", as segments are filled with this use of the page cache;
-    /// "stored-linked" or "stored-dsync", as both write the same bytes; "deposited", as a large commit goes to its segment at once;
-    /// "reserved", as segments get room; "read", past the page cache.
+    /// The workload to measure:
+    ///
+    /// - "linked" or "dsync": synced journal writes.
+    /// - "direct", "pass" or "keep": segment writes with this page cache mode.
+    /// - "stored-linked" or "stored-dsync": the same bytes written to both the journal and a segment.
+    /// - "deposited": direct appends to a segment, bypassing the journal.
+    /// - "reserved": preallocation of segment space.
+    /// - "read": reads that bypass the page cache.
     pub way: String,
     pub are_cores_awake: bool,
     pub size: u32,
     pub depth: u32,
-    /// From the beginning of one to that of the next, at least; none: at once.
+    /// Minimum time between the starts of two operations. If absent, they run back to back.
     pub interval_us: Option<u32>,
     pub budget_ms: u32,
     pub count_max: u32,
@@ -63,11 +70,11 @@ pub struct BindingDiskAsk {
 
 #[derive(Default)]
 #[napi(object)]
-pub struct BindingDiskPace {
+pub struct BindingDiskTimings {
     pub error: String,
     pub p50_us: f64,
     pub p99_us: f64,
-    /// The middles of a hundred parts of all that were measured, in order: what they look like together.
+    /// The latency distribution: the midpoints of 100 equal groups of the sorted samples.
     pub spread_us: Vec<f64>,
     pub count: u32,
     pub elapsed_ms: f64,
@@ -87,11 +94,11 @@ pub struct BindingSend {
     pub error: String,
     pub size: f64,
     pub elapsed_ms: f64,
-    /// Of the sender's thread.
+    /// CPU time of the sending thread.
     pub cpu_ms: f64,
 }
 
-/// Of the file system that a path lies on. `error` as above.
+/// Space on the filesystem that holds a path. The sizes are valid only if `error` is empty.
 #[derive(Default)]
 #[napi(object)]
 pub struct BindingSpace {
@@ -100,7 +107,7 @@ pub struct BindingSpace {
     pub total_size: f64,
 }
 
-/// One system call: what a node asks now and then.
+/// Returns free and total space. Costs one system call, so a node can poll it.
 #[napi]
 pub fn disk_space(path: String) -> BindingSpace {
     guarded(|| match space(Path::new(&path)) {
@@ -113,10 +120,10 @@ pub fn disk_space(path: String) -> BindingSpace {
 
 #[napi(js_name = "probeUring")]
 pub fn binding_probe_uring() -> BindingUring {
-    // The kernel's answer alone would not tell of a ring that lacks operations we need: so ours is opened too.
+    // The kernel probe does not show whether all required operations are supported, so also open a real io_uring backend.
     let probed = || {
         let probe = probe_uring().map_err(|error| error.to_string())?;
-        open_io(IoChoice::Uring, PageCache::Keep).map(|_| probe)
+        open_io(IoChoice::Uring, PageCache::Buffered).map(|_| probe)
     };
     guarded(|| match probed() {
         Ok(probe) => BindingUring {
@@ -129,7 +136,7 @@ pub fn binding_probe_uring() -> BindingUring {
     })
 }
 
-/// Opens what the Kafka door would.
+/// Opens the socket backend that the Kafka listener would use.
 #[napi(js_name = "probeSockets")]
 pub fn binding_probe_sockets() -> BindingSockets {
     guarded(|| match open_sockets(SocketsChoice::Auto) {
@@ -154,7 +161,7 @@ pub fn binding_probe_directory(path: String) -> BindingDirectory {
                 direct_error: probe.direct.err().map(|error| error.to_string()).unwrap_or_default(),
                 direct_memory_alignment: alignment.map_or(0, |alignment| alignment.memory),
                 direct_position_alignment: alignment.map_or(0, |alignment| alignment.position),
-                tells_residency: probe.tells_residency,
+                tells_residency: probe.reports_residency,
                 page_cache: page_cache_name(probe.page_cache),
             }
         }
@@ -163,67 +170,67 @@ pub fn binding_probe_directory(path: String) -> BindingDirectory {
 }
 
 #[napi(js_name = "measureDisk")]
-pub fn binding_measure_disk(path: String, ask: BindingDiskAsk) -> BindingDiskPace {
-    guarded(|| match measure(Path::new(&path), &ask) {
-        Ok(DiskPace { mut samples, elapsed }) => {
+pub fn binding_measure_disk(path: String, workload: BindingDiskWorkload) -> BindingDiskTimings {
+    guarded(|| match measure(Path::new(&path), &workload) {
+        Ok(DiskMeasurement { mut samples, elapsed }) => {
             let (p50, p99) = quantiles(&mut samples);
-            BindingDiskPace {
+            BindingDiskTimings {
                 error: String::new(),
                 p50_us: microseconds(p50),
                 p99_us: microseconds(p99),
-                spread_us: spread(&samples).map(microseconds).to_vec(),
+                spread_us: percentiles(&samples).map(microseconds).to_vec(),
                 count: samples.len() as u32,
                 elapsed_ms: microseconds(elapsed) / 1000.0,
             }
         }
-        Err(error) => BindingDiskPace { error, ..Default::default() },
+        Err(error) => BindingDiskTimings { error, ..Default::default() },
     })
 }
 
-fn measure(directory: &Path, ask: &BindingDiskAsk) -> Result<DiskPace, String> {
-    let choice = match ask.io.as_str() {
+fn measure(directory: &Path, workload: &BindingDiskWorkload) -> Result<DiskMeasurement, String> {
+    let choice = match workload.io.as_str() {
         "uring" => IoChoice::Uring,
         "fallback" => IoChoice::Fallback,
-        other => return Err(format!("no io named {other}")),
+        other => return Err(format!("unknown I/O backend {other}")),
     };
-    let (work, page_cache) = match ask.way.as_str() {
-        "linked" => (DiskWork::Synced(SyncMethod::Linked), PageCache::Keep),
-        "dsync" => (DiskWork::Synced(SyncMethod::Dsync), PageCache::Keep),
-        "stored-linked" => (DiskWork::Stored(SyncMethod::Linked), PageCache::best_in(directory)),
-        "stored-dsync" => (DiskWork::Stored(SyncMethod::Dsync), PageCache::best_in(directory)),
-        "deposited" => (DiskWork::Deposited, PageCache::best_in(directory)),
-        "reserved" => (DiskWork::Reserving, PageCache::Keep),
-        "direct" => (DiskWork::Filling, PageCache::Direct),
-        "pass" => (DiskWork::Filling, PageCache::Pass),
-        "keep" => (DiskWork::Filling, PageCache::Keep),
-        "read" => (DiskWork::Reading, PageCache::Keep),
-        other => return Err(format!("no work of a disk is called {other}")),
+    let (work, page_cache) = match workload.way.as_str() {
+        "linked" => (DiskWorkload::Synced(SyncMethod::Linked), PageCache::Buffered),
+        "dsync" => (DiskWorkload::Synced(SyncMethod::Dsync), PageCache::Buffered),
+        "stored-linked" => (DiskWorkload::Stored(SyncMethod::Linked), PageCache::best_in(directory)),
+        "stored-dsync" => (DiskWorkload::Stored(SyncMethod::Dsync), PageCache::best_in(directory)),
+        "deposited" => (DiskWorkload::DirectAppend, PageCache::best_in(directory)),
+        "reserved" => (DiskWorkload::Preallocate, PageCache::Buffered),
+        "direct" => (DiskWorkload::SequentialWrite, PageCache::Direct),
+        "pass" => (DiskWorkload::SequentialWrite, PageCache::DontCache),
+        "keep" => (DiskWorkload::SequentialWrite, PageCache::Buffered),
+        "read" => (DiskWorkload::RandomRead, PageCache::Buffered),
+        other => return Err(format!("unknown disk workload {other}")),
     };
-    if !page_cache.is_possible_in(directory) {
-        return Err("this kernel or filesystem has no such writes".to_owned());
+    if !page_cache.is_supported_in(directory) {
+        return Err("this kernel or filesystem does not support this write mode".to_owned());
     }
     let mut opened = open_io(choice, page_cache)?;
-    if work == DiskWork::Deposited && !opened.io.deposits() {
-        return Err("no commit writes to its segments here".to_owned());
+    if work == DiskWorkload::DirectAppend && !opened.io.supports_direct_append() {
+        return Err("direct appends are not supported here".to_owned());
     }
-    let _spinners = ask.are_cores_awake.then(Spinners::start);
-    let asked = DiskAsk {
+    let _spinners = workload.are_cores_awake.then(Spinners::start);
+    let params = DiskBenchmark {
         work,
-        size: (ask.size as usize).next_multiple_of(BLOCK_SIZE).max(BLOCK_SIZE),
-        depth: ask.depth.max(1) as usize,
-        interval: Duration::from_micros(ask.interval_us.unwrap_or(0).into()),
-        budget: Duration::from_millis(ask.budget_ms.into()),
-        count_max: ask.count_max.max(1) as usize,
+        size: (workload.size as usize).next_multiple_of(BLOCK_SIZE).max(BLOCK_SIZE),
+        depth: workload.depth.max(1) as usize,
+        interval: Duration::from_micros(workload.interval_us.unwrap_or(0).into()),
+        budget: Duration::from_millis(workload.budget_ms.into()),
+        count_max: workload.count_max.max(1) as usize,
     };
-    measure_disk(opened.io.as_mut(), directory, &asked).map_err(|error| error.to_string())
+    measure_disk(opened.io.as_mut(), directory, &params).map_err(|error| error.to_string())
 }
 
-/// How much a thread can send of what lies in the page cache: "sendfile" or "buffer", as the fetch strategies are called.
+/// Measures how fast one thread can send data from the page cache, using the fetch strategy "sendfile" or "buffer".
 #[napi(js_name = "measureSend")]
 pub fn binding_measure_send(path: String, way: String, budget_ms: u32) -> BindingSend {
-    let way = if way == "sendfile" { SendWay::Sendfile } else { SendWay::Buffer };
+    let way = if way == "sendfile" { SendMethod::Sendfile } else { SendMethod::Buffer };
     guarded(|| match measure_send(Path::new(&path), way, Duration::from_millis(budget_ms.into())) {
-        Ok(SendPace { size, elapsed, cpu }) => BindingSend {
+        Ok(SendMeasurement { size, elapsed, cpu }) => BindingSend {
             error: String::new(),
             size: size as f64,
             elapsed_ms: microseconds(elapsed) / 1000.0,
@@ -233,7 +240,7 @@ pub fn binding_measure_send(path: String, way: String, budget_ms: u32) -> Bindin
     })
 }
 
-/// Over loopback, between two threads that sleep before.
+/// Measures the loopback round-trip time between two threads that are asleep before each message.
 #[napi(js_name = "measureRoundTrip")]
 pub fn binding_measure_round_trip(budget_ms: u32) -> BindingRoundTrip {
     guarded(|| match measure_round_trip(Duration::from_millis(budget_ms.into())) {

@@ -1,8 +1,9 @@
-//! Errors as values. A code is a word from a closed list that ts/native/failures.ts repeats; the message is for people.
+//! Errors returned to JavaScript as values. The code comes from a fixed list that ts/native/failure.ts repeats, and the
+//! message is for humans.
 
 use crate::consensus::ConsensusError;
 use crate::io::IoError;
-use crate::store::{OpenError, StoreError};
+use crate::storage::{OpenError, StoreError};
 use napi_derive::napi;
 use std::path::Path;
 
@@ -35,7 +36,7 @@ pub const FAILURE_CODES: [&str; 16] = [
 impl BindingFailure {
     #[must_use]
     pub fn new(code: &'static str, message: impl Into<String>) -> Self {
-        assert!(FAILURE_CODES.contains(&code), "{code} is not in the list of failures");
+        assert!(FAILURE_CODES.contains(&code), "{code} is not a known failure code");
         Self { code: code.to_owned(), message: message.into() }
     }
 
@@ -44,35 +45,35 @@ impl BindingFailure {
         Self::new("io", format!("{what}: {error}"))
     }
 
-    /// While something is opened. `culprit`: the file, where it is known.
+    /// An I/O error while opening something. `culprit` is the file involved, if known.
     #[must_use]
     pub fn opening(what: &str, culprit: Option<&Path>, error: IoError) -> Self {
-        let code = if error.is_device() { "disk-failed" } else { "io" };
+        let code = if error.is_device_failure() { "disk-failed" } else { "io" };
         let file = culprit.map(|path| format!(" ({})", path.display())).unwrap_or_default();
         Self::new(code, format!("{what}{file}: {error}"))
     }
 
     #[must_use]
     pub fn no_data(path: &Path) -> Self {
-        let why = "no node has ever begun there. Is it the right directory, and its volume mounted?";
-        Self::new("no-data", format!("{} is no data directory: {why}", path.display()))
+        let why = "no node has initialized it. Check that the path is correct and that its volume is mounted.";
+        Self::new("no-data", format!("{} is not a data directory: {why}", path.display()))
     }
 
     #[must_use]
     pub fn closed() -> Self {
-        Self::new("closed", "it was closed before")
+        Self::new("closed", "already closed")
     }
 }
 
 impl From<OpenError> for BindingFailure {
     fn from(error: OpenError) -> Self {
         match error {
-            OpenError::InUse => Self::new("in-use", "another process owns the data directory"),
-            OpenError::Io { what, error: IoError::CANCELLED } => Self::new("cancelled", format!("{what}: it was not to go on")),
+            OpenError::InUse => Self::new("in-use", "the data directory is in use by another process"),
+            OpenError::Io { what, error: IoError::CANCELLED } => Self::new("cancelled", format!("{what}: cancelled")),
             OpenError::Io { what, error } => Self::io(&what, error),
             OpenError::Corrupt(what) => Self::new("corrupt", what),
             OpenError::NewerFormat(what) => Self::new("newer-format", what),
-            OpenError::Refused(why) => Self::new("wrong-setting", format!("the data directory: {why}")),
+            OpenError::Rejected(why) => Self::new("wrong-setting", format!("the data directory: {why}")),
         }
     }
 }
@@ -81,14 +82,17 @@ impl From<StoreError> for BindingFailure {
     fn from(error: StoreError) -> Self {
         match error {
             StoreError::Io(error) => Self::io("the store", error),
-            StoreError::UnknownPartition => Self::new("unknown-partition", "there is no such partition"),
+            StoreError::UnknownPartition => Self::new("unknown-partition", "the partition does not exist"),
             StoreError::Damaged => Self::new("corrupt", "the partition is damaged"),
-            StoreError::Fenced => Self::new("fenced", "a write or sync failed: the log directory takes no more"),
-            StoreError::Busy => Self::new("busy", "another change of this partition is under way"),
-            StoreError::LeaderEpochUsed { used, given } => {
-                Self::new("leader-epoch-used", format!("leader epoch {given} is not above {used}, which may have written here"))
+            StoreError::Offline => Self::new("fenced", "the log directory is offline because a write or sync failed"),
+            StoreError::Busy => Self::new("busy", "another operation on this partition is in progress"),
+            StoreError::LeaderEpochUsed { used, given } => Self::new(
+                "leader-epoch-used",
+                format!("leader epoch {given} must be greater than {used}, which may already have written to this partition"),
+            ),
+            StoreError::OutOfRange { start, end } => {
+                Self::new("out-of-range", format!("offset out of range: the log spans offsets {start} to {end}"))
             }
-            StoreError::OutOfRange { start, end } => Self::new("out-of-range", format!("the log reaches from {start} to {end}")),
         }
     }
 }
@@ -98,11 +102,13 @@ impl From<ConsensusError> for BindingFailure {
         match error {
             ConsensusError::Io(error) => Self::io("the metadata journal", error),
             ConsensusError::Corrupt(what) => Self::new("corrupt", what),
-            ConsensusError::NewerFormat(format) => Self::new("newer-format", format!("the metadata journal has format {format}")),
-            ConsensusError::Refused(why) => Self::new("wrong-setting", format!("the data directory: {why}")),
-            ConsensusError::NotLeader => Self::new("not-leader", "another node leads the metadata quorum, or none"),
-            ConsensusError::Busy => Self::new("busy", "too much is proposed and not yet committed"),
-            ConsensusError::Malformed => Self::new("wrong-setting", "the message is none of the consensus engine"),
+            ConsensusError::NewerFormat(format) => {
+                Self::new("newer-format", format!("the metadata journal uses newer format version {format}"))
+            }
+            ConsensusError::Rejected(why) => Self::new("wrong-setting", format!("the data directory: {why}")),
+            ConsensusError::NotLeader => Self::new("not-leader", "this node is not the leader of the metadata quorum"),
+            ConsensusError::Busy => Self::new("busy", "too many metadata proposals are waiting to be committed"),
+            ConsensusError::Malformed => Self::new("wrong-setting", "the message is not a valid Raft message"),
         }
     }
 }

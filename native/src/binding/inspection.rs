@@ -1,29 +1,29 @@
-//! `log dump` and `log verify`: what recovery would leave of a data directory, found out without changing it.
+//! Backs `log dump` and `log verify`: reports what recovery would leave of a data directory, without modifying it.
 //!
 //! ```text
-//!   JavaScript                          a thread of its own
-//!   inspectLog ───────────────────────► looks at everything: the Io and what borrows it never leave this thread
+//!   JavaScript                          dedicated thread
+//!   inspectLog ───────────────────────► scans everything; the Io and its borrowers never leave this thread
 //!   isRunning, readSize, cancel ◄─────► Watch
-//!   findings, nextBatches ◄──────────── Found, once
-//!   batchBytes ───────────────────────► reads a batch, and answers
+//!   findings, nextBatches ◄──────────── InspectionReport, sent once
+//!   batchBytes ───────────────────────► reads one batch and responds
 //! ```
 
+use super::borrowed_array::BorrowedArray;
 use super::data_directory::{io_choice, open_traced};
-use super::event_words::exact;
+use super::event_abi::exact;
 use super::failure::BindingFailure;
 use super::guarded;
-use super::lent_words::LentWords;
-use crate::io::{PageCache, Watch, WatchedIo};
-use crate::log::ids::{PartitionId, TopicId};
-use crate::store::inspect::{inspect, inspect_segment, Finding, InspectedBatch, Inspection, VerifyOutcome};
-use crate::store::topics::was_begun;
+use crate::io::{CancellableIo, PageCache, ProgressHandle};
+use crate::storage::inspect::{inspect, inspect_segment, Finding, InspectedBatch, Inspection, VerifyOutcome};
+use crate::storage::log::ids::{PartitionId, TopicId};
+use crate::storage::topics::was_initialized;
 use napi::bindgen_prelude::{Either, Uint8Array};
 use napi_derive::napi;
 use std::path::Path;
 use std::sync::mpsc::{channel, Receiver, Sender, TryRecvError};
 use std::thread::JoinHandle;
 
-/// Words per batch: index of its topic among `topicIds`, partition, base, last, leader epoch, CRC32C, segment, position, size.
+/// Numbers per batch: index into `topics`, partition, base offset, last offset, leader epoch, CRC32C, segment, position, size.
 const BATCH_WORDS: usize = 9;
 
 #[napi(object)]
@@ -31,7 +31,7 @@ pub struct BindingInspectOptions {
     /// A data directory, or one segment file in it.
     pub path: String,
     pub is_segment: bool,
-    /// Where the journals lie, if not in the data directory.
+    /// The journal directory, if it is not the data directory.
     pub journals: Option<String>,
     /// "auto", "uring" or "fallback".
     pub io: String,
@@ -43,7 +43,7 @@ pub struct BindingFinding {
     /// "torn-tail", "torn-commit", "torn-metadata", "corrupt-batch", "corrupt", "damaged-copy" or "unknown".
     pub kind: String,
     pub message: String,
-    /// Its name; empty where the finding is not about one partition.
+    /// The topic name. Empty if the finding is not about one partition.
     pub topic: String,
     pub partition: u32,
 }
@@ -51,15 +51,15 @@ pub struct BindingFinding {
 #[napi(object)]
 #[derive(Clone)]
 pub struct BindingTopicName {
-    /// 32 hexadecimal digits.
+    /// The topic id as 32 hexadecimal digits.
     pub id: String,
     pub name: String,
 }
 
 type Outcome<T> = Result<T, BindingFailure>;
 
-/// What the thread tells at its end, as it is told to JavaScript.
-struct Found {
+/// The result that the inspection thread sends when its scan ends, in the form that JavaScript receives.
+struct InspectionReport {
     outcome: VerifyOutcome,
     findings: Vec<BindingFinding>,
     topic_ids: Vec<TopicId>,
@@ -67,76 +67,81 @@ struct Found {
     batches: Vec<InspectedBatch>,
 }
 
-/// For the bytes of a batch, once all is found.
-struct Ask {
+/// A request for the bytes of one batch, served after the scan has ended.
+struct BatchRequest {
     batch: InspectedBatch,
-    answer: Sender<Outcome<Vec<u8>>>,
+    reply: Sender<Outcome<Vec<u8>>>,
 }
 
-/// An inspection under way, and what it has found.
+/// A running or finished inspection.
 #[napi]
 pub struct BindingInspection {
-    watch: Watch,
-    ended: Receiver<Outcome<Found>>,
-    found: Option<Outcome<Found>>,
-    asks: Option<Sender<Ask>>,
+    watch: ProgressHandle,
+    ended: Receiver<Outcome<InspectionReport>>,
+    report: Option<Outcome<InspectionReport>>,
+    requests: Option<Sender<BatchRequest>>,
     thread: Option<JoinHandle<()>>,
     next: usize,
 }
 
 impl Drop for BindingInspection {
     fn drop(&mut self) {
-        self.let_go();
+        self.shut_down();
     }
 }
 
-/// Begins; refused, when it ends, where a process owns the directory.
+/// Starts an inspection. It ends with a failure if another process owns the directory.
 #[napi]
 pub fn inspect_log(options: BindingInspectOptions) -> BindingInspection {
     guarded(|| {
-        let watch = Watch::default();
-        let (found, ended) = channel();
-        let (asks, asked) = channel();
+        let watch = ProgressHandle::default();
+        let (report, ended) = channel();
+        let (requests, incoming) = channel();
         let watched = watch.clone();
-        let thread = std::thread::spawn(move || guarded(|| work(&options, &watched, &found, &asked)));
-        BindingInspection { watch, ended, found: None, asks: Some(asks), thread: Some(thread), next: 0 }
+        let thread = std::thread::spawn(move || guarded(|| run_inspection(&options, &watched, &report, &incoming)));
+        BindingInspection { watch, ended, report: None, requests: Some(requests), thread: Some(thread), next: 0 }
     })
 }
 
-/// Who hears of nothing any more has let go: then nothing is left to do.
-fn work(options: &BindingInspectOptions, watch: &Watch, found: &Sender<Outcome<Found>>, asked: &Receiver<Ask>) {
-    let opened = io_choice(&options.io).and_then(|choice| open_traced(choice, PageCache::Keep, None));
+/// Body of the inspection thread. A closed channel means that the caller has gone, so the thread just returns.
+fn run_inspection(
+    options: &BindingInspectOptions,
+    watch: &ProgressHandle,
+    report: &Sender<Outcome<InspectionReport>>,
+    incoming: &Receiver<BatchRequest>,
+) {
+    let opened = io_choice(&options.io).and_then(|choice| open_traced(choice, PageCache::Buffered, None));
     let mut io = match opened {
-        Ok((io, _)) => WatchedIo::new(io, watch.clone()),
-        Err(failure) => return drop(found.send(Err(failure))),
+        Ok((io, _)) => CancellableIo::new(io, watch.clone()),
+        Err(failure) => return drop(report.send(Err(failure))),
     };
     let journals = options.journals.as_ref().map(Path::new);
     let path = Path::new(&options.path);
-    // Recovery would make a log of it, whole and without a batch.
-    if !options.is_segment && matches!(was_begun(&mut io, path), Ok(false)) {
-        return drop(found.send(Err(BindingFailure::no_data(path))));
+    // Recovery would treat an uninitialized directory as a valid empty log.
+    if !options.is_segment && matches!(was_initialized(&mut io, path), Ok(false)) {
+        return drop(report.send(Err(BindingFailure::no_data(path))));
     }
     let inspected = if options.is_segment { inspect_segment(&mut io, path, journals) } else { inspect(&mut io, path, journals) };
     let mut inspection = match inspected {
-        // A file that could not be read may have been taken for one that is damaged.
+        // A read that was cancelled may have been mistaken for corruption, so discard the result.
         Ok(_) | Err(_) if watch.is_cancelled() => {
-            return drop(found.send(Err(BindingFailure::new("cancelled", "it was not to go on"))));
+            return drop(report.send(Err(BindingFailure::new("cancelled", "the inspection was cancelled"))));
         }
         Ok(inspection) => inspection,
-        Err(error) => return drop(found.send(Err(error.into()))),
+        Err(error) => return drop(report.send(Err(error.into()))),
     };
-    let told = told(&mut inspection);
-    if found.send(Ok(told)).is_err() {
+    let summary = build_report(&mut inspection);
+    if report.send(Ok(summary)).is_err() {
         return;
     }
-    for Ask { batch, answer } in asked {
-        let _ = answer.send(inspection.bytes(&batch).map_err(BindingFailure::from));
+    for BatchRequest { batch, reply } in incoming {
+        let _ = reply.send(inspection.bytes(&batch).map_err(BindingFailure::from));
     }
 }
 
-fn told(inspection: &mut Inspection<'_>) -> Found {
+fn build_report(inspection: &mut Inspection<'_>) -> InspectionReport {
     let topic_ids = topic_ids(inspection);
-    Found {
+    InspectionReport {
         outcome: inspection.outcome(),
         findings: inspection.findings.iter().map(|finding| describe(inspection, finding)).collect(),
         topics: topic_ids.iter().map(|id| BindingTopicName { id: id.to_string(), name: name_of(inspection, id) }).collect(),
@@ -154,7 +159,7 @@ fn topic_ids(inspection: &Inspection<'_>) -> Vec<TopicId> {
 }
 
 fn describe(inspection: &Inspection<'_>, finding: &Finding) -> BindingFinding {
-    let (kind, partition, message) = tell(finding);
+    let (kind, partition, message) = describe_finding(finding);
     BindingFinding {
         kind: kind.to_owned(),
         message,
@@ -163,73 +168,73 @@ fn describe(inspection: &Inspection<'_>, finding: &Finding) -> BindingFinding {
     }
 }
 
-/// The id stands for a name that the catalogue does not tell.
+/// The topic's name, or its id if the catalogue has no name for it.
 fn name_of(inspection: &Inspection<'_>, id: &TopicId) -> String {
     inspection.name_of(id).map_or_else(|| id.to_string(), str::to_owned)
 }
 
 #[napi]
 impl BindingInspection {
-    fn let_go(&mut self) {
+    fn shut_down(&mut self) {
         self.watch.cancel();
-        self.asks = None;
-        // It ends with the operation that it is at, and lets go of the directory.
+        self.requests = None;
+        // The thread finishes its current operation and then releases the directory.
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
     }
 
-    fn found(&self) -> &Found {
-        let found = self.found.as_ref().expect("it has ended");
-        found.as_ref().unwrap_or_else(|failure| panic!("it has failed: {}", failure.message))
+    fn report(&self) -> &InspectionReport {
+        let report = self.report.as_ref().expect("the inspection has ended");
+        report.as_ref().unwrap_or_else(|failure| panic!("the inspection failed: {}", failure.message))
     }
 
-    /// False: it has ended, and `failure` tells how.
+    /// Returns false once the inspection has ended. `failure` then gives its result.
     #[napi]
     pub fn is_running(&mut self) -> bool {
         guarded(|| {
-            if self.found.is_none() {
-                self.found = match self.ended.try_recv() {
-                    Ok(found) => Some(found),
+            if self.report.is_none() {
+                self.report = match self.ended.try_recv() {
+                    Ok(report) => Some(report),
                     Err(TryRecvError::Empty) => None,
-                    Err(TryRecvError::Disconnected) => unreachable!("it tells before it ends"),
+                    Err(TryRecvError::Disconnected) => unreachable!("the thread sends a result before it exits"),
                 };
             }
-            self.found.is_none()
+            self.report.is_none()
         })
     }
 
-    /// Bytes that were looked at so far.
+    /// Bytes scanned so far.
     #[napi]
     pub fn read_size(&self) -> f64 {
         guarded(|| exact(self.watch.read_size()))
     }
 
-    /// It ends as soon as what is in flight has, and has failed then.
+    /// Makes the inspection end with a failure as soon as its in-flight I/O completes.
     #[napi]
     pub fn cancel(&self) {
         guarded(|| self.watch.cancel());
     }
 
-    /// Why there is nothing to be asked. None: there is.
+    /// The reason why the inspection failed, or `None` if its results can be queried.
     #[napi]
     pub fn failure(&self) -> Option<BindingFailure> {
-        guarded(|| match self.found.as_ref().expect("it has ended") {
+        guarded(|| match self.report.as_ref().expect("the inspection has ended") {
             Ok(_) => None,
             Err(BindingFailure { code, message }) => Some(BindingFailure { code: code.clone(), message: message.clone() }),
         })
     }
 
-    /// Lets go of the directory. Nothing else may be asked then.
+    /// Releases the directory. No other method may be called afterwards.
     #[napi]
     pub fn close(&mut self) {
-        guarded(|| self.let_go());
+        guarded(|| self.shut_down());
     }
 
     /// "clean", "torn-tail" or "corrupt": the worst of the findings.
     #[napi]
     pub fn outcome(&self) -> &'static str {
-        guarded(|| match self.found().outcome {
+        guarded(|| match self.report().outcome {
             VerifyOutcome::Clean => "clean",
             VerifyOutcome::TornTail => "torn-tail",
             VerifyOutcome::Corrupt => "corrupt",
@@ -238,20 +243,20 @@ impl BindingInspection {
 
     #[napi]
     pub fn findings(&self) -> Vec<BindingFinding> {
-        guarded(|| self.found().findings.clone())
+        guarded(|| self.report().findings.clone())
     }
 
-    /// The topics of all batches, by whose index the words name them.
+    /// The topics of all batches. `next_batches` refers to them by index.
     #[napi]
     pub fn topics(&self) -> Vec<BindingTopicName> {
-        guarded(|| self.found().topics.clone())
+        guarded(|| self.report().topics.clone())
     }
 
-    /// The next batches, by partition and offset, as many as have room; how many.
+    /// Fills `words` with as many of the next batches as fit, ordered by partition and offset, and returns their count.
     #[napi]
-    pub fn next_batches(&mut self, mut words: LentWords) -> u32 {
+    pub fn next_batches(&mut self, mut words: BorrowedArray) -> u32 {
         guarded(|| {
-            let Found { batches, topic_ids, .. } = self.found();
+            let InspectionReport { batches, topic_ids, .. } = self.report();
             let mut count = 0;
             for (batch, target) in batches[self.next..].iter().zip(words.words().chunks_exact_mut(BATCH_WORDS)) {
                 let topic = topic_ids.binary_search(&batch.partition.topic).expect("all topics were collected");
@@ -273,7 +278,7 @@ impl BindingInspection {
         })
     }
 
-    /// A whole batch as stored, by its number in the order of `nextBatches`.
+    /// Returns a whole batch as stored, identified by its index in the order of `nextBatches`.
     #[napi]
     pub fn batch_bytes(&self, number: u32) -> Either<Uint8Array, BindingFailure> {
         guarded(|| match self.fetch(number) {
@@ -283,37 +288,37 @@ impl BindingInspection {
     }
 
     fn fetch(&self, number: u32) -> Outcome<Vec<u8>> {
-        let batch = self.found().batches.get(number as usize);
-        let batch = *batch.ok_or_else(|| BindingFailure::new("out-of-range", format!("there is no batch {number}")))?;
-        let asks = self.asks.as_ref().ok_or_else(BindingFailure::closed)?;
-        let (answer, answered) = channel();
-        asks.send(Ask { batch, answer }).map_err(|_| BindingFailure::closed())?;
-        answered.recv().unwrap_or_else(|_| Err(BindingFailure::closed()))
+        let batch = self.report().batches.get(number as usize);
+        let batch = *batch.ok_or_else(|| BindingFailure::new("out-of-range", format!("batch {number} does not exist")))?;
+        let requests = self.requests.as_ref().ok_or_else(BindingFailure::closed)?;
+        let (reply, response) = channel();
+        requests.send(BatchRequest { batch, reply }).map_err(|_| BindingFailure::closed())?;
+        response.recv().unwrap_or_else(|_| Err(BindingFailure::closed()))
     }
 }
 
-fn tell(finding: &Finding) -> (&'static str, Option<PartitionId>, String) {
+fn describe_finding(finding: &Finding) -> (&'static str, Option<PartitionId>, String) {
     match *finding {
         Finding::TornTail { partition, segment, position, size } => {
-            let message = format!("segment {segment}: {size} bytes from position {position} on would be cut");
+            let message = format!("segment {segment}: {size} bytes from position {position} would be truncated");
             ("torn-tail", Some(partition), message)
         }
-        Finding::TornCommit { shard, number, position } => {
+        Finding::TornJournalWrite { shard, number, position } => {
             let message =
-                format!("journal {shard}: commit {number} at position {position} is not whole and was never acknowledged");
+                format!("journal {shard}: write {number} at position {position} is incomplete and was never acknowledged");
             ("torn-commit", None, message)
         }
         Finding::TornMetadata { size } => {
             ("torn-metadata", None, format!("the metadata journal ends in {size} bytes that were never acknowledged"))
         }
         Finding::CorruptBatch { partition, segment, position, offset } => {
-            let message = format!("segment {segment}: the batch of offset {offset} at position {position} is damaged");
+            let message = format!("segment {segment}: the batch with offset {offset} at position {position} is damaged");
             ("corrupt-batch", Some(partition), message)
         }
         Finding::Corrupt { ref what } => ("corrupt", None, what.clone()),
         Finding::DamagedCopy { ref what } => {
-            ("damaged-copy", None, format!("{what}: one of two copies is damaged, the other one is used"))
+            ("damaged-copy", None, format!("{what}: one of the two copies is damaged; the other is used"))
         }
-        Finding::Unknown { ref name } => ("unknown", None, format!("{name} is unknown to the metadata and would be set aside")),
+        Finding::Unknown { ref name } => ("unknown", None, format!("{name} is not in the metadata and would be set aside")),
     }
 }

@@ -1,21 +1,21 @@
-//! The only code that names napi. Every exported type is `Binding*`; values in, results out; nothing throws.
+//! The N-API binding, and the only code that uses the `napi` crate. Every exported type is named `Binding*`. Errors are
+//! returned as values and never thrown.
 #![allow(unsafe_code)]
 
+pub mod borrowed_array;
 mod clocks;
 pub mod codec;
+pub mod connection_limiter;
 pub mod consensus;
 pub mod data_directory;
 pub mod doctor;
-pub mod event_words;
-pub mod express;
+pub mod event_abi;
 pub mod failure;
-pub mod guests;
+pub mod fast_path;
 pub mod inspection;
-pub mod lent_words;
 pub mod net;
-pub mod net_words;
+pub mod net_abi;
 mod poll;
-pub mod posting;
 pub mod process;
 mod registry;
 pub mod ring;
@@ -27,13 +27,15 @@ mod typed_array;
 mod usage;
 mod vigil;
 pub mod wakeup;
+pub mod websocket;
 
 use crate::fatal::ExitCode;
 use crate::io::exit_immediately;
 use std::panic::{catch_unwind, AssertUnwindSafe};
 
-/// Every exported function runs inside this. A panic is our own bug: it must neither cross into Node, which would abort
-/// without a reason, nor leave a half-changed core behind that goes on serving. The panic hook has told the reason by now.
+/// Wraps every exported function and exits the process on a panic. A panic is a bug: it must not unwind into Node, which
+/// would abort without a reason, and must not leave half-updated state that keeps serving. The panic hook has already
+/// printed the reason.
 pub(crate) fn guarded<T>(work: impl FnOnce() -> T) -> T {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| exit_immediately(ExitCode::InvariantBroken as i32))
 }

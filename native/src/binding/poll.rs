@@ -1,12 +1,13 @@
-//! A libuv poll handle on the calling thread's own event loop: no helper thread between an eventfd and JavaScript.
+//! A libuv poll handle on the calling thread's event loop, so that an eventfd wakes JavaScript without a helper thread.
 //!
 //! ```text
-//!  start ──► polling ──close()──────────────► closing ──loop turn──► closed: references dropped, memory freed
+//!  start ──► polling ──close()──────────────► closing ──next loop iteration──► closed: references dropped, memory freed
 //!               └────the environment ends────────┘
 //! ```
 //!
-//! libuv owns the handle's memory until its close callback, which needs a turn of the loop; an environment that ends with an
-//! open handle aborts the process. So the cleanup hook is an asynchronous one: Node turns the loop until it is removed.
+//! libuv owns the handle's memory until its close callback runs, which takes another loop iteration, and an environment that
+//! ends with an open handle aborts the process. The cleanup hook is therefore asynchronous: Node keeps running the loop
+//! until the hook is removed.
 
 use super::{guarded, vigil};
 use crate::io::{Doorbell, EventFd};
@@ -16,7 +17,7 @@ use std::os::fd::AsRawFd;
 use std::ptr::{null, null_mut};
 use std::sync::Arc;
 
-// The part of libuv that Node exports and that keeps its form through a major version.
+// The libuv functions used here. Node exports them, and their ABI is stable within a major version.
 extern "C" {
     fn uv_handle_size(kind: c_int) -> usize;
     fn uv_handle_set_data(handle: *mut c_void, data: *mut c_void);
@@ -32,51 +33,53 @@ type CloseCallback = extern "C" fn(handle: *mut c_void);
 const UV_POLL: c_int = 8;
 const UV_READABLE: c_int = 1;
 
-/// What is polled. It is reset before JavaScript runs, so that what comes during its turn wakes it again.
+/// The descriptor being polled. It is reset before JavaScript runs, so that anything arriving during the tick causes another
+/// wake-up.
 pub enum Source {
     Doorbell(Arc<Doorbell>),
-    /// With what is done on this thread before JavaScript.
-    Rung(Arc<Doorbell>, Pump),
-    /// A duplicate: whoever owns the original may close it first.
+    /// A doorbell, with native work to run before JavaScript.
+    DoorbellWithHandler(Arc<Doorbell>, NativeHandler),
+    /// An eventfd. It is a duplicate, so the owner of the original may close that first.
     Event(EventFd),
-    /// As above, pumped.
-    Pumped(EventFd, Pump),
-    /// An epoll: readable until the pump has asked it, with nothing to reset.
-    Polled(EventFd, Pump),
+    /// A duplicated eventfd, with native work to run before JavaScript.
+    EventWithHandler(EventFd, NativeHandler),
+    /// An epoll descriptor. It stays readable until the handler has polled it, and needs no reset.
+    Epoll(EventFd, NativeHandler),
 }
 
-/// False: there is nothing left for JavaScript to do.
-pub type Pump = Box<dyn Fn() -> bool>;
+/// Native work to run on a wake-up. Returns false if nothing is left for JavaScript to do.
+pub type NativeHandler = Box<dyn Fn() -> bool>;
 
 impl Source {
     fn fd(&self) -> c_int {
         match self {
-            Self::Doorbell(doorbell) | Self::Rung(doorbell, _) => doorbell.event().as_raw_fd(),
-            Self::Event(event) | Self::Pumped(event, _) | Self::Polled(event, _) => event.as_raw_fd(),
+            Self::Doorbell(doorbell) | Self::DoorbellWithHandler(doorbell, _) => doorbell.event().as_raw_fd(),
+            Self::Event(event) | Self::EventWithHandler(event, _) | Self::Epoll(event, _) => event.as_raw_fd(),
         }
     }
 
-    /// True: JavaScript is to be called. The loop may tell again what was served in its place.
+    /// Resets the source and runs its handler. Returns true if JavaScript must be called. libuv may report an event that the
+    /// nested poll loop has already served.
     fn reset(&self) -> bool {
         match self {
-            Self::Doorbell(doorbell) => doorbell.answer(),
+            Self::Doorbell(doorbell) => doorbell.acknowledge(),
             Self::Event(event) => event.drain(),
-            Self::Rung(doorbell, pump) => {
-                doorbell.answer();
-                pump()
+            Self::DoorbellWithHandler(doorbell, handler) => {
+                doorbell.acknowledge();
+                handler()
             }
-            Self::Pumped(event, pump) => {
+            Self::EventWithHandler(event, handler) => {
                 event.drain();
-                pump()
+                handler()
             }
-            Self::Polled(_, pump) => pump(),
+            Self::Epoll(_, handler) => handler(),
         }
     }
 }
 
-/// Lives on: the thread of its environment. Owned by: the event loop, from `start` to the close callback.
+/// Runs on its environment's thread. The event loop owns it from `start` until the close callback.
 pub struct Poll {
-    /// Memory of libuv's size for a poll handle, which begins with a pointer to this Poll.
+    /// Storage for libuv's poll handle. Its first field points back to this `Poll`.
     handle: Box<[u64]>,
     env: sys::napi_env,
     callback: sys::napi_ref,
@@ -86,35 +89,36 @@ pub struct Poll {
 }
 
 impl Poll {
-    /// Calls `callback` for each wake that it is needed for, until `close` or the end of the environment. Keeps the loop alive meanwhile.
+    /// Calls `callback` on each wake-up that needs JavaScript, until `close` or the end of the environment. Keeps the event
+    /// loop alive meanwhile.
     ///
     /// # Safety
-    /// `env` is the calling thread's environment and `callback` a function of it.
+    /// `env` must be the calling thread's environment, and `callback` a function in it.
     pub unsafe fn start(env: sys::napi_env, source: Source, callback: sys::napi_value) -> Result<*mut Self, &'static str> {
         // SAFETY: no argument is a pointer.
         let words = unsafe { uv_handle_size(UV_POLL) }.div_ceil(8);
         let (callback, cleanup) = (reference(env, callback)?, null_mut());
         let handle = vec![0u64; words].into_boxed_slice();
         let poll = Box::into_raw(Box::new(Self { handle, env, callback, cleanup, source, is_closing: false }));
-        // SAFETY: just made; whichever step fails gives it back.
+        // SAFETY: `poll` was just allocated, and every failing step of `register` frees it.
         unsafe { (*poll).register(poll) }.map(|()| poll)
     }
 
     unsafe fn register(&mut self, own: *mut Self) -> Result<(), &'static str> {
         let mut event_loop = null_mut();
         let handle = self.handle();
-        // SAFETY: the handle has libuv's size, stays where it is, and the loop is this thread's.
+        // SAFETY: the handle has the size libuv requires and never moves, and the loop belongs to this thread.
         unsafe {
             if sys::napi_get_uv_event_loop(self.env, &raw mut event_loop) != sys::Status::napi_ok
                 || uv_poll_init(event_loop, handle, self.source.fd()) != 0
             {
                 Self::free(own);
-                return Err("the event loop does not poll this descriptor");
+                return Err("failed to register the descriptor with the event loop");
             }
             uv_handle_set_data(handle, own.cast());
             if uv_poll_start(handle, UV_READABLE, poll_on_readable) != 0 || !self.add_cleanup(own) {
                 (*own).close();
-                return Err("the event loop does not start to poll");
+                return Err("failed to start polling on the event loop");
             }
             vigil::add(self.source.fd(), own);
         }
@@ -133,22 +137,23 @@ impl Poll {
         self.handle.as_mut_ptr().cast()
     }
 
-    /// Stops polling at once; memory goes with a later turn of the loop. More calls until then do nothing.
+    /// Stops polling immediately. The memory is freed in a later loop iteration, and repeated calls until then do nothing.
     pub fn close(&mut self) {
         if !self.is_closing {
             self.is_closing = true;
             vigil::remove(self);
-            // SAFETY: an initialised handle, closed once.
+            // SAFETY: the handle is initialised and is closed only once.
             unsafe { uv_close(self.handle(), poll_on_closed) };
         }
     }
 
-    /// True: JavaScript has run.
+    /// Handles one wake-up. Returns true if JavaScript was called.
     pub(super) fn wake(&self) -> bool {
         if !self.source.reset() {
             return false;
         }
-        // SAFETY: on the environment's thread, between two turns of JavaScript; values live in the scope opened here.
+        // SAFETY: this runs on the environment's thread while no JavaScript is running, and all values live in the handle
+        // scope opened here.
         unsafe {
             let mut scope = null_mut();
             if sys::napi_open_handle_scope(self.env, &raw mut scope) == sys::Status::napi_ok {
@@ -161,7 +166,7 @@ impl Poll {
 
     unsafe fn call(&self) {
         let (mut callback, mut receiver, mut result) = (null_mut(), null_mut(), null_mut());
-        // SAFETY: a scope is open; a worker that is being ended refuses the calls, and then nobody is left to be told.
+        // SAFETY: a handle scope is open. A terminating worker fails these calls, and then there is no callback left to notify.
         unsafe {
             if sys::napi_get_reference_value(self.env, self.callback, &raw mut callback) != sys::Status::napi_ok
                 || sys::napi_get_global(self.env, &raw mut receiver) != sys::Status::napi_ok
@@ -175,7 +180,7 @@ impl Poll {
         }
     }
 
-    /// What a callback throws is an uncaught exception like any other.
+    /// Reports an exception thrown by the callback as an ordinary uncaught exception.
     unsafe fn rethrow(&self) {
         let mut exception = null_mut();
         // SAFETY: as in `call`.
@@ -187,9 +192,9 @@ impl Poll {
     }
 
     unsafe fn free(own: *mut Self) {
-        // SAFETY: made by `start`; libuv no longer knows the handle.
+        // SAFETY: `own` was allocated by `start`, and libuv no longer refers to the handle.
         let poll = unsafe { Box::from_raw(own) };
-        // SAFETY: the environment outlives its hooks, and removing the hook must come last for that reason.
+        // SAFETY: the environment outlives its cleanup hooks, which is why the hook is removed last.
         unsafe {
             sys::napi_delete_reference(poll.env, poll.callback);
             if !poll.cleanup.is_null() {
@@ -201,17 +206,18 @@ impl Poll {
 
 fn reference(env: sys::napi_env, value: sys::napi_value) -> Result<sys::napi_ref, &'static str> {
     let mut reference = null_mut();
-    // SAFETY: a value of the running call.
+    // SAFETY: `value` belongs to the current call.
     let status = unsafe { sys::napi_create_reference(env, value, 1, &raw mut reference) };
     if status == sys::Status::napi_ok {
         Ok(reference)
     } else {
-        Err("the callback cannot be kept")
+        Err("failed to create a reference to the callback")
     }
 }
 
 extern "C" fn poll_on_readable(handle: *mut c_void, _status: c_int, _events: c_int) {
-    // SAFETY: set in `register`, and not freed before `poll_on_closed`, which no callback runs inside.
+    // SAFETY: the data pointer was set in `register` and is freed only in `poll_on_closed`, which never runs during this
+    // callback.
     guarded(|| unsafe {
         let has_run_javascript = (*uv_handle_get_data(handle).cast::<Poll>()).wake();
         if !has_run_javascript {

@@ -1,5 +1,5 @@
-//! What threads of this process share, by number: a number fits a port message, where a pointer or a descriptor would not know how long
-//! it is good for. What is shared ends with its last holder; its number never comes back.
+//! Shares objects between threads by numeric id. An id can be sent in a `MessagePort` message and, unlike a pointer or a
+//! descriptor, cannot dangle. An object is dropped with its last holder, and its id is never reused.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};

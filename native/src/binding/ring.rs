@@ -1,5 +1,5 @@
-//! Rings in memory that JavaScript allocates. A ring's own ends for JavaScript are in ts/ring; the native ones here let
-//! tests and single-ended tools drive a ring from the other language.
+//! Rings in memory that JavaScript allocates. JavaScript's own readers and writers are in ts/ring. The native ones exported
+//! here let tests and single-ended tools drive a ring from the other language.
 
 use super::guarded;
 use super::shared_memory::SharedMemory;
@@ -9,14 +9,14 @@ use crate::ring::{layout, ClaimError, RingError, RingMemory, RingReader, RingWri
 use napi::bindgen_prelude::{BigInt, Either, Uint8Array};
 use napi_derive::napi;
 
-/// Every number of the layout by name, as JSON: what ts/ring/layout.ts is compared with.
+/// Returns every layout constant by name as JSON, so that tests can compare them with ts/ring/layout.ts.
 #[napi]
 pub fn describe_ring_layout() -> String {
     guarded(layout::describe_as_json)
 }
 
-/// Makes a ring inside the memory, which is larger than it by the slack of layout.rs. Returns the byte offset at which the
-/// ring begins, or why there is none. Once, before any other thread knows of the memory and anybody has touched it.
+/// Initialises a ring inside `memory`, which must be larger than the ring by the alignment slack in layout.rs. Returns the
+/// ring's byte offset, or an error message. Call once, before the memory is touched or shared with another thread.
 #[napi]
 pub fn initialise_ring(memory: SharedMemory, capacity: u32, lease_count: u32, start: BigInt) -> Either<u32, String> {
     guarded(|| {
@@ -26,32 +26,32 @@ pub fn initialise_ring(memory: SharedMemory, capacity: u32, lease_count: u32, st
             return Either::B(RingError::TooSmall.to_string());
         }
         let (capacity, lease_count) = (capacity as usize, lease_count as usize);
-        // SAFETY: inside the view; the caller has not shared it yet.
-        let made = unsafe {
-            let place = memory.pointer().add(offset);
-            RingMemory::initialise(place, memory.size() - offset, capacity, lease_count, start.get_u64().1)
+        // SAFETY: the range lies inside the view, and the caller has not shared it yet.
+        let result = unsafe {
+            let base = memory.pointer().add(offset);
+            RingMemory::initialise(base, memory.size() - offset, capacity, lease_count, start.get_u64().1)
         };
-        match made {
+        match result {
             Ok(()) => Either::A(offset as u32),
             Err(error) => Either::B(error.to_string()),
         }
     })
 }
 
-/// For the supervisor: a worker that produced into the ring has ended.
+/// Called by the supervisor when the worker that produced into the ring has exited.
 #[napi]
 pub fn declare_ring_producer_dead(memory: SharedMemory) -> Option<String> {
     with_ring(memory, |ring| ring.declare_producer_dead())
 }
 
-/// For the supervisor: a worker that held a lease on the ring has ended.
+/// Called by the supervisor when a worker that held a lease on the ring has exited.
 #[napi]
 pub fn drop_dead_ring_lease(memory: SharedMemory, index: u32) -> Option<String> {
     with_ring(memory, |ring| ring.drop_dead_lease(index as usize))
 }
 
 fn with_ring(memory: SharedMemory, work: impl FnOnce(RingMemory)) -> Option<String> {
-    // SAFETY: used within the call only.
+    // SAFETY: the ring is used only during this call.
     guarded(|| unsafe { RingMemory::attach(memory.pointer(), memory.size()) }.map(work).err().map(|error| error.to_string()))
 }
 
@@ -61,21 +61,21 @@ pub struct BindingSlot {
     pub end: BigInt,
     pub target: u32,
     pub flags: u32,
-    pub ticket: BigInt,
-    /// A copy.
+    pub request_id: BigInt,
+    /// A copy of the slot's payload.
     pub payload: Uint8Array,
 }
 
-/// The consumer of a ring whose memory the caller keeps.
+/// The consumer of a ring. The caller keeps the ring's memory alive.
 #[napi]
 pub struct BindingRingReader {
     reader: RingReader,
 }
 
-/// `memory` begins where the ring begins.
+/// `memory` must start at the ring's first byte.
 #[napi]
 pub fn attach_ring_reader(memory: SharedMemory, producer: Option<&BindingDoorbell>) -> Either<BindingRingReader, String> {
-    // SAFETY: the memory is the caller's to keep, and so is the promise of one consumer.
+    // SAFETY: the caller keeps the memory alive and guarantees a single consumer.
     guarded(|| match unsafe { RingReader::attach(memory.pointer(), memory.size()) } {
         Ok(reader) => Either::A(BindingRingReader {
             reader: match producer {
@@ -90,7 +90,7 @@ pub fn attach_ring_reader(memory: SharedMemory, producer: Option<&BindingDoorbel
 #[napi]
 impl BindingRingReader {
     #[napi]
-    #[allow(clippy::should_implement_trait)] // As for the reader itself.
+    #[allow(clippy::should_implement_trait)] // Mirrors `RingReader::next`.
     pub fn next(&mut self) -> Option<BindingSlot> {
         guarded(|| {
             self.reader.next().map(|slot| BindingSlot {
@@ -98,7 +98,7 @@ impl BindingRingReader {
                 end: slot.end.into(),
                 target: slot.target,
                 flags: slot.flags,
-                ticket: slot.ticket.into(),
+                request_id: slot.request_id.into(),
                 payload: slot.payload.bytes().to_vec().into(),
             })
         })
@@ -126,7 +126,7 @@ impl BindingRingReader {
 
     #[napi]
     pub fn awake(&mut self) {
-        guarded(|| self.reader.awake());
+        guarded(|| self.reader.after_wake());
     }
 
     #[napi]
@@ -140,16 +140,16 @@ impl BindingRingReader {
     }
 }
 
-/// The producer of a ring whose memory the caller keeps.
+/// The producer of a ring. The caller keeps the ring's memory alive.
 #[napi]
 pub struct BindingRingWriter {
     writer: RingWriter,
 }
 
-/// `memory` begins where the ring begins.
+/// `memory` must start at the ring's first byte.
 #[napi]
 pub fn attach_ring_writer(memory: SharedMemory, consumer: Option<&BindingDoorbell>) -> Either<BindingRingWriter, String> {
-    // SAFETY: the memory is the caller's to keep, and so is the promise of one producer.
+    // SAFETY: the caller keeps the memory alive and guarantees a single producer.
     guarded(|| match unsafe { RingWriter::attach(memory.pointer(), memory.size()) } {
         Ok(writer) => Either::A(BindingRingWriter {
             writer: match consumer {
@@ -163,13 +163,13 @@ pub fn attach_ring_writer(memory: SharedMemory, consumer: Option<&BindingDoorbel
 
 #[napi]
 impl BindingRingWriter {
-    /// Claim, copy, publish. Nothing, or why the claim was refused.
+    /// Claims a slot, copies the payload and publishes it. Returns the reason if the claim fails.
     #[napi(ts_return_type = "BindingClaimRefusal | null")]
-    pub fn put(&mut self, target: u32, flags: u32, ticket: BigInt, payload: &[u8]) -> Option<&'static str> {
+    pub fn put(&mut self, target: u32, flags: u32, request_id: BigInt, payload: &[u8]) -> Option<&'static str> {
         guarded(|| match self.writer.claim(payload.len()) {
             Ok(claim) => {
                 claim.payload().write(0, payload);
-                self.writer.publish(claim, target, flags, ticket.get_u64().1);
+                self.writer.publish(claim, target, flags, request_id.get_u64().1);
                 None
             }
             Err(ClaimError::WouldBlock) => Some("would-block"),
@@ -178,7 +178,7 @@ impl BindingRingWriter {
         })
     }
 
-    /// Claim and abort: a hole, if it fits.
+    /// Claims a slot and aborts it, leaving a hole. Returns false if the claim fails.
     #[napi]
     pub fn leave_hole(&mut self, size: u32) -> bool {
         guarded(|| self.writer.claim(size as usize).map(|claim| self.writer.abort(claim)).is_ok())

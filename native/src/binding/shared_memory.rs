@@ -2,8 +2,9 @@ use super::typed_array::elements_of;
 use napi::bindgen_prelude::{FromNapiValue, TypeName, ValidateNapiValue};
 use napi::{sys, Result, ValueType};
 
-/// A view over memory that JavaScript allocated and shares between threads: a SharedArrayBuffer, seen through a
-/// Uint8Array, as napi refuses the bare buffer. Only an address: who made the buffer keeps it until no thread uses it.
+/// A view of memory that JavaScript allocated and shares between threads: a `SharedArrayBuffer` passed as a `Uint8Array`,
+/// because napi rejects the bare buffer. It holds only the address, so the buffer's creator must keep it alive until no
+/// thread uses it.
 #[derive(Clone, Copy)]
 pub struct SharedMemory {
     pointer: *mut u8,
@@ -24,7 +25,7 @@ impl SharedMemory {
 
 impl FromNapiValue for SharedMemory {
     unsafe fn from_napi_value(env: sys::napi_env, value: sys::napi_value) -> Result<Self> {
-        // SAFETY: a value of the running call.
+        // SAFETY: `value` belongs to the current call.
         let (pointer, size) = unsafe { elements_of(env, value, sys::TypedarrayType::uint8_array, "Uint8Array")? };
         Ok(Self { pointer: pointer.cast(), size })
     }

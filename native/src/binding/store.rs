@@ -1,31 +1,33 @@
-//! One shard's store, on the thread that opened it. JavaScript crosses once per wake-up (`turn`), once per control
-//! operation, once per large batch: never per record, and for batches in rings not even per batch.
+//! Exports one shard's store to the thread that opened it. JavaScript makes one N-API call per wake-up (`tick`), per
+//! partition operation and per oversize batch. It never makes one per record, nor per batch for batches in rings.
 //!
 //! ```text
-//!   open ──► turn / wait … ──► close: drains, checkpoints; its last events wait for `takeEvents` ──► release: memory gone
-//!                └──────────────────────────── release at once: a crash, and as safe ────────────────────┘
+//!   open ──► tick / wait … ──► close: drains and checkpoints; `takeEvents` returns the last events ──► release: frees memory
+//!                └──────────────────── release without close: equivalent to a crash, and equally safe ──────┘
 //! ```
 
+use super::borrowed_array::BorrowedArray;
 use super::clocks::Clocks;
 use super::data_directory::{
     durability, durability_name, log_config, open_traced, partition_id, take_shard, BindingTopicConfig, Directory,
 };
-use super::event_words::{encode, exact, index_of, lent_words, read_failure, EVENT_WORDS, HEADER_WORDS, LENT_WORDS, STORE_CODES};
-use super::express::LaneSlot;
+use super::event_abi::{
+    encode, encode_file_region, exact, index_of, read_failure, EVENT_WORDS, FILE_REGION_WORDS, HEADER_WORDS, STORE_CODES,
+};
 use super::failure::BindingFailure;
+use super::fast_path::DriverSlot;
 use super::guarded;
-use super::lent_words::LentWords;
 use super::shared_memory::SharedMemory;
 use super::usage::{usage_by_topic, BindingTopicUsage};
 use super::wakeup::{BindingDoorbell, BindingWakeup};
-use crate::express::is_express;
-use crate::io::{descriptors_max, AlignedBuffer, Piece};
-use crate::log::config::LogConfig;
-use crate::log::ids::PartitionId;
-use crate::log::partition::AppendOrigin;
+use crate::fast_path::is_fast_path;
+use crate::io::{descriptors_max, AlignedBuffer, RawSlice};
+use crate::latency_histogram::LatencyHistogram;
 use crate::ring::RingReader;
-use crate::store::{shard_of, Control, Event, HotSlice, Now, ReadBytes, ReadOutcome, Store, StoreConfig, StoreError, Tail};
-use crate::times::Times;
+use crate::storage::log::config::LogConfig;
+use crate::storage::log::ids::PartitionId;
+use crate::storage::log::partition::AppendOrigin;
+use crate::storage::{shard_of, Event, HotSlice, Now, PartitionOp, ReadBytes, ReadOutcome, Store, StoreConfig, StoreError, Tail};
 use napi::bindgen_prelude::{Either, Env, Function};
 use napi_derive::napi;
 use std::cell::{Cell, RefCell, RefMut};
@@ -33,19 +35,19 @@ use std::collections::{HashMap, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// Words per batch that a read finds in ring memory: ring, high and low half of the slot's position (which outlasts what a
-/// double counts exactly), byte offset in the ring's data area, size, base offset, offset behind it.
+/// Numbers per batch that a read finds in ring memory: ring, high and low half of the slot position (which can exceed a
+/// double's exact range), byte offset in the ring's data area, size, base offset, next offset.
 const SLICE_WORDS: usize = 7;
-/// What `read` answers when a part of a file was lent. Below all codes of failures.
-const LENT: i32 = -100;
-/// Words of a producer.
+/// Returned by `read` when the result is a zero-copy file region. Lower than every failure code.
+const FILE_REGION_RESULT: i32 = -100;
+/// Numbers per producer.
 const PRODUCER_WORDS: usize = 4;
-/// Words of a tail before its slices.
+/// Numbers that precede the slices of a tail.
 const TAIL_WORDS: usize = 3;
 
 #[napi(object)]
 pub struct BindingNewPartition {
-    /// 32 hexadecimal digits.
+    /// The topic id as 32 hexadecimal digits.
     pub topic: String,
     pub index: u32,
     pub leader_epoch: i32,
@@ -57,20 +59,21 @@ pub struct BindingPartition {
     pub handle: u32,
     pub topic: String,
     pub index: u32,
-    /// Under which this node leads it; before `lead`, the largest that may have written there. -1: none.
+    /// The epoch under which this node leads the partition. Before `lead`, the largest epoch that may have written to it, or
+    /// -1 if none.
     pub leader_epoch: i32,
     pub log_start: f64,
     pub end: f64,
-    /// Below it a reader may be served.
-    pub stable_end: f64,
+    /// Readers may be served below this offset.
+    pub local_durable_offset: f64,
     pub durability: String,
     pub is_damaged: bool,
-    /// Of its segments, in bytes.
+    /// Total size of the segments, in bytes.
     pub size: f64,
     pub segments_count: u32,
 }
 
-/// `leader_epoch` is the one found: the largest that is not above the one asked for.
+/// The end offset of a leader epoch. `leader_epoch` is the largest known epoch that does not exceed the requested one.
 #[napi(object)]
 pub struct BindingEpochEnd {
     pub leader_epoch: i32,
@@ -79,7 +82,7 @@ pub struct BindingEpochEnd {
 
 #[napi(object)]
 pub struct BindingStoreCounters {
-    /// Calls from JavaScript into this store.
+    /// Number of N-API calls into this store.
     pub crossings: f64,
     pub system_calls: f64,
     pub turns: f64,
@@ -90,40 +93,40 @@ pub struct BindingStoreCounters {
     pub staged_size: f64,
     pub checkpoints: f64,
     pub file_syncs: f64,
-    pub scouted_size: f64,
+    pub read_ahead_size: f64,
     pub commits: f64,
-    /// Seconds in which any was under way.
+    /// Seconds during which at least one journal write was in flight.
     pub commit_time: f64,
     pub journal_entries: f64,
     pub journal_size: f64,
-    /// Of the journal's room, the share that is in use now; 1: a commit waits for some.
+    /// Fraction of the journal currently in use. 1 means that a write is waiting for space.
     pub journal_used: f64,
-    /// Bytes read from files that were copied to whoever sends them.
+    /// Bytes read from files and copied out to JavaScript for sending.
     pub taken_size: f64,
 }
 
-/// Lives on: its shard's thread. JavaScript keeps the memory of attached rings until `release`.
+/// Runs on its shard's thread. JavaScript must keep the memory of attached rings alive until `release`.
 #[napi]
 pub struct BindingStore {
-    // Dropped before the directory, whose lock outlives whatever this one has in flight. None once it was released. Shared with the event
-    // loop of this thread, which pumps it between calls from JavaScript.
+    // Declared before `directory` so that it is dropped first: the directory lock must outlive the store's in-flight I/O.
+    // `None` after `release`. Shared with this thread's event loop, which polls it between calls from JavaScript.
     pub(super) store: Rc<RefCell<Option<Store>>>,
     pub(super) clocks: Rc<Cell<Clocks>>,
-    pub(super) lane: LaneSlot,
+    pub(super) driver: DriverSlot,
     directory: Option<Arc<Directory>>,
     shard: u32,
     events: VecDeque<Event>,
-    /// Bytes read from files, until JavaScript has copied them.
+    /// Completed file reads, kept until JavaScript has copied them.
     reads: HashMap<(u32, u64), ReadBytes>,
-    /// Bytes of these that were copied.
+    /// Total bytes copied out of `reads`.
     taken_size: u64,
     crossings: u64,
 }
 
-/// Takes over a shard of an open data directory, on the thread that will own it.
+/// Takes over a shard of an open data directory. Call on the thread that will own the shard.
 #[napi]
 pub fn open_store(directory: u32, shard: u32, monotonic_ms: f64, wall_ms: f64) -> Either<BindingStore, BindingFailure> {
-    guarded(|| match open(directory, shard, Clocks::told(monotonic_ms, wall_ms)) {
+    guarded(|| match open(directory, shard, Clocks::synced(monotonic_ms, wall_ms)) {
         Ok(store) => Either::A(store),
         Err(failure) => Either::B(failure),
     })
@@ -132,8 +135,9 @@ pub fn open_store(directory: u32, shard: u32, monotonic_ms: f64, wall_ms: f64) -
 fn open(directory: u32, shard: u32, clocks: Clocks) -> Result<BindingStore, BindingFailure> {
     let (directory, recovered) = take_shard(directory, shard)?;
     let (io, _) = open_traced(directory.choice, directory.page_cache, directory.trace.as_ref())?;
-    // Three quarters are for clients (guests.rs); the shards share the rest, of which a little is for all else. What is written around the page
-    // cache has two descriptors. Fewer cost a sync whenever a segment that has just been written makes room for another.
+    // Three quarters of the file descriptors go to clients (`connection_limiter.rs`). The shards share the rest, less a small reserve. A
+    // file written with direct I/O needs two descriptors. A lower limit costs a sync whenever a recently written segment is
+    // closed to open another.
     let share = descriptors_max().saturating_sub(256) / 9 / directory.shards_count as usize;
     let open_files_max = directory.store.open_files_max.min(share.max(16));
     let config = StoreConfig { open_files_max, ..directory.store };
@@ -143,7 +147,7 @@ fn open(directory: u32, shard: u32, clocks: Clocks) -> Result<BindingStore, Bind
     Ok(BindingStore {
         store: Rc::new(RefCell::new(Some(store))),
         clocks: Rc::new(Cell::new(clocks)),
-        lane: LaneSlot::default(),
+        driver: DriverSlot::default(),
         directory: Some(directory),
         shard,
         events: VecDeque::new(),
@@ -155,18 +159,18 @@ fn open(directory: u32, shard: u32, clocks: Clocks) -> Result<BindingStore, Bind
 
 #[napi]
 impl BindingStore {
-    /// The store, if it was not released; counts the crossing.
-    fn crossed(&mut self) -> Option<RefMut<'_, Store>> {
+    /// Counts an N-API call and returns the store, unless it has been released.
+    fn enter(&mut self) -> Option<RefMut<'_, Store>> {
         self.crossings += 1;
         RefMut::filter_map(self.store.borrow_mut(), Option::as_mut).ok()
     }
 
-    /// The ring's number, by which reads name its memory. `memory` begins where the ring begins.
+    /// Attaches a ring and returns the number by which reads refer to its memory. `memory` must start at the ring's first byte.
     #[napi]
     pub fn attach_ring(&mut self, memory: SharedMemory, producer: Option<&BindingDoorbell>) -> Either<u32, BindingFailure> {
         guarded(|| {
-            let Some(mut store) = self.crossed() else { return Either::B(BindingFailure::closed()) };
-            // SAFETY: the memory is JavaScript's to keep until `release`, and so is the promise of one consumer.
+            let Some(mut store) = self.enter() else { return Either::B(BindingFailure::closed()) };
+            // SAFETY: JavaScript keeps the memory alive until `release` and guarantees a single consumer.
             let reader = match unsafe { RingReader::attach(memory.pointer(), memory.size()) } {
                 Ok(reader) => reader,
                 Err(error) => return Either::B(BindingFailure::new("wrong-setting", error.to_string())),
@@ -179,17 +183,17 @@ impl BindingStore {
         })
     }
 
-    /// True: nothing is there to be read, and whoever has something rings.
+    /// Returns true if the rings are empty and the thread may sleep. Producers will then ring its doorbell.
     #[napi]
     pub fn before_sleep(&mut self) -> bool {
-        guarded(|| self.crossed().is_none_or(|mut store| store.before_sleep()))
+        guarded(|| self.enter().is_none_or(|mut store| store.before_sleep()))
     }
 
-    /// After every wake, before the turn.
+    /// Call after every wake-up, before the tick.
     #[napi]
     pub fn awake(&mut self) {
         guarded(|| {
-            if let Some(mut store) = self.crossed() {
+            if let Some(mut store) = self.enter() {
                 store.awake();
             }
         });
@@ -198,102 +202,108 @@ impl BindingStore {
     #[napi]
     pub fn partitions(&mut self) -> Vec<BindingPartition> {
         guarded(|| {
-            let Some(store) = self.crossed() else { return Vec::new() };
+            let Some(store) = self.enter() else { return Vec::new() };
             store.handles().filter_map(|handle| describe(&store, handle)).collect()
         })
     }
 
-    /// What partitions take, for each topic.
+    /// Disk usage by topic.
     #[napi]
     pub fn topics(&mut self) -> Vec<BindingTopicUsage> {
         guarded(|| {
-            let Some(store) = self.crossed() else { return Vec::new() };
+            let Some(store) = self.enter() else { return Vec::new() };
             usage_by_topic(&store)
         })
     }
 
     #[napi]
     pub fn partition(&mut self, handle: u32) -> Option<BindingPartition> {
-        guarded(|| self.crossed().and_then(|store| describe(&store, handle)))
+        guarded(|| self.enter().and_then(|store| describe(&store, handle)))
     }
 
-    /// Their handles. Appends are taken at once and wait for the directories, which an event per partition reports.
+    /// Creates partitions and returns their handles. Appends are accepted immediately and wait for the directories to be
+    /// created, which one event per partition reports.
     #[napi]
-    pub fn create_partitions(&mut self, ticket: f64, partitions: Vec<BindingNewPartition>) -> Either<Vec<u32>, BindingFailure> {
+    pub fn create_partitions(
+        &mut self,
+        request_id: f64,
+        partitions: Vec<BindingNewPartition>,
+    ) -> Either<Vec<u32>, BindingFailure> {
         guarded(|| {
             self.crossings += 1;
-            match self.create(ticket as u64, &partitions) {
+            match self.create(request_id as u64, &partitions) {
                 Ok(handles) => Either::A(handles),
                 Err(failure) => Either::B(failure),
             }
         })
     }
 
-    fn create(&mut self, ticket: u64, partitions: &[BindingNewPartition]) -> Result<Vec<u32>, BindingFailure> {
+    fn create(&mut self, request_id: u64, partitions: &[BindingNewPartition]) -> Result<Vec<u32>, BindingFailure> {
         let wanted = partitions.iter().map(new_partition).collect::<Result<Vec<_>, _>>()?;
         let (Some(store), Some(directory)) = (&mut *self.store.borrow_mut(), &self.directory) else {
             return Err(BindingFailure::closed());
         };
         for (id, ..) in &wanted {
-            // The next start would give it to the other shard, which knows nothing of what this one wrote.
+            // The next start would assign the partition to its home shard, which knows nothing of what this shard wrote.
             let home = shard_of(id, directory.shards_count);
             if home != self.shard {
                 return Err(BindingFailure::new("wrong-setting", format!("partition {id:?} belongs to shard {home}")));
             }
             if store.handle(id).is_some() {
-                return Err(BindingFailure::new("busy", format!("partition {id:?} exists")));
+                return Err(BindingFailure::new("busy", format!("partition {id:?} already exists")));
             }
         }
-        Ok(store.create(ticket, &wanted))
+        Ok(store.create(request_id, &wanted))
     }
 
-    /// Appends a batch that is too large for a ring: copied into an aligned buffer of its own (DURABILITY.md rule 19).
-    /// `origin`: 0 leader, 1 coordinator, 2 follower.
+    /// Appends a batch that is too large for a ring, copying it into its own aligned buffer (DURABILITY.md rule 19).
+    /// `origin` is 0 for a leader, 1 for a coordinator and 2 for a follower.
     #[napi]
-    pub fn append(&mut self, partition: u32, ticket: f64, origin: u32, batch: &[u8]) -> Option<BindingFailure> {
+    pub fn append(&mut self, partition: u32, request_id: f64, origin: u32, batch: &[u8]) -> Option<BindingFailure> {
         guarded(|| {
-            let Some(mut store) = self.crossed() else { return Some(BindingFailure::closed()) };
+            let Some(mut store) = self.enter() else { return Some(BindingFailure::closed()) };
             let origin = match origin {
                 0 => AppendOrigin::Leader,
                 1 => AppendOrigin::Coordinator,
                 2 => AppendOrigin::Follower,
-                other => return Some(BindingFailure::new("wrong-setting", format!("no origin {other}"))),
+                other => return Some(BindingFailure::new("wrong-setting", format!("unknown append origin {other}"))),
             };
             let mut buffer = AlignedBuffer::new(batch.len());
             buffer.bytes_mut()[..batch.len()].copy_from_slice(batch);
-            // What its sender has put into a ring before is first. JavaScript there may not know of it.
+            // Batches that the sender put into a ring earlier must come first, and its JavaScript may not know about them.
             store.read_all_rings();
-            store.append(partition, ticket as u64, Rc::new(buffer), batch.len(), origin);
+            store.append(partition, request_id as u64, Rc::new(buffer), batch.len(), origin);
             None
         })
     }
 
-    /// Begins a control operation: "truncate", "log-start" and "reset" to an offset, "fsync", "replicated", "delete".
+    /// Starts a partition operation: "truncate", "log-start" or "reset" to the offset `to`, a change of durability to
+    /// "fsync" or "replicated", or "delete".
     #[napi]
-    pub fn control(&mut self, partition: u32, ticket: f64, operation: String, to: f64) -> Option<BindingFailure> {
+    pub fn control(&mut self, partition: u32, request_id: f64, operation: String, to: f64) -> Option<BindingFailure> {
         guarded(|| {
-            let Some(mut store) = self.crossed() else { return Some(BindingFailure::closed()) };
+            let Some(mut store) = self.enter() else { return Some(BindingFailure::closed()) };
             let to = to as u64;
             let control = match operation.as_str() {
-                "truncate" => Control::Truncate { to },
-                "log-start" => Control::LogStart { to },
-                "reset" => Control::Reset { to },
-                "delete" => Control::Delete,
+                "truncate" => PartitionOp::Truncate { to },
+                "log-start" => PartitionOp::LogStart { to },
+                "reset" => PartitionOp::Reset { to },
+                "delete" => PartitionOp::Delete,
                 name => match durability(name) {
-                    Ok(durability) => Control::Durability(durability),
-                    Err(_) => return Some(BindingFailure::new("wrong-setting", format!("no control operation {name}"))),
+                    Ok(durability) => PartitionOp::Durability(durability),
+                    Err(_) => return Some(BindingFailure::new("wrong-setting", format!("unknown partition operation {name}"))),
                 },
             };
-            store.control(partition, ticket as u64, control);
+            store.partition_op(partition, request_id as u64, control);
             None
         })
     }
 
-    /// What its topic asks for, from now on; what is absent stays as it is, and so does durability.
+    /// Applies new topic settings. Absent fields and the durability stay unchanged.
     #[napi]
     pub fn configure(&mut self, partition: u32, config: BindingTopicConfig) -> Option<BindingFailure> {
         guarded(|| {
-            let Some(mut store) = self.crossed() else { return Some(BindingFailure::closed()) };
+            let Some(mut store) = self.enter() else { return Some(BindingFailure::closed()) };
             let Some(state) = store.partition(partition) else { return Some(StoreError::UnknownPartition.into()) };
             let changed = match log_config(&config, state.config) {
                 Ok(changed) => changed,
@@ -303,112 +313,115 @@ impl BindingStore {
         })
     }
 
-    /// The node leads the partition under this epoch from now on.
+    /// Makes this node the partition's leader under `leader_epoch`.
     #[napi]
     pub fn lead(&mut self, partition: u32, leader_epoch: i32) -> Option<BindingFailure> {
-        guarded(|| match self.crossed() {
-            Some(mut store) => store.lead(partition, leader_epoch).err().map(BindingFailure::from),
+        guarded(|| match self.enter() {
+            Some(mut store) => store.become_leader(partition, leader_epoch).err().map(BindingFailure::from),
             None => Some(BindingFailure::closed()),
         })
     }
 
-    /// Where an epoch ends, for OffsetForLeaderEpoch; null: newer than any this partition knows, or no such partition.
+    /// The end offset of an epoch, for OffsetForLeaderEpoch. Null if the epoch is newer than any known or the partition does
+    /// not exist.
     #[napi]
     pub fn epoch_end(&mut self, partition: u32, leader_epoch: i32) -> Option<BindingEpochEnd> {
         guarded(|| {
-            let found = self.crossed()?.partition(partition)?.epoch_end(leader_epoch)?;
+            let found = self.enter()?.partition(partition)?.epoch_end(leader_epoch)?;
             Some(BindingEpochEnd { leader_epoch: found.leader_epoch, end: exact(found.end_offset as u64) })
         })
     }
 
-    /// The producers that a partition knows, whoever wrote last first: id, epoch, last sequence and timestamp of each, as many as
-    /// `words` has room for. The count of them.
+    /// Fills `words` with the partition's producers, most recent first, as many as fit: id, epoch, last sequence and
+    /// timestamp of each. Returns their count.
     #[napi]
-    pub fn producers(&mut self, partition: u32, mut words: LentWords) -> u32 {
+    pub fn producers(&mut self, partition: u32, mut words: BorrowedArray) -> u32 {
         guarded(|| {
-            let Some(store) = self.crossed() else { return 0 };
+            let Some(store) = self.enter() else { return 0 };
             let Some(state) = store.partition(partition) else { return 0 };
             let targets = words.words().as_chunks_mut::<PRODUCER_WORDS>().0;
-            let told = state.producers.latest().zip(targets).map(|(known, target)| {
+            let written = state.producers.latest().zip(targets).map(|(known, target)| {
                 *target =
                     [known.producer_id as f64, known.producer_epoch.into(), known.last_sequence.into(), known.timestamp as f64];
             });
-            told.count() as u32
+            written.count() as u32
         })
     }
 
-    /// Moves log starts behind what has outlived its retention; how many partitions. Now and then: it looks at each.
+    /// Advances log start offsets past expired segments and returns the number of partitions affected. Scans every
+    /// partition, so call it only periodically.
     #[napi]
     pub fn apply_retention(&mut self) -> u32 {
-        guarded(|| self.crossed().map_or(0, |mut store| store.apply_retention() as u32))
+        guarded(|| self.enter().map_or(0, |mut store| store.apply_retention() as u32))
     }
 
-    /// Of partitions whose end has moved by express requests: handle and end, as many as there is room for. The count of them.
+    /// Fills `words` with the handle and end offset of partitions advanced by the fast path, as many as fit. Returns their
+    /// count.
     #[napi]
-    pub fn take_advances(&mut self, mut words: LentWords) -> u32 {
+    pub fn take_advances(&mut self, mut words: BorrowedArray) -> u32 {
         guarded(|| {
             self.crossings += 1;
-            let Some(lane) = self.lane.borrow().clone() else { return 0 };
+            let Some(driver) = self.driver.borrow().clone() else { return 0 };
             let targets = words.words().as_chunks_mut::<2>().0;
-            let told = lane.express.borrow_mut().take_advances(targets.len());
-            told.iter().zip(targets).for_each(|((handle, end), target)| *target = [f64::from(*handle), exact(*end)]);
-            told.len() as u32
+            let advances = driver.fast_path.borrow_mut().take_advances(targets.len());
+            advances.iter().zip(targets).for_each(|((handle, end), target)| *target = [f64::from(*handle), exact(*end)]);
+            advances.len() as u32
         })
     }
 
-    /// One round of work; `words` is filled as event_words.rs draws it.
+    /// Runs one tick and fills `words` with events in the layout described in `event_abi.rs`.
     #[napi]
-    pub fn turn(&mut self, monotonic_ms: f64, wall_ms: f64, mut words: LentWords) {
+    pub fn tick(&mut self, monotonic_ms: f64, wall_ms: f64, mut words: BorrowedArray) {
         guarded(|| {
-            let now = self.told(monotonic_ms, wall_ms);
-            let has_more = self.crossed().is_some_and(|mut store| store.turn(now));
-            let lane = self.lane.borrow().clone();
-            let has_news = lane.is_some_and(|lane| lane.run_in_turn());
-            self.tell(words.words(), has_more || has_news);
+            let now = self.sync_clocks(monotonic_ms, wall_ms);
+            let has_more = self.enter().is_some_and(|mut store| store.tick(now));
+            let driver = self.driver.borrow().clone();
+            let has_js_work = driver.is_some_and(|driver| driver.run_in_tick());
+            self.encode_events(words.words(), has_more || has_js_work);
         });
     }
 
-    /// As `turn`, but blocks until something completes if anything is in flight.
+    /// Like `tick`, but if any I/O is in flight, blocks until some completes.
     #[napi]
-    pub fn wait(&mut self, monotonic_ms: f64, wall_ms: f64, mut words: LentWords) {
+    pub fn wait(&mut self, monotonic_ms: f64, wall_ms: f64, mut words: BorrowedArray) {
         guarded(|| {
-            let now = self.told(monotonic_ms, wall_ms);
-            if let Some(mut store) = self.crossed() {
+            let now = self.sync_clocks(monotonic_ms, wall_ms);
+            if let Some(mut store) = self.enter() {
                 store.wait(now);
             }
-            self.tell(words.words(), false);
+            self.encode_events(words.words(), false);
         });
     }
 
-    /// What had no room in the last call, or came out of `close`.
+    /// Returns the events that did not fit in the last call, or that `close` produced.
     #[napi]
-    pub fn take_events(&mut self, mut words: LentWords) {
+    pub fn take_events(&mut self, mut words: BorrowedArray) {
         guarded(|| {
             self.crossings += 1;
-            self.tell(words.words(), false);
+            self.encode_events(words.words(), false);
         });
     }
 
-    fn told(&self, monotonic_ms: f64, wall_ms: f64) -> Now {
-        let clocks = Clocks::told(monotonic_ms, wall_ms);
+    fn sync_clocks(&self, monotonic_ms: f64, wall_ms: f64) -> Now {
+        let clocks = Clocks::synced(monotonic_ms, wall_ms);
         self.clocks.set(clocks);
         clocks.now()
     }
 
-    fn tell(&mut self, words: &mut [f64], has_more: bool) {
+    fn encode_events(&mut self, words: &mut [f64], has_more: bool) {
         let mut deadline = -1.0;
         if let Some(store) = &mut *self.store.borrow_mut() {
-            // What was asked for by express requests is told to nobody once they have ended.
-            self.events.extend(store.take_events().into_iter().filter(|event| !is_of_express(event)));
-            // With express requests the thread has a timer of its own.
-            deadline = store.deadline_ms().filter(|_| self.lane.borrow().is_none()).map_or(-1.0, exact);
+            // Drop the events of fast-path requests. They only get here after the fast path has closed.
+            self.events.extend(store.take_events().into_iter().filter(|event| !is_fast_path_event(event)));
+            // The fast path has its own timer, so no deadline is reported while it is open.
+            deadline = store.deadline_ms().filter(|_| self.driver.borrow().is_none()).map_or(-1.0, exact);
         }
-        let (header, room) = words.split_at_mut(HEADER_WORDS);
+        let (header, body) = words.split_at_mut(HEADER_WORDS);
         let mut count = 0;
         let reads = &mut self.reads;
-        for target in room.chunks_exact_mut(EVENT_WORDS) {
+        for target in body.chunks_exact_mut(EVENT_WORDS) {
             let Some(event) = self.events.pop_front() else { break };
-            encode(event, target, &mut |partition, ticket, read| drop(reads.insert((partition, ticket), read)));
+            encode(event, target, &mut |partition, request_id, read| drop(reads.insert((partition, request_id), read)));
             count += 1;
         }
         header[0] = f64::from(count);
@@ -417,32 +430,37 @@ impl BindingStore {
         header[3] = f64::from(u8::from(!self.events.is_empty()));
     }
 
-    /// Batches from an offset on, below a limit. `words` gets the log start, and behind it what was found. The number of batches in
-    /// ring memory, each as `SLICE_WORDS` words; 0: nothing there yet; -1: the bytes come as an event; -100: with `may_lend`, one part
-    /// of a file, as lease, file, position, size, base and next; else: -1 minus the index into the store's codes, and three details.
+    /// Reads batches from `offset` up to `limit`. `words` receives the log start offset, followed by the result. The return
+    /// value is:
+    ///
+    /// - positive: the number of batches found in ring memory, `SLICE_WORDS` words each
+    /// - 0: no records yet
+    /// - -1: the read is pending and completes with an event
+    /// - -100 (only with `allow_file_region`): one file region, as lease, file, position, size, base offset and next offset
+    /// - otherwise: -1 minus an index into `STORE_CODES`, with three details in `words`
     #[napi]
-    #[allow(clippy::too_many_arguments)] // One crossing, whatever has to cross.
+    #[allow(clippy::too_many_arguments)] // Everything is passed in a single N-API call.
     pub fn read(
         &mut self,
         partition: u32,
-        ticket: f64,
+        request_id: f64,
         offset: f64,
         limit: f64,
         size_max: u32,
-        may_lend: bool,
-        mut words: LentWords,
+        allow_file_region: bool,
+        mut words: BorrowedArray,
     ) -> i32 {
         guarded(|| {
-            let Some(mut store) = self.crossed() else { return -1 - index_of(&STORE_CODES, "unknown-partition") as i32 };
+            let Some(mut store) = self.enter() else { return -1 - index_of(&STORE_CODES, "unknown-partition") as i32 };
             let log_start = store.partition(partition).map_or(0, |partition| partition.log_start);
-            let read = if may_lend { Store::read_in_place } else { Store::read };
-            let outcome = read(&mut store, partition, ticket as u64, offset as u64, limit as u64, size_max as usize);
+            let read = if allow_file_region { Store::read_zero_copy } else { Store::read };
+            let outcome = read(&mut store, partition, request_id as u64, offset as u64, limit as u64, size_max as usize);
             let (head, rest) = words.words().split_at_mut(1);
             head[0] = exact(log_start);
             match outcome {
-                ReadOutcome::Lent(slice) => {
-                    rest[..LENT_WORDS].copy_from_slice(&lent_words(&slice));
-                    LENT
+                ReadOutcome::FileRegion(slice) => {
+                    rest[..FILE_REGION_WORDS].copy_from_slice(&encode_file_region(&slice));
+                    FILE_REGION_RESULT
                 }
                 ReadOutcome::Hot(slices) => {
                     let targets = rest.chunks_exact_mut(SLICE_WORDS);
@@ -459,130 +477,136 @@ impl BindingStore {
         })
     }
 
-    /// Puts log start, bytes, number of segments and stable end into `words`: far less than all that `partition` tells. False: not served here.
+    /// Writes the log start offset, size, segment count and durable offset into `words`. Much cheaper than `partition`.
+    /// Returns false if this store does not serve the partition.
     #[napi]
-    pub fn extent(&mut self, partition: u32, mut words: LentWords) -> bool {
+    pub fn extent(&mut self, partition: u32, mut words: BorrowedArray) -> bool {
         guarded(|| {
-            let Some(store) = self.crossed() else { return false };
+            let Some(store) = self.enter() else { return false };
             let Some(partition) = store.partition(partition) else { return false };
             let segments_count = partition.segments.len() as f64;
-            let told = [exact(partition.log_start), exact(partition.size()), segments_count, exact(partition.stable_end())];
-            words.words()[..told.len()].copy_from_slice(&told);
+            let values =
+                [exact(partition.log_start), exact(partition.size()), segments_count, exact(partition.local_durable_offset())];
+            words.words()[..values.len()].copy_from_slice(&values);
             true
         })
     }
 
-    /// What became stable in watched partitions, all in one crossing. `wanted` has three words for each: handle, offset from
-    /// which, bytes at most. `words` gets for each in turn log start (-1: not served here), stable end and the number of
-    /// batches in ring memory, and then these as `SLICE_WORDS` words each. How many of the wanted had room: the rest is
-    /// asked for again. At least one has, if `words` has room for one batch.
+    /// Reads the newly durable batches of watched partitions in a single N-API call. `wanted` has three words per partition:
+    /// handle, start offset and maximum bytes. For each, `words` receives the log start offset (-1 if not served here), the
+    /// durable offset and the number of batches in ring memory, followed by `SLICE_WORDS` words per batch.
+    ///
+    /// Returns how many partitions fitted. The caller requests the rest again. At least one fits if `words` has space for
+    /// one batch.
     #[napi]
-    pub fn read_tails(&mut self, mut wanted: LentWords, count: u32, mut words: LentWords) -> u32 {
+    pub fn read_tails(&mut self, mut wanted: BorrowedArray, count: u32, mut words: BorrowedArray) -> u32 {
         guarded(|| {
-            let Some(store) = self.crossed() else { return 0 };
-            let mut room = words.words();
-            let mut told = 0;
+            let Some(store) = self.enter() else { return 0 };
+            let mut free = words.words();
+            let mut done = 0;
             for [handle, from, size_max] in wanted.words().as_chunks().0.iter().take(count as usize) {
                 let tail = store.tail(*handle as u32, *from as u64, *size_max as usize);
-                let Some(used) = put_tail(&store, tail.as_ref(), room, told == 0) else { break };
-                room = &mut room[used..];
-                told += 1;
+                let Some(used) = put_tail(&store, tail.as_ref(), free, done == 0) else { break };
+                free = &mut free[used..];
+                done += 1;
             }
-            told
+            done
         })
     }
 
-    /// What was lent is not sent from any more.
+    /// Releases the lease on a file region that is no longer being sent.
     #[napi]
-    pub fn give_back(&mut self, lease: f64) {
+    pub fn release_lease(&mut self, lease: f64) {
         guarded(|| {
-            if let Some(mut store) = self.crossed() {
-                store.give_back(lease as u64);
+            if let Some(mut store) = self.enter() {
+                store.release_region(lease as u64);
             }
         });
     }
 
-    /// Copies what a read event announced, once; how many bytes. Nothing if the target is smaller: the bytes still wait.
+    /// Copies the bytes announced by a read event, once, and returns their count. Returns `None` and keeps the bytes if the
+    /// target is too small.
     #[napi]
-    pub fn take_read(&mut self, partition: u32, ticket: f64, target: SharedMemory) -> Option<u32> {
+    pub fn take_read(&mut self, partition: u32, request_id: f64, target: SharedMemory) -> Option<u32> {
         guarded(|| {
             self.crossings += 1;
-            let key = (partition, ticket as u64);
+            let key = (partition, request_id as u64);
             let size = self.reads.get(&key)?.size;
             if size > target.size() {
                 return None;
             }
-            // SAFETY: the caller's memory, larger than this, alive and nobody else's during the call.
-            let target = unsafe { Piece::from_raw(target.pointer(), size as u32) };
+            // SAFETY: the caller's memory is at least `size` bytes, and stays alive with no other user during the call.
+            let target = unsafe { RawSlice::from_raw(target.pointer(), size as u32) };
             target.write(0, self.reads.remove(&key)?.bytes());
             self.taken_size += size as u64;
             Some(size as u32)
         })
     }
 
-    /// The first record at or above a timestamp: the answer is an event.
+    /// Searches for the first record at or after a timestamp. The result arrives as an event.
     #[napi]
-    pub fn find(&mut self, partition: u32, ticket: f64, timestamp: f64) -> Option<BindingFailure> {
-        guarded(|| match self.crossed() {
+    pub fn find(&mut self, partition: u32, request_id: f64, timestamp: f64) -> Option<BindingFailure> {
+        guarded(|| match self.enter() {
             Some(mut store) => {
-                store.find(partition, ticket as u64, timestamp as i64);
+                store.find(partition, request_id as u64, timestamp as i64);
                 None
             }
             None => Some(BindingFailure::closed()),
         })
     }
 
-    /// Readable when completions wait; -1 where there is none. For who produces on this thread without a doorbell, and so has to look after
-    /// each of them.
+    /// A descriptor that is readable when I/O completions are pending, or -1 if there is none. For callers that produce on
+    /// this thread without a doorbell and so must handle every completion.
     #[napi]
     pub fn wakeup_descriptor(&mut self) -> i32 {
-        guarded(|| self.crossed().and_then(|store| store.io().wakeup_fd()).unwrap_or(-1))
+        guarded(|| self.enter().and_then(|store| store.io().wakeup_fd()).unwrap_or(-1))
     }
 
-    /// Calls back when a turn has something to do. What follows from completions without JavaScript is done before, whether it is called or not.
+    /// Calls back when a tick has work to do. Completions that need no JavaScript are handled first, whether or not the
+    /// callback follows.
     #[napi]
     pub fn watch(&mut self, env: Env, callback: Function<(), ()>) -> Either<BindingWakeup, String> {
         guarded(|| {
-            let Some(descriptor) = self.crossed().and_then(|store| store.io().wakeup_fd()) else {
-                return Either::B("it has no completions to wait for".to_owned());
+            let Some(descriptor) = self.enter().and_then(|store| store.io().wakeup_fd()) else {
+                return Either::B("the store has no completion descriptor to watch".to_owned());
             };
-            let (store, clocks, lane) = (Rc::downgrade(&self.store), Rc::clone(&self.clocks), Rc::clone(&self.lane));
-            let pump = move || {
+            let (store, clocks, driver) = (Rc::downgrade(&self.store), Rc::clone(&self.clocks), Rc::clone(&self.driver));
+            let poll_io = move || {
                 let now = clocks.get().now();
                 let is_needed =
-                    store.upgrade().is_some_and(|store| store.borrow_mut().as_mut().is_some_and(|store| store.pump(now)));
-                let lane = lane.borrow().clone();
-                lane.map_or(is_needed, |lane| lane.run())
+                    store.upgrade().is_some_and(|store| store.borrow_mut().as_mut().is_some_and(|store| store.poll_io(now)));
+                let driver = driver.borrow().clone();
+                driver.map_or(is_needed, |driver| driver.run())
             };
-            BindingWakeup::pumped(env, descriptor, callback, Box::new(pump))
+            BindingWakeup::on_event(env, descriptor, callback, Box::new(poll_io))
         })
     }
 
     #[napi]
     pub fn is_idle(&mut self) -> bool {
-        guarded(|| self.crossed().is_none_or(|store| store.is_idle()))
+        guarded(|| self.enter().is_none_or(|store| store.is_idle()))
     }
 
     #[napi]
     pub fn counters(&mut self) -> Option<BindingStoreCounters> {
         guarded(|| {
             let (crossings, taken_size) = (self.crossings + 1, self.taken_size);
-            let store = self.crossed()?;
+            let store = self.enter()?;
             let (counters, journal) = (store.counters, store.journal_counters());
             Some(BindingStoreCounters {
                 crossings: exact(crossings),
                 system_calls: exact(store.io().system_calls()),
-                turns: exact(counters.turns),
+                turns: exact(counters.ticks),
                 appended_batches: exact(counters.appended_batches),
                 appended_size: exact(counters.appended_bytes),
                 segment_writes: exact(counters.segment_writes),
                 segment_size: exact(counters.segment_bytes),
-                staged_size: exact(store.io().staged_size()),
+                staged_size: exact(store.io().bounced_size()),
                 checkpoints: exact(counters.checkpoints),
                 file_syncs: exact(counters.file_syncs),
-                scouted_size: exact(counters.scouted_bytes),
-                commits: exact(journal.commits),
-                commit_time: store.io().synced_time().as_secs_f64(),
+                read_ahead_size: exact(counters.read_ahead_bytes),
+                commits: exact(journal.writes),
+                commit_time: store.io().sync_busy_time().as_secs_f64(),
                 journal_entries: exact(journal.entries),
                 journal_size: exact(journal.bytes),
                 journal_used: store.journal_used_share(),
@@ -591,49 +615,51 @@ impl BindingStore {
         })
     }
 
-    /// Counts from now on how long commits take, in buckets with these upper bounds, in seconds.
+    /// Starts recording journal write latencies in a histogram with these upper bounds, in seconds.
     #[napi]
-    pub fn time_commits(&mut self, bounds: Vec<f64>) {
+    pub fn time_journal_writes(&mut self, bounds: Vec<f64>) {
         guarded(|| {
-            if let Some(mut store) = self.crossed() {
-                *store.commit_times() = Times::new(bounds);
+            if let Some(mut store) = self.enter() {
+                *store.journal_write_times() = LatencyHistogram::new(bounds);
             }
         });
     }
 
-    /// Those since the last call: how many in each bucket, then the sum of all times.
+    /// Journal write latencies since the last call: the count in each bucket, followed by the sum of all latencies.
     #[napi]
-    pub fn take_commit_times(&mut self) -> Vec<f64> {
-        guarded(|| self.crossed().map_or_else(Vec::new, |mut store| store.commit_times().take()))
+    pub fn take_journal_write_times(&mut self) -> Vec<f64> {
+        guarded(|| self.enter().map_or_else(Vec::new, |mut store| store.journal_write_times().take()))
     }
 
-    /// Blocks until all is on disk and checkpointed, so that the next start has nothing to replay. Its events still wait.
+    /// Blocks until everything is on disk and checkpointed, so that the next start has nothing to replay. The resulting
+    /// events remain to be taken.
     #[napi]
     pub fn close(&mut self, monotonic_ms: f64, wall_ms: f64) -> Option<BindingFailure> {
         guarded(|| {
-            let clocks = Clocks::told(monotonic_ms, wall_ms);
-            let mut store = self.crossed()?;
+            let clocks = Clocks::synced(monotonic_ms, wall_ms);
+            let mut store = self.enter()?;
             store.close(|| clocks.now()).err().map(BindingFailure::from)
         })
     }
 
-    /// Frees everything; waits for what the kernel still does with our memory. Without `close` before, it is a crash.
+    /// Frees everything, after waiting for the kernel to finish with the store's memory. Without an earlier `close`, this is
+    /// equivalent to a crash.
     #[napi]
     pub fn release(&mut self) {
         guarded(|| {
             self.crossings += 1;
             self.reads.clear();
-            *self.lane.borrow_mut() = None;
+            *self.driver.borrow_mut() = None;
             *self.store.borrow_mut() = None;
             self.directory = None;
         });
     }
 }
 
-fn is_of_express(event: &Event) -> bool {
+fn is_fast_path_event(event: &Event) -> bool {
     match event {
-        Event::Appended { ack, .. } => is_express(ack.ticket),
-        Event::Refused { ticket, .. } | Event::Read { ticket, .. } => is_express(*ticket),
+        Event::Appended { ack, .. } => is_fast_path(ack.request_id),
+        Event::Rejected { request_id, .. } | Event::Read { request_id, .. } => is_fast_path(*request_id),
         _ => false,
     }
 }
@@ -644,12 +670,12 @@ fn describe(store: &Store, handle: u32) -> Option<BindingPartition> {
         handle,
         topic: partition.id.topic.to_string(),
         index: partition.id.index,
-        leader_epoch: if partition.is_led { partition.leader_epoch } else { partition.leader_epoch_used() },
+        leader_epoch: if partition.has_assigned_epoch { partition.leader_epoch } else { partition.leader_epoch_used() },
         log_start: exact(partition.log_start),
         end: exact(partition.end),
-        stable_end: exact(partition.stable_end()),
+        local_durable_offset: exact(partition.local_durable_offset()),
         durability: durability_name(partition.durability).to_owned(),
-        is_damaged: partition.is_damaged(),
+        is_damaged: partition.is_quarantined(),
         size: exact(partition.size()),
         segments_count: partition.segments.len() as u32,
     })
@@ -659,16 +685,16 @@ fn new_partition(wanted: &BindingNewPartition) -> Result<(PartitionId, LogConfig
     Ok((partition_id(&wanted.topic, wanted.index)?, log_config(&wanted.config, LogConfig::default())?, wanted.leader_epoch))
 }
 
-/// The words that it takes; None: no room for it. The first one is cut to what there is room for.
+/// Encodes one tail and returns the number of words used, or `None` if it does not fit. The first tail is truncated to fit.
 fn put_tail(store: &Store, tail: Option<&Tail>, words: &mut [f64], is_first: bool) -> Option<usize> {
     let slices = tail.map_or(&[] as &[HotSlice], |tail| &tail.slices);
-    let room = words.len().checked_sub(TAIL_WORDS)? / SLICE_WORDS;
-    if slices.len() > room && !is_first {
+    let capacity = words.len().checked_sub(TAIL_WORDS)? / SLICE_WORDS;
+    if slices.len() > capacity && !is_first {
         return None;
     }
-    let count = slices.len().min(room);
+    let count = slices.len().min(capacity);
     words[0] = tail.map_or(-1.0, |tail| exact(tail.log_start));
-    words[1] = tail.map_or(-1.0, |tail| exact(tail.stable_end));
+    words[1] = tail.map_or(-1.0, |tail| exact(tail.local_durable_offset));
     words[2] = count as f64;
     let targets = words[TAIL_WORDS..].chunks_exact_mut(SLICE_WORDS);
     slices.iter().zip(targets).for_each(|(slice, target)| put_slice(store, slice, target));
@@ -677,7 +703,7 @@ fn put_tail(store: &Store, tail: Option<&Tail>, words: &mut [f64], is_first: boo
 
 fn put_slice(store: &Store, slice: &HotSlice, words: &mut [f64]) {
     let data = store.ring(slice.ring).data();
-    let at = (slice.piece.address() - data.address()) as f64;
+    let at = (slice.slice.address() - data.address()) as f64;
     let (high, low) = ((slice.ring_position >> 32) as u32, slice.ring_position as u32);
     let position = [f64::from(high), f64::from(low)];
     let [high, low] = position;
@@ -686,7 +712,7 @@ fn put_slice(store: &Store, slice: &HotSlice, words: &mut [f64]) {
         high,
         low,
         at,
-        slice.piece.size() as f64,
+        slice.slice.size() as f64,
         exact(slice.base),
         exact(slice.next),
     ]);

@@ -1,8 +1,9 @@
-//! A trace of everything an Io does, and of what was told to the outside in between (DURABILITY.md rule 25).
+//! Exports the I/O trace, which records every operation of an `Io` interleaved with what was reported to the outside
+//! (DURABILITY.md rule 25).
 
 use super::failure::BindingFailure;
 use super::guarded;
-use crate::io::trace::Trace;
+use crate::io::disk::trace::Trace;
 use napi::bindgen_prelude::Either;
 use napi_derive::napi;
 use std::path::Path;
@@ -28,7 +29,7 @@ pub fn create_trace(path: String) -> Either<BindingTrace, BindingFailure> {
 
 #[napi]
 impl BindingTrace {
-    /// Marks this moment: everything the Ios did before stands before it in the file, which the kernel has by then.
+    /// Appends a marker to the trace, after all earlier I/O. The kernel has the marker on return.
     #[napi]
     pub fn note(&self, kind: u32, bytes: &[u8]) {
         guarded(|| self.trace.note(kind, bytes));

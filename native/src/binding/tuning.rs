@@ -1,41 +1,41 @@
-//! What a hardware profile may say of a shard's log; the rest has values that were measured to do everywhere.
+//! The log settings that a hardware profile may override. All others have values that were measured to work everywhere.
 
-use crate::journal::writer::JournalConfig;
-use crate::store::StoreConfig;
+use crate::storage::journal::writer::JournalConfig;
+use crate::storage::StoreConfig;
 use napi_derive::napi;
 
-/// What is absent stays as it is by default.
+/// An absent field keeps its default.
 #[derive(Clone, Copy, Default)]
 #[napi(object)]
 pub struct BindingTuning {
-    /// Commits of one journal that are under way at once.
+    /// Maximum in-flight writes per journal.
     pub commits_max: Option<u32>,
-    /// With others under way, a commit waits until it has so many bytes, or one of them completes.
+    /// While other journal writes are in flight, a write waits until it has this many bytes or one of them completes.
     pub commit_size_min: Option<f64>,
-    /// What a partition has in a commit from this size on goes to its segment alone.
+    /// A partition with at least this many bytes in one journal write bypasses the journal with a direct append to its segment.
     pub deposit_size_min: Option<f64>,
-    /// Writes of one shard to its segments that are under way at once.
+    /// Maximum in-flight segment writes per shard.
     pub segment_writes_max: Option<u32>,
-    /// The most that is reserved ahead in a segment at once.
+    /// Maximum bytes preallocated in a segment at once.
     pub segment_reserve_max: Option<f64>,
 }
 
 impl BindingTuning {
     #[must_use]
     pub fn applied_to(self, journal: JournalConfig) -> StoreConfig {
-        let usual = StoreConfig::default();
-        let size = |given: Option<f64>, usual: usize| given.map_or(usual, |size| size as usize);
-        let count = |given: Option<u32>, usual: usize| given.map_or(usual, |count| count.max(1) as usize);
+        let defaults = StoreConfig::default();
+        let size = |given: Option<f64>, default: usize| given.map_or(default, |size| size as usize);
+        let count = |given: Option<u32>, default: usize| given.map_or(default, |count| count.max(1) as usize);
         StoreConfig {
             journal: JournalConfig {
                 depth: count(self.commits_max, journal.depth),
-                gather_size_min: size(self.commit_size_min, journal.gather_size_min).min(journal.commit_size_max),
+                gather_size_min: size(self.commit_size_min, journal.gather_size_min).min(journal.write_size_max),
                 ..journal
             },
-            deposit_size_min: size(self.deposit_size_min, usual.deposit_size_min).max(32 << 10),
-            writes_max: count(self.segment_writes_max, usual.writes_max),
-            reserve_size_max: (size(self.segment_reserve_max, usual.reserve_size_max as usize) as u64).max(64 << 10),
-            ..usual
+            direct_append_size_min: size(self.deposit_size_min, defaults.direct_append_size_min).max(32 << 10),
+            writes_max: count(self.segment_writes_max, defaults.writes_max),
+            reserve_size_max: (size(self.segment_reserve_max, defaults.reserve_size_max as usize) as u64).max(64 << 10),
+            ..defaults
         }
     }
 }
@@ -45,10 +45,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_said_stays_and_what_cannot_be_is_bounded() {
-        let journal = JournalConfig { commit_size_max: 256 << 10, ..JournalConfig::default() };
-        let silent = BindingTuning::default().applied_to(journal);
-        assert_eq!((silent.journal.depth, silent.writes_max), (journal.depth, StoreConfig::default().writes_max));
+    fn absent_settings_keep_defaults_and_extreme_values_are_clamped() {
+        let journal = JournalConfig { write_size_max: 256 << 10, ..JournalConfig::default() };
+        let untuned = BindingTuning::default().applied_to(journal);
+        assert_eq!((untuned.journal.depth, untuned.writes_max), (journal.depth, StoreConfig::default().writes_max));
         let tuning = BindingTuning {
             commits_max: Some(0),
             commit_size_min: Some(1e9),
@@ -58,6 +58,6 @@ mod tests {
         };
         let tuned = tuning.applied_to(journal);
         assert_eq!((tuned.journal.depth, tuned.journal.gather_size_min), (1, 256 << 10));
-        assert_eq!((tuned.deposit_size_min, tuned.writes_max, tuned.reserve_size_max), (32 << 10, 7, 64 << 10));
+        assert_eq!((tuned.direct_append_size_min, tuned.writes_max, tuned.reserve_size_max), (32 << 10, 7, 64 << 10));
     }
 }

@@ -1,8 +1,8 @@
-//! What the partitions of a store take, for each topic.
+//! Disk usage of a store's partitions, summed by topic.
 
-use super::event_words::exact;
-use crate::log::ids::TopicId;
-use crate::store::Store;
+use super::event_abi::exact;
+use crate::storage::log::ids::TopicId;
+use crate::storage::Store;
 use napi_derive::napi;
 use std::collections::BTreeMap;
 
@@ -11,10 +11,10 @@ use std::collections::BTreeMap;
 pub struct BindingTopicUsage {
     pub topic_id: String,
     pub partitions_count: u32,
-    /// Of all segments, in bytes.
+    /// Total size of all segments, in bytes.
     pub size: f64,
     pub segments_count: u32,
-    /// Bytes that came since the store was opened.
+    /// Bytes appended since the store was opened.
     pub appended_size: f64,
 }
 

@@ -1,43 +1,43 @@
-//! Doorbells between threads, and the callback that a doorbell or the completions of an `Io` wake.
+//! Doorbells between threads, and the JavaScript callbacks that a doorbell or an `Io` completion triggers.
 
 use super::guarded;
-use super::poll::{Poll, Pump, Source};
+use super::poll::{NativeHandler, Poll, Source};
 use super::registry::Registry;
-use crate::express::Mailbox;
+use crate::fast_path::Mailbox;
 use crate::io::{Doorbell, EventFd};
 use napi::bindgen_prelude::{Either, Env, Function, JsValue};
 use napi_derive::napi;
 use std::ptr::null_mut;
 use std::sync::{Arc, LazyLock};
 
-static ENTRANCES: LazyLock<Registry<Entrance>> = LazyLock::new(Registry::default);
+static ENDPOINTS: LazyLock<Registry<ThreadEndpoint>> = LazyLock::new(Registry::default);
 
-/// Where others reach a thread.
-struct Entrance {
-    /// Of its JavaScript.
+/// The two ways in which other threads can wake a thread.
+struct ThreadEndpoint {
+    /// Wakes the thread's JavaScript.
     doorbell: Arc<Doorbell>,
-    /// Of its native half.
+    /// Wakes the thread's native fast path.
     mailbox: Arc<Mailbox>,
 }
 
-/// Of the thread whose doorbell has this number.
+/// The mailbox of the thread whose doorbell has this id.
 #[must_use]
 pub fn mailbox_of(id: u32) -> Option<Arc<Mailbox>> {
-    ENTRANCES.get(id).map(|entrance| Arc::clone(&entrance.mailbox))
+    ENDPOINTS.get(id).map(|endpoint| Arc::clone(&endpoint.mailbox))
 }
 
-/// Wakes one thread, from any thread that opened it by its number.
+/// Wakes one thread. Any other thread can open it by id.
 #[napi]
 pub struct BindingDoorbell {
     id: u32,
-    entrance: Arc<Entrance>,
+    endpoint: Arc<ThreadEndpoint>,
 }
 
 impl BindingDoorbell {
-    /// For rings whose native end wakes the thread of this doorbell.
+    /// The underlying doorbell, for rings whose native end wakes this thread.
     #[must_use]
     pub fn share(&self) -> Arc<Doorbell> {
-        Arc::clone(&self.entrance.doorbell)
+        Arc::clone(&self.endpoint.doorbell)
     }
 }
 
@@ -50,30 +50,30 @@ impl BindingDoorbell {
 
     #[napi]
     pub fn ring(&self) {
-        guarded(|| self.entrance.doorbell.ring());
+        guarded(|| self.endpoint.doorbell.ring());
     }
 }
 
-/// A new doorbell, or why there is none.
+/// Creates a doorbell, or returns an error message.
 #[napi]
 pub fn create_doorbell() -> Either<BindingDoorbell, String> {
     guarded(|| match Doorbell::new().and_then(|doorbell| Ok((doorbell, Mailbox::new()?))) {
         Ok((doorbell, mailbox)) => {
-            let entrance = Arc::new(Entrance { doorbell: Arc::new(doorbell), mailbox: Arc::new(mailbox) });
-            let id = ENTRANCES.add(&entrance);
-            Either::A(BindingDoorbell { id, entrance })
+            let endpoint = Arc::new(ThreadEndpoint { doorbell: Arc::new(doorbell), mailbox: Arc::new(mailbox) });
+            let id = ENDPOINTS.add(&endpoint);
+            Either::A(BindingDoorbell { id, endpoint })
         }
         Err(error) => Either::B(error.to_string()),
     })
 }
 
-/// Another thread's doorbell; nothing once all its holders are gone.
+/// Opens another thread's doorbell. Returns `None` once all its holders are gone.
 #[napi]
 pub fn open_doorbell(id: u32) -> Option<BindingDoorbell> {
-    guarded(|| ENTRANCES.get(id).map(|entrance| BindingDoorbell { id, entrance }))
+    guarded(|| ENDPOINTS.get(id).map(|endpoint| BindingDoorbell { id, endpoint }))
 }
 
-/// A callback on the calling thread's event loop, once per wake. Ends with `close` or with its thread.
+/// A callback that runs on the calling thread's event loop once per wake-up, until `close` or the end of the thread.
 #[napi]
 pub struct BindingWakeup {
     /// Null once closed. The event loop owns it.
@@ -81,23 +81,38 @@ pub struct BindingWakeup {
 }
 
 impl BindingWakeup {
-    /// Of an eventfd or a timer that others own: `pump` runs on each wake, and the callback if it says so.
-    pub(super) fn pumped(env: Env, descriptor: i32, callback: Function<(), ()>, pump: Pump) -> Either<Self, String> {
+    /// Watches an eventfd or timer owned elsewhere. `handler` runs on each wake-up, and the callback runs if it returns true.
+    pub(super) fn on_event(
+        env: Env,
+        descriptor: i32,
+        callback: Function<(), ()>,
+        handler: NativeHandler,
+    ) -> Either<Self, String> {
         match EventFd::duplicate(descriptor) {
-            Ok(event) => start(env, Source::Pumped(event, pump), callback),
+            Ok(event) => start(env, Source::EventWithHandler(event, handler), callback),
             Err(error) => Either::B(error.to_string()),
         }
     }
 
-    /// The same of a doorbell that wakes no JavaScript by itself.
-    pub(super) fn rung(env: Env, doorbell: Arc<Doorbell>, callback: Function<(), ()>, pump: Pump) -> Either<Self, String> {
-        start(env, Source::Rung(doorbell, pump), callback)
+    /// Like `on_event`, for a doorbell that does not wake JavaScript by itself.
+    pub(super) fn on_doorbell(
+        env: Env,
+        doorbell: Arc<Doorbell>,
+        callback: Function<(), ()>,
+        handler: NativeHandler,
+    ) -> Either<Self, String> {
+        start(env, Source::DoorbellWithHandler(doorbell, handler), callback)
     }
 
-    /// The same of an epoll.
-    pub(super) fn polled(env: Env, descriptor: i32, callback: Function<(), ()>, pump: Pump) -> Either<Self, String> {
+    /// Like `on_event`, for an epoll descriptor.
+    pub(super) fn on_epoll(
+        env: Env,
+        descriptor: i32,
+        callback: Function<(), ()>,
+        handler: NativeHandler,
+    ) -> Either<Self, String> {
         match EventFd::duplicate(descriptor) {
-            Ok(event) => start(env, Source::Polled(event, pump), callback),
+            Ok(event) => start(env, Source::Epoll(event, handler), callback),
             Err(error) => Either::B(error.to_string()),
         }
     }
@@ -109,7 +124,7 @@ impl BindingWakeup {
     pub fn close(&mut self) {
         guarded(|| {
             if !self.poll.is_null() {
-                // SAFETY: freed only after `close`, or after the last JavaScript of this thread has run.
+                // SAFETY: the `Poll` is freed only after `close`, or after this thread has run its last JavaScript.
                 unsafe { (*self.poll).close() };
                 self.poll = null_mut();
             }
@@ -117,13 +132,13 @@ impl BindingWakeup {
     }
 }
 
-/// Calls back whenever the doorbell has rung. One thread watches a doorbell, once.
+/// Calls back whenever the doorbell has rung. A doorbell may have only one watcher.
 #[napi]
 pub fn watch_doorbell(env: Env, doorbell: &BindingDoorbell, callback: Function<(), ()>) -> Either<BindingWakeup, String> {
     guarded(|| start(env, Source::Doorbell(doorbell.share()), callback))
 }
 
-/// Calls back whenever the eventfd is readable, after resetting it: the completions of an `Io`, named by its descriptor.
+/// Resets the eventfd and calls back whenever it is readable. Used for the completion descriptor of an `Io`.
 #[napi]
 pub fn watch_event(env: Env, descriptor: i32, callback: Function<(), ()>) -> Either<BindingWakeup, String> {
     guarded(|| match EventFd::duplicate(descriptor) {
@@ -133,7 +148,7 @@ pub fn watch_event(env: Env, descriptor: i32, callback: Function<(), ()>) -> Eit
 }
 
 fn start(env: Env, source: Source, callback: Function<(), ()>) -> Either<BindingWakeup, String> {
-    // SAFETY: environment and function of the running call.
+    // SAFETY: the environment and the function belong to the current call.
     match unsafe { Poll::start(env.raw(), source, callback.raw()) } {
         Ok(poll) => Either::A(BindingWakeup { poll }),
         Err(reason) => Either::B(reason.to_owned()),

@@ -1,12 +1,13 @@
-//! The metadata log: the raft crate's RawNode behind plain propose, step, tick and turn, with its log on the metadata journal.
-//! No algorithm of ours.
+//! The replicated metadata log. Wraps the raft crate's `RawNode` in a small API (`propose`, `step`, `tick`, `turn`) and
+//! stores the Raft log in the metadata journal. The consensus algorithm is entirely the crate's.
 //!
 //! ```text
-//!   propose, step, tick ─► RawNode ─► turn: hard state + entries ─► one durable append of the journal ─► committed, messages
-//!   compact (a snapshot from above) ─► the journal is written anew: snapshot, hard state, entries behind it
+//!   propose, step, tick ─► RawNode ─► Ready: hard state + entries ─► one durable journal append ─► committed entries, messages
+//!   compact (snapshot from the caller) ─► journal is rewritten: snapshot, hard state, later entries
 //! ```
-//! Nothing is handed out or sent before what it rests on is durable (DURABILITY.md rule 12). A quorum of one commits in the turn
-//! in which it proposes. After a restart everything behind the snapshot is handed out again, in the same order.
+//! No entry is delivered and no message is sent until the state it depends on is durable (DURABILITY.md rule 12). With a
+//! single voter, a proposal commits in the next call to `turn`. After a restart, all entries after the snapshot are
+//! delivered again in the same order.
 
 mod record;
 mod storage;
@@ -14,12 +15,12 @@ mod stored;
 #[cfg(test)]
 mod tests;
 
-pub use record::{EngineRecord, Hard, LogEntry, Snapshot};
+pub use record::{EngineRecord, HardState, LogEntry, Snapshot};
 pub use stored::{StoredLog, UNCLAIMED};
 
-use crate::io::task::{block_on, Files};
+use crate::io::disk::task::{block_on, Files};
 use crate::io::{Io, IoError, IoResult};
-use crate::journal::metadata::{self, decode_records, MetadataError, MetadataJournal, Record};
+use crate::storage::journal::metadata::{self, decode_records, MetadataError, MetadataJournal, Record};
 use protobuf::Message as _;
 use raft::eraftpb::{EntryType, Message};
 use raft::{RawNode, StateRole};
@@ -32,13 +33,13 @@ pub enum ConsensusError {
     Io(IoError),
     Corrupt(String),
     NewerFormat(u16),
-    /// The directory belongs to another node, or to several.
-    Refused(String),
-    /// Another node leads, or none: nothing was proposed.
+    /// The data directory belongs to another node, or to a multi-node cluster.
+    Rejected(String),
+    /// This node is not the leader. Nothing was proposed.
     NotLeader,
-    /// More is proposed and not yet committed than is remembered: nothing was proposed.
+    /// The limit on uncommitted data has been reached. Nothing was proposed.
     Busy,
-    /// The message is none of raft's.
+    /// The bytes are not a supported Raft message.
     Malformed,
 }
 
@@ -52,17 +53,17 @@ impl From<MetadataError> for ConsensusError {
     }
 }
 
-/// For another node; the bytes are raft's own message.
+/// A serialized Raft message to send to another node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outgoing {
     pub to: u64,
     pub message: Vec<u8>,
 }
 
-/// What a turn brought, durable all of it.
+/// The result of processing Raft's pending work. Everything in it is backed by durable state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Turn {
-    /// A leader sent it: it replaces everything that was handed out before, and comes before `committed`.
+pub struct ReadyOutput {
+    /// A snapshot received from the leader. It replaces everything delivered earlier and must be applied before `committed`.
     pub snapshot: Option<Snapshot>,
     pub committed: Vec<LogEntry>,
     pub outgoing: Vec<Outgoing>,
@@ -71,7 +72,7 @@ pub struct Turn {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConsensusState {
     pub node: u64,
-    /// 0: none is known.
+    /// 0 if no leader is known.
     pub leader: u64,
     pub is_leader: bool,
     pub term: u64,
@@ -83,39 +84,41 @@ pub struct ConsensusState {
 }
 
 const ELECTION_TICKS: usize = 10;
-/// Of what a leader sends at once, and of what may be proposed and not committed.
+/// Size limits for one message from the leader and for all uncommitted proposals.
 const MESSAGE_SIZE_MAX: u64 = 1 << 20;
 const UNCOMMITTED_SIZE_MAX: u64 = 64 << 20;
 const MESSAGES_IN_FLIGHT_MAX: usize = 256;
 
-/// Lives on: the thread that opened the data directory. Everything blocks; nothing else runs there.
+/// One node of the metadata Raft group. Runs on the thread that opened the data directory. All I/O blocks, and no other I/O
+/// runs on that thread.
 pub struct Consensus {
     node: RawNode<LogStorage>,
-    /// Away while an operation on it runs.
+    /// `None` while an operation on the journal is running.
     journal: Option<MetadataJournal>,
-    /// As raft has it; on the journal is what `written` says.
-    hard: Hard,
-    written: Hard,
+    /// Raft's current hard state. `persisted_hard_state` is the last one persisted in the journal.
+    hard_state: HardState,
+    persisted_hard_state: HardState,
     failed: Option<IoError>,
 }
 
 impl Consensus {
-    /// Opens the log; its file is closed again, so that another Io may go on. `owner` claims a directory that no broker had before; None opens it as whoever owns it, and
-    /// works alone. `is_fresh`: the data directory has never held anything.
+    /// Opens the log, then closes its file so that a different `Io` can continue. `owner` is this node's id, which claims a
+    /// directory that no broker has used yet. With `None`, the log is opened offline as whichever node owns it. `is_fresh`
+    /// means that the data directory has never held any data.
     ///
     /// # Errors
-    /// Damaged, missing, of a newer format, unreadable, or another node's.
+    /// The log is corrupt, missing, unreadable, in a newer format, or owned by another node.
     pub fn open(io: &mut dyn Io, directory: &Path, is_fresh: bool, owner: Option<u64>) -> Result<Self, ConsensusError> {
         let directory = directory.to_owned();
         let opened = block_on(io, |files| async move { MetadataJournal::open(&files, &directory, is_fresh).await });
         let (journal, records) = opened?;
-        let found = StoredLog::of(&records).map_err(ConsensusError::Corrupt)?;
-        // Before anything is changed: what nobody can read is left as it is.
+        let found = StoredLog::from_records(&records).map_err(ConsensusError::Corrupt)?;
+        // Validate before modifying anything, so that an unreadable log is left untouched.
         found.records().map_err(ConsensusError::Corrupt)?;
-        let changed = claimed(&found, owner)?;
+        let changed = claim_for_owner(&found, owner)?;
         let is_changed = changed.is_some();
         let stored = changed.unwrap_or(found);
-        let mut consensus = Self::over(stored, journal, owner)?;
+        let mut consensus = Self::from_stored(stored, journal, owner)?;
         if is_changed {
             consensus.rewrite(io)?;
         }
@@ -123,19 +126,20 @@ impl Consensus {
         Ok(consensus)
     }
 
-    /// Reads without changing anything; None if there is no journal. The number is of bytes that opening would cut.
+    /// Reads the log without modifying it. Returns the log and the size of the torn tail that `open` would truncate, or
+    /// `None` if there is no journal.
     ///
     /// # Errors
-    /// As `open`.
+    /// Same as `open`.
     pub fn read(io: &mut dyn Io, directory: &Path) -> Result<Option<(StoredLog, u64)>, ConsensusError> {
         let directory = directory.to_owned();
         let recovered = block_on(io, |files| async move { metadata::read(&files, &directory).await })?;
         let Some(recovered) = recovered else { return Ok(None) };
-        let stored = StoredLog::of(&recovered.records).map_err(ConsensusError::Corrupt)?;
+        let stored = StoredLog::from_records(&recovered.records).map_err(ConsensusError::Corrupt)?;
         Ok(Some((stored, recovered.torn_size)))
     }
 
-    fn over(stored: StoredLog, journal: MetadataJournal, owner: Option<u64>) -> Result<Self, ConsensusError> {
+    fn from_stored(stored: StoredLog, journal: MetadataJournal, owner: Option<u64>) -> Result<Self, ConsensusError> {
         let config = raft::Config {
             id: owner.unwrap_or(stored.snapshot.voters[0]),
             election_tick: ELECTION_TICKS,
@@ -148,14 +152,14 @@ impl Consensus {
             pre_vote: true,
             ..raft::Config::default()
         };
-        let hard = stored.hard;
+        let hard_state = stored.hard_state;
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         let node = RawNode::new(&config, LogStorage { stored }, &logger)
-            .map_err(|error| ConsensusError::Corrupt(format!("the metadata log: {error}")))?;
-        Ok(Self { node, journal: Some(journal), hard, written: hard, failed: None })
+            .map_err(|error| ConsensusError::Corrupt(format!("cannot start Raft from the metadata log: {error}")))?;
+        Ok(Self { node, journal: Some(journal), hard_state, persisted_hard_state: hard_state, failed: None })
     }
 
-    /// What stands on the journal.
+    /// The log as persisted in the journal.
     #[must_use]
     pub fn stored(&self) -> &StoredLog {
         &self.node.store().stored
@@ -178,46 +182,46 @@ impl Consensus {
         }
     }
 
-    /// Stands for election now instead of after some ticks: a quorum of one is its own leader at once.
+    /// Starts an election without waiting for the election timeout. A single voter becomes leader immediately.
     ///
     /// # Errors
-    /// The journal failed before.
+    /// An earlier journal operation failed.
     pub fn campaign(&mut self) -> Result<(), ConsensusError> {
-        self.check()?;
+        self.ensure_not_failed()?;
         match self.node.campaign() {
             Ok(()) => Ok(()),
-            Err(error) => unreachable!("a campaign is always heard: {error}"),
+            Err(error) => unreachable!("starting an election cannot fail: {error}"),
         }
     }
 
-    /// Where the content will stand if it is committed: at this index and term, or never.
+    /// Proposes an entry and returns its index and term. It will either commit at that index and term or never commit.
     ///
     /// # Errors
-    /// Nothing was proposed.
+    /// On any error, nothing was proposed.
     pub fn propose(&mut self, content: Vec<u8>) -> Result<(u64, u64), ConsensusError> {
-        self.check()?;
+        self.ensure_not_failed()?;
         if self.node.raft.state != StateRole::Leader {
             return Err(ConsensusError::NotLeader);
         }
         let is_readable = decode_records(&content).is_some_and(|records| !records.is_empty());
-        assert!(is_readable, "a content is records, or no later start could read it");
+        assert!(is_readable, "a proposal must be a non-empty list of records, or recovery could not read it");
         match self.node.propose(Vec::new(), content) {
             Ok(()) => Ok((self.node.raft.raft_log.last_index(), self.node.raft.term)),
             Err(_) => Err(ConsensusError::Busy),
         }
     }
 
-    /// A message of another node.
+    /// Handles a Raft message from another node.
     ///
     /// # Errors
-    /// It is none, or of a version that changes voters, or the journal failed before.
+    /// The message is malformed or contains a membership change (not supported), or an earlier journal operation failed.
     pub fn step(&mut self, message: &[u8]) -> Result<(), ConsensusError> {
-        self.check()?;
+        self.ensure_not_failed()?;
         let message = Message::parse_from_bytes(message).map_err(|_| ConsensusError::Malformed)?;
         if message.get_entries().iter().any(|entry| entry.get_entry_type() != EntryType::EntryNormal) {
             return Err(ConsensusError::Malformed);
         }
-        // Of somebody who is no voter any more: raft forgets it, and so do we.
+        // Raft rejects messages from nodes that are no longer voters. Ignore them.
         let _ = self.node.step(message);
         Ok(())
     }
@@ -226,55 +230,56 @@ impl Consensus {
         self.node.tick();
     }
 
-    /// Makes durable what is due and hands out what rests on it.
+    /// Persists Raft's pending state, then returns the committed entries and outgoing messages that depend on it.
     ///
     /// # Errors
-    /// The device failed: what was proposed may or may not be there after the next start. Nothing works from now on.
-    pub fn turn(&mut self, io: &mut dyn Io) -> Result<Turn, ConsensusError> {
-        self.check()?;
-        let mut turn = Turn::default();
+    /// An I/O error. Pending proposals may or may not be present after a restart, and all further operations fail.
+    pub fn process_ready(&mut self, io: &mut dyn Io) -> Result<ReadyOutput, ConsensusError> {
+        self.ensure_not_failed()?;
+        let mut output = ReadyOutput::default();
         while self.node.has_ready() {
-            self.ready(io, &mut turn)?;
+            self.handle_ready(io, &mut output)?;
         }
-        Ok(turn)
+        Ok(output)
     }
 
-    fn ready(&mut self, io: &mut dyn Io, turn: &mut Turn) -> Result<(), ConsensusError> {
-        let mut ready = self.node.ready();
-        if let Some(hard) = ready.hs() {
-            self.hard = from_hard_state(hard);
+    fn handle_ready(&mut self, io: &mut dyn Io, output: &mut ReadyOutput) -> Result<(), ConsensusError> {
+        let mut handle_ready = self.node.ready();
+        if let Some(hard_state) = handle_ready.hs() {
+            self.hard_state = from_hard_state(hard_state);
         }
-        if !ready.snapshot().is_empty() {
-            let snapshot = from_raft_snapshot(ready.snapshot());
+        if !handle_ready.snapshot().is_empty() {
+            let snapshot = from_raft_snapshot(handle_ready.snapshot());
             self.node.mut_store().stored = StoredLog::from_snapshot(snapshot.clone());
             self.rewrite(io)?;
-            turn.committed.clear();
-            turn.snapshot = Some(snapshot);
+            output.committed.clear();
+            output.snapshot = Some(snapshot);
         }
-        let entries: Vec<LogEntry> = ready.entries().iter().map(from_raft_entry).collect();
-        if ready.must_sync() || !entries.is_empty() {
+        let entries: Vec<LogEntry> = handle_ready.entries().iter().map(from_raft_entry).collect();
+        if handle_ready.must_sync() || !entries.is_empty() {
             self.append(io, &entries)?;
         }
         for entry in entries {
-            self.node.mut_store().stored.put(entry).expect("raft appends to what it knows");
+            self.node.mut_store().stored.put(entry).expect("Raft only appends entries that follow the stored log");
         }
-        turn.outgoing.extend(ready.take_messages().iter().chain(&ready.take_persisted_messages()).map(outgoing));
-        turn.committed.extend(ready.take_committed_entries().iter().map(from_raft_entry));
-        let mut light = self.node.advance(ready);
+        output.outgoing.extend(handle_ready.take_messages().iter().chain(&handle_ready.take_persisted_messages()).map(outgoing));
+        output.committed.extend(handle_ready.take_committed_entries().iter().map(from_raft_entry));
+        let mut light = self.node.advance(handle_ready);
         if let Some(commit) = light.commit_index() {
-            self.hard.commit = commit;
+            self.hard_state.commit = commit;
         }
-        turn.outgoing.extend(light.take_messages().iter().map(outgoing));
-        turn.committed.extend(light.take_committed_entries().iter().map(from_raft_entry));
+        output.outgoing.extend(light.take_messages().iter().map(outgoing));
+        output.committed.extend(light.take_committed_entries().iter().map(from_raft_entry));
         self.node.advance_apply();
         Ok(())
     }
 
-    /// The commit index alone is never worth a write: it rides along.
+    /// Appends the entries and, if it changed, the hard state. A new commit index alone never triggers a write: it is
+    /// persisted with the next append.
     fn append(&mut self, io: &mut dyn Io, entries: &[LogEntry]) -> Result<(), ConsensusError> {
         let entries = entries.iter().map(|entry| EngineRecord::Entry(entry.clone()));
-        let hard = (self.hard != self.written).then_some(EngineRecord::Hard(self.hard));
-        let records: Vec<Record> = entries.chain(hard).map(|record| record.encode()).collect();
+        let hard_state = (self.hard_state != self.persisted_hard_state).then_some(EngineRecord::HardState(self.hard_state));
+        let records: Vec<Record> = entries.chain(hard_state).map(|record| record.encode()).collect();
         if records.is_empty() {
             return Ok(());
         }
@@ -282,97 +287,104 @@ impl Consensus {
             let result = journal.append(&files, &records).await;
             (journal, result)
         })?;
-        self.written = self.hard;
-        self.node.mut_store().stored.hard = self.hard;
+        self.persisted_hard_state = self.hard_state;
+        self.node.mut_store().stored.hard_state = self.hard_state;
         Ok(())
     }
 
-    /// Replaces everything up to an index by records that make the same image, which bounds the journal. An index that was
-    /// handed out; one that a snapshot holds already changes nothing, and a full disk changes nothing either.
+    /// Replaces the log up to `index` with a snapshot, which bounds the journal's size. `content` holds records that
+    /// reproduce the same metadata image. `index` must already have been delivered. Does nothing if the current snapshot
+    /// covers `index` or if the disk is full.
     ///
     /// # Errors
-    /// As `turn`.
+    /// Same as `turn`.
     pub fn compact(&mut self, io: &mut dyn Io, index: u64, content: Vec<u8>) -> Result<(), ConsensusError> {
-        self.check()?;
-        assert!(index <= self.node.raft.raft_log.applied, "a snapshot of what was not handed out");
+        self.ensure_not_failed()?;
+        assert!(index <= self.node.raft.raft_log.applied, "cannot snapshot entries that have not been applied");
         let stored = self.stored();
         if index <= stored.snapshot.index {
             return Ok(());
         }
-        let term = stored.term_of(index).expect("what was handed out is stored");
+        let term = stored.term_of(index).expect("applied entries are in the stored log");
         let snapshot = Snapshot { index, term, content, ..stored.snapshot.clone() };
         let entries = stored.entries[(index - stored.snapshot.index) as usize..].to_vec();
-        let compacted = StoredLog { snapshot, hard: self.hard, entries, is_bare: false };
-        match self.write_anew(io, &compacted) {
+        let compacted = StoredLog { snapshot, hard_state: self.hard_state, entries, is_legacy: false };
+        match self.rewrite_journal(io, &compacted) {
             Ok(()) => self.node.mut_store().stored = compacted,
-            Err(ConsensusError::Io(error)) if error.may_pass() && self.failed.is_none() => {}
+            Err(ConsensusError::Io(error)) if error.is_transient() && self.failed.is_none() => {}
             Err(error) => return Err(error),
         }
         Ok(())
     }
 
     fn rewrite(&mut self, io: &mut dyn Io) -> Result<(), ConsensusError> {
-        self.hard.commit = self.hard.commit.max(self.stored().snapshot.index);
-        self.node.mut_store().stored.hard = self.hard;
+        self.hard_state.commit = self.hard_state.commit.max(self.stored().snapshot.index);
+        self.node.mut_store().stored.hard_state = self.hard_state;
         let stored = self.stored().clone();
-        self.write_anew(io, &stored)
+        self.rewrite_journal(io, &stored)
     }
 
-    fn write_anew(&mut self, io: &mut dyn Io, stored: &StoredLog) -> Result<(), ConsensusError> {
+    fn rewrite_journal(&mut self, io: &mut dyn Io, stored: &StoredLog) -> Result<(), ConsensusError> {
         let records = stored.encode();
-        let hard = stored.hard;
+        let hard_state = stored.hard_state;
         self.with_journal(io, |mut journal, files| async move {
             let result = journal.rewrite(&files, &records).await;
             (journal, result)
         })?;
-        self.written = hard;
+        self.persisted_hard_state = hard_state;
         Ok(())
     }
 
-    /// Proposes and commits at once: for whoever changes metadata without a broker. Closes the file again.
+    /// Proposes and commits an entry synchronously, then closes the file. For tools that change metadata without a running
+    /// broker.
     ///
     /// # Errors
-    /// As `turn`; or this node alone is no quorum.
-    pub fn commit_alone(&mut self, io: &mut dyn Io, content: Vec<u8>) -> Result<(), ConsensusError> {
+    /// Same as `turn`. Also fails if the cluster has more than one voter.
+    pub fn commit_offline(&mut self, io: &mut dyn Io, content: Vec<u8>) -> Result<(), ConsensusError> {
         if self.stored().snapshot.voters.len() != 1 {
-            return Err(ConsensusError::Refused("its metadata is changed by several nodes together: start the broker".into()));
+            return Err(ConsensusError::Rejected(
+                "its metadata is replicated across several nodes and cannot be changed offline; start the broker instead".into(),
+            ));
         }
         if !self.state().is_leader {
             self.campaign()?;
         }
-        let place = self.propose(content)?;
-        let turn = self.turn(io)?;
-        assert!(turn.committed.iter().any(|entry| (entry.index, entry.term) == place), "a quorum of one commits at once");
+        let proposed_at = self.propose(content)?;
+        let turn = self.process_ready(io)?;
+        assert!(
+            turn.committed.iter().any(|entry| (entry.index, entry.term) == proposed_at),
+            "a single voter commits immediately"
+        );
         self.close(io)
     }
 
-    /// Due when commands pause: the last append gets its witness. The file stays open: when the next command comes, others may have
-    /// all that this process can open.
+    /// Writes the commit marker for the last append. Call it when commands pause. The file stays open, because the process
+    /// may have run out of file descriptors by the time the next command arrives.
     ///
     /// # Errors
-    /// As `turn`; what was handed out is durable all the same.
-    pub fn rest(&mut self, io: &mut dyn Io) -> Result<(), ConsensusError> {
-        self.check()?;
+    /// Same as `turn`. Entries that were already delivered remain durable.
+    pub fn write_commit_marker(&mut self, io: &mut dyn Io) -> Result<(), ConsensusError> {
+        self.ensure_not_failed()?;
         self.with_journal(io, |mut journal, files| async move {
-            let witnessed = journal.witness(&files).await;
-            (journal, witnessed)
+            let marked = journal.write_commit_marker(&files).await;
+            (journal, marked)
         })
     }
 
-    /// Rests and closes the file, so that another Io may go on.
+    /// Writes the commit marker and closes the file, so that a different `Io` can continue.
     ///
     /// # Errors
-    /// As `rest`.
+    /// Same as `write_commit_marker`.
     pub fn close(&mut self, io: &mut dyn Io) -> Result<(), ConsensusError> {
-        self.check()?;
+        self.ensure_not_failed()?;
         self.with_journal(io, |mut journal, files| async move {
-            let witnessed = journal.witness(&files).await;
+            let marked = journal.write_commit_marker(&files).await;
             let closed = journal.close(&files).await;
-            (journal, witnessed.and(closed))
+            (journal, marked.and(closed))
         })
     }
 
-    fn check(&self) -> Result<(), ConsensusError> {
+    fn ensure_not_failed(&self) -> Result<(), ConsensusError> {
         self.failed.map_or(Ok(()), |error| Err(ConsensusError::Io(error)))
     }
 
@@ -380,7 +392,7 @@ impl Consensus {
     where
         F: Future<Output = (MetadataJournal, IoResult<()>)> + 'static,
     {
-        let journal = self.journal.take().expect("one operation at a time");
+        let journal = self.journal.take().expect("only one journal operation runs at a time");
         let (journal, result) = block_on(io, |files| work(journal, files));
         self.failed = journal.failure();
         self.journal = Some(journal);
@@ -389,19 +401,19 @@ impl Consensus {
 }
 
 fn outgoing(message: &Message) -> Outgoing {
-    Outgoing { to: message.to, message: message.write_to_bytes().expect("raft's own message has a form") }
+    Outgoing { to: message.to, message: message.write_to_bytes().expect("a Raft message can always be serialized") }
 }
 
-/// The log as this owner writes it anew; None: it may stay as it is.
-fn claimed(found: &StoredLog, owner: Option<u64>) -> Result<Option<StoredLog>, ConsensusError> {
+/// Returns the log rewritten for this owner, or `None` if it needs no change.
+fn claim_for_owner(found: &StoredLog, owner: Option<u64>) -> Result<Option<StoredLog>, ConsensusError> {
     let Snapshot { voters, learners, .. } = &found.snapshot;
     let voter = match (owner, &voters[..]) {
-        (None, _) if found.is_bare => UNCLAIMED,
+        (None, _) if found.is_legacy => UNCLAIMED,
         (None, _) => return Ok(None),
         (Some(owner), [UNCLAIMED]) => owner,
         (Some(owner), _) if voters.contains(&owner) || learners.contains(&owner) => return Ok(None),
         (Some(owner), _) => {
-            return Err(ConsensusError::Refused(format!("it belongs to node {}, not to node {owner}", voters[0])));
+            return Err(ConsensusError::Rejected(format!("it belongs to node {}, not to node {owner}", voters[0])));
         }
     };
     found.with_voter(voter).map(Some).map_err(ConsensusError::Corrupt)

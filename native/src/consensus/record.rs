@@ -1,24 +1,25 @@
-//! What the consensus engine keeps on the metadata journal. Kinds and layouts stay readable forever.
+//! The records that the Raft engine stores in the metadata journal. These kinds and layouts must remain readable by all
+//! future releases.
 //!
 //! ```text
 //! 256 snapshot    index u64 · term u64 · voters u32, u64 each · learners u32, u64 each · content u32 + bytes
 //! 257 hard state  term u64 · vote u64 · commit u64
 //! 258 entry       index u64 · term u64 · content u32 + bytes
 //! ```
-//! Kinds below 256 mean something to the cluster, not to the engine: they stand inside a content, and, as `log append` wrote
-//! them before there was an engine, on the journal itself.
+//! Kinds below 256 are cluster metadata records, which are opaque to the engine. They normally appear inside `content`. They
+//! appear directly in the journal if `log append` wrote it before the Raft engine existed.
 
-use crate::journal::fields::{FieldReader, FieldWriter};
-use crate::journal::metadata::Record;
+use crate::storage::journal::fields::{FieldReader, FieldWriter};
+use crate::storage::journal::metadata::Record;
 
 const SNAPSHOT: u16 = 256;
 const HARD_STATE: u16 = 257;
 const ENTRY: u16 = 258;
 
-/// Where the engine's kinds begin.
-pub(super) const ENGINE_KINDS: u16 = 256;
+/// The first record kind that belongs to the Raft engine.
+pub(super) const FIRST_ENGINE_KIND: u16 = 256;
 
-/// Everything up to an index, as records that make the same image.
+/// The state up to `index`, as records that reproduce the same metadata image.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Snapshot {
     pub index: u64,
@@ -29,13 +30,13 @@ pub struct Snapshot {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Hard {
+pub struct HardState {
     pub term: u64,
     pub vote: u64,
     pub commit: u64,
 }
 
-/// One place in the log. Without content: a new leader's first entry.
+/// One Raft log entry. The first entry of a new leader has empty content.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogEntry {
     pub index: u64,
@@ -46,7 +47,7 @@ pub struct LogEntry {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EngineRecord {
     Snapshot(Snapshot),
-    Hard(Hard),
+    HardState(HardState),
     Entry(LogEntry),
 }
 
@@ -63,7 +64,7 @@ impl EngineRecord {
                 fields.sized(&snapshot.content);
                 SNAPSHOT
             }
-            Self::Hard(Hard { term, vote, commit }) => {
+            Self::HardState(HardState { term, vote, commit }) => {
                 [*term, *vote, *commit].iter().for_each(|value| fields.u64(*value));
                 HARD_STATE
             }
@@ -77,7 +78,7 @@ impl EngineRecord {
         Record { kind, bytes: fields.bytes }
     }
 
-    /// None for what is none, or not whole.
+    /// Returns `None` if the kind is unknown or the record is malformed.
     #[must_use]
     pub fn decode(record: &Record) -> Option<Self> {
         let mut fields = FieldReader::new(&record.bytes);
@@ -89,7 +90,7 @@ impl EngineRecord {
                 learners: read_ids(&mut fields)?,
                 content: fields.sized()?.to_vec(),
             }),
-            HARD_STATE => Self::Hard(Hard { term: fields.u64()?, vote: fields.u64()?, commit: fields.u64()? }),
+            HARD_STATE => Self::HardState(HardState { term: fields.u64()?, vote: fields.u64()?, commit: fields.u64()? }),
             ENTRY => Self::Entry(LogEntry { index: fields.u64()?, term: fields.u64()?, content: fields.sized()?.to_vec() }),
             _ => return None,
         };
@@ -104,6 +105,6 @@ fn write_ids(ids: &[u64], fields: &mut FieldWriter) {
 
 fn read_ids(fields: &mut FieldReader<'_>) -> Option<Vec<u64>> {
     let count = fields.u32()?;
-    // One by one: a count that lies runs out of bytes before it costs memory.
+    // Read the ids one at a time, so that a corrupt count runs out of input before it causes a large allocation.
     (0..count).map(|_| fields.u64()).collect()
 }

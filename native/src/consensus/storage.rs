@@ -1,6 +1,6 @@
-//! The log as raft asks for it, in memory. What stands here is on the journal already.
+//! Implements the raft crate's `Storage` trait over the in-memory log. Everything in it is already persisted in the journal.
 
-use super::record::{Hard, LogEntry, Snapshot};
+use super::record::{HardState, LogEntry, Snapshot};
 use super::stored::StoredLog;
 use raft::eraftpb;
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
@@ -11,7 +11,7 @@ pub struct LogStorage {
 
 impl Storage for LogStorage {
     fn initial_state(&self) -> raft::Result<RaftState> {
-        Ok(RaftState { hard_state: to_hard_state(&self.stored.hard), conf_state: to_conf_state(&self.stored.snapshot) })
+        Ok(RaftState { hard_state: to_hard_state(&self.stored.hard_state), conf_state: to_conf_state(&self.stored.snapshot) })
     }
 
     fn entries(
@@ -51,17 +51,17 @@ impl Storage for LogStorage {
         if snapshot.index < request_index {
             return Err(StorageError::SnapshotTemporarilyUnavailable.into());
         }
-        let mut answer = eraftpb::Snapshot { data: snapshot.content.clone().into(), ..Default::default() };
-        let metadata = answer.mut_metadata();
+        let mut result = eraftpb::Snapshot { data: snapshot.content.clone().into(), ..Default::default() };
+        let metadata = result.mut_metadata();
         metadata.index = snapshot.index;
         metadata.term = snapshot.term;
         metadata.set_conf_state(to_conf_state(snapshot));
-        Ok(answer)
+        Ok(result)
     }
 }
 
-fn to_hard_state(hard: &Hard) -> eraftpb::HardState {
-    eraftpb::HardState { term: hard.term, vote: hard.vote, commit: hard.commit, ..Default::default() }
+fn to_hard_state(hard_state: &HardState) -> eraftpb::HardState {
+    eraftpb::HardState { term: hard_state.term, vote: hard_state.vote, commit: hard_state.commit, ..Default::default() }
 }
 
 fn to_conf_state(snapshot: &Snapshot) -> eraftpb::ConfState {
@@ -73,8 +73,8 @@ fn to_raft_entry(entry: &LogEntry) -> eraftpb::Entry {
     eraftpb::Entry { index: entry.index, term: entry.term, data, ..Default::default() }
 }
 
-pub fn from_hard_state(state: &eraftpb::HardState) -> Hard {
-    Hard { term: state.term, vote: state.vote, commit: state.commit }
+pub fn from_hard_state(state: &eraftpb::HardState) -> HardState {
+    HardState { term: state.term, vote: state.vote, commit: state.commit }
 }
 
 pub fn from_raft_entry(entry: &eraftpb::Entry) -> LogEntry {

@@ -1,6 +1,6 @@
 use std::fmt;
 
-/// An errno. Kept as the number, so that every implementation and the simulator speak of the same errors.
+/// An errno, kept as a number so that all implementations, including the simulator, report the same errors.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct IoError(pub i32);
 
@@ -15,16 +15,16 @@ impl IoError {
     pub const NOT_EMPTY: Self = Self(libc::ENOTEMPTY);
     pub const INVALID: Self = Self(libc::EINVAL);
     pub const BAD_FILE: Self = Self(libc::EBADF);
-    /// Whoever asked for it does not want it any more.
+    /// The operation was cancelled by its requester.
     pub const CANCELLED: Self = Self(libc::ECANCELED);
-    /// The simulator's power is off: nothing reaches the disk any more.
+    /// Simulated power loss: nothing reaches the disk any more.
     pub const POWER_LOST: Self = Self(libc::ENODEV);
     /// A write that ended early. The kernel reports it as success with a smaller count.
     pub const SHORT_WRITE: Self = Self(libc::EMSGSIZE);
     pub const OUT_OF_FILES: Self = Self(libc::EMFILE);
     pub const UNEXPECTED_END: Self = Self(libc::ENODATA);
 
-    /// Of the system call that failed just now on this thread.
+    /// The errno of the last failed system call on this thread.
     #[must_use]
     pub fn last() -> Self {
         std::io::Error::last_os_error().into()
@@ -35,30 +35,32 @@ impl IoError {
         matches!(self.0, libc::ENOSPC | libc::EDQUOT | libc::EFBIG)
     }
 
-    /// Too many files are open, in this process or on this machine: it may pass. Only what opens one says so, never a write or a sync.
+    /// Whether the process or the machine has too many open files. This can be transient. Only an open reports it, never a
+    /// write or a sync.
     #[must_use]
     pub fn is_out_of_files(self) -> bool {
         self == Self::OUT_OF_FILES || self.0 == libc::ENFILE
     }
 
-    /// Others have what it takes, and nothing is wrong with the disk.
+    /// Whether a resource (disk space or descriptors) is exhausted while the disk itself is healthy.
     #[must_use]
-    pub fn may_pass(self) -> bool {
+    pub fn is_transient(self) -> bool {
         self.is_no_space() || self.is_out_of_files()
     }
 
-    /// It is the device, or the file system that gave up on it: no other path, right or setting would help.
+    /// Whether the device has failed or the file system has given up on it. No change of path, permissions or settings would
+    /// help.
     #[must_use]
-    pub fn is_device(self) -> bool {
-        let ends = [libc::ENODEV, libc::ENXIO, libc::ENOMEDIUM];
-        // ext4 takes no more writes after an error of its journal.
-        self.is_unreadable() || ends.contains(&self.0) || self.0 == libc::EROFS || self == Self::SHORT_WRITE
+    pub fn is_device_failure(self) -> bool {
+        let device_gone = [libc::ENODEV, libc::ENXIO, libc::ENOMEDIUM];
+        // ext4 remounts read-only after an error in its journal.
+        self.is_unreadable() || device_gone.contains(&self.0) || self.0 == libc::EROFS || self == Self::SHORT_WRITE
     }
 
-    /// Of a read: what is stored there is lost, and the rest of the disk may be as good as ever.
+    /// Whether a read failed because the stored data is lost. The rest of the disk may still be healthy.
     #[must_use]
     pub fn is_unreadable(self) -> bool {
-        // Of a bad sector Linux says EIO through the page cache, and ENODATA around it.
+        // For a bad sector, Linux returns EIO on buffered reads and ENODATA on direct reads.
         matches!(self.0, libc::EIO | libc::ENODATA | libc::EILSEQ | libc::EREMOTEIO | libc::EUCLEAN | libc::EBADMSG)
     }
 }

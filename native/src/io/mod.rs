@@ -1,106 +1,73 @@
-//! The only code that names io_uring or libc. One trait, three implementations: `uring`, `fallback` (a small
-//! thread pool) and `sim` (deterministic, seeded faults). The code that ships is the code the simulator runs.
+//! Disk, socket and OS access: the only module that uses io_uring or libc. The [`Io`] trait has three implementations:
+//! `uring`, `fallback` (a small thread pool) and `sim` (deterministic, with seeded faults). The simulator therefore runs the
+//! same storage code that ships.
 //!
-//! An operation is submitted with a token and completes later with the same token: nothing here blocks a thread
-//! that serves clients. Order: operations submitted are independent unless one waits for the other's completion;
-//! an implementation may run and complete them in any order. The caller sequences by waiting.
+//! An operation is submitted with a token and completes later with the same token, so nothing here blocks a thread that
+//! serves clients. Submitted operations are independent and may run and complete in any order. To order two operations, the
+//! caller waits for the first to complete before it submits the second.
 #![allow(unsafe_code)]
 
-mod aligned;
-mod alignment;
-mod allocator;
-mod around;
-mod blame;
-mod blocking;
-mod boxed;
-mod calls;
-mod check;
-mod cold;
-mod core;
-mod descriptors;
-mod doorbell;
+pub mod disk;
 mod error;
-mod examine;
-mod exit;
-mod fallback;
-mod file_table;
-mod inline;
-mod large_pages;
-mod loop_epoll;
-mod open;
-mod page_cache;
-mod piece;
-mod prefetch;
+mod os;
 pub mod probe;
-mod read_buffers;
-mod shared_file;
-pub mod sim;
-pub mod sockets;
-mod strips;
-#[cfg(test)]
-mod suite;
-mod supervisor;
-pub mod task;
-mod threads;
-mod timer;
-pub mod trace;
-mod under_way;
-mod uring;
-mod watched;
+mod raw_slice;
+pub mod socket;
 
-pub use aligned::AlignedBuffer;
-pub use allocator::return_large_memory;
-pub use blame::BlameIo;
-pub use blocking::Blocking;
-pub use core::{stay_on_core, thread_cpu_time};
-pub use descriptors::descriptors_max;
-pub use doorbell::{Doorbell, EventFd};
+pub use disk::aligned::AlignedBuffer;
+pub use disk::blocking::Blocking;
+pub use disk::cancellable::{CancellableIo, ProgressHandle};
+pub use disk::error_path::ErrorPathIo;
+pub use disk::fallback::FallbackIo;
+pub use disk::open::{open_io, IoChoice, OpenedIo};
+pub use disk::page_cache::PageCache;
+pub use disk::read_ahead::{ReadAheadOp, Verifier};
+pub use disk::read_buffers::ReadBuffers;
+pub use disk::shared_file::{FileSpan, SharedFile};
+pub use disk::uring::UringIo;
 pub use error::{IoError, IoResult};
-pub use examine::{Examination, Examiner};
-pub use exit::exit_immediately;
-pub use fallback::FallbackIo;
-pub use large_pages::{prefer_large_pages, LARGE_PAGE_SIZE};
-pub use loop_epoll::ReadyDescriptors;
-pub use open::{open_io, IoChoice, OpenedIo};
-pub use page_cache::PageCache;
-pub use piece::Piece;
-pub use prefetch::{prefetch, prefetch_behind};
-pub use read_buffers::ReadBuffers;
-pub use shared_file::{FileSpan, SharedFile};
-pub use supervisor::notify_supervisor;
-pub use timer::Timer;
-pub use uring::UringIo;
-pub use watched::{Watch, WatchedIo};
+pub use os::affinity::{pin_thread_to_core, thread_cpu_time};
+pub use os::allocator::set_mmap_threshold;
+pub use os::descriptors::descriptors_max;
+pub use os::doorbell::{Doorbell, EventFd};
+pub use os::exit::exit_immediately;
+pub use os::large_pages::{prefer_large_pages, LARGE_PAGE_SIZE};
+pub use os::loop_epoll::ReadyDescriptors;
+pub use os::prefetch::{prefetch, prefetch_next_slot};
+pub use os::supervisor::notify_supervisor;
+pub use os::timer::Timer;
+pub use raw_slice::RawSlice;
 
 use std::os::fd::RawFd;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Chosen by the submitter, returned with the completion. Io gives it no meaning.
+/// Identifies an operation. The submitter chooses it and gets it back with the completion; `Io` does not interpret it.
 pub type Token = u64;
 
-/// An open file of one `Io`. Never valid in another one.
+/// Handle of an open file. Valid only in the `Io` that opened it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct FileId(pub u32);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpenMode {
-    /// An existing file, buffered, for reading.
+    /// Opens an existing file for buffered reading.
     Read,
-    /// A file for buffered reading and writing, created if missing.
+    /// Opens a file for buffered reading and writing, and creates it if it is missing.
     Write,
-    /// As `Write`, but it is an error if the file exists.
+    /// Like `Write`, but fails if the file exists.
     CreateNew,
-    /// O_DIRECT reading and writing, created if missing. Positions, sizes and memory are multiples of the block size.
+    /// Opens a file for O_DIRECT reading and writing, and creates it if it is missing. Positions, sizes and buffer addresses
+    /// must be multiples of the block size.
     Direct,
-    /// A directory, opened so that its entries can be synced.
+    /// Opens a directory so that its entries can be synced.
     Directory,
 }
 
-/// How a write becomes durable before it completes (DURABILITY.md rule 24: which is faster differs by machine).
+/// How a write is made durable before it completes. Which method is faster depends on the machine (DURABILITY.md rule 24).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SyncMethod {
-    /// write, then fdatasync linked to it: a failed or short write cancels the sync.
+    /// A write followed by a linked fdatasync. A failed or short write cancels the sync.
     Linked,
     /// One write with RWF_DSYNC.
     Dsync,
@@ -116,47 +83,46 @@ pub enum Op {
     Close {
         file: FileId,
     },
-    /// Completes with the bytes read; short at the end of the file, and now and then elsewhere.
+    /// Completes with the number of bytes read. The read is short at the end of the file, and occasionally elsewhere.
     Read {
         file: FileId,
         position: u64,
-        target: Piece,
+        target: RawSlice,
     },
-    /// Brings a range of a file that is open for buffered writing into the page cache, and shows it to an examiner there: as far as the file goes, the device
-    /// gives it and the examiner wants it.
-    Examine {
+    /// Read-ahead: loads a range of a file that is open for buffered writing into the page cache and passes the bytes to a
+    /// verifier. Stops early at the end of the file, on a device error, or when the verifier asks to stop.
+    ReadAhead {
         file: FileId,
-        examination: Examination,
+        read_ahead: ReadAheadOp,
     },
-    /// A gathered write of at most `PIECES_MAX` pieces. Completes with the bytes written; less than asked is a
-    /// short write, and then nothing of it counts as durable. With `durable`, success means it is on stable media.
+    /// A vectored write of at most `IOV_MAX` slices. Completes with the number of bytes written. After a short write, none
+    /// of the bytes count as durable. With `durable`, success means that the data is on stable storage.
     Write {
         file: FileId,
         position: u64,
-        pieces: Vec<Piece>,
+        slices: Vec<RawSlice>,
         durable: Option<SyncMethod>,
     },
-    /// As a `Write` without a sync, into a buffered file of which much is written and little read soon: large ones may pass the page
-    /// cache, or go around it.
-    Fill {
+    /// Like a `Write` without a sync, for a buffered file that is written heavily and rarely read soon after. Large writes
+    /// may use dontcache or direct I/O.
+    BulkWrite {
         file: FileId,
         position: u64,
-        pieces: Vec<Piece>,
-        /// Somebody waits for it: it does not wait for others of its kind.
+        slices: Vec<RawSlice>,
+        /// A client is waiting for this write, so it is not queued behind other bulk writes.
         is_awaited: bool,
     },
-    /// Whole blocks of a buffered file, written around the page cache where that is possible, and on stable media when it completes.
-    /// Completes as a durable `Write` does.
-    Deposit {
+    /// Durably writes whole blocks of a buffered file, with direct I/O where possible. Completes like a durable `Write`.
+    DirectAppend {
         file: FileId,
         position: u64,
-        pieces: Vec<Piece>,
+        slices: Vec<RawSlice>,
     },
-    /// fdatasync; of a directory, fsync.
+    /// fdatasync for a file, fsync for a directory.
     Sync {
         file: FileId,
     },
-    /// Asks the kernel to begin writing the range back. A hint: it promises nothing.
+    /// Asks the kernel to start writeback of the range. This is only a hint and guarantees nothing.
     StartWriteback {
         file: FileId,
         position: u64,
@@ -176,7 +142,7 @@ pub enum Op {
     MakeDir {
         path: PathBuf,
     },
-    /// Replaces `to` if it exists (files); for directories `to` must not exist.
+    /// For files, replaces `to` if it exists. For directories, `to` must not exist.
     Rename {
         from: PathBuf,
         to: PathBuf,
@@ -190,16 +156,16 @@ pub enum Op {
 }
 
 impl Op {
-    /// The open file that it names; none for an operation on paths.
+    /// The open file that the operation acts on, or `None` for an operation on paths.
     #[must_use]
     pub fn file(&self) -> Option<FileId> {
         match self {
             Self::Close { file }
             | Self::Read { file, .. }
-            | Self::Examine { file, .. }
+            | Self::ReadAhead { file, .. }
             | Self::Write { file, .. }
-            | Self::Fill { file, .. }
-            | Self::Deposit { file, .. }
+            | Self::BulkWrite { file, .. }
+            | Self::DirectAppend { file, .. }
             | Self::Sync { file }
             | Self::StartWriteback { file, .. }
             | Self::Allocate { file, .. }
@@ -220,66 +186,71 @@ pub struct DirEntry {
     pub name: String,
     pub is_dir: bool,
     pub size: u64,
-    /// What the disk keeps for it beyond that, in bytes: reserved, or the file system's own.
-    pub surplus: u64,
-    /// When the file was made, in milliseconds of the wall clock. None for directories, and where the file system does not keep it.
-    pub born_ms: Option<i64>,
+    /// Bytes allocated on disk beyond `size`: preallocated space or file system overhead.
+    pub extra_allocated: u64,
+    /// Creation time in milliseconds since the Unix epoch. `None` for directories and on file systems that do not record it.
+    pub created_ms: Option<i64>,
 }
 
-/// The kernel's limit on pieces of one gathered write (IOV_MAX).
-pub const PIECES_MAX: usize = 1024;
-/// Positions, sizes and memory of `Direct` files are multiples of this; at least what any device we meet asks for.
+/// The kernel's limit on the number of slices in one vectored write (IOV_MAX).
+pub const IOV_MAX: usize = 1024;
+/// Required alignment of positions, sizes and buffers for `Direct` files. Large enough for every device we have seen.
 pub const BLOCK_SIZE: usize = 4096;
 
-/// Lives on: one thread (the shard's). Ends when: nothing is in flight (`in_flight() == 0`); dropping earlier waits.
+/// Asynchronous file I/O, used from a single thread (the shard's). Dropping it blocks until nothing is in flight
+/// (`in_flight() == 0`).
 pub trait Io {
-    /// Queues; nothing reaches the kernel before `flush`. Memory named by the op stays valid until its completion:
-    /// the submitter promises it.
+    /// Queues an operation; nothing reaches the kernel before `flush`. The submitter must keep the memory that the operation
+    /// refers to valid until it completes.
     fn submit(&mut self, token: Token, op: Op);
-    /// Sends all that was queued with one system call where the implementation can. Once per turn.
+    /// Submits all queued operations, with one system call where the implementation can. Called once per tick.
     fn flush(&mut self);
-    /// As `flush`, and appends what that completed at once, which then wakes nobody up.
+    /// Like `flush`, but also appends the operations that completed immediately. Those do not trigger a wake-up.
     fn flush_and_take(&mut self, completions: &mut Vec<Completion>);
-    /// Appends what has completed. Never blocks.
+    /// Appends the available completions. Never blocks.
     fn poll(&mut self, completions: &mut Vec<Completion>);
     /// Flushes, then blocks until at least one completion was appended. Returns at once if nothing is in flight.
     fn wait(&mut self, completions: &mut Vec<Completion>);
-    /// The file, opened once more for threads that send from it. None where there is no kernel to send, and where it cannot be.
-    fn share(&mut self, _path: &Path) -> Option<SharedFile> {
+    /// Opens the file again for threads that send from it with sendfile. `None` if there is no real kernel (the simulator)
+    /// or the file cannot be opened.
+    fn open_shared(&mut self, _path: &Path) -> Option<SharedFile> {
         None
     }
-    /// What an `Op::Fill` of this size has written is in the page cache behind it, and has been since it was in the submitter's memory. Else
-    /// readers find what the device gives.
-    fn keeps_filled(&self, _size: u64) -> bool {
+    /// Whether data written by an `Op::BulkWrite` of this size stays in the page cache, straight from the submitter's
+    /// memory. If not, readers get the data back from the device.
+    fn caches_bulk_write(&self, _size: u64) -> bool {
         true
     }
-    /// An `Op::Deposit` costs no first touch of pages here: whoever can choose may use it.
-    fn deposits(&self) -> bool {
+    /// Whether `Op::DirectAppend` avoids the cost of touching fresh pages in this implementation, so that callers with a
+    /// choice should use it.
+    fn supports_direct_append(&self) -> bool {
         false
     }
     /// Operations submitted and not yet returned by `poll` or `wait`.
     fn in_flight(&self) -> usize;
-    /// Readable when completions wait, and now and then behind a signal that came late, which is for its sleeper to take. None where there is nothing to poll (the simulator).
+    /// A descriptor that is readable when completions are available. A late signal can also make it readable spuriously; the
+    /// polling thread must then drain it. `None` if there is nothing to poll (the simulator).
     fn wakeup_fd(&self) -> Option<RawFd>;
-    /// "uring", "fallback", "sim": what doctor and the ready line print.
+    /// "uring", "fallback" or "sim", as printed by `millrace doctor` and the ready line.
     fn name(&self) -> &'static str;
-    /// System calls made so far, for the bench.
+    /// Number of system calls made so far, for benchmarks.
     fn system_calls(&self) -> u64;
-    /// For how long any write that is synced was under way, so far.
-    fn synced_time(&self) -> Duration {
+    /// Total time so far during which at least one synced write was in flight.
+    fn sync_busy_time(&self) -> Duration {
         Duration::ZERO
     }
-    /// Bytes copied into memory that a device can read, in place of the kernel's copy, so far.
-    fn staged_size(&self) -> u64 {
+    /// Total bytes copied into bounce buffers for direct I/O. This copy replaces the kernel's copy into the page cache.
+    fn bounced_size(&self) -> u64 {
         0
     }
 
-    // Start-up and cold paths only: these block.
+    // The following methods block. Use them only at startup and on cold paths.
 
     /// The entries of a directory, sorted by name.
     fn list(&mut self, directory: &Path) -> IoResult<Vec<DirEntry>>;
-    /// None if there is no such file.
+    /// The file's size, or `None` if it does not exist.
     fn file_size(&mut self, path: &Path) -> IoResult<Option<u64>>;
-    /// Takes an exclusive lock that lasts as long as this Io (flock). Err(WouldBlock) if another process holds it.
+    /// Takes an exclusive flock that is held for the lifetime of this `Io`. Returns `Err(WouldBlock)` if another process
+    /// holds it.
     fn lock(&mut self, path: &Path) -> IoResult<()>;
 }

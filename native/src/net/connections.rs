@@ -1,47 +1,47 @@
-//! Connections by number. The upper bits of a number change with every reuse of its slot, so that what is said of a connection
-//! that is gone is never taken for another one.
+//! Per-connection state, and the table of connections by number. The upper bits of a number hold a generation that changes
+//! whenever its slot is reused, so a stale number never refers to a different connection.
 
-use super::begun::Begun;
 use super::event::{CloseReason, ConnectionNumber};
 use super::frame::Framing;
-use super::kept::Kept;
-use super::pool::PlaceId;
-use super::posting::ChannelNumber;
+use super::pool::RecvBufferId;
+use super::send_buffered::ChannelNumber;
+use super::send_queue::SendQueue;
 use super::settings::NetSettings;
+use super::slow_path::SlowPathTracker;
 use super::traffic::Traffic;
-use super::trail::Trail;
-use crate::io::sockets::SocketId;
+use super::unsent_buffer::UnsentBuffer;
+use crate::io::socket::SocketId;
 use std::net::SocketAddr;
 
 const INDEX_BITS: u32 = 20;
 pub const COUNT_MAX: usize = 1 << INDEX_BITS;
 
-/// Where a connection receives to.
+/// A connection's current receive buffer and its position in it.
 #[derive(Clone, Copy, Debug)]
-pub struct Current {
-    pub place: PlaceId,
-    /// Of the bytes that are not handed out yet.
+pub struct RecvCursor {
+    pub buffer_id: RecvBufferId,
+    /// `start..end` is the range of received bytes not yet delivered as frames.
     pub start: usize,
     pub end: usize,
-    /// Where its bytes began when it was last empty, and how far we meant to receive then.
+    /// `base` is where receiving started when the buffer was last empty, and `until` is how far that receive was meant to go.
     pub base: usize,
     pub until: usize,
 }
 
-impl Current {
+impl RecvCursor {
     pub fn is_empty(&self) -> bool {
         self.start == self.end
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Wanting {
-    Nothing,
-    /// In line for receive memory.
-    Place,
-    /// JavaScript decides.
-    Room {
-        room: u64,
+pub enum MemoryWait {
+    NotWaiting,
+    /// Waiting in the queue for a receive buffer.
+    Buffer,
+    /// Waiting for JavaScript to grant or reject an oversize buffer.
+    Oversize {
+        oversize_id: u64,
         size: usize,
     },
 }
@@ -49,11 +49,11 @@ pub enum Wanting {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
     Open,
-    /// No more frames; ends when all are answered.
+    /// Accepts no more frames. Closes when all frames are completed.
     Draining,
-    /// Ends when what is kept was sent.
+    /// Closes when the buffered output has been sent.
     Closing(CloseReason),
-    /// Everything was sent, and the end told; read until the peer ends too.
+    /// All output is sent and our side is shut down. Input is discarded until the peer closes too.
     Lingering {
         until_ms: u64,
         reason: CloseReason,
@@ -66,43 +66,43 @@ pub struct Connection {
     pub phase: Phase,
     pub last_active_ms: u64,
     pub traffic: Traffic,
-    // In.
-    pub current: Option<Current>,
-    pub wanting: Wanting,
-    /// Bytes that the next first receive asks for.
+    // Input.
+    pub cursor: Option<RecvCursor>,
+    pub memory_wait: MemoryWait,
+    /// Adaptive size of the next receive into an empty buffer.
     pub expected: usize,
     pub is_readable: bool,
-    /// The peer has ended or is gone: read on until that comes out.
+    /// The peer has shut down or is gone. Keep reading until EOF or an error.
     pub has_ended: bool,
-    /// Nothing more can be received.
-    pub is_input_over: bool,
+    /// EOF was read.
+    pub is_eof: bool,
     pub is_queued: bool,
     pub has_had_frame: bool,
-    /// Its first frame need not be answered before others are handed out, or was.
-    pub has_greeted: bool,
+    /// Whether frames may be pipelined: always for Kafka, and for WebSocket once the handshake frame is completed.
+    pub is_handshake_done: bool,
     pub in_flight: u32,
     pub partial_since_ms: Option<u64>,
-    /// Bytes received in the round of this number.
+    /// `round_size` is the number of bytes received in round number `round`.
     pub round: u64,
     pub round_size: usize,
-    pub begun: Begun,
-    // Out.
-    pub kept: Kept,
-    /// Leaves behind what is kept.
-    pub trail: Trail,
-    /// The last flush left parts behind: the next go out only after `Writable`.
+    pub slow_path: SlowPathTracker,
+    // Output.
+    pub buffered: UnsentBuffer,
+    /// Queued file regions and the bytes between them. Sent after `buffered`.
+    pub send_queue: SendQueue,
+    /// The last flush left chunks unsent, so the next ones can be sent only after `Writable`.
     pub is_blocked: bool,
-    /// Of these parts some are not in the trail. So it is until they were flushed.
-    pub has_rest: bool,
-    /// It is `Writable`, or unreadable, and has not been told.
-    pub word: Option<bool>,
-    /// Its progress or its word is to be told.
-    pub has_moved: bool,
-    /// In the flush under way.
-    pub touched: Option<u32>,
-    /// Of what was posted a part of a file has to be mended first.
-    pub is_torn: bool,
-    /// What it follows: few have any, and those one or two.
+    /// Some of the unsent chunks are not in the send queue. Stays set until the caller has flushed them.
+    pub has_unflushed: bool,
+    /// A pending `Writable` event, with its `is_unreadable` flag.
+    pub pending_writable: Option<bool>,
+    /// The connection has send progress or a `Writable` event to report.
+    pub has_progress: bool,
+    /// The connection's index in the flush in progress.
+    pub flush_index: Option<u32>,
+    /// A buffered send is stuck on an unreadable file region, and needs `mend` to continue.
+    pub is_sendfile_interrupted: bool,
+    /// The channels that it subscribes to. Most connections have none, the rest one or two.
     pub channels: Vec<ChannelNumber>,
 }
 
@@ -114,56 +114,56 @@ impl Connection {
             phase: Phase::Open,
             last_active_ms: now_ms,
             traffic: Traffic::since(now_ms),
-            current: None,
-            wanting: Wanting::Nothing,
+            cursor: None,
+            memory_wait: MemoryWait::NotWaiting,
             expected: settings.chunk_size,
             is_readable: false,
             has_ended: false,
-            is_input_over: false,
+            is_eof: false,
             is_queued: false,
             has_had_frame: false,
-            has_greeted: settings.framing == Framing::Kafka,
+            is_handshake_done: settings.framing == Framing::Kafka,
             in_flight: 0,
             partial_since_ms: None,
             round: 0,
             round_size: 0,
-            begun: Begun::default(),
-            kept: Kept::default(),
-            trail: Trail::default(),
+            slow_path: SlowPathTracker::default(),
+            buffered: UnsentBuffer::default(),
+            send_queue: SendQueue::default(),
             is_blocked: false,
-            has_rest: false,
-            word: None,
-            has_moved: false,
-            touched: None,
-            is_torn: false,
+            has_unflushed: false,
+            pending_writable: None,
+            has_progress: false,
+            flush_index: None,
+            is_sendfile_interrupted: false,
             channels: Vec::new(),
         }
     }
 
-    pub fn owes_nothing(&self) -> bool {
-        self.in_flight == 0 && self.keeps_nothing() && !self.is_blocked && !self.has_rest
+    pub fn has_no_pending_work(&self) -> bool {
+        self.in_flight == 0 && self.has_no_unsent() && !self.is_blocked && !self.has_unflushed
     }
 
-    pub fn is_clear(&self) -> bool {
-        self.keeps_nothing() && !self.is_blocked && !self.has_rest && self.word.is_none() && !self.has_moved
+    pub fn is_output_idle(&self) -> bool {
+        self.has_no_unsent() && !self.is_blocked && !self.has_unflushed && self.pending_writable.is_none() && !self.has_progress
     }
 
-    /// Its socket takes no more now.
+    /// Whether the socket accepts no more bytes right now.
     pub fn is_full(&self) -> bool {
-        self.is_blocked || !self.keeps_nothing()
+        self.is_blocked || !self.has_no_unsent()
     }
 
-    /// Bytes that its socket has not taken.
+    /// Bytes that the socket has not accepted yet.
     pub fn unsent(&self) -> usize {
-        self.kept.size() + self.trail.left()
+        self.buffered.size() + self.send_queue.left()
     }
 
-    pub fn keeps_nothing(&self) -> bool {
-        self.kept.is_empty() && self.trail.is_empty()
+    pub fn has_no_unsent(&self) -> bool {
+        self.buffered.is_empty() && self.send_queue.is_empty()
     }
 
-    pub fn memory_kept(&self) -> usize {
-        self.kept.memory() + self.trail.memory()
+    pub fn buffered_memory(&self) -> usize {
+        self.buffered.memory() + self.send_queue.memory()
     }
 }
 
@@ -184,7 +184,7 @@ impl Connections {
             self.slots.push(Slot { generation: 0, connection: None });
             self.slots.len() as u32 - 1
         });
-        assert!((index as usize) < COUNT_MAX, "the settings allow fewer");
+        assert!((index as usize) < COUNT_MAX, "the connection limit keeps the count below COUNT_MAX");
         let slot = &mut self.slots[index as usize];
         slot.generation = (slot.generation + 1) & u64::from(u32::MAX);
         slot.connection = Some(connection);

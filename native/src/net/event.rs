@@ -1,78 +1,90 @@
-//! What a net tells whoever decides.
+//! The events that a `Net` reports to its caller.
 
-use super::frame::Broken;
-use super::pool::PlaceId;
-use super::posting::ChannelNumber;
-use crate::codec::masked::Mask;
+use super::frame::FrameError;
+use super::pool::RecvBufferId;
+use super::send_buffered::ChannelNumber;
 use crate::io::IoError;
+use crate::protocol::records::masked::Mask;
 
-/// By which a connection is named on both sides. Never used twice.
+/// Identifies a connection in both Rust and JavaScript. Never reused.
 pub type ConnectionNumber = u64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NetEvent {
-    /// `listener`: which one, in the order of the calls of `listen`.
+    /// `listener` is the listener's index, in the order of the `listen` calls.
     Accepted { connection: ConnectionNumber, listener: u32 },
-    /// A whole frame, its prefix left out: `size` bytes from `position` on, in the pool (`memory` 0) or in a room. Its bytes stay
-    /// until `release(place)`; the connection counts it as under way until `answered`. `head`: of RFC 6455 the frame's first byte, or that
-    /// it is the greeting; else nothing. `mask`: what they still lie under, until `Net::unmasked`.
-    Frame { connection: ConnectionNumber, place: PlaceId, memory: u64, position: usize, size: usize, head: u16, mask: Mask },
-    /// What came is no frame of RFC 6455, and nothing more is read. The connection ends when this is answered, as a frame is.
-    Breach { connection: ConnectionNumber, broken: Broken },
-    /// The frame that comes, with its prefix, is too large for the pool: `grant_room` or `refuse_room`, now or later.
-    RoomWanted { connection: ConnectionNumber, room: u64, size: usize },
-    /// Nobody uses a granted room any more.
-    RoomReturned { room: u64 },
-    /// Of what the last flush did not take so many parts were sent on, and then so many bytes of the next.
-    Progress { connection: ConnectionNumber, parts_taken: usize, part_size_taken: usize },
-    /// Nothing waits here any more: go on with what the last flush did not take, less all progress. Unreadable: the next part cannot be had
-    /// from its file.
+    /// A complete frame without its prefix: `size` bytes at `position`, in the pool (`memory` 0) or in an oversize buffer.
+    /// The bytes stay valid until `release`, and the frame counts as in flight until `answered`. For WebSocket, `head` is
+    /// the frame's first byte or the handshake marker; for Kafka it is 0. `mask` is the WebSocket mask still applied to the
+    /// bytes, until `Net::unmasked`.
+    Frame {
+        connection: ConnectionNumber,
+        buffer_id: RecvBufferId,
+        memory: u64,
+        position: usize,
+        size: usize,
+        head: u16,
+        mask: Mask,
+    },
+    /// The input violates RFC 6455, and nothing more is read. The connection closes when the caller completes this event
+    /// like a frame.
+    ProtocolViolation { connection: ConnectionNumber, broken: FrameError },
+    /// The next frame, including its prefix, is too large for the pool. Call `grant_room` or `reject_oversize`, now or later.
+    OversizeRequested { connection: ConnectionNumber, oversize_id: u64, size: usize },
+    /// A granted oversize buffer is no longer in use.
+    OversizeReturned { oversize_id: u64 },
+    /// Progress on the output that the last flush left unsent: this many more chunks were sent, plus this many bytes of the
+    /// next.
+    Progress { connection: ConnectionNumber, chunks_sent: usize, chunk_bytes_sent: usize },
+    /// No output is queued any more. Resume with what the last flush left unsent, minus all reported progress. With
+    /// `is_unreadable`, the next chunk cannot be sent from its file.
     Writable { connection: ConnectionNumber, is_unreadable: bool },
-    /// A socket took some of what it had not taken when that was posted; so much is left.
-    Drained { connection: ConnectionNumber, kept: usize },
-    /// What was posted goes on with so many bytes of a file that cannot be sent from any more: nothing leaves before `mend` has brought them.
-    Torn { connection: ConnectionNumber, left: usize },
-    /// Live subscribers of a partition want JavaScript: what was granted to them is nearly used up, or something is to be read for them.
+    /// The socket accepted some of the output that `post` had buffered. `unsent` bytes remain.
+    Drained { connection: ConnectionNumber, unsent: usize },
+    /// A buffered send has `left` bytes remaining in a file that can no longer be sent from. Nothing is sent until `mend`
+    /// supplies those bytes.
+    SendfileInterrupted { connection: ConnectionNumber, left: usize },
+    /// A partition's live subscribers need JavaScript: their send budget is nearly used up, or data must be read for them.
     FeedWanted { channel: ChannelNumber },
-    /// The peer sends no more while frames of its are under way; answers still reach it if it only ended its side.
-    Ended { connection: ConnectionNumber },
-    /// The last word about a connection.
-    Closed { connection: ConnectionNumber, reason: CloseReason, partial: Option<Partial> },
-    /// A connection was closed before it became one.
-    Refused { listener: u32, reason: RefuseReason },
+    /// The peer sent EOF while it has frames in flight. Responses still reach it if it only shut down its own side.
+    PeerShutdown { connection: ConnectionNumber },
+    /// The final event for a connection.
+    Closed { connection: ConnectionNumber, reason: CloseReason, partial: Option<PartialFrame> },
+    /// An incoming connection was rejected, or could not be accepted.
+    Rejected { listener: u32, reason: RejectReason },
 }
 
-/// What had come of a frame when its connection ended. Prefix included.
+/// How much of an incomplete frame had arrived when its connection closed, including the prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Partial {
+pub struct PartialFrame {
     pub received: usize,
-    /// Of the whole frame, once its prefix is there.
+    /// The frame's total size, if its prefix had arrived.
     pub total: Option<usize>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CloseReason {
-    /// The peer ended it, and everything was answered.
+    /// The peer closed the connection, and all its frames were completed.
     PeerClosed,
-    /// The peer ended it inside a frame.
-    CutFrame,
+    /// The peer closed the connection in the middle of a frame.
+    TruncatedFrame,
     PeerReset,
     Io(IoError),
-    Broken(Broken),
-    /// No bytes for too long.
+    Malformed(FrameError),
+    /// The idle timeout expired.
     Idle,
-    /// Its frame came too slowly while others waited for the memory that it held.
+    /// A frame arrived too slowly while other connections waited for its memory.
     SlowFrame,
-    RoomRefused,
-    /// As asked, what was queued sent before, or not.
-    Asked,
+    OversizeRejected,
+    /// Closed on request, either gracefully or by an abort.
+    Requested,
     Drained,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RefuseReason {
+pub enum RejectReason {
     TooManyConnections,
-    TooManyOfAddress,
-    /// Among these: no descriptors left. Accepting goes on a little later.
+    TooManyFromAddress,
+    /// Includes running out of descriptors. Accepting resumes after a short pause.
     Io(IoError),
 }

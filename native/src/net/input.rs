@@ -1,50 +1,51 @@
-//! From bytes that wait in a socket to frames that lie whole in one place.
+//! The receive path: reads bytes from sockets and delivers complete frames, each contiguous in one buffer.
 
 use super::event::{ConnectionNumber, NetEvent};
-use super::frame::{websocket, Framing, Look, Total};
+use super::frame::{websocket, FrameScan, FrameSize, Framing};
 use super::pool::{Kind, Pool};
-use super::{Current, Net, Phase, PlaceId, Wanting};
-use crate::codec::masked::Mask;
-use crate::io::sockets::{Receive, Sockets};
+use super::{MemoryWait, Net, Phase, RecvBufferId, RecvCursor};
+use crate::io::socket::{Receive, Sockets};
 use crate::io::{IoError, IoResult};
+use crate::protocol::records::masked::Mask;
 
-/// Connections that receive with one call of `Sockets`.
+/// The most connections that receive in one `Sockets` call.
 const BATCH_MAX: usize = 64;
-/// First receives grow up to this while they come back full.
+/// The adaptive receive size grows up to this while receives keep filling the buffer.
 const BULK_SIZE_MAX: usize = 256 << 10;
 
-/// The receives of one call.
+/// Scratch space for one batch of receives.
 #[derive(Default)]
-pub(super) struct Receiving {
+pub(super) struct ReceiveBatch {
     numbers: Vec<ConnectionNumber>,
     receives: Vec<Receive>,
 }
 
 impl<S: Sockets> Net<S> {
-    /// Gives every connection of the queue one receive in turn, until each has nothing more or has had its share, or no event has room.
+    /// Receives from the queued connections in round-robin order, until each is drained or has used its quota, or the event
+    /// limit is reached.
     pub(super) fn receive_all(&mut self, events_max: usize) {
-        let mut receiving = std::mem::take(&mut self.receiving);
+        let mut batch = std::mem::take(&mut self.receiving);
         while !self.queue.is_empty() && self.events.len() < events_max {
-            while receiving.numbers.len() < BATCH_MAX && self.events.len() < events_max {
+            while batch.numbers.len() < BATCH_MAX && self.events.len() < events_max {
                 let Some(number) = self.queue.pop_front() else { break };
                 if let Some(receive) = self.advance(number, events_max) {
-                    receiving.numbers.push(number);
-                    receiving.receives.push(receive);
+                    batch.numbers.push(number);
+                    batch.receives.push(receive);
                 }
             }
-            self.counters.receives += receiving.receives.len() as u64;
-            self.sockets.receive(&mut receiving.receives);
-            for (number, receive) in receiving.numbers.drain(..).zip(receiving.receives.drain(..)) {
+            self.counters.receives += batch.receives.len() as u64;
+            self.sockets.receive(&mut batch.receives);
+            for (number, receive) in batch.numbers.drain(..).zip(batch.receives.drain(..)) {
                 self.received(number, receive.target.size(), receive.result);
             }
-            // Who joined the line may find the reserve free; what ended may have left room.
-            self.serve_line();
+            // A connection that joined the wait queue may find the reserve free, and closed connections may have freed memory.
+            self.serve_wait_queue();
         }
-        self.queue.append(&mut self.later);
-        self.receiving = receiving;
+        self.queue.append(&mut self.deferred);
+        self.receiving = batch;
     }
 
-    /// Hands out what is whole, and says what to receive next, if anything.
+    /// Delivers the connection's complete frames and returns its next receive, if any.
     fn advance(&mut self, number: ConnectionNumber, events_max: usize) -> Option<Receive> {
         let connection = self.connections.get_mut(number)?;
         connection.is_queued = false;
@@ -53,332 +54,339 @@ impl<S: Sockets> Net<S> {
             Phase::Lingering { .. } => return self.discard(number),
             Phase::Draining | Phase::Closing(_) => return None,
         }
-        if !self.hand_out(number, events_max) {
+        if !self.deliver_frames(number, events_max) {
             return None;
         }
-        let connection = self.connections.get(number).expect("handing out ended nothing");
-        if connection.is_input_over {
-            self.settle(number);
+        let connection = self.connections.get(number).expect("delivering frames did not close the connection");
+        if connection.is_eof {
+            self.close_if_done(number);
             return None;
         }
         if !connection.is_readable {
-            self.rest(number);
+            self.release_if_idle(number);
             return None;
         }
-        if self.turn_left(number) == 0 {
-            self.put_off(number);
+        if self.quota_left(number) == 0 {
+            self.defer(number);
             return None;
         }
         self.prepare(number).then(|| self.next_receive(number))
     }
 
-    /// False: no more of this connection for now, or ever.
-    fn hand_out(&mut self, number: ConnectionNumber, events_max: usize) -> bool {
+    /// Delivers complete frames. Returns false if the connection must not receive more, for now or for good.
+    fn deliver_frames(&mut self, number: ConnectionNumber, events_max: usize) -> bool {
         loop {
             let connection = self.connections.get_mut(number).expect("a live connection");
-            let may_take = connection.in_flight < if connection.has_greeted { self.settings.in_flight_max } else { 1 };
-            let Some(current) = connection.current.as_mut().filter(|current| !current.is_empty()) else { return may_take };
-            if !may_take {
+            let may_deliver = connection.in_flight < if connection.is_handshake_done { self.settings.in_flight_max } else { 1 };
+            let Some(cursor) = connection.cursor.as_mut().filter(|cursor| !cursor.is_empty()) else { return may_deliver };
+            if !may_deliver {
                 return false;
             }
-            let bytes = self.pool.piece(current.place).cut(current.start, current.end - current.start);
-            match self.settings.look(bytes.bytes(), !connection.has_had_frame) {
-                Look::Partial(_) => {
+            let bytes = self.pool.slice(cursor.buffer_id).sub_slice(cursor.start, cursor.end - cursor.start);
+            match self.settings.scan_frame(bytes.bytes(), !connection.has_had_frame) {
+                FrameScan::Partial(_) => {
                     connection.partial_since_ms.get_or_insert(self.now_ms);
                     return true;
                 }
-                Look::Whole { .. } | Look::Broken(_) if self.events.len() >= events_max => {
-                    self.put_off(number);
+                FrameScan::Complete { .. } | FrameScan::Invalid(_) if self.events.len() >= events_max => {
+                    self.defer(number);
                     return false;
                 }
-                Look::Broken(broken) => {
-                    self.refuse_broken(number, broken, bytes.bytes());
+                FrameScan::Invalid(broken) => {
+                    self.reject_malformed(number, broken, bytes.bytes());
                     return false;
                 }
-                Look::Whole { prefix, total } => {
+                FrameScan::Complete { prefix, total } => {
                     let (head, mask) = head_of(self.settings.framing, &bytes.bytes()[..prefix], !connection.has_had_frame);
-                    let (memory, at) = self.pool.address(current.place);
-                    let (place, position) = (current.place, at + current.start + prefix);
-                    current.start += total;
+                    let (memory, at) = self.pool.address(cursor.buffer_id);
+                    let (buffer_id, position) = (cursor.buffer_id, at + cursor.start + prefix);
+                    cursor.start += total;
                     connection.partial_since_ms = None;
                     connection.has_had_frame = true;
                     connection.in_flight += 1;
-                    if connection.has_moved {
-                        self.moved.hurry();
+                    if connection.has_progress {
+                        self.send_progress.make_urgent();
                     }
-                    self.pool.hand_out(place);
+                    self.pool.hold_frame(buffer_id);
                     self.counters.frames += 1;
                     let size = total - prefix;
-                    self.events.push_back(NetEvent::Frame { connection: number, place, memory, position, size, head, mask });
+                    self.events.push_back(NetEvent::Frame { connection: number, buffer_id, memory, position, size, head, mask });
                 }
             }
         }
     }
 
-    /// The next turn begins with it.
-    fn put_off(&mut self, number: ConnectionNumber) {
+    /// Defers the connection to the start of the next tick.
+    fn defer(&mut self, number: ConnectionNumber) {
         self.connections.get_mut(number).expect("a live connection").is_queued = true;
-        self.later.push_back(number);
+        self.deferred.push_back(number);
     }
 
-    fn turn_left(&mut self, number: ConnectionNumber) -> usize {
+    fn quota_left(&mut self, number: ConnectionNumber) -> usize {
         let round = self.rounds;
         let connection = self.connections.get_mut(number).expect("a live connection");
         if connection.round != round {
             connection.round = round;
             connection.round_size = 0;
         }
-        self.settings.turn_size_max.saturating_sub(connection.round_size)
+        self.settings.tick_size_max.saturating_sub(connection.round_size)
     }
 
-    /// Nothing more waits in its socket: an idle connection holds no memory.
-    fn rest(&mut self, number: ConnectionNumber) {
+    /// Releases the empty buffer of a drained connection, so that idle connections hold no memory.
+    fn release_if_idle(&mut self, number: ConnectionNumber) {
         let connection = self.connections.get(number).expect("a live connection");
-        let Some(current) = connection.current.filter(Current::is_empty) else { return };
-        if !self.pool.has_frames_out(current.place) {
-            self.let_go(number);
+        let Some(cursor) = connection.cursor.filter(RecvCursor::is_empty) else { return };
+        if !self.pool.has_held_frames(cursor.buffer_id) {
+            self.release_buffer(number);
         }
     }
 
-    /// It receives into its place no more; bytes that were not handed out are lost.
-    pub(super) fn let_go(&mut self, number: ConnectionNumber) {
+    /// Detaches the connection from its receive buffer. Undelivered bytes are dropped.
+    pub(super) fn release_buffer(&mut self, number: ConnectionNumber) {
         let connection = self.connections.get_mut(number).expect("a live connection");
         connection.partial_since_ms = None;
-        if let Some(current) = connection.current.take() {
-            if current.is_empty() {
-                connection.expected = learn(connection.expected, current, &self.pool);
+        if let Some(cursor) = connection.cursor.take() {
+            if cursor.is_empty() {
+                connection.expected = adapt_receive_size(connection.expected, cursor, &self.pool);
             }
-            self.pool.detach(current.place);
+            self.pool.detach(cursor.buffer_id);
         }
     }
 
     // Memory.
 
-    /// Makes sure that there is a place with room for what comes next. False: it waits for one.
+    /// Ensures that the connection has a buffer with space for its next bytes. Returns false if it has to wait for one.
     fn prepare(&mut self, number: ConnectionNumber) -> bool {
         let connection = self.connections.get(number).expect("a live connection");
-        if connection.wanting != Wanting::Nothing {
+        if connection.memory_wait != MemoryWait::NotWaiting {
             return false;
         }
-        let current = connection.current;
-        match current {
-            Some(current) if !current.is_empty() => {
-                let total = self.total_of(number, current).least();
-                current.start + total <= self.pool.piece(current.place).size() || self.move_on(number, total)
+        let cursor = connection.cursor;
+        match cursor {
+            Some(cursor) if !cursor.is_empty() => {
+                let total = self.total_of(number, cursor).lower_bound();
+                cursor.start + total <= self.pool.slice(cursor.buffer_id).size() || self.grow_buffer(number, total)
             }
-            Some(current) if self.goes_on_in(number, current) => true,
+            Some(cursor) if self.can_reuse_buffer(number, cursor) => true,
             _ => {
-                self.let_go(number);
-                self.begin(number)
+                self.release_buffer(number);
+                self.acquire_buffer(number)
             }
         }
     }
 
-    /// Of the frame that has not come whole.
-    fn total_of(&self, number: ConnectionNumber, current: Current) -> Total {
-        let bytes = self.pool.piece(current.place).cut(current.start, current.end - current.start);
+    /// The total size of the incomplete frame, as far as it is known.
+    fn total_of(&self, number: ConnectionNumber, cursor: RecvCursor) -> FrameSize {
+        let bytes = self.pool.slice(cursor.buffer_id).sub_slice(cursor.start, cursor.end - cursor.start);
         let is_first = !self.connections.get(number).expect("a live connection").has_had_frame;
-        match self.settings.look(bytes.bytes(), is_first) {
-            Look::Partial(total) => total,
-            Look::Whole { .. } | Look::Broken(_) => unreachable!("handed out before"),
+        match self.settings.scan_frame(bytes.bytes(), is_first) {
+            FrameScan::Partial(total) => total,
+            FrameScan::Complete { .. } | FrameScan::Invalid(_) => unreachable!("complete frames were already delivered"),
         }
     }
 
-    /// Behind frames that JavaScript still holds, if that is worth it: small ones then share a place. In a fresh one always.
-    fn goes_on_in(&mut self, number: ConnectionNumber, current: Current) -> bool {
-        if current.end == 0 {
+    /// Whether to keep receiving into the current buffer. An unused buffer always qualifies. A buffer with frames that
+    /// JavaScript still holds qualifies if enough space is left, so that small frames share a buffer.
+    fn can_reuse_buffer(&mut self, number: ConnectionNumber, cursor: RecvCursor) -> bool {
+        if cursor.end == 0 {
             return true;
         }
-        let size = self.pool.piece(current.place).size();
+        let size = self.pool.slice(cursor.buffer_id).size();
         let unit = self.pool.unit();
-        let is_main = matches!(self.pool.kind(current.place), Kind::Main { .. });
+        let is_main = matches!(self.pool.kind(cursor.buffer_id), Kind::Main { .. });
         let connection = self.connections.get_mut(number).expect("a live connection");
-        let worth = if connection.expected <= unit { unit / 4 } else { connection.expected };
-        if !is_main || size - current.end < worth {
+        let space_min = if connection.expected <= unit { unit / 4 } else { connection.expected };
+        if !is_main || size - cursor.end < space_min {
             return false;
         }
-        let until = size.min(current.end + connection.expected);
-        connection.current = Some(Current { base: current.end, until, ..current });
+        let until = size.min(cursor.end + connection.expected);
+        connection.cursor = Some(RecvCursor { base: cursor.end, until, ..cursor });
         true
     }
 
-    /// A place for first bytes.
-    fn begin(&mut self, number: ConnectionNumber) -> bool {
+    /// Acquires a buffer for the start of a new frame.
+    fn acquire_buffer(&mut self, number: ConnectionNumber) -> bool {
         let unit = self.pool.unit();
         let expected = self.connections.get(number).expect("a live connection").expected;
-        let size = if self.pool.is_at_ease() { expected } else { unit };
-        let place = self.line.pass(&mut self.pool, number, size);
-        let place = place.or_else(|| if size > unit { self.line.pass(&mut self.pool, number, unit) } else { None });
-        match place {
-            Some(place) => {
-                self.settle_in(number, place, size);
+        let size = if self.pool.is_below_half() { expected } else { unit };
+        let buffer_id = self.wait_queue.try_acquire(&mut self.pool, number, size);
+        let buffer_id =
+            buffer_id.or_else(|| if size > unit { self.wait_queue.try_acquire(&mut self.pool, number, unit) } else { None });
+        match buffer_id {
+            Some(buffer_id) => {
+                self.assign_buffer(number, buffer_id, size);
                 true
             }
-            None => self.wait_for(number, unit),
+            None => self.wait_for_buffer(number, unit),
         }
     }
 
-    fn settle_in(&mut self, number: ConnectionNumber, place: PlaceId, until: usize) {
-        let until = until.min(self.pool.piece(place).size());
+    fn assign_buffer(&mut self, number: ConnectionNumber, buffer_id: RecvBufferId, until: usize) {
+        let until = until.min(self.pool.slice(buffer_id).size());
         let connection = self.connections.get_mut(number).expect("a live connection");
-        connection.current = Some(Current { place, start: 0, end: 0, base: 0, until });
+        connection.cursor = Some(RecvCursor { buffer_id, start: 0, end: 0, base: 0, until });
     }
 
-    /// The frame does not fit where it began: it gets a place of its own size, or joins the line, or asks for a room.
-    fn move_on(&mut self, number: ConnectionNumber, total: usize) -> bool {
-        if total > self.pool.place_size_max() {
-            self.want_room(number, total);
+    /// Handles a frame that does not fit in its current buffer: moves it to a buffer of its size, joins the wait queue, or
+    /// requests an oversize buffer.
+    fn grow_buffer(&mut self, number: ConnectionNumber, total: usize) -> bool {
+        if total > self.pool.buffer_size_max() {
+            self.request_oversize(number, total);
             return false;
         }
         let size = total.max(self.pool.unit());
-        match self.line.pass(&mut self.pool, number, size) {
-            Some(place) => {
-                self.relocate(number, place);
+        match self.wait_queue.try_acquire(&mut self.pool, number, size) {
+            Some(buffer_id) => {
+                self.relocate(number, buffer_id);
                 true
             }
-            None => self.wait_for(number, size),
+            None => self.wait_for_buffer(number, size),
         }
     }
 
-    fn wait_for(&mut self, number: ConnectionNumber, size: usize) -> bool {
+    fn wait_for_buffer(&mut self, number: ConnectionNumber, size: usize) -> bool {
         self.counters.waits += 1;
-        self.connections.get_mut(number).expect("a live connection").wanting = Wanting::Place;
-        self.line.join(number, size);
-        self.come_back_by(self.now_ms + self.settings.slow_frame_ms);
+        self.connections.get_mut(number).expect("a live connection").memory_wait = MemoryWait::Buffer;
+        self.wait_queue.join(number, size);
+        self.schedule_deadline(self.now_ms + self.settings.slow_frame_ms);
         false
     }
 
-    fn want_room(&mut self, number: ConnectionNumber, size: usize) {
-        self.last_room += 1;
-        let room = self.last_room;
-        self.rooms_wanted.insert(room, number);
-        self.connections.get_mut(number).expect("a live connection").wanting = Wanting::Room { room, size };
-        self.events.push_back(NetEvent::RoomWanted { connection: number, room, size });
-        self.come_back_by(self.now_ms + self.settings.slow_frame_ms);
+    fn request_oversize(&mut self, number: ConnectionNumber, size: usize) {
+        self.last_oversize_id += 1;
+        let oversize_id = self.last_oversize_id;
+        self.oversize_requests.insert(oversize_id, number);
+        self.connections.get_mut(number).expect("a live connection").memory_wait = MemoryWait::Oversize { oversize_id, size };
+        self.events.push_back(NetEvent::OversizeRequested { connection: number, oversize_id, size });
+        self.schedule_deadline(self.now_ms + self.settings.slow_frame_ms);
     }
 
-    /// Moves what came of a frame, if anything did, to the start of another place.
-    pub(super) fn relocate(&mut self, number: ConnectionNumber, place: PlaceId) {
+    /// Switches to another buffer and copies the partial frame, if any, to its start.
+    pub(super) fn relocate(&mut self, number: ConnectionNumber, buffer_id: RecvBufferId) {
         let now_ms = self.now_ms;
         let connection = self.connections.get_mut(number).expect("a live connection");
-        let target = self.pool.piece(place);
-        let Some(old) = connection.current else { return self.settle_in(number, place, usize::MAX) };
-        let moved = self.pool.piece(old.place).cut(old.start, old.end - old.start);
+        let target = self.pool.slice(buffer_id);
+        let Some(old) = connection.cursor else { return self.assign_buffer(number, buffer_id, usize::MAX) };
+        let moved = self.pool.slice(old.buffer_id).sub_slice(old.start, old.end - old.start);
         target.write(0, moved.bytes());
         self.counters.moved_size += moved.size() as u64;
         connection.partial_since_ms = connection.partial_since_ms.map(|_| now_ms);
-        connection.current = Some(Current { place, start: 0, end: moved.size(), base: 0, until: target.size() });
-        self.pool.detach(old.place);
+        connection.cursor = Some(RecvCursor { buffer_id, start: 0, end: moved.size(), base: 0, until: target.size() });
+        self.pool.detach(old.buffer_id);
     }
 
-    /// Serves those who wait as far as there is room.
-    pub(super) fn serve_line(&mut self) {
-        if !self.line.is_due(&self.pool) {
+    /// Gives buffers to waiting connections while memory is available.
+    pub(super) fn serve_wait_queue(&mut self) {
+        if !self.wait_queue.is_due(&self.pool) {
             return;
         }
-        while let Some((number, place)) = self.line.serve(&mut self.pool) {
-            self.connections.get_mut(number).expect("who ends leaves the line").wanting = Wanting::Nothing;
-            self.relocate(number, place);
+        while let Some((number, buffer_id)) = self.wait_queue.serve(&mut self.pool) {
+            self.connections.get_mut(number).expect("a closed connection leaves the wait queue").memory_wait =
+                MemoryWait::NotWaiting;
+            self.relocate(number, buffer_id);
             self.enqueue(number);
         }
     }
 
-    // Bytes.
+    // Receiving.
 
     fn next_receive(&mut self, number: ConnectionNumber) -> Receive {
-        let turn_left = self.turn_left(number);
+        let quota_left = self.quota_left(number);
         let connection = self.connections.get(number).expect("a live connection");
-        let (socket, current) = (connection.socket, connection.current.expect("prepared"));
-        let limit = self.limit(number, current);
-        let size = (limit - current.end).min(turn_left);
-        let target = self.pool.piece(current.place).cut(current.end, size);
+        let (socket, cursor) = (connection.socket, connection.cursor.expect("prepared"));
+        let limit = self.limit(number, cursor);
+        let size = (limit - cursor.end).min(quota_left);
+        let target = self.pool.slice(cursor.buffer_id).sub_slice(cursor.end, size);
         Receive { socket, target, result: Err(IoError::WOULD_BLOCK) }
     }
 
-    /// Up to where to receive. A large frame ends its receive with its last byte, as what follows would have to move; in the
-    /// reserve and in rooms every frame does, as they take in one frame.
-    fn limit(&mut self, number: ConnectionNumber, current: Current) -> usize {
-        let is_main = matches!(self.pool.kind(current.place), Kind::Main { .. });
-        if is_main && current.is_empty() {
-            return current.until;
+    /// The buffer position up to which to receive. The receive for a large frame stops at its last byte, because following
+    /// bytes would have to be copied. In the reserve and in oversize buffers every receive does, because they hold a single
+    /// frame.
+    fn limit(&mut self, number: ConnectionNumber, cursor: RecvCursor) -> usize {
+        let is_main = matches!(self.pool.kind(cursor.buffer_id), Kind::Main { .. });
+        if is_main && cursor.is_empty() {
+            return cursor.until;
         }
-        match self.total_of(number, current) {
-            Total::Exactly(total) if !is_main || total > self.pool.unit() => {
-                let expected = total.min(self.pool.place_size_max());
+        match self.total_of(number, cursor) {
+            FrameSize::Exactly(total) if !is_main || total > self.pool.unit() => {
+                let expected = total.min(self.pool.buffer_size_max());
                 let connection = self.connections.get_mut(number).expect("a live connection");
                 connection.expected = connection.expected.max(expected);
-                current.start + total
+                cursor.start + total
             }
-            Total::AtLeast(least) if !is_main => current.start + least,
-            _ => self.pool.piece(current.place).size(),
+            FrameSize::AtLeast(least) if !is_main => cursor.start + least,
+            _ => self.pool.slice(cursor.buffer_id).size(),
         }
     }
 
-    fn received(&mut self, number: ConnectionNumber, asked: usize, result: IoResult<usize>) {
+    fn received(&mut self, number: ConnectionNumber, requested: usize, result: IoResult<usize>) {
         let now_ms = self.now_ms;
         let Some(connection) = self.connections.get_mut(number) else { return };
         match result {
-            Ok(0) => connection.is_input_over = true,
+            Ok(0) => connection.is_eof = true,
             Ok(count) => {
                 connection.round_size += count;
                 connection.last_active_ms = now_ms;
                 connection.traffic.received += count as u64;
-                connection.traffic.heard_ms = now_ms;
-                // Fewer bytes than asked for: that was all, unless the end came with them.
-                connection.is_readable = count == asked || connection.has_ended;
+                connection.traffic.last_received_ms = now_ms;
+                // A short receive means that the socket is drained, unless EOF was also reported.
+                connection.is_readable = count == requested || connection.has_ended;
                 self.counters.received_size += count as u64;
-                if let Some(current) = &mut connection.current {
-                    current.end += count;
+                if let Some(cursor) = &mut connection.cursor {
+                    cursor.end += count;
                 }
             }
             Err(IoError::WOULD_BLOCK) => connection.is_readable = false,
-            Err(error) => return self.finish_by(number, error),
+            Err(error) => return self.finish_on_error(number, error),
         }
-        if connection.is_input_over {
-            self.input_over(number);
+        if connection.is_eof {
+            self.on_eof(number);
         }
         self.enqueue(number);
     }
 
-    fn input_over(&mut self, number: ConnectionNumber) {
+    fn on_eof(&mut self, number: ConnectionNumber) {
         let connection = self.connections.get(number).expect("a live connection");
         match connection.phase {
             Phase::Lingering { reason, .. } => self.finish(number, reason),
-            Phase::Open if !connection.owes_nothing() => self.events.push_back(NetEvent::Ended { connection: number }),
+            Phase::Open if !connection.has_no_pending_work() => {
+                self.events.push_back(NetEvent::PeerShutdown { connection: number })
+            }
             _ => {}
         }
     }
 
-    /// Reads and forgets.
+    /// Prepares a receive whose bytes are discarded.
     fn discard(&mut self, number: ConnectionNumber) -> Option<Receive> {
-        if self.turn_left(number) == 0 {
-            self.put_off(number);
+        if self.quota_left(number) == 0 {
+            self.defer(number);
             return None;
         }
         let connection = self.connections.get(number).filter(|connection| connection.is_readable)?;
-        let target = self.discard.piece(0, self.discard.size());
+        let target = self.discard.io_slice(0, self.discard.size());
         Some(Receive { socket: connection.socket, target, result: Err(IoError::WOULD_BLOCK) })
     }
 }
 
-/// What a frame says of itself before its content.
+/// The frame's `head` value and mask, taken from its prefix.
 fn head_of(framing: Framing, prefix: &[u8], is_first: bool) -> (u16, Mask) {
     match framing {
         Framing::Kafka => (0, Mask::NONE),
-        Framing::WebSocket if is_first => (websocket::GREETING, Mask::NONE),
+        Framing::WebSocket if is_first => (websocket::HANDSHAKE, Mask::NONE),
         Framing::WebSocket => (u16::from(prefix[0]), Mask(websocket::key_of(prefix))),
     }
 }
 
-/// What to ask for first the next time: twice as much if this came back full, half of it if less than half was used. A full
-/// receive of whole frames of one size stays a multiple of that size, so that none of them is cut and moved.
-fn learn(expected: usize, current: Current, pool: &Pool) -> usize {
-    let used = current.end - current.base;
+/// Adapts the receive size: doubles it if the receive filled the buffer, and halves it if less than half was used. For a
+/// stream of equal-sized frames, the size stays a multiple of the frame size, so that no frame is split and copied.
+fn adapt_receive_size(expected: usize, cursor: RecvCursor, pool: &Pool) -> usize {
+    let used = cursor.end - cursor.base;
     if used == 0 {
-        // Told of nothing.
+        // The readiness was spurious.
         return expected;
     }
-    if current.end >= current.until && expected * 2 <= BULK_SIZE_MAX.min(pool.place_size_max()) {
+    if cursor.end >= cursor.until && expected * 2 <= BULK_SIZE_MAX.min(pool.buffer_size_max()) {
         expected * 2
     } else if used * 2 < expected {
         (expected / 2).max(pool.unit())

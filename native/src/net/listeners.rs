@@ -1,39 +1,39 @@
-//! Accepting, and who is not let in.
+//! Listening sockets: accepts connections and rejects those over the limits.
 
 use super::connections::Connection;
-use super::event::{NetEvent, RefuseReason};
+use super::event::{NetEvent, RejectReason};
 use super::frame::Framing;
 use super::Net;
-use crate::io::sockets::{BufferSizes, SocketId, SocketNumber, Sockets};
+use crate::io::socket::{BufferSizes, SocketId, SocketNumber, Sockets};
 use crate::io::{IoError, IoResult};
 use std::net::SocketAddr;
 
-/// Numbers above those of connections.
+/// Marks listener numbers. It is above all connection numbers.
 const LISTENER: SocketNumber = 1 << 53;
-/// A listener's share of a turn.
+/// The most connections that one listener accepts per tick.
 const ACCEPTS_MAX: usize = 128;
-/// After running out of descriptors.
+/// Pause after a failed accept, for example when out of descriptors.
 const PAUSE_MS: u64 = 100;
-/// A listener that fails again and again says so this seldom: each time is a line in the log.
+/// Minimum interval between error events of a failing listener, because each one becomes a log line.
 const QUIET_MS: u64 = 10_000;
 
 struct Listener {
-    /// None once it was closed.
+    /// `None` once the listener is closed.
     socket: Option<SocketId>,
     has_waiting: bool,
-    again_ms: Option<u64>,
+    retry_at_ms: Option<u64>,
     quiet_until_ms: u64,
 }
 
-/// In the order in which they were made, which is how events name them.
+/// The listeners in creation order. Events identify them by this index.
 #[derive(Default)]
 pub(super) struct Listeners {
     listeners: Vec<Listener>,
 }
 
 impl Listeners {
-    /// True if the number is a listener's.
-    pub fn note(&mut self, number: SocketNumber) -> bool {
+    /// Records readiness if the number belongs to a listener, and returns whether it does.
+    pub fn on_readiness(&mut self, number: SocketNumber) -> bool {
         if number & LISTENER == 0 {
             return false;
         }
@@ -44,7 +44,7 @@ impl Listeners {
     }
 
     fn may_accept(listener: &Listener, now_ms: u64) -> Option<SocketId> {
-        let is_due = listener.again_ms.is_none_or(|again_ms| again_ms <= now_ms);
+        let is_due = listener.retry_at_ms.is_none_or(|retry_at_ms| retry_at_ms <= now_ms);
         listener.socket.filter(|_| listener.has_waiting && is_due)
     }
 
@@ -52,30 +52,35 @@ impl Listeners {
         self.listeners.iter().any(|listener| Self::may_accept(listener, now_ms).is_some())
     }
 
-    pub fn again_ms(&self) -> Option<u64> {
-        self.listeners.iter().filter(|listener| listener.socket.is_some()).filter_map(|listener| listener.again_ms).min()
+    pub fn retry_at_ms(&self) -> Option<u64> {
+        self.listeners.iter().filter(|listener| listener.socket.is_some()).filter_map(|listener| listener.retry_at_ms).min()
     }
 }
 
 impl<S: Sockets> Net<S> {
-    /// The listener's number in events, and where it listens: a port of 0 has become a real one.
+    /// Starts listening. Returns the listener's index and its bound address, with the actual port if port 0 was requested.
     pub fn listen(&mut self, address: SocketAddr, shares_port: bool) -> IoResult<(u32, SocketAddr)> {
         let index = self.listeners.listeners.len();
         let (socket, bound) = self.sockets.listen(address, shares_port, LISTENER | index as u64)?;
-        self.listeners.listeners.push(Listener { socket: Some(socket), has_waiting: false, again_ms: None, quiet_until_ms: 0 });
+        self.listeners.listeners.push(Listener {
+            socket: Some(socket),
+            has_waiting: false,
+            retry_at_ms: None,
+            quiet_until_ms: 0,
+        });
         Ok((index as u32, bound))
     }
 
-    /// For whoever connects to the listener from now on.
+    /// Sets the kernel buffer sizes for connections accepted from now on.
     ///
     /// # Errors
-    /// The kernel refuses, or the listener is closed.
+    /// Fails if the kernel rejects the sizes or the listener is closed.
     pub fn set_buffers(&mut self, listener: u32, sizes: BufferSizes) -> IoResult<()> {
         let socket = self.listeners.listeners.get(listener as usize).and_then(|listener| listener.socket);
         self.sockets.set_buffers(socket.ok_or(IoError::INVALID)?, sizes)
     }
 
-    /// No more connections; those that the kernel has accepted for us see a reset.
+    /// Stops listening. Connections still in the kernel's backlog are reset.
     pub fn close_listeners(&mut self) {
         for listener in &mut self.listeners.listeners {
             if let Some(socket) = listener.socket.take() {
@@ -88,7 +93,7 @@ impl<S: Sockets> Net<S> {
         for index in 0..self.listeners.listeners.len() {
             let listener = &mut self.listeners.listeners[index];
             let Some(socket) = Listeners::may_accept(listener, self.now_ms) else { continue };
-            listener.again_ms = None;
+            listener.retry_at_ms = None;
             for _ in 0..ACCEPTS_MAX {
                 match self.sockets.accept(socket) {
                     Ok((connection, peer)) => self.admit(index as u32, connection, peer),
@@ -107,49 +112,50 @@ impl<S: Sockets> Net<S> {
         if !listener.has_waiting {
             return;
         }
-        // Nobody tells again of those that wait behind it.
-        listener.again_ms = Some(self.now_ms + PAUSE_MS);
+        // Schedule a retry, because no new event is reported for connections already in the backlog.
+        listener.retry_at_ms = Some(self.now_ms + PAUSE_MS);
         if self.now_ms >= listener.quiet_until_ms {
             listener.quiet_until_ms = self.now_ms + QUIET_MS;
-            self.refuse(index as u32, RefuseReason::Io(error));
+            self.reject(index as u32, RejectReason::Io(error));
         }
     }
 
-    fn refuse(&mut self, listener: u32, reason: RefuseReason) {
-        self.counters.refused += 1;
-        self.events.push_back(NetEvent::Refused { listener, reason });
+    fn reject(&mut self, listener: u32, reason: RejectReason) {
+        self.counters.rejected += 1;
+        self.events.push_back(NetEvent::Rejected { listener, reason });
     }
 
     fn admit(&mut self, listener: u32, socket: SocketId, peer: SocketAddr) {
-        if let Err(reason) = self.let_in(peer) {
+        if let Err(reason) = self.acquire_slot(peer) {
             self.sockets.close(socket);
-            self.last_refused = Some(peer.ip());
-            return self.refuse(listener, reason);
+            self.last_rejected = Some(peer.ip());
+            return self.reject(listener, reason);
         }
         let number = self.connections.insert(Connection::new(socket, peer, &self.settings, self.now_ms));
         if let Err(error) = self.sockets.watch(socket, number) {
             self.connections.remove(number);
-            self.let_out(peer);
+            self.release_slot(peer);
             self.sockets.close(socket);
-            return self.refuse(listener, RefuseReason::Io(error));
+            return self.reject(listener, RejectReason::Io(error));
         }
         self.counters.accepted += 1;
         self.events.push_back(NetEvent::Accepted { connection: number, listener });
-        self.come_back_by(self.now_ms + self.settings.idle_ms);
+        self.schedule_deadline(self.now_ms + self.settings.idle_ms);
     }
 
-    /// Of those who come to the door of WebSockets only some are clients: whoever greets them counts these.
-    fn let_in(&self, peer: SocketAddr) -> Result<(), RefuseReason> {
+    /// Checks the connection limits. On the WebSocket listener only some connections become clients, so only the socket is
+    /// counted here and the handshake counts the client.
+    fn acquire_slot(&self, peer: SocketAddr) -> Result<(), RejectReason> {
         match self.settings.framing {
-            Framing::WebSocket => self.guests.take_sockets(1),
-            Framing::Kafka => self.guests.enter_from(peer.ip()),
+            Framing::WebSocket => self.limiter.acquire_sockets(1),
+            Framing::Kafka => self.limiter.admit_from(peer.ip()),
         }
     }
 
-    pub(super) fn let_out(&self, peer: SocketAddr) {
+    pub(super) fn release_slot(&self, peer: SocketAddr) {
         match self.settings.framing {
-            Framing::WebSocket => self.guests.return_sockets(1),
-            Framing::Kafka => self.guests.leave_to(peer.ip()),
+            Framing::WebSocket => self.limiter.release_sockets(1),
+            Framing::Kafka => self.limiter.release_from(peer.ip()),
         }
     }
 }

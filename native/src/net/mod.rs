@@ -1,70 +1,74 @@
-//! The Kafka door's sockets: what a connection is, between the system calls (`io/sockets`) and the requests (TypeScript).
+//! The connection layer for Kafka and WebSocket clients. It sits between the system calls (`io/sockets`) and request
+//! handling (TypeScript): it accepts connections, splits input into frames, and sends responses with back-pressure.
 //!
 //! ```text
-//!   readiness ─► input.rs: receive into place, find frames ─► events ─► JavaScript ─┬─► release, answered
-//!                   ▲ pool.rs, line.rs: whose turn for memory                       │
-//!   writable ──► onward.rs: kept bytes, trails ◄── what a socket did not take ◄── output.rs: flush ◄──┘ parts: small bytes, spans of
-//!                                                                                                        ring memory, of files
+//!   readable ─► input.rs: receive into a buffer, find frames ─► events ─► JavaScript ─┬─► release, answered
+//!                  ▲ pool.rs, wait_queue.rs: receive memory                           │
+//!   writable ─► resume_send.rs ◄── unsent buffer, send queue ◄── output.rs: flush ◄───┘ chunks: small bytes,
+//!                                                                                       ring memory, file regions
 //! ```
-//! One turn per wake-up of JavaScript, bounded: every connection gets one receive in turn and at most `turn_size_max` bytes. Before it, and
-//! often instead, a pump, which does what nobody has to decide. Nothing is in flight
-//! between two calls, and nothing is read that there is no room for. docs/decisions/0015-native-sockets.md has the rules.
+//! Each JavaScript wake-up runs one bounded tick: connections receive in round-robin order, at most `tick_size_max` bytes
+//! each. Before a tick, and often instead of one, [`Net::poll_io`] does the I/O that needs no decision from JavaScript. No
+//! I/O is in flight between calls, and nothing is read unless there is memory for it. The rules are in
+//! docs/decisions/0015-native-sockets.md.
 //!
-//! Lives on: one data thread. Time is given. JavaScript keeps the memory that it lent until this is dropped.
+//! Runs on one data thread. The caller supplies the time. JavaScript must keep the receive memory that it provided alive
+//! until the `Net` is dropped.
 
-mod begun;
+mod closing;
+mod connection_limiter;
 mod connections;
-mod ending;
 pub mod event;
 pub mod frame;
-mod guests;
 mod input;
-mod kept;
-mod line;
 mod listeners;
-mod onward;
 mod output;
 pub mod pool;
-mod posting;
+mod resume_send;
+mod send_buffered;
+mod send_queue;
 pub mod settings;
+mod slow_path;
 #[cfg(test)]
 mod tests;
 mod traffic;
-mod trail;
+mod unsent_buffer;
+mod wait_queue;
 
-pub use begun::Rest;
-pub use event::{CloseReason, ConnectionNumber, NetEvent, Partial, RefuseReason};
+pub use connection_limiter::{ConnectionLimiter, ConnectionLimits};
+pub use event::{CloseReason, ConnectionNumber, NetEvent, PartialFrame, RejectReason};
 pub use frame::Framing;
-pub use guests::{GuestLimits, Guests};
-pub use output::{FullSockets, Part, Source, Unfinished};
-pub use pool::PlaceId;
-pub use posting::ChannelNumber;
+pub use output::{FullSockets, SendChunk, Source, Unfinished};
+pub use pool::RecvBufferId;
+pub use send_buffered::ChannelNumber;
 pub use settings::{NetCounters, NetSettings};
-pub use traffic::ConnectionUse;
+pub use slow_path::SlowPathState;
+pub use traffic::ConnectionUsage;
 
-use crate::io::sockets::{Readiness, Sockets};
-use crate::io::{AlignedBuffer, Piece};
-use connections::{Connection, Connections, Current, Phase, Wanting};
-use input::Receiving;
-use kept::Spares;
-use line::Line;
+use crate::io::socket::{Readiness, Sockets};
+use crate::io::{AlignedBuffer, RawSlice};
+use connections::{Connection, Connections, MemoryWait, Phase, RecvCursor};
+use input::ReceiveBatch;
 use listeners::Listeners;
-use onward::Moved;
-use output::Flushing;
+use output::FlushState;
 use pool::Pool;
-use posting::Channels;
+use resume_send::SendProgress;
+use send_buffered::Channels;
 use std::collections::{HashMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use unsent_buffer::SpareBuffers;
+use wait_queue::WaitQueue;
 
-/// Where bytes go that nobody wants any more: those of connections that we have ended.
-const DISCARD_SIZE: usize = 16 << 10;
-/// Texts of broken connections that nobody asked for yet.
-const BROKEN_MAX: usize = 64;
-/// Shares of `turn_size_max` that one connection receives before JavaScript has its turn, whole frame or not.
-const PUMP_ROUNDS_MAX: usize = 4;
-/// Found before a turn asks for them.
-const PUMPED_EVENTS_MAX: usize = 256;
+/// Size of the scratch buffer for discarded input from lingering connections.
+const DISCARD_BUFFER_SIZE: usize = 16 << 10;
+/// The most samples of malformed input that are kept until `take_malformed_sample` fetches them.
+const MALFORMED_SAMPLES_MAX: usize = 64;
+/// How many times `tick_size_max` one connection may receive in a `poll_io` before JavaScript runs, even if no frame is
+/// complete.
+const POLL_ROUNDS_MAX: usize = 4;
+/// The most events that `poll_io` queues ahead of the next tick.
+const POLLED_EVENTS_MAX: usize = 256;
 
 pub struct Net<S: Sockets> {
     sockets: S,
@@ -72,44 +76,44 @@ pub struct Net<S: Sockets> {
     now_ms: u64,
     listeners: Listeners,
     connections: Connections,
-    guests: Arc<Guests>,
-    /// Who was not let in.
-    last_refused: Option<IpAddr>,
+    limiter: Arc<ConnectionLimiter>,
+    /// The address of the last rejected connection.
+    last_rejected: Option<IpAddr>,
     is_draining: bool,
-    // In.
+    // Input.
     pool: Pool,
-    line: Line,
-    /// Connections that have something to look at now, and in the next turn.
+    wait_queue: WaitQueue,
+    /// Connections with input to process now (`queue`) and in the next tick (`deferred`).
     queue: VecDeque<ConnectionNumber>,
-    later: VecDeque<ConnectionNumber>,
-    receiving: Receiving,
-    /// Turns, and what pumps receive: each connection has its share of each.
+    deferred: VecDeque<ConnectionNumber>,
+    receiving: ReceiveBatch,
+    /// Counts receive rounds, in ticks and in `poll_io`. Each connection has a byte quota per round.
     rounds: u64,
     discard: AlignedBuffer,
-    last_room: u64,
-    /// Which connection asked for a room that is neither granted nor refused.
-    rooms_wanted: HashMap<u64, ConnectionNumber>,
-    // Out.
-    flushing: Flushing,
-    /// Parts of what is kept and of trails, during a call.
-    waiting: Vec<Part>,
-    moved: Moved,
+    last_oversize_id: u64,
+    /// Pending requests for oversize buffers, with the connection that made each.
+    oversize_requests: HashMap<u64, ConnectionNumber>,
+    // Output.
+    flush_state: FlushState,
+    /// Scratch list of the chunks from unsent buffers and send queues, used during a call.
+    resume_chunks: Vec<SendChunk>,
+    send_progress: SendProgress,
     writable: Vec<ConnectionNumber>,
-    kept_memory: usize,
-    spares: Spares,
+    buffered_memory: usize,
+    spare_buffers: SpareBuffers,
     channels: Channels,
-    // To tell.
+    // Pending notifications.
     events: VecDeque<NetEvent>,
-    broken: VecDeque<(ConnectionNumber, String)>,
+    malformed_samples: VecDeque<(ConnectionNumber, String)>,
     ready: Vec<Readiness>,
-    /// When the first connection may have waited for too long.
+    /// The earliest time at which a connection may time out.
     deadline_ms: Option<u64>,
     pub counters: NetCounters,
 }
 
 impl<S: Sockets> Net<S> {
-    /// `memory` is all that is ever received into, rooms left out; `guests` counts the connections of other nets too.
-    pub fn new(sockets: S, settings: NetSettings, memory: Piece, guests: Arc<Guests>) -> Result<Self, String> {
+    /// `memory` is all the receive memory, apart from oversize buffers. `limiter` is shared with the node's other `Net`s.
+    pub fn new(sockets: S, settings: NetSettings, memory: RawSlice, limiter: Arc<ConnectionLimiter>) -> Result<Self, String> {
         settings.check()?;
         Ok(Self {
             sockets,
@@ -117,63 +121,63 @@ impl<S: Sockets> Net<S> {
             now_ms: 0,
             listeners: Listeners::default(),
             connections: Connections::default(),
-            guests,
-            last_refused: None,
+            limiter,
+            last_rejected: None,
             is_draining: false,
             pool: Pool::new(memory, settings.chunk_size)?,
-            line: Line::default(),
+            wait_queue: WaitQueue::default(),
             queue: VecDeque::new(),
-            later: VecDeque::new(),
-            receiving: Receiving::default(),
+            deferred: VecDeque::new(),
+            receiving: ReceiveBatch::default(),
             rounds: 0,
-            discard: AlignedBuffer::new(DISCARD_SIZE),
-            last_room: 0,
-            rooms_wanted: HashMap::new(),
-            flushing: Flushing::default(),
-            waiting: Vec::new(),
-            moved: Moved::default(),
+            discard: AlignedBuffer::new(DISCARD_BUFFER_SIZE),
+            last_oversize_id: 0,
+            oversize_requests: HashMap::new(),
+            flush_state: FlushState::default(),
+            resume_chunks: Vec::new(),
+            send_progress: SendProgress::default(),
             writable: Vec::new(),
-            kept_memory: 0,
-            spares: Spares::default(),
+            buffered_memory: 0,
+            spare_buffers: SpareBuffers::default(),
             channels: Channels::default(),
             events: VecDeque::new(),
-            broken: VecDeque::new(),
+            malformed_samples: VecDeque::new(),
             ready: Vec::new(),
             deadline_ms: None,
             counters: NetCounters::default(),
         })
     }
 
-    /// One round of work: appends at most `events_max` events. True: there is more to do at once.
-    pub fn turn(&mut self, now_ms: u64, events_max: usize, events: &mut Vec<NetEvent>) -> bool {
+    /// Runs one tick and appends at most `events_max` events. Returns true if more work is ready.
+    pub fn tick(&mut self, now_ms: u64, events_max: usize, events: &mut Vec<NetEvent>) -> bool {
         self.now_ms = self.now_ms.max(now_ms);
-        self.counters.turns += 1;
+        self.counters.ticks += 1;
         self.rounds += 1;
         self.poll();
         self.accept_waiting();
         self.expire();
-        self.send_on();
-        self.tell_moved();
-        self.serve_line();
+        self.resume_send();
+        self.report_progress();
+        self.serve_wait_queue();
         self.receive_all(events_max);
-        self.tell_returned();
+        self.report_returned_buffers();
         let count = self.events.len().min(events_max);
         let connections = &self.connections;
-        events.extend(self.events.drain(..count).map(|event| posting::renewed(event, connections)));
+        events.extend(self.events.drain(..count).map(|event| send_buffered::refresh_event(event, connections)));
         self.has_more()
     }
 
-    /// Between two turns, all that needs no JavaScript: sends on, and receives until a frame is whole. True: a turn has something to do at
-    /// once, or is due earlier than it was.
-    pub fn pump(&mut self, now_ms: u64) -> bool {
+    /// Does the I/O between ticks that needs no JavaScript: resumes sends, and receives until a frame is complete. Returns
+    /// true if a tick has work now or its deadline has moved earlier.
+    pub fn poll_io(&mut self, now_ms: u64) -> bool {
         self.now_ms = self.now_ms.max(now_ms);
         let deadline_ms = self.deadline_ms();
         self.poll();
-        self.send_on();
-        self.serve_line();
-        for _ in 0..PUMP_ROUNDS_MAX {
+        self.resume_send();
+        self.serve_wait_queue();
+        for _ in 0..POLL_ROUNDS_MAX {
             self.rounds += 1;
-            self.receive_all(PUMPED_EVENTS_MAX);
+            self.receive_all(POLLED_EVENTS_MAX);
             if self.queue.is_empty() || !self.events.is_empty() {
                 break;
             }
@@ -182,34 +186,34 @@ impl<S: Sockets> Net<S> {
         self.has_more() || is_due_earlier
     }
 
-    /// A turn would find something to do at once.
+    /// Whether a tick would find work immediately.
     #[must_use]
     pub fn has_more(&self) -> bool {
-        let has_memory_news = self.line.is_due(&self.pool) || self.pool.has_returned();
-        has_memory_news
-            || self.moved.is_urgent()
+        let has_memory_work = self.wait_queue.is_due(&self.pool) || self.pool.has_returned();
+        has_memory_work
+            || self.send_progress.is_urgent()
             || !self.events.is_empty()
             || !self.queue.is_empty()
             || self.listeners.has_waiting(self.now_ms)
-            || self.sockets.holds_readiness()
+            || self.sockets.has_pending_events()
     }
 
     fn poll(&mut self) {
         let mut ready = std::mem::take(&mut self.ready);
         self.sockets.poll(&mut ready);
         for one in ready.drain(..) {
-            if !self.listeners.note(one.number) {
-                self.note(one);
+            if !self.listeners.on_readiness(one.number) {
+                self.on_readiness(one);
             }
         }
         self.ready = ready;
     }
 
-    fn note(&mut self, ready: Readiness) {
+    fn on_readiness(&mut self, ready: Readiness) {
         let Some(connection) = self.connections.get_mut(ready.number) else { return };
         connection.is_readable |= ready.is_readable;
         connection.has_ended |= ready.has_ended;
-        if ready.is_writable && (!connection.keeps_nothing() || connection.is_blocked) {
+        if ready.is_writable && (!connection.has_no_unsent() || connection.is_blocked) {
             self.writable.push(ready.number);
         }
         if ready.is_readable {
@@ -225,90 +229,95 @@ impl<S: Sockets> Net<S> {
         }
     }
 
-    // What JavaScript says.
+    // Calls from JavaScript.
 
-    /// The memory of one frame may be used again.
-    pub fn release(&mut self, place: PlaceId) {
-        let Some(owner) = self.pool.release(place) else { return };
-        let connection = self.connections.get_mut(owner).expect("whoever receives into a place lives");
-        if connection.current.is_some_and(|current| current.is_empty()) {
-            self.let_go(owner);
+    /// Releases one frame's memory for reuse.
+    pub fn release(&mut self, buffer_id: RecvBufferId) {
+        let Some(owner) = self.pool.release(buffer_id) else { return };
+        let connection = self.connections.get_mut(owner).expect("a buffer's owner is a live connection");
+        if connection.cursor.is_some_and(|current| current.is_empty()) {
+            self.release_buffer(owner);
         }
     }
 
-    /// One frame of the connection is done with, answered or not to be answered. After the parts of its answer were flushed.
-    pub fn answered(&mut self, number: ConnectionNumber) {
+    /// Marks one of the connection's frames as completed, with or without a response. Call it after the response has been
+    /// flushed.
+    pub fn complete_frame(&mut self, number: ConnectionNumber) {
         let Some(connection) = self.connections.get_mut(number) else { return };
-        assert!(connection.in_flight > 0, "a frame is answered once");
+        assert!(connection.in_flight > 0, "a frame is completed only once");
         connection.in_flight -= 1;
-        let has_greeted = std::mem::replace(&mut connection.has_greeted, true);
-        if !has_greeted || connection.in_flight + 1 == self.settings.in_flight_max {
+        let is_handshake_done = std::mem::replace(&mut connection.is_handshake_done, true);
+        if !is_handshake_done || connection.in_flight + 1 == self.settings.in_flight_max {
             self.enqueue(number);
         }
-        self.settle(number);
+        self.close_if_done(number);
     }
 
-    /// Memory for the frame that asked for it: the whole frame fits. False: its connection is gone, and the room is not used.
-    pub fn grant_room(&mut self, room: u64, memory: Piece) -> bool {
-        let Some(number) = self.rooms_wanted.remove(&room) else { return false };
-        let connection = self.connections.get_mut(number).expect("its end takes back its wish");
-        let Wanting::Room { size, .. } = connection.wanting else { panic!("a connection wants one thing") };
-        assert!(memory.size() >= size, "a room of {} for a frame of {size}", memory.size());
-        connection.wanting = Wanting::Nothing;
-        let place = self.pool.adopt(room, memory.cut(0, size), number);
-        self.relocate(number, place);
+    /// Provides the requested oversize buffer, which must fit the whole frame. Returns false, without using the buffer, if
+    /// the connection is gone.
+    pub fn grant_oversize(&mut self, oversize_id: u64, memory: RawSlice) -> bool {
+        let Some(number) = self.oversize_requests.remove(&oversize_id) else { return false };
+        let connection = self.connections.get_mut(number).expect("closing a connection withdraws its request");
+        let MemoryWait::Oversize { size, .. } = connection.memory_wait else {
+            panic!("the connection is not waiting for an oversize buffer")
+        };
+        assert!(memory.size() >= size, "an oversize buffer of {} bytes is too small for a frame of {size}", memory.size());
+        connection.memory_wait = MemoryWait::NotWaiting;
+        let buffer_id = self.pool.adopt(oversize_id, memory.sub_slice(0, size), number);
+        self.relocate(number, buffer_id);
         self.enqueue(number);
         true
     }
 
-    pub fn refuse_room(&mut self, room: u64) {
-        if let Some(number) = self.rooms_wanted.remove(&room) {
-            self.finish(number, CloseReason::RoomRefused);
+    pub fn reject_oversize(&mut self, oversize_id: u64) {
+        if let Some(number) = self.oversize_requests.remove(&oversize_id) {
+            self.finish(number, CloseReason::OversizeRejected);
         }
     }
 
-    /// Why the bytes of a connection that was closed as broken were none of ours, once.
-    pub fn take_broken(&mut self, number: ConnectionNumber) -> Option<String> {
-        let index = self.broken.iter().position(|(broken, _)| *broken == number)?;
-        self.broken.remove(index).map(|(_, text)| text)
+    /// Takes the sample of malformed input from a connection that was closed for a framing error. Available only once.
+    pub fn take_malformed_sample(&mut self, number: ConnectionNumber) -> Option<String> {
+        let index = self.malformed_samples.iter().position(|(broken, _)| *broken == number)?;
+        self.malformed_samples.remove(index).map(|(_, text)| text)
     }
 
-    /// The address of the connection that was refused last for the sake of a limit.
+    /// The address of the last connection that was rejected because of a limit.
     #[must_use]
-    pub fn last_refused(&self) -> Option<IpAddr> {
-        self.last_refused
+    pub fn last_rejected(&self) -> Option<IpAddr> {
+        self.last_rejected
     }
 
-    // What there is.
+    // Accessors.
 
-    /// Found and not told yet, with what a turn would tell at once. Who answers some of them before JavaScript does takes those out.
+    /// The undelivered events, including urgent send progress. The fast path removes the events that it handles before
+    /// JavaScript sees them.
     pub fn events(&mut self) -> &mut VecDeque<NetEvent> {
-        if self.moved.is_urgent() {
-            self.tell_moved();
+        if self.send_progress.is_urgent() {
+            self.report_progress();
         }
         &mut self.events
     }
 
-    /// Of a frame that lies in the pool, as its event names it. Until it is released.
+    /// The bytes of a frame in the pool, at the position given by its event. Valid until the frame is released.
     #[must_use]
-    pub fn frame(&self, position: usize, size: usize) -> Piece {
-        self.pool.memory().cut(position, size)
+    pub fn frame(&self, position: usize, size: usize) -> RawSlice {
+        self.pool.memory().sub_slice(position, size)
     }
 
-    /// For whoever wants a frame in the clear where it lies, as JavaScript does. Any other event stays as it is.
+    /// Unmasks a WebSocket frame in place, as JavaScript needs. Other events are returned unchanged.
     #[must_use]
     pub fn unmasked(&self, mut event: NetEvent) -> NetEvent {
-        if let NetEvent::Frame { place, position, size, mask, .. } = &mut event {
-            let (_, start) = self.pool.address(*place);
-            self.pool.piece(*place).cut(*position - start, *size).change(|bytes| std::mem::take(mask).toggle(bytes));
+        if let NetEvent::Frame { buffer_id, position, size, mask, .. } = &mut event {
+            let (_, start) = self.pool.address(*buffer_id);
+            self.pool.slice(*buffer_id).sub_slice(*position - start, *size).modify(|bytes| std::mem::take(mask).toggle(bytes));
         }
         event
     }
 
-    /// Nothing of earlier answers is on its way, and nothing is to be told of them.
+    /// Whether the connection has no unsent output and no pending notifications about earlier output.
     #[must_use]
-    pub fn is_clear(&self, number: ConnectionNumber) -> bool {
-        self.connections.get(number).is_some_and(Connection::is_clear)
+    pub fn is_output_idle(&self, number: ConnectionNumber) -> bool {
+        self.connections.get(number).is_some_and(Connection::is_output_idle)
     }
 
     #[must_use]
@@ -321,10 +330,10 @@ impl<S: Sockets> Net<S> {
         self.connections.count()
     }
 
-    /// Bytes that sockets did not take: the memory for them.
+    /// Memory allocated for bytes that sockets have not accepted yet.
     #[must_use]
-    pub fn kept_memory(&self) -> usize {
-        self.kept_memory
+    pub fn buffered_memory(&self) -> usize {
+        self.buffered_memory
     }
 
     #[must_use]
@@ -334,28 +343,28 @@ impl<S: Sockets> Net<S> {
 
     #[must_use]
     pub fn waiting_count(&self) -> usize {
-        self.line.count()
+        self.wait_queue.count()
     }
 
-    /// When `turn` wants to be called though nothing wakes it.
+    /// When `tick` must be called even if no I/O event occurs.
     #[must_use]
     pub fn deadline_ms(&self) -> Option<u64> {
-        [self.deadline_ms, self.listeners.again_ms(), self.moved.by_ms()].into_iter().flatten().min()
+        [self.deadline_ms, self.listeners.retry_at_ms(), self.send_progress.deadline_ms()].into_iter().flatten().min()
     }
 
     pub fn sockets(&mut self) -> &mut S {
         &mut self.sockets
     }
 
-    fn tell_returned(&mut self) {
+    fn report_returned_buffers(&mut self) {
         let returned = self.pool.take_returned();
-        self.events.extend(returned.into_iter().map(|room| NetEvent::RoomReturned { room }));
+        self.events.extend(returned.into_iter().map(|oversize_id| NetEvent::OversizeReturned { oversize_id }));
     }
 }
 
 impl<S: Sockets> Drop for Net<S> {
     fn drop(&mut self) {
         self.close_listeners();
-        self.connections.numbers().into_iter().for_each(|number| self.finish(number, CloseReason::Asked));
+        self.connections.numbers().into_iter().for_each(|number| self.finish(number, CloseReason::Requested));
     }
 }

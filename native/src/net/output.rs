@@ -1,100 +1,103 @@
-//! From parts that JavaScript queued during its turn to sockets, and what becomes of what they do not take.
+//! The send path: writes the chunks that JavaScript queued during a tick to their sockets, and handles what the sockets do
+//! not accept.
 //!
-//! The parts of a connection, in their order, are its stream. Owned ones are small and are kept when the socket is full. Spans lie
-//! in memory that is only lent for the call: of them the remainder of one that was cut is kept, copied, if the budgets allow it,
-//! and nothing behind it but owned bytes up to the next span. From there on the parts are the caller's again (`Unfinished`): it
-//! goes on after `Writable` with exactly these bytes, or closes the connection.
+//! A connection's chunks, in order, form its output stream. Owned chunks are small and are copied to the unsent buffer when
+//! the socket is full. Borrowed chunks are valid only during the call. The remainder of a partly sent borrowed chunk is
+//! copied if the budgets allow it, and so are the owned chunks that follow, up to the next borrowed one. The remaining
+//! chunks go back to the caller (`Unfinished`), which must either resume with exactly those bytes after `Writable` or close
+//! the connection.
 //!
-//! A part may lie in a file (DURABILITY.md rule 18): it is sent from there, and never kept. Those that a socket does not take are a trail,
-//! with the owned bytes among them: they are sent on (onward.rs) while they are still their caller's. One that cannot be sent so without
-//! waiting is the caller's to read another way, at once.
+//! A chunk may also be a file region (DURABILITY.md rule 18), which is sent with sendfile and never copied. Unsent file
+//! regions and the owned bytes between them go into the send queue. They are sent from there (resume_send.rs) while the caller
+//! still owns them. If a region cannot be sent without waiting for the disk, the caller must immediately read it another
+//! way.
 
 use super::connections::Connection;
 use super::event::ConnectionNumber;
 use super::{Net, Phase};
-use crate::io::sockets::{Send, SendSpan, SocketId, Sockets};
-use crate::io::{FileSpan, IoError, IoResult, Piece, PIECES_MAX};
+use crate::io::socket::{Send, SendSpan, SocketId, Sockets};
+use crate::io::{FileSpan, IoError, IoResult, RawSlice, IOV_MAX};
 
 #[derive(Clone, Copy, Debug)]
-pub struct Part {
+pub struct SendChunk {
     pub connection: ConnectionNumber,
     pub source: Source,
-    /// May be kept as a whole; else only the rest of it once a part was sent.
+    /// Whether the whole chunk may be buffered. Otherwise only the remainder of a partly sent chunk is.
     pub is_owned: bool,
 }
 
-/// Where a part's bytes are.
+/// Where a chunk's bytes are stored.
 #[derive(Clone, Copy, Debug)]
 pub enum Source {
-    Memory(Piece),
+    Memory(RawSlice),
     File(FileSpan),
 }
 
 impl Source {
     fn size(self) -> usize {
         match self {
-            Self::Memory(piece) => piece.size(),
+            Self::Memory(slice) => slice.size(),
             Self::File(span) => span.size,
         }
     }
 }
 
-impl From<Piece> for Source {
-    fn from(piece: Piece) -> Self {
-        Self::Memory(piece)
+impl From<RawSlice> for Source {
+    fn from(slice: RawSlice) -> Self {
+        Self::Memory(slice)
     }
 }
 
-/// A connection whose socket did not take everything.
+/// Describes a connection whose socket did not accept all its chunks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unfinished {
     pub connection: ConnectionNumber,
-    /// So many of its parts in this flush were sent or are kept.
-    pub parts_taken: usize,
-    /// Bytes of the next part that were sent.
-    pub part_size_taken: usize,
-    /// Bytes of it that wait here now.
-    pub kept: usize,
-    /// The socket has room, but the next part cannot be had from its file: no `Writable` will be told.
+    /// How many of its chunks in this flush were sent or buffered.
+    pub chunks_sent: usize,
+    /// Bytes of the next chunk that were sent.
+    pub chunk_bytes_sent: usize,
+    /// Bytes now buffered for the connection.
+    pub buffered: usize,
+    /// The socket has space, but the next chunk cannot be sent from its file. No `Writable` event will follow.
     pub is_unreadable: bool,
 }
 
-/// Sockets that take no more, as long as bytes for them wait.
+/// Statistics on sockets that are full and have output waiting.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FullSockets {
     pub count: usize,
-    /// Of them: those that wait for nothing but their reader. Where there are many, about.
-    pub unread: usize,
+    /// How many of them are blocked only by a slow reader. An estimate if there are many.
+    pub blocked_by_reader: usize,
 }
 
-/// Of many full sockets the first stand for all: to look at one is a system call.
-const LOOKED_AT_MAX: usize = 64;
+/// The most full sockets that are sampled, because checking one costs a system call.
+const SAMPLED_MAX: usize = 64;
 
-/// A connection in the flush under way.
-pub(super) struct Touched {
+/// A connection's state during one flush.
+pub(super) struct FlushEntry {
     pub number: ConnectionNumber,
     socket: SocketId,
-    /// Its next part, and how much of that was sent.
+    /// The next chunk to send, and in `at` how many of its bytes were already sent.
     pub next: Option<u32>,
     pub at: usize,
     last: u32,
-    parts_taken: usize,
-    /// Of all its parts.
-    pub size_taken: usize,
-    takes_no_more: bool,
+    chunks_sent: usize,
+    /// Bytes sent over all its chunks.
+    pub bytes_sent: usize,
+    is_full: bool,
     pub is_unreadable: bool,
-    /// Some of its parts are neither sent, nor kept, nor in its trail.
-    has_rest: bool,
+    /// Some of its chunks are not sent, buffered or in the send queue.
+    has_unflushed: bool,
 }
 
 #[derive(Default)]
-pub(super) struct Flushing {
-    pub touched: Vec<Touched>,
-    /// The next part of the same connection.
+pub(super) struct FlushState {
+    pub entries: Vec<FlushEntry>,
+    /// For each chunk, the index of the same connection's next chunk.
     links: Vec<Option<u32>>,
-    pieces: Vec<Piece>,
+    slices: Vec<RawSlice>,
     sends: Vec<Send>,
-    /// Whose sends they are, as indices into `touched`.
+    /// For each send, the index of its connection in `flush_index`.
     senders: Vec<usize>,
     spans: Vec<SendSpan>,
     span_senders: Vec<usize>,
@@ -104,243 +107,260 @@ impl<S: Sockets> Net<S> {
     pub fn full_sockets(&mut self) -> FullSockets {
         let full = self.connections.iter().filter(|(_, connection)| connection.is_full());
         let full: Vec<SocketId> = full.map(|(_, connection)| connection.socket).collect();
-        let looked_at = &full[..full.len().min(LOOKED_AT_MAX)];
-        let unread = looked_at.iter().filter(|socket| self.sockets.is_unread(**socket)).count();
-        FullSockets { count: full.len(), unread: unread * full.len() / looked_at.len().max(1) }
+        let sampled = &full[..full.len().min(SAMPLED_MAX)];
+        let blocked_by_reader = sampled.iter().filter(|socket| self.sockets.is_blocked_by_reader(**socket)).count();
+        FullSockets { count: full.len(), blocked_by_reader: blocked_by_reader * full.len() / sampled.len().max(1) }
     }
 
-    /// Sends as much as the sockets take now: when this returns no memory of the parts is used any more.
-    pub fn flush(&mut self, parts: &[Part], unfinished: &mut Vec<Unfinished>) {
-        self.flush_by(parts, unfinished, Self::keep_rest);
+    /// Sends as much as the sockets accept now. The chunks' memory is not used after this returns.
+    pub fn flush(&mut self, chunks: &[SendChunk], unfinished: &mut Vec<Unfinished>) {
+        self.flush_with(chunks, unfinished, Self::buffer_remainder);
     }
 
-    /// As `flush`, for who has its parts again at any time: of what a socket does not take nothing is kept here.
-    pub fn offer(&mut self, parts: &[Part], unfinished: &mut Vec<Unfinished>) {
-        self.flush_by(parts, unfinished, |_, _, _, touched| touched.has_rest = touched.next.is_some());
+    /// Like `flush`, but buffers nothing. For callers that can rebuild their chunks at any time.
+    pub fn send_unbuffered(&mut self, chunks: &[SendChunk], unfinished: &mut Vec<Unfinished>) {
+        self.flush_with(chunks, unfinished, |_, _, _, entry| entry.has_unflushed = entry.next.is_some());
     }
 
-    pub(super) fn flush_by(
+    pub(super) fn flush_with(
         &mut self,
-        parts: &[Part],
+        chunks: &[SendChunk],
         unfinished: &mut Vec<Unfinished>,
-        keep_rest: fn(&mut Self, &[Part], &[Option<u32>], &mut Touched),
+        buffer_remainder: fn(&mut Self, &[SendChunk], &[Option<u32>], &mut FlushEntry),
     ) {
-        let mut flushing = std::mem::take(&mut self.flushing);
-        self.group(parts, &mut flushing, |connection| {
+        let mut flush_state = std::mem::take(&mut self.flush_state);
+        self.group(chunks, &mut flush_state, |connection| {
             let is_open = matches!(connection.phase, Phase::Open | Phase::Draining);
-            is_open.then(|| !connection.keeps_nothing() || connection.is_blocked || connection.word.is_some())
+            is_open.then(|| !connection.has_no_unsent() || connection.is_blocked || connection.pending_writable.is_some())
         });
-        self.send_grouped(parts, &mut flushing);
-        for touched in &mut flushing.touched {
-            keep_rest(self, parts, &flushing.links, touched);
-            // An empty part that is lent: its caller has more, which is not at hand yet.
-            let last = parts[touched.last as usize];
-            touched.has_rest |= last.source.size() == 0 && !last.is_owned;
-            self.conclude(touched, unfinished);
+        self.send_grouped(chunks, &mut flush_state);
+        for entry in &mut flush_state.entries {
+            buffer_remainder(self, chunks, &flush_state.links, entry);
+            // An empty borrowed chunk at the end means that the caller has more output that is not available yet.
+            let last = chunks[entry.last as usize];
+            entry.has_unflushed |= last.source.size() == 0 && !last.is_owned;
+            self.finish_flush(entry, unfinished);
         }
-        flushing.touched.clear();
-        self.flushing = flushing;
+        flush_state.entries.clear();
+        self.flush_state = flush_state;
     }
 
-    pub(super) fn send_grouped(&mut self, parts: &[Part], flushing: &mut Flushing) {
-        while self.gather(parts, flushing) {
-            self.send_gathered(parts, flushing);
+    pub(super) fn send_grouped(&mut self, chunks: &[SendChunk], flush_state: &mut FlushState) {
+        while self.gather(chunks, flush_state) {
+            self.send_gathered(chunks, flush_state);
         }
     }
 
-    fn send_gathered(&mut self, parts: &[Part], flushing: &mut Flushing) {
-        let Flushing { touched, links, pieces, sends, senders, spans, span_senders } = flushing;
+    fn send_gathered(&mut self, chunks: &[SendChunk], flush_state: &mut FlushState) {
+        let FlushState { entries, links, slices, sends, senders, spans, span_senders } = flush_state;
         self.counters.sends += (sends.len() + spans.len()) as u64;
         if !sends.is_empty() {
-            self.sockets.send(pieces, sends);
+            self.sockets.send(slices, sends);
         }
         self.sockets.send_spans(spans);
         for (send, index) in sends.drain(..).zip(senders.drain(..)) {
-            let asked = pieces[send.pieces].iter().map(|piece| piece.size()).sum();
-            self.sent(parts, links, &mut touched[index], asked, send.result);
+            let requested = slices[send.slices].iter().map(|slice| slice.size()).sum();
+            self.sent(chunks, links, &mut entries[index], requested, send.result);
         }
         for (send, index) in spans.drain(..).zip(span_senders.drain(..)) {
             self.counters.file_size += send.sent as u64;
-            let touched = &mut touched[index];
-            self.sent(parts, links, touched, send.span.size, Ok(send.sent));
+            let entry = &mut entries[index];
+            self.sent(chunks, links, entry, send.span.size, Ok(send.sent));
             match send.result {
                 Ok(()) => {}
                 Err(IoError::WOULD_BLOCK) => {
-                    touched.is_unreadable = true;
-                    touched.takes_no_more = true;
+                    entry.is_unreadable = true;
+                    entry.is_full = true;
                 }
-                Err(error) => self.sent(parts, links, touched, 0, Err(error)),
+                Err(error) => self.sent(chunks, links, entry, 0, Err(error)),
             }
         }
     }
 
-    /// Chains the parts of each connection. `takes_no_more`: whether it does; nothing if its parts are nobody's.
-    pub(super) fn group(&mut self, parts: &[Part], flushing: &mut Flushing, takes_no_more: impl Fn(&Connection) -> Option<bool>) {
-        let Flushing { touched, links, .. } = flushing;
+    /// Links the chunks of each connection into a list. `is_full` returns whether a connection's socket is full, or `None`
+    /// to skip its chunks.
+    pub(super) fn group(
+        &mut self,
+        chunks: &[SendChunk],
+        flush_state: &mut FlushState,
+        is_full: impl Fn(&Connection) -> Option<bool>,
+    ) {
+        let FlushState { entries, links, .. } = flush_state;
         links.clear();
-        links.resize(parts.len(), None);
-        for (index, part) in parts.iter().enumerate() {
-            let Some(connection) = self.connections.get_mut(part.connection) else { continue };
-            let Some(takes_no_more) = takes_no_more(connection) else { continue };
+        links.resize(chunks.len(), None);
+        for (index, chunk) in chunks.iter().enumerate() {
+            let Some(connection) = self.connections.get_mut(chunk.connection) else { continue };
+            let Some(is_full) = is_full(connection) else { continue };
             let index = index as u32;
-            if let Some(known) = connection.touched {
-                let known = &mut touched[known as usize];
+            if let Some(known) = connection.flush_index {
+                let known = &mut entries[known as usize];
                 links[known.last as usize] = Some(index);
                 known.last = index;
             } else {
-                connection.touched = Some(touched.len() as u32);
-                touched.push(Touched {
-                    number: part.connection,
+                connection.flush_index = Some(entries.len() as u32);
+                entries.push(FlushEntry {
+                    number: chunk.connection,
                     socket: connection.socket,
                     next: Some(index),
                     at: 0,
                     last: index,
-                    parts_taken: 0,
-                    size_taken: 0,
-                    takes_no_more,
+                    chunks_sent: 0,
+                    bytes_sent: 0,
+                    is_full,
                     is_unreadable: false,
-                    has_rest: false,
+                    has_unflushed: false,
                 });
             }
         }
     }
 
-    /// One send for each connection that may take more: of all memory up to its next file, or of that. False: none does.
-    fn gather(&mut self, parts: &[Part], flushing: &mut Flushing) -> bool {
-        let Flushing { touched, links, pieces, sends, senders, spans, span_senders } = flushing;
-        pieces.clear();
-        for (index, touched) in touched.iter_mut().enumerate().filter(|(_, touched)| !touched.takes_no_more) {
-            // Parts without bytes are sent by being passed over.
-            advance(parts, links, touched, 0);
-            let Some(first) = touched.next else { continue };
-            if let Source::File(span) = parts[first as usize].source {
-                spans.push(SendSpan { socket: touched.socket, span: span.from(touched.at), sent: 0, result: Ok(()) });
+    /// Prepares one send for each connection that can accept more: either all memory chunks up to its next file region, or
+    /// that region. Returns false if there is nothing to send.
+    fn gather(&mut self, chunks: &[SendChunk], flush_state: &mut FlushState) -> bool {
+        let FlushState { entries, links, slices, sends, senders, spans, span_senders } = flush_state;
+        slices.clear();
+        for (index, entry) in entries.iter_mut().enumerate().filter(|(_, entry)| !entry.is_full) {
+            // Skip empty chunks.
+            advance(chunks, links, entry, 0);
+            let Some(first) = entry.next else { continue };
+            if let Source::File(span) = chunks[first as usize].source {
+                spans.push(SendSpan { socket: entry.socket, span: span.from(entry.at), sent: 0, result: Ok(()) });
                 span_senders.push(index);
                 continue;
             }
-            let begin = pieces.len();
-            let next = gather_memory(parts, links, touched, pieces);
-            sends.push(Send { socket: touched.socket, pieces: begin..pieces.len(), has_more: next.is_some(), result: Ok(0) });
+            let begin = slices.len();
+            let next = gather_memory(chunks, links, entry, slices);
+            sends.push(Send { socket: entry.socket, slices: begin..slices.len(), has_more: next.is_some(), result: Ok(0) });
             senders.push(index);
         }
         !sends.is_empty() || !spans.is_empty()
     }
 
-    fn sent(&mut self, parts: &[Part], links: &[Option<u32>], touched: &mut Touched, asked: usize, result: IoResult<usize>) {
+    fn sent(
+        &mut self,
+        chunks: &[SendChunk],
+        links: &[Option<u32>],
+        entry: &mut FlushEntry,
+        requested: usize,
+        result: IoResult<usize>,
+    ) {
         match result {
             Ok(count) => {
                 self.counters.sent_size += count as u64;
-                touched.takes_no_more = count < asked;
-                touched.size_taken += count;
-                advance(parts, links, touched, count);
+                entry.is_full = count < requested;
+                entry.bytes_sent += count;
+                advance(chunks, links, entry, count);
                 if count > 0 {
-                    let connection = self.connections.get_mut(touched.number).expect("a live connection");
+                    let connection = self.connections.get_mut(entry.number).expect("a live connection");
                     connection.last_active_ms = self.now_ms;
                     connection.traffic.sent += count as u64;
-                    connection.traffic.taken_ms = self.now_ms;
+                    connection.traffic.last_sent_ms = self.now_ms;
                 }
             }
             Err(error) => {
-                touched.next = None;
-                touched.takes_no_more = true;
-                self.finish_by(touched.number, error);
+                entry.next = None;
+                entry.is_full = true;
+                self.finish_on_error(entry.number, error);
             }
         }
     }
 
-    /// What was cut, and small bytes up to the next span or file, is kept; then what nobody is needed for.
-    fn keep_rest(&mut self, parts: &[Part], links: &[Option<u32>], touched: &mut Touched) {
-        let Some(connection) = self.connections.get_mut(touched.number) else { return };
-        touched.has_rest = touched.next.is_some();
-        if connection.is_blocked || connection.word.is_some() {
+    /// Buffers the remainder of a partly sent chunk and the owned bytes up to the next borrowed chunk or file region. Then
+    /// fills the send queue.
+    fn buffer_remainder(&mut self, chunks: &[SendChunk], links: &[Option<u32>], entry: &mut FlushEntry) {
+        let Some(connection) = self.connections.get_mut(entry.number) else { return };
+        entry.has_unflushed = entry.next.is_some();
+        if connection.is_blocked || connection.pending_writable.is_some() {
             return;
         }
-        while let Some(index) = touched.next {
-            let Part { source: Source::Memory(piece), is_owned, .. } = parts[index as usize] else { break };
-            let rest = piece.cut(touched.at, piece.size() - touched.at);
-            let memory = connection.kept.memory_for(rest.size());
-            if !(is_owned || touched.at > 0) || !self.settings.lets_keep(connection.memory_kept(), self.kept_memory, memory) {
+        while let Some(index) = entry.next {
+            let SendChunk { source: Source::Memory(slice), is_owned, .. } = chunks[index as usize] else { break };
+            let rest = slice.sub_slice(entry.at, slice.size() - entry.at);
+            let memory = connection.buffered.memory_for(rest.size());
+            if !(is_owned || entry.at > 0)
+                || !self.settings.may_buffer(connection.buffered_memory(), self.buffered_memory, memory)
+            {
                 return;
             }
-            connection.kept.push(rest.bytes(), &mut self.spares);
-            self.kept_memory += memory;
-            self.counters.kept_size += rest.size() as u64;
-            advance(parts, links, touched, rest.size());
+            connection.buffered.push(rest.bytes(), &mut self.spare_buffers);
+            self.buffered_memory += memory;
+            self.counters.buffered_size += rest.size() as u64;
+            advance(chunks, links, entry, rest.size());
         }
-        touched.has_rest = touched.is_unreadable || self.trail_rest(parts, links, touched);
+        entry.has_unflushed = entry.is_unreadable || self.queue_remainder(chunks, links, entry);
     }
 
-    /// From a file on, as far as nothing is lent for this call alone. True: something is left behind it.
-    fn trail_rest(&mut self, parts: &[Part], links: &[Option<u32>], touched: &Touched) -> bool {
-        let connection = self.connections.get_mut(touched.number).expect("a live connection");
-        let (mut next, mut at) = (touched.next, touched.at);
+    /// Queues file regions and owned chunks, stopping at a borrowed chunk or the memory budget. Returns true if chunks remain.
+    fn queue_remainder(&mut self, chunks: &[SendChunk], links: &[Option<u32>], entry: &FlushEntry) -> bool {
+        let connection = self.connections.get_mut(entry.number).expect("a live connection");
+        let (mut next, mut at) = (entry.next, entry.at);
         while let Some(index) = next {
-            match parts[index as usize] {
-                Part { source: Source::File(span), .. } => connection.trail.push_file(span.from(at)),
-                Part { source: Source::Memory(piece), is_owned: true, .. } => {
-                    let memory = connection.trail.memory_for(piece.size());
-                    if !self.settings.lets_keep(connection.memory_kept(), self.kept_memory, memory) {
+            match chunks[index as usize] {
+                SendChunk { source: Source::File(span), .. } => connection.send_queue.push_file(span.from(at)),
+                SendChunk { source: Source::Memory(slice), is_owned: true, .. } => {
+                    let memory = connection.send_queue.memory_for(slice.size());
+                    if !self.settings.may_buffer(connection.buffered_memory(), self.buffered_memory, memory) {
                         break;
                     }
-                    connection.trail.push_bytes(piece.bytes(), &mut self.spares);
-                    self.kept_memory += memory;
+                    connection.send_queue.push_bytes(slice.bytes(), &mut self.spare_buffers);
+                    self.buffered_memory += memory;
                 }
-                Part { .. } => break,
+                SendChunk { .. } => break,
             }
             (next, at) = (links[index as usize], 0);
         }
-        if !connection.trail.is_empty() {
-            self.moved.expect(self.now_ms);
+        if !connection.send_queue.is_empty() {
+            self.send_progress.start_deadline(self.now_ms);
         }
         next.is_some()
     }
 
-    fn conclude(&mut self, touched: &Touched, unfinished: &mut Vec<Unfinished>) {
-        let Some(connection) = self.connections.get_mut(touched.number) else { return };
-        connection.touched = None;
-        connection.is_blocked |= touched.next.is_some() && !touched.is_unreadable;
-        let had_rest = std::mem::replace(&mut connection.has_rest, touched.has_rest);
-        if touched.next.is_some() || !connection.keeps_nothing() {
+    fn finish_flush(&mut self, entry: &FlushEntry, unfinished: &mut Vec<Unfinished>) {
+        let Some(connection) = self.connections.get_mut(entry.number) else { return };
+        connection.flush_index = None;
+        connection.is_blocked |= entry.next.is_some() && !entry.is_unreadable;
+        let had_unflushed = std::mem::replace(&mut connection.has_unflushed, entry.has_unflushed);
+        if entry.next.is_some() || !connection.has_no_unsent() {
             unfinished.push(Unfinished {
-                connection: touched.number,
-                parts_taken: touched.parts_taken,
-                part_size_taken: touched.at,
-                kept: connection.kept.size(),
-                is_unreadable: touched.is_unreadable,
+                connection: entry.number,
+                chunks_sent: entry.chunks_sent,
+                chunk_bytes_sent: entry.at,
+                buffered: connection.buffered.size(),
+                is_unreadable: entry.is_unreadable,
             });
         }
-        if had_rest && !touched.has_rest {
-            self.settle(touched.number);
+        if had_unflushed && !entry.has_unflushed {
+            self.close_if_done(entry.number);
         }
     }
 }
 
-/// The pieces of one send, up to a file; the part behind them.
-fn gather_memory(parts: &[Part], links: &[Option<u32>], touched: &Touched, pieces: &mut Vec<Piece>) -> Option<u32> {
-    let begin = pieces.len();
-    let (mut next, mut at) = (touched.next, touched.at);
-    while let Some(part) = next.filter(|_| pieces.len() - begin < PIECES_MAX) {
-        let Source::Memory(piece) = parts[part as usize].source else { break };
-        if piece.size() > at {
-            pieces.push(piece.cut(at, piece.size() - at));
+/// Collects the slices for one send, up to the next file region. Returns the index of the first chunk not included.
+fn gather_memory(chunks: &[SendChunk], links: &[Option<u32>], entry: &FlushEntry, slices: &mut Vec<RawSlice>) -> Option<u32> {
+    let begin = slices.len();
+    let (mut next, mut at) = (entry.next, entry.at);
+    while let Some(chunk) = next.filter(|_| slices.len() - begin < IOV_MAX) {
+        let Source::Memory(slice) = chunks[chunk as usize].source else { break };
+        if slice.size() > at {
+            slices.push(slice.sub_slice(at, slice.size() - at));
         }
-        (next, at) = (links[part as usize], 0);
+        (next, at) = (links[chunk as usize], 0);
     }
     next
 }
 
-/// Passes over `count` bytes, and over parts that have none.
-pub(super) fn advance(parts: &[Part], links: &[Option<u32>], touched: &mut Touched, count: usize) {
+/// Advances past `count` bytes and any empty chunks.
+pub(super) fn advance(chunks: &[SendChunk], links: &[Option<u32>], entry: &mut FlushEntry, count: usize) {
     let mut left = count;
-    while let Some(index) = touched.next {
-        let rest = parts[index as usize].source.size() - touched.at;
+    while let Some(index) = entry.next {
+        let rest = chunks[index as usize].source.size() - entry.at;
         if left < rest {
-            touched.at += left;
+            entry.at += left;
             return;
         }
         left -= rest;
-        touched.next = links[index as usize];
-        touched.at = 0;
-        touched.parts_taken += 1;
+        entry.next = links[index as usize];
+        entry.at = 0;
+        entry.chunks_sent += 1;
     }
 }

@@ -1,25 +1,25 @@
-//! Receive memory: one range that JavaScript allocated, its size the whole budget, given out in places.
+//! The receive memory pool: one range allocated by JavaScript, whose size is the whole budget, divided into receive buffers.
 //!
 //! ```text
-//!   0                                                          main                 main + place_size_max
-//!   ├── units of a fixed size, a place is a run of them ───────┼── the reserve ─────┤
+//!   0                                                          main                 main + largest buffer
+//!   ├── fixed-size units; a buffer is a contiguous run ────────┼── the reserve ─────┤
 //! ```
-//! **Nothing here can wait for itself.** A place is taken whole, for a whole frame, or for bytes whose frame is not known yet. So
-//! partial frames may come to hold all of main, each waiting for a larger place. The reserve is what breaks that circle: it fits
-//! the largest frame, only the connection that waits longest gets it, and it takes in that one frame and nothing behind it. Its
-//! frame needs no more memory, so it comes back, and the next in line has its turn (`line.rs`).
+//! **The pool cannot deadlock.** A buffer is allocated in one step, either for a whole frame or for bytes whose frame size
+//! is not known yet. Partial frames could therefore fill the main area, each waiting for a larger buffer. The reserve breaks
+//! that cycle: it fits the largest frame, goes only to the longest-waiting connection, and receives exactly one frame. That
+//! frame needs no further memory, so the reserve is always released and passes to the next waiter (`wait_queue.rs`).
 //!
-//! A place is free when its connection has let go of it and JavaScript has released every frame in it: it outlives its connection.
-//! Frames above `place_size_max` get a room of their own, which JavaScript gives.
+//! A buffer is freed when its connection has detached from it and JavaScript has released every frame in it, so it can
+//! outlive its connection. Frames larger than `buffer_size_max` get an oversize buffer from JavaScript.
 
-use crate::io::Piece;
+use crate::io::RawSlice;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PlaceId(pub u64);
+pub struct RecvBufferId(pub u64);
 
 const INDEX_BITS: u32 = 20;
-/// Places begin with a line of the processor's cache: the kernel takes up to a third longer to copy to anywhere else.
-pub const LINE_SIZE: usize = 64;
+/// Buffers are aligned to a CPU cache line, because the kernel's copy to an unaligned address takes up to a third longer.
+pub const CACHE_LINE_SIZE: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -28,58 +28,61 @@ pub enum Kind {
         count: usize,
     },
     Reserve,
-    /// Of JavaScript's, by its number.
-    Room(u64),
+    /// An oversize buffer provided by JavaScript, with its id.
+    Oversize(u64),
 }
 
-struct Place {
+struct RecvBuffer {
     kind: Kind,
-    piece: Piece,
-    frames_out: u32,
-    /// The connection that receives into it.
+    slice: RawSlice,
+    frames_held: u32,
+    /// The connection that is receiving into the buffer.
     owner: Option<u64>,
 }
 
 struct Slot {
     generation: u64,
-    place: Option<Place>,
+    recv_buffer: Option<RecvBuffer>,
 }
 
 pub struct Pool {
-    memory: Piece,
-    /// Of the memory, from its first whole line on.
-    units: Piece,
+    memory: RawSlice,
+    /// The usable part of `memory`, starting at its first cache line boundary.
+    units: RawSlice,
     unit: usize,
-    place_size_max: usize,
+    buffer_size_max: usize,
     taken: Vec<bool>,
     used_units: usize,
-    /// All below it are taken. Places are given out from the lowest on, so that few are ever written to, and those are in the processor's
-    /// cache: what is received there is read at once.
+    /// All units below this index are in use. Allocating from the lowest index keeps the working set small and in the CPU
+    /// cache, which helps because received data is read immediately.
     lowest_free: usize,
     is_reserve_taken: bool,
     slots: Vec<Slot>,
     free_slots: Vec<u32>,
-    /// Rooms that nobody uses any more.
+    /// Oversize buffers that are no longer in use.
     returned: Vec<u64>,
     has_freed: bool,
     pub used_max: usize,
 }
 
 impl Pool {
-    /// At least 16 units of memory. An eighth of it is the largest place, and the reserve.
-    pub fn new(memory: Piece, unit: usize) -> Result<Self, String> {
-        let before = memory.address().next_multiple_of(LINE_SIZE) - memory.address();
-        let units = memory.cut(before.min(memory.size()), memory.size().saturating_sub(before));
+    /// `memory` must hold at least 16 units. One eighth of it becomes the reserve, which is also the size of the largest buffer.
+    pub fn new(memory: RawSlice, unit: usize) -> Result<Self, String> {
+        let before = memory.address().next_multiple_of(CACHE_LINE_SIZE) - memory.address();
+        let units = memory.sub_slice(before.min(memory.size()), memory.size().saturating_sub(before));
         let count = units.size() / unit.max(1);
         if unit < 16 || count < 16 {
-            return Err(format!("{} bytes of receive memory are less than 16 chunks of {unit}", units.size()));
+            return Err(format!(
+                "receive memory of {} bytes is too small: it must hold at least 16 chunks of {unit} bytes",
+                units.size()
+            ));
         }
         let reserve_count = count / 8;
         Ok(Self {
             memory,
             units,
             unit,
-            place_size_max: reserve_count * unit,
+            buffer_size_max: reserve_count * unit,
             taken: vec![false; count - reserve_count],
             used_units: 0,
             lowest_free: 0,
@@ -93,7 +96,7 @@ impl Pool {
     }
 
     #[must_use]
-    pub fn memory(&self) -> Piece {
+    pub fn memory(&self) -> RawSlice {
         self.memory
     }
 
@@ -103,23 +106,23 @@ impl Pool {
     }
 
     #[must_use]
-    pub fn place_size_max(&self) -> usize {
-        self.place_size_max
+    pub fn buffer_size_max(&self) -> usize {
+        self.buffer_size_max
     }
 
-    /// Less than half of it is in use.
+    /// Whether less than half of the main area is in use.
     #[must_use]
-    pub fn is_at_ease(&self) -> bool {
+    pub fn is_below_half(&self) -> bool {
         self.used_units * 2 < self.taken.len()
     }
 
-    /// Bytes given out, rooms left out.
+    /// Bytes in use, excluding oversize buffers.
     #[must_use]
     pub fn used(&self) -> usize {
-        self.used_units * self.unit + if self.is_reserve_taken { self.place_size_max } else { 0 }
+        self.used_units * self.unit + if self.is_reserve_taken { self.buffer_size_max } else { 0 }
     }
 
-    pub fn take(&mut self, size: usize, owner: u64) -> Option<PlaceId> {
+    pub fn take(&mut self, size: usize, owner: u64) -> Option<RecvBufferId> {
         let count = size.div_ceil(self.unit).max(1);
         let first = self.find_run(count)?;
         self.taken[first..first + count].fill(true);
@@ -128,22 +131,22 @@ impl Pool {
             self.lowest_free += count;
         }
         self.used_max = self.used_max.max(self.used());
-        let piece = self.units.cut(first * self.unit, count * self.unit);
-        Some(self.insert(Kind::Main { first, count }, piece, owner))
+        let slice = self.units.sub_slice(first * self.unit, count * self.unit);
+        Some(self.insert(Kind::Main { first, count }, slice, owner))
     }
 
-    pub fn take_reserve(&mut self, owner: u64) -> Option<PlaceId> {
+    pub fn take_reserve(&mut self, owner: u64) -> Option<RecvBufferId> {
         if self.is_reserve_taken {
             return None;
         }
         self.is_reserve_taken = true;
         self.used_max = self.used_max.max(self.used());
-        let piece = self.units.cut(self.taken.len() * self.unit, self.place_size_max);
-        Some(self.insert(Kind::Reserve, piece, owner))
+        let slice = self.units.sub_slice(self.taken.len() * self.unit, self.buffer_size_max);
+        Some(self.insert(Kind::Reserve, slice, owner))
     }
 
-    pub fn adopt(&mut self, room: u64, memory: Piece, owner: u64) -> PlaceId {
-        self.insert(Kind::Room(room), memory, owner)
+    pub fn adopt(&mut self, oversize_id: u64, memory: RawSlice, owner: u64) -> RecvBufferId {
+        self.insert(Kind::Oversize(oversize_id), memory, owner)
     }
 
     fn find_run(&self, count: usize) -> Option<usize> {
@@ -160,97 +163,98 @@ impl Pool {
         None
     }
 
-    fn insert(&mut self, kind: Kind, piece: Piece, owner: u64) -> PlaceId {
+    fn insert(&mut self, kind: Kind, slice: RawSlice, owner: u64) -> RecvBufferId {
         let index = self.free_slots.pop().unwrap_or_else(|| {
-            self.slots.push(Slot { generation: 0, place: None });
+            self.slots.push(Slot { generation: 0, recv_buffer: None });
             self.slots.len() as u32 - 1
         });
-        assert!(index >> INDEX_BITS == 0, "more places than an id can name");
+        assert!(index >> INDEX_BITS == 0, "too many receive buffers for the id space");
         let slot = &mut self.slots[index as usize];
         slot.generation = (slot.generation + 1) & u64::from(u32::MAX);
-        slot.place = Some(Place { kind, piece, frames_out: 0, owner: Some(owner) });
-        PlaceId(slot.generation << INDEX_BITS | u64::from(index))
+        slot.recv_buffer = Some(RecvBuffer { kind, slice, frames_held: 0, owner: Some(owner) });
+        RecvBufferId(slot.generation << INDEX_BITS | u64::from(index))
     }
 
-    fn place(&self, id: PlaceId) -> &Place {
+    fn recv_buffer(&self, id: RecvBufferId) -> &RecvBuffer {
         let slot = &self.slots[(id.0 & ((1 << INDEX_BITS) - 1)) as usize];
-        slot.place.as_ref().filter(|_| slot.generation == id.0 >> INDEX_BITS).expect("a place in use")
+        slot.recv_buffer.as_ref().filter(|_| slot.generation == id.0 >> INDEX_BITS).expect("the buffer is in use")
     }
 
-    fn place_mut(&mut self, id: PlaceId) -> &mut Place {
+    fn recv_buffer_mut(&mut self, id: RecvBufferId) -> &mut RecvBuffer {
         let slot = &mut self.slots[(id.0 & ((1 << INDEX_BITS) - 1)) as usize];
-        slot.place.as_mut().filter(|_| slot.generation == id.0 >> INDEX_BITS).expect("a place in use")
+        slot.recv_buffer.as_mut().filter(|_| slot.generation == id.0 >> INDEX_BITS).expect("the buffer is in use")
     }
 
     #[must_use]
-    pub fn piece(&self, id: PlaceId) -> Piece {
-        self.place(id).piece
+    pub fn slice(&self, id: RecvBufferId) -> RawSlice {
+        self.recv_buffer(id).slice
     }
 
     #[must_use]
-    pub fn kind(&self, id: PlaceId) -> Kind {
-        self.place(id).kind
+    pub fn kind(&self, id: RecvBufferId) -> Kind {
+        self.recv_buffer(id).kind
     }
 
-    /// How JavaScript finds it: the number of the memory (0: the pool's) and where in it the place begins.
+    /// The buffer's location for JavaScript: a memory id (0 for the pool) and the offset within that memory.
     #[must_use]
-    pub fn address(&self, id: PlaceId) -> (u64, usize) {
-        let place = self.place(id);
-        match place.kind {
-            Kind::Room(room) => (room, 0),
-            Kind::Main { .. } | Kind::Reserve => (0, place.piece.address() - self.memory.address()),
+    pub fn address(&self, id: RecvBufferId) -> (u64, usize) {
+        let recv_buffer = self.recv_buffer(id);
+        match recv_buffer.kind {
+            Kind::Oversize(oversize_id) => (oversize_id, 0),
+            Kind::Main { .. } | Kind::Reserve => (0, recv_buffer.slice.address() - self.memory.address()),
         }
     }
 
     #[must_use]
-    pub fn has_frames_out(&self, id: PlaceId) -> bool {
-        self.place(id).frames_out > 0
+    pub fn has_held_frames(&self, id: RecvBufferId) -> bool {
+        self.recv_buffer(id).frames_held > 0
     }
 
-    pub fn hand_out(&mut self, id: PlaceId) {
-        self.place_mut(id).frames_out += 1;
+    pub fn hold_frame(&mut self, id: RecvBufferId) {
+        self.recv_buffer_mut(id).frames_held += 1;
     }
 
-    /// One frame of it. The connection that could let go of it now, if one receives into it.
-    pub fn release(&mut self, id: PlaceId) -> Option<u64> {
-        let place = self.place_mut(id);
-        assert!(place.frames_out > 0, "a frame is released once");
-        place.frames_out -= 1;
-        if place.frames_out > 0 {
+    /// Releases one frame. If it was the buffer's last, returns the connection receiving into the buffer, which may now
+    /// detach from it.
+    pub fn release(&mut self, id: RecvBufferId) -> Option<u64> {
+        let recv_buffer = self.recv_buffer_mut(id);
+        assert!(recv_buffer.frames_held > 0, "a frame is released only once");
+        recv_buffer.frames_held -= 1;
+        if recv_buffer.frames_held > 0 {
             return None;
         }
-        let owner = place.owner;
+        let owner = recv_buffer.owner;
         self.free_if_unused(id);
         owner
     }
 
-    /// Its connection receives into it no more.
-    pub fn detach(&mut self, id: PlaceId) {
-        self.place_mut(id).owner = None;
+    /// Records that the buffer's connection no longer receives into it.
+    pub fn detach(&mut self, id: RecvBufferId) {
+        self.recv_buffer_mut(id).owner = None;
         self.free_if_unused(id);
     }
 
-    fn free_if_unused(&mut self, id: PlaceId) {
-        let place = self.place(id);
-        if place.frames_out > 0 || place.owner.is_some() {
+    fn free_if_unused(&mut self, id: RecvBufferId) {
+        let recv_buffer = self.recv_buffer(id);
+        if recv_buffer.frames_held > 0 || recv_buffer.owner.is_some() {
             return;
         }
-        match place.kind {
+        match recv_buffer.kind {
             Kind::Main { first, count } => {
                 self.taken[first..first + count].fill(false);
                 self.lowest_free = self.lowest_free.min(first);
                 self.used_units -= count;
             }
             Kind::Reserve => self.is_reserve_taken = false,
-            Kind::Room(room) => self.returned.push(room),
+            Kind::Oversize(oversize_id) => self.returned.push(oversize_id),
         }
         self.has_freed = true;
         let index = (id.0 & ((1 << INDEX_BITS) - 1)) as u32;
-        self.slots[index as usize].place = None;
+        self.slots[index as usize].recv_buffer = None;
         self.free_slots.push(index);
     }
 
-    /// Whether anything became free since everybody in line was looked at.
+    /// Whether memory was freed since the wait queue was last scanned.
     #[must_use]
     pub fn has_freed(&self) -> bool {
         self.has_freed
@@ -276,17 +280,18 @@ mod tests {
     use crate::io::AlignedBuffer;
 
     #[test]
-    fn places_begin_with_a_line_wherever_the_memory_does() {
+    fn buffers_are_cache_line_aligned_for_any_pool_address() {
         let buffer = AlignedBuffer::new(20 << 10);
         for before in [0, 1, 16, 63, 64] {
-            let memory = buffer.piece(before, buffer.size() - before);
+            let memory = buffer.io_slice(before, buffer.size() - before);
             let mut pool = Pool::new(memory, 1 << 10).expect("enough memory");
-            let places = [pool.take(1500, 1), pool.take(10, 2), pool.take_reserve(3)].map(|place| place.expect("room"));
-            for place in places {
-                let piece = pool.piece(place);
-                assert_eq!(piece.address() % LINE_SIZE, 0);
-                assert_eq!(pool.address(place), (0, piece.address() - memory.address()));
-                assert!(piece.address() + piece.size() <= memory.address() + memory.size());
+            let buffer_ids =
+                [pool.take(1500, 1), pool.take(10, 2), pool.take_reserve(3)].map(|recv_buffer| recv_buffer.expect("room"));
+            for recv_buffer in buffer_ids {
+                let slice = pool.slice(recv_buffer);
+                assert_eq!(slice.address() % CACHE_LINE_SIZE, 0);
+                assert_eq!(pool.address(recv_buffer), (0, slice.address() - memory.address()));
+                assert!(slice.address() + slice.size() <= memory.address() + memory.size());
             }
         }
     }

@@ -1,26 +1,26 @@
-use super::frame::{Framing, Look, FRAME_SIZE_LIMIT};
+use super::frame::{FrameScan, Framing, FRAME_SIZE_LIMIT};
 
-/// What a net allows. Sizes in bytes.
+/// Limits and timeouts of a `Net`. Sizes are in bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct NetSettings {
     pub framing: Framing,
-    /// Of a frame without its prefix.
+    /// Maximum frame size, excluding the prefix.
     pub frame_size_max: u32,
-    /// Receive memory is given in multiples of this: what a connection takes for its first bytes.
+    /// The allocation unit of receive memory, and the size of a connection's initial buffer.
     pub chunk_size: usize,
-    /// Frames of a connection handed out and not answered.
+    /// The most frames per connection that are delivered and not yet completed.
     pub in_flight_max: u32,
-    /// What one connection receives in one turn.
-    pub turn_size_max: usize,
-    /// Without a byte either way, and with nothing to answer.
+    /// The most bytes that one connection receives in one tick.
+    pub tick_size_max: usize,
+    /// Idle timeout: time with no bytes in either direction and no request in progress.
     pub idle_ms: u64,
-    /// What a frame may take to arrive while others wait for such memory as it lies in, of the pool or a room.
+    /// Time allowed for a frame to arrive while other connections wait for the kind of memory that it holds (pool or oversize).
     pub slow_frame_ms: u64,
-    /// How long a connection that we ended may still be read, so that its peer sees the end and not a reset.
+    /// How long input is still read after we close a connection, so that the peer sees EOF instead of a reset.
     pub linger_ms: u64,
-    /// Bytes that sockets did not take, of one connection and of all.
-    pub kept_max: usize,
-    pub kept_total_max: usize,
+    /// Memory limits for unsent bytes: per connection, and in total.
+    pub unsent_max: usize,
+    pub unsent_total_max: usize,
 }
 
 impl Default for NetSettings {
@@ -30,62 +30,67 @@ impl Default for NetSettings {
             frame_size_max: 100 << 20,
             chunk_size: 16 << 10,
             in_flight_max: 64,
-            turn_size_max: 256 << 10,
+            tick_size_max: 256 << 10,
             idle_ms: 600_000,
             slow_frame_ms: 30_000,
             linger_ms: 2_000,
-            kept_max: 1 << 20,
-            kept_total_max: 16 << 20,
+            unsent_max: 1 << 20,
+            unsent_total_max: 16 << 20,
         }
     }
 }
 
 impl NetSettings {
-    /// Says what is wrong with them.
+    /// Validates the settings and returns an error message if they are invalid.
     pub fn check(&self) -> Result<(), String> {
         if self.frame_size_max > FRAME_SIZE_LIMIT {
-            return Err(format!("frames of {} bytes: at most {FRAME_SIZE_LIMIT}", self.frame_size_max));
+            return Err(format!(
+                "the maximum frame size of {} bytes exceeds the limit of {FRAME_SIZE_LIMIT}",
+                self.frame_size_max
+            ));
         }
-        let counts = [self.in_flight_max as usize, self.turn_size_max];
+        let counts = [self.in_flight_max as usize, self.tick_size_max];
         if counts.contains(&0) || self.idle_ms == 0 {
-            return Err("a limit of zero lets nothing through".to_owned());
+            return Err(
+                "the in-flight limit, the per-tick receive limit and the idle timeout must be greater than zero".to_owned()
+            );
         }
         Ok(())
     }
 
-    /// What lies at the start of the bytes. `is_first`: nothing came before them on the connection.
+    /// Scans for a frame at the start of `bytes`. `is_first` means that this is the connection's first frame.
     #[must_use]
-    pub fn look(&self, bytes: &[u8], is_first: bool) -> Look {
-        self.framing.look(bytes, self.frame_size_max, is_first)
+    pub fn scan_frame(&self, bytes: &[u8], is_first: bool) -> FrameScan {
+        self.framing.scan(bytes, self.frame_size_max, is_first)
     }
 
-    /// So much more memory for bytes that sockets did not take: of one connection, of all.
+    /// Whether `more` bytes of memory may be used for unsent output, given the connection's usage (`own`) and the total (`all`).
     #[must_use]
-    pub fn lets_keep(&self, own: usize, all: usize, more: usize) -> bool {
-        own + more <= self.kept_max && all + more <= self.kept_total_max
+    pub fn may_buffer(&self, own: usize, all: usize, more: usize) -> bool {
+        own + more <= self.unsent_max && all + more <= self.unsent_total_max
     }
 }
 
-/// Since the net was made.
+/// Cumulative counters since the `Net` was created.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NetCounters {
-    pub turns: u64,
+    pub ticks: u64,
     pub accepted: u64,
-    pub refused: u64,
+    pub rejected: u64,
     pub closed: u64,
     pub frames: u64,
     pub received_size: u64,
     pub sent_size: u64,
-    /// Of these, sent from files.
+    /// The part of `sent_size` that was sent from files.
     pub file_size: u64,
-    /// Sent on without JavaScript, from trails.
-    pub trailed_size: u64,
+    /// Bytes sent from send queues, without JavaScript.
+    pub resumed_size: u64,
     pub receives: u64,
     pub sends: u64,
-    /// Bytes of partial frames that moved to a larger place.
+    /// Bytes of partial frames that were copied to a larger buffer.
     pub moved_size: u64,
-    /// Bytes that sockets did not take and that were copied.
-    pub kept_size: u64,
-    /// Times that a connection waited for receive memory.
+    /// Bytes copied into unsent buffers because a socket was full.
+    pub buffered_size: u64,
+    /// How often a connection had to wait for receive memory.
     pub waits: u64,
 }

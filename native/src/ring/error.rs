@@ -1,17 +1,17 @@
 use std::fmt;
 
-/// Why memory cannot be used as a ring.
+/// The reason why a memory region cannot be used as a ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RingError {
-    /// Not a power of two between the bounds of layout.rs.
+    /// The capacity is not a power of two within the bounds in layout.rs.
     BadCapacity,
-    /// Fewer bytes than header and capacity need.
+    /// The region is smaller than the header plus the capacity.
     TooSmall,
-    /// The header does not begin at a block boundary.
+    /// The header does not start at a block boundary.
     Misaligned,
-    /// More leases than the header has words for, or the index of a word that this ring does not use.
+    /// The lease count exceeds the number of lease words, or a lease index is out of range for this ring.
     BadLease,
-    /// Never initialised, or not a ring.
+    /// The region was never initialised or is not a ring.
     BadMagic,
     UnknownFormat,
 }
@@ -19,29 +19,29 @@ pub enum RingError {
 impl fmt::Display for RingError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::BadCapacity => "a ring's capacity is a power of two from 64 KiB to 1 GiB",
-            Self::TooSmall => "the memory is smaller than the ring's header and capacity",
-            Self::Misaligned => "the ring does not begin at a block boundary",
-            Self::BadLease => "no such lease in this ring",
-            Self::BadMagic => "the memory holds no ring",
-            Self::UnknownFormat => "the ring has another format",
+            Self::BadCapacity => "ring capacity must be a power of two from 64 KiB to 1 GiB",
+            Self::TooSmall => "the memory is too small for the ring's header and capacity",
+            Self::Misaligned => "the ring does not start at a block boundary",
+            Self::BadLease => "lease index or count is out of range for this ring",
+            Self::BadMagic => "the memory does not contain an initialised ring",
+            Self::UnknownFormat => "unsupported ring format version",
         })
     }
 }
 
 impl std::error::Error for RingError {}
 
-/// Why a claim was refused. Nothing was written.
+/// The reason why a claim was rejected. Nothing was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClaimError {
-    /// Does not fit now. The wish is on record: the producer's doorbell rings when it fits.
+    /// There is not enough free space now. A wait has been registered, and the producer's doorbell rings once the claim fits.
     WouldBlock,
-    /// Can never fit: the batch takes an aligned buffer of its own (DURABILITY.md rule 19).
+    /// The claim can never fit. The batch needs its own aligned buffer (DURABILITY.md rule 19).
     TooLarge,
-    /// The consumer takes no more.
+    /// The consumer has closed the ring.
     Closed,
 }
 
-/// The lease was refused: the bytes may already be overwritten. Read them by offset from the segment instead.
+/// The lease was denied because the bytes may already have been overwritten. Read them by offset from the segment instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Passed;
+pub struct BelowFloor;

@@ -1,14 +1,15 @@
-//! The header page and the handshakes over its words; layout.rs draws it. Nothing here knows of slots or bytes, so that
-//! loom can run exactly this code.
+//! The ring's header page and the handshakes on its atomic words. See layout.rs for the layout. This file does not deal with
+//! slots or payloads, so that loom can check exactly this code.
 //!
-//! Every handshake has one shape: each side stores its own word, executes a SeqCst fence, then reads the other's word.
-//! Whichever fence comes second in the total order sees the other's store, so never do both sides miss each other.
+//! Every handshake follows the same pattern: each side stores its own word, executes a SeqCst fence, then loads the other
+//! side's word. The side whose fence comes second in the total order sees the other's store, so at least one side always
+//! sees the other.
 //!
-//! | handshake | one side | other side | without it |
+//! | handshake | one side | other side | failure it prevents |
 //! |---|---|---|---|
-//! | lease | reader: store lease, read floor | owner: store floor, read leases | memory is reused under a reader |
-//! | doorbell | producer: store tail, read sleeping | consumer: store sleeping, read tail | a published slot waits for nobody |
-//! | space | producer: store wanted_head, read head | consumer: store head, read wanted_head | a producer waits forever |
+//! | lease | reader: store lease, read floor | owner: store floor, read leases | memory is reused while being read |
+//! | doorbell | producer: store tail, read sleeping | consumer: store sleeping, read tail | consumer sleeps past a published slot |
+//! | space | producer: store wanted_head, read head | consumer: store head, read wanted_head | producer waits forever |
 
 use super::layout::{LEASES_MAX, LEASE_NONE};
 use super::sync::{AtomicU32, AtomicU64, Ordering};
@@ -78,23 +79,23 @@ const _: () = {
     assert!(std::mem::size_of::<LeaseWord>() == super::layout::LEASE_STRIDE);
 };
 
-/// A lease that came too late: the floor has passed its position.
+/// The lease was denied because the floor has already passed its position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Refused {
-    /// The attempt may have held back a reclaim that a waiting producer needs: ring the owner's doorbell.
-    pub owner_must_look: bool,
+pub struct LeaseDenied {
+    /// The attempt may have blocked a reclaim that a waiting producer needs, so the caller must ring the owner's doorbell.
+    pub must_wake_owner: bool,
 }
 
-/// What a reclaim came to.
+/// The result of a reclaim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reclaimed {
     pub head: u64,
-    /// The producer waits and its claim fits now.
-    pub producer_can_go_on: bool,
+    /// The producer is waiting and its claim now fits.
+    pub must_wake_producer: bool,
 }
 
 impl Header {
-    /// A ring in which nothing was ever written: all positions are `start`.
+    /// Creates the header of an empty ring, with all positions set to `start`.
     #[must_use]
     pub fn new(identity: Identity, start: u64) -> Self {
         Self {
@@ -110,21 +111,21 @@ impl Header {
 
     // Producer.
 
-    /// Makes everything below `tail` visible. True: the consumer sleeps, its doorbell must ring.
+    /// Makes everything below `tail` visible. Returns true if the consumer is asleep and its doorbell must be rung.
     pub fn publish(&self, tail: u64, fence: impl Fn()) -> bool {
         self.producer.tail.store(tail, Ordering::Release);
         fence();
         self.consumer.sleeping.load(Ordering::Relaxed) != 0
     }
 
-    /// Acquire: the bytes below head are the producer's again once it has seen it.
+    /// Acquire load: once the producer has seen a head, it may overwrite the bytes below it.
     pub fn head(&self) -> u64 {
         self.consumer.head.load(Ordering::Acquire)
     }
 
-    /// Asks to be woken once head reaches `wanted_head`; returns the head as it is after asking. If that is not enough and
-    /// the consumer sleeps, its doorbell must ring: a lease that blocked the last reclaim may be gone, and only the owner
-    /// can look.
+    /// Registers a wake-up for when the head reaches `wanted_head`, then returns the current head. If that is still too low
+    /// and the consumer is asleep, the caller must ring the consumer's doorbell: a lease that blocked the last reclaim may
+    /// have been released, and only the owner can reclaim.
     pub fn wait_for_head(&self, wanted_head: u64, fence: impl Fn()) -> u64 {
         self.producer.wanted_head.store(wanted_head, Ordering::Relaxed);
         fence();
@@ -135,7 +136,7 @@ impl Header {
         self.producer.wanted_head.store(0, Ordering::Relaxed);
     }
 
-    pub fn consumer_sleeps(&self) -> bool {
+    pub fn is_consumer_asleep(&self) -> bool {
         self.consumer.sleeping.load(Ordering::Relaxed) != 0
     }
 
@@ -147,15 +148,15 @@ impl Header {
         self.producer.ended.store(1, Ordering::Release);
     }
 
-    // Consumer, who is also the owner.
+    // Consumer, which is also the owner.
 
-    /// Acquire: the slots below tail are complete once the consumer has seen it.
+    /// Acquire load: once the consumer has seen a tail, the slots below it are fully written.
     pub fn tail(&self) -> u64 {
         self.producer.tail.load(Ordering::Acquire)
     }
 
-    /// Sets the flag and returns the tail as it is after setting it: if there is something to read, do not sleep.
-    pub fn fall_asleep(&self, fence: impl Fn()) -> u64 {
+    /// Sets the sleeping flag, then returns the current tail. The caller must not sleep if that shows unread slots.
+    pub fn prepare_to_sleep(&self, fence: impl Fn()) -> u64 {
         self.consumer.sleeping.store(1, Ordering::Relaxed);
         fence();
         self.tail()
@@ -165,24 +166,24 @@ impl Header {
         self.consumer.sleeping.store(0, Ordering::Relaxed);
     }
 
-    /// DURABILITY.md rule 17, the owner's side: frees what lies below the floor and below every lease.
+    /// Frees the memory that is below both the floor and every lease. This is the owner's side of DURABILITY.md rule 17.
     pub fn reclaim(&self, floor: u64, fence: impl Fn()) -> Reclaimed {
         self.floor.floor.store(floor, Ordering::Release);
         fence();
-        // A reader that is about to be refused may show a position below head for a moment: head does not follow it back.
+        // A lease that is about to be denied may briefly show a position below the head. The head must not move back to it.
         let head = self.oldest_lease().min(floor).max(self.consumer.head.load(Ordering::Relaxed));
         self.consumer.head.store(head, Ordering::Release);
         fence();
         let wanted_head = self.wanted_head();
-        Reclaimed { head, producer_can_go_on: wanted_head != 0 && wanted_head <= head }
+        Reclaimed { head, must_wake_producer: wanted_head != 0 && wanted_head <= head }
     }
 
-    /// 0 if nobody waits.
+    /// The head that the producer is waiting for, or 0 if it is not waiting.
     pub fn wanted_head(&self) -> u64 {
         self.producer.wanted_head.load(Ordering::Relaxed)
     }
 
-    /// Acquire: what a reader did under its lease happened before the producer may overwrite it.
+    /// Acquire loads: everything a reader did under its lease happens before the producer overwrites those bytes.
     fn oldest_lease(&self) -> u64 {
         let words = &self.leases.words[..self.identity.lease_count as usize];
         words.iter().map(|word| word.position.load(Ordering::Acquire)).min().unwrap_or(LEASE_NONE)
@@ -196,7 +197,7 @@ impl Header {
         self.consumer.closed.store(1, Ordering::Release);
     }
 
-    pub fn note_read_position(&self, position: u64) {
+    pub fn store_read_position(&self, position: u64) {
         self.read.read_position.store(position, Ordering::Release);
     }
 
@@ -204,47 +205,47 @@ impl Header {
         self.read.read_position.load(Ordering::Acquire)
     }
 
-    /// The producer ended, or died: nothing beyond the tail will ever come.
+    /// Whether the producer has ended or died, so that nothing more will be published.
     pub fn is_producer_gone(&self) -> bool {
         self.producer.ended.load(Ordering::Acquire) != 0 || self.supervisor.producer_dead.load(Ordering::Acquire) != 0
     }
 
     // Supervisor.
 
-    /// Only after the producer's thread has ended.
+    /// May only be called after the producer's thread has exited.
     pub fn declare_producer_dead(&self) {
         self.supervisor.producer_dead.store(1, Ordering::Release);
     }
 
-    // Readers, each its own lease.
+    // Readers. Each has its own lease word.
 
-    /// DURABILITY.md rule 17, the reader's side.
-    pub fn acquire_lease(&self, index: usize, position: u64, fence: impl Fn()) -> Result<(), Refused> {
+    /// Takes a lease at `position`. This is the reader's side of DURABILITY.md rule 17.
+    pub fn acquire_lease(&self, index: usize, position: u64, fence: impl Fn()) -> Result<(), LeaseDenied> {
         self.leases.words[index].position.store(position, Ordering::Release);
         fence();
         if self.floor() > position {
-            return Err(Refused { owner_must_look: self.release_lease(index, fence) });
+            return Err(LeaseDenied { must_wake_owner: self.release_lease(index, fence) });
         }
         Ok(())
     }
 
-    /// From an older position to a younger one: what the old one protected includes the new one, so nothing is asked.
+    /// Moves a lease forward. The old position already protects the new one, so the floor need not be checked.
     pub fn move_lease(&self, index: usize, position: u64, fence: impl Fn()) -> bool {
         self.leases.words[index].position.store(position, Ordering::Release);
         fence();
-        self.owner_must_look()
+        self.must_wake_owner()
     }
 
-    /// True: the producer waits and the owner sleeps, so the owner's doorbell must ring.
+    /// Returns true if the producer is waiting and the owner is asleep, so that the owner's doorbell must be rung.
     pub fn release_lease(&self, index: usize, fence: impl Fn()) -> bool {
         self.move_lease(index, LEASE_NONE, fence)
     }
 
-    fn owner_must_look(&self) -> bool {
-        self.wanted_head() != 0 && self.consumer_sleeps()
+    fn must_wake_owner(&self) -> bool {
+        self.wanted_head() != 0 && self.is_consumer_asleep()
     }
 
-    /// Byte offsets of the words, by the names of layout.rs.
+    /// Byte offsets of the header words, named as in layout.rs.
     pub fn describe() -> [(&'static str, u64); 14] {
         [
             ("wordMagic", offset_of!(Self, identity.magic)),

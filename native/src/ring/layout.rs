@@ -1,64 +1,67 @@
-//! The bytes of a ring, and who writes them. Twin of ts/ring/layout.ts; test/golden/ring-layout.json freezes both.
+//! The memory layout of a ring, and which thread writes each part. Mirrors ts/ring/layout.ts. Both are checked against
+//! test/fixtures/ring-layout.json.
 //!
-//! A ring is one aligned block of memory: a header page, then the data area. Both begin at multiples of BLOCK_SIZE, so
-//! that the journal can gather whole blocks of the data area into O_DIRECT writes.
+//! A ring is one aligned block of memory: a header page, then the data area. Both begin at multiples of BLOCK_SIZE, so that
+//! the journal can gather whole blocks of the data area into O_DIRECT writes.
 //!
 //! ```text
 //!  byte   word             size  single writer  read by
 //!     0   magic             8    initialise     all          ┐ written once,
-//!     8   format            4    initialise     all          │ before any other
-//!    12   lease_count       4    initialise     all          │ thread knows
-//!    16   capacity          8    initialise     all          ┘ the ring
-//!   128   tail              8    producer       consumer     end of what is published (release)
-//!   136   wanted_head       8    producer       consumer     0, or the head at which the refused claim fits
+//!     8   format            4    initialise     all          │ before the ring
+//!    12   lease_count       4    initialise     all          │ is shared with
+//!    16   capacity          8    initialise     all          ┘ other threads
+//!   128   tail              8    producer       consumer     end of the published slots (release)
+//!   136   wanted_head       8    producer       consumer     0, or the head at which the blocked claim fits
 //!   144   ended             4    producer       consumer     1: nothing more will be published
 //!   256   head              8    consumer       producer     freed up to here: may be overwritten (release)
 //!   264   sleeping          4    consumer       producer     1: ring the doorbell after publishing
-//!   268   closed            4    consumer       producer     1: claims are refused
-//!   384   floor             8    consumer       readers      below it a lease cannot be taken any more
-//!   512   read_position     8    consumer       inspection   everything below was read; after a restart, where to go on
-//!   640   producer_dead     4    supervisor     consumer     1: the producer's thread ended without `ended`
+//!   268   closed            4    consumer       producer     1: claims are rejected
+//!   384   floor             8    consumer       readers      no new lease can be taken below it
+//!   512   read_position     8    consumer       inspection   everything below was read; a new consumer resumes here
+//!   640   producer_dead     4    supervisor     consumer     1: the producer's thread exited without `ended`
 //!  2048   lease[0..32]      8    reader N       consumer     oldest position in use, or NONE; one per 64 bytes
 //!  4096   data              capacity
 //! ```
 //!
-//! Words of different writers lie at least 64 bytes apart, most of them 128 (processors prefetch pairs of lines), so that
-//! two threads never bounce one line. The consumer is also the owner: the shard thread. The supervisor is the thread that
-//! started the producer's thread and learns of its end.
+//! Words with different writers are at least 64 bytes apart, and most are 128 apart because CPUs prefetch pairs of cache
+//! lines. This avoids false sharing. The consumer is also the ring's owner: the shard thread. The supervisor is the thread
+//! that started the producer's thread and is notified when it exits.
 //!
-//! A position counts bytes since the ring was made: 64 bits, never reused; its place in the data area is the position
-//! modulo capacity, a power of two. At any time `head <= floor <= read_position <= tail <= head + capacity`.
+//! A position is a 64-bit count of bytes since the ring was created, and is never reused. Its offset in the data area is the
+//! position modulo the capacity, which is a power of two. At all times `head <= floor <= read_position <= tail <= head +
+//! capacity`.
 //!
 //! ```text
-//!  slot:  0 size u32 │ 4 state u32 │ 8 target u32 │ 12 flags u32 │ 16 ticket u64 │ 24 reserved u64 │ 32 payload … │ padding to 32
+//!  slot:  0 size u32 │ 4 state u32 │ 8 target u32 │ 12 flags u32 │ 16 request id u64 │ 24 reserved u64 │ 32 payload … │ padding to 32
 //! ```
 //!
-//! What `flags` mean is between the two ends: store/append.rs has those of batches, which may begin within their payload.
+//! The producer and consumer agree on the meaning of `flags`. storage/append.rs defines the flags for batches, which may start
+//! at an offset within the payload.
 //!
-//! `size` counts payload bytes. Slots lie one behind the other and never cross the end of the data area: a slot of state
-//! PAD fills the rest. HOLE is an aborted claim. The writer of every slot is the producer, until it moves `tail` past it;
-//! then the consumer may stamp the payload, until it moves `head` past it. Behind the tail come the slots from the oldest
-//! open claim (CLAIMED) on, which only the producer reads: if it dies in mid-claim, nobody ever looks there.
+//! `size` counts payload bytes. Slots are contiguous and never wrap around the end of the data area: a slot in state PAD
+//! fills the remainder. HOLE marks an aborted claim. The producer may write a slot until it moves `tail` past it. The
+//! consumer may then stamp the payload until it moves `head` past it. The slots after the tail, starting at the oldest open
+//! claim (CLAIMED), are read only by the producer, so they are never seen if it dies in the middle of a claim.
 
 use crate::io::BLOCK_SIZE;
 
-/// "mill ring" as bytes, little-endian.
+/// The ASCII bytes "millring", little-endian.
 pub const MAGIC: u64 = u64::from_le_bytes(*b"millring");
 pub const FORMAT: u32 = 1;
 
 pub const HEADER_SIZE: usize = BLOCK_SIZE;
 pub const CAPACITY_MIN: usize = 64 << 10;
 pub const CAPACITY_MAX: usize = 1 << 30;
-/// What a caller allocates beyond header and capacity, so that an aligned start can be found inside.
+/// Extra bytes to allocate beyond the header and capacity, so that the allocation contains a block-aligned start.
 pub const ALIGNMENT_SLACK: usize = BLOCK_SIZE;
 
 pub const LEASES_MAX: usize = 32;
 pub const LEASE_STRIDE: usize = 64;
-/// A lease word that holds nothing.
+/// Value of a lease word when no lease is held.
 pub const LEASE_NONE: u64 = u64::MAX;
 
 pub const SLOT_HEADER_SIZE: usize = 32;
-/// A header always fits before the end of the data area, and payloads begin where vector loads like them.
+/// Guarantees that a slot header always fits before the end of the data area, and aligns payloads for vector loads.
 pub const SLOT_ALIGNMENT: usize = 32;
 
 pub const STATE_CLAIMED: u32 = 0;
@@ -73,36 +76,36 @@ pub struct SlotHeader {
     pub state: u32,
     pub target: u32,
     pub flags: u32,
-    pub ticket: u64,
+    pub request_id: u64,
     pub reserved: u64,
 }
 
 const _: () = assert!(std::mem::size_of::<SlotHeader>() == SLOT_HEADER_SIZE);
 
-/// Bytes of the ring that a payload of this size takes.
+/// Ring bytes occupied by a slot with a payload of this size.
 #[must_use]
 pub const fn slot_size(payload_size: usize) -> usize {
     (SLOT_HEADER_SIZE + payload_size).next_multiple_of(SLOT_ALIGNMENT)
 }
 
-/// The largest payload that may enter the ring; a larger batch takes a buffer of its own (DURABILITY.md rule 19).
+/// The largest payload that the ring accepts. A larger batch needs its own buffer (DURABILITY.md rule 19).
 #[must_use]
 pub const fn payload_size_max(capacity: usize) -> usize {
     capacity / 4
 }
 
-/// Bytes to allocate for a ring, wherever the allocation happens to begin.
+/// Bytes to allocate for a ring, regardless of the allocation's alignment.
 #[must_use]
 pub const fn allocation_size(capacity: usize) -> usize {
     HEADER_SIZE + capacity + ALIGNMENT_SLACK
 }
 
 #[must_use]
-pub const fn is_capacity(capacity: usize) -> bool {
+pub const fn is_valid_capacity(capacity: usize) -> bool {
     capacity.is_power_of_two() && capacity >= CAPACITY_MIN && capacity <= CAPACITY_MAX
 }
 
-/// Every number of the layout by name: what the twin and the golden file are compared with.
+/// Lists every layout constant by name, for comparison with the TypeScript implementation and the golden file.
 fn describe() -> Vec<(&'static str, u64)> {
     let sizes = [
         ("headerSize", HEADER_SIZE),
@@ -117,7 +120,7 @@ fn describe() -> Vec<(&'static str, u64)> {
         ("slotState", std::mem::offset_of!(SlotHeader, state)),
         ("slotTarget", std::mem::offset_of!(SlotHeader, target)),
         ("slotFlags", std::mem::offset_of!(SlotHeader, flags)),
-        ("slotTicket", std::mem::offset_of!(SlotHeader, ticket)),
+        ("slotTicket", std::mem::offset_of!(SlotHeader, request_id)),
     ];
     let states = [
         ("format", FORMAT),
@@ -133,7 +136,7 @@ fn describe() -> Vec<(&'static str, u64)> {
     all
 }
 
-/// Numbers as text: JSON's own are doubles.
+/// Encodes the values as strings, because JSON numbers are doubles.
 #[must_use]
 pub fn describe_as_json() -> String {
     let lines: Vec<String> = describe().iter().map(|(name, value)| format!("  \"{name}\": \"{value}\"")).collect();
@@ -144,14 +147,15 @@ pub fn describe_as_json() -> String {
 mod tests {
     use super::*;
 
-    // A number here is a contract between two languages: whoever changes one changes the golden file, FORMAT and the twin.
+    // These values are a contract between Rust and TypeScript. Changing one requires updating the golden file, FORMAT and
+    // ts/ring/layout.ts.
     #[test]
-    fn the_layout_equals_the_golden_file() {
-        assert_eq!(describe_as_json(), include_str!("../../../test/golden/ring-layout.json"));
+    fn layout_matches_the_golden_file() {
+        assert_eq!(describe_as_json(), include_str!("../../../test/fixtures/ring-layout.json"));
     }
 
     #[test]
-    fn slots_are_whole_multiples_of_the_alignment() {
+    fn slot_sizes_are_rounded_up_to_the_alignment() {
         assert_eq!(slot_size(0), 32);
         assert_eq!(slot_size(1), 64);
         assert_eq!(slot_size(32), 64);
@@ -160,7 +164,7 @@ mod tests {
 
     #[test]
     fn capacities_are_powers_of_two_within_bounds() {
-        assert!(is_capacity(64 << 10) && is_capacity(1 << 30));
-        assert!(!is_capacity(32 << 10) && !is_capacity(2 << 30) && !is_capacity((64 << 10) + 4096));
+        assert!(is_valid_capacity(64 << 10) && is_valid_capacity(1 << 30));
+        assert!(!is_valid_capacity(32 << 10) && !is_valid_capacity(2 << 30) && !is_valid_capacity((64 << 10) + 4096));
     }
 }

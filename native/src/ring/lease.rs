@@ -1,13 +1,13 @@
 use super::memory::RingMemory;
 use super::sync::full_fence;
-use super::{Passed, RingError};
+use super::{BelowFloor, RingError};
 use crate::io::Doorbell;
 use std::sync::Arc;
 
-/// One reader thread's lease on one ring (DURABILITY.md rule 17): while it holds a position, no byte from there on is
-/// overwritten. Taken and let go once per wake-up, never per batch.
+/// One reader thread's lease on one ring (DURABILITY.md rule 17). While it holds a position, no byte at or after that
+/// position is overwritten. It is acquired and released once per wake-up, not once per batch.
 ///
-/// Lives on: one thread. Which thread has which lease word is decided where threads are started.
+/// Used by a single thread. Lease words are assigned to threads when the threads are started.
 pub struct LeaseHolder {
     memory: RingMemory,
     index: usize,
@@ -18,14 +18,14 @@ pub struct LeaseHolder {
 
 impl LeaseHolder {
     /// # Safety
-    /// As for `RingMemory::attach`; and no other holder has this index while this one lives.
+    /// The requirements of `RingMemory::attach` apply. No other holder may use this index while this one exists.
     pub unsafe fn attach(memory: *mut u8, size: usize, index: usize) -> Result<Self, RingError> {
-        // SAFETY: promised by the caller.
+        // SAFETY: guaranteed by the caller.
         unsafe { Self::new(RingMemory::attach(memory, size)?, index) }
     }
 
     /// # Safety
-    /// No other holder has this index while this one lives.
+    /// No other holder may use this index while this one exists.
     pub unsafe fn new(memory: RingMemory, index: usize) -> Result<Self, RingError> {
         if index >= memory.lease_count() {
             return Err(RingError::BadLease);
@@ -33,32 +33,33 @@ impl LeaseHolder {
         Ok(Self { memory, index, held: None, acquire_count: 0, owner: None })
     }
 
-    /// The owner's doorbell: a producer may wait for what this lease lets go while the owner sleeps.
+    /// Sets the owner's doorbell. It is rung when this lease frees memory while the producer is waiting and the owner is asleep.
     #[must_use]
     pub fn with_doorbell(mut self, owner: Arc<Doorbell>) -> Self {
         self.owner = Some(owner);
         self
     }
 
-    /// Protects everything from `position` (a slot's) on. The caller knows from a message that it was published.
-    pub fn acquire(&mut self, position: u64) -> Result<(), Passed> {
-        assert!(self.held.is_none(), "a lease is moved or released before it is taken again");
+    /// Protects everything from the slot at `position` onwards. The caller must know, from a message, that the slot was
+    /// published.
+    pub fn acquire(&mut self, position: u64) -> Result<(), BelowFloor> {
+        assert!(self.held.is_none(), "cannot acquire a lease that is already held; move or release it");
         self.acquire_count += 1;
         match self.memory.header().acquire_lease(self.index, position, full_fence) {
             Ok(()) => {
                 self.held = Some(position);
                 Ok(())
             }
-            Err(refused) => {
-                self.ring_if(refused.owner_must_look);
-                Err(Passed)
+            Err(denied) => {
+                self.ring_if(denied.must_wake_owner);
+                Err(BelowFloor)
             }
         }
     }
 
-    /// Lets go of everything below `position`, which lies above the one held.
+    /// Moves the lease forward to `position`, releasing everything below it.
     pub fn move_to(&mut self, position: u64) {
-        assert!(self.held.is_some_and(|held| held <= position), "a lease moves forward only");
+        assert!(self.held.is_some_and(|held| held <= position), "a lease must be held and can only move forward");
         self.held = Some(position);
         self.ring_if(self.memory.header().move_lease(self.index, position, full_fence));
     }
@@ -74,21 +75,21 @@ impl LeaseHolder {
         self.held
     }
 
-    /// The bytes at a position that this lease protects.
+    /// Returns the bytes at `position`, which this lease must cover.
     #[must_use]
-    pub fn piece_at(&self, position: u64, size: usize) -> crate::io::Piece {
-        assert!(self.held.is_some_and(|held| held <= position), "bytes at position {position} without a lease on them");
-        self.memory.piece_at(position, size)
+    pub fn slice_at(&self, position: u64, size: usize) -> crate::io::RawSlice {
+        assert!(self.held.is_some_and(|held| held <= position), "position {position} is not covered by the lease");
+        self.memory.slice_at(position, size)
     }
 
-    /// What the bench counts per megabyte.
+    /// Number of acquire attempts. The benchmark reports it per megabyte.
     #[must_use]
     pub fn acquire_count(&self) -> u64 {
         self.acquire_count
     }
 
-    fn ring_if(&self, owner_must_look: bool) {
-        if let (true, Some(owner)) = (owner_must_look, &self.owner) {
+    fn ring_if(&self, must_wake_owner: bool) {
+        if let (true, Some(owner)) = (must_wake_owner, &self.owner) {
             owner.ring();
         }
     }

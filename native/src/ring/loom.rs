@@ -1,8 +1,10 @@
-//! The handshakes of header.rs under every interleaving that a weak memory allows; no bound is needed.
+//! Checks the handshakes in header.rs with loom, under every interleaving that the weak memory model allows. No preemption
+//! bound is needed.
 //!
-//!   cargo test --no-default-features --features loom --lib ring::loom
+//! Run with `cargo test --no-default-features --features loom --lib ring::loom`.
 //!
-//! Each model is run whole, and again with the fence of one side left out: then it must fail, or it proves nothing.
+//! Each model runs once with all fences and again with one side's fence removed. The second run must fail, which shows that
+//! the model can detect the bug.
 
 use super::header::{Header, Identity};
 use super::layout::{FORMAT, MAGIC};
@@ -11,7 +13,7 @@ use ::loom::cell::UnsafeCell;
 use ::loom::sync::Arc;
 use ::loom::thread;
 
-/// One side's fence, or its absence.
+/// A fence that a test can disable.
 #[derive(Clone, Copy)]
 struct Fence(bool);
 
@@ -30,7 +32,7 @@ const SLOT: u64 = 64;
 const OLD: u32 = 1;
 const NEW: u32 = 2;
 
-/// A ring with room for one slot. loom reports a cell that is read and written without order between the two.
+/// A ring with capacity for one slot. loom reports any unsynchronized read and write of the cell.
 struct Ring {
     header: Header,
     slot: UnsafeCell<u32>,
@@ -41,8 +43,8 @@ fn ring() -> Arc<Ring> {
     Arc::new(Ring { header: Header::new(identity, 0), slot: UnsafeCell::new(0) })
 }
 
-/// The producer publishes OLD; the consumer reads it, announces it to a reader and moves the floor past it; the producer
-/// overwrites it with NEW once head says so; the reader must find OLD under its lease, or no lease.
+/// The producer publishes OLD. The consumer reads it, announces it to a reader and moves the floor past it. The producer
+/// overwrites it with NEW once the head allows. The reader must either see OLD under its lease or be denied the lease.
 fn publish_release_lease(owner: Fence, reader: Fence) {
     ::loom::model(move || {
         let ring = ring();
@@ -74,23 +76,23 @@ fn publish_release_lease(owner: Fence, reader: Fence) {
 }
 
 #[test]
-fn no_byte_is_overwritten_under_a_lease() {
+fn leased_bytes_are_never_overwritten() {
     publish_release_lease(WITH, WITH);
 }
 
 #[test]
 #[should_panic(expected = "Causality violation")]
-fn without_the_owners_fence_a_byte_is_overwritten_under_a_lease() {
+fn leased_bytes_are_overwritten_without_the_owner_fence() {
     publish_release_lease(WITHOUT, WITH);
 }
 
 #[test]
 #[should_panic(expected = "Causality violation")]
-fn without_the_readers_fence_a_byte_is_overwritten_under_a_lease() {
+fn leased_bytes_are_overwritten_without_the_reader_fence() {
     publish_release_lease(WITH, WITHOUT);
 }
 
-/// The consumer sleeps only if the producer knows.
+/// If the consumer goes to sleep while a slot is being published, the producer must see that and ring the doorbell.
 fn doorbell(consumer: Fence, producer: Fence) {
     ::loom::model(move || {
         let ring = ring();
@@ -98,28 +100,29 @@ fn doorbell(consumer: Fence, producer: Fence) {
         let publisher = thread::spawn(move || other.header.publish(SLOT, || producer.run()));
         let sleeps = ring.header.fall_asleep(|| consumer.run()) == 0;
         let rings = publisher.join().unwrap();
-        assert!(!sleeps || rings, "asleep beside a published slot");
+        assert!(!sleeps || rings, "consumer sleeps with an unread slot");
     });
 }
 
 #[test]
-fn no_published_slot_waits_for_a_sleeper() {
+fn consumer_never_misses_a_wake_up() {
     doorbell(WITH, WITH);
 }
 
 #[test]
-#[should_panic(expected = "asleep beside a published slot")]
-fn without_the_consumers_fence_a_slot_waits() {
+#[should_panic(expected = "consumer sleeps with an unread slot")]
+fn consumer_misses_a_wake_up_without_the_consumer_fence() {
     doorbell(WITHOUT, WITH);
 }
 
 #[test]
-#[should_panic(expected = "asleep beside a published slot")]
-fn without_the_producers_fence_a_slot_waits() {
+#[should_panic(expected = "consumer sleeps with an unread slot")]
+fn consumer_misses_a_wake_up_without_the_producer_fence() {
     doorbell(WITH, WITHOUT);
 }
 
-/// The producer waits for space that a lease still holds, while the owner falls asleep: one of the two others must notice.
+/// The producer waits for space held by a lease while the owner goes to sleep and the reader releases the lease. At least
+/// one of the threads must notice the free space or ring a doorbell.
 fn space(owner: Fence, producer: Fence, reader: Fence) {
     ::loom::model(move || {
         let ring = ring();
@@ -145,24 +148,24 @@ fn space(owner: Fence, producer: Fence, reader: Fence) {
 }
 
 #[test]
-fn no_producer_waits_for_space_that_is_free() {
+fn producer_never_waits_for_free_space() {
     space(WITH, WITH, WITH);
 }
 
 #[test]
 #[should_panic(expected = "waits for space that is free")]
-fn without_the_owners_fence_a_producer_waits() {
+fn producer_waits_for_free_space_without_the_owner_fence() {
     space(WITHOUT, WITH, WITH);
 }
 
 #[test]
 #[should_panic(expected = "waits for space that is free")]
-fn without_the_producers_fence_it_waits() {
+fn producer_waits_for_free_space_without_the_producer_fence() {
     space(WITH, WITHOUT, WITH);
 }
 
 #[test]
 #[should_panic(expected = "waits for space that is free")]
-fn without_the_releasing_readers_fence_a_producer_waits() {
+fn producer_waits_for_free_space_without_the_reader_fence() {
     space(WITH, WITH, WITHOUT);
 }

@@ -1,43 +1,43 @@
 use super::header::{Header, Identity};
-use super::layout::{is_capacity, SlotHeader, CAPACITY_MAX, FORMAT, HEADER_SIZE, LEASES_MAX, MAGIC, SLOT_HEADER_SIZE};
+use super::layout::{is_valid_capacity, SlotHeader, CAPACITY_MAX, FORMAT, HEADER_SIZE, LEASES_MAX, MAGIC, SLOT_HEADER_SIZE};
 use super::sync::full_fence;
 use super::RingError;
-use crate::io::{AlignedBuffer, Piece, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, RawSlice, BLOCK_SIZE};
 use std::sync::Arc;
 
-/// A ring's memory as one of its users sees it: the header's words and raw bytes by position. No byte of the data area is
-/// ever behind a Rust reference, as another thread may write it (DURABILITY.md rule 21).
+/// A handle to a ring's shared memory, giving access to the header words and to raw bytes by position. The data area is
+/// never accessed through a Rust reference, because another thread may be writing to it (DURABILITY.md rule 21).
 #[derive(Clone)]
 pub struct RingMemory {
     header: *const Header,
     data: *mut u8,
     capacity: u64,
-    /// Memory that Rust allocated; memory that JavaScript lent is kept by its lender.
+    /// Keeps memory allocated by Rust alive. `None` for memory provided by JavaScript, which JavaScript must keep alive.
     _allocation: Option<Arc<Allocation>>,
 }
 
-/// Lives on: whichever thread drops the last user. Nobody reads it through this type.
+/// Owns the ring's buffer and frees it on the thread that drops the last handle. The buffer is never accessed through this type.
 pub struct Allocation {
     _buffer: AlignedBuffer,
 }
 
-// SAFETY: the buffer is never touched through Allocation, which exists only to be dropped once.
+// SAFETY: the buffer is never accessed through `Allocation`, which exists only to be dropped once.
 unsafe impl Sync for Allocation {}
 
-// SAFETY: the header is atomics, and layout.rs says which thread may touch which bytes of the data area at which time.
+// SAFETY: the header consists of atomics, and layout.rs specifies which thread may access which bytes of the data area and when.
 unsafe impl Send for RingMemory {}
 
 impl RingMemory {
-    /// Bytes from the address to the first block boundary: where, in an over-allocated buffer, the ring begins.
+    /// Distance from `address` to the next block boundary, which is where the ring starts in an over-allocated buffer.
     #[must_use]
     pub fn aligned_offset(address: usize) -> usize {
         address.next_multiple_of(BLOCK_SIZE) - address
     }
 
-    /// Writes the header of a new ring whose positions begin at `start`.
+    /// Writes the header of a new ring whose positions start at `start`.
     ///
     /// # Safety
-    /// `memory..memory+size` is writable, and no other thread knows of it yet.
+    /// `memory..memory+size` must be writable and not yet shared with another thread.
     pub unsafe fn initialise(
         memory: *mut u8,
         size: usize,
@@ -45,25 +45,26 @@ impl RingMemory {
         lease_count: usize,
         start: u64,
     ) -> Result<(), RingError> {
-        if !is_capacity(capacity) {
+        if !is_valid_capacity(capacity) {
             return Err(RingError::BadCapacity);
         }
-        check_place(memory, size, capacity)?;
+        check_region(memory, size, capacity)?;
         if lease_count > LEASES_MAX {
             return Err(RingError::BadLease);
         }
         let identity = Identity { magic: MAGIC, format: FORMAT, lease_count: lease_count as u32, capacity: capacity as u64 };
-        // SAFETY: aligned and large enough as just checked; exclusive as promised by the caller.
+        // SAFETY: alignment and size were just checked, and the caller guarantees exclusive access.
         unsafe { memory.cast::<Header>().write(Header::new(identity, start)) };
         Ok(())
     }
 
     /// # Safety
-    /// `memory..memory+size` stays mapped as long as the result or a piece of it is used, and is used as a ring only.
+    /// `memory..memory+size` must stay mapped while the result or any slice obtained from it is in use, and must be used
+    /// only as a ring.
     pub unsafe fn attach(memory: *mut u8, size: usize) -> Result<Self, RingError> {
-        check_place(memory, size, 0)?;
+        check_region(memory, size, 0)?;
         let header: *const Header = memory.cast();
-        // SAFETY: mapped and aligned; the identity is not written any more once a ring is handed around.
+        // SAFETY: the memory is mapped and aligned, and the identity is never written after the ring has been shared.
         let identity = unsafe { &(*header).identity };
         if identity.magic != MAGIC {
             return Err(RingError::BadMagic);
@@ -71,23 +72,23 @@ impl RingMemory {
         if identity.format != FORMAT {
             return Err(RingError::UnknownFormat);
         }
-        if identity.capacity > CAPACITY_MAX as u64 || !is_capacity(identity.capacity as usize) {
+        if identity.capacity > CAPACITY_MAX as u64 || !is_valid_capacity(identity.capacity as usize) {
             return Err(RingError::BadCapacity);
         }
-        check_place(memory, size, identity.capacity as usize)?;
-        // SAFETY: the data area follows the header, inside the range.
+        check_region(memory, size, identity.capacity as usize)?;
+        // SAFETY: the data area follows the header and lies within the checked range.
         let data = unsafe { memory.add(HEADER_SIZE) };
         Ok(Self { header, data, capacity: identity.capacity, _allocation: None })
     }
 
-    /// A new ring in memory of its own, released with its last user.
+    /// Allocates a new ring. Its memory is freed when the last handle is dropped.
     pub fn allocate(capacity: usize, lease_count: usize, start: u64) -> Result<Self, RingError> {
-        if !is_capacity(capacity) {
+        if !is_valid_capacity(capacity) {
             return Err(RingError::BadCapacity);
         }
         let buffer = AlignedBuffer::new(HEADER_SIZE + capacity);
-        let (memory, size) = (buffer.piece(0, buffer.size()).pointer(), buffer.size());
-        // SAFETY: the buffer is ours alone, and the result keeps it.
+        let (memory, size) = (buffer.io_slice(0, buffer.size()).pointer(), buffer.size());
+        // SAFETY: the buffer is not shared yet, and the result keeps it alive.
         let attached = unsafe {
             Self::initialise(memory, size, capacity, lease_count, start)?;
             Self::attach(memory, size)?
@@ -95,19 +96,20 @@ impl RingMemory {
         Ok(Self { _allocation: Some(Arc::new(Allocation { _buffer: buffer })), ..attached })
     }
 
-    /// The supervisor, once the producer's thread has ended: what it left unpublished will never come.
+    /// Called by the supervisor after the producer's thread has exited. Its unpublished claims are abandoned.
     pub fn declare_producer_dead(&self) {
         self.header().declare_producer_dead();
     }
 
-    /// The supervisor, once a reader's thread has ended: its lease holds nothing any more. The owner's next reclaim sees it.
+    /// Called by the supervisor after a reader's thread has exited, to release its lease. Takes effect at the owner's next
+    /// reclaim.
     pub fn drop_dead_lease(&self, index: usize) {
         self.header().release_lease(index, full_fence);
     }
 
     #[must_use]
     pub(super) fn header(&self) -> &Header {
-        // SAFETY: mapped as long as self, and only atomics are written after initialisation.
+        // SAFETY: the header stays mapped as long as `self`, and only its atomics are written after initialisation.
         unsafe { &*self.header }
     }
 
@@ -133,35 +135,36 @@ impl RingMemory {
 
     /// The whole data area.
     #[must_use]
-    pub fn data(&self) -> Piece {
-        // SAFETY: inside the memory promised to `attach`.
-        unsafe { Piece::from_raw(self.data, self.capacity as u32) }
+    pub fn data(&self) -> RawSlice {
+        // SAFETY: the range lies within the memory passed to `attach`.
+        unsafe { RawSlice::from_raw(self.data, self.capacity as u32) }
     }
 
-    /// The bytes that lie at a position. Panics if they would cross the end of the data area: no slot does.
+    /// Returns the bytes at `position`. Panics if they would cross the end of the data area, which no slot does.
     #[must_use]
-    pub fn piece_at(&self, position: u64, size: usize) -> Piece {
-        self.data().cut(self.offset(position) as usize, size)
+    pub fn slice_at(&self, position: u64, size: usize) -> RawSlice {
+        self.data().sub_slice(self.offset(position) as usize, size)
     }
 
     #[must_use]
     pub fn read_slot_header(&self, position: u64) -> SlotHeader {
-        let place = self.piece_at(position, SLOT_HEADER_SIZE).pointer();
-        assert!(place.cast::<SlotHeader>().is_aligned(), "a slot at position {position}");
-        // SAFETY: in bounds and aligned. The consumer has seen a tail past it, so it is not written any more; or it is the
-        // producer's own.
-        unsafe { place.cast::<SlotHeader>().read() }
+        let pointer = self.slice_at(position, SLOT_HEADER_SIZE).pointer();
+        assert!(pointer.cast::<SlotHeader>().is_aligned(), "misaligned slot at position {position}");
+        // SAFETY: in bounds and aligned. Either the consumer has seen a tail past this slot, so its header is no longer
+        // written, or the producer is reading its own slot.
+        unsafe { pointer.cast::<SlotHeader>().read() }
     }
 
     pub fn write_slot_header(&self, position: u64, header: SlotHeader) {
-        let place = self.piece_at(position, SLOT_HEADER_SIZE).pointer();
-        assert!(place.cast::<SlotHeader>().is_aligned(), "a slot at position {position}");
-        // SAFETY: in bounds and aligned; the producer writes between its tail and head + capacity, where nobody reads.
-        unsafe { place.cast::<SlotHeader>().write(header) }
+        let pointer = self.slice_at(position, SLOT_HEADER_SIZE).pointer();
+        assert!(pointer.cast::<SlotHeader>().is_aligned(), "misaligned slot at position {position}");
+        // SAFETY: in bounds and aligned. The producer writes only between the tail and head + capacity, which no other
+        // thread reads.
+        unsafe { pointer.cast::<SlotHeader>().write(header) }
     }
 }
 
-fn check_place(memory: *mut u8, size: usize, capacity: usize) -> Result<(), RingError> {
+fn check_region(memory: *mut u8, size: usize, capacity: usize) -> Result<(), RingError> {
     if !(memory as usize).is_multiple_of(BLOCK_SIZE) {
         return Err(RingError::Misaligned);
     }

@@ -1,8 +1,8 @@
-//! The way batches cross threads: a single-producer single-consumer ring over memory that both map, with claims of any
-//! size, leases for readers on other threads, and doorbells that ring only when the other side sleeps.
+//! Passes batches between threads through a single-producer, single-consumer ring buffer in shared memory. It supports
+//! variable-size claims, leases for readers on other threads, and doorbells that ring only when the other side is asleep.
 //!
-//! layout.rs draws the bytes, header.rs holds the handshakes, writer.rs and reader.rs the two ends, lease.rs the readers.
-//! The TypeScript twins are in ts/ring.
+//! layout.rs defines the memory layout, header.rs the synchronization handshakes, writer.rs and reader.rs the producer and
+//! consumer, and lease.rs the leases. The TypeScript implementation is in ts/ring.
 #![allow(unsafe_code)]
 
 mod error;
@@ -19,9 +19,9 @@ mod sync;
 mod tests;
 mod writer;
 
-pub use error::{ClaimError, Passed, RingError};
+pub use error::{BelowFloor, ClaimError, RingError};
 pub use lease::LeaseHolder;
 pub use memory::RingMemory;
-pub use owned::{InternalWriter, OwnedRing, Purpose};
+pub use owned::{InternalWriter, OwnedRing, WriterKind};
 pub use reader::{RingReader, Slot};
 pub use writer::{Claim, RingWriter};

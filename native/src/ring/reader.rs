@@ -3,17 +3,17 @@ use super::layout::{slot_size, SlotHeader, SLOT_HEADER_SIZE, STATE_HOLE, STATE_P
 use super::memory::RingMemory;
 use super::sync::full_fence;
 use super::RingError;
-use crate::io::{Doorbell, Piece};
+use crate::io::{Doorbell, RawSlice};
 use std::sync::Arc;
 
-/// The consumer's side of a ring, and its owner: who reads the slots also says when their memory is free.
+/// The consumer of a ring. It is also the ring's owner: it reads the slots and decides when their memory is freed.
 ///
-/// Lives on: one thread, the shard's.
+/// Runs on the shard thread.
 pub struct RingReader {
     memory: RingMemory,
     /// The end of the last slot returned or skipped.
     read: u64,
-    /// As last seen: the true one may be higher.
+    /// The tail as last loaded. The actual tail may be higher.
     tail: u64,
     floor: u64,
     head: u64,
@@ -21,31 +21,31 @@ pub struct RingReader {
     producer: Option<Arc<Doorbell>>,
 }
 
-/// One published slot. Its bytes stay until the floor moves past `position`, and longer under a lease.
+/// A published slot. Its bytes remain valid until the floor moves past `position`, or longer under a lease.
 #[derive(Clone, Copy, Debug)]
 pub struct Slot {
-    /// Of its header.
+    /// Position of the slot header.
     pub position: u64,
-    /// Where the next slot begins.
+    /// Position of the next slot.
     pub end: u64,
     pub target: u32,
     pub flags: u32,
-    pub ticket: u64,
-    pub payload: Piece,
+    pub request_id: u64,
+    pub payload: RawSlice,
 }
 
 impl RingReader {
     /// # Safety
-    /// As for `RingMemory::attach`; and the ring has no other consumer while this one lives.
+    /// The requirements of `RingMemory::attach` apply. The ring must have no other consumer while this one exists.
     pub unsafe fn attach(memory: *mut u8, size: usize) -> Result<Self, RingError> {
-        // SAFETY: promised by the caller.
+        // SAFETY: guaranteed by the caller.
         unsafe { RingMemory::attach(memory, size).map(|memory| Self::new(memory)) }
     }
 
-    /// Goes on where the last consumer said it was: at the first slot that `read_position` does not cover.
+    /// Resumes at the `read_position` that the previous consumer stored in the header.
     ///
     /// # Safety
-    /// The ring has no other consumer while this one lives.
+    /// The ring must have no other consumer while this one exists.
     pub unsafe fn new(memory: RingMemory) -> Self {
         let header = memory.header();
         let (read, tail) = (header.read_position(), header.tail());
@@ -54,15 +54,15 @@ impl RingReader {
         Self { memory, read, tail, floor, head, reclaim_count: 0, producer: None }
     }
 
-    /// The doorbell that rings when a waiting producer can go on.
+    /// Sets the doorbell to ring when a waiting producer can continue.
     #[must_use]
     pub fn with_doorbell(mut self, producer: Arc<Doorbell>) -> Self {
         self.producer = Some(producer);
         self
     }
 
-    /// The next published slot; holes and pads are skipped. Moves only the private read position.
-    #[allow(clippy::should_implement_trait)] // A ring has no end: None means "nothing now".
+    /// Returns the next published slot, skipping holes and padding. Advances only the local read position.
+    #[allow(clippy::should_implement_trait)] // Not an iterator: `None` only means that no slot is available yet.
     pub fn next(&mut self) -> Option<Slot> {
         while self.has_more() {
             let (position, header) = (self.read, self.memory.read_slot_header(self.read));
@@ -70,7 +70,7 @@ impl RingReader {
             match header.state {
                 STATE_PUBLISHED => return Some(self.slot(position, header)),
                 STATE_HOLE | STATE_PAD => {}
-                state => panic!("slot of state {state} at position {position}: the producer published garbage"),
+                state => panic!("the producer published an invalid slot: state {state} at position {position}"),
             }
         }
         None
@@ -90,23 +90,24 @@ impl RingReader {
     }
 
     fn slot(&self, position: u64, header: SlotHeader) -> Slot {
-        let payload = self.memory.piece_at(position + SLOT_HEADER_SIZE as u64, header.size as usize);
-        Slot { position, end: self.read, target: header.target, flags: header.flags, ticket: header.ticket, payload }
+        let payload = self.memory.slice_at(position + SLOT_HEADER_SIZE as u64, header.size as usize);
+        Slot { position, end: self.read, target: header.target, flags: header.flags, request_id: header.request_id, payload }
     }
 
-    /// The end of the last slot returned, or of the holes and pads skipped behind it.
+    /// The end of the last slot returned, or of any holes and padding skipped after it.
     #[must_use]
     pub fn read_position(&self) -> u64 {
         self.read
     }
 
-    /// Lets go of everything below `floor`: memory below it and below every lease may be overwritten, and a waiting
-    /// producer is woken if its claim fits now. The floor never moves back; calling again with the same floor frees what
-    /// leases have let go since. Once per wake-up, not per slot: it costs two fences and a look at every lease.
+    /// Releases everything below `floor`. Memory below both the floor and every lease may then be overwritten, and a waiting
+    /// producer is woken if its claim now fits. The floor never moves back. Calling this again with the same floor frees
+    /// whatever leases have released in the meantime. Call it once per wake-up, not per slot: it costs two fences and a scan
+    /// of all leases.
     pub fn advance_floor(&mut self, floor: u64) {
-        assert!(floor <= self.read, "floor {floor} above the read position {}", self.read);
+        assert!(floor <= self.read, "floor {floor} is above the read position {}", self.read);
         self.floor = self.floor.max(floor);
-        self.header().note_read_position(self.read);
+        self.header().store_read_position(self.read);
         self.reclaim();
     }
 
@@ -114,7 +115,7 @@ impl RingReader {
         let reclaimed = self.header().reclaim(self.floor, full_fence);
         self.head = reclaimed.head;
         self.reclaim_count += 1;
-        self.ring_if(reclaimed.producer_can_go_on);
+        self.ring_if(reclaimed.must_wake_producer);
     }
 
     fn ring_if(&self, producer_waits: bool) {
@@ -123,44 +124,45 @@ impl RingReader {
         }
     }
 
-    /// Announces that this thread stops looking; true: it may sleep until its doorbell rings. Also frees what leases have
-    /// let go, as nobody will look again before the next wake.
+    /// Announces that this thread is about to stop polling. Returns true if it may sleep until its doorbell rings. Also
+    /// frees memory released by leases, because no reclaim will run until the next wake-up.
     pub fn before_sleep(&mut self) -> bool {
-        self.tail = self.header().fall_asleep(full_fence);
+        self.tail = self.header().prepare_to_sleep(full_fence);
         if self.read != self.tail {
-            self.awake();
+            self.after_wake();
             return false;
         }
-        self.header().note_read_position(self.read);
+        self.header().store_read_position(self.read);
         self.reclaim();
         true
     }
 
-    /// After every wake, before reading: producers need not ring any more.
-    pub fn awake(&mut self) {
+    /// Clears the sleeping flag so that producers stop ringing the doorbell. Call it after every wake-up, before reading.
+    pub fn after_wake(&mut self) {
         self.header().wake();
     }
 
-    /// The head that a refused claim waits for, if it is not there yet. An owner that keeps slots for the sake of live readers
-    /// gives them up for it: up to a half of the ring, as a claim of a quarter may need a pad of a quarter. It must look once
-    /// more after `before_sleep`, whose fence makes sure that the wish is seen here, or the producer rings.
+    /// The head that a blocked claim is waiting for, if it has not been reached yet. An owner that retains slots for live
+    /// readers must release them up to this position. That can be half of the ring, since a quarter-ring claim may need a
+    /// quarter of padding. The owner must check again after `before_sleep`, whose fence guarantees that either the wait is
+    /// visible here or the producer rings the doorbell.
     #[must_use]
     pub fn wanted_head(&self) -> Option<u64> {
         Some(self.header().wanted_head()).filter(|&wanted| wanted > self.head)
     }
 
-    /// No more claims. What is published already can still be read.
+    /// Rejects further claims. Slots that are already published can still be read.
     pub fn close(&mut self) {
         self.header().close();
         self.ring_if(true);
     }
 
-    /// The producer ended or died, and all it published was read: nothing will ever come.
+    /// Whether the producer has ended or died and every slot it published has been read.
     pub fn is_drained(&mut self) -> bool {
         self.header().is_producer_gone() && !self.has_more()
     }
 
-    /// Everything below is the producer's again.
+    /// The position below which the producer may reuse memory.
     #[must_use]
     pub fn head(&self) -> u64 {
         self.head
@@ -176,28 +178,28 @@ impl RingReader {
         self.memory.capacity()
     }
 
-    /// Bytes that the producer cannot have: published ones not freed yet.
+    /// Bytes that have been published but not yet freed.
     #[must_use]
     pub fn used(&self) -> u64 {
         self.header().tail() - self.head
     }
 
-    /// Looks at all leases so far: what the bench counts per megabyte.
+    /// Number of reclaims so far, each of which scans all leases. The benchmark reports it per megabyte.
     #[must_use]
     pub fn reclaim_count(&self) -> u64 {
         self.reclaim_count
     }
 
-    /// The data area, whose first byte lies at a block boundary: pieces of one ring are parts of it.
+    /// The block-aligned data area. Every slice of this ring lies within it.
     #[must_use]
-    pub fn data(&self) -> Piece {
+    pub fn data(&self) -> RawSlice {
         self.memory.data()
     }
 
-    /// The bytes at a position. They must not cross the end of the data area.
+    /// Returns the bytes at `position`. They must not cross the end of the data area.
     #[must_use]
-    pub fn piece_at(&self, position: u64, size: usize) -> Piece {
-        self.memory.piece_at(position, size)
+    pub fn slice_at(&self, position: u64, size: usize) -> RawSlice {
+        self.memory.slice_at(position, size)
     }
 
     #[must_use]

@@ -1,11 +1,12 @@
-//! The atomics of the protocol: loom's under its feature, where the model checks every interleaving, core's otherwise.
+//! Selects the atomics that the ring uses: loom's with the `loom` feature, for model checking, and core's otherwise.
 
 #[cfg(not(feature = "loom"))]
 pub use core::sync::atomic::{fence, AtomicU32, AtomicU64, Ordering};
 #[cfg(feature = "loom")]
 pub use loom::sync::atomic::{fence, AtomicU32, AtomicU64, Ordering};
 
-/// The fence on which each handshake of header.rs rests. A parameter there, so that a model can leave it out and fail.
+/// The fence that every handshake in header.rs depends on. It is passed as a parameter there so that loom tests can omit it
+/// and check that they fail.
 pub fn full_fence() {
     fence(Ordering::SeqCst);
 }

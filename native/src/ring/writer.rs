@@ -5,42 +5,44 @@ use super::layout::{
 use super::memory::RingMemory;
 use super::sync::full_fence;
 use super::{ClaimError, RingError};
-use crate::io::{Doorbell, Piece, BLOCK_SIZE};
+use crate::io::{Doorbell, RawSlice, BLOCK_SIZE};
 use std::sync::Arc;
 
-/// The producer's side of a ring.
+/// The producer of a ring.
 ///
-/// Claims are taken in ring order and may be published or aborted in any order. The slots' own headers say which are still
-/// open: the tail stops at the oldest of them.
-/// Lives on: one thread. Ends when: `end`, or its thread dies and the supervisor says so.
+/// Claims are allocated in ring order but may be published or aborted in any order. Each slot's header records whether it is
+/// still open, and the tail stops at the oldest open claim.
+///
+/// Used by a single thread. The producer is finished once it calls `end`, or when its thread dies and the supervisor
+/// declares it dead.
 pub struct RingWriter {
     memory: RingMemory,
-    /// Where the next claim begins; bytes from tail to here are claimed.
+    /// Position of the next claim. The bytes from the tail to here are claimed.
     claimed: u64,
-    /// The end of what the consumer may see, as last stored.
+    /// The tail as last stored: the end of what the consumer can see.
     tail: u64,
-    /// As last read: the true one may be higher.
+    /// The head as last loaded. The actual head may be higher.
     head: u64,
-    /// The head at which the smallest of the refused claims fits, as last stored; 0 if none waits.
+    /// The head at which the smallest blocked claim fits, as last stored. 0 if no claim is waiting.
     wanted_head: u64,
     consumer: Option<Arc<Doorbell>>,
 }
 
-/// Memory of the ring to fill, then to publish or abort. Dropping it stalls the ring for good.
+/// Ring memory to fill and then publish or abort. Dropping a claim stalls the ring permanently.
 #[must_use]
 #[derive(Debug)]
 pub struct Claim {
     position: u64,
-    payload: Piece,
+    payload: RawSlice,
 }
 
 impl Claim {
     #[must_use]
-    pub fn payload(&self) -> Piece {
+    pub fn payload(&self) -> RawSlice {
         self.payload
     }
 
-    /// Of the slot's header.
+    /// Position of the slot header.
     #[must_use]
     pub fn position(&self) -> u64 {
         self.position
@@ -49,28 +51,29 @@ impl Claim {
 
 impl RingWriter {
     /// # Safety
-    /// As for `RingMemory::attach`; and the ring has no other producer while this one lives.
+    /// The requirements of `RingMemory::attach` apply. The ring must have no other producer while this one exists.
     pub unsafe fn attach(memory: *mut u8, size: usize) -> Result<Self, RingError> {
-        // SAFETY: promised by the caller.
+        // SAFETY: guaranteed by the caller.
         unsafe { RingMemory::attach(memory, size).map(|memory| Self::new(memory)) }
     }
 
     /// # Safety
-    /// The ring has no other producer while this one lives.
+    /// The ring must have no other producer while this one exists.
     pub unsafe fn new(memory: RingMemory) -> Self {
         let (tail, head) = (memory.header().tail(), memory.header().head());
         Self { memory, claimed: tail, tail, head, wanted_head: 0, consumer: None }
     }
 
-    /// The doorbell to ring when there is something for the consumer and it sleeps.
+    /// Sets the doorbell to ring when the consumer is asleep and has work to do.
     #[must_use]
     pub fn with_doorbell(mut self, consumer: Arc<Doorbell>) -> Self {
         self.consumer = Some(consumer);
         self
     }
 
-    /// Goes on where another writer of this thread has ended: two may take turns, which are over when all claims are settled. False: the
-    /// other waits for room, or has not looked again since it got it, and comes first.
+    /// Takes over from another writer on the same thread by reloading the ring's positions. Two writers may alternate as
+    /// long as each publishes or aborts all its claims before the other continues. Returns false if the other writer has
+    /// priority, because it is waiting for space or has not retried since space was freed.
     pub fn resume(&mut self) -> bool {
         if self.claimed > self.tail {
             return true;
@@ -81,19 +84,20 @@ impl RingWriter {
         self.header().wanted_head() == 0
     }
 
-    /// Somebody waits for room.
+    /// Whether a writer is waiting for free space.
     #[must_use]
-    pub fn is_awaited(&self) -> bool {
+    pub fn has_waiter(&self) -> bool {
         self.header().wanted_head() != 0
     }
 
     pub fn claim(&mut self, payload_size: usize) -> Result<Claim, ClaimError> {
-        self.claim_keeping(payload_size, 0)
+        self.claim_with_reserve(payload_size, 0)
     }
 
-    /// As `claim`, but only if `keep` bytes would stay free behind it. At most a quarter of the ring can be kept.
-    pub fn claim_keeping(&mut self, payload_size: usize, keep: u64) -> Result<Claim, ClaimError> {
-        if payload_size > payload_size_max(self.memory.capacity() as usize) || keep > self.memory.capacity() / 4 {
+    /// Like `claim`, but succeeds only if `reserve` bytes remain free afterwards. `reserve` may be at most a quarter of the
+    /// ring.
+    pub fn claim_with_reserve(&mut self, payload_size: usize, reserve: u64) -> Result<Claim, ClaimError> {
+        if payload_size > payload_size_max(self.memory.capacity() as usize) || reserve > self.memory.capacity() / 4 {
             return Err(ClaimError::TooLarge);
         }
         if self.header().is_closed() {
@@ -101,23 +105,23 @@ impl RingWriter {
         }
         let size = slot_size(payload_size) as u64;
         let pad = self.pad_before(size);
-        self.make_room(pad + size + keep)?;
+        self.ensure_space(pad + size + reserve)?;
         if pad > 0 {
-            self.take(pad as usize - SLOT_HEADER_SIZE, STATE_PAD);
+            self.allocate_slot(pad as usize - SLOT_HEADER_SIZE, STATE_PAD);
         }
-        let position = self.take(payload_size, STATE_CLAIMED);
-        Ok(Claim { position, payload: self.memory.piece_at(position + SLOT_HEADER_SIZE as u64, payload_size) })
+        let position = self.allocate_slot(payload_size, STATE_CLAIMED);
+        Ok(Claim { position, payload: self.memory.slice_at(position + SLOT_HEADER_SIZE as u64, payload_size) })
     }
 
-    /// How much more than `size` the next claim has to be for its last `size` bytes to begin at this place within a block.
+    /// Returns the padding to add to the next claim so that its last `size` bytes start at offset `block_offset` within a block.
     #[must_use]
-    pub fn lead_for(&self, size: usize, in_block: usize) -> usize {
-        let lead_at = |position: u64| in_block.wrapping_sub(position as usize + SLOT_HEADER_SIZE) % BLOCK_SIZE;
-        let lead = lead_at(self.claimed);
-        lead_at(self.claimed + self.pad_before(slot_size(lead + size) as u64))
+    pub fn align_padding_for(&self, size: usize, block_offset: usize) -> usize {
+        let padding_at = |position: u64| block_offset.wrapping_sub(position as usize + SLOT_HEADER_SIZE) % BLOCK_SIZE;
+        let padding = padding_at(self.claimed);
+        padding_at(self.claimed + self.pad_before(slot_size(padding + size) as u64))
     }
 
-    /// The rest of the data area, if a slot of this size would cross its end.
+    /// The padding needed before a slot of `size` bytes: the rest of the data area if the slot would cross its end, otherwise 0.
     fn pad_before(&self, size: u64) -> u64 {
         let rest = self.memory.size_to_end(self.claimed);
         if size > rest {
@@ -127,39 +131,40 @@ impl RingWriter {
         }
     }
 
-    fn make_room(&mut self, size: u64) -> Result<(), ClaimError> {
+    fn ensure_space(&mut self, size: u64) -> Result<(), ClaimError> {
         let wanted_head = (self.claimed + size).saturating_sub(self.memory.capacity());
         if self.head < wanted_head || self.wanted_head != 0 {
             self.head = self.header().head();
-            self.forget_granted_wish();
+            self.clear_satisfied_wait();
         }
         if self.head < wanted_head {
-            self.wish_for(wanted_head);
+            self.register_wait(wanted_head);
         }
         if self.head < wanted_head {
-            self.ring_if(self.header().consumer_sleeps());
+            self.ring_if(self.header().is_consumer_asleep());
             return Err(ClaimError::WouldBlock);
         }
-        self.forget_granted_wish();
+        self.clear_satisfied_wait();
         Ok(())
     }
 
-    /// The smallest wish wins: whoever waits retries after every wake, and a larger one is then put on record again.
-    fn wish_for(&mut self, wanted_head: u64) {
+    /// Registers a wait for free space, keeping the smallest wanted head. Blocked callers retry after every wake-up, which
+    /// registers a larger wait again.
+    fn register_wait(&mut self, wanted_head: u64) {
         if self.wanted_head == 0 || wanted_head < self.wanted_head {
             self.wanted_head = wanted_head;
         }
         self.head = self.header().wait_for_head(self.wanted_head, full_fence);
     }
 
-    /// A wish stays on record until its space is there: another claim that fits meanwhile does not withdraw it.
-    fn forget_granted_wish(&mut self) {
+    /// Clears the wait once its space is free. A smaller claim that fits in the meantime does not cancel it.
+    fn clear_satisfied_wait(&mut self) {
         if self.wanted_head <= self.head {
             self.stop_waiting();
         }
     }
 
-    /// Withdraws the wishes of refused claims.
+    /// Cancels the wait registered by blocked claims.
     pub fn stop_waiting(&mut self) {
         if self.wanted_head != 0 {
             self.wanted_head = 0;
@@ -167,40 +172,41 @@ impl RingWriter {
         }
     }
 
-    fn take(&mut self, payload_size: usize, state: u32) -> u64 {
+    fn allocate_slot(&mut self, payload_size: usize, state: u32) -> u64 {
         let position = self.claimed;
-        let header = SlotHeader { size: payload_size as u32, state, target: 0, flags: 0, ticket: 0, reserved: 0 };
+        let header = SlotHeader { size: payload_size as u32, state, target: 0, flags: 0, request_id: 0, reserved: 0 };
         self.memory.write_slot_header(position, header);
         self.claimed += slot_size(payload_size) as u64;
         position
     }
 
-    /// Hands the claim to the consumer, once all older ones are settled. True: the consumer sleeps; its doorbell rings
-    /// here if this writer was given one, otherwise the caller must wake it.
-    pub fn publish(&mut self, claim: Claim, target: u32, flags: u32, ticket: u64) -> bool {
+    /// Publishes the claim. The consumer sees it once all older claims are published or aborted. Returns true if the
+    /// consumer is asleep. In that case this writer rings the doorbell if it has one, and otherwise the caller must wake the
+    /// consumer.
+    pub fn publish(&mut self, claim: Claim, target: u32, flags: u32, request_id: u64) -> bool {
         let size = claim.payload.size() as u32;
-        self.settle(&claim, SlotHeader { size, state: STATE_PUBLISHED, target, flags, ticket, reserved: 0 })
+        self.finish_claim(&claim, SlotHeader { size, state: STATE_PUBLISHED, target, flags, request_id, reserved: 0 })
     }
 
-    /// Leaves a hole that the consumer skips. The result is that of `publish`.
+    /// Turns the claim into a hole that the consumer skips. The return value is as for `publish`.
     pub fn abort(&mut self, claim: Claim) -> bool {
         let size = claim.payload.size() as u32;
-        self.settle(&claim, SlotHeader { size, state: STATE_HOLE, target: 0, flags: 0, ticket: 0, reserved: 0 })
+        self.finish_claim(&claim, SlotHeader { size, state: STATE_HOLE, target: 0, flags: 0, request_id: 0, reserved: 0 })
     }
 
-    fn settle(&mut self, claim: &Claim, header: SlotHeader) -> bool {
+    fn finish_claim(&mut self, claim: &Claim, header: SlotHeader) -> bool {
         self.memory.write_slot_header(claim.position, header);
-        let tail = self.end_of_settled();
+        let tail = self.end_of_finished_claims();
         if self.tail == tail {
             return false;
         }
         self.tail = tail;
-        let consumer_sleeps = self.header().publish(tail, full_fence);
-        self.ring_if(consumer_sleeps);
-        consumer_sleeps
+        let is_consumer_asleep = self.header().publish(tail, full_fence);
+        self.ring_if(is_consumer_asleep);
+        is_consumer_asleep
     }
 
-    fn end_of_settled(&self) -> u64 {
+    fn end_of_finished_claims(&self) -> u64 {
         let mut end = self.tail;
         while end < self.claimed {
             let slot = self.memory.read_slot_header(end);
@@ -212,17 +218,17 @@ impl RingWriter {
         end
     }
 
-    fn ring_if(&self, consumer_sleeps: bool) {
-        if let (true, Some(consumer)) = (consumer_sleeps, &self.consumer) {
+    fn ring_if(&self, is_consumer_asleep: bool) {
+        if let (true, Some(consumer)) = (is_consumer_asleep, &self.consumer) {
             consumer.ring();
         }
     }
 
-    /// Nothing more will be published. Claims that are still open are lost.
+    /// Signals that nothing more will be published. Open claims are lost.
     pub fn end(&mut self) {
         self.header().end();
         full_fence();
-        self.ring_if(self.header().consumer_sleeps());
+        self.ring_if(self.header().is_consumer_asleep());
     }
 
     #[must_use]

@@ -1,9 +1,9 @@
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { answerAll, Numbers } from './lines.mjs';
+import { Numbers, respondToAll } from './lines.mjs';
 
-// kafkajs, as test/conformance/client-suite.ts asks it. Arguments: where it is installed, and the broker's address; then its name and its
-// password, if it has any.
+// The kafkajs driver for test/conformance/client-suite.ts. Arguments: the directory where kafkajs is installed, the broker
+// address, and optionally a user name and password.
 
 const [home = '', address = '', username, password] = process.argv.slice(2);
 const installed = createRequire(join(home, 'package.json'));
@@ -11,12 +11,12 @@ const { Kafka, logLevel, Partitioners, CompressionTypes, CompressionCodecs, Conf
 const lz4 = installed('lz4-napi');
 const zstd = await new Promise((resolve) => installed('zstd-codec').ZstdCodec.run(resolve));
 
-// By itself it has gzip only.
+// kafkajs has only gzip built in.
 CompressionCodecs[CompressionTypes.Snappy] = installed('kafkajs-snappy');
 CompressionCodecs[CompressionTypes.LZ4] = codecOf(lz4.compressFrame, lz4.decompressFrame);
 CompressionCodecs[CompressionTypes.ZSTD] = codecOf(
   async (bytes) => Buffer.from(new zstd.Simple().compress(bytes)),
-  // Frames need not say how large they are.
+  // Use streaming decompression, because zstd frames may omit their content size.
   async (bytes) => Buffer.from(new zstd.Streaming().decompress(bytes)),
 );
 
@@ -54,7 +54,7 @@ const endsOf = async (topic, partition) => {
   return offsets.find((/** @type {any} */ each) => each.partition === partition);
 };
 
-await answerAll({
+await respondToAll({
   async produce({ topic, partition, records, codec = 'none', acks = -1, idempotent = false }) {
     const producer = await newProducer({ idempotent, retry: { retries: 1 } });
     const messages = records.map((/** @type {any} */ { timestamp, headers, ...record }) => ({
@@ -71,7 +71,7 @@ await answerAll({
       await producer.disconnect();
     }
   },
-  /** It reads as a member of a group only. */
+  /** kafkajs can consume only as a member of a group. */
   async read({ topic, partition, from, at }) {
     const { low, high } = await endsOf(topic, partition);
     const start = /** @type {Record<string, number | undefined>} */ ({
@@ -124,7 +124,7 @@ await answerAll({
   alterConfig: ({ topic, name, value }) =>
     admin.alterConfigs({ validateOnly: false, resources: [{ ...resource({ topic }), configEntries: [{ name, value }] }] }),
   async deleteRecords({ topic, partition, before }) {
-    // It looks for leaders among the topics that it has asked of before.
+    // kafkajs finds leaders only for topics whose metadata it has already loaded.
     await endsOf(topic, partition);
     await admin.deleteTopicRecords({ topic, partitions: [{ partition, offset: String(before) }] });
   },
@@ -172,7 +172,7 @@ await answerAll({
 });
 
 /**
- * As kafkajs wants to be told of one: what it compresses lies in an encoder of its own.
+ * Builds a kafkajs codec. kafkajs passes the data to compress wrapped in its own encoder.
  * @param {(bytes: Buffer) => Promise<Buffer>} compress
  * @param {(bytes: Buffer) => Promise<Buffer>} decompress
  */
@@ -180,7 +180,10 @@ function codecOf(compress, decompress) {
   return () => ({ compress: (/** @type {{ buffer: Buffer }} */ { buffer }) => compress(buffer), decompress });
 }
 
-/** A name may come more than once. @param {readonly (readonly [string, string])[]} headers */
+/**
+ * Groups header values by name, since a name may repeat.
+ * @param {readonly (readonly [string, string])[]} headers
+ */
 function repeated(headers) {
   const names = new Set(headers.map(([name]) => name));
   return Object.fromEntries(
@@ -194,7 +197,12 @@ function recordOf({ offset, timestamp, key, value, headers = {} }) {
   return { offset: Number(offset), timestamp: Number(timestamp), key: text(key), value: text(value), headers: named };
 }
 
-/** Where there is none, it tells the end: that is none. @param {string} topic @param {number} partition @param {number} time */
+/**
+ * Returns the first offset at or after a time. kafkajs returns the end offset if there is none, which becomes `undefined`.
+ * @param {string} topic
+ * @param {number} partition
+ * @param {number} time
+ */
 async function offsetAt(topic, partition, time) {
   const offsets = await admin.fetchTopicOffsetsByTimestamp(topic, time);
   const { high } = await endsOf(topic, partition);

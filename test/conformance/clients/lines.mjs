@@ -1,13 +1,14 @@
 import { createInterface } from 'node:readline';
 
 /**
- * How test/conformance/driver.ts speaks to a program: a line of JSON comes, a name and what it needs, and a line goes.
+ * The driver side of the protocol of test/conformance/driver.ts: reads one JSON line with a command name and arguments, and
+ * writes one line in response.
  * @param {Readonly<Record<string, (args: any) => unknown>>} asks
  */
-export async function answerAll(asks) {
+export async function respondToAll(asks) {
   for await (const line of createInterface({ input: process.stdin })) {
     const [name, args] = JSON.parse(line);
-    const told = JSON.stringify(await answerOrError(asks, name, args), (_, value) =>
+    const told = JSON.stringify(await responseOrError(asks, name, args), (_, value) =>
       typeof value === 'bigint' ? Number(value) : value,
     );
     process.stdout.write(`${told}\n`);
@@ -16,33 +17,37 @@ export async function answerAll(asks) {
 }
 
 /** @param {Readonly<Record<string, (args: any) => unknown>>} asks @param {string} name @param {any} args */
-async function answerOrError(asks, name, args) {
+async function responseOrError(asks, name, args) {
   try {
     const ask = asks[name];
-    if (ask === undefined) throw new Error(`no ask ${name}`);
+    if (ask === undefined) throw new Error(`unknown command ${name}`);
     return { answer: (await ask(args)) ?? null };
   } catch (error) {
     return { error: told(error) };
   }
 }
 
-/** Clients wrap what a broker said. @param {any} error @returns {string} */
+/**
+ * Flattens an error and its causes, because clients wrap the broker's error.
+ * @param {any} error
+ * @returns {string}
+ */
 function told(error) {
   const inner = [...(error?.errors ?? []), ...(error?.cause === undefined ? [] : [error.cause])].map(told);
   return [`${error?.type ?? error?.apiId ?? error?.code ?? ''} ${error?.message ?? error}`, ...inner].join(' / ');
 }
 
-/** Numbers as values, some at a time, until it is told to end. */
+/** Produces consecutive numbers as record values, five at a time, until `end` is called. */
 export class Numbers {
   /** @type {[number, number][]} */
   acks = [];
   #isEnding = false;
   #ended;
 
-  /** @param {(values: string[]) => Promise<number>} send resolves with the offset of the first */
+  /** @param {(values: string[]) => Promise<number>} send resolves with the offset of the first value */
   constructor(send) {
     this.#ended = this.#produce(send);
-    // Told by `end`.
+    // `end` reports any failure.
     this.#ended.catch(() => undefined);
   }
 

@@ -1,9 +1,10 @@
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { answerAll, Numbers } from './lines.mjs';
+import { Numbers, respondToAll } from './lines.mjs';
 
-// @platformatic/kafka, as test/conformance/client-suite.ts asks it. Arguments: where it is installed, and the broker's address.
+// The @platformatic/kafka driver for test/conformance/client-suite.ts. Arguments: the directory where it is installed, and
+// the broker address.
 
 const [home = '', address = ''] = process.argv.slice(2);
 const { resolve } = createRequire(join(home, 'package.json'));
@@ -29,7 +30,7 @@ async function offsetAt(topic, partition, timestamp) {
   return Number(told.partitions[0].offset);
 }
 
-await answerAll({
+await respondToAll({
   async produce({ topic, partition, records, codec: compression = 'none', acks = -1, idempotent = false }) {
     const producer = new client.Producer({ ...base, retries: 1, serializers: client.stringSerializers });
     const messages = records.map((/** @type {any} */ { timestamp, key, value, headers }) => ({

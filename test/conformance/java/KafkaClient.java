@@ -43,7 +43,10 @@ import org.apache.kafka.common.resource.ResourceType;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** Kafka's own clients, as test/conformance/client-suite.ts asks them. Arguments: the broker's address; a name and a password, if any. */
+/**
+ * The driver of Kafka's Java clients for test/conformance/client-suite.ts. Arguments: the broker address, and optionally a
+ * user name and password.
+ */
 public final class KafkaClient {
   private static final Duration wait = Duration.ofMillis(200);
   private static final int large = 16 << 20;
@@ -171,7 +174,7 @@ public final class KafkaClient {
       switch (from) {
         case "beginning" -> consumer.seekToBeginning(List.of(partition));
         case "end" -> consumer.seekToEnd(List.of(partition));
-        // Who says under which leader it read so far asks first where that one's records end.
+        // Seeking with a leader epoch makes the consumer first ask where that epoch ended.
         case "epoch" -> consumer.seek(partition, new OffsetAndMetadata(at, Optional.of(1), ""));
         case "time" -> consumer.seek(partition, consumer.offsetsForTimes(Map.of(partition, at)).get(partition).offset());
         default -> consumer.seek(partition, at);
@@ -184,7 +187,7 @@ public final class KafkaClient {
     return records;
   }
 
-  /** So many values of all partitions, from their beginnings, without a group. */
+  /** Reads `count` values from all partitions, from the beginning and without a group. */
   private static JsonNode drain(String topic, int count, int fetchSizeMax) {
     List<String> values = new ArrayList<>();
     try (KafkaConsumer<String, String> consumer = consumer(Map.of("fetch.max.bytes", fetchSizeMax))) {
@@ -198,7 +201,7 @@ public final class KafkaClient {
     return json(values);
   }
 
-  /** By a password, where there is no security: what it is told. */
+  /** Attempts SASL authentication on a listener without security, and returns the error message. */
   private static JsonNode authenticate() throws Exception {
     try (Admin secured = Admin.create(settings(login("name", "word")))) {
       secured.describeCluster().nodes().get();
@@ -209,7 +212,7 @@ public final class KafkaClient {
     }
   }
 
-  /** What it is told of access control, by a client that asks anew for the versions. */
+  /** Calls the ACL APIs with a new client, which negotiates API versions again, and returns the name of each exception. */
   private static JsonNode acls(String topic) throws Exception {
     ResourcePattern topics = new ResourcePattern(ResourceType.TOPIC, topic, PatternType.PREFIXED);
     AclBinding binding = new AclBinding(topics, new AccessControlEntry("User:name", "*", AclOperation.READ, AclPermissionType.ALLOW));
@@ -278,7 +281,7 @@ public final class KafkaClient {
     return json(Map.of("state", described.groupState().toString(), "members", described.members().size()));
   }
 
-  /** Of a group: reads and commits on a thread of its own until it leaves. */
+  /** A group member that consumes and commits on its own thread until it leaves. */
   private static final class Member implements Runnable, ConsumerRebalanceListener {
     private final KafkaConsumer<String, String> consumer;
     private final List<String> values = new ArrayList<>();
@@ -329,13 +332,13 @@ public final class KafkaClient {
       revoked += gone.size();
     }
 
-    /** Whether it was the last time. */
+    /** Polls and commits once. Returns true if the member should now leave. */
     private boolean hasRead(List<String> polled) {
       for (ConsumerRecord<String, String> record : consumer.poll(wait)) polled.add(record.value());
       try {
         consumer.commitSync();
       } catch (org.apache.kafka.common.KafkaException failure) {
-        // The group moves, or its coordinator is away: they are read again.
+        // The group is rebalancing or its coordinator is unavailable, so these records will be read again.
         polled.clear();
       }
       synchronized (this) {
@@ -360,7 +363,7 @@ public final class KafkaClient {
     }
   }
 
-  /** Numbers to one partition, one in two milliseconds at most, until it is told to end. */
+  /** Produces consecutive numbers to one partition, at most one every 2 ms, until it is stopped. */
   private static final class Numbers implements Runnable {
     private final List<long[]> acks = new ArrayList<>();
     private final Thread thread = new Thread(this);

@@ -21,23 +21,26 @@ import org.apache.kafka.common.protocol.MessageUtil;
 import org.apache.kafka.common.record.internal.MemoryRecords;
 
 /**
- * Kafka's own message classes. Asks:
+ * A driver for Kafka's own message classes. Its commands:
  *
- *   make {key, kind, version, seed}    a random value, drawn from Kafka's own definition of the message; kind is request or response
- *   echo {key, kind, version, bytes}   a message of somebody else's, in hex
- *   name {key}                         its name and versions
- *   fields {key, kind}                 Kafka's own definition of the message
- *   errors                             all error codes
+ * ```
+ * make {key, kind, version, seed}    a random value generated from Kafka's message definition; kind is request or response
+ * echo {key, kind, version, bytes}   decodes and re-encodes a message given in hex
+ * name {key}                         the API's name and versions
+ * fields {key, kind}                 Kafka's definition of the message
+ * errors                             all error codes
+ * ```
  *
- * For a message the answer is its value as Kafka's converters put it, its bytes, and those of its header.
+ * For a message, the result holds its value in the format of Kafka's JSON converters, its bytes and the bytes of its
+ * header.
  */
 public final class KafkaCodec {
   private static final JsonMapper json = Lines.json;
   private static final HexFormat hex = HexFormat.of();
-  /** Of headers, always. One that takes more bytes than characters. */
+  /** The client id of every header. It has more bytes than characters. */
   private static final String clientId = "größe";
   private static final int correlationId = 0x01020304;
-  /** Our integers of 64 bits go to 2^53 - 1, which is what all larger ones become: random ones end before it. */
+  /** Millrace clamps 64-bit integers to 2^53 - 1, so random values stay below that. */
   private static final long longMax = (1L << 53) - 2;
 
   public static void main(String[] args) throws Exception {
@@ -77,7 +80,7 @@ public final class KafkaCodec {
     }
   }
 
-  /** What decides over bytes, with the fields of structs in their place. */
+  /** Returns the attributes that affect the encoding, with the fields of nested structs inlined. */
   private static ArrayNode fields(JsonNode definition, JsonNode fields) {
     ArrayNode answer = json.createArrayNode();
     for (JsonNode field : fields) {
@@ -137,7 +140,7 @@ public final class KafkaCodec {
     return (JsonNode) converter(message).getMethod("write", message.getClass(), short.class).invoke(null, message, version);
   }
 
-  /** The converters leave records empty: puts their bytes there. */
+  /** Kafka's converters leave record fields empty, so fill in their bytes. */
   private static JsonNode withRecords(Object message, JsonNode value) throws Exception {
     if (!(value instanceof ObjectNode object)) return value;
     if (object.path("records").isBinary()) {
@@ -159,7 +162,7 @@ public final class KafkaCodec {
     return value;
   }
 
-  /** A random value of a version, as the definition of the message allows it. */
+  /** Generates a random value for one version of a message, according to its definition. */
   private static final class Maker {
     private final JsonNode definition;
     private final short version;
@@ -222,7 +225,7 @@ public final class KafkaCodec {
       return switch (random.nextInt(8)) {
         case 0 -> "";
         case 1 -> "größe 五千 🌊";
-        // Two bytes of compact size.
+        // Long enough that the compact length can need two bytes.
         case 2 -> "x".repeat(120 + random.nextInt(20));
         default -> Integer.toString(random.nextInt(1 << 24), 36);
       };

@@ -10,7 +10,10 @@ import java.lang.reflect.InvocationTargetException;
 import java.nio.charset.StandardCharsets;
 import java.util.concurrent.ExecutionException;
 
-/** How test/conformance/driver.ts speaks to a program: a line of JSON comes, a name and what it needs, and a line goes. */
+/**
+ * The driver side of the protocol of test/conformance/driver.ts: reads one JSON line with a command name and arguments, and
+ * writes one line in response.
+ */
 final class Lines {
   static final JsonMapper json =
       JsonMapper.builder().enable(JsonReadFeature.ALLOW_JAVA_COMMENTS).build();

@@ -10,8 +10,9 @@ import org.apache.kafka.streams.kstream.Named;
 import org.apache.kafka.streams.state.Stores;
 
 /**
- * Kafka Streams: counts the values of topic `values` into topic `counts`. What it counts by is not the key, so the records pass through a
- * topic of its own; the counts lie in memory, and in another topic of its own. Arguments: the broker's address, a directory.
+ * A Kafka Streams application that counts the values of topic `values` into topic `counts`. It groups by value, so the
+ * records pass through a repartition topic. The counts are held in memory and in a changelog topic. Arguments: the broker
+ * address and a state directory.
  */
 public final class CountByValue {
   public static void main(String[] args) {

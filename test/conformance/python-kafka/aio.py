@@ -1,4 +1,4 @@
-"""aiokafka, as test/conformance/client-suite.ts asks it. The argument is the broker's address."""
+"""The aiokafka driver for test/conformance/client-suite.ts. The argument is the broker address."""
 
 import asyncio
 import logging
@@ -80,7 +80,7 @@ async def offsets(topic, partition, time):
 
 
 def check(code, message=None):
-    """Its admin does not look at most codes."""
+    """Raises for an error code, because aiokafka's admin client ignores most of them."""
     if code != 0:
         raise for_code(code)(message)
 
@@ -138,7 +138,7 @@ class Admin:
 
 
 class Member:
-    """Of a group: reads and commits until it leaves."""
+    """A group member that consumes and commits until it leaves."""
 
     def __init__(self, consumer):
         self.consumer = consumer
@@ -154,7 +154,7 @@ class Member:
             try:
                 await self.consumer.commit()
             except KafkaError:
-                # The group moves, or its coordinator is away: the next commit covers this one.
+                # The group is rebalancing or its coordinator is unavailable. The next commit covers this one.
                 pass
             self.values += [text(message.value) for message in messages]
 
@@ -172,7 +172,7 @@ async def join(group, topic, sessionMs):
 
 
 class Numbers:
-    """To one partition, one in two milliseconds at most, until it is told to end."""
+    """Produces consecutive numbers to one partition, at most one every 2 ms, until it is stopped."""
 
     def __init__(self, producer, topic):
         self.acks = []

@@ -1,4 +1,4 @@
-"""confluent-kafka over librdkafka, as test/conformance/client-suite.ts asks it. The argument is the broker's address."""
+"""The confluent-kafka (librdkafka) driver for test/conformance/client-suite.ts. The argument is the broker address."""
 
 import sys
 import threading
@@ -30,7 +30,7 @@ admin = AdminClient(BASE)
 
 
 class Sent:
-    """Acknowledgements as they come, by the number of the record."""
+    """Collects acknowledgements by record number."""
 
     def __init__(self):
         self.offsets = {}
@@ -64,7 +64,7 @@ def produce(topic, partition, records, codec="none", acks=-1, idempotent=False):
             headers=[(name, data(value)) for name, value in each["headers"]],
             on_delivery=sent.take(number),
         )
-    # All at once: a batch that compression would not make smaller goes as it is.
+    # Send one batch, because librdkafka leaves a batch uncompressed if compression would not shrink it.
     producer.flush(WAIT_SECONDS)
     sent.check()
     return [sent.offsets[number] for number in range(len(records))]
@@ -114,7 +114,7 @@ def offsets(topic, partition, time):
 
 
 def only(futures):
-    """The result of the one thing that was asked of an admin."""
+    """Returns the result of an admin call that has exactly one future."""
     [future] = futures.values() if isinstance(futures, dict) else futures
     return future.result(WAIT_SECONDS)
 
@@ -153,7 +153,7 @@ def is_fatal(error):
 
 
 class Member:
-    """Of a group, cooperative: reads and commits on a thread of its own until it leaves."""
+    """A cooperative group member that consumes and commits on its own thread until it leaves."""
 
     def __init__(self, group, topic, sessionMs, instance=None):
         named = {} if instance is None else {"group.instance.id": instance}
@@ -190,7 +190,7 @@ class Member:
         try:
             self.consumer.commit(asynchronous=False)
         except KafkaException:
-            # The coordinator is away: the next commit covers this one.
+            # The coordinator is unavailable. The next commit covers this one.
             pass
         self.values += [text(each.value()) for each in messages]
 
@@ -205,7 +205,7 @@ class Member:
 
 
 class Numbers:
-    """To one partition, one in two milliseconds at most, until it is told to end."""
+    """Produces consecutive numbers to one partition, at most one every 2 ms, until it is stopped."""
 
     def __init__(self, topic):
         self.topic = topic

@@ -1,11 +1,11 @@
-"""How test/conformance/driver.ts speaks to a program: a line of JSON comes, a name and what it needs, and a line goes."""
+"""The driver side of test/conformance/driver.ts: reads one JSON line per command and writes one line in response."""
 
 import json
 import sys
 
 
 def answer_all(answer):
-    """`answer(name, args)` for each line; ends with the lines."""
+    """Calls `answer(name, args)` for each input line until stdin ends."""
     for line in sys.stdin:
         name, args = json.loads(line)
         try:
@@ -16,7 +16,7 @@ def answer_all(answer):
 
 
 def answering(asks, open_member, begin_numbers):
-    """What `answer_all` wants: `asks` by name, and those about members and numbers, which live from one ask to others."""
+    """Builds the handler for `answer_all` from the commands in `asks`, plus the stateful ones for members and numbers."""
     members, numbers = {}, None
 
     def answer(name, args):

@@ -1,4 +1,4 @@
-"""kafka-python, which is Python alone, as test/conformance/client-suite.ts asks it. The argument is the broker's address."""
+"""The kafka-python (pure Python) driver for test/conformance/client-suite.ts. The argument is the broker address."""
 
 import logging
 import sys
@@ -103,7 +103,7 @@ def delete_group(group):
 
 
 class Member:
-    """Of a group: reads and commits on a thread of its own until it leaves."""
+    """A group member that consumes and commits on its own thread until it leaves."""
 
     def __init__(self, group, topic, sessionMs):
         session = {"session_timeout_ms": sessionMs, "heartbeat_interval_ms": sessionMs // 10}
@@ -122,10 +122,10 @@ class Member:
 
     def poll(self):
         try:
-            # A member that joins as the time of its poll is over stays without partitions: time enough for that.
+            # Use a long timeout, because a member whose poll expires just as it joins gets no partitions.
             return self.consumer.poll(1000)
         except KafkaError:
-            # The coordinator is away.
+            # The coordinator is unavailable.
             return {}
 
     def read(self, messages):
@@ -134,7 +134,7 @@ class Member:
         try:
             self.consumer.commit()
         except KafkaError:
-            # The coordinator is away: the next commit covers this one.
+            # The coordinator is unavailable. The next commit covers this one.
             pass
         self.values += [text(each.value) for each in messages]
 
@@ -147,7 +147,7 @@ class Member:
 
 
 class Numbers:
-    """To one partition, one in two milliseconds at most, until it is told to end."""
+    """Produces consecutive numbers to one partition, at most one every 2 ms, until it is stopped."""
 
     def __init__(self, topic):
         self.topic = topic

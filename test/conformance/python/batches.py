@@ -1,4 +1,4 @@
-"""Record batches of version 2, as section 10 of docs/PROTOCOL.md has them; uncompressed and gzip."""
+"""Record batch format v2, as described in section 10 of docs/PROTOCOL.md. Supports uncompressed and gzip batches."""
 
 import gzip
 import struct
@@ -41,7 +41,7 @@ def crc32c(data: bytes) -> int:
 
 
 def encode(records: List[Record], compression: int = 0, producer: Tuple[int, int, int] = NO_PRODUCER) -> bytes:
-    """A batch to produce; `producer` is id, epoch and base sequence."""
+    """Encodes a batch to produce. `producer` is the producer id, epoch and base sequence."""
     first = records[0].timestamp
     body = b"".join(_encode_record(record, record.timestamp - first, n) for n, record in enumerate(records))
     if compression == GZIP:
@@ -71,7 +71,7 @@ def _varint(number: int) -> bytes:
 
 
 def decode(data: bytes) -> Iterator[Record]:
-    """The records of a push or a fetch reply. A batch whose bytes are not what was written raises ValueError."""
+    """Decodes the records of a push or a fetch response. Raises ValueError for a corrupt batch."""
     at = 0
     while at < len(data):
         base, length, _, magic = PREFIX.unpack_from(data, at)

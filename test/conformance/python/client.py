@@ -1,4 +1,4 @@
-"""A client of docs/PROTOCOL.md, written from that page and proto/millrace/v1 alone: one thread, one connection."""
+"""A single-threaded, single-connection client, written only from docs/PROTOCOL.md and proto/millrace/v1."""
 
 from collections import deque
 from typing import Deque, Dict, List, NoReturn, Optional, Tuple
@@ -13,7 +13,7 @@ ANSWER_WITHIN_S = 30
 
 
 class Refused(Exception):
-    """The server's answer is an Error."""
+    """The server responded with an Error."""
 
     def __init__(self, error: error_pb2.Error):
         super().__init__(f"{error_pb2.ErrorCode.Name(error.code)}: {error.text}")
@@ -21,7 +21,7 @@ class Refused(Exception):
 
 
 class Closed(Exception):
-    """The connection is over: its close code, and the error that was sent before, if any was."""
+    """The connection was closed. Holds the close code and the error sent before it, if any."""
 
     def __init__(self, code: int, error: Optional[error_pb2.Error]):
         super().__init__(f"closed with {code}: {error.text if error else ''}")
@@ -39,7 +39,7 @@ class Connection:
             self.welcome = self.ask(hello=session_pb2.Hello(version=1, client="millrace-python/1"))
 
     def ask(self, **body):
-        """Sends one request and waits for its reply, as `ask(ping=Ping())`."""
+        """Sends one request and waits for its response, for example `ask(ping=Ping())`."""
         return self.answer(self.send(**body))
 
     def send(self, **body) -> int:
@@ -51,7 +51,7 @@ class Connection:
         self.send_raw(message.SerializeToString())
 
     def send_raw(self, message) -> None:
-        """A str goes out as a text message, which the protocol does not have."""
+        """Sends bytes as they are. A str is sent as a text message, which the protocol does not allow."""
         try:
             self.socket.send(message)
         except ConnectionClosed as closed:
@@ -67,13 +67,13 @@ class Connection:
         return body
 
     def next_unasked(self) -> session_pb2.ServerMessage:
-        """The next push, event or goodbye, in the order in which they came."""
+        """Returns the next push, event or goodbye, in arrival order."""
         while not self.unasked:
             self._receive()
         return self.unasked.popleft()
 
     def closing(self) -> Closed:
-        """Reads until the server has closed."""
+        """Reads until the server closes the connection."""
         try:
             while True:
                 self._receive()
@@ -105,7 +105,7 @@ class Connection:
 
 
 class Producer:
-    """Idempotent: numbers the records of each partition, and can say the last batch again."""
+    """An idempotent producer. It assigns sequence numbers per partition and returns each batch so that it can be resent."""
 
     def __init__(self, connection: Connection):
         self.connection = connection
@@ -122,7 +122,7 @@ class Producer:
 
 
 class Subscription:
-    """Holds the position of each partition, and gives credit back when a quarter of the window has been read."""
+    """Tracks the position in each partition, and returns credit whenever a quarter of the window has been read."""
 
     def __init__(self, connection: Connection, topic: str, window: int = 1 << 20, subscription_id: int = 1, **options):
         self.connection, self.id, self.window = connection, subscription_id, window
@@ -134,7 +134,7 @@ class Subscription:
         self._read = 0
 
     def next_records(self) -> Tuple[int, List[Record]]:
-        """Partition and records of the next push; an event in its place raises LookupError."""
+        """Returns the partition and records of the next push. Raises LookupError if an event arrives instead."""
         message = self.connection.next_unasked()
         if message.WhichOneof("body") != "push":
             raise LookupError(message)
@@ -155,7 +155,7 @@ class Subscription:
         self.connection.send_message(session_pb2.ClientMessage(credit=credit))
 
     def read(self, count: int) -> List[Tuple[int, Record]]:
-        """At least so many records, with their partitions."""
+        """Reads at least `count` records, each with its partition."""
         read: List[Tuple[int, Record]] = []
         while len(read) < count:
             partition, records = self.next_records()

@@ -1,6 +1,6 @@
-"""python scenarios.py ADDRESS SCENARIO [JSON]: lives one scenario against a node and prints what it saw as one JSON object.
+"""python scenarios.py ADDRESS SCENARIO [JSON]: runs one scenario against a node and prints the results as one JSON object.
 
-It judges nothing: what has to come out is in python.test.ts.
+It asserts nothing. The expected results are in python.test.ts.
 """
 
 import json
@@ -164,7 +164,7 @@ def credits(address: str) -> Report:
     push = connection.next_unasked().push
     writer.produce("credits", 0, encode([Record(b"1" * 2000)]))
     writer.produce("credits", 0, one("2"))
-    # Whatever a wrong server had pushed by now would stand before this answer.
+    # Anything that a faulty server had pushed by now would arrive before this response.
     connection.ask(ping=session_pb2.Ping())
     without = len(connection.unasked)
     subscription.give(len(push.batches) - 1)
@@ -190,7 +190,7 @@ def fetches(address: str) -> Report:
     create(connection, "fetches")
     empty = fetch(connection, "fetches", wait_ms=20, size_min=1)
     waiting = connection.send(fetch=consume_pb2.FetchRequest(topic="fetches", size_min=1, wait_ms=30_000))
-    # The answer overtakes the waiting fetch: it waits at the server, and nothing else does.
+    # The ping overtakes the fetch, which shows that the fetch is waiting at the server without blocking other requests.
     connection.ask(ping=session_pb2.Ping())
     for n in range(3):
         writer.produce("fetches", 0, one(f"{n}", timestamp=1000 * n))
@@ -216,7 +216,7 @@ def offset_at(connection: Connection, topic: str, at: consume_pb2.StartAt) -> Li
 
 
 def resume(address: str) -> Report:
-    """The node is killed by whoever reads our output, and comes back before its answer is on our input."""
+    """The test kills the node when it reads "kill", and writes a line to stdin once the node has restarted."""
     connection = Connection(address)
     create(connection, "resume", 2)
     producer = Producer(connection)
@@ -320,7 +320,7 @@ def end_of(closed: Closed) -> List[Any]:
 
 
 def stopping(address: str) -> Report:
-    """Whoever reads our output stops the node in an orderly way."""
+    """The test shuts the node down gracefully when it reads "stop"."""
     connection = Connection(address)
     print("stop", flush=True)
     message = connection.next_unasked()

@@ -4,33 +4,33 @@ import { UsageError } from '../usage-error.js';
 
 export const defaultGateway = '127.0.0.1:9080';
 
-/** What every command that talks to a node takes. */
+/** Options shared by all commands that connect to a node. */
 export const clientOptions = {
   bootstrap: {
     kind: 'text',
     value: 'HOST:PORT',
     default: defaultGateway,
-    help: 'the gateway of any node of the cluster',
+    help: 'gateway address of any node in the cluster (not the Kafka port)',
   },
 } as const satisfies OptionTable;
 
-export const jsonOption = { json: { kind: 'flag', help: 'the same as JSON, for programs' } } as const satisfies OptionTable;
+export const jsonOption = { json: { kind: 'flag', help: 'print JSON' } } as const satisfies OptionTable;
 
-/** What every command takes that prints a table. */
+/** Options shared by all commands that print a table. */
 export const tableOptions = {
   ...jsonOption,
-  plain: { kind: 'flag', help: 'rows alone, a tab between two fields' },
+  plain: { kind: 'flag', help: 'print tab-separated rows without a header' },
 } as const satisfies OptionTable;
 
-/** Both at once would be neither. */
+/** Rejects conflicting output formats. */
 export function checkTableOptions({ json, plain }: { readonly json: boolean; readonly plain: boolean }): void {
-  if (json && plain) throw new UsageError('--json and --plain: only one of them');
+  if (json && plain) throw new UsageError('--json and --plain cannot be used together');
 }
 
 export function parseBootstrap(text: string): Address {
   const address = parseAddress(text.replace(/^(https?|wss?):\/\//, '').replace(/\/$/, ''));
   if (address === undefined || address.port === 0) {
-    throw new UsageError(`--bootstrap wants HOST:PORT such as ${defaultGateway}, not "${text}"`);
+    throw new UsageError(`--bootstrap must be HOST:PORT, such as ${defaultGateway}, not "${text}"`);
   }
   return address;
 }

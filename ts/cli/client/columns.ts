@@ -1,8 +1,8 @@
 type Cell = string | number;
 
-/** Rows under a heading, each column as wide as it must be; numbers to the right. */
-export function columns(heading: readonly string[], told: readonly (readonly Cell[])[]): string {
-  const rows = told.map((row) => row.map((cell) => (typeof cell === 'string' ? printable(cell) : cell)));
+/** Formats a table with a header. Columns fit their content, and numeric columns are right-aligned. */
+export function columns(heading: readonly string[], rawRows: readonly (readonly Cell[])[]): string {
+  const rows = rawRows.map((row) => row.map((cell) => (typeof cell === 'string' ? printable(cell) : cell)));
   const widths = heading.map((title, at) => Math.max(title.length, ...rows.map((row) => String(row[at] ?? '').length)));
   const isNumber = heading.map((_, at) => rows.length > 0 && rows.every((row) => typeof row[at] === 'number'));
   const line = (row: readonly Cell[]) =>
@@ -13,12 +13,12 @@ export function columns(heading: readonly string[], told: readonly (readonly Cel
   return [heading, ...rows].map((row) => `${line(row)}\n`).join('');
 }
 
-/** Rows alone, a tab between two fields: for cut, awk and sort. */
+/** Formats tab-separated rows without a header, for cut, awk and sort. */
 export function plainRows(rows: readonly (readonly Cell[])[]): string {
   return rows.map((row) => `${row.map((cell) => printable(String(cell))).join('\t')}\n`).join('');
 }
 
-/** Names that others chose: none of them starts a line of its own, or talks to the terminal. */
+/** Replaces control characters, so that untrusted names cannot inject newlines or terminal escape sequences. */
 function printable(text: string): string {
   return text.replaceAll(/\p{Cc}/gu, ' ');
 }

@@ -1,23 +1,22 @@
 import { ConnectionError, type MillraceError } from '../../sdk/node/index.js';
 
-/** What to do about an error of a node, where its text leaves that open. */
+/** Suggested next steps for server errors whose message does not include one. */
 const steps: Readonly<Record<string, string>> = {
-  'topic-exists': 'millrace topic describe shows it, millrace topic alter changes it',
-  'invalid-replication-factor': 'millrace cluster status shows the nodes that there are',
-  'offset-out-of-range':
-    'millrace topic describe shows from where to where it goes; --from beginning and --from end are always there',
+  'topic-exists': 'inspect it with millrace topic describe, or change it with millrace topic alter',
+  'invalid-replication-factor': 'list the available nodes with millrace cluster status',
+  'offset-out-of-range': 'see the valid offsets with millrace topic describe, or use --from beginning or --from end',
   'storage-failed':
-    'the log of the node says what failed, and it has to be started again; what else is stored can be read, with --partition N where one partition of a topic is damaged',
+    "check the node's log for the cause, then restart the node; other data is still readable (use --partition N if only one partition of a topic is damaged)",
   'corrupt-log':
-    '--partition N --from OFFSET reads on behind it; where the next batch begins millrace log dump shows, once the node is stopped',
-  'deletion-incomplete': 'millrace_shard_unremoved_partitions in /metrics of the node says whether they still are',
-  'disk-full': 'make room, or let retention do it: millrace topic alter NAME --config retention.ms=…',
-  'timed-out': 'millrace topic describe or cluster status shows whether it happened; then do it again',
-  overloaded: 'do it again in a moment; /metrics of the node shows what is full',
+    'skip the damaged batch with --partition N --from OFFSET; to find the next offset, stop the node and run millrace log dump',
+  'deletion-incomplete': "millrace_shard_unremoved_partitions in the node's /metrics shows whether the files still exist",
+  'disk-full': 'free up disk space, or shorten retention: millrace topic alter NAME --config retention.ms=…',
+  'timed-out': 'check whether it took effect with millrace topic describe or millrace cluster status before retrying',
+  overloaded: "retry shortly; the node's /metrics shows which resource is exhausted",
 };
 
 export function nextStep(error: MillraceError): string {
-  if (error instanceof ConnectionError) return '; is the node still running? Its log says why';
+  if (error instanceof ConnectionError) return '; check that the node is still running, and see its log for the cause';
   const step = steps[error.code];
   return step === undefined ? '' : `; ${step}`;
 }

@@ -1,53 +1,58 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Address, addressText, parseAddress } from '../../model/quantities.js';
+import { type Address, formatAddress, parseAddress } from '../../model/quantities.js';
 import { dataDirectory } from '../settings.js';
 import { defaultGateway } from './bootstrap.js';
-import { gatewayBeside } from './kafka-port.js';
-import { type Answerer, probe } from './probe.js';
+import { findGatewayViaKafka } from './kafka-port.js';
+import { type ProbeResult, probe } from './probe.js';
 
-/** Why there is no gateway at this address, and what to do; for people. */
-export async function noGateway(asked: Address, found: Exclude<Answerer, { kind: 'gateway' }>): Promise<string> {
-  const at = addressText(asked);
-  if (found.kind === 'refusal') return `${at} refuses: ${found.text}`;
-  const there = await gatewayNear(asked, found.kind === 'kafka' ? await gatewayBeside(asked) : undefined);
-  const hint = there === undefined ? usualHint(found.kind) : `a gateway answers at ${there}: --bootstrap ${there}`;
-  return `${sentence(at, found)}; ${hint}`;
+/** Builds the message that explains why an address is not a usable gateway, and what to try instead. */
+export async function explainMissingGateway(address: Address, found: Exclude<ProbeResult, { kind: 'gateway' }>): Promise<string> {
+  const at = formatAddress(address);
+  if (found.kind === 'refusal') return `${at} rejected the request: ${found.text}`;
+  const alternative = await findOtherGateway(address, found.kind === 'kafka' ? await findGatewayViaKafka(address) : undefined);
+  const hint =
+    alternative === undefined ? defaultHint(found.kind) : `found a gateway at ${alternative}, use --bootstrap ${alternative}`;
+  return `${describeProbeResult(at, found)}; ${hint}`;
 }
 
-function sentence(at: string, found: Exclude<Answerer, { kind: 'gateway' | 'refusal' }>): string {
+function describeProbeResult(at: string, found: Exclude<ProbeResult, { kind: 'gateway' | 'refusal' }>): string {
   switch (found.kind) {
     case 'nobody':
-      return found.code === 'ECONNREFUSED' ? `nothing listens at ${at}` : `${at} cannot be reached (${found.code})`;
+      return found.code === 'ECONNREFUSED' ? `nothing is listening at ${at}` : `cannot reach ${at} (${found.code})`;
     case 'kafka':
-      return `${at} is a Kafka port, not the gateway of a node`;
+      return `${at} is a Kafka port, not a Millrace gateway`;
     case 'http':
-      return `${at} is a web server, but not the gateway of a node`;
+      return `${at} is a web server, but not a Millrace gateway`;
     case 'stranger':
-      return `what answers at ${at} is not the gateway of a node`;
+      return `the service at ${at} is not a Millrace gateway`;
   }
 }
 
-function usualHint(kind: Answerer['kind']): string {
+function defaultHint(kind: ProbeResult['kind']): string {
   if (kind === 'nobody') return 'start a node with: millrace start';
-  return `a node prints the address of its gateway when it is ready, by default ${defaultGateway}`;
+  return `a node prints its gateway address when it is ready (default: ${defaultGateway})`;
 }
 
 /**
- * Another address where a gateway answers: what the node itself says, that of the node whose data directory is here, or the usual port of the
- * same host.
+ * Looks for a working gateway at another address. It tries the address that the node advertises, the one recorded in the
+ * local data directory, and the default port on the same host.
  */
-async function gatewayNear(asked: Address, told: string | undefined): Promise<string | undefined> {
-  const usual = { host: asked.host, port: parseAddress(defaultGateway)?.port ?? 0 };
-  const candidates = [told === undefined ? undefined : parseAddress(told), gatewayOfDirectory(), usual];
+async function findOtherGateway(address: Address, advertised: string | undefined): Promise<string | undefined> {
+  const defaultAddress = { host: address.host, port: parseAddress(defaultGateway)?.port ?? 0 };
+  const candidates = [
+    advertised === undefined ? undefined : parseAddress(advertised),
+    gatewayFromDataDirectory(),
+    defaultAddress,
+  ];
   for (const candidate of candidates) {
-    if (candidate === undefined || addressText(candidate) === addressText(asked)) continue;
-    if ((await probe(candidate)).kind === 'gateway') return addressText(candidate);
+    if (candidate === undefined || formatAddress(candidate) === formatAddress(address)) continue;
+    if ((await probe(candidate)).kind === 'gateway') return formatAddress(candidate);
   }
   return undefined;
 }
 
-function gatewayOfDirectory(): Address | undefined {
+function gatewayFromDataDirectory(): Address | undefined {
   try {
     const file = join(dataDirectory(undefined), 'node.json');
     const { gateway } = JSON.parse(readFileSync(file, 'utf8')) as { readonly gateway?: unknown };

@@ -1,18 +1,18 @@
 import { UsageError } from '../usage-error.js';
 
-/** `name=value` as options give it; the value may be empty or hold more of `=`. */
+/** Parses a `name=value` option. The value may be empty or contain `=`. */
 export function parsePair(option: string, text: string): readonly [string, string] {
   const equals = text.indexOf('=');
-  if (equals <= 0) throw new UsageError(`--${option} wants name=value, not "${text}"`);
+  if (equals <= 0) throw new UsageError(`--${option} must be name=value, not "${text}"`);
   return [text.slice(0, equals), text.slice(equals + 1)];
 }
 
-/** Pairs whose names may not repeat. */
+/** Parses a list of `name=value` options, rejecting duplicate names. */
 export function parseRecord(option: string, texts: readonly string[]): Readonly<Record<string, string>> {
   const pairs = new Map<string, string>();
   for (const text of texts) {
     const [name, value] = parsePair(option, text);
-    if (pairs.has(name)) throw new UsageError(`--${option} names ${name} twice`);
+    if (pairs.has(name)) throw new UsageError(`--${option} sets ${name} more than once`);
     pairs.set(name, value);
   }
   return Object.fromEntries(pairs);

@@ -1,23 +1,23 @@
 import { request } from 'node:http';
-import { type Address, addressText } from '../../model/quantities.js';
+import { type Address, formatAddress } from '../../model/quantities.js';
 import { speaksKafka } from './kafka-port.js';
 
-/** What answers at an address. */
-export type Answerer =
+/** The kind of service found at an address. */
+export type ProbeResult =
   | { readonly kind: 'gateway' }
-  /** A gateway that refuses us, in its words. */
+  /** A gateway that rejected the request. `text` is its explanation. */
   | { readonly kind: 'refusal'; readonly text: string }
-  /** Nobody: the system's reason. */
+  /** No connection could be made. `code` is the system error code. */
   | { readonly kind: 'nobody'; readonly code: string }
   | { readonly kind: 'kafka' }
-  /** Something that speaks HTTP, or nothing known. */
+  /** Some other HTTP server, or a service with an unknown protocol. */
   | { readonly kind: 'http' | 'stranger' };
 
 const timeoutMs = 3_000;
 const bodySizeMax = 64 << 10;
 
-/** Codes with which the system says that there was no connection at all. */
-const noConnection: ReadonlySet<string> = new Set([
+/** System error codes that mean no connection was established. */
+const connectErrorCodes: ReadonlySet<string> = new Set([
   'ECONNREFUSED',
   'ENOTFOUND',
   'EAI_AGAIN',
@@ -27,52 +27,52 @@ const noConnection: ReadonlySet<string> = new Set([
   'ETIMEDOUT',
 ]);
 
-interface Page {
+interface HttpResponse {
   readonly status: number;
   readonly body: string;
 }
 
-/** Asks at an address who is there, so that an error can say what to do about it. */
-export async function probe(address: Address): Promise<Answerer> {
-  const page = await nodePage(address);
-  if (typeof page === 'string') {
-    if (noConnection.has(page)) return { kind: 'nobody', code: page };
+/** Identifies the service at an address, so that error messages can suggest a fix. */
+export async function probe(address: Address): Promise<ProbeResult> {
+  const response = await fetchNodeInfo(address);
+  if (typeof response === 'string') {
+    if (connectErrorCodes.has(response)) return { kind: 'nobody', code: response };
     return { kind: (await speaksKafka(address)) ? 'kafka' : 'stranger' };
   }
-  if (page.status === 200 && isNodePage(page.body)) return { kind: 'gateway' };
-  if (page.status === 403 && page.body.startsWith('this node ')) return { kind: 'refusal', text: page.body.trim() };
+  if (response.status === 200 && isNodeInfo(response.body)) return { kind: 'gateway' };
+  if (response.status === 403 && response.body.startsWith('this node ')) return { kind: 'refusal', text: response.body.trim() };
   return { kind: 'http' };
 }
 
-function isNodePage(body: string): boolean {
+function isNodeInfo(body: string): boolean {
   try {
-    const page: unknown = JSON.parse(body);
-    return typeof page === 'object' && page !== null && 'clusterId' in page && 'nodeId' in page;
+    const response: unknown = JSON.parse(body);
+    return typeof response === 'object' && response !== null && 'clusterId' in response && 'nodeId' in response;
   } catch {
     return false;
   }
 }
 
-/** What the REST interface says of the node; a string: the code with which there was no answer. */
-function nodePage({ host, port }: Address): Promise<Page | string> {
+/** Requests `/api/v1/node`. Returns the response, or an error code string if there was none. */
+function fetchNodeInfo({ host, port }: Address): Promise<HttpResponse | string> {
   return new Promise((resolve) => {
-    const headers = { host: addressText({ host, port }) };
-    const asked = request({ host, port, path: '/api/v1/node', headers, agent: false, timeout: timeoutMs }, (reply) => {
+    const headers = { host: formatAddress({ host, port }) };
+    const httpRequest = request({ host, port, path: '/api/v1/node', headers, agent: false, timeout: timeoutMs }, (reply) => {
       let body = '';
       reply.setEncoding('utf8').on('data', (text: string) => {
         body += text;
-        if (body.length > bodySizeMax) asked.destroy();
+        if (body.length > bodySizeMax) httpRequest.destroy();
       });
       reply.on('end', () => resolve({ status: reply.statusCode ?? 0, body }));
       reply.on('error', () => resolve('cut'));
       reply.on('aborted', () => resolve('cut'));
     });
-    asked.on('timeout', () => {
-      const isConnected = asked.socket?.connecting === false;
+    httpRequest.on('timeout', () => {
+      const isConnected = httpRequest.socket?.connecting === false;
       resolve(isConnected ? 'silent' : 'ETIMEDOUT');
-      asked.destroy();
+      httpRequest.destroy();
     });
-    asked.on('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? 'failed'));
-    asked.end();
+    httpRequest.on('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? 'failed'));
+    httpRequest.end();
   });
 }

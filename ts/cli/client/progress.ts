@@ -1,60 +1,60 @@
 import type { Terminal } from '../command.js';
 import { durationText } from './columns.js';
 
-const everyMs = 250;
-/** What ends sooner needs no line. */
-const patienceMs = 1_000;
+const refreshIntervalMs = 250;
+/** Commands that finish sooner than this show no progress. */
+const initialDelayMs = 1_000;
 const clearLine = '\r\u001b[K';
 
-export interface Advance {
+export interface ProgressSnapshot {
   readonly count: number;
   readonly elapsedMs: number;
-  /** Of the whole, 0 to 1; undefined where nobody knows the whole. */
+  /** Fraction completed, from 0 to 1. Undefined if the total is unknown. */
   readonly part: number | undefined;
 }
 
 const barWidth = 20;
 
-/** One line: how far, how many, how fast, and how long it will take. */
-export function progressText({ count, elapsedMs, part }: Advance, unit: string): string {
+/** Formats the progress line: percentage, count, rate and estimated time remaining. */
+export function progressText({ count, elapsedMs, part }: ProgressSnapshot, unit: string): string {
   const rate = elapsedMs > 0 ? Math.round((count * 1000) / elapsedMs) : 0;
-  const spoken = `${count.toLocaleString('en')} ${unit}, ${rate.toLocaleString('en')} a second`;
-  if (part === undefined || part <= 0) return spoken;
+  const summary = `${count.toLocaleString('en')} ${unit}, ${rate.toLocaleString('en')} a second`;
+  if (part === undefined || part <= 0) return summary;
   const bounded = Math.min(1, part);
   const left = durationText((elapsedMs * (1 - bounded)) / bounded);
   const filled = Math.floor(bounded * barWidth);
   const bar = `[${'#'.repeat(filled)}${' '.repeat(barWidth - filled)}]`;
-  return `${bar} ${Math.floor(bounded * 100)} %, ${spoken}, ${left} left`;
+  return `${bar} ${Math.floor(bounded * 100)} %, ${summary}, ${left} left`;
 }
 
 /**
- * Shows on stderr how far a command is, where a person looks at it and it takes longer than a moment: not where the same screen
- * shows what the command prints.
+ * Shows a command's progress on stderr if that is a terminal and the command runs for more than a second. It is disabled if
+ * the command prints its output to the same terminal.
  */
 export class Progress {
   readonly #terminal: Terminal;
-  readonly #now: () => Advance;
+  readonly #getSnapshot: () => ProgressSnapshot;
   readonly #unit: string;
   readonly #timer: NodeJS.Timeout | undefined;
   #isShown = false;
 
-  constructor(terminal: Terminal, now: () => Advance, { unit = 'records', prints = false } = {}) {
+  constructor(terminal: Terminal, getSnapshot: () => ProgressSnapshot, { unit = 'records', prints = false } = {}) {
     this.#unit = unit;
     this.#terminal = terminal;
-    this.#now = now;
-    if (!terminal.isWatched || (prints && terminal.isScreen)) return;
-    this.#timer = setInterval(() => this.#show(), everyMs);
+    this.#getSnapshot = getSnapshot;
+    if (!terminal.isStderrTty || (prints && terminal.isStdoutTty)) return;
+    this.#timer = setInterval(() => this.#show(), refreshIntervalMs);
     this.#timer.unref();
   }
 
   #show(): void {
-    const advance = this.#now();
-    if (advance.elapsedMs < patienceMs) return;
+    const snapshot = this.#getSnapshot();
+    if (snapshot.elapsedMs < initialDelayMs) return;
     this.#isShown = true;
-    this.#terminal.error(`${clearLine}${progressText(advance, this.#unit)}`);
+    this.#terminal.error(`${clearLine}${progressText(snapshot, this.#unit)}`);
   }
 
-  /** Takes the line away. */
+  /** Stops updating and clears the progress line. */
   end(): void {
     clearInterval(this.#timer);
     if (this.#isShown) this.#terminal.error(clearLine);

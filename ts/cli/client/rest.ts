@@ -1,33 +1,39 @@
 import { request } from 'node:http';
-import { type Address, addressText } from '../../model/quantities.js';
+import { type Address, formatAddress } from '../../model/quantities.js';
 import { MillraceError, ServerError } from '../../sdk/node/index.js';
 
 const timeoutMs = 10_000;
 const bodySizeMax = 1 << 20;
 
-interface Asked {
+interface RestRequest {
   readonly method: 'GET' | 'PUT';
   readonly path: string;
   readonly body?: object;
 }
 
-/** Asks a node over its REST interface, for what is the node's own affair. Throws what the node says against it. */
-export async function askNode(address: Address, asked: Asked): Promise<Readonly<Record<string, unknown>>> {
-  const { status, text } = await exchange(address, asked);
-  const answer = parsed(text);
-  if (status === 200 && answer !== undefined) return answer;
+/** Sends a REST request for a node-local operation. Throws a `ServerError` if the node returns an error. */
+export async function requestNode(address: Address, restRequest: RestRequest): Promise<Readonly<Record<string, unknown>>> {
+  const { status, text } = await sendRequest(address, restRequest);
+  const json = parseJsonObject(text);
+  if (status === 200 && json !== undefined) return json;
   if (status === 404)
-    throw new ServerError('unknown-error', `${addressText(address)} does not know this: it is older than this command`);
-  const { error } = answer ?? {};
-  const said = typeof error === 'object' && error !== null && 'message' in error ? String(error.message) : text.trim();
-  throw new ServerError('unknown-error', `${addressText(address)} answers ${status}: ${said}`);
+    throw new ServerError(
+      'unknown-error',
+      `${formatAddress(address)} does not support this operation; the node is older than this CLI`,
+    );
+  const { error } = json ?? {};
+  const detail = typeof error === 'object' && error !== null && 'message' in error ? String(error.message) : text.trim();
+  throw new ServerError('unknown-error', `${formatAddress(address)} returned HTTP ${status}: ${detail}`);
 }
 
-function exchange(address: Address, { method, path, body }: Asked): Promise<{ readonly status: number; readonly text: string }> {
+function sendRequest(
+  address: Address,
+  { method, path, body }: RestRequest,
+): Promise<{ readonly status: number; readonly text: string }> {
   const { host, port } = address;
   return new Promise((resolve, reject) => {
-    const fail = (why: string) => reject(new MillraceError('connection-failed', `${addressText(address)}: ${why}`));
-    const headers = { host: addressText(address), 'content-type': 'application/json' };
+    const fail = (why: string) => reject(new MillraceError('connection-failed', `${formatAddress(address)}: ${why}`));
+    const headers = { host: formatAddress(address), 'content-type': 'application/json' };
     const sent = request({ host, port, path, method, headers, agent: false, timeout: timeoutMs }, (reply) => {
       let text = '';
       reply.setEncoding('utf8').on('data', (part: string) => {
@@ -35,15 +41,15 @@ function exchange(address: Address, { method, path, body }: Asked): Promise<{ re
         if (text.length > bodySizeMax) sent.destroy();
       });
       reply.on('end', () => resolve({ status: reply.statusCode ?? 0, text }));
-      reply.on('aborted', () => fail('the answer was cut'));
+      reply.on('aborted', () => fail('the response was truncated'));
     });
-    sent.on('timeout', () => sent.destroy(new Error(`no answer within ${timeoutMs / 1000} s`)));
+    sent.on('timeout', () => sent.destroy(new Error(`no response within ${timeoutMs / 1000} s`)));
     sent.on('error', (error) => fail(error.message));
     sent.end(body === undefined ? undefined : JSON.stringify(body));
   });
 }
 
-function parsed(text: string): Readonly<Record<string, unknown>> | undefined {
+function parseJsonObject(text: string): Readonly<Record<string, unknown>> | undefined {
   try {
     const value: unknown = JSON.parse(text);
     return typeof value === 'object' && value !== null ? (value as Readonly<Record<string, unknown>>) : undefined;

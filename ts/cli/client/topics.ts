@@ -1,24 +1,24 @@
 import { suggestion } from '../../model/nearest.js';
 import { type Client, MillraceError, type TopicDescription, UnknownTopicError } from '../../sdk/node/index.js';
 
-/** A topic that is there; else an error that names the nearest one. */
+/** Describes an existing topic. If it does not exist, throws an error that suggests the closest name. */
 export async function existingTopic(client: Client, name: string): Promise<TopicDescription> {
   const [topic] = await client.admin.listTopics([name]);
   if (topic !== undefined) return topic;
   throw await unknownTopic(client, name);
 }
 
-/** As `existingTopic`, but the node makes it if it is allowed to. */
-export async function wantedTopic(client: Client, name: string): Promise<TopicDescription> {
+/** Like `existingTopic`, but lets the node auto-create the topic. */
+export async function getOrCreateTopic(client: Client, name: string): Promise<TopicDescription> {
   const topic = await client.admin.ensureTopic(name);
   if (topic !== undefined) return topic;
   throw await unknownTopic(client, name);
 }
 
-/** Whatever fails because a topic is unknown says which one may be meant. */
-export async function namingTopic<T>(client: Client, name: string, ask: () => Promise<T>): Promise<T> {
+/** Runs a request and adds a name suggestion to an unknown-topic error. */
+export async function withTopicSuggestion<T>(client: Client, name: string, request: () => Promise<T>): Promise<T> {
   try {
-    return await ask();
+    return await request();
   } catch (error) {
     if (error instanceof MillraceError && error.code === 'unknown-topic') throw await unknownTopic(client, name);
     throw error;
@@ -31,14 +31,17 @@ async function unknownTopic(client: Client, name: string): Promise<MillraceError
     name,
     others.map((topic) => topic.name),
   );
-  const next = `millrace topic create ${name} makes it, millrace topic list shows all`;
-  return new UnknownTopicError('unknown-topic', `there is no topic ${name}${near === '' ? `; ${next}` : `${near} (${next})`}`);
+  const next = `create it with millrace topic create ${name}, or see millrace topic list`;
+  return new UnknownTopicError(
+    'unknown-topic',
+    `topic '${name}' does not exist${near === '' ? `; ${next}` : `${near} (${next})`}`,
+  );
 }
 
-/** Of a topic that has so many: a number that is one of them. */
+/** Returns `partition` if the topic has it, and throws otherwise. */
 export function checkedPartition(topic: TopicDescription, partition: number): number {
   const { length } = topic.partitions;
   if (partition < length) return partition;
-  const range = length === 1 ? '0 is the only one' : `0 to ${length - 1} are there`;
-  throw new UnknownTopicError('unknown-partition', `topic ${topic.name} has no partition ${partition}: ${range}`);
+  const range = length === 1 ? 'it only has partition 0' : `it has partitions 0 to ${length - 1}`;
+  throw new UnknownTopicError('unknown-partition', `topic '${topic.name}' has no partition ${partition}: ${range}`);
 }

@@ -2,13 +2,17 @@ import { runBench } from '../bench-program.js';
 import { defineCommand } from '../command.js';
 
 export const command = defineCommand({
-  summary: 'Tells what got better or worse between two runs of the bench, and what is noise; exit 1 if something got worse',
+  summary: 'Compare two benchmark runs, separating real changes from noise; exits with 1 on a regression',
   example: 'millrace bench compare before.json after.json',
   positionals: [
-    { name: 'BEFORE', help: 'results of millrace bench --json FILE; left out: those kept for this hardware', isOptional: true },
-    { name: 'AFTER', help: 'others, from the same hardware; left out, too: those of the last run', isOptional: true },
+    {
+      name: 'BEFORE',
+      help: 'results file from millrace bench --json FILE (default: the saved baseline for this hardware)',
+      isOptional: true,
+    },
+    { name: 'AFTER', help: 'results file from the same hardware (default: the last run)', isOptional: true },
   ],
-  options: { json: { kind: 'flag', help: 'every metric with its verdict, as an array' } },
+  options: { json: { kind: 'flag', help: 'print a JSON array of every metric with its verdict' } },
   run({ positionals, options }, terminal) {
     return runBench(['compare', ...positionals, ...(options.json ? ['--json'] : [])], terminal);
   },

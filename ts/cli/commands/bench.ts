@@ -5,41 +5,45 @@ import type { ExitReason } from '../../model/exit-codes.js';
 import { runBench, stderr } from '../bench-program.js';
 import { defineCommand, type Terminal } from '../command.js';
 
-const onStdout = '-';
+const stdoutMarker = '-';
 
 export const command = defineCommand({
-  summary: 'Measures this machine: the log beside bare system calls, a node beside its peers; needs a clone of the repository',
+  summary: 'Benchmark the log against raw system calls, and a node against other brokers (requires a clone of the repository)',
   example: 'millrace bench --quick --target many-partitions/16,end-to-end-synced --spinners off',
   options: {
-    target: { kind: 'list', value: 'NAME,…', help: 'only these scenarios, or cases of them as SCENARIO/CASE' },
-    quick: { kind: 'flag', help: 'smaller and fewer laps: to see that it works, not to be quoted' },
+    target: { kind: 'list', value: 'NAME,…', help: 'run only these scenarios, or single cases given as SCENARIO/CASE' },
+    quick: { kind: 'flag', help: 'fewer, smaller runs: a smoke test whose numbers should not be quoted' },
     spinners: {
       kind: 'choice',
       choices: ['on', 'off', 'both'],
       default: 'both',
-      help: 'cores kept awake while a synced figure is taken',
+      help: 'keep CPU cores out of idle states while measuring synced writes',
     },
-    directory: { kind: 'text', value: 'DIR', help: 'where files are written, on the disk to measure; default: beside the build' },
+    directory: {
+      kind: 'text',
+      value: 'DIR',
+      help: 'directory for data files, on the disk to measure (default: next to the build)',
+    },
     json: {
       kind: 'text',
       value: '[FILE]',
-      bare: onStdout,
-      help: 'the results, and a page with plots beside them; default: bench/results/latest.json; without FILE: the results on stdout, all else on stderr',
+      bare: stdoutMarker,
+      help: 'write the results to FILE, with an HTML report next to it (default: bench/results/latest.json); without FILE, print results to stdout and everything else to stderr',
     },
     budget: {
       kind: 'text',
       value: 'MINUTES',
-      help: 'as many cases as fit: what was never taken first, then what was taken longest ago',
+      help: 'time budget: run as many cases as fit, starting with those never run, then the least recently run',
     },
-    'system-calls': { kind: 'flag', help: 'count those of each side, too, in a lap of their own' },
-    gate: { kind: 'flag', help: 'exit code 1 if a target is missed' },
-    'check-counters': { kind: 'flag', help: 'instead: compares counted system calls with those that strace sees' },
-    soak: { kind: 'flag', help: 'instead: a node under high load; is its memory flat?' },
-    seconds: { kind: 'text', value: 'N', help: 'how long that takes; default: 600' },
-    rate: { kind: 'text', value: 'N', help: 'and how many records a second it has; default: as many as one client can send' },
+    'system-calls': { kind: 'flag', help: 'also count the system calls of each variant, in a separate run' },
+    gate: { kind: 'flag', help: 'exit with 1 if a performance target is missed' },
+    'check-counters': { kind: 'flag', help: 'instead of benchmarking, check the built-in system call counters against strace' },
+    soak: { kind: 'flag', help: 'instead of benchmarking, run a node under sustained load and check for memory growth' },
+    seconds: { kind: 'text', value: 'N', help: 'duration of --soak (default: 600)' },
+    rate: { kind: 'text', value: 'N', help: 'records per second for --soak (default: as fast as one client can send)' },
   },
   run({ options }, terminal) {
-    return options.json === onStdout ? printResults(options, terminal) : runBench(wordsOf(options), terminal);
+    return options.json === stdoutMarker ? printResults(options, terminal) : runBench(toArguments(options), terminal);
   },
 });
 
@@ -50,7 +54,7 @@ async function printResults(options: Values, terminal: Terminal): Promise<ExitRe
   const folder = mkdtempSync(join(tmpdir(), 'millrace-bench-'));
   const file = join(folder, 'results.json');
   try {
-    const reason = await runBench(wordsOf({ ...options, json: file }), terminal, stderr);
+    const reason = await runBench(toArguments({ ...options, json: file }), terminal, stderr);
     if (existsSync(file)) terminal.out(readFileSync(file, 'utf8'));
     return reason;
   } finally {
@@ -58,8 +62,8 @@ async function printResults(options: Values, terminal: Terminal): Promise<ExitRe
   }
 }
 
-/** As they were given: the bench judges them itself. */
-function wordsOf(options: Values): readonly string[] {
+/** Converts the options back to arguments, unchanged. The benchmark program validates them. */
+function toArguments(options: Values): readonly string[] {
   return Object.entries(options).flatMap(([name, value]) => {
     if (value === undefined || value === false) return [];
     if (value === true) return [`--${name}`];

@@ -1,32 +1,32 @@
-import type { ConnectionUse } from '../../model/ports.js';
+import type { ConnectionUsage } from '../../model/ports.js';
 import { checkTableOptions, clientOptions, tableOptions } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
 import { columns, durationText, plainRows, sizeText } from '../client/columns.js';
-import { askNode } from '../client/rest.js';
+import { requestNode } from '../client/rest.js';
 import { defineCommand } from '../command.js';
 
 export const command = defineCommand({
-  summary: 'Shows the 20 connections of a node that move most, and which of them read nothing',
+  summary: "Show a node's 20 busiest connections and whether their clients have stopped reading",
   example: 'millrace cluster connections',
   options: { ...tableOptions, ...clientOptions },
   run({ options }, terminal) {
     checkTableOptions(options);
     return withGateway(options.bootstrap, terminal, async (address) => {
-      const answer = await askNode(address, { method: 'GET', path: '/api/v1/connections' });
-      const connections = answer['connections'] as readonly ConnectionUse[];
+      const response = await requestNode(address, { method: 'GET', path: '/api/v1/connections' });
+      const connections = response['connections'] as readonly ConnectionUsage[];
       if (options.json) terminal.out(`${JSON.stringify({ connections })}\n`);
-      else if (options.plain) terminal.out(plainRows(connections.map(numbersOf)));
+      else if (options.plain) terminal.out(plainRows(connections.map(toRawRow)));
       else
-        terminal.out(columns(['address', 'protocol', 'client', 'in/s', 'out/s', 'reads nothing for'], connections.map(textsOf)));
+        terminal.out(columns(['address', 'protocol', 'client', 'in/s', 'out/s', 'blocked for'], connections.map(toDisplayRow)));
       return 'done';
     });
   },
 });
 
-function numbersOf({ address, protocol, client = '', received, sent, blockedMs }: ConnectionUse) {
+function toRawRow({ address, protocol, client = '', received, sent, blockedMs }: ConnectionUsage) {
   return [address, protocol, client, received, sent, blockedMs];
 }
 
-function textsOf({ address, protocol, client = '', received, sent, blockedMs }: ConnectionUse) {
+function toDisplayRow({ address, protocol, client = '', received, sent, blockedMs }: ConnectionUsage) {
   return [address, protocol, client, sizeText(received), sizeText(sent), blockedMs === 0 ? '' : durationText(blockedMs)];
 }

@@ -4,7 +4,7 @@ import { columns, durationText, plainRows, sizeText } from '../client/columns.js
 import { defineCommand } from '../command.js';
 
 export const command = defineCommand({
-  summary: 'Shows the nodes of the cluster, and how the one that answers is',
+  summary: "Show the cluster's nodes and the status of the node at --bootstrap",
   example: 'millrace cluster status',
   options: { ...tableOptions, ...clientOptions },
   run({ options }, terminal) {
@@ -21,11 +21,11 @@ export const command = defineCommand({
         return 'done';
       }
       if (options.plain) {
-        // A row for each node, the one that answers with what it says of itself.
+        // One row per node. The node that responded also gets its status columns.
         const rows = nodes.map(({ nodeId, gateway }) => {
-          const about =
+          const statusColumns =
             nodeId === node.nodeId ? [node.isReady ? 'ready' : 'not ready', node.version, node.dataSize, node.diskFree] : [];
-          return [nodeId, gateway, nodeId === controllerId ? 'controller' : '', ...about];
+          return [nodeId, gateway, nodeId === controllerId ? 'controller' : '', ...statusColumns];
         });
         terminal.out(plainRows(rows));
         return 'done';

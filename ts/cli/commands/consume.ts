@@ -5,10 +5,10 @@ import { withClient } from '../client/client-session.js';
 import { Progress } from '../client/progress.js';
 import { checkedPartition, existingTopic } from '../client/topics.js';
 import { defineCommand, type Invocation, type Terminal } from '../command.js';
+import { ConsumeTracker } from '../consume/consume-tracker.js';
 import { parseFrom } from '../consume/from.js';
 import { Output } from '../consume/output.js';
 import { Printer } from '../consume/printer.js';
-import { Reading } from '../consume/reading.js';
 import { UsageError } from '../usage-error.js';
 
 const options = {
@@ -16,19 +16,19 @@ const options = {
     kind: 'text',
     value: 'beginning/end/N/@MILLISECONDS/@ISO8601',
     default: 'end',
-    help: 'where to begin: the first record, what comes from now on, an offset, or the first record of a time',
+    help: 'start position: the first record, new records only, an offset, or the first record at or after a time',
   },
-  partition: { kind: 'count', value: 'N', help: 'only this partition (default: all)' },
-  max: { kind: 'count', value: 'N', help: 'end after so many records' },
-  'idle-exit': { kind: 'text', value: 'SECONDS', help: 'end when all is printed and nothing has come for so long' },
-  group: { kind: 'text', value: 'G', help: 'not here: Kafka clients read in groups, which kafka-consumer-groups shows' },
-  json: { kind: 'flag', help: 'an object per line: topic, partition, offset, timestamp, key, value, headers' },
+  partition: { kind: 'count', value: 'N', help: 'read only this partition (default: all)' },
+  max: { kind: 'count', value: 'N', help: 'exit after N records' },
+  'idle-exit': { kind: 'text', value: 'SECONDS', help: 'exit once caught up and no record has arrived for this long' },
+  group: { kind: 'text', value: 'G', help: 'not supported yet; use a Kafka client to consume in a group' },
+  json: { kind: 'flag', help: 'print one JSON object per record: topic, partition, offset, timestamp, key, value, headers' },
   ...clientOptions,
 } as const;
 
 type Options = Invocation<typeof options>['options'];
 
-interface Wanted {
+interface ConsumeSettings {
   readonly from: From;
   readonly partition: number | undefined;
   readonly max: number;
@@ -37,88 +37,100 @@ interface Wanted {
 }
 
 export const command = defineCommand({
-  summary: 'Prints the records of a topic, a value per line',
+  summary: 'Print the records of a topic, one value per line',
   example: 'millrace consume numbers --from beginning --max 10',
-  positionals: [{ name: 'TOPIC', help: 'the topic' }],
+  positionals: [{ name: 'TOPIC', help: 'topic name' }],
   options,
-  run({ options: asked, positionals: [topic = ''] }, terminal) {
-    const wanted = wantedOf(asked);
-    return withClient(asked.bootstrap, terminal, (client) => consume(client, topic, wanted, terminal));
+  run({ options: flags, positionals: [topic = ''] }, terminal) {
+    const settings = parseSettings(flags);
+    return withClient(flags.bootstrap, terminal, (client) => consume(client, topic, settings, terminal));
   },
 });
 
-function wantedOf(asked: Options): Wanted {
-  if (asked.group !== undefined) {
+function parseSettings(flags: Options): ConsumeSettings {
+  if (flags.group !== undefined) {
     throw new UsageError(
-      '--group: this command reads by itself, and --from says where it begins. Kafka clients read in groups, such as kafka-console-consumer --group',
+      '--group is not supported yet; use --from to set the start position, or a Kafka client such as kafka-console-consumer --group',
     );
   }
-  const { partition, json, max = Number.POSITIVE_INFINITY } = asked;
-  return { from: parseFrom(asked.from), partition, max, idleMs: idleOf(asked['idle-exit']), json };
+  const { partition, json, max = Number.POSITIVE_INFINITY } = flags;
+  return { from: parseFrom(flags.from), partition, max, idleMs: parseIdleMs(flags['idle-exit']), json };
 }
 
-function idleOf(text: string | undefined): number | undefined {
+function parseIdleMs(text: string | undefined): number | undefined {
   if (text === undefined) return undefined;
   const seconds = /^\d+(\.\d+)?$/.test(text) ? Number(text) : 0;
   if (seconds > 0 && seconds <= 2_000_000) return seconds * 1000;
-  throw new UsageError(`--idle-exit wants seconds above 0, such as 2 or 0.5, not "${text}"`);
+  throw new UsageError(`--idle-exit must be a positive number of seconds, such as 2 or 0.5, not "${text}"`);
 }
 
-async function consume(client: Client, name: string, wanted: Wanted, terminal: Terminal): Promise<ExitReason> {
+async function consume(client: Client, name: string, settings: ConsumeSettings, terminal: Terminal): Promise<ExitReason> {
   const topic = await existingTopic(client, name);
-  const { from, partition, max } = wanted;
+  const { from, partition, max } = settings;
   const partitions = partition === undefined ? {} : { partitions: [checkedPartition(topic, partition)] };
   if (max === 0) return 'done';
-  const total = terminal.isWatched && !terminal.isScreen ? await totalOf(client, topic, wanted) : undefined;
-  const events = new EventTexts(terminal);
-  const reading: Reading = new Reading(max, wanted.idleMs, () => isAtEnd(client, consumer, name, partition));
+  const total = terminal.isStderrTty && !terminal.isStdoutTty ? await expectedRecordCount(client, topic, settings) : undefined;
+  const events = new EventPrinter(terminal);
+  const tracker: ConsumeTracker = new ConsumeTracker(max, settings.idleMs, () => isAtEnd(client, consumer, name, partition));
   const consumer = client.consumer({
     topics: [{ topic: name, from, ...partitions }],
     bufferSizeMax: 8 << 20,
-    signal: reading.signal,
-    onEvent: (event) => events.tell(event),
+    signal: tracker.signal,
+    onEvent: (event) => events.print(event),
   });
-  consumer.ready().then(() => reading.begin());
+  consumer.ready().then(() => tracker.startIdleTimer());
   let isInterrupted = false;
   terminal.onInterrupt(() => {
     isInterrupted = true;
-    reading.end();
+    tracker.end();
   });
   const output = new Output(terminal);
-  const progress = new Progress(terminal, () => reading.advance(total), { prints: true });
+  const progress = new Progress(terminal, () => tracker.snapshot(total), { prints: true });
   try {
-    await printAll(consumer.storedBatches(), new Printer(output, wanted.json), reading, output);
+    await printAll(consumer.storedBatches(), new Printer(output, settings.json), tracker, output);
   } finally {
-    reading.end();
+    tracker.end();
     output.flush();
     progress.end();
   }
-  await output.room();
-  if (isInterrupted) terminal.error(`millrace: stopped by Ctrl-C; ${reading.count} records printed\n`);
+  await output.backpressure();
+  if (isInterrupted) terminal.error(`millrace: stopped by Ctrl-C; ${tracker.count} records printed\n`);
   if (isInterrupted) return 'interrupted';
-  if (reading.isCutOff)
-    terminal.error(`millrace: the node does not answer; ${reading.count} records printed, there may be more\n`);
-  return events.isDeleted || reading.isCutOff ? 'failed' : 'done';
+  if (tracker.isIncomplete)
+    terminal.error(`millrace: the node is not responding; ${tracker.count} records printed, more may remain\n`);
+  return events.isDeleted || tracker.isIncomplete ? 'failed' : 'done';
 }
 
-/** Of what a node says is there, nothing is left. */
+/** Whether the consumer has reached the end offset of every partition it reads. */
 async function isAtEnd(client: Client, consumer: Consumer, topic: string, partition: number | undefined): Promise<boolean> {
   const ends = await client.admin.listOffsets(topic, 'end', partition === undefined ? [] : [partition]);
   return ends.every((end) => (consumer.position(topic, end.partition)?.offset ?? end.offset) >= end.offset);
 }
 
-async function printAll(batches: AsyncIterable<StoredBatch>, printer: Printer, reading: Reading, output: Output): Promise<void> {
+async function printAll(
+  batches: AsyncIterable<StoredBatch>,
+  printer: Printer,
+  tracker: ConsumeTracker,
+  output: Output,
+): Promise<void> {
   for await (const batch of batches) {
-    reading.came(printer.print(batch, reading.left));
-    if (reading.left === 0) return;
+    tracker.addRecords(printer.print(batch, tracker.remaining));
+    if (tracker.remaining === 0) return;
     output.flushSoon();
-    const room = output.room();
-    if (room !== undefined) await reading.standStill(room);
+    const drained = output.backpressure();
+    if (drained !== undefined) await tracker.pauseUntil(drained);
   }
 }
 
-/** Records between the beginning and the present end; undefined where the beginning is the end. */
-async function totalOf(client: Client, topic: TopicDescription, { from, partition, max }: Wanted): Promise<number | undefined> {
+/**
+ * The expected record count for the progress bar: `--max`, or the records between the start position and the current end.
+ * Undefined if there are none.
+ */
+async function expectedRecordCount(
+  client: Client,
+  topic: TopicDescription,
+  { from, partition, max }: ConsumeSettings,
+): Promise<number | undefined> {
   if (max < Number.POSITIVE_INFINITY) return max;
   const chosen = partition === undefined ? [] : [partition];
   const [starts, ends] = await Promise.all([
@@ -133,8 +145,8 @@ async function totalOf(client: Client, topic: TopicDescription, { from, partitio
   return total > 0 ? total : undefined;
 }
 
-/** What happened to the topic meanwhile, on stderr: between the records before it and those behind it. */
-class EventTexts {
+/** Prints consumer events to stderr, in order with the records. */
+class EventPrinter {
   readonly #terminal: Terminal;
   isDeleted = false;
 
@@ -142,26 +154,26 @@ class EventTexts {
     this.#terminal = terminal;
   }
 
-  tell(event: ConsumerEvent): void {
-    const text = this.#textOf(event);
+  print(event: ConsumerEvent): void {
+    const text = this.#describe(event);
     if (text !== undefined) this.#terminal.error(`millrace: ${event.topic} ${event.partition}: ${text}\n`);
   }
 
-  #textOf(event: ConsumerEvent): string | undefined {
+  #describe(event: ConsumerEvent): string | undefined {
     switch (event.type) {
       case 'history-lost':
-        return `the log has no offset ${event.wantedOffset} any more, retention or deletion took it: it goes on at ${event.offset}`;
+        return `offset ${event.wantedOffset} was removed by retention or deletion; continuing at offset ${event.offset}`;
       case 'truncated':
-        return `the log was cut at ${event.offset}: what was printed from there on is no more`;
+        return `the log was truncated to offset ${event.offset}; records printed at or after it no longer exist`;
       case 'topic-recreated':
-        return 'the topic was deleted and created anew: what follows is of the new one';
+        return 'the topic was deleted and recreated; the following records are from the new topic';
       case 'topic-deleted':
         this.isDeleted = true;
         return 'the topic was deleted';
       case 'partition-removed':
-        return 'the topic was created anew without this partition';
+        return 'the topic was recreated without this partition';
       case 'partition-failed':
-        return `${event.error.message}; it is tried again`;
+        return `${event.error.message}; retrying`;
       case 'partition-added':
         return undefined;
     }

@@ -6,24 +6,27 @@ import { Progress } from '../client/progress.js';
 import { defineCommand, type Terminal } from '../command.js';
 import { dumpRecords } from '../log/dump-records.js';
 import { type DumpRow, dumpRow } from '../log/dump-rows.js';
-import { inspected } from '../log/inspecting.js';
+import { runInspection } from '../log/run-inspection.js';
 
-/** Characters gathered before they are written. */
+/** Number of characters to buffer before writing to stdout. */
 const textSizeMax = 64 << 10;
 
 export const command = defineCommand({
-  summary: 'Prints every batch that recovery would leave in a log, without changing it',
+  summary: 'Print every batch that would survive recovery, without modifying the log',
   example: 'millrace log dump ./data --json',
-  positionals: [{ name: 'DIR/FILE', help: 'a data directory, or one segment file in it' }],
+  positionals: [{ name: 'DIR/FILE', help: 'a data directory, or one of its segment files' }],
   options: {
-    json: { kind: 'flag', help: 'an object per line: topic, partition, base, last, epoch, crc, segment, position, file' },
-    records: { kind: 'flag', help: 'the decoded records too; bytes that are no text as {"base64": …}' },
-    io: { kind: 'choice', choices: ['auto', 'uring', 'fallback'], default: 'auto', help: 'how the disk is reached' },
+    json: {
+      kind: 'flag',
+      help: 'print one JSON object per batch: topic, partition, base, last, epoch, crc, segment, position, file',
+    },
+    records: { kind: 'flag', help: 'also print the decoded records; non-UTF-8 bytes appear as {"base64": …}' },
+    io: { kind: 'choice', choices: ['auto', 'uring', 'fallback'], default: 'auto', help: 'disk I/O backend' },
   },
   async run({ options, positionals }, terminal) {
     const path = resolve(positionals[0] ?? '');
     const isSegment = statSync(path, { throwIfNoEntry: false })?.isFile() ?? false;
-    const opened = await inspected(terminal, path, (watch) =>
+    const opened = await runInspection(terminal, path, (watch) =>
       isSegment ? Inspection.ofSegment(path, options.io, watch) : Inspection.ofDirectory(path, options.io, watch),
     );
     if (!opened.ok) return opened.error;
@@ -36,12 +39,12 @@ export const command = defineCommand({
   },
 });
 
-interface Shape {
+interface OutputFormat {
   readonly json: boolean;
   readonly records: boolean;
 }
 
-async function print(inspection: Inspection, shape: Shape, terminal: Terminal): Promise<ExitReason> {
+async function print(inspection: Inspection, format: OutputFormat, terminal: Terminal): Promise<ExitReason> {
   const startedAt = performance.now();
   let count = 0;
   let isInterrupted = false;
@@ -51,44 +54,52 @@ async function print(inspection: Inspection, shape: Shape, terminal: Terminal): 
   const now = () => ({ count, elapsedMs: performance.now() - startedAt, part: undefined });
   const progress = new Progress(terminal, now, { unit: 'batches', prints: true });
   try {
-    const isWhole = await printAll(inspection, shape, terminal, () => {
+    const isIntact = await printAll(inspection, format, terminal, () => {
       count += 1;
       return !isInterrupted;
     });
     if (isInterrupted) terminal.error(`millrace: stopped by Ctrl-C; ${count} batches printed\n`);
     if (isInterrupted) return 'interrupted';
-    return isWhole ? 'done' : 'failed';
+    return isIntact ? 'done' : 'failed';
   } finally {
     progress.end();
   }
 }
 
-/** False: something could not be read. `goesOn` is asked behind each batch. */
-async function printAll(inspection: Inspection, shape: Shape, terminal: Terminal, goesOn: () => boolean): Promise<boolean> {
-  let isWhole = inspection.outcome !== 'corrupt';
-  let text = shape.json ? '' : heading;
+/**
+ * Prints batches until `shouldContinue`, which is called after each one, returns false. Returns false if anything was
+ * unreadable.
+ */
+async function printAll(
+  inspection: Inspection,
+  format: OutputFormat,
+  terminal: Terminal,
+  shouldContinue: () => boolean,
+): Promise<boolean> {
+  let isIntact = inspection.outcome !== 'corrupt';
+  let text = format.json ? '' : heading;
   for (const batch of inspection.batches()) {
     const row = dumpRow(batch);
-    text += shape.json ? JSON.stringify(row).slice(0, -1) : tableRow(row, batch);
-    if (shape.records) {
+    text += format.json ? JSON.stringify(row).slice(0, -1) : tableRow(row, batch);
+    if (format.records) {
       const records = recordsOf(inspection, batch);
-      isWhole &&= typeof records !== 'string';
-      text += shape.json
+      isIntact &&= typeof records !== 'string';
+      text += format.json
         ? `,${JSON.stringify({ records: typeof records === 'string' ? null : records }).slice(1, -1)}`
         : recordRows(records);
       if (typeof records === 'string') terminal.error(`millrace: ${row.topic} ${row.partition} offset ${row.base}: ${records}\n`);
     }
-    text += shape.json ? '}\n' : '';
-    if (!goesOn()) break;
+    text += format.json ? '}\n' : '';
+    if (!shouldContinue()) break;
     if (text.length < textSizeMax) continue;
     await terminal.bytes(Buffer.from(text));
     text = '';
-    // Lets Ctrl-C through.
+    // Yield to the event loop so that Ctrl-C is handled.
     await new Promise((resolve) => setImmediate(resolve));
   }
   terminal.out(text);
   for (const { message } of inspection.findings) terminal.error(`millrace: ${message}\n`);
-  return isWhole;
+  return isIntact;
 }
 
 type Records = ReturnType<typeof dumpRecords>;

@@ -4,7 +4,7 @@ import type { ExitReason } from '../../model/exit-codes.js';
 import { type Finding, Inspection } from '../../native/inspection.js';
 import { Progress } from '../client/progress.js';
 import { defineCommand, type Terminal } from '../command.js';
-import { inspected } from '../log/inspecting.js';
+import { runInspection } from '../log/run-inspection.js';
 
 const reasons: Readonly<Record<Inspection['outcome'], ExitReason>> = {
   clean: 'done',
@@ -13,44 +13,48 @@ const reasons: Readonly<Record<Inspection['outcome'], ExitReason>> = {
 };
 
 export const command = defineCommand({
-  summary: 'Checks a data directory without changing it: exit 0 clean, 3 a torn tail that recovery would cut, 4 corruption',
+  summary:
+    'Check a data directory without modifying it; exits with 0 if clean, 3 for a torn tail that recovery would truncate, 4 for corruption',
   example: 'millrace log verify ./data',
-  positionals: [{ name: 'DIR', help: 'a data directory that no process owns' }],
+  positionals: [{ name: 'DIR', help: 'a data directory that is not in use' }],
   options: {
-    json: { kind: 'flag', help: 'the same as data, for programs' },
-    io: { kind: 'choice', choices: ['auto', 'uring', 'fallback'], default: 'auto', help: 'how the disk is reached' },
+    json: { kind: 'flag', help: 'print JSON' },
+    io: { kind: 'choice', choices: ['auto', 'uring', 'fallback'], default: 'auto', help: 'disk I/O backend' },
   },
   async run({ options, positionals }, terminal) {
     const path = resolve(positionals[0] ?? '');
-    const opened = await inspected(terminal, path, (watch) => Inspection.ofDirectory(path, options.io, watch));
+    const opened = await runInspection(terminal, path, (watch) => Inspection.ofDirectory(path, options.io, watch));
     if (!opened.ok) return opened.error;
     for (const other of directoriesInside(path))
-      terminal.error(`millrace: ${other} is another data directory: it is not looked at\n`);
+      terminal.error(`millrace: skipping ${other}, which is a separate data directory\n`);
     const { outcome, findings } = opened.value;
-    const counting = new Counting(opened.value, terminal);
-    const isWhole = await counting.run();
+    const counter = new BatchCounter(opened.value, terminal);
+    const isComplete = await counter.run();
     opened.value.close();
-    const { batchesCount } = counting;
-    if (!isWhole) {
-      terminal.error(`millrace: stopped by Ctrl-C; ${outcome} so far, ${batchesCount} batches looked at\n`);
+    const { batchesCount } = counter;
+    if (!isComplete) {
+      terminal.error(`millrace: stopped by Ctrl-C; ${batchesCount} batches checked, ${outcome} so far\n`);
       return 'interrupted';
     }
     if (options.json) terminal.out(`${JSON.stringify({ outcome, batches: batchesCount, findings })}\n`);
-    else terminal.out(`${findings.map(textOf).join('')}${path}: ${outcome}, ${batchesCount} batches\n`);
+    else terminal.out(`${findings.map(formatFinding).join('')}${path}: ${outcome}, ${batchesCount} batches\n`);
     return reasons[outcome];
   },
 });
 
-/** As where somebody has copied a directory to the name of an older copy: the newer one lies inside then. */
+/**
+ * Finds nested data directories. They appear when a directory is copied onto an existing older copy, which puts the new one
+ * inside it.
+ */
 function directoriesInside(path: string): readonly string[] {
   const inside = readdirSync(path).map((name) => join(path, name));
   return inside.filter((name) => existsSync(join(name, 'superblock.a')));
 }
 
-const batchesPerTurn = 4096;
+const batchesPerTick = 4096;
 
-/** Looks at every batch, in turns: Ctrl-C gets through, and progress is shown. */
-class Counting {
+/** Counts all batches, yielding to the event loop regularly so that Ctrl-C and the progress display work. */
+class BatchCounter {
   readonly #inspection: Inspection;
   readonly #terminal: Terminal;
   readonly #startedAt = performance.now();
@@ -65,14 +69,14 @@ class Counting {
     });
   }
 
-  /** False: Ctrl-C ended it before the last one. */
+  /** Returns false if interrupted by Ctrl-C. */
   async run(): Promise<boolean> {
     const now = () => ({ count: this.batchesCount, elapsedMs: performance.now() - this.#startedAt, part: undefined });
     const progress = new Progress(this.#terminal, now, { unit: 'batches' });
     try {
       for (const _ of this.#inspection.batches()) {
         this.batchesCount += 1;
-        if (this.batchesCount % batchesPerTurn === 0) await new Promise((resolve) => setImmediate(resolve));
+        if (this.batchesCount % batchesPerTick === 0) await new Promise((resolve) => setImmediate(resolve));
         if (this.#isInterrupted) return false;
       }
       return true;
@@ -82,6 +86,6 @@ class Counting {
   }
 }
 
-function textOf({ kind, topic, partition, message }: Finding): string {
+function formatFinding({ kind, topic, partition, message }: Finding): string {
   return `${kind}: ${topic === '' ? '' : `${topic} ${partition}: `}${message}\n`;
 }

@@ -1,26 +1,26 @@
 import { expect, test, vi } from 'vitest';
 import { command } from './start.js';
 
-const deaf = {
+const silentTerminal = {
   out: () => undefined,
   error: () => undefined,
   bytes: () => undefined,
-  isWatched: false,
-  isScreen: false,
+  isStderrTty: false,
+  isStdoutTty: false,
   onInterrupt: () => undefined,
   onOutputLost: () => undefined,
 };
 
 const run = async (...args: string[]) => {
   try {
-    await command.bind(args)(deaf);
+    await command.bind(args)(silentTerminal);
     return 'started';
   } catch (error) {
     return error instanceof Error ? error.message : String(error);
   }
 };
 
-test('an option that denies wins over the environment', async () => {
+test('--insecure=false overrides the environment variable', async () => {
   vi.stubEnv('MILLRACE_INSECURE', 'true');
   expect(await run('--gateway', '0.0.0.0:0', '--insecure=false')).toMatch(/beyond loopback/);
   vi.unstubAllEnvs();
@@ -36,6 +36,6 @@ test.each([
   [['--profile', './none.json'], /none.json cannot be read/],
   [['--peer', '127.0.0.1:1', '--quorum', '1@127.0.0.1:1,2@127.0.0.1:2'], /single nodes only/],
   [['--config', '/does/not/exist.json'], /cannot be read/],
-])('%s is refused before anything is started', async (args, why) => {
-  expect(await run(...args)).toMatch(why);
+])('rejects %s before starting anything', async (args, expectedMessage) => {
+  expect(await run(...args)).toMatch(expectedMessage);
 });

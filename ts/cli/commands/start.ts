@@ -1,5 +1,5 @@
 import { runNode } from '../../broker/main.js';
-import { lackOfMemory } from '../../broker/thread-plan.js';
+import { insufficientMemoryError } from '../../broker/threads/thread-plan.js';
 import { type BrokerConfig, describeSettings, type SettingSources, settingsConflict } from '../../model/broker-config.js';
 import { defineCommand, type Terminal } from '../command.js';
 import { findProfile } from '../hardware-profiles.js';
@@ -8,21 +8,24 @@ import { configFile, readSettings, settingSources } from '../settings.js';
 import { machineChange } from '../tune/machine-change.js';
 import { UsageError } from '../usage-error.js';
 
-/** An option for each setting; what its default is, the table of settings says. */
+/** One option per broker setting. Defaults are applied by the settings table and only shown here. */
 const settingOptions: OptionTable = Object.fromEntries(
-  describeSettings().map(({ option, value, default: usual, isFlag, help }) => {
-    const about = usual === '' || isFlag ? help : `${help} (default ${usual})`;
-    return [option.slice(2), isFlag ? { kind: 'flag', isSetting: true, help: about } : { kind: 'text', value, help: about }];
+  describeSettings().map(({ option, value, default: defaultValue, isFlag, help }) => {
+    const description = defaultValue === '' || isFlag ? help : `${help} (default: ${defaultValue})`;
+    return [
+      option.slice(2),
+      isFlag ? { kind: 'flag', isSetting: true, help: description } : { kind: 'text', value, help: description },
+    ];
   }),
 );
 
 const options: OptionTable = {
   ...settingOptions,
-  config: { kind: 'text', value: 'FILE', help: `settings as one JSON object (default ${configFile}, if it is there)` },
+  config: { kind: 'text', value: 'FILE', help: `JSON file with settings (default: ${configFile}, if it exists)` },
 };
 
 export const command = defineCommand({
-  summary: 'Starts a node, and prints one line of JSON when it is ready',
+  summary: 'Start a node; prints one line of JSON when it is ready',
   example: 'millrace start --data ./data --gateway 127.0.0.1:9080',
   options,
   run({ options: given }, terminal) {
@@ -32,35 +35,39 @@ export const command = defineCommand({
 
 function start(given: Readonly<Record<string, unknown>>, terminal: Terminal) {
   const config = configOf(given, terminal);
-  // The ready line is for whoever waits for it: a node serves without.
+  // The node keeps serving even if the ready line cannot be written.
   terminal.onOutputLost(() => true);
   return runNode(config, terminal);
 }
 
 function configOf({ config: path, ...given }: Readonly<Record<string, unknown>>, terminal: Terminal): BrokerConfig {
   const entries = Object.entries(given).filter(([, value]) => value !== undefined);
-  const asked = Object.fromEntries(entries.map(([name, value]) => [name, String(value)]));
-  const config = withProfile({ ...settingSources(typeof path === 'string' ? path : undefined), options: asked }, terminal);
-  const conflict = settingsConflict(config) ?? beyondThisVersion(config) ?? lackOfMemory(config);
+  const flagValues = Object.fromEntries(entries.map(([name, value]) => [name, String(value)]));
+  const config = withProfile({ ...settingSources(typeof path === 'string' ? path : undefined), options: flagValues }, terminal);
+  const conflict = settingsConflict(config) ?? findUnsupportedSetting(config) ?? insufficientMemoryError(config);
   if (conflict !== undefined) throw new UsageError(conflict);
   return config;
 }
 
-/** Read twice: where the profile lies is a setting itself. */
+/** Applies the hardware profile. The settings are read twice, because the profile's location is itself a setting. */
 function withProfile(sources: SettingSources, terminal: Terminal): BrokerConfig {
-  const { profile: asked, data } = readSettings(sources);
-  const found = findProfile(asked, data);
+  const { profile: requestedProfile, data } = readSettings(sources);
+  const found = findProfile(requestedProfile, data);
   if (found === undefined) return readSettings(sources);
   const { file, profile } = found;
-  // One that was named is meant. That of the data directory comes along when the directory is copied.
-  const change = asked === undefined ? machineChange(profile) : undefined;
+  // An explicitly requested profile is trusted. The data directory's own profile may have been copied with it from another
+  // machine.
+  const change = requestedProfile === undefined ? machineChange(profile) : undefined;
   if (change !== undefined)
-    terminal.error(`millrace: ${file} was measured on another machine (${change}): run millrace tune for this one\n`);
+    terminal.error(
+      `millrace: ${file} was measured on a different machine (${change}); run millrace tune to create a profile for this one\n`,
+    );
   return { ...readSettings({ ...sources, profile: { name: file, settings: profile.settings } }), profile: file };
 }
 
-/** What is checked and kept in the table of settings, but would be silently without effect. */
-function beyondThisVersion({ quorum }: BrokerConfig): string | undefined {
-  if (quorum !== undefined && quorum.length > 1) return 'a quorum of several nodes: this version runs single nodes only';
+/** Detects settings that are valid but that this version would silently ignore. */
+function findUnsupportedSetting({ quorum }: BrokerConfig): string | undefined {
+  if (quorum !== undefined && quorum.length > 1)
+    return 'a quorum of several nodes is not supported: this version runs single nodes only';
   return undefined;
 }

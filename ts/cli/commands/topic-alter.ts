@@ -1,23 +1,23 @@
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { parseRecord } from '../client/pairs.js';
-import { namingTopic } from '../client/topics.js';
+import { withTopicSuggestion } from '../client/topics.js';
 import { defineCommand } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
 export const command = defineCommand({
-  summary: 'Changes the settings of a topic, or gives it more partitions',
+  summary: "Change a topic's configs or increase its partition count",
   example: 'millrace topic alter orders --config retention.ms=3600000 --reset segment.bytes',
-  positionals: [{ name: 'NAME', help: 'the topic' }],
+  positionals: [{ name: 'NAME', help: 'topic name' }],
   options: {
-    config: { kind: 'list', value: 'k=v', help: "a setting, by Kafka's names, or durability=fsync/replicated" },
-    reset: { kind: 'list', value: 'k', help: 'a setting that goes back to its default' },
+    config: { kind: 'list', value: 'k=v', help: 'set a topic config by its Kafka name, or durability=fsync/buffered' },
+    reset: { kind: 'list', value: 'k', help: 'reset a topic config to its default' },
     partitions: {
       kind: 'count',
       value: 'N',
       min: 1,
       max: 100_000,
-      help: 'how many it has in the end, which can only grow; keys go to other partitions from then on',
+      help: 'new total number of partitions; it can only increase, and doing so changes which partition a key maps to',
     },
     ...jsonOption,
     ...clientOptions,
@@ -25,16 +25,16 @@ export const command = defineCommand({
   run({ options, positionals: [name = ''] }, terminal) {
     const { partitions, reset } = options;
     const set = parseRecord('config', options.config);
-    const twice = reset.find((key) => Object.hasOwn(set, key));
-    if (twice !== undefined) throw new UsageError(`${twice} is to be set and to be reset`);
+    const conflict = reset.find((key) => Object.hasOwn(set, key));
+    if (conflict !== undefined) throw new UsageError(`${conflict} cannot be both set and reset`);
     const changes = { ...set, ...Object.fromEntries(reset.map((key) => [key, null])) };
     const changed = Object.keys(changes);
     if (changed.length === 0 && partitions === undefined) {
-      throw new UsageError('nothing to change: --config k=v, --reset k or --partitions N is missing');
+      throw new UsageError('nothing to change: pass --config k=v, --reset k or --partitions N');
     }
     return withClient(options.bootstrap, terminal, (client) =>
-      namingTopic(client, name, async () => {
-        // All is checked before anything is changed.
+      withTopicSuggestion(client, name, async () => {
+        // Validate the partition count first, so that an invalid request changes nothing.
         if (partitions !== undefined) await client.admin.addPartitions(name, partitions, { validateOnly: true });
         if (changed.length > 0) await client.admin.alterTopic(name, changes);
         if (partitions !== undefined) await client.admin.addPartitions(name, partitions);

@@ -6,11 +6,11 @@ import { existingTopic } from '../client/topics.js';
 import { defineCommand } from '../command.js';
 
 export const command = defineCommand({
-  summary: 'Shows a topic: its partitions with offsets and sizes, and its settings',
+  summary: "Show a topic's partitions, offsets, sizes and configs",
   example: 'millrace topic describe orders',
-  positionals: [{ name: 'NAME', help: 'the topic' }],
+  positionals: [{ name: 'NAME', help: 'topic name' }],
   options: {
-    all: { kind: 'flag', help: 'settings that have their default, too' },
+    all: { kind: 'flag', help: 'also show configs that have their default value' },
     ...tableOptions,
     ...clientOptions,
   },
@@ -19,14 +19,14 @@ export const command = defineCommand({
     return withClient(options.bootstrap, terminal, async (client) => {
       await existingTopic(client, name);
       const topic = await client.admin.describeTopic(name);
-      const shown = () => (options.plain ? plainRows(partitionRows(topic)) : page(topic, options.all));
+      const shown = () => (options.plain ? plainRows(partitionRows(topic)) : formatTopic(topic, options.all));
       terminal.out(options.json ? `${JSON.stringify(jsonOf(topic))}\n` : shown());
       return 'done';
     });
   },
 });
 
-/** Partitions with what they hold, in one list. */
+/** Merges each partition's description and usage into one list. */
 function jsonOf({ usage, ...topic }: TopicDetails) {
   const partitions = topic.partitions.map((partition) => {
     return { ...partition, ...usage.find((row) => row.partition === partition.partition) };
@@ -34,7 +34,7 @@ function jsonOf({ usage, ...topic }: TopicDetails) {
   return { ...topic, partitions };
 }
 
-function page(topic: TopicDetails, isAll: boolean): string {
+function formatTopic(topic: TopicDetails, isAll: boolean): string {
   const { name, topicId, durability, configs } = topic;
   const shown = configs.filter(({ source }) => isAll || source !== 'default');
   const rows = shown.map(({ name: config, value, source = '' }) => [config, value, source]);
@@ -44,14 +44,14 @@ function page(topic: TopicDetails, isAll: boolean): string {
 }
 
 function partitionTable(topic: TopicDetails): string {
-  const heading = ['partition', 'leader', 'epoch', 'replicas', 'in sync', 'log start', 'high watermark', 'segments', 'size'];
+  const heading = ['partition', 'leader', 'epoch', 'replicas', 'isr', 'log start', 'high watermark', 'segments', 'size'];
   return columns(
     heading,
     partitionRows(topic).map((row) => [...row.slice(0, -1), sizeText(Number(row.at(-1)))]),
   );
 }
 
-/** Sizes in bytes. */
+/** One row per partition, with sizes in bytes. */
 function partitionRows({ partitions, usage }: TopicDetails): readonly (readonly (string | number)[])[] {
   return partitions.map(({ partition, leaderId, leaderEpoch, replicas, inSyncReplicas }) => {
     const {
@@ -60,7 +60,7 @@ function partitionRows({ partitions, usage }: TopicDetails): readonly (readonly 
       segments = 0,
       size = 0,
     } = usage.find((row) => row.partition === partition) ?? {};
-    const placed = [partition, leaderId, leaderEpoch, replicas.join(','), inSyncReplicas.join(',')];
-    return [...placed, logStartOffset, highWatermark, segments, size];
+    const assignment = [partition, leaderId, leaderEpoch, replicas.join(','), inSyncReplicas.join(',')];
+    return [...assignment, logStartOffset, highWatermark, segments, size];
   });
 }

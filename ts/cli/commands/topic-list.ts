@@ -4,7 +4,7 @@ import { columns, plainRows } from '../client/columns.js';
 import { defineCommand } from '../command.js';
 
 export const command = defineCommand({
-  summary: 'Lists all topics',
+  summary: 'List all topics',
   example: 'millrace topic list --json',
   options: { ...tableOptions, ...clientOptions },
   run({ options }, terminal) {

@@ -9,143 +9,148 @@ import { tunedProfileFile } from '../hardware-profiles.js';
 import { dataDefault, dataDirectory } from '../settings.js';
 import type { Choice } from '../tune/choice.js';
 import { choose, reasonsOf, settingsOf } from '../tune/choose.js';
-import { Measuring } from '../tune/measure.js';
-import type { Measurements, SteadyWaits } from '../tune/measurements.js';
+import { MachineProbe } from '../tune/measure.js';
+import type { Measurements, SteadyLatencies } from '../tune/measurements.js';
 import { type Prediction, predict } from '../tune/predict.js';
 import { choicesText, driftText, measurementsText, predictionsText, trialsText } from '../tune/report.js';
 import { type Trial, verify } from '../tune/verify.js';
 import { UsageError } from '../usage-error.js';
 
-/** What the files of measurements and of a trial may take together, with room to spare. */
+/** Free space needed for the measurement and trial files, with a margin. */
 const freeNeeded = 4 * 2 ** 30;
 
-/** For each workload, after a second that does not count. */
+/** Duration of each trial workload, after a one-second warm-up. */
 const trialMs = 6_000;
 
-/** About what it takes: all measurements, those that are made again after a trial, and the trial. */
-const [measuringSeconds, waitingSeconds, trialSeconds] = [34, 4, 18];
+/** Approximate durations of the measurements, of the latency measurements repeated after a trial, and of the trial. */
+const [measuringSeconds, latencySeconds, trialSeconds] = [34, 4, 18];
 
 export const command = defineCommand({
-  summary: 'Measures this machine and writes the hardware profile that fits it; a node finds it by its data directory',
+  summary: 'Measure this machine and write a hardware profile that a node with the same data directory loads automatically',
   example: 'millrace tune --data ./data',
   options: {
     data: {
       kind: 'text',
       value: 'DIR',
-      help: `the data directory that the node has, or will have: its disk is measured ${dataDefault}`,
+      help: `the node's current or future data directory, whose disk is measured ${dataDefault}`,
     },
     verify: {
       kind: 'flag',
-      help: 'start a node with the profile, run the workloads, and show what was predicted beside what came',
+      help: 'start a node with the profile, run test workloads, and compare predicted with measured results',
     },
-    thorough: { kind: 'flag', help: 'measure four times as long' },
+    thorough: { kind: 'flag', help: 'measure for four times as long' },
     output: {
       kind: 'text',
       value: 'FILE',
-      help: 'where the profile goes (default: in the data directory, or beside it until it is there)',
+      help: 'where to write the profile (default: in the data directory, or next to it if it does not exist yet)',
     },
     ...jsonOption,
   },
-  async run({ options: { data: asked, verify: isTried, thorough, output, json } }, terminal) {
-    const data = dataDirectory(asked);
+  async run({ options: { data: dataOption, verify: shouldVerify, thorough, output, json } }, terminal) {
+    const data = dataDirectory(dataOption);
     const directory = realpathSync(nearestExisting(resolve(data)));
-    const problem = whyNot(directory);
+    const problem = checkDirectory(directory);
     if (problem !== undefined) {
       terminal.error(`millrace: ${problem}\n`);
       return 'failed';
     }
     const holder = lockHolder(data);
-    if (holder !== undefined) terminal.error(`millrace: ${besideNode(data, holder)}\n`);
-    const say = json ? () => undefined : terminal.out;
-    const tell = progress(terminal, expectedSeconds(thorough, isTried));
-    const measuring = new Measuring(directory, thorough ? 4 : 1, tell);
-    const found = await measuring.all();
-    tell('');
-    say(`This machine, from ${directory}:\n${measurementsText(found)}`);
-    const choices = choose(found);
-    const profile = profileOf(found, choices);
+    if (holder !== undefined) terminal.error(`millrace: ${directoryInUseWarning(data, holder)}\n`);
+    const print = json ? () => undefined : terminal.out;
+    const showProgress = progress(terminal, expectedSeconds(thorough, shouldVerify));
+    const measuring = new MachineProbe(directory, thorough ? 4 : 1, showProgress);
+    const measurements = await measuring.all();
+    showProgress('');
+    print(`Measurements (in ${directory}):\n${measurementsText(measurements)}`);
+    const choices = choose(measurements);
+    const profile = profileOf(measurements, choices);
     const file = output ?? tunedProfileFile(data);
     write(file, profile);
-    say(`\nThe profile, in ${file}:\n${choicesText(choices)}`);
-    const predictions = predict(found);
-    const tried = isTried ? await tryOut(directory, profile, predictions, measuring, tell) : undefined;
-    tell('');
-    if (json) terminal.out(`${JSON.stringify({ file, profile, choices, predictions, ...tried })}\n`);
-    else say(`\n${expectations(predictions, tried, found.waits)}`);
+    print(`\nProfile written to ${file}:\n${choicesText(choices)}`);
+    const predictions = predict(measurements);
+    const verification = shouldVerify ? await runTrials(directory, profile, predictions, measuring, showProgress) : undefined;
+    showProgress('');
+    if (json) terminal.out(`${JSON.stringify({ file, profile, choices, predictions, ...verification })}\n`);
+    else print(`\n${expectations(predictions, verification, measurements.waits)}`);
     return 'done';
   },
 });
 
-function besideNode(data: string, holder: number): string {
-  return `process ${holder} is at work in ${data}: what is measured beside it is less than the machine has. Stop it first, or measure again then`;
+function directoryInUseWarning(data: string, holder: number): string {
+  return `process ${holder} is using ${data}, so the measurements will understate this machine. Stop it and run millrace tune again for accurate results`;
 }
 
-interface Tried {
+interface Verification {
   readonly trials: readonly Trial[];
-  /** As they were afterwards. */
-  readonly waits: SteadyWaits;
+  /** Latencies measured again after the trials. */
+  readonly waits: SteadyLatencies;
 }
 
-async function tryOut(
+async function runTrials(
   directory: string,
   profile: HardwareProfile,
   predictions: readonly Prediction[],
-  measuring: Measuring,
-  tell: (what: string) => void,
-): Promise<Tried> {
-  const trials = await verify(directory, profile, predictions, trialMs, tell);
+  measuring: MachineProbe,
+  showProgress: (what: string) => void,
+): Promise<Verification> {
+  const trials = await verify(directory, profile, predictions, trialMs, showProgress);
   return { trials, waits: await measuring.waits() };
 }
 
-function expectations(predictions: readonly Prediction[], tried: Tried | undefined, before: SteadyWaits): string {
-  if (tried !== undefined)
-    return `What it came to:\n${trialsText(tried.trials)}\n${driftText(before, tried.waits, tried.trials)}`;
-  return `What to expect of it, clients on this machine included (--verify tries it):\n${predictionsText(predictions)}`;
+function expectations(
+  predictions: readonly Prediction[],
+  verification: Verification | undefined,
+  before: SteadyLatencies,
+): string {
+  if (verification !== undefined)
+    return `Trial results:\n${trialsText(verification.trials)}\n${driftText(before, verification.waits, verification.trials)}`;
+  return `Predicted performance with clients on this machine (check it with --verify):\n${predictionsText(predictions)}`;
 }
 
 function nearestExisting(path: string): string {
   return existsSync(path) ? path : nearestExisting(dirname(path));
 }
 
-function whyNot(directory: string): string | undefined {
+function checkDirectory(directory: string): string | undefined {
   const { error, freeSize } = probeDirectory(directory);
   if (error !== '') return `${directory}: ${error}`;
-  if (freeSize < freeNeeded) return `${directory} has less than 4 GiB free: measuring it would fill it`;
+  if (freeSize < freeNeeded) return `${directory} needs at least 4 GiB free for the measurements`;
   return undefined;
 }
 
-function profileOf(found: Measurements, choices: readonly Choice[]): HardwareProfile {
-  const about = 'Written by millrace tune for the machine and the disk that it was run on.';
+function profileOf(measurements: Measurements, choices: readonly Choice[]): HardwareProfile {
+  const about = 'Generated by millrace tune for the machine and disk it ran on.';
   const [settings, reasons] = [settingsOf(choices), reasonsOf(choices)];
-  return { name: 'tuned', about, isVerified: true, settings, reasons, measured: { ...found } };
+  return { name: 'tuned', about, isVerified: true, settings, reasons, measured: { ...measurements } };
 }
 
-/** Whole or not at all: a node may be starting. */
+/** Writes the profile atomically, because a node may be starting at the same time. */
 function write(file: string, profile: HardwareProfile): void {
   try {
     mkdirSync(dirname(file), { recursive: true });
     writeFileSync(`${file}.new`, `${JSON.stringify(profile, rounded, 2)}\n`);
     renameSync(`${file}.new`, file);
   } catch (error) {
-    throw new UsageError(`the profile cannot be written: ${(error as Error).message}`);
+    throw new UsageError(`cannot write the profile: ${(error as Error).message}`);
   }
 }
 
-/** Four digits say all that was measured. */
+/** Rounds to four significant digits, which is all the precision that the measurements have. */
 function rounded(_name: string, value: unknown): unknown {
   return typeof value === 'number' && !Number.isInteger(value) ? Number(value.toPrecision(4)) : value;
 }
 
-function expectedSeconds(isThorough: boolean, isTried: boolean): number {
-  return (isThorough ? 4 : 1) * (measuringSeconds + (isTried ? waitingSeconds : 0)) + (isTried ? trialSeconds : 0);
+function expectedSeconds(isThorough: boolean, shouldVerify: boolean): number {
+  return (isThorough ? 4 : 1) * (measuringSeconds + (shouldVerify ? latencySeconds : 0)) + (shouldVerify ? trialSeconds : 0);
 }
 
-/** One line that changes, where a person looks at it; nothing takes it away. */
-function progress({ isWatched, error }: Terminal, expectedSeconds: number): (what: string) => void {
+/** Returns a function that updates the progress line if stderr is a terminal. An empty string clears the line. */
+function progress({ isStderrTty, error }: Terminal, expectedSeconds: number): (what: string) => void {
   const clearLine = '\r\u001b[K';
-  const begin = performance.now();
+  const startedAt = performance.now();
   return (what) => {
-    const seconds = Math.round((performance.now() - begin) / 1000);
-    if (isWatched) error(what === '' ? clearLine : `${clearLine}measuring, ${seconds} s of about ${expectedSeconds}: ${what} …`);
+    const seconds = Math.round((performance.now() - startedAt) / 1000);
+    if (isStderrTty)
+      error(what === '' ? clearLine : `${clearLine}measuring (${seconds} s of about ${expectedSeconds} s): ${what} …`);
   };
 }

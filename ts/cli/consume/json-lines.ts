@@ -2,13 +2,13 @@ import { absent, type RecordScan } from '../../sdk/node/index.js';
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** A record as one line; ts/cli/produce/json-record.ts reads the same. */
+/** Formats a record as one line of JSON. ts/cli/produce/json-record.ts parses the same format. */
 export function jsonLine(topic: string, partition: number, scan: RecordScan, headers: readonly JsonHeader[]): string {
   const { bytes, offset, timestamp } = scan;
-  const place = `{"topic":${JSON.stringify(topic)},"partition":${partition},"offset":${offset},"timestamp":${timestamp}`;
+  const prefix = `{"topic":${JSON.stringify(topic)},"partition":${partition},"offset":${offset},"timestamp":${timestamp}`;
   const key = jsonBytes(bytes, scan.keyFrom, scan.keyEnd);
   const value = jsonBytes(bytes, scan.valueFrom, scan.valueEnd);
-  return `${place},"key":${key},"value":${value},"headers":${jsonHeaders(headers)}}\n`;
+  return `${prefix},"key":${key},"value":${value},"headers":${jsonHeaders(headers)}}\n`;
 }
 
 interface JsonHeader {
@@ -16,7 +16,7 @@ interface JsonHeader {
   readonly value: Uint8Array | null;
 }
 
-/** Text where the bytes are UTF-8, else `{"base64": …}`; null where there are none. */
+/** Formats bytes as a JSON string if they are valid UTF-8, otherwise as `{"base64": …}`. Absent bytes become null. */
 function jsonBytes(bytes: Uint8Array, from: number, end: number): string {
   if (end === absent) return 'null';
   const part = bytes.subarray(from, end);
@@ -27,16 +27,19 @@ function jsonBytes(bytes: Uint8Array, from: number, end: number): string {
   }
 }
 
-/** An object, unless that would lose something: names that repeat, that are no text, or whose order an object does not keep. */
+/**
+ * Formats headers as a JSON object. Uses an array if an object would lose information: duplicate names, non-UTF-8 names, or
+ * integer names, which objects reorder.
+ */
 function jsonHeaders(headers: readonly JsonHeader[]): string {
   if (headers.length === 0) return '{}';
-  const rows = headers.map(({ name, value }) => ({ name: jsonWhole(name), value: jsonWhole(value) }));
-  const isPlain =
+  const rows = headers.map(({ name, value }) => ({ name: jsonNullableBytes(name), value: jsonNullableBytes(value) }));
+  const fitsObject =
     new Set(rows.map(({ name }) => name)).size === rows.length && rows.every(({ name }) => /^"(?!\d+"$)/.test(name));
-  if (isPlain) return `{${rows.map(({ name, value }) => `${name}:${value}`).join(',')}}`;
+  if (fitsObject) return `{${rows.map(({ name, value }) => `${name}:${value}`).join(',')}}`;
   return `[${rows.map(({ name, value }) => `{"name":${name},"value":${value}}`).join(',')}]`;
 }
 
-function jsonWhole(bytes: Uint8Array | null): string {
+function jsonNullableBytes(bytes: Uint8Array | null): string {
   return bytes === null ? 'null' : jsonBytes(bytes, 0, bytes.length);
 }

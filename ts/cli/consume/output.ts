@@ -2,28 +2,28 @@ import type { Terminal } from '../command.js';
 
 const capacity = 256 << 10;
 const newline = 10;
-/** Below this a loop copies sooner than a call that needs a view. */
-const partSizeMin = 96;
+/** Below this size, a byte loop copies faster than creating a subarray for `set`. */
+const bulkCopySizeMin = 96;
 
-/** Gathers what goes to stdout: written when much is there, or when nothing more comes at once. */
+/** Buffers stdout. Flushes when the buffer is full or no more data is immediately available. */
 export class Output {
   readonly #terminal: Terminal;
   #bytes = Buffer.allocUnsafeSlow(capacity);
   #position = 0;
-  #room: Promise<void> | undefined;
+  #backpressure: Promise<void> | undefined;
   #isFlushDue = false;
 
   constructor(terminal: Terminal) {
     this.#terminal = terminal;
   }
 
-  /** A part of larger bytes and a newline. */
+  /** Appends a range of `source`, followed by a newline. */
   line(source: Uint8Array, from: number, end: number): void {
     const size = end - from;
-    if (this.#position + size + 1 > this.#bytes.length) this.#makeRoom(size + 1);
+    if (this.#position + size + 1 > this.#bytes.length) this.#ensureCapacity(size + 1);
     const bytes = this.#bytes;
     const position = this.#position;
-    if (size >= partSizeMin) bytes.set(source.subarray(from, end), position);
+    if (size >= bulkCopySizeMin) bytes.set(source.subarray(from, end), position);
     else for (let index = 0; index < size; index++) bytes[position + index] = source[from + index] as number;
     bytes[position + size] = newline;
     this.#position = position + size + 1;
@@ -31,11 +31,11 @@ export class Output {
 
   text(text: string): void {
     const sizeMax = text.length * 3;
-    if (this.#position + sizeMax > this.#bytes.length) this.#makeRoom(sizeMax);
+    if (this.#position + sizeMax > this.#bytes.length) this.#ensureCapacity(sizeMax);
     this.#position += this.#bytes.write(text, this.#position);
   }
 
-  /** Behind what comes at once: one write takes all of it. */
+  /** Schedules a flush for the end of this event loop iteration, so that records arriving together share one write. */
   flushSoon(): void {
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
@@ -47,21 +47,21 @@ export class Output {
 
   flush(): void {
     if (this.#position === 0) return;
-    const room = this.#terminal.bytes(this.#bytes.subarray(0, this.#position));
-    this.#room = room ?? this.#room;
-    // The stream may still hold what was written.
+    const backpressure = this.#terminal.bytes(this.#bytes.subarray(0, this.#position));
+    this.#backpressure = backpressure ?? this.#backpressure;
+    // Allocate a new buffer, because the stream may still reference the old one.
     this.#bytes = Buffer.allocUnsafeSlow(capacity);
     this.#position = 0;
   }
 
-  /** What to await before more, where the reader of stdout is slow. */
-  room(): Promise<void> | undefined {
-    const room = this.#room;
-    this.#room = undefined;
-    return room;
+  /** Returns a promise to await before writing more if stdout is applying back-pressure. */
+  backpressure(): Promise<void> | undefined {
+    const backpressure = this.#backpressure;
+    this.#backpressure = undefined;
+    return backpressure;
   }
 
-  #makeRoom(size: number): void {
+  #ensureCapacity(size: number): void {
     this.flush();
     if (size > this.#bytes.length) this.#bytes = Buffer.allocUnsafeSlow(size);
   }

@@ -2,7 +2,7 @@ import { headersAt, type StoredBatch } from '../../sdk/node/index.js';
 import { jsonLine } from './json-lines.js';
 import type { Output } from './output.js';
 
-/** Puts the records of batches on the output, as values or as JSON. */
+/** Prints the records of batches as plain values or as JSON. */
 export class Printer {
   readonly #output: Output;
   readonly #json: boolean;
@@ -12,28 +12,28 @@ export class Printer {
     this.#json = json;
   }
 
-  /** At most so many of its records; how many they were. */
-  print(batch: StoredBatch, most: number): number {
-    return this.#json ? this.#objects(batch, most) : this.#values(batch, most);
+  /** Prints at most `limit` records and returns how many were printed. */
+  print(batch: StoredBatch, limit: number): number {
+    return this.#json ? this.#printJson(batch, limit) : this.#printValues(batch, limit);
   }
 
-  #values(batch: StoredBatch, most: number): number {
+  #printValues(batch: StoredBatch, limit: number): number {
     const output = this.#output;
     let count = 0;
     for (let scan = batch.next(); scan !== undefined; scan = batch.next()) {
-      // A record without value is an empty line: `--json` tells them apart.
+      // A null value prints as an empty line. Use `--json` to distinguish it from an empty value.
       output.line(scan.bytes, scan.valueFrom, Math.max(scan.valueFrom, scan.valueEnd));
-      if (++count === most) break;
+      if (++count === limit) break;
     }
     return count;
   }
 
-  #objects(batch: StoredBatch, most: number): number {
+  #printJson(batch: StoredBatch, limit: number): number {
     const { topic, partition } = batch;
     let count = 0;
     for (let scan = batch.next(); scan !== undefined; scan = batch.next()) {
       this.#output.text(jsonLine(topic, partition, scan, headersAt(scan)));
-      if (++count === most) break;
+      if (++count === limit) break;
     }
     return count;
   }

@@ -10,13 +10,13 @@ export function directoryRows(facts: Facts): readonly Row[] {
 }
 
 function writableRow({ dataDirectory, probedDirectory, directory }: Facts): Row {
-  const value = dataDirectory === probedDirectory ? dataDirectory : `${dataDirectory} (would be made in ${probedDirectory})`;
+  const value = dataDirectory === probedDirectory ? dataDirectory : `${dataDirectory} (would be created in ${probedDirectory})`;
   if (directory.error === '') return row('data directory', value);
   return row(
     'data directory',
     `${value}: ${directory.error}`,
     'fail',
-    'choose another with --data, or give this user the right to write',
+    'choose another directory with --data, or give this user write permission',
   );
 }
 
@@ -28,13 +28,13 @@ function filesystemRow(mount: Mount | undefined): Row {
   if (mount === undefined) return row(check, 'unknown');
   const { type, source, options } = mount;
   const value = `${type} on ${source} at ${mount.point} (${options.join(',')})`;
-  const careless = options.find((option) => ['nobarrier', 'barrier=0'].includes(option));
-  if (careless !== undefined)
-    return row(check, value, 'warn', `${careless}: a sync no longer means stable media: mount without it`);
+  const unsafeOption = options.find((option) => ['nobarrier', 'barrier=0'].includes(option));
+  if (unsafeOption !== undefined)
+    return row(check, value, 'warn', `with ${unsafeOption}, a sync does not reach stable media; remount without it`);
   if (memoryFilesystems.includes(type))
-    return row(check, value, 'warn', 'lives in memory: nothing survives a restart of the machine');
+    return row(check, value, 'warn', 'this filesystem is in memory, so data does not survive a reboot');
   if (measuredFilesystems.includes(type)) return row(check, value);
-  return row(check, value, 'warn', `Millrace is measured on ${measuredFilesystems.join(' and ')}`);
+  return row(check, value, 'warn', `Millrace is only benchmarked on ${measuredFilesystems.join(' and ')}`);
 }
 
 const blockSize = 4096;
@@ -42,22 +42,27 @@ const blockSize = 4096;
 function directRow({ directory }: Facts): Row {
   const { directError, directMemoryAlignment: memory, directPositionAlignment: position } = directory;
   if (directError !== '') {
-    return row('O_DIRECT', directError, 'fail', 'the journal is written with O_DIRECT: put the data directory on ext4 or xfs');
+    return row('O_DIRECT', directError, 'fail', 'the journal requires O_DIRECT; put the data directory on ext4 or xfs');
   }
-  if (position === 0) return row('O_DIRECT', 'works; alignment not told by this kernel or filesystem');
-  const value = `works; alignment ${memory} in memory, ${position} on disk`;
+  if (position === 0) return row('O_DIRECT', 'supported; this kernel or filesystem does not report the alignment');
+  const value = `supported; alignment ${memory} bytes in memory, ${position} bytes on disk`;
   if (blockSize % memory === 0 && blockSize % position === 0) return row('O_DIRECT', value);
-  return row('O_DIRECT', value, 'fail', `the journal writes blocks of ${blockSize}`);
+  return row('O_DIRECT', value, 'fail', `the journal writes ${blockSize}-byte blocks; use a device whose alignment divides that`);
 }
 
-const freeWanted = 10 * 2 ** 30;
+const freeRecommended = 10 * 2 ** 30;
 const freeNeeded = 256 * 2 ** 20;
 
 function freeRow({ directory: { freeSize, totalSize } }: Facts): Row {
   const value = `${size(freeSize)} of ${size(totalSize)}`;
   if (freeSize < freeNeeded)
-    return row('free space', value, 'fail', `a node wants at least ${size(freeNeeded)} for its journals`);
-  if (freeSize < freeWanted)
-    return row('free space', value, 'warn', `${size(freeWanted)} or more leave room for retention to work`);
+    return row('free space', value, 'fail', `a node needs at least ${size(freeNeeded)} for its journals`);
+  if (freeSize < freeRecommended)
+    return row(
+      'free space',
+      value,
+      'warn',
+      `${size(freeRecommended)} or more is recommended, so that retention has space to work`,
+    );
   return row('free space', value);
 }

@@ -6,7 +6,8 @@ import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { exitCodes } from '../../model/exit-codes.js';
 
-// The built command on the real machine: what it finds differs, that it fits together does not.
+// These tests run the built command on the real machine. The findings vary by machine, so they check only that the report is
+// consistent.
 const main = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url));
 
 interface Report {
@@ -23,7 +24,7 @@ function doctor(data: string): { report: Report; status: number | null } {
   return { report: JSON.parse(stdout), status };
 }
 
-test('the exit code says what the report says, and the directory is left as it was', () => {
+test('the exit code matches the report, and the directory is left unchanged', () => {
   const directory = mkdtempSync(join(tmpdir(), 'millrace-doctor-'));
   try {
     const { report, status } = doctor(directory);
@@ -44,13 +45,13 @@ test('the exit code says what the report says, and the directory is left as it w
   }
 });
 
-test('a directory that cannot be written to: the broker could not run', () => {
+test('fails for a directory that is not writable', () => {
   const { report, status } = doctor('/proc/self');
   expect(status).toBe(exitCodes.failed.code);
   expect(report.checks.find(({ verdict }) => verdict === 'fail')?.check).toBe('data directory');
 });
 
-test('the table shows every check of the report', () => {
+test('the table contains every check in the JSON report', () => {
   const { report } = doctor('.');
   const table = execFileSync(process.execPath, [main, 'doctor', '--data', '.'], { encoding: 'utf8' });
   for (const { check } of report.checks) expect(table).toContain(check);

@@ -1,11 +1,11 @@
 import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { availableParallelism, release } from 'node:os';
 import { dirname, resolve } from 'node:path';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import {
   type BindingDirectory,
-  type BindingDiskAsk,
-  type BindingDiskPace,
+  type BindingDiskTimings,
+  type BindingDiskWorkload,
   type BindingSockets,
   type BindingUring,
   measureDisk,
@@ -16,7 +16,7 @@ import {
 import { type ServerLibrary, serverLibrary } from '../../native/server-library.js';
 import { findMount, type Limit, type Mount, mayLockMemory, parseLimit, parseStatusNumber } from './proc.js';
 
-/** What the machine says, without a judgement. */
+/** Raw facts about this machine. verdicts.ts evaluates them. */
 export interface Facts {
   readonly kernel: string;
   readonly node: string;
@@ -24,41 +24,41 @@ export interface Facts {
   readonly coreCount: number;
   readonly numaNodeCount: number;
   readonly clockSource: string | undefined;
-  /** When the kernel gives pages of 2 MiB: always, madvise or never; undefined where it has none. */
+  /** The transparent huge page mode: always, madvise or never. Undefined if the kernel has no support. */
   readonly largePages: string | undefined;
   readonly uring: BindingUring;
-  /** What the Kafka door would have. */
+  /** The socket backend that the Kafka listener would use. */
   readonly sockets: BindingSockets;
-  /** kernel.io_uring_disabled; undefined where the kernel (before 6.6) has no such switch. */
+  /** The value of kernel.io_uring_disabled. Undefined on kernels before 6.6, which lack it. */
   readonly uringDisabled: number | undefined;
-  /** 0 none, 1 strict, 2 a filter: a container's profile, mostly. */
+  /** 0: disabled, 1: strict, 2: filter (usually a container's profile). */
   readonly seccompMode: number | undefined;
   readonly openFiles: Limit | undefined;
   readonly memlock: Limit | undefined;
   readonly mayLockMemory: boolean;
-  /** Locked and pinned memory of all processes of this user that we may look at. */
+  /** Locked and pinned memory of all this user's processes that are visible in /proc. */
   readonly userLockedSize: number;
   readonly dataDirectory: string;
-  /** The directory itself, or the nearest one above that exists: there the probes ran. */
+  /** Where the probes ran: the data directory, or its nearest existing ancestor. */
   readonly probedDirectory: string;
   readonly mount: Mount | undefined;
   readonly directory: BindingDirectory;
   readonly syncs: readonly SyncFact[];
 }
 
-export interface SyncFact extends Pick<BindingDiskPace, 'error' | 'p50Us' | 'p99Us' | 'count'> {
-  readonly io: BindingDiskAsk['io'];
+export interface SyncFact extends Pick<BindingDiskTimings, 'error' | 'p50Us' | 'p99Us' | 'count'> {
+  readonly io: BindingDiskWorkload['io'];
   readonly method: 'linked' | 'dsync';
   readonly areCoresAwake: boolean;
 }
 
-// Four of them: together well under three seconds.
-const oneByOne = { size: 4096, depth: 1, budgetMs: 600, countMax: 200 };
+// Parameters of each of the four sync measurements, which together take under three seconds.
+const syncProbeOptions = { size: 4096, depth: 1, budgetMs: 600, countMax: 200 };
 
 export async function gatherFacts(data: string): Promise<Facts> {
   const dataDirectory = resolve(data);
   const probedDirectory = realpathSync(nearestExisting(dataDirectory));
-  // Before our own rings: the kernel gives back what they pinned a little after they closed.
+  // Read this before creating any io_uring instance, because the kernel releases pinned memory only shortly after one is closed.
   const lockedSize = userLockedSize();
   const uring = probeUring();
   const directory = probeDirectory(probedDirectory);
@@ -92,13 +92,13 @@ function nearestExisting(path: string): string {
   return existsSync(path) ? path : nearestExisting(dirname(path));
 }
 
-// Each measurement blocks this thread; between them a Ctrl-C gets its turn.
-async function measureSyncs(path: string, io: BindingDiskAsk['io']): Promise<readonly SyncFact[]> {
+// Each measurement blocks this thread. Yield between them so that Ctrl-C is handled.
+async function measureSyncs(path: string, io: BindingDiskWorkload['io']): Promise<readonly SyncFact[]> {
   const facts: SyncFact[] = [];
   for (const method of ['linked', 'dsync'] as const) {
     for (const areCoresAwake of [false, true]) {
-      await nextTurn();
-      const { error, p50Us, p99Us, count } = measureDisk(path, { io, way: method, areCoresAwake, ...oneByOne });
+      await nextTick();
+      const { error, p50Us, p99Us, count } = measureDisk(path, { io, way: method, areCoresAwake, ...syncProbeOptions });
       facts.push({ io, method, areCoresAwake, error, p50Us, p99Us, count });
     }
   }
@@ -110,20 +110,20 @@ function numaNodeCount(): number {
   return existsSync(nodes) ? readdirSync(nodes).filter((name) => /^node\d+$/.test(name)).length : 1;
 }
 
-// The kernel counts locked and pinned memory per user, so other processes of ours use up the same limit. What io_uring
-// registered is charged to the user too and shows as pinned.
+// The kernel accounts locked and pinned memory per user, so the user's other processes share the limit. Buffers registered
+// with io_uring are charged to the user too, and appear as pinned.
 function userLockedSize(): number {
   const uid = process.getuid?.();
-  const ours = readdirSync('/proc')
+  const userProcesses = readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
     .map((pid) => read(`/proc/${pid}/status`))
     .filter((status) => status !== undefined)
     .filter((status) => parseStatusNumber(status, 'Uid') === uid);
   const sizeOf = (status: string) => (parseStatusNumber(status, 'VmLck') ?? 0) + (parseStatusNumber(status, 'VmPin') ?? 0);
-  return ours.reduce((sum, status) => sum + sizeOf(status), 0);
+  return userProcesses.reduce((sum, status) => sum + sizeOf(status), 0);
 }
 
-// As in `always [madvise] never`.
+// Extracts the selected value from a sysfs list such as `always [madvise] never`.
 function selected(choices: string | undefined): string | undefined {
   return /\[(\w+)\]/.exec(choices ?? '')?.[1];
 }
@@ -132,7 +132,7 @@ function numberIn(text: string | undefined): number | undefined {
   return text === undefined ? undefined : Number(text);
 }
 
-/** Processes end and containers hide files while we look: what cannot be read is not known. */
+/** Returns undefined if the file cannot be read. Processes may exit during the scan, and containers hide some files. */
 function read(path: string): string | undefined {
   try {
     return readFileSync(path, 'utf8');

@@ -15,7 +15,7 @@ export function microseconds(us: number): string {
 
 const marks = { ok: 'ok  ', warn: 'WARN', fail: 'FAIL' } as const;
 
-/** Advice stands below the value it is about: side by side the two would not fit a terminal. */
+/** Formats the report. Advice goes on its own line below the value, because both would not fit the width of a terminal. */
 export function table(rows: readonly Row[]): string {
   const width = Math.max(...rows.map(({ check }) => check.length));
   const lines = rows.flatMap(({ check, value, verdict, advice }) => {

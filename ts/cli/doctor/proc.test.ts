@@ -6,13 +6,13 @@ Max open files            1024                 524288               files
 Max locked memory         8388608              unlimited            bytes
 `;
 
-test('limits: numbers, unlimited, and a row that is not there', () => {
+test('parseLimit handles numbers, unlimited and a missing row', () => {
   expect(parseLimit(limits, 'Max open files')).toEqual({ soft: 1024, hard: 524288 });
   expect(parseLimit(limits, 'Max locked memory')).toEqual({ soft: 8388608, hard: Number.POSITIVE_INFINITY });
   expect(parseLimit(limits, 'Max open')).toBeUndefined();
 });
 
-test('status: counts and sizes', () => {
+test('parses counts, sizes and capabilities from /proc/PID/status', () => {
   const status = 'Name:\tnode\nVmLck:\t      12 kB\nSeccomp:\t2\nCapEff:\t0000000000004000\n';
   expect(parseStatusNumber(status, 'VmLck')).toBe(12288);
   expect(parseStatusNumber(status, 'Seccomp')).toBe(2);
@@ -27,7 +27,7 @@ const mountinfo = `27 1 254:0 / / rw,relatime - ext4 /dev/vda rw,discard
 32 27 0:32 / /srv/a rw - ext4 /dev/nvme1n1 rw,barrier=0
 `;
 
-test('the longest mount point that holds the path, the later of two at one place', () => {
+test('findMount picks the longest matching mount point, and the later of two at the same path', () => {
   expect(findMount(mountinfo, '/srv/with space/data')).toMatchObject({ type: 'xfs', source: '/dev/nvme0n1' });
   expect(findMount(mountinfo, '/srv/ab')).toMatchObject({ point: '/', type: 'ext4' });
   expect(findMount(mountinfo, '/srv/a')).toMatchObject({ type: 'ext4', options: ['rw', 'barrier=0'] });

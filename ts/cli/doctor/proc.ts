@@ -1,11 +1,11 @@
-// The texts of /proc, read into values. Pure: the tests hand in texts of other machines.
+// Parsers for files in /proc. They are pure, so tests can pass in text from other machines.
 
 export interface Limit {
   readonly soft: number;
   readonly hard: number;
 }
 
-/** One row of /proc/self/limits; "unlimited" is Infinity. */
+/** Parses one row of /proc/self/limits. "unlimited" becomes Infinity. */
 export function parseLimit(limits: string, name: string): Limit | undefined {
   const row = limits.split('\n').find((line) => line.startsWith(`${name}  `));
   const [soft, hard] = row?.slice(name.length).trim().split(/\s+/) ?? [];
@@ -16,7 +16,7 @@ function limitOf(text: string): number {
   return text === 'unlimited' ? Number.POSITIVE_INFINITY : Number(text);
 }
 
-/** A field of /proc/PID/status: the number in it, kB multiplied out to bytes. */
+/** Parses a numeric field of /proc/PID/status, converting kB to bytes. */
 export function parseStatusNumber(status: string, field: string): number | undefined {
   const found = new RegExp(`^${field}:\\s+(\\d+)( kB)?`, 'm').exec(status);
   return found === null ? undefined : Number(found[1]) * (found[2] === undefined ? 1 : 1024);
@@ -24,7 +24,7 @@ export function parseStatusNumber(status: string, field: string): number | undef
 
 const capIpcLock = 14n;
 
-/** Does /proc/self/status tell of CAP_IPC_LOCK, which lifts the memlock limit? */
+/** Whether /proc/self/status shows CAP_IPC_LOCK, which lifts the memlock limit. */
 export function mayLockMemory(status: string): boolean {
   const found = /^CapEff:\s+([0-9a-f]+)/m.exec(status);
   return found !== null && ((BigInt(`0x${found[1]}`) >> capIpcLock) & 1n) === 1n;
@@ -37,7 +37,7 @@ export interface Mount {
   readonly options: readonly string[];
 }
 
-/** The mount that holds a real (resolved, absolute) path. The last of two at the same point covers the first. */
+/** Finds the mount that contains an absolute, resolved path. Of two mounts at the same point, the later hides the earlier. */
 export function findMount(mountinfo: string, path: string): Mount | undefined {
   let best: Mount | undefined;
   for (const mount of mountinfo.split('\n').map(parseMount)) {
@@ -47,7 +47,8 @@ export function findMount(mountinfo: string, path: string): Mount | undefined {
   return best;
 }
 
-// 36 35 98:0 /root /mnt/point rw,noatime shared:1 - ext4 /dev/sda rw,errors=continue: any number of tags before the dash.
+// Parses a line such as `36 35 98:0 /root /mnt/point rw,noatime shared:1 - ext4 /dev/sda rw,errors=continue`. Any number of
+// optional fields may precede the dash.
 function parseMount(line: string): Mount | undefined {
   const [before = '', after] = line.split(' - ');
   const fields = before.split(' ');

@@ -1,12 +1,12 @@
 export type Verdict = 'ok' | 'warn' | 'fail';
 
-/** A line of the doctor's table. */
+/** One row of the `millrace doctor` report. */
 export interface Row {
   readonly check: string;
   readonly value: string;
-  /** fail: a broker could not run. */
+  /** `fail` means that a node could not run. */
   readonly verdict: Verdict;
-  /** What to change; empty if nothing. */
+  /** What to change. Empty if the check passed. */
   readonly advice: string;
 }
 

@@ -3,11 +3,11 @@ import { reasonIn } from '../../native/server-library.js';
 import type { Facts, SyncFact } from './facts.js';
 import { table } from './format.js';
 import type { Row } from './row.js';
-import { canRun, judge } from './verdicts.js';
+import { canRun, evaluateChecks } from './verdicts.js';
 
 const sync: SyncFact = { io: 'uring', method: 'linked', areCoresAwake: false, error: '', p50Us: 90, p99Us: 200, count: 200 };
 
-/** A machine with nothing to complain about. */
+/** A machine that passes every check. */
 const healthy: Facts = {
   kernel: '6.8.0-40-generic',
   node: '20.19.0',
@@ -51,18 +51,18 @@ const forbidden = {
   hasDeferTaskrun: false,
   registeredSizeMax: 0,
 };
-const complaints = (facts: Partial<Facts>): readonly Row[] =>
-  judge({ ...healthy, ...facts }).filter(({ verdict }) => verdict !== 'ok');
+const problems = (facts: Partial<Facts>): readonly Row[] =>
+  evaluateChecks({ ...healthy, ...facts }).filter(({ verdict }) => verdict !== 'ok');
 
 test('a healthy machine gets no advice', () => {
-  expect(complaints({})).toEqual([]);
-  expect(canRun(judge(healthy))).toBe(true);
+  expect(problems({})).toEqual([]);
+  expect(canRun(evaluateChecks(healthy))).toBe(true);
 });
 
-/** What the library says, below its own text. */
-const unloadable = (said: string) => ({
+/** Builds a load failure as uWebSockets.js reports it: its own message, followed by the cause. */
+const unloadable = (cause: string) => ({
   ...healthy.server,
-  error: reasonIn(`Error: This version of uWS.js supports only Node.js versions 16 to 25.\n\n${said}`),
+  error: reasonIn(`Error: This version of uWS.js supports only Node.js versions 16 to 25.\n\n${cause}`),
 });
 const noBuild = "Error: Cannot find module './uws_linux_x64_127.node'\nRequire stack:\n- /srv/node_modules/uWebSockets.js/uws.js";
 const oldGlibc = "Error: /lib/libc.so.6: version `GLIBC_2.38' not found (required by /srv/uws_linux_x64_127.node)";
@@ -70,10 +70,10 @@ const musl = 'Error: Error loading shared library ld-linux-x86-64.so.2: No such 
 
 test.each<[string, Partial<Facts>, string, string]>([
   ['an old kernel', { kernel: '5.15.0' }, 'kernel', '6.1 or newer'],
-  ['io_uring switched off', { uring: forbidden, uringDisabled: 2 }, 'io_uring', 'sysctl -w kernel.io_uring_disabled=0'],
-  ['io_uring for a group only', { uring: forbidden, uringDisabled: 1 }, 'io_uring', 'kernel.io_uring_group'],
-  ['io_uring filtered', { uring: forbidden, seccompMode: 2 }, 'io_uring', 'seccomp'],
-  ['io_uring not built', { uring: forbidden }, 'io_uring', 'CONFIG_IO_URING'],
+  ['io_uring disabled', { uring: forbidden, uringDisabled: 2 }, 'io_uring', 'sysctl -w kernel.io_uring_disabled=0'],
+  ['io_uring restricted to a group', { uring: forbidden, uringDisabled: 1 }, 'io_uring', 'kernel.io_uring_group'],
+  ['io_uring blocked by seccomp', { uring: forbidden, seccompMode: 2 }, 'io_uring', 'seccomp'],
+  ['io_uring not built into the kernel', { uring: forbidden }, 'io_uring', 'CONFIG_IO_URING'],
   [
     'sockets without io_uring',
     { sockets: { error: '', kind: 'epoll', fallbackReason: 'io_uring_setup: not permitted' } },
@@ -81,73 +81,88 @@ test.each<[string, Partial<Facts>, string, string]>([
     'io_uring',
   ],
   [
-    'a kernel that does not tell what is in memory',
+    'a kernel that does not report page cache residency',
     { directory: { ...healthy.directory, tellsResidency: false } },
     'fetch strategy',
     'cachestat',
   ],
   [
-    'writes that cannot pass the page cache',
+    'writes that cannot bypass the page cache',
     { directory: { ...healthy.directory, pageCache: 'keep' } },
     'large writes',
     '6.14 or newer',
   ],
-  ['io_uring without flags', { uring: { ...healthy.uring, hasDeferTaskrun: false } }, 'io_uring', 'DEFER_TASKRUN'],
-  ['a low memlock', { uring: { ...healthy.uring, registeredSizeMax: 4 * 2 ** 20 } }, 'memlock', 'of 64 MiB of rings 4 MiB can'],
-  ['no large pages', { largePages: 'never' }, 'large pages', 'echo madvise'],
-  ['few files', { openFiles: { soft: 1024, hard: 4096 } }, 'open files', 'LimitNOFILE'],
-  ['a slow clock', { clockSource: 'hpet' }, 'clock source', 'tsc'],
+  ['io_uring without DEFER_TASKRUN', { uring: { ...healthy.uring, hasDeferTaskrun: false } }, 'io_uring', 'DEFER_TASKRUN'],
+  [
+    'a low memlock limit',
+    { uring: { ...healthy.uring, registeredSizeMax: 4 * 2 ** 20 } },
+    'memlock',
+    'of 64 MiB of rings 4 MiB can',
+  ],
+  ['huge pages disabled', { largePages: 'never' }, 'large pages', 'echo madvise'],
+  ['a low open file limit', { openFiles: { soft: 1024, hard: 4096 } }, 'open files', 'LimitNOFILE'],
+  ['a slow clock source', { clockSource: 'hpet' }, 'clock source', 'tsc'],
   ['one core', { coreCount: 1 }, 'cores', 'two or more'],
-  ['two sockets', { numaNodeCount: 2 }, 'cores', 'numactl'],
-  ['a filesystem in memory', { mount: { point: '/', type: 'tmpfs', source: 'tmpfs', options: [] } }, 'filesystem', 'memory'],
-  ['no barriers', { mount: { point: '/', type: 'ext4', source: 'x', options: ['nobarrier'] } }, 'filesystem', 'stable media'],
-  ['an unmeasured filesystem', { mount: { point: '/', type: 'btrfs', source: 'x', options: [] } }, 'filesystem', 'ext4 and xfs'],
-  ['little space', { directory: { ...healthy.directory, freeSize: 2 ** 30 } }, 'free space', 'retention'],
-])('%s: a warning that says what to change, and the broker runs', (_name, facts, check, advice) => {
-  const found = complaints(facts);
+  ['two NUMA nodes', { numaNodeCount: 2 }, 'cores', 'numactl'],
+  ['an in-memory filesystem', { mount: { point: '/', type: 'tmpfs', source: 'tmpfs', options: [] } }, 'filesystem', 'memory'],
+  [
+    'write barriers disabled',
+    { mount: { point: '/', type: 'ext4', source: 'x', options: ['nobarrier'] } },
+    'filesystem',
+    'stable media',
+  ],
+  [
+    'a filesystem that is not benchmarked',
+    { mount: { point: '/', type: 'btrfs', source: 'x', options: [] } },
+    'filesystem',
+    'ext4 and xfs',
+  ],
+  ['low disk space', { directory: { ...healthy.directory, freeSize: 2 ** 30 } }, 'free space', 'retention'],
+])('%s: warns with advice, and a node can still run', (_name, facts, check, advice) => {
+  const found = problems(facts);
   expect(found.map((row) => [row.check, row.verdict])).toEqual([[check, 'warn']]);
   expect(found[0]?.advice).toContain(advice);
-  expect(canRun(judge({ ...healthy, ...facts }))).toBe(true);
+  expect(canRun(evaluateChecks({ ...healthy, ...facts }))).toBe(true);
 });
 
 test.each<[string, Partial<Facts>, string]>([
   ['a library that is not installed', { server: { ...healthy.server, package: '' } }, 'npm run build'],
-  ['no build for this Node', { node: '22.9.0', server: unloadable(noBuild) }, 'no build for Node 22.9.0'],
+  ['no build for this Node version', { node: '22.9.0', server: unloadable(noBuild) }, 'no build for Node 22.9.0'],
   ['a glibc that is too old', { server: unloadable(oldGlibc) }, 'needs glibc 2.38, here is 2.36: run Node 20'],
-  ['another C library', { server: { ...unloadable(musl), glibc: undefined } }, 'distribution with glibc'],
-  ['a broken file', { server: unloadable('Error: file too short') }, 'installs it anew'],
-])('%s: no broker could run, and what to do', (_name, facts, advice) => {
-  const [found, ...others] = complaints(facts);
+  ['a C library other than glibc', { server: { ...unloadable(musl), glibc: undefined } }, 'distribution with glibc'],
+  ['a corrupt library file', { server: unloadable('Error: file too short') }, 'installs it anew'],
+])('%s: fails with advice', (_name, facts, advice) => {
+  const [found, ...others] = problems(facts);
   expect([found?.check, found?.verdict, others]).toEqual(['server library', 'fail', []]);
   expect(found?.advice).toContain(advice);
 });
 
 test.each<[string, Partial<Facts['directory']>, string]>([
-  ['no right to write', { error: 'Permission denied' }, 'data directory'],
+  ['no write permission', { error: 'Permission denied' }, 'data directory'],
   ['no O_DIRECT', { directError: 'Invalid argument' }, 'O_DIRECT'],
-  ['blocks larger than ours', { directPositionAlignment: 65_536 }, 'O_DIRECT'],
+  ['an alignment above the journal block size', { directPositionAlignment: 65_536 }, 'O_DIRECT'],
   ['a full disk', { freeSize: 2 ** 20 }, 'free space'],
-])('%s: the broker could not run', (_name, directory, check) => {
-  const rows = judge({ ...healthy, directory: { ...healthy.directory, ...directory } });
+])('%s: fails the check', (_name, directory, check) => {
+  const rows = evaluateChecks({ ...healthy, directory: { ...healthy.directory, ...directory } });
   expect(rows.filter(({ verdict }) => verdict === 'fail').map((row) => row.check)).toEqual([check]);
   expect(canRun(rows)).toBe(false);
 });
 
-test('memlock does not matter to who may lock, nor where io_uring is not used', () => {
+test('ignores a low memlock limit with CAP_IPC_LOCK or without io_uring', () => {
   const low = { ...healthy.uring, registeredSizeMax: 0 };
-  expect(complaints({ uring: low, mayLockMemory: true })).toEqual([]);
-  expect(complaints({ uring: forbidden }).map(({ check }) => check)).toEqual(['io_uring']);
+  expect(problems({ uring: low, mayLockMemory: true })).toEqual([]);
+  expect(problems({ uring: forbidden }).map(({ check }) => check)).toEqual(['io_uring']);
 });
 
-test('a slow sync names the cure that the other rows show', () => {
+test('the advice for a slow sync depends on the other sync measurements', () => {
   const slow = { ...sync, p50Us: 4000 };
-  const adviceFor = (...syncs: SyncFact[]) => complaints({ syncs }).map(({ advice }) => advice);
+  const adviceFor = (...syncs: SyncFact[]) => problems({ syncs }).map(({ advice }) => advice);
   expect(adviceFor(slow, { ...sync, areCoresAwake: true })[0]).toContain('sleep too deeply');
   expect(adviceFor(slow, { ...sync, method: 'dsync' })[0]).toContain('RWF_DSYNC is faster');
   expect(adviceFor(slow)[0]).toContain('this device is slow');
 });
 
-test('the table puts advice under the row it belongs to', () => {
+test('the table prints advice below its row', () => {
   const rows: Row[] = [
     { check: 'a', value: '1', verdict: 'ok', advice: '' },
     { check: 'long', value: '2', verdict: 'fail', advice: 'mend it' },

@@ -3,10 +3,16 @@ import type { Ack } from '../../native/log.js';
 import { type IoTrace, noteKinds } from '../../native/trace.js';
 import type { Terminal } from '../command.js';
 
-/** What may wait for whoever reads the lines: a script may write all its input before it looks at them. */
+/**
+ * Maximum unread output before appending pauses. It is large because a script may write all its input before reading any
+ * acks.
+ */
 const unreadMax = 64 << 20;
 
-/** Lines of stdout, one per durable ack. Gathered over a turn, as each write to a pipe is a system call. */
+/**
+ * Prints one line to stdout per durable ack. Lines are buffered for one tick, because each write to a pipe is a system
+ * call.
+ */
 export class AckLines {
   readonly #terminal: Terminal;
   readonly #topic: string;
@@ -14,7 +20,7 @@ export class AckLines {
   #lines: string[] = [];
   #count = 0;
   #unreadSize = 0;
-  #read: Promise<void> | undefined;
+  #drained: Promise<void> | undefined;
   readonly #inputClosed: Promise<void>;
 
   constructor(terminal: Terminal, topic: string, trace: IoTrace | undefined, input: Readable) {
@@ -29,29 +35,32 @@ export class AckLines {
     this.#lines.push(`ack ${this.#topic} ${partition} ${base} ${next - 1} ${crc}\n`);
   }
 
-  /** Records that were acknowledged. */
+  /** Number of acknowledged records. */
   get count(): number {
     return this.#count;
   }
 
   /**
-   * What to await before more is appended: until then the reader of the lines is too far behind. Input that was cut short, by Ctrl-C or
-   * a failed disk, ends the wait: nothing more comes.
+   * A promise to await before appending more, if the reader of stdout is too far behind. It also resolves when the input is
+   * closed by Ctrl-C or a disk failure.
    */
-  get room(): Promise<unknown> | undefined {
-    return this.#unreadSize > unreadMax ? Promise.race([this.#read, this.#inputClosed]) : undefined;
+  get backpressure(): Promise<unknown> | undefined {
+    return this.#unreadSize > unreadMax ? Promise.race([this.#drained, this.#inputClosed]) : undefined;
   }
 
-  /** The trace first: what stands before a note there had happened before the line went out. */
+  /**
+   * Writes the buffered lines. They go to the trace first, so that everything before an ack in the trace happened before
+   * that ack was printed.
+   */
   write(): void {
     if (this.#lines.length === 0) return;
     const lines = this.#lines;
     this.#lines = [];
     if (this.#trace !== undefined) for (const line of lines) this.#trace.note(noteKinds.ack, Buffer.from(line));
     const bytes = Buffer.from(lines.join(''));
-    const read = this.#terminal.bytes(bytes);
-    this.#unreadSize = read === undefined ? 0 : this.#unreadSize + bytes.length;
-    this.#read = read?.then(() => {
+    const drained = this.#terminal.bytes(bytes);
+    this.#unreadSize = drained === undefined ? 0 : this.#unreadSize + bytes.length;
+    this.#drained = drained?.then(() => {
       this.#unreadSize = 0;
     });
   }

@@ -4,17 +4,17 @@ import type { Ack, DataDirectory, LogClock, StoreCounters, Topic } from '../../n
 import { watchEvent } from '../../native/wakeup.js';
 import { Wakeup } from '../../ring/wakeup.js';
 import type { AckLines } from './ack-lines.js';
-import { type FeedOwner, ShardFeed, type Stop } from './shard-feed.js';
+import { type FeedOwner, ShardFeed, type StopCause } from './shard-feed.js';
 
 export interface SessionOptions {
   readonly topic: Topic;
-  /** Batches go round robin over this many. */
+  /** Number of partitions that batches are distributed over, round-robin. */
   readonly partitions: number;
   readonly shards: number;
   readonly ringCapacity: number;
   readonly clock: LogClock;
   readonly acks: AckLines;
-  /** Called once if appending can't go on. */
+  /** Called once if appending cannot continue. */
   readonly onStop: () => void;
 }
 
@@ -24,21 +24,21 @@ interface Target {
 }
 
 /**
- * Appends batches to one topic, with all shards on this thread: what is appended goes into rings, a turn of all stores follows
- * behind the event loop, and completions wake the next one.
+ * Appends batches to one topic, running all shards on this thread. Batches are written to rings, the stores are ticked from
+ * the event loop, and I/O completions schedule the next tick.
  *
- * Ends when: `close` or `release`.
+ * Call `close` or `release` when done.
  */
 export class AppendSession implements FeedOwner {
   readonly #options: SessionOptions;
   readonly #feeds: ShardFeed[] = [];
   readonly #targets: Target[] = [];
-  readonly #wakeup = new Wakeup(() => this.#turn());
+  readonly #wakeup = new Wakeup(() => this.#tick());
   readonly #watches: { close(): void }[] = [];
-  #targetNext = 0;
+  #nextTarget = 0;
   #timer: NodeJS.Timeout | undefined;
-  #afterTurn: (() => void)[] = [];
-  #stop: Stop | undefined;
+  #tickWaiters: (() => void)[] = [];
+  #stop: StopCause | undefined;
 
   private constructor(options: SessionOptions) {
     this.#options = options;
@@ -67,7 +67,7 @@ export class AppendSession implements FeedOwner {
     for (const { store } of this.#feeds) {
       this.#watches.push(watchEvent(store.wakeupDescriptor(), () => this.#wakeup.wake()));
     }
-    // What was asked for so far, such as new partitions, goes out with a turn, also if no line ever comes.
+    // Schedule a tick so that pending operations, such as new partitions, are submitted even if no input arrives.
     this.#wakeup.wakeLater();
     return ok(undefined);
   }
@@ -76,55 +76,58 @@ export class AppendSession implements FeedOwner {
     const shard = directory.shardOf(topic.id, index);
     if (!shard.ok) return shard;
     const feed = this.#feeds[shard.value] as ShardFeed;
-    // Without a broker the directory's start count is the leader epoch (DURABILITY.md rule 15).
+    // Without a broker, the data directory's incarnation serves as the leader epoch (DURABILITY.md rule 15).
     const handle = feed.addPartition(topic, index, directory.report.incarnation);
     return handle.ok ? ok({ feed, handle: handle.value }) : handle;
   }
 
-  /** Set when appending can't go on. */
-  get stop(): Stop | undefined {
+  /** Why appending stopped, or undefined if it can continue. */
+  get stop(): StopCause | undefined {
     return this.#stop;
   }
 
-  /** The lines become one batch of the next partition; resolves as soon as there is room for it, or after a stop. */
+  /**
+   * Appends the lines as one batch to the next partition. If there is no capacity, returns a promise that resolves once the
+   * batch is accepted or appending stops.
+   */
   append(lines: readonly Uint8Array[]): Promise<void> | undefined {
-    const { feed, handle } = this.#targets[this.#targetNext] as Target;
-    this.#targetNext = (this.#targetNext + 1) % this.#targets.length;
+    const { feed, handle } = this.#targets[this.#nextTarget] as Target;
+    this.#nextTarget = (this.#nextTarget + 1) % this.#targets.length;
     const plan = feed.plan(lines);
-    const isTaken = feed.offer(handle, plan);
+    const isAccepted = feed.offer(handle, plan);
     this.#wakeup.wakeLater();
-    return isTaken ? undefined : this.#offerUntilTaken(() => feed.offer(handle, plan));
+    return isAccepted ? undefined : this.#retryUntilAccepted(() => feed.offer(handle, plan));
   }
 
-  async #offerUntilTaken(offer: () => boolean): Promise<void> {
+  async #retryUntilAccepted(offer: () => boolean): Promise<void> {
     do {
-      await this.#turned();
+      await this.#nextTick();
     } while (this.#stop === undefined && !offer());
     this.#wakeup.wakeLater();
   }
 
-  /** Resolves when everything that was appended is acknowledged, or after a stop. */
+  /** Resolves when all appended batches are acknowledged, or appending stops. */
   async drain(): Promise<void> {
-    while (this.#stop === undefined && this.#feeds.some(({ pending }) => pending > 0)) await this.#turned();
+    while (this.#stop === undefined && this.#feeds.some(({ pending }) => pending > 0)) await this.#nextTick();
   }
 
-  /** Resolves behind the next turn: one is scheduled, or comes with a completion or a deadline. */
-  #turned(): Promise<void> {
-    return new Promise((resolve) => this.#afterTurn.push(resolve));
+  /** Resolves after the next tick, which is either already scheduled or triggered by a completion or a deadline. */
+  #nextTick(): Promise<void> {
+    return new Promise((resolve) => this.#tickWaiters.push(resolve));
   }
 
-  #turn(): boolean {
+  #tick(): boolean {
     let hasMore = false;
-    for (const feed of this.#feeds) hasMore = feed.turn() || hasMore;
+    for (const feed of this.#feeds) hasMore = feed.tick() || hasMore;
     this.#options.acks.write();
-    this.#comeBackInTime();
-    const waiting = this.#afterTurn;
-    this.#afterTurn = [];
+    this.#scheduleDeadline();
+    const waiting = this.#tickWaiters;
+    this.#tickWaiters = [];
     for (const resolve of waiting) resolve();
     return hasMore;
   }
 
-  #comeBackInTime(): void {
+  #scheduleDeadline(): void {
     const deadlines = this.#feeds.map(({ store }) => store.deadlineMs).filter((deadline) => deadline !== undefined);
     clearTimeout(this.#timer);
     if (deadlines.length === 0) return;
@@ -132,11 +135,11 @@ export class AppendSession implements FeedOwner {
     this.#timer = setTimeout(() => this.#wakeup.wake(), Math.ceil(delayMs));
   }
 
-  acked(partition: number, ack: Ack): void {
+  onAck(partition: number, ack: Ack): void {
     this.#options.acks.add(partition, ack);
   }
 
-  stopped(stop: Stop): void {
+  onStop(stop: StopCause): void {
     if (this.#stop !== undefined) return;
     this.#stop = stop;
     this.#options.onStop();
@@ -146,7 +149,7 @@ export class AppendSession implements FeedOwner {
     return this.#feeds.map(({ store }) => store.counters());
   }
 
-  /** Checkpoints all shards, so that the next start has nothing to replay; blocks meanwhile. */
+  /** Checkpoints all shards so that the next start has nothing to replay. Blocks until done. */
   close(): Failure | undefined {
     const failures = this.#feeds.map((feed) => feed.close());
     this.#options.acks.write();

@@ -3,10 +3,10 @@ import { decompressRecords } from '../../native/codec.js';
 import { BatchHeader } from '../../wire/records/header.js';
 import { type BatchRecord, iterateRecords } from '../../wire/records/iterate.js';
 
-/** Bytes that the records of one batch may decompress to. */
+/** Maximum decompressed size of one batch's records. */
 const recordsSizeMax = 1 << 30;
 
-/** Text where the bytes are UTF-8, else `{"base64": …}`; null where a record has none. */
+/** A string if the bytes are valid UTF-8, otherwise `{"base64": …}`. Null if the field is null. */
 export type DumpedBytes = string | { readonly base64: string } | null;
 
 export interface DumpedRecord {
@@ -17,7 +17,7 @@ export interface DumpedRecord {
   readonly headers: readonly { readonly name: DumpedBytes; readonly value: DumpedBytes }[];
 }
 
-/** The records of a stored batch, or why they can't be decoded. */
+/** Decodes the records of a stored batch, or returns the reason they cannot be decoded. */
 export function dumpRecords(batch: Uint8Array): Result<readonly DumpedRecord[], string> {
   const header = BatchHeader.parse(batch);
   if (!header.ok) return header;

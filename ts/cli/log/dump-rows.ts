@@ -1,6 +1,6 @@
 import type { InspectedBatch } from '../../native/inspection.js';
 
-/** A batch as `log dump` prints it. */
+/** A batch as printed by `log dump`. */
 export interface DumpRow {
   readonly topic: string;
   readonly partition: number;
@@ -8,10 +8,10 @@ export interface DumpRow {
   readonly last: number;
   readonly epoch: number;
   readonly crc: number;
-  /** The base offset that names its segment. */
+  /** Base offset of the segment that contains the batch. */
   readonly segment: number;
   readonly position: number;
-  /** Of the segment, from the data directory on. */
+  /** Path of the segment file, relative to the data directory. */
   readonly file: string;
 }
 

@@ -10,8 +10,8 @@ const reasons: Readonly<Partial<Record<Failure['code'], ExitReason>>> = {
   'wrong-setting': 'wrongUsage',
 };
 
-/** Says what failed, and with which code the process ends for that. */
-export function failWith(terminal: Terminal, about: string, failure: Failure): ExitReason {
-  terminal.error(`millrace: ${about}: ${failure.message}\n`);
+/** Prints a failure and returns the exit reason for it. */
+export function failWith(terminal: Terminal, subject: string, failure: Failure): ExitReason {
+  terminal.error(`millrace: ${subject}: ${failure.message}\n`);
   return reasons[failure.code] ?? 'failed';
 }

@@ -9,30 +9,30 @@ import {
   type LogClock,
   type LogEvents,
   LogStore,
-  type Refusal,
+  type Rejection,
   type StoreFailure,
   type Topic,
 } from '../../native/log.js';
 import { initialiseRing } from '../../native/ring.js';
 import { allocateRing, ringBytes } from '../../ring/memory.js';
 import { noDoorbell } from '../../ring/wakeup.js';
-import { RingWriter, refusal } from '../../ring/writer.js';
+import { claimError, RingWriter } from '../../ring/writer.js';
 import { BatchPlan } from '../../wire/records/build.js';
 
-/** Batches in buffers of their own that are not acknowledged yet: above this, none is added. */
+/** Maximum total size of unacknowledged oversize batches, which bypass the ring in their own buffers. */
 const largeSizeMax = 64 << 20;
 
-/** Why appending ended before the input did. */
-export interface Stop {
+/** Why appending stopped before the end of the input. */
+export interface StopCause {
   readonly reason: ExitReason;
   readonly message: string;
 }
 
-/** Whom a feed tells. */
+/** Receives the acks and failures of a `ShardFeed`. */
 export interface FeedOwner {
-  acked(partition: number, ack: Ack): void;
-  /** Appending can't go on. */
-  stopped(stop: Stop): void;
+  onAck(partition: number, ack: Ack): void;
+  /** Called when appending cannot continue. */
+  onStop(stop: StopCause): void;
 }
 
 export interface FeedOptions {
@@ -42,9 +42,9 @@ export interface FeedOptions {
 }
 
 /**
- * One shard of the log and the ring that leads to it, both on this thread.
+ * One shard of the log together with the ring that feeds it.
  *
- * Lives on: the thread that runs the command. Ends when: `close`, or `release` where the disk failed.
+ * Both run on the command's thread. Call `close` when done, or `release` after a disk failure.
  */
 export class ShardFeed implements LogEvents {
   readonly store: LogStore;
@@ -54,11 +54,11 @@ export class ShardFeed implements LogEvents {
   /** Partition numbers by handle. */
   readonly #partitions = new Map<number, number>();
   readonly #handles: ReadonlyMap<string, number>;
-  /** Sizes of batches in buffers of their own, by ticket, until they are settled. */
+  /** Sizes of the unsettled oversize batches, by request id. */
   readonly #large = new Map<number, number>();
   #largeSize = 0;
-  #ticket = 0;
-  /** Tickets that are not settled yet. */
+  #requestId = 0;
+  /** Number of unsettled requests. */
   #pending = 0;
 
   private constructor(store: LogStore, writer: RingWriter, { clock, owner }: FeedOptions) {
@@ -79,116 +79,117 @@ export class ShardFeed implements LogEvents {
     return attached;
   }
 
-  /** Batches, new partitions and changes of durability under way. */
+  /** Number of appends, partition creations and durability changes in flight. */
   get pending(): number {
     return this.#pending;
   }
 
-  /** The handle of a partition: as it is, changed to the durability of its topic, or made. */
+  /** Returns a partition's handle. Creates the partition if it is missing, or updates its durability to match the topic. */
   addPartition(topic: Topic, index: number, leaderEpoch: number): Result<number, Failure> {
-    const known = this.#handles.get(`${topic.id}-${index}`);
-    const handle = known === undefined ? this.#create(topic, index, leaderEpoch) : ok(known);
+    const existing = this.#handles.get(`${topic.id}-${index}`);
+    const handle = existing === undefined ? this.#create(topic, index, leaderEpoch) : ok(existing);
     if (!handle.ok) return handle;
     this.#partitions.set(handle.value, index);
-    const isOther = known !== undefined && this.store.partition(known)?.durability !== topic.settings.durability;
-    if (isOther) this.store.control(handle.value, this.#nextTicket(), topic.settings.durability);
+    const hasDurabilityChanged =
+      existing !== undefined && this.store.partition(existing)?.durability !== topic.settings.durability;
+    if (hasDurabilityChanged) this.store.control(handle.value, this.#nextRequestId(), topic.settings.durability);
     return handle;
   }
 
   #create(topic: Topic, index: number, leaderEpoch: number): Result<number, Failure> {
     const config = topic.settings;
-    const created = this.store.createPartitions(this.#nextTicket(), [{ topic: topic.id, index, leaderEpoch, config }]);
+    const created = this.store.createPartitions(this.#nextRequestId(), [{ topic: topic.id, index, leaderEpoch, config }]);
     return created.ok ? ok(created.value[0] ?? 0) : created;
   }
 
-  #nextTicket(): number {
+  #nextRequestId(): number {
     this.#pending += 1;
-    return this.#ticket++;
+    return this.#requestId++;
   }
 
-  /** Lines as a batch, one record each. Its size is known before there is room for it. */
+  /** Plans a batch with one record per line, so that its size is known before space is claimed. */
   plan(lines: readonly Uint8Array[]): BatchPlan {
     const timestamp = Math.floor(this.#clock.wallMs());
     return new BatchPlan(lines.map((value) => ({ timestamp, key: null, value })));
   }
 
-  /** False: no room now; offer it again after a turn. */
+  /** Tries to append a batch. Returns false if there is no capacity, in which case the caller retries after a tick. */
   offer(handle: number, plan: BatchPlan): boolean {
     const claim = this.#writer.claim(plan.size);
-    if (claim === refusal.wouldBlock) return false;
-    if (claim === refusal.tooLarge) return this.#offerLarge(handle, plan);
-    assert(claim >= 0, 'a ring that nobody closed refuses no claim');
+    if (claim === claimError.wouldBlock) return false;
+    if (claim === claimError.tooLarge) return this.#offerLarge(handle, plan);
+    assert(claim >= 0, 'an open ring must not reject a claim');
     plan.write(this.#writer.data.subarray(claim, claim + plan.size), crc32c);
-    this.#writer.publish(claim, handle, 0, this.#nextTicket());
+    this.#writer.publish(claim, handle, 0, this.#nextRequestId());
     return true;
   }
 
   #offerLarge(handle: number, plan: BatchPlan): boolean {
     if (this.#largeSize > 0 && this.#largeSize + plan.size > largeSizeMax) return false;
-    // What lies in the ring came first: it gets its offsets first.
-    while (this.turn());
+    // Drain the ring first, so that earlier batches get their offsets first.
+    while (this.tick());
     const batch = new Uint8Array(plan.size);
     plan.write(batch, crc32c);
-    const ticket = this.#nextTicket();
-    const failure = this.store.appendLarge(handle, ticket, batch);
-    assert(failure === undefined, 'a feed offers to an open store');
-    this.#large.set(ticket, plan.size);
+    const requestId = this.#nextRequestId();
+    const failure = this.store.appendLarge(handle, requestId, batch);
+    assert(failure === undefined, 'the store must be open while a feed appends to it');
+    this.#large.set(requestId, plan.size);
     this.#largeSize += plan.size;
     return true;
   }
 
-  /** True: there is more to do at once. */
-  turn(): boolean {
-    return this.store.turn(this);
+  /** Runs one tick of the store. Returns true if more work is ready. */
+  tick(): boolean {
+    return this.store.tick(this);
   }
 
-  #settle(ticket: number): void {
+  #settle(requestId: number): void {
     this.#pending -= 1;
-    const size = this.#large.get(ticket);
+    const size = this.#large.get(requestId);
     if (size === undefined) return;
-    this.#large.delete(ticket);
+    this.#large.delete(requestId);
     this.#largeSize -= size;
   }
 
   appended(ack: Ack): void {
-    this.#settle(ack.ticket);
-    this.#owner.acked(this.#partitions.get(ack.partition) ?? 0, ack);
+    this.#settle(ack.requestId);
+    this.#owner.onAck(this.#partitions.get(ack.partition) ?? 0, ack);
   }
 
-  refused({ partition, ticket, code, details }: Refusal): void {
-    this.#settle(ticket);
-    // The event that tells of the fence says why, and comes first.
+  rejected({ partition, requestId, code, details }: Rejection): void {
+    this.#settle(requestId);
+    // The disk failure event arrives first and carries the cause.
     if (code === 'fenced' || code === 'unconfirmed') return;
     const index = this.#partitions.get(partition);
-    const message = code === 'no-space' ? 'no space left on the device' : `${code} (${details.join(', ')})`;
-    this.#owner.stopped({ reason: 'failed', message: `partition ${index} takes no more: ${message}` });
+    const message = code === 'no-space' ? 'no space left on device' : `${code} (${details.join(', ')})`;
+    this.#owner.onStop({ reason: 'failed', message: `append to partition ${index} failed: ${message}` });
   }
 
-  done(_partition: number, ticket: number): void {
-    this.#settle(ticket);
+  done(_partition: number, requestId: number): void {
+    this.#settle(requestId);
   }
 
-  controlFailed(partition: number, ticket: number, { message }: StoreFailure): void {
-    this.#settle(ticket);
-    this.#owner.stopped({ reason: 'failed', message: `partition ${this.#partitions.get(partition)}: ${message}` });
+  controlFailed(partition: number, requestId: number, { message }: StoreFailure): void {
+    this.#settle(requestId);
+    this.#owner.onStop({ reason: 'failed', message: `partition ${this.#partitions.get(partition)}: ${message}` });
   }
 
   read(): void {
-    assert(false, 'a feed reads nothing');
+    assert(false, 'unexpected read result: a feed never reads');
   }
 
   found(): void {
-    assert(false, 'a feed searches nothing');
+    assert(false, 'unexpected search result: a feed never searches');
   }
 
-  fenced(by: 'journal' | 'segment' | 'checkpoint', reason: string): void {
-    this.#owner.stopped({
+  offline(by: 'journal' | 'segment' | 'checkpoint', reason: string): void {
+    this.#owner.onStop({
       reason: 'diskFenced',
-      message: `the disk failed a ${by} write or sync (${reason}); nothing more is taken`,
+      message: `a ${by} write or sync failed on disk (${reason}); no more appends are accepted`,
     });
   }
 
-  /** Drains and checkpoints; blocks meanwhile. */
+  /** Drains pending work and writes a checkpoint. Blocks until done. */
   close(): Failure | undefined {
     return this.store.close(this);
   }

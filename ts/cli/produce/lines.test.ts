@@ -1,30 +1,30 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { InputError } from '../input.js';
-import { Lines } from './lines.js';
+import { LineSplitter } from './lines.js';
 
-function cut(chunks: readonly Buffer[], isWhole = true): string[] {
-  const taken: string[] = [];
-  const lines = new Lines((bytes, from, end, number) => {
-    taken.push(Buffer.from(bytes.subarray(from, end)).toString('latin1'));
-    expect(number).toBe(taken.length);
+function splitLines(chunks: readonly Buffer[], endsInput = true): string[] {
+  const received: string[] = [];
+  const lines = new LineSplitter((bytes, from, end, number) => {
+    received.push(Buffer.from(bytes.subarray(from, end)).toString('latin1'));
+    expect(number).toBe(received.length);
   });
   for (const chunk of chunks) lines.push(chunk);
-  if (isWhole) lines.end();
+  if (endsInput) lines.end();
   expect(lines.size).toBe(chunks.reduce((sum, { length }) => sum + length, 0));
-  return taken;
+  return received;
 }
 
-test('whatever the chunks are, the lines are those of the whole', () => {
+test('yields the same lines however the input is chunked', () => {
   const letter = fc.constantFrom('\n', 'a', 'b', '\r', '\n', 'x'.repeat(60), '\xff');
   const text = fc.array(letter, { maxLength: 60 }).map((letters) => letters.join(''));
   const property = fc.property(fc.array(text, { maxLength: 8 }), (texts) => {
     const whole = texts.join('');
     const expected = whole.split('\n');
     const isEnded = expected.at(-1) === '';
-    expect(cut(texts.map((part) => Buffer.from(part, 'latin1')))).toEqual(isEnded ? expected.slice(0, -1) : expected);
+    expect(splitLines(texts.map((part) => Buffer.from(part, 'latin1')))).toEqual(isEnded ? expected.slice(0, -1) : expected);
     expect(
-      cut(
+      splitLines(
         texts.map((part) => Buffer.from(part, 'latin1')),
         false,
       ),
@@ -33,8 +33,8 @@ test('whatever the chunks are, the lines are those of the whole', () => {
   fc.assert(property, { numRuns: 300 });
 });
 
-test('a line without end is refused before it takes all memory', () => {
-  const lines = new Lines(() => undefined);
+test('rejects an unterminated line before it exhausts memory', () => {
+  const lines = new LineSplitter(() => undefined);
   const chunk = Buffer.alloc(16 << 20, 'x');
   lines.push(Buffer.from('one\n'));
   expect(() => {

@@ -1,28 +1,28 @@
 import { InputError } from '../input.js';
 
-/** Takes one line, without its newline, out of larger bytes that it must not keep. */
-export type TakeLine = (bytes: Uint8Array, from: number, end: number, number: number) => void;
+/** Receives one line, without its newline, as a range of a larger buffer. The callback must not keep the buffer. */
+export type LineHandler = (bytes: Uint8Array, from: number, end: number, lineNumber: number) => void;
 
 const newline = 10;
-/** A batch of a larger size is taken by no node. */
+/** No node accepts a batch larger than this. */
 const lineSizeMax = 64 << 20;
-/** Below this a loop finds the newline sooner than a call to native code. */
-const nearSize = 48;
+/** Within this many bytes, a loop finds the newline faster than a native call. */
+const inlineScanSize = 48;
 
-/** Cuts chunks of input into lines. Kept between two chunks is one unfinished line, no more. */
-export class Lines {
-  readonly #take: TakeLine;
+/** Splits input chunks into lines. Only one partial line is kept between chunks. */
+export class LineSplitter {
+  readonly #onLine: LineHandler;
   #count = 0;
   #size = 0;
-  /** The beginning of a line whose end has not come yet. */
+  /** Fragments of a line whose newline has not arrived yet. */
   #parts: Uint8Array[] = [];
   #partsSize = 0;
 
-  constructor(take: TakeLine) {
-    this.#take = take;
+  constructor(onLine: LineHandler) {
+    this.#onLine = onLine;
   }
 
-  /** Bytes that came. */
+  /** Bytes of input received so far. */
   get size(): number {
     return this.#size;
   }
@@ -32,39 +32,39 @@ export class Lines {
     let from = 0;
     if (this.#partsSize > 0) {
       const end = chunk.indexOf(newline);
-      this.#keep(end < 0 ? chunk : chunk.subarray(0, end));
+      this.#bufferFragment(end < 0 ? chunk : chunk.subarray(0, end));
       if (end < 0) return;
-      this.#takeKept();
+      this.#emitBuffered();
       from = end + 1;
     }
     for (let end = lineEnd(chunk, from); end >= 0; end = lineEnd(chunk, from)) {
-      this.#take(chunk, from, end, ++this.#count);
+      this.#onLine(chunk, from, end, ++this.#count);
       from = end + 1;
     }
-    if (from < chunk.length) this.#keep(chunk.subarray(from));
+    if (from < chunk.length) this.#bufferFragment(chunk.subarray(from));
   }
 
-  /** The input is over: its last line may lack the newline. */
+  /** Ends the input, emitting a last line that has no newline. */
   end(): void {
-    if (this.#partsSize > 0) this.#takeKept();
+    if (this.#partsSize > 0) this.#emitBuffered();
   }
 
-  #keep(part: Uint8Array): void {
+  #bufferFragment(part: Uint8Array): void {
     this.#partsSize += part.length;
     if (this.#partsSize > lineSizeMax) throw new InputError(`line ${this.#count + 1} has more than ${lineSizeMax} bytes`);
     this.#parts.push(part);
   }
 
-  #takeKept(): void {
+  #emitBuffered(): void {
     const line = this.#parts.length === 1 ? (this.#parts[0] as Uint8Array) : Buffer.concat(this.#parts);
     this.#parts = [];
     this.#partsSize = 0;
-    this.#take(line, 0, line.length, ++this.#count);
+    this.#onLine(line, 0, line.length, ++this.#count);
   }
 }
 
 function lineEnd(chunk: Buffer, from: number): number {
-  const near = Math.min(chunk.length, from + nearSize);
-  for (let at = from; at < near; at++) if (chunk[at] === newline) return at;
-  return near === chunk.length ? -1 : chunk.indexOf(newline, near);
+  const scanEnd = Math.min(chunk.length, from + inlineScanSize);
+  for (let at = from; at < scanEnd; at++) if (chunk[at] === newline) return at;
+  return scanEnd === chunk.length ? -1 : chunk.indexOf(newline, scanEnd);
 }

@@ -1,31 +1,31 @@
 import type { AckedDurability, BatchDelivery, BatchFailure, MillraceError, ProducerCallbacks } from '../../sdk/node/index.js';
-import type { Advance } from '../client/progress.js';
+import type { ProgressSnapshot } from '../client/progress.js';
 
-const promises: Readonly<Record<AckedDurability, string>> = {
+const durabilityDescriptions: Readonly<Record<AckedDurability, string>> = {
   fsync: 'on stable media',
-  replicated: 'in memory of the replicas',
-  none: 'nothing was promised',
+  replicated: "in the replicas' memory",
+  none: 'no guarantee',
 };
 
-/** What became of the records so far. */
+/** Counts the acknowledged and failed records of `millrace produce`. */
 export class Tally {
   readonly callbacks: ProducerCallbacks;
   readonly #topic: string;
   readonly #onFailure: () => void;
   readonly #startedAt = performance.now();
-  /** The least that any acknowledgement promised. */
+  /** The weakest durability of any acknowledgement. */
   #durability: AckedDurability | undefined;
   #acknowledged = 0;
   #failed = 0;
   #failure: string | undefined;
 
-  /** `onFailure` is called when it makes no sense to go on. */
+  /** `onFailure` is called on the first failure, so that the command stops reading input. */
   constructor(topic: string, onFailure: () => void) {
     this.#topic = topic;
     this.#onFailure = onFailure;
     this.callbacks = {
-      onDelivery: (delivery) => this.#delivered(delivery),
-      onFailure: ({ error, count }: BatchFailure) => this.refused(error, count),
+      onDelivery: (delivery) => this.#recordDelivery(delivery),
+      onFailure: ({ error, count }: BatchFailure) => this.recordFailure(error, count),
     };
   }
 
@@ -45,7 +45,7 @@ export class Tally {
     return this.#durability;
   }
 
-  /** Why sending ended before the input did. */
+  /** Why sending stopped before the end of the input. */
   get failure(): string | undefined {
     return this.#failure;
   }
@@ -54,27 +54,27 @@ export class Tally {
     return performance.now() - this.#startedAt;
   }
 
-  advance(part: number | undefined): Advance {
+  snapshot(part: number | undefined): ProgressSnapshot {
     return { count: this.#acknowledged, elapsedMs: this.elapsedMs, part };
   }
 
-  refused(error: MillraceError, count: number): void {
+  recordFailure(error: MillraceError, count: number): void {
     this.#failed += count;
     const isTooLarge = error.code === 'batch-too-large' && count === 1;
     this.stop(
       isTooLarge
-        ? `${error.message} (millrace topic alter ${this.#topic} --config max.message.bytes=… takes more)`
+        ? `${error.message} (raise the limit with millrace topic alter ${this.#topic} --config max.message.bytes=…)`
         : error.message,
     );
   }
 
-  stop(why: string): void {
+  stop(reason: string): void {
     if (this.#failure !== undefined) return;
-    this.#failure = why;
+    this.#failure = reason;
     this.#onFailure();
   }
 
-  #delivered({ count, durability }: BatchDelivery): void {
+  #recordDelivery({ count, durability }: BatchDelivery): void {
     this.#acknowledged += count;
     if (this.#durability === undefined || rank(durability) < rank(this.#durability)) this.#durability = durability;
   }
@@ -84,13 +84,13 @@ function rank(durability: AckedDurability): number {
   return ['none', 'replicated', 'fsync'].indexOf(durability);
 }
 
-/** The last line of `produce`. */
+/** Formats the summary line that `millrace produce` prints last. */
 export function deliveryText(tally: Tally, isInterrupted: boolean): string {
   const { acknowledged: count, durability, failed, failure, elapsedMs } = tally;
   const records = `${count} record${count === 1 ? '' : 's'}`;
-  const verb = durability === 'none' ? 'sent to' : 'acknowledged by';
-  const promise = durability === undefined ? '' : `, durability ${durability}: ${promises[durability]}`;
-  const outcome = `${records} ${verb} ${tally.topic} in ${(elapsedMs / 1000).toFixed(2)} s${promise}`;
+  const action = durability === 'none' ? 'sent to' : 'acknowledged by';
+  const guarantee = durability === undefined ? '' : `, durability ${durability}: ${durabilityDescriptions[durability]}`;
+  const outcome = `${records} ${action} ${tally.topic} in ${(elapsedMs / 1000).toFixed(2)} s${guarantee}`;
   if (failure !== undefined) return `${failure}; ${outcome}${failed > 0 ? `; ${failed} failed` : ''}`;
   return isInterrupted ? `stopped by Ctrl-C; ${outcome}` : outcome;
 }

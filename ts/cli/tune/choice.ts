@@ -1,12 +1,12 @@
 import type { ProfileSetting } from '../../model/hardware-profile.js';
 
-/** One setting, and in one line what speaks for it. */
+/** A setting chosen by the tuner, with a one-line reason. */
 export interface Choice {
   readonly setting: ProfileSetting;
-  /** Absent: what a node does by itself is best here, or as good as anything. */
+  /** Absent if the node's default is at least as good on this machine. */
   readonly value?: string | number;
   readonly why: string;
 }
 
-/** Less of a difference is noise, and what is usual stays. */
-export const decidedly = 0.75;
+/** The ratio beyond which a difference counts as significant. Smaller differences are noise, and the default is kept. */
+export const significanceRatio = 0.75;

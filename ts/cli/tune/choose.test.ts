@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { profileSettings, readProfile } from '../../model/hardware-profile.js';
 import { choose, reasonsOf, settingsOf } from './choose.js';
-import type { DepositPoint, Measurements, SyncPoint } from './measurements.js';
+import type { DirectAppendPoint, Measurements, SyncPoint } from './measurements.js';
 
 const GiB = 2 ** 30;
 const cores = (from: number, count: number) => Array.from({ length: count }, (_, index) => from + index);
@@ -57,7 +57,7 @@ const server: Measurements = {
 
 const chosen = (found: Partial<Measurements>) => settingsOf(choose({ ...server, ...found }));
 
-test('a server gets a profile that a node takes', () => {
+test('produces a valid profile for a typical server', () => {
   const settings = chosen({});
   expect(settings).toEqual({
     shards: 7,
@@ -72,7 +72,7 @@ test('a server gets a profile that a node takes', () => {
   expect(readProfile('p', { name: 'p', about: '', isVerified: true, settings })).toMatchObject({ ok: true });
 });
 
-test('of two NUMA nodes the one with the disk has the data threads, none of them beside another on its core', () => {
+test("with two NUMA nodes, pins data threads to separate physical cores on the disk's node", () => {
   const numaNodes = [
     { node: 0, cores: [...cores(0, 4), ...cores(8, 4)] },
     { node: 1, cores: [...cores(4, 4), ...cores(12, 4)] },
@@ -81,11 +81,11 @@ test('of two NUMA nodes the one with the disk has the data threads, none of them
   expect(chosen({ topology })).toMatchObject({ shards: 3, cores: '5-7' });
 });
 
-test('one core still has a data thread', () => {
+test('a single core still gets one shard', () => {
   expect(chosen({ topology: { ...server.topology, cores: [0], physicalCores: [0] } })).toMatchObject({ shards: 1 });
 });
 
-test('many threads have rings between them, which take memory', () => {
+test('scales memory with the rings between threads, and limits shards when memory is short', () => {
   const many = {
     cores: cores(0, 17),
     physicalCores: cores(0, 17),
@@ -97,7 +97,7 @@ test('many threads have rings between them, which take memory', () => {
   expect(chosen({ topology: many, memorySize: 8 * GiB })).toMatchObject({ shards: 11, memory: '1936MiB' });
 });
 
-test('a sync method is as good as its worse mode, and has to be decidedly better than the usual one', () => {
+test('rates a sync method by its worst mode, and keeps the default unless the other is significantly faster', () => {
   const linked = sync('linked', 1, 4096, 300);
   const [good, bad] = [sync('dsync', 1, 4096, 100), { ...sync('dsync', 1, 4096, 4000), areCoresAwake: true }];
   expect(chosen({ syncs: [linked, good] })).toMatchObject({ sync: 'dsync' });
@@ -106,7 +106,7 @@ test('a sync method is as good as its worse mode, and has to be decidedly better
   expect(chosen({ syncs: [good] })).toMatchObject({ sync: 'dsync' });
 });
 
-test('so many commits at once as usual, unless others are decidedly quicker', () => {
+test('keeps the default number of concurrent journal writes unless another is significantly faster', () => {
   const commits = (...counts: readonly number[]) => {
     return { syncs: counts.map((count, index) => sync('linked', index + 2, 256 * 1024, 500, count)) };
   };
@@ -114,7 +114,7 @@ test('so many commits at once as usual, unless others are decidedly quicker', ()
   expect(chosen(commits(1000, 1100, 2000))).toMatchObject({ 'commits-max': 4 });
 });
 
-test('the depth of writes and the way to the kernel change where that is decidedly quicker', () => {
+test('changes the write depth and the I/O backend when that is significantly faster', () => {
   const rates = [100, 200, 900].map((rate, index) => ({ depth: 4 ** (index + 1), rate }));
   const threads = { io: 'fallback', rate: 900, cpu: 0.3 } as const;
   const uring = { io: 'uring', rate: 500, cpu: 0.4 } as const;
@@ -122,7 +122,7 @@ test('the depth of writes and the way to the kernel change where that is decided
   expect(chosen({ stores: [threads] })).not.toHaveProperty('io');
 });
 
-test('where a commit costs much whatever it holds, it waits for more', () => {
+test('raises the minimum group commit size when the fixed cost per sync is high', () => {
   const commits = (small: number, large: number) => {
     return chosen({ syncs: [sync('linked', 1, 4096, small), sync('linked', 1, 256 * 1024, large)] });
   };
@@ -131,9 +131,9 @@ test('where a commit costs much whatever it holds, it waits for more', () => {
   expect(commits(20, 700)).toMatchObject({ 'commit-size-min': '16KiB' });
 });
 
-test('commits go to segments from the size on at which that pays, and hardly ever where it never does', () => {
+test('sets the direct append threshold to the smallest size that pays off, or very high if none does', () => {
   const chosenBy = (...rates: readonly (readonly [journal: number, segment: number])[]) => {
-    const deposits = rates.flatMap(([journal, segment], index): readonly DepositPoint[] => {
+    const deposits = rates.flatMap(([journal, segment], index): readonly DirectAppendPoint[] => {
       const size = [128, 384, 1024][index] ?? 0;
       return [
         { way: 'journal', size: size * 1024, rate: journal },
@@ -148,28 +148,28 @@ test('commits go to segments from the size on at which that pays, and hardly eve
   expect(chosenBy([100, 50], [200, 100], [300, 100])).toBe('8MiB');
 });
 
-test('what a segment has reserved lasts until there is more', () => {
+test('preallocates enough to last until the next preallocation completes', () => {
   const slow = (p99Us: number) => chosen({ reserving: { size: 2 ** 24, p50Us: 100, p99Us } })['segment-reserve-max'];
-  // 1500 MB a second: 4 MiB in 2.8 ms.
+  // At 1500 MB/s, 4 MiB takes 2.8 ms.
   expect([2700, 2900, 1e9].map(slow)).toEqual([undefined, '32MiB', '1024MiB']);
 });
 
-test('each setting has its reason, also where nothing has to change', () => {
+test('gives a reason for every setting, including those left at their default', () => {
   expect(Object.keys(reasonsOf(choose(server))).sort()).toEqual([...profileSettings].sort());
 });
 
-test('what could not be measured is left as it is by default', () => {
+test('keeps the default for anything that could not be measured', () => {
   const nothing = { syncs: [], fills: [], fillDepths: [], stores: [], deposits: [], reserving: undefined };
   const settings = chosen({ ...nothing, sends: [{ way: 'buffer', rate: 2000, cpu: 0.3 }] });
   expect(Object.keys(settings)).toEqual(['shards', 'memory', 'journal']);
 });
 
-test('a cheap way into segments that is far too slow is none', () => {
+test('ignores a page cache mode that uses little CPU but is far too slow', () => {
   const slow = { use: 'direct', rate: 100, cpu: 0.1 } as const;
   expect(chosen({ fills: [slow, { use: 'pass', rate: 1500, cpu: 0.4 }] })).toMatchObject({ 'page-cache': 'pass' });
 });
 
-test('the largest machine gets a profile that a node takes as well', () => {
+test('produces a valid profile for a very large machine', () => {
   const all = cores(0, 64);
   const topology = { ...server.topology, cores: all, physicalCores: all, numaNodes: [{ node: 0, cores: all }] };
   const settings = chosen({ topology, memorySize: 512 * GiB });

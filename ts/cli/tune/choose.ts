@@ -1,34 +1,37 @@
 import { brokerSettings } from '../../model/broker-config.js';
-import { coresText } from '../../model/core-list.js';
+import { formatCores } from '../../model/core-list.js';
 import type { ProfileSettings } from '../../model/hardware-profile.js';
-import { type Choice, decidedly } from './choice.js';
-import { depositChoice, reserveChoice, segmentWritesChoice } from './choose-segments.js';
-import type { FillPoint, Measurements, SendPoint, StorePoint, SyncMethod, SyncPoint } from './measurements.js';
+import { type Choice, significanceRatio } from './choice.js';
+import { directAppendChoice, reserveChoice, segmentWritesChoice } from './choose-segments.js';
+import type { Measurements, SegmentWritePoint, SendPoint, StorePoint, SyncMethod, SyncPoint } from './measurements.js';
 import type { Topology } from './topology.js';
 
 const MiB = 2 ** 20;
 const million = 1e6;
 
-/** What this machine asks for. Pure; what is not here could not be measured, and is left as it is by default. */
-export function choose(found: Measurements): readonly Choice[] {
-  const near = coresNearDisk(found.topology);
-  const most = Math.min(brokerSettings.shards.max, Math.floor(Math.sqrt(memoryMax(found) / memoryOfPair)));
-  const shards = Math.max(1, Math.min(near.length - 1, most));
-  const sync = chooseSync(found.syncs);
+/**
+ * Chooses settings from the measurements. Pure. Settings whose measurements are missing are omitted and keep their
+ * defaults.
+ */
+export function choose(measurements: Measurements): readonly Choice[] {
+  const localCores = coresNearDisk(measurements.topology);
+  const shardLimit = Math.min(brokerSettings.shards.max, Math.floor(Math.sqrt(memoryMax(measurements) / memoryPerThreadPair)));
+  const shards = Math.max(1, Math.min(localCores.length - 1, shardLimit));
+  const sync = chooseSync(measurements.syncs);
   return [
-    shardsChoice(found.topology, shards),
-    coresChoice(found.topology, near, shards),
-    memoryChoice(found, shards),
-    journalChoice(found.fills),
+    shardsChoice(measurements.topology, shards),
+    coresChoice(measurements.topology, localCores, shards),
+    memoryChoice(measurements, shards),
+    journalChoice(measurements.fills),
     ...sync,
-    ...commitsChoice(found.syncs, methodIn(sync)),
-    ...commitSizeChoice(found.syncs, methodIn(sync)),
-    ...depositChoice(found.deposits),
-    ...ioChoice(found.stores),
-    ...pageCacheChoice(found.fills),
-    ...segmentWritesChoice(found.fillDepths),
-    ...reserveChoice(found),
-    ...fetchChoice(found.sends),
+    ...journalWritesChoice(measurements.syncs, chosenSyncMethod(sync)),
+    ...groupCommitSizeChoice(measurements.syncs, chosenSyncMethod(sync)),
+    ...directAppendChoice(measurements.deposits),
+    ...ioChoice(measurements.stores),
+    ...pageCacheChoice(measurements.fills),
+    ...segmentWritesChoice(measurements.fillDepths),
+    ...reserveChoice(measurements),
+    ...fetchChoice(measurements.sends),
     ...socketChoices,
   ];
 }
@@ -41,7 +44,10 @@ export function reasonsOf(choices: readonly Choice[]): Readonly<Record<string, s
   return Object.fromEntries(choices.map(({ setting, why }) => [setting, why]));
 }
 
-/** Two threads of one core share what a data thread needs most. */
+/**
+ * The physical cores on the disk's NUMA node. Hyperthread siblings are excluded, because they share the execution resources
+ * that a data thread needs.
+ */
 function coresNearDisk({ physicalCores, numaNodes, diskNode }: Topology): readonly number[] {
   const node = numaNodes.length < 2 ? undefined : (numaNodes.find(({ node }) => node === diskNode) ?? numaNodes[0]);
   return node === undefined ? physicalCores : physicalCores.filter((core) => node.cores.includes(core));
@@ -49,55 +55,63 @@ function coresNearDisk({ physicalCores, numaNodes, diskNode }: Topology): readon
 
 function shardsChoice({ physicalCores, numaNodes }: Topology, shards: number): Choice {
   const where = numaNodes.length < 2 ? `${physicalCores.length} cores` : `the cores of one of ${numaNodes.length} NUMA nodes`;
-  return { setting: 'shards', value: shards, why: `${where}, and one of them for the kernel and the cluster thread` };
+  return { setting: 'shards', value: shards, why: `${where}, leaving one for the kernel and the cluster thread` };
 }
 
-function coresChoice({ numaNodes, diskNode, cards }: Topology, near: readonly number[], shards: number): Choice {
-  if (numaNodes.length < 2 || near.length < 2)
+function coresChoice({ numaNodes, diskNode, cards }: Topology, localCores: readonly number[], shards: number): Choice {
+  if (numaNodes.length < 2 || localCores.length < 2)
     return {
       setting: 'cores',
-      why: 'no others are nearer to the disk: the kernel places threads well, and knows what else runs',
+      why: 'no cores are closer to the disk than others, so thread placement is left to the kernel',
     };
-  const farCard = cards.find(({ numaNode }) => numaNode !== undefined && diskNode !== undefined && numaNode !== diskNode);
-  const beside = farCard === undefined ? '' : `, ${farCard.name} on ${farCard.numaNode}: commits are waited for, packets are not`;
+  const remoteNic = cards.find(({ numaNode }) => numaNode !== undefined && diskNode !== undefined && numaNode !== diskNode);
+  const nicNote =
+    remoteNic === undefined
+      ? ''
+      : `, ${remoteNic.name} is on node ${remoteNic.numaNode}; disk latency matters more than network locality`;
   const why =
-    diskNode === undefined ? 'all memory of the rings on one NUMA node' : `the disk is on NUMA node ${diskNode}${beside}`;
-  return { setting: 'cores', value: coresText(near.slice(-shards)), why };
+    diskNode === undefined ? 'keeps all ring memory on one NUMA node' : `the disk is on NUMA node ${diskNode}${nicNote}`;
+  return { setting: 'cores', value: formatCores(localCores.slice(-shards)), why };
 }
 
-/** Below that, rings of many threads come down to their least, and soon the node does not start. */
-const memoryOfPair = 16 * MiB;
+/** Ring memory per pair of threads. With less, the rings shrink to their minimum size and the node may fail to start. */
+const memoryPerThreadPair = 16 * MiB;
 
-/** The rest is the page cache's, and other programs'. */
+/** At most a quarter of RAM. The rest is left for the page cache and other programs. */
 function memoryMax({ memorySize }: Measurements): number {
   return memorySize / 4;
 }
 
 function memoryChoice({ memorySize }: Measurements, shards: number): Choice {
-  const usual = Math.min(Math.max(memorySize / 8, 256 * MiB), 2048 * MiB);
-  const wanted = shards * shards * memoryOfPair;
-  const value = `${Math.floor(Math.max(usual, wanted) / MiB)}MiB`;
+  const defaultSize = Math.min(Math.max(memorySize / 8, 256 * MiB), 2048 * MiB);
+  const ringMemory = shards * shards * memoryPerThreadPair;
+  const value = `${Math.floor(Math.max(defaultSize, ringMemory) / MiB)}MiB`;
   const why =
-    wanted > usual ? `${shards * shards} pairs of threads have rings between them` : 'an eighth of the machine’s, 2 GiB at most';
+    ringMemory > defaultSize
+      ? `needed for the rings between ${shards * shards} pairs of threads`
+      : 'one eighth of RAM, at most 2 GiB';
   return { setting: 'memory', value, why };
 }
 
-/** What a start may have to replay, by default. */
-const replayed = 128 * MiB;
+/** The default limit on journal data that a restart has to replay. */
+const replayLimit = 128 * MiB;
 
-/** Acks wait when the journal is full: it holds what comes in while a checkpoint syncs the segments, beside what may be replayed. */
-function journalChoice(fills: readonly FillPoint[]): Choice {
+/**
+ * Acks stall when the journal is full. It must hold the replay limit plus the data that arrives while a checkpoint syncs
+ * the segments.
+ */
+function journalChoice(fills: readonly SegmentWritePoint[]): Choice {
   const rate = Math.max(0, ...fills.map(({ rate }) => rate)) * million;
-  const size = 2 ** Math.ceil(Math.log2(replayed + rate / 2));
+  const size = 2 ** Math.ceil(Math.log2(replayLimit + rate / 2));
   const value = `${Math.min(Math.max(size, 256 * MiB), 1024 * MiB) / MiB}MiB`;
   return {
     setting: 'journal',
     value,
-    why: `room for half a second of ${Math.round(rate / million)} MB/s beside what is replayed`,
+    why: `the replay limit plus half a second of writes at ${Math.round(rate / million)} MB/s`,
   };
 }
 
-/** One that has a bad mode will be in it: what counts is the worse of idle and busy cores. */
+/** Rates each sync method by the worse of its latencies with idle and with busy cores, because both occur in production. */
 function chooseSync(syncs: readonly SyncPoint[]): readonly Choice[] {
   const worst = (method: SyncMethod) => {
     const single = syncs.filter((point) => point.method === method && point.depth === 1 && point.size === 4096);
@@ -105,87 +119,92 @@ function chooseSync(syncs: readonly SyncPoint[]): readonly Choice[] {
   };
   const [linked, dsync] = [worst('linked'), worst('dsync')];
   if (linked === Number.POSITIVE_INFINITY && dsync === linked) return [];
-  const value = dsync < linked * decidedly ? 'dsync' : 'linked';
-  const text = (us: number) => (us === Number.POSITIVE_INFINITY ? 'does not work' : `${Math.round(us)} µs`);
+  const value = dsync < linked * significanceRatio ? 'dsync' : 'linked';
+  const text = (us: number) => (us === Number.POSITIVE_INFINITY ? 'unsupported' : `${Math.round(us)} µs`);
   return [
-    { setting: 'sync', value, why: `a write and fdatasync ${text(linked)}, RWF_DSYNC ${text(dsync)}, in the worse of two modes` },
+    {
+      setting: 'sync',
+      value,
+      why: `write + fdatasync ${text(linked)}, RWF_DSYNC ${text(dsync)} (the worse of idle and busy cores)`,
+    },
   ];
 }
 
-function methodIn(sync: readonly Choice[]): SyncMethod {
+function chosenSyncMethod(sync: readonly Choice[]): SyncMethod {
   return sync[0]?.value === 'dsync' ? 'dsync' : 'linked';
 }
 
-/** DURABILITY.md rule 24: two to four; more buys latency alone. */
-function commitsChoice(syncs: readonly SyncPoint[], method: SyncMethod): readonly Choice[] {
+/** Chooses two to four concurrent journal writes (DURABILITY.md rule 24). More would only affect latency, not throughput. */
+function journalWritesChoice(syncs: readonly SyncPoint[], method: SyncMethod): readonly Choice[] {
   const points = syncs.filter(
     (point) => point.method === method && point.size === 256 * 1024 && point.depth >= 2 && point.depth <= 4,
   );
   const best = Math.max(0, ...points.map(({ countPerSecond }) => countPerSecond));
-  const good = points.filter(({ countPerSecond }) => countPerSecond >= best * decidedly);
+  const good = points.filter(({ countPerSecond }) => countPerSecond >= best * significanceRatio);
   const chosen = good.find(({ depth }) => depth === brokerSettings['commits-max'].default) ?? good[0];
   if (chosen === undefined) return [];
   const rates = points.map(({ depth, countPerSecond, size }) => `${depth}: ${Math.round((countPerSecond * size) / million)}`);
   return [
-    { setting: 'commits-max', value: chosen.depth, why: `MB/s in commits of 256 KiB, by how many at once: ${rates.join(', ')}` },
+    { setting: 'commits-max', value: chosen.depth, why: `MB/s for 256 KiB journal writes, by queue depth: ${rates.join(', ')}` },
   ];
 }
 
 /**
- * A commit costs so much whatever it holds, and so much for each byte. Where it holds twice what the fixed part is worth, a third of its
- * time is that part: waiting for more gains little then.
+ * Chooses the minimum group commit size. A journal write has a fixed cost and a cost per byte. At twice the size where the
+ * two are equal, the fixed cost is a third of the total, so waiting for more data gains little.
  */
-function commitSizeChoice(syncs: readonly SyncPoint[], method: SyncMethod): readonly Choice[] {
+function groupCommitSizeChoice(syncs: readonly SyncPoint[], method: SyncMethod): readonly Choice[] {
   const timeOf = (size: number) =>
     syncs.find((point) => point.method === method && point.size === size && point.depth === 1 && !point.areCoresAwake)?.p50Us;
   const [small, large] = [timeOf(4096), timeOf(256 * 1024)];
   if (small === undefined || large === undefined || large <= small) return [];
-  const worth = (small / (large - small)) * (256 * 1024 - 4096);
-  const size = 2 ** Math.round(Math.log2(2 * worth));
-  const usual = 128 * 1024;
-  const why = `a small commit takes as long as ${Math.round(worth / 1024)} KiB more in a large one`;
-  // Of so flat a curve half and double are the same.
-  if (size >= usual / 2 && size <= usual * 2) return [{ setting: 'commit-size-min', why: `${why}: the default of 128 KiB fits` }];
+  const fixedCostBytes = (small / (large - small)) * (256 * 1024 - 4096);
+  const size = 2 ** Math.round(Math.log2(2 * fixedCostBytes));
+  const defaultSize = 128 * 1024;
+  const why = `the fixed cost of a journal write equals that of ${Math.round(fixedCostBytes / 1024)} KiB of data`;
+  // The curve is flat, so anything from half to double the default performs the same.
+  if (size >= defaultSize / 2 && size <= defaultSize * 2)
+    return [{ setting: 'commit-size-min', why: `${why}; the default of 128 KiB fits` }];
   return [{ setting: 'commit-size-min', value: `${Math.min(Math.max(size, 16 * 1024), MiB) / 1024}KiB`, why }];
 }
 
 function ioChoice(stores: readonly StorePoint[]): readonly Choice[] {
   const [uring, threads] = (['uring', 'fallback'] as const).map((io) => stores.find((point) => point.io === io));
   if (threads === undefined) return [];
-  if (uring === undefined) return [{ setting: 'io', why: 'there is no io_uring here: a node finds that out by itself' }];
-  const text = ({ rate, cpu }: StorePoint) => `${Math.round(rate)} MB/s for ${cpu.toFixed(2)} CPU seconds a GB`;
-  const why = `records by io_uring ${text(uring)}, by threads alone ${text(threads)}`;
-  const areThreadsBetter = uring.rate < threads.rate * decidedly && threads.cpu < uring.cpu;
+  if (uring === undefined) return [{ setting: 'io', why: 'io_uring is unavailable, which the node detects automatically' }];
+  const text = ({ rate, cpu }: StorePoint) => `${Math.round(rate)} MB/s at ${cpu.toFixed(2)} CPU seconds per GB`;
+  const why = `io_uring ${text(uring)}, thread pool ${text(threads)}`;
+  const areThreadsBetter = uring.rate < threads.rate * significanceRatio && threads.cpu < uring.cpu;
   return areThreadsBetter
     ? [{ setting: 'io', value: 'fallback', why }]
-    : [{ setting: 'io', why: `${why}: no reason to change it` }];
+    : [{ setting: 'io', why: `${why}; no reason to change it` }];
 }
 
-/** What no machine is known to want otherwise (docs/decisions/0027-hardware-profiles.md). */
+/** Settings whose default is best on every machine measured so far (docs/decisions/0027-hardware-profiles.md). */
 const socketChoices: readonly Choice[] = [
-  { setting: 'websocket-sockets', why: 'our own sockets take less CPU in each comparison, on whatever machine' },
+  { setting: 'websocket-sockets', why: 'the native implementation used less CPU in every comparison' },
   {
     setting: 'socket.receive.buffer.bytes',
-    why: 'the kernel fits buffers to each connection, and stops when it is told a size',
+    why: 'the kernel autotunes the buffer of each connection, and setting a size disables that',
   },
-  { setting: 'socket.send.buffer.bytes', why: 'the same' },
+  { setting: 'socket.send.buffer.bytes', why: 'same as for the receive buffer' },
 ];
 
-function pageCacheChoice(fills: readonly FillPoint[]): readonly Choice[] {
+function pageCacheChoice(fills: readonly SegmentWritePoint[]): readonly Choice[] {
   const fastest = Math.max(0, ...fills.map(({ rate }) => rate));
-  const quick = fills.filter(({ rate }) => rate >= fastest / 4);
-  const least = Math.min(...quick.map(({ cpu }) => cpu));
-  // The first of those that are about as cheap: in the order in which the node would try them by itself.
-  const cheapest = quick.find(({ cpu }) => cpu * decidedly <= least);
+  const fastEnough = fills.filter(({ rate }) => rate >= fastest / 4);
+  const least = Math.min(...fastEnough.map(({ cpu }) => cpu));
+  // Of the modes with similar CPU cost, take the first in the node's own order of preference.
+  const cheapest = fastEnough.find(({ cpu }) => cpu * significanceRatio <= least);
   if (cheapest === undefined) return [];
   const costs = fills.map(({ use, cpu, rate }) => `${use} ${cpu.toFixed(2)} at ${Math.round(rate)} MB/s`).join(', ');
-  return [{ setting: 'page-cache', value: cheapest.use, why: `CPU seconds a GB: ${costs}` }];
+  return [{ setting: 'page-cache', value: cheapest.use, why: `CPU seconds per GB: ${costs}` }];
 }
 
 function fetchChoice(sends: readonly SendPoint[]): readonly Choice[] {
   const [sendfile, buffer] = (['sendfile', 'buffer'] as const).map((way) => sends.find((point) => point.way === way));
   if (sendfile === undefined || buffer === undefined) return [];
-  const value = buffer.cpu < sendfile.cpu * decidedly ? 'buffer' : 'sendfile';
-  const why = `CPU seconds a GB over loopback: sendfile ${sendfile.cpu.toFixed(2)}, a buffer ${buffer.cpu.toFixed(2)}`;
+  const value = buffer.cpu < sendfile.cpu * significanceRatio ? 'buffer' : 'sendfile';
+  const why = `CPU seconds per GB over loopback: sendfile ${sendfile.cpu.toFixed(2)}, buffer ${buffer.cpu.toFixed(2)}`;
   return [{ setting: 'fetch-strategy', value, why }];
 }

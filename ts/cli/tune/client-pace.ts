@@ -9,24 +9,24 @@ import { latenciesAtRate, makeBatch, steadyValue } from './workloads.js';
 
 const sink = fileURLToPath(programFile('sink'));
 
-const underWay = 32;
-/** Now and then one is a third slower than others for as long as it lasts. */
+const inFlight = 32;
+/** Several connections are measured because one is occasionally a third slower for its whole lifetime. */
 const connectionsCount = 3;
-/** Of each connection. The first are the compiler's, and others may be disturbed. */
+/** Measurement windows per connection. The first ones include JIT warm-up, and others may be disturbed by noise. */
 const windowsCount = 4;
 
 async function withSink<T>(measure: (url: string) => Promise<T>): Promise<T> {
   const child = spawn(process.execPath, [sink], { stdio: ['pipe', 'pipe', 'inherit'] });
   try {
     const port = await firstLine(child);
-    if (port === undefined) throw new Error('the other end of the client did not start');
+    if (port === undefined) throw new Error('the sink process did not start');
     return await measure(`ws://127.0.0.1:${port}`);
   } finally {
     child.kill('SIGKILL');
   }
 }
 
-/** Microseconds for a batch of 64 KiB from a client in JavaScript, when nobody at the other end is slower. */
+/** Measures the microseconds that a JavaScript client needs per 64 KiB batch when the server is not the bottleneck. */
 export function measureClient(budgetMs: number): Promise<number> {
   return withSink(async (url) => {
     const periods: number[] = [];
@@ -39,43 +39,43 @@ export function measureClient(budgetMs: number): Promise<number> {
 
 function bestWindow(url: string, windowMs: number): Promise<number> {
   const periods: number[] = [];
-  let [begin, count] = [performance.now(), 0];
+  let [windowStart, count] = [performance.now(), 0];
   return new Promise((resolve, reject) => {
     const transport: Transport = dial(url, {
       onOpen: () => {
-        for (let sent = 0; sent < underWay; sent++) transport.send(makeBatch().finish());
+        for (let sent = 0; sent < inFlight; sent++) transport.send(makeBatch().finish());
       },
       onMessage: () => {
         count += 1;
-        const elapsedMs = performance.now() - begin;
+        const elapsedMs = performance.now() - windowStart;
         if (elapsedMs >= windowMs) {
           periods.push((elapsedMs * 1000) / count);
-          [begin, count] = [performance.now(), 0];
+          [windowStart, count] = [performance.now(), 0];
         }
         if (periods.length < windowsCount) return transport.send(makeBatch().finish());
         transport.close(1000, '');
         resolve(Math.min(...periods));
       },
-      onClose: ({ reason }) => reject(new Error(`the sink is gone: ${reason}`)),
+      onClose: ({ reason }) => reject(new Error(`the sink closed the connection: ${reason}`)),
     });
   });
 }
 
 /**
- * Milliseconds in which single records are answered by a process that does nothing else, as many a second as in the steady workload: pauses
- * of either process are in them, and those that other programs are to blame for.
+ * Measures round-trip times in milliseconds for single records sent to an otherwise idle process, at the rate of the steady
+ * workload. They include pauses in either process and those caused by other programs.
  */
 export function measureEcho(budgetMs: number): Promise<number[]> {
   return withSink(async (url) => {
-    const answered: (() => void)[] = [];
-    const transport = await open(url, () => answered.shift()?.());
-    const ask = () => {
+    const pendingResponses: (() => void)[] = [];
+    const transport = await open(url, () => pendingResponses.shift()?.());
+    const sendRequest = () => {
       const batch = new BatchWriter();
       batch.append(Date.now(), null, steadyValue, []);
       transport.send(batch.finish());
-      return new Promise<void>((resolve) => answered.push(resolve));
+      return new Promise<void>((resolve) => pendingResponses.push(resolve));
     };
-    const { latencies } = await latenciesAtRate(budgetMs, ask);
+    const { latencies } = await latenciesAtRate(budgetMs, sendRequest);
     transport.close(1000, '');
     return latencies;
   });
@@ -86,7 +86,7 @@ function open(url: string, onMessage: () => void): Promise<Transport> {
     const transport: Transport = dial(url, {
       onOpen: () => resolve(transport),
       onMessage,
-      onClose: ({ reason }) => reject(new Error(`the sink is gone: ${reason}`)),
+      onClose: ({ reason }) => reject(new Error(`the sink closed the connection: ${reason}`)),
     });
   });
 }

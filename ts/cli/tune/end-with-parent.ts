@@ -1,12 +1,12 @@
 import { rmSync } from 'node:fs';
 import { isMainThread } from 'node:worker_threads';
 
-// Loaded into a node on trial before anything else. Its stdin is a pipe from whoever tries it out and ends with that process, whatever
-// ended it: then nobody else is left to stop the node and to remove what it wrote into its working directory.
+// Preloaded into a trial node. Its stdin is a pipe from the tuner and closes when the tuner exits for any reason. The node
+// then removes its working directory and kills itself, because no other process is left to do so.
 
 if (isMainThread) {
   const { stdin } = process;
-  // A node that cannot start ends when nothing is left to do.
+  // Do not keep the process alive, so that a node that fails to start still exits.
   stdin.unref();
   stdin.resume().on('close', () => {
     rmSync(process.cwd(), { recursive: true, force: true, maxRetries: 5 });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { limitOf } from './limits.js';
+import { findBottleneck } from './limits.js';
 
 const idle = { client: 0.3, thread: 0.3, node: 0.4, others: 0.1, coresCount: 4 };
 
@@ -10,6 +10,6 @@ test.each([
   ['other programs', { others: 3 }],
   ['the disk', {}],
 ] as const)('%s', (limit, load) => {
-  expect(limitOf({ ...idle, ...load }, false)).toBe(limit);
-  expect(limitOf({ ...idle, ...load }, true)).toBe('the rate that was asked for');
+  expect(findBottleneck({ ...idle, ...load }, false)).toBe(limit);
+  expect(findBottleneck({ ...idle, ...load }, true)).toBe('the rate that was asked for');
 });

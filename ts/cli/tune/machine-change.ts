@@ -8,18 +8,24 @@ export interface Machine {
   readonly memorySize: number;
 }
 
-/** Another kernel keeps a little more or less for itself. */
-const alike = 0.1;
+/** Relative tolerance for the memory size, because kernels reserve slightly different amounts. */
+const memoryTolerance = 0.1;
 
-/** How the machine that a profile was measured on differs from this one; undefined: it does not, or the profile does not say. */
+/**
+ * Describes how this machine differs from the one that a profile was measured on. Returns undefined if it does not differ,
+ * or the profile does not record a machine.
+ */
 export function machineChange({ measured }: HardwareProfile, now = thisMachine()): string | undefined {
-  const then = { ...now, ...machineIn(measured) };
-  const isSame = then.coresCount === now.coresCount && Math.abs(then.memorySize / now.memorySize - 1) < alike;
-  return isSame ? undefined : `${machineText(then)} then, ${machineText(now)} now`;
+  const previous = { ...now, ...parseMachine(measured) };
+  const isSame = previous.coresCount === now.coresCount && Math.abs(previous.memorySize / now.memorySize - 1) < memoryTolerance;
+  return isSame ? undefined : `${machineText(previous)} then, ${machineText(now)} now`;
 }
 
-/** As `millrace tune` writes it. Anybody may have changed it, and nothing else depends on it: what is something else says nothing. */
-function machineIn(measured: HardwareProfile['measured']): Partial<Machine> {
+/**
+ * Reads the machine description that `millrace tune` writes. It may have been edited by hand and nothing else depends on
+ * it, so malformed fields are ignored.
+ */
+function parseMachine(measured: HardwareProfile['measured']): Partial<Machine> {
   const { topology, memorySize } = (measured ?? {}) as { topology?: { cores?: unknown }; memorySize?: unknown };
   const cores = topology?.cores;
   return { ...(Array.isArray(cores) && { coresCount: cores.length }), ...(typeof memorySize === 'number' && { memorySize }) };

@@ -1,63 +1,63 @@
 import { totalmem } from 'node:os';
-import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTick, setTimeout as sleep } from 'node:timers/promises';
 import { brokerSettings } from '../../model/broker-config.js';
 import { crc32c } from '../../native/codec.js';
 import { copierOf } from '../../native/copy.js';
 import { coresAllowed, coresTime } from '../../native/cores.js';
 import { measureDisk, measureRoundTrip, measureSend, probeDirectory, probeUring } from '../../native/doctor.js';
 import { codecLoaders } from '../../sdk/core/compression/loaders.js';
-import { depositSizes } from './choose-segments.js';
+import { directAppendSizes } from './choose-segments.js';
 import { measureClient, measureEcho } from './client-pace.js';
+import { toDistribution } from './distribution.js';
 import type {
   CodecPoint,
-  DepositPoint,
   DepthPoint,
-  FillPoint,
+  DirectAppendPoint,
+  Distribution,
   Measurements,
-  PageCacheUse,
+  PageCacheMode,
+  PreallocationLatency,
   ReadPoint,
-  Reserving,
+  SegmentWritePoint,
   SendPoint,
-  Spread,
-  SteadyWaits,
+  SteadyLatencies,
   StorePoint,
   SyncMethod,
   SyncPoint,
 } from './measurements.js';
-import { spreadOf } from './spread.js';
 import { topologyAt } from './topology.js';
 import { steady } from './workloads.js';
 
 const MiB = 2 ** 20;
 const million = 1e6;
 
-/** Bytes that one fill may write, whatever the time. */
+/** Maximum bytes written by one segment write measurement, regardless of its time budget. */
 const fillSizeMax = 192 * MiB;
 
-/** Of which each takes room on the disk for a moment. */
+/** Maximum number of preallocations to measure. Each one briefly uses disk space. */
 const reservationsMax = 32;
 
-const lapsCount = 3;
+const runCount = 3;
 const methods = ['linked', 'dsync'] as const;
 
-type SyncAsk = Pick<SyncPoint, 'method' | 'depth' | 'size' | 'areCoresAwake'>;
+type SyncParams = Pick<SyncPoint, 'method' | 'depth' | 'size' | 'areCoresAwake'>;
 
-type Told = (what: string) => void;
+type ProgressCallback = (label: string) => void;
 
 /**
- * Every measurement blocks this thread for its budget and writes into a file of its own, gone afterwards. Between two of them a Ctrl-C gets
- * its turn. `patience` multiplies all budgets.
+ * Runs the tuner's measurements. Each blocks this thread for its time budget and uses its own temporary file. Ctrl-C is
+ * handled between measurements. `durationFactor` multiplies all budgets.
  */
-export class Measuring {
+export class MachineProbe {
   readonly #directory: string;
   readonly #budgetMs: number;
-  readonly #tell: Told;
+  readonly #onProgress: ProgressCallback;
   readonly #io: Measurements['io'] = probeUring().error === '' ? 'uring' : 'fallback';
 
-  constructor(directory: string, patience: number, tell: Told) {
+  constructor(directory: string, durationFactor: number, onProgress: ProgressCallback) {
     this.#directory = directory;
-    this.#budgetMs = 400 * patience;
-    this.#tell = tell;
+    this.#budgetMs = 400 * durationFactor;
+    this.#onProgress = onProgress;
   }
 
   async all(): Promise<Measurements> {
@@ -69,23 +69,23 @@ export class Measuring {
       syncs: await this.#syncs(),
       fills: await this.#fills(),
       stores: await this.#stores(),
-      deposits: await this.#deposits(),
-      reserving: await this.#step('room for segments', () => this.#reserving()),
+      deposits: await this.#directAppends(),
+      reserving: await this.#step('segment preallocation', () => this.#reserving()),
       waits: await this.waits(),
       fillDepths: await this.#fillDepths(),
       reads: await this.#reads(),
       sends: await this.#sends(),
-      roundTrip: await this.#step('a round trip over loopback', () => measureRoundTrip(this.#budgetMs * 2)),
-      copyRate: await this.#step('copies in memory', () => this.#copyRate()),
+      roundTrip: await this.#step('loopback round trip', () => measureRoundTrip(this.#budgetMs * 2)),
+      copyRate: await this.#step('memory copies', () => this.#copyRate()),
       crcRate: await this.#step('checksums', () => this.#rateOf(64 * 1024, crc32c)),
       clientBatchUs: await this.#step('a client', () => measureClient(this.#budgetMs * 4)),
       codecs: await this.#codecs(),
     };
   }
 
-  /** Of all cores, while this process does nothing. */
+  /** Measures the CPU used by other programs, in cores, while this process is idle. */
   async others(): Promise<number> {
-    this.#tell('what other programs take');
+    this.#onProgress('background load');
     const cores = coresAllowed();
     const before = coresTime(cores);
     await sleep(1000);
@@ -93,25 +93,28 @@ export class Measuring {
     return all === before.all ? 0 : (cores.length * (busy - before.busy)) / (all - before.all);
   }
 
-  async #step<T>(what: string, measure: () => T | Promise<T>): Promise<T> {
-    this.#tell(what);
-    await nextTurn();
+  async #step<T>(label: string, measure: () => T | Promise<T>): Promise<T> {
+    this.#onProgress(label);
+    await nextTick();
     return measure();
   }
 
-  /** In turns: whatever else the machine does for a while then disturbs all sides alike. Of each side the lap that was disturbed least. */
-  async #laps<Side, Point>(
-    sides: readonly Side[],
-    what: (side: Side) => string,
-    measure: (side: Side) => Point | undefined,
+  /**
+   * Measures the variants in interleaved runs, so that background noise affects all of them alike. Returns the best run of
+   * each variant.
+   */
+  async #bestOfRuns<Variant, Point>(
+    variants: readonly Variant[],
+    label: (variant: Variant) => string,
+    measure: (variant: Variant) => Point | undefined,
     costOf: (point: Point) => number,
   ): Promise<readonly Point[]> {
-    const best = new Map<Side, Point>();
-    for (let lap = 0; lap < lapsCount; lap++) {
-      for (const side of sides) {
-        const point = await this.#step(what(side), () => measure(side));
-        const known = best.get(side);
-        if (point !== undefined && (known === undefined || costOf(point) < costOf(known))) best.set(side, point);
+    const best = new Map<Variant, Point>();
+    for (let run = 0; run < runCount; run++) {
+      for (const variant of variants) {
+        const point = await this.#step(label(variant), () => measure(variant));
+        const previous = best.get(variant);
+        if (point !== undefined && (previous === undefined || costOf(point) < costOf(previous))) best.set(variant, point);
       }
     }
     return [...best.values()];
@@ -125,25 +128,25 @@ export class Measuring {
     );
     const compared = [...singles, ...each(256 * 1024, [1, 2, 3, 4])];
     const curve = [...each(4096, [2, 3, 4, 8]), ...each(MiB, [1, 2, 3, 4])];
-    const what = ({ method, depth, size }: SyncAsk) => `${nameOf(method)}, ${depth} of ${size / 1024} KiB at once`;
-    const sync = (ask: SyncAsk) => this.#sync(this.#io, ask);
-    const points = [...(await this.#laps(compared, what, sync, ({ p50Us }) => p50Us))];
-    for (const ask of curve) {
-      const point = await this.#step(what(ask), () => sync(ask));
+    const label = ({ method, depth, size }: SyncParams) => `${nameOf(method)}, ${size / 1024} KiB at queue depth ${depth}`;
+    const sync = (params: SyncParams) => this.#sync(this.#io, params);
+    const points = [...(await this.#bestOfRuns(compared, label, sync, ({ p50Us }) => p50Us))];
+    for (const params of curve) {
+      const point = await this.#step(label(params), () => sync(params));
       if (point !== undefined) points.push(point);
     }
     return points;
   }
 
-  #sync(io: Measurements['io'], { method, ...ask }: SyncAsk): SyncPoint | undefined {
-    const bounds = { budgetMs: this.#budgetMs / lapsCount, countMax: 1_000_000 };
-    const { error, p50Us, p99Us, count, elapsedMs } = measureDisk(this.#directory, { io, way: method, ...ask, ...bounds });
-    return error === '' ? { method, ...ask, p50Us, p99Us, countPerSecond: (count * 1000) / elapsedMs } : undefined;
+  #sync(io: Measurements['io'], { method, ...params }: SyncParams): SyncPoint | undefined {
+    const bounds = { budgetMs: this.#budgetMs / runCount, countMax: 1_000_000 };
+    const { error, p50Us, p99Us, count, elapsedMs } = measureDisk(this.#directory, { io, way: method, ...params, ...bounds });
+    return error === '' ? { method, ...params, p50Us, p99Us, countPerSecond: (count * 1000) / elapsedMs } : undefined;
   }
 
-  #fills(): Promise<readonly FillPoint[]> {
+  #fills(): Promise<readonly SegmentWritePoint[]> {
     const uses = ['direct', 'pass', 'keep'] as const;
-    return this.#laps(
+    return this.#bestOfRuns(
       uses,
       (use) => `segments, ${use}`,
       (use) => this.#fill(use),
@@ -151,20 +154,20 @@ export class Measuring {
     );
   }
 
-  #fill(use: PageCacheUse): FillPoint | undefined {
-    const ask = { io: this.#io, way: use, areCoresAwake: false, size: MiB, depth: 4, budgetMs: this.#budgetMs * 2 };
+  #fill(use: PageCacheMode): SegmentWritePoint | undefined {
+    const params = { io: this.#io, way: use, areCoresAwake: false, size: MiB, depth: 4, budgetMs: this.#budgetMs * 2 };
     const before = process.cpuUsage();
-    const { error, count, elapsedMs } = measureDisk(this.#directory, { ...ask, countMax: fillSizeMax / MiB });
+    const { error, count, elapsedMs } = measureDisk(this.#directory, { ...params, countMax: fillSizeMax / MiB });
     const { user, system } = process.cpuUsage(before);
     const written = (count * MiB) / million;
     return error === '' ? { use, rate: (written * 1000) / elapsedMs, cpu: (user + system) / 1000 / written } : undefined;
   }
 
   #stores(): Promise<readonly StorePoint[]> {
-    const sides = this.#io === 'uring' ? (['uring', 'fallback'] as const) : (['fallback'] as const);
-    return this.#laps(
-      sides,
-      (io) => `commits beside segments, by ${io === 'uring' ? 'io_uring' : 'threads alone'}`,
+    const variants = this.#io === 'uring' ? (['uring', 'fallback'] as const) : (['fallback'] as const);
+    return this.#bestOfRuns(
+      variants,
+      (io) => `journal and segment writes, ${io === 'uring' ? 'io_uring' : 'thread pool'}`,
       (io) => this.#store(io),
       ({ rate }) => 1 / rate,
     );
@@ -172,59 +175,62 @@ export class Measuring {
 
   #store(io: StorePoint['io']): StorePoint | undefined {
     const depth = brokerSettings['commits-max'].default;
-    const ask = { io, way: 'stored-linked', areCoresAwake: false, size: MiB, depth, budgetMs: this.#budgetMs } as const;
+    const params = { io, way: 'stored-linked', areCoresAwake: false, size: MiB, depth, budgetMs: this.#budgetMs } as const;
     const before = process.cpuUsage();
-    const { error, count, elapsedMs } = measureDisk(this.#directory, { ...ask, countMax: fillSizeMax / MiB });
+    const { error, count, elapsedMs } = measureDisk(this.#directory, { ...params, countMax: fillSizeMax / MiB });
     const { user, system } = process.cpuUsage(before);
     const stored = (count * MiB) / million;
     return error === '' ? { io, rate: (stored * 1000) / elapsedMs, cpu: (user + system) / 1000 / stored } : undefined;
   }
 
-  #deposits(): Promise<readonly DepositPoint[]> {
-    const sides = depositSizes.flatMap((size) => (['journal', 'segment'] as const).map((way) => ({ way, size })));
-    return this.#laps(
-      sides,
-      ({ way, size }) => `commits of ${size / 1024} KiB, by the ${way}`,
-      (side) => this.#deposit(side),
+  #directAppends(): Promise<readonly DirectAppendPoint[]> {
+    const variants = directAppendSizes.flatMap((size) => (['journal', 'segment'] as const).map((way) => ({ way, size })));
+    return this.#bestOfRuns(
+      variants,
+      ({ way, size }) => `${size / 1024} KiB appends to the ${way}`,
+      (variant) => this.#directAppend(variant),
       ({ rate }) => 1 / rate,
     );
   }
 
-  #deposit({ way, size }: Pick<DepositPoint, 'way' | 'size'>): DepositPoint | undefined {
-    const ask = { io: this.#io, areCoresAwake: false, size, depth: 1, budgetMs: this.#budgetMs / 2 } as const;
+  #directAppend({ way, size }: Pick<DirectAppendPoint, 'way' | 'size'>): DirectAppendPoint | undefined {
+    const params = { io: this.#io, areCoresAwake: false, size, depth: 1, budgetMs: this.#budgetMs / 2 } as const;
     const work = { way: way === 'journal' ? 'stored-linked' : 'deposited', countMax: fillSizeMax / size } as const;
-    const { error, count, elapsedMs } = measureDisk(this.#directory, { ...ask, ...work });
+    const { error, count, elapsedMs } = measureDisk(this.#directory, { ...params, ...work });
     return error === '' ? { way, size, rate: (count * size) / 1000 / elapsedMs } : undefined;
   }
 
-  #reserving(): Reserving | undefined {
+  #reserving(): PreallocationLatency | undefined {
     const size = 16 * MiB;
-    const ask = { io: this.#io, way: 'reserved', areCoresAwake: false, size, depth: 1, budgetMs: this.#budgetMs } as const;
-    const { error, p50Us, p99Us } = measureDisk(this.#directory, { ...ask, countMax: reservationsMax });
+    const params = { io: this.#io, way: 'reserved', areCoresAwake: false, size, depth: 1, budgetMs: this.#budgetMs } as const;
+    const { error, p50Us, p99Us } = measureDisk(this.#directory, { ...params, countMax: reservationsMax });
     return error === '' ? { size, p50Us, p99Us } : undefined;
   }
 
-  /** What single records wait for. It differs from minute to minute, so whoever compares measures it again. */
-  async waits(): Promise<SteadyWaits> {
+  /**
+   * Measures the latencies that single records depend on. They vary from minute to minute, so measure them again before
+   * comparing.
+   */
+  async waits(): Promise<SteadyLatencies> {
     const budgetMs = this.#budgetMs * 5;
     return {
-      commits: await this.#step('single commits', () => this.#steadyCommits(budgetMs)),
-      answers: await this.#step('single answers', async () => spreadOf(await measureEcho(budgetMs))),
+      commits: await this.#step('single journal writes', () => this.#steadyCommits(budgetMs)),
+      answers: await this.#step('single round trips', async () => toDistribution(await measureEcho(budgetMs))),
     };
   }
 
-  #steadyCommits(budgetMs: number): Spread {
+  #steadyCommits(budgetMs: number): Distribution {
     const bounds = { budgetMs, intervalUs: 1_000_000 / steady.ratePerSecond, countMax: 1_000_000 };
-    const ask = { io: this.#io, way: 'linked', areCoresAwake: false, size: 4096, depth: 1, ...bounds } as const;
-    return measureDisk(this.#directory, ask).spreadUs.map((us) => us / 1000);
+    const params = { io: this.#io, way: 'linked', areCoresAwake: false, size: 4096, depth: 1, ...bounds } as const;
+    return measureDisk(this.#directory, params).spreadUs.map((us) => us / 1000);
   }
 
-  /** Writes under way at once, beyond which a disk gives no more. */
+  /** Measures segment write throughput by queue depth, to find the depth at which the disk saturates. */
   #fillDepths(): Promise<readonly DepthPoint[]> {
     const size = 256 * 1024;
     const { pageCache } = probeDirectory(this.#directory);
     const depthPoint = (depth: number): DepthPoint | undefined => {
-      const ask = {
+      const params = {
         io: this.#io,
         way: pageCache || 'keep',
         areCoresAwake: false,
@@ -232,12 +238,12 @@ export class Measuring {
         depth,
         budgetMs: this.#budgetMs / 2,
       } as const;
-      const { error, count, elapsedMs } = measureDisk(this.#directory, { ...ask, countMax: fillSizeMax / 2 / size });
+      const { error, count, elapsedMs } = measureDisk(this.#directory, { ...params, countMax: fillSizeMax / 2 / size });
       return error === '' ? { depth, rate: (count * size) / 1000 / elapsedMs } : undefined;
     };
-    return this.#laps(
+    return this.#bestOfRuns(
       [4, 16, 64],
-      (depth) => `segments, ${depth} writes at once`,
+      (depth) => `segment writes at queue depth ${depth}`,
       depthPoint,
       ({ rate }) => 1 / rate,
     );
@@ -247,10 +253,10 @@ export class Measuring {
     const points: ReadPoint[] = [];
     for (const size of [4096, 64 * 1024, MiB]) {
       for (const depth of [1, 4, 16]) {
-        const bounds = { budgetMs: this.#budgetMs / lapsCount, countMax: 1_000_000 };
-        const ask = { io: this.#io, way: 'read', areCoresAwake: false, size, depth, ...bounds } as const;
-        const what = `reads, ${depth} of ${size / 1024} KiB at once`;
-        const { error, p50Us, p99Us, count, elapsedMs } = await this.#step(what, () => measureDisk(this.#directory, ask));
+        const bounds = { budgetMs: this.#budgetMs / runCount, countMax: 1_000_000 };
+        const params = { io: this.#io, way: 'read', areCoresAwake: false, size, depth, ...bounds } as const;
+        const label = `reads, ${size / 1024} KiB at queue depth ${depth}`;
+        const { error, p50Us, p99Us, count, elapsedMs } = await this.#step(label, () => measureDisk(this.#directory, params));
         if (error === '') points.push({ size, depth, p50Us, p99Us, rate: (count * size) / 1000 / elapsedMs });
       }
     }
@@ -259,9 +265,9 @@ export class Measuring {
 
   async #sends(): Promise<readonly SendPoint[]> {
     const ways = ['sendfile', 'buffer'] as const;
-    return this.#laps(
+    return this.#bestOfRuns(
       ways,
-      (way) => `files to sockets, ${way}`,
+      (way) => `file to socket, ${way}`,
       (way) => this.#send(way),
       ({ cpu }) => cpu,
     );
@@ -273,7 +279,7 @@ export class Measuring {
     return error === '' ? { way, rate: (sent * 1000) / elapsedMs, cpu: cpuMs / sent } : undefined;
   }
 
-  /** Larger than caches are. */
+  /** Measures memory copy throughput with a buffer larger than the CPU caches. */
   #copyRate(): number {
     const copy = copierOf(() => undefined);
     const target = new Uint8Array(64 * MiB);
@@ -286,43 +292,47 @@ export class Measuring {
     return (count * size) / million / (elapsedMs / 1000);
   }
 
-  /** After one round for the compiler and the first touch of memory. */
+  /** Times repeated calls of `work`, after a warm-up for the JIT and for page faults. */
   #repeat(work: () => void): { readonly count: number; readonly elapsedMs: number } {
     const warmUntil = performance.now() + this.#budgetMs / 4;
     do work();
     while (performance.now() < warmUntil);
-    const begin = performance.now();
+    const startedAt = performance.now();
     let count = 0;
     do {
       work();
       count += 1;
-    } while (performance.now() - begin < this.#budgetMs / 2);
-    return { count, elapsedMs: performance.now() - begin };
+    } while (performance.now() - startedAt < this.#budgetMs / 2);
+    return { count, elapsedMs: performance.now() - startedAt };
   }
 
   async #codecs(): Promise<readonly CodecPoint[]> {
     const text = new TextEncoder().encode(sample());
     const points: CodecPoint[] = [];
     for (const name of ['snappy', 'lz4', 'zstd', 'gzip'] as const) {
-      this.#tell(`compression, ${name}`);
+      this.#onProgress(`compression, ${name}`);
       const codec = await codecLoaders[name]();
-      let [count, left] = [0, 0];
-      const begin = performance.now();
+      let [count, compressedSize] = [0, 0];
+      const startedAt = performance.now();
       do {
-        left = (await codec.compress(text)).length;
+        compressedSize = (await codec.compress(text)).length;
         count += 1;
-      } while (performance.now() - begin < this.#budgetMs / 2);
-      points.push({ name, rate: (count * text.length) / 1000 / (performance.now() - begin), share: left / text.length });
+      } while (performance.now() - startedAt < this.#budgetMs / 2);
+      points.push({
+        name,
+        rate: (count * text.length) / 1000 / (performance.now() - startedAt),
+        share: compressedSize / text.length,
+      });
     }
     return points;
   }
 }
 
 function nameOf(method: SyncMethod): string {
-  return method === 'linked' ? 'write and fdatasync' : 'writes with RWF_DSYNC';
+  return method === 'linked' ? 'write + fdatasync' : 'writes with RWF_DSYNC';
 }
 
-/** Records as services write them: the same fields, other values. */
+/** Typical JSON records: the same fields with varying values. */
 function sample(): string {
   const record = (id: number) =>
     JSON.stringify({

@@ -1,15 +1,16 @@
 import type { Topology } from './topology.js';
 
-// What was found, without a judgement. Times in microseconds, rates in MB (a million bytes) a second, CPU in milliseconds a MB.
+// Raw results of the tuner's measurements. Times are in microseconds, rates in MB/s (10^6 bytes), and CPU cost in
+// milliseconds per MB.
 
 export type SyncMethod = 'linked' | 'dsync';
-export type PageCacheUse = 'direct' | 'pass' | 'keep';
+export type PageCacheMode = 'direct' | 'pass' | 'keep';
 
-/** Writes of a journal, each synced. */
+/** Synced journal writes. */
 export interface SyncPoint {
   readonly method: SyncMethod;
   readonly size: number;
-  /** Under way at once. */
+  /** Number of writes in flight at once. */
   readonly depth: number;
   readonly areCoresAwake: boolean;
   readonly p50Us: number;
@@ -17,20 +18,20 @@ export interface SyncPoint {
   readonly countPerSecond: number;
 }
 
-/** A new file as segments are filled, until all of it is synced. */
-export interface FillPoint {
-  readonly use: PageCacheUse;
+/** Filling a new file the way a segment is written, including the final sync. */
+export interface SegmentWritePoint {
+  readonly use: PageCacheMode;
   readonly rate: number;
   readonly cpu: number;
 }
 
-/** Segments that are written with so many writes of 256 KiB under way. */
+/** Segment write throughput with `depth` writes of 256 KiB in flight. */
 export interface DepthPoint {
   readonly depth: number;
   readonly rate: number;
 }
 
-/** What lies in files and not in the page cache, here and there. */
+/** Random reads of data that is not in the page cache. */
 export interface ReadPoint {
   readonly size: number;
   readonly depth: number;
@@ -39,76 +40,79 @@ export interface ReadPoint {
   readonly rate: number;
 }
 
-/** Commits of a MiB, while segments take the same bytes, by either way to the kernel. */
+/** 1 MiB journal writes with the same bytes also written to segments, using one I/O backend. */
 export interface StorePoint {
   readonly io: 'uring' | 'fallback';
-  /** Of records: half of what is written. */
+  /** Record throughput, which is half of the bytes written. */
   readonly rate: number;
   readonly cpu: number;
 }
 
-/** Commits one after the other, of which each byte goes to the journal and then to a segment, or to its segment alone. */
-export interface DepositPoint {
+/** Sequential appends that either go through the journal and then to a segment, or directly to the segment. */
+export interface DirectAppendPoint {
   readonly way: 'journal' | 'segment';
   readonly size: number;
-  /** Of records. */
+  /** Record throughput. */
   readonly rate: number;
 }
 
-/** How long a segment waits for so much more room. */
-export interface Reserving {
+/** Latency of preallocating `size` bytes for a segment. */
+export interface PreallocationLatency {
   readonly size: number;
   readonly p50Us: number;
   readonly p99Us: number;
 }
 
-/** What single waits are like together: a hundred of them in order, each as frequent as the others. Milliseconds. */
-export type Spread = readonly number[];
+/** A latency distribution as 100 ascending, equally likely values, in milliseconds. */
+export type Distribution = readonly number[];
 
-/** As many a second as in the steady workload. */
-export interface SteadyWaits {
-  /** Small, and synced. */
-  readonly commits: Spread;
-  /** Of a process that does nothing but answer. */
-  readonly answers: Spread;
+/** Latencies measured at the request rate of the steady workload. */
+export interface SteadyLatencies {
+  /** Small synced journal writes. */
+  readonly commits: Distribution;
+  /** Round trips to a process that does nothing but respond. */
+  readonly answers: Distribution;
 }
 
-/** What lies in the page cache to a socket of this machine. Sendfile is absent where the kernel does not tell what is in memory. */
+/**
+ * Sending data from the page cache to a loopback socket. There is no sendfile point if the kernel cannot report page cache
+ * residency.
+ */
 export interface SendPoint {
   readonly way: 'sendfile' | 'buffer';
   readonly rate: number;
-  /** Of the thread that sends. */
+  /** CPU cost of the sending thread. */
   readonly cpu: number;
 }
 
 export interface CodecPoint {
   readonly name: 'gzip' | 'snappy' | 'lz4' | 'zstd';
   readonly rate: number;
-  /** Of the bytes, what is left of records of text. */
+  /** Compressed size as a fraction of the original, for text records. */
   readonly share: number;
 }
 
 export interface Measurements {
   readonly topology: Topology;
   readonly memorySize: number;
-  /** Of these cores, what other programs used in a second in which nothing was measured: 1 is one core. */
+  /** CPU used by other programs during one idle second, where 1 is one core. */
   readonly others: number;
   readonly io: 'uring' | 'fallback';
   readonly syncs: readonly SyncPoint[];
-  readonly fills: readonly FillPoint[];
+  readonly fills: readonly SegmentWritePoint[];
   readonly stores: readonly StorePoint[];
-  /** Without any by way of segments where no commit goes there. */
-  readonly deposits: readonly DepositPoint[];
-  readonly reserving: Reserving | undefined;
-  readonly waits: SteadyWaits;
+  /** Contains no `segment` points if direct appends are unavailable. */
+  readonly deposits: readonly DirectAppendPoint[];
+  readonly reserving: PreallocationLatency | undefined;
+  readonly waits: SteadyLatencies;
   readonly fillDepths: readonly DepthPoint[];
   readonly reads: readonly ReadPoint[];
   readonly sends: readonly SendPoint[];
-  /** Over loopback, between threads that slept before. */
+  /** Loopback round trip between threads that were asleep. */
   readonly roundTrip: { readonly p50Us: number; readonly p99Us: number };
   readonly copyRate: number;
   readonly crcRate: number;
-  /** What a client in JavaScript takes for a batch of 64 KiB over a WebSocket, when nobody else is slower. */
+  /** Time that a JavaScript client needs to send a 64 KiB batch over a WebSocket when the server is not the bottleneck. */
   readonly clientBatchUs: number;
   readonly codecs: readonly CodecPoint[];
 }

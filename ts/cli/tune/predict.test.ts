@@ -4,7 +4,7 @@ import { predict } from './predict.js';
 
 const cores = [0, 1, 2, 3];
 
-/** Disks and sockets that are quick beside its clients. */
+/** A machine whose disk and sockets are fast relative to its clients. */
 const server: Measurements = {
   topology: { cores, physicalCores: cores, numaNodes: [{ node: 0, cores }], diskNode: undefined, cards: [] },
   memorySize: 2 ** 34,
@@ -28,11 +28,11 @@ const server: Measurements = {
 
 function predicted(found: Partial<Measurements>) {
   const [steady, ingest, catchUp] = predict({ ...server, ...found });
-  if (steady === undefined || ingest === undefined || catchUp === undefined) throw new Error('three workloads');
+  if (steady === undefined || ingest === undefined || catchUp === undefined) throw new Error('expected three predictions');
   return { steady, ingest, catchUp };
 }
 
-test('where disks are quick, clients are the limit, and quicker ones get more', () => {
+test('with a fast disk the client is the bottleneck, and throughput scales with its speed', () => {
   const { ingest, catchUp } = predicted({});
   expect([ingest.limit, catchUp.limit]).toEqual(['the client', 'the client']);
   const quicker = predicted({ clientBatchUs: 200 });
@@ -40,7 +40,7 @@ test('where disks are quick, clients are the limit, and quicker ones get more', 
   expect(quicker.ingest.p99Ms).toBeCloseTo(ingest.p99Ms / 2);
 });
 
-test('a record waits for one commit and one answer, and one in a hundred meets a slow one', () => {
+test('steady latency is one journal write plus one round trip, with slow outliers showing at p99', () => {
   const before = predicted({}).steady;
   const commits = [...Array.from({ length: 98 }, () => 5.1), 50, 50];
   const slow = predicted({ waits: { commits, answers: [0.2] } }).steady;
@@ -49,7 +49,7 @@ test('a record waits for one commit and one answer, and one in a hundred meets a
   expect(slow.rate).toBe(1000);
 });
 
-test('producers wait for a slow disk, and readers do not', () => {
+test('a slow disk limits producers but not consumers', () => {
   const disk = { stores: [{ io: 'uring', rate: 52.4288, cpu: 0.3 }] } as const;
   const { ingest, catchUp } = predicted(disk);
   expect(ingest.limit).toBe('the disk');
@@ -57,12 +57,12 @@ test('producers wait for a slow disk, and readers do not', () => {
   expect(catchUp.limit).toBe('the client');
 });
 
-test('a single core has to do for all', () => {
+test('on a single core, CPU is the bottleneck', () => {
   const one = { cores: [0], physicalCores: [0], numaNodes: [{ node: 0, cores: [0] }], diskNode: undefined, cards: [] };
   expect(predicted({ topology: one }).ingest.limit).toBe('all cores');
 });
 
-test('where other programs have cores, the rest has to do, and no less than a fair half', () => {
+test('background load reduces the available cores, but to no less than half', () => {
   const two = { cores: [0, 1], physicalCores: [0, 1], numaNodes: [{ node: 0, cores: [0, 1] }], diskNode: undefined, cards: [] };
   const rate = (others: number) => predicted({ topology: two, others }).ingest.rate;
   expect(rate(1) / rate(0.9)).toBeCloseTo(1 / 1.1);

@@ -1,59 +1,70 @@
-import type { Limit } from './limits.js';
+import { convolve, quantileOf } from './distribution.js';
+import type { Bottleneck } from './limits.js';
 import type { Measurements } from './measurements.js';
-import { quantileOf, together } from './spread.js';
-import { ingest, markSize, type Outcome, steady, type WorkloadName } from './workloads.js';
+import { ingest, markSize, steady, type WorkloadName, type WorkloadResult } from './workloads.js';
 
-export interface Prediction extends Outcome {
+export interface Prediction extends WorkloadResult {
   readonly workload: WorkloadName;
-  readonly limit: Limit;
+  readonly limit: Bottleneck;
 }
 
 /**
- * What `--verify` found on the machine of docs/STATUS.md, in the time that the client there took for a batch (`clientBatchUs`). It is the same code
- * everywhere, so whoever is quicker at that is quicker at all of it. For a batch of 64 KiB: the client, the node's data thread, and all of
- * the node. `p50` and `p99`: in the mean time that something waits for its turn.
+ * Calibration factors that `--verify` measured on the machine in docs/STATUS.md.
+ *
+ * `client`, `thread` and `node` are the CPU costs of a 64 KiB batch for the client, the node's data thread and the whole
+ * node, as multiples of `clientBatchUs`. The same code runs everywhere, so all three are assumed to scale with that time.
+ * `p50` and `p99` are multiples of the mean queueing time.
  */
-const observed = {
+const calibration = {
   ingest: { client: 2.1, thread: 0.54, node: 0.75, p50: 1, p99: 2.5 },
   'catch-up': { client: 0.69, thread: 0.42, node: 0.45, p50: 0.62, p99: 5 },
 } as const;
 
-/** What a single record costs the node, beside the disk and the sockets. */
-const single = 0.5;
+/** The node's CPU cost for a single record, excluding disk and sockets, as a multiple of `clientBatchUs`. */
+const singleRecordCost = 0.5;
 
 const million = 1e6;
 const batchSize = ingest.recordSize * ingest.recordsPerBatch;
-/** A producer has five batches of a partition without an answer at most. */
-const batchesUnderWay = Math.min(ingest.underWayMax / batchSize, ingest.partitions * 5);
+/** A producer has at most five batches in flight per partition. */
+const batchesInFlight = Math.min(ingest.inFlightSizeMax / batchSize, ingest.partitions * 5);
 
-/** What to expect of the standard workloads, the client being on the same machine. Pure. */
-export function predict(found: Measurements): readonly Prediction[] {
+/** Predicts the results of the standard workloads with the client on the same machine. Pure. */
+export function predict(measurements: Measurements): readonly Prediction[] {
   return [
-    predictSteady(found),
-    predictSaturated(found, 'ingest', batchesUnderWay, diskUs(found)),
-    // What was written a moment ago is read from memory for the most part.
-    predictSaturated(found, 'catch-up', markSize / batchSize, 0),
+    predictSteady(measurements),
+    predictSaturated(measurements, 'ingest', batchesInFlight, diskUs(measurements)),
+    // Recently written data is mostly read from memory.
+    predictSaturated(measurements, 'catch-up', markSize / batchSize, 0),
   ];
 }
 
-/** Nothing is short: a record waits for one commit and for one answer, each as it comes, slow ones among them. */
-function predictSteady(found: Measurements): Prediction {
-  const { waits, clientBatchUs } = found;
-  const sums = together(waits.commits, waits.answers);
-  // Where others are at work too, its own takes longer.
-  const ownMs = (single * clientBatchUs * found.topology.cores.length) / coresLeft(found) / 1000;
-  const [p50Ms, p99Ms] = [quantileOf(sums, 0.5) + ownMs, quantileOf(sums, 0.99) + ownMs];
+/**
+ * Predicts the unsaturated workload. Each record waits for one journal write and one round trip, both drawn from their
+ * measured distributions.
+ */
+function predictSteady(measurements: Measurements): Prediction {
+  const { waits, clientBatchUs } = measurements;
+  const sums = convolve(waits.commits, waits.answers);
+  // Background load stretches the node's own processing time.
+  const processingMs =
+    (singleRecordCost * clientBatchUs * measurements.topology.cores.length) / availableCores(measurements) / 1000;
+  const [p50Ms, p99Ms] = [quantileOf(sums, 0.5) + processingMs, quantileOf(sums, 0.99) + processingMs];
   return { workload: 'steady', rate: steady.ratePerSecond, p50Ms, p99Ms, limit: 'the rate that was asked for' };
 }
 
-/** As fast as the slowest on the way, where `waiting` batches wait for their turn. */
-function predictSaturated(found: Measurements, workload: keyof typeof observed, waiting: number, disk: number): Prediction {
-  const { clientBatchUs } = found;
-  const { client, thread, node, p50, p99 } = observed[workload];
-  const periods: readonly (readonly [Limit, number])[] = [
+/** Predicts a saturated workload. The slowest stage sets the rate, and `waiting` batches are queued in front of it. */
+function predictSaturated(
+  measurements: Measurements,
+  workload: keyof typeof calibration,
+  waiting: number,
+  disk: number,
+): Prediction {
+  const { clientBatchUs } = measurements;
+  const { client, thread, node, p50, p99 } = calibration[workload];
+  const periods: readonly (readonly [Bottleneck, number])[] = [
     ['the client', client * clientBatchUs],
     ['a data thread', thread * clientBatchUs],
-    ['all cores', ((client + node) * clientBatchUs) / coresLeft(found)],
+    ['all cores', ((client + node) * clientBatchUs) / availableCores(measurements)],
     ['the disk', disk],
   ];
   const [limit, periodUs] = periods.reduce((one, other) => (other[1] > one[1] ? other : one));
@@ -61,12 +72,12 @@ function predictSaturated(found: Measurements, workload: keyof typeof observed, 
   return { workload, rate: (ingest.recordsPerBatch * million) / periodUs, p50Ms: meanMs * p50, p99Ms: meanMs * p99, limit };
 }
 
-/** For one batch, which is written twice: into the journal, and into its segment. */
+/** Disk time per batch, which is written twice: to the journal and to its segment. */
 function diskUs({ stores }: Measurements): number {
   return stores.length === 0 ? 0 : batchSize / Math.max(...stores.map(({ rate }) => rate));
 }
 
-/** What other programs leave, of which the kernel gives us a fair half at least. */
-function coresLeft({ topology, others }: Measurements): number {
+/** Cores not used by other programs. The scheduler is assumed to give us at least half of all cores. */
+function availableCores({ topology, others }: Measurements): number {
   return Math.max(topology.cores.length - others, topology.cores.length / 2);
 }

@@ -2,33 +2,35 @@ import type { NetworkCard } from '../../native/network.js';
 import { columns } from '../client/columns.js';
 import { microseconds } from '../doctor/format.js';
 import type { Choice } from './choice.js';
-import type { Measurements, ReadPoint, Spread, SteadyWaits, SyncPoint } from './measurements.js';
+import { quantileOf } from './distribution.js';
+import type { Distribution, Measurements, ReadPoint, SteadyLatencies, SyncPoint } from './measurements.js';
 import type { Prediction } from './predict.js';
-import { quantileOf } from './spread.js';
 import type { Trial } from './verify.js';
-import { type Outcome, type WorkloadName, workloadTexts } from './workloads.js';
+import { type WorkloadName, type WorkloadResult, workloadTexts } from './workloads.js';
 
 const million = 1e6;
 
-/** What was found, line by line. */
-export function measurementsText(found: Measurements): string {
-  const { topology, roundTrip } = found;
-  const sends = found.sends.map(({ way, rate: sent }) => `, files by ${way} ${rate(sent)}`);
+/** Formats the measurements, one row per subject. */
+export function measurementsText(measurements: Measurements): string {
+  const { topology, roundTrip } = measurements;
+  const sends = measurements.sends.map(({ way, rate: sent }) => `, file transfer by ${way} ${rate(sent)}`);
   const nodes = topology.numaNodes.length;
   const rows: readonly (readonly [string, string])[] = [
     [
       'cores',
-      `${topology.physicalCores.length}, ${nodes} NUMA ${nodes === 1 ? 'node' : 'nodes'}; other programs took ${found.others.toFixed(1)}`,
+      `${topology.physicalCores.length}, ${nodes} NUMA ${nodes === 1 ? 'node' : 'nodes'}; other programs used ${measurements.others.toFixed(1)} cores`,
     ],
-    ...(['linked', 'dsync'] as const).flatMap((method) => syncRows(found.syncs.filter((point) => point.method === method))),
-    ...readRows(found.reads),
-    ['segments', found.fills.map(({ use, rate: filled }) => `${use} ${rate(filled)}`).join(', ')],
-    ['network', cardsText(topology.cards)],
-    ['loopback', `${microseconds(roundTrip.p50Us)} there and back (p99 ${microseconds(roundTrip.p99Us)})${sends.join('')}`],
-    ['memory', `copies ${rate(found.copyRate)}, checksums ${rate(found.crcRate)}`],
+    ...(['linked', 'dsync'] as const).flatMap((method) =>
+      syncRows(measurements.syncs.filter((point) => point.method === method)),
+    ),
+    ...readRows(measurements.reads),
+    ['segments', measurements.fills.map(({ use, rate: filled }) => `${use} ${rate(filled)}`).join(', ')],
+    ['network', nicsText(topology.cards)],
+    ['loopback', `${microseconds(roundTrip.p50Us)} round trip (p99 ${microseconds(roundTrip.p99Us)})${sends.join('')}`],
+    ['memory', `copies ${rate(measurements.copyRate)}, checksums ${rate(measurements.crcRate)}`],
     [
       'compression',
-      found.codecs.map(({ name, rate: packed, share }) => `${name} ${rate(packed)} to ${percent(share)}`).join(', '),
+      measurements.codecs.map(({ name, rate: packed, share }) => `${name} ${rate(packed)} to ${percent(share)}`).join(', '),
     ],
   ];
   const width = Math.max(...rows.map(([name]) => name.length));
@@ -37,7 +39,7 @@ export function measurementsText(found: Measurements): string {
 
 const methodNames = { linked: 'fdatasync', dsync: 'RWF_DSYNC' } as const;
 
-/** The curve: how long one takes, and what more of them at once come to. */
+/** Rows for one sync method: the latency of a single write, and throughput by queue depth. */
 function syncRows(points: readonly SyncPoint[]): readonly (readonly [string, string])[] {
   const [first] = points;
   if (first === undefined) return [];
@@ -53,12 +55,12 @@ function syncRows(points: readonly SyncPoint[]): readonly (readonly [string, str
   });
   const name = methodNames[first.method];
   return [
-    [name, `4 KiB ${latencies.join(', ')}; several at once ${counts.join(', ')}`],
-    ['', `${large.join('; ')} with 1, 2, 3 and 4 at once`],
+    [name, `4 KiB ${latencies.join(', ')}; by queue depth ${counts.join(', ')}`],
+    ['', `${large.join('; ')} at queue depths 1, 2, 3 and 4`],
   ];
 }
 
-/** By size: how long one takes, and what more of them at once come to. */
+/** One row per read size: the latency of a single read, and throughput by queue depth. */
 function readRows(reads: readonly ReadPoint[]): readonly (readonly [string, string])[] {
   const sizes = [...new Set(reads.map(({ size }) => size))];
   return sizes.map((size, index) => {
@@ -66,16 +68,16 @@ function readRows(reads: readonly ReadPoint[]): readonly (readonly [string, stri
     const rates = points.map(({ depth, rate: read }) => `${depth}: ${rate(read)}`).join(', ');
     const [single] = points;
     const latency = single === undefined ? '' : `${microseconds(single.p50Us)} (p99 ${microseconds(single.p99Us)})`;
-    return [index === 0 ? 'reads' : '', `${size / 1024} KiB ${latency}; several at once ${rates}`];
+    return [index === 0 ? 'reads' : '', `${size / 1024} KiB ${latency}; by queue depth ${rates}`];
   });
 }
 
-function cardsText(cards: readonly NetworkCard[]): string {
+function nicsText(cards: readonly NetworkCard[]): string {
   const text = ({ name, speed, driver, packetSizeMax, receiveQueues, sendQueues }: NetworkCard) => {
-    const told = speed === undefined ? 'speed unknown' : `${(speed * 8) / 1e9} Gbit/s`;
-    return `${name} (${driver ?? 'no driver'}): ${told}, packets of ${packetSizeMax}, ${receiveQueues} and ${sendQueues} queues`;
+    const speedText = speed === undefined ? 'speed unknown' : `${(speed * 8) / 1e9} Gbit/s`;
+    return `${name} (${driver ?? 'no driver'}): ${speedText}, MTU ${packetSizeMax}, ${receiveQueues} RX and ${sendQueues} TX queues`;
   };
-  return cards.length === 0 ? 'no card is up' : cards.map(text).join('; ');
+  return cards.length === 0 ? 'no network interface is up' : cards.map(text).join('; ');
 }
 
 export function choicesText(choices: readonly Choice[]): string {
@@ -94,39 +96,42 @@ export function predictionsText(predictions: readonly Prediction[]): string {
   return `${indented(columns(['workload', 'records/s', 'p50', 'p99', 'limited by'], rows))}${legend(predictions)}`;
 }
 
-/** Predicted and measured side by side, and how far apart they are. */
+/** Formats predicted and measured results side by side, with the relative error. */
 export function trialsText(trials: readonly Trial[]): string {
   const rows = trials.flatMap(({ workload, predicted, measured, errors, limit }) => [
     [workload, 'records/s', String(Math.round(predicted.rate)), String(Math.round(measured.rate)), percent(errors.rate), limit],
     ['', 'p50', milliseconds(predicted.p50Ms), milliseconds(measured.p50Ms), percent(errors.p50), ''],
     ['', 'p99', milliseconds(predicted.p99Ms), milliseconds(measured.p99Ms), percent(errors.p99), ''],
-    ...lateness(measured),
+    ...sendDelayRows(measured),
   ]);
   return `${indented(columns(['workload', '', 'predicted', 'measured', 'error', 'limited by'], rows))}${legend(trials)}`;
 }
 
-/** What the client did not send in time it has not waited for: no latency has it. */
-function lateness({ behindP99Ms }: Outcome): readonly (readonly string[])[] {
-  return behindP99Ms === undefined ? [] : [['', 'sent late by (p99)', '', milliseconds(behindP99Ms), '', '']];
+/** A row for how late the client sent its records. That delay is not included in the latencies. */
+function sendDelayRows({ behindP99Ms }: WorkloadResult): readonly (readonly string[])[] {
+  return behindP99Ms === undefined ? [] : [['', 'send delay (p99)', '', milliseconds(behindP99Ms), '', '']];
 }
 
-/** How far the machine itself moved: what depends on single waits cannot be predicted more closely than that. */
-export function driftText(before: SteadyWaits, after: SteadyWaits, trials: readonly Trial[]): string {
-  const moved = (what: string, one: Spread, other: Spread) => {
-    const [was, is] = [one, other].map((spread) => quantileOf(spread, 0.99)) as [number, number];
-    return `  the p99 of single ${what} was ${milliseconds(was)} before and ${milliseconds(is)} after the trial
+/** Reports how much the machine's own latencies varied during the trial, which limits the accuracy of any prediction. */
+export function driftText(before: SteadyLatencies, after: SteadyLatencies, trials: readonly Trial[]): string {
+  const describeDrift = (what: string, one: Distribution, other: Distribution) => {
+    const [p99Before, p99After] = [one, other].map((spread) => quantileOf(spread, 0.99)) as [number, number];
+    return `  the p99 of single ${what} was ${milliseconds(p99Before)} before and ${milliseconds(p99After)} after the trial
 `;
   };
   const others = trials.map(({ workload, load }) => `${workload} ${load.others.toFixed(1)}`).join(', ');
-  const taken = `  of ${trials[0]?.load.coresCount} cores other programs had: ${others}\n`;
+  const backgroundLoad = `  cores used by other programs, out of ${trials[0]?.load.coresCount}: ${others}\n`;
   const seconds = trials.flatMap(({ measured: { secondsP99Ms } }) => {
     if (secondsP99Ms === undefined) return [];
     const [least, most] = secondsP99Ms.map(milliseconds);
     return `  the p99 of single records was ${least} in the best second and ${most} in the worst\n`;
   });
   const text =
-    seconds.join('') + moved('commits', before.commits, after.commits) + moved('answers', before.answers, after.answers) + taken;
-  return `What the machine did meanwhile, which bounds how near a p99 can be predicted:\n${text}`;
+    seconds.join('') +
+    describeDrift('commits', before.commits, after.commits) +
+    describeDrift('answers', before.answers, after.answers) +
+    backgroundLoad;
+  return `Background variation during the trial, which limits the accuracy of p99 predictions:\n${text}`;
 }
 
 function legend(rows: readonly { readonly workload: WorkloadName }[]): string {

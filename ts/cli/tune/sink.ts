@@ -1,13 +1,13 @@
 import uws from 'uWebSockets.js';
 
-// A program of its own: the gateway's WebSocket server with nothing behind it. It answers every message with a few bytes, prints its port, and
-// ends with its stdin.
+// A standalone program that runs the gateway's WebSocket library with no broker behind it. It prints its port, responds to
+// every message with 8 bytes, and exits when its stdin closes.
 
-const answer = new Uint8Array(8);
+const response = new Uint8Array(8);
 
 uws
   .App()
-  .ws('/*', { maxPayloadLength: 2 ** 20, message: (socket) => void socket.send(answer, true) })
+  .ws('/*', { maxPayloadLength: 2 ** 20, message: (socket) => void socket.send(response, true) })
   .listen('127.0.0.1', 0, (listening) => {
     if (listening !== false) process.stdout.write(`${uws.us_socket_local_port(listening)}\n`);
   });

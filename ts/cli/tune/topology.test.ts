@@ -26,7 +26,10 @@ const disk = 'devices/pci0000:80/0000:81:00.0/nvme/nvme0/nvme0n1';
 const card = 'devices/pci0000:80/0000:82:00.0/net/eth0';
 const bridge = 'devices/virtual/net/br0';
 
-/** /sys of a server with two processors of four cores, each of which runs two threads; its disk and its card are at the second. */
+/**
+ * Writes the /sys tree of a two-socket server with four hyperthreaded cores per socket. Its disk and NIC are on the second
+ * socket.
+ */
 function writeServer(): void {
   const siblings = Array.from({ length: 16 }, (_, core) => [
     `devices/system/cpu/cpu${core}/topology/thread_siblings_list`,
@@ -64,7 +67,7 @@ function writeServer(): void {
 
 const allCores = Array.from({ length: 16 }, (_, core) => core);
 
-test('a server with two NUMA nodes, hyperthreads, an NVMe disk and a card', () => {
+test('detects two NUMA nodes, hyperthreads, an NVMe disk and a NIC', () => {
   writeServer();
   expect(topologyIn(sys, allCores, '259:2')).toEqual({
     cores: allCores,
@@ -89,18 +92,18 @@ test('a server with two NUMA nodes, hyperthreads, an NVMe disk and a card', () =
   expect(trafficOfCards(join(sys, 'class/net'))).toEqual([{ name: 'eth0', speed: 3.125e9, received: 1000, sent: 2000 }]);
 });
 
-test('a container that may use cores of one node has one', () => {
+test('reports one NUMA node for a container restricted to its cores', () => {
   writeServer();
   expect(topologyIn(sys, [1, 2], '259:2').numaNodes).toEqual([{ node: 0, cores: [1, 2] }]);
 });
 
-test('of each physical core one counts, whichever of its threads may be used', () => {
+test('counts each physical core once, whichever of its threads are allowed', () => {
   writeServer();
   expect(topologyIn(sys, [8, 9, 10, 11], '259:2').physicalCores).toEqual([8, 9, 10, 11]);
   expect(topologyIn(sys, [0, 8, 9], '259:2').physicalCores).toEqual([0, 9]);
 });
 
-test('where nothing can be read, there is one node with all cores', () => {
+test('assumes one NUMA node with all cores when /sys is unreadable', () => {
   const nothing = {
     cores: [0, 1],
     physicalCores: [0, 1],
@@ -111,6 +114,6 @@ test('where nothing can be read, there is one node with all cores', () => {
   expect(topologyIn(sys, [0, 1], '8:1')).toEqual(nothing);
 });
 
-test('this machine has cores', () => {
+test('finds at least one core on this machine', () => {
   expect(topologyAt(tmpdir()).cores.length).toBeGreaterThan(0);
 });

@@ -3,16 +3,16 @@ import { join } from 'node:path';
 import { parseCores } from '../../model/core-list.js';
 import { coresAllowed } from '../../native/cores.js';
 import { type NetworkCard, networkCards } from '../../native/network.js';
-import { namesIn, textIn } from '../../native/system-files.js';
+import { tryListDirectory, tryReadText } from '../../native/system-files.js';
 
-/** Where cores, memory, the disk and the network are to each other. */
+/** The NUMA layout of the cores, the disk and the network interfaces. */
 export interface Topology {
-  /** That this process may use. */
+  /** The logical cores that this process may use. */
   readonly cores: readonly number[];
-  /** Of those: the first of each physical core, where a core runs two threads. */
+  /** The first allowed hyperthread of each physical core. */
   readonly physicalCores: readonly number[];
   readonly numaNodes: readonly { readonly node: number; readonly cores: readonly number[] }[];
-  /** That the disk is attached to; undefined: the machine does not say, or has only one. */
+  /** The NUMA node that the disk is attached to. Undefined if the machine does not report it or has only one. */
   readonly diskNode: number | undefined;
   readonly cards: readonly NetworkCard[];
 }
@@ -21,7 +21,7 @@ export function topologyAt(directory: string): Topology {
   return topologyIn('/sys', coresAllowed(), deviceOf(directory));
 }
 
-/** `device`: of the disk, as major:minor. */
+/** Reads the topology from a sysfs tree. `device` is the disk's major:minor number. */
 export function topologyIn(sys: string, cores: readonly number[], device: string): Topology {
   return {
     cores,
@@ -32,16 +32,16 @@ export function topologyIn(sys: string, cores: readonly number[], device: string
   };
 }
 
-/** Of those that this process may use. */
+/** The first hyperthread sibling of `core` that this process may use. */
 function firstSibling(sys: string, core: number, allowed: readonly number[]): number {
-  const siblings = textIn(join(sys, `devices/system/cpu/cpu${core}/topology/thread_siblings_list`));
+  const siblings = tryReadText(join(sys, `devices/system/cpu/cpu${core}/topology/thread_siblings_list`));
   return parseCores(siblings ?? '')?.find((each) => allowed.includes(each)) ?? core;
 }
 
 function numaNodes(folder: string, allowed: readonly number[]): Topology['numaNodes'] {
-  const numbers = namesIn(folder).flatMap((name) => /^node(\d+)$/.exec(name)?.[1] ?? []);
+  const numbers = tryListDirectory(folder).flatMap((name) => /^node(\d+)$/.exec(name)?.[1] ?? []);
   const nodes = numbers.map((number) => {
-    const cores = parseCores(textIn(join(folder, `node${number}`, 'cpulist')) ?? '') ?? [];
+    const cores = parseCores(tryReadText(join(folder, `node${number}`, 'cpulist')) ?? '') ?? [];
     return { node: Number(number), cores: cores.filter((core) => allowed.includes(core)) };
   });
   const usable = nodes.filter(({ cores }) => cores.length > 0).sort((one, other) => one.node - other.node);
@@ -54,7 +54,7 @@ function deviceOf(directory: string): string {
   return `${major}:${minor}`;
 }
 
-/** A partition lies below its disk, and the disk says where its controller is. */
+/** Finds a block device's NUMA node. A partition's directory is inside its disk's, and the disk links to its controller. */
 function nodeOfDisk(link: string): number | undefined {
   let folder: string;
   try {
@@ -62,10 +62,10 @@ function nodeOfDisk(link: string): number | undefined {
   } catch {
     return undefined;
   }
-  const places = [folder, join(folder, '..')].flatMap((at) => [
+  const candidates = [folder, join(folder, '..')].flatMap((at) => [
     join(at, 'device/numa_node'),
     join(at, 'device/device/numa_node'),
   ]);
-  const node = Number(places.map(textIn).find((text) => text !== undefined) ?? -1);
+  const node = Number(candidates.map(tryReadText).find((text) => text !== undefined) ?? -1);
   return node < 0 ? undefined : node;
 }

@@ -19,14 +19,14 @@ afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
 const profile: HardwareProfile = { name: 'p', about: '', isVerified: false, settings: { shards: 1, journal: '1MiB' } };
 
-test('every workload runs on a real node, which leaves nothing behind', async () => {
-  const usual = { rate: 1, p50Ms: 1, p99Ms: 1, limit: 'the disk' } as const;
+test('runs every workload on a real node and leaves no files behind', async () => {
+  const placeholder = { rate: 1, p50Ms: 1, p99Ms: 1, limit: 'the disk' } as const;
   const predictions: readonly Prediction[] = (['steady', 'ingest', 'catch-up'] as const).map((workload) => ({
     workload,
-    ...usual,
+    ...placeholder,
   }));
-  const told: string[] = [];
-  const trials = await verify(folder, profile, predictions, 100, (what) => told.push(what));
+  const progressMessages: string[] = [];
+  const trials = await verify(folder, profile, predictions, 100, (what) => progressMessages.push(what));
   expect(trials.map(({ workload }) => workload)).toEqual(['steady', 'ingest', 'catch-up']);
   for (const { measured, errors, load } of trials) {
     expect(measured.rate).toBeGreaterThan(0);
@@ -34,19 +34,19 @@ test('every workload runs on a real node, which leaves nothing behind', async ()
     expect(errors.rate).toBeCloseTo(1 / measured.rate - 1);
     expect(load.node).toBeGreaterThan(0);
   }
-  // Of the one workload whose records are due at a time.
+  // Only the steady workload sends on a schedule.
   expect(trialsText(trials).match(/sent late by/g)).toHaveLength(1);
-  expect(told).toHaveLength(4);
+  expect(progressMessages).toHaveLength(4);
   expect(readdirSync(folder)).toEqual([]);
 });
 
-test('a node that cannot start says why', async () => {
+test('reports why a node failed to start', async () => {
   const broken = { ...profile, settings: { shards: 0 } };
   await expect(TrialNode.start(folder, broken)).rejects.toThrow(/shards/);
   expect(readdirSync(folder)).toEqual([]);
 });
 
-test('a node on trial ends with whoever started it, and its data with it', async () => {
+test('a trial node exits and removes its data when its parent is killed', async () => {
   const module = new URL('../../../dist/cli/tune/trial-node.js', import.meta.url).href;
   const script = `const { TrialNode } = await import('${module}');
     const node = await TrialNode.start(${JSON.stringify(folder)}, ${JSON.stringify(profile)});
@@ -58,6 +58,6 @@ test('a node on trial ends with whoever started it, and its data with it', async
   await vi.waitFor(() => expect(readdirSync(folder)).toEqual([]), { timeout: 30_000 });
 });
 
-test('a client is timed against a server that does nothing', async () => {
+test('measures client speed against a no-op server', async () => {
   expect(await measureClient(20)).toBeGreaterThan(0);
 });

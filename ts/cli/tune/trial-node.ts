@@ -11,16 +11,16 @@ import { firstLine } from './first-line.js';
 const main = fileURLToPath(commandFile);
 const endWithParent = programFile('end-with-parent').href;
 
-/** Of /proc: a hundredth of a second on every Linux. */
+/** The clock tick of /proc (USER_HZ), which is 10 ms on Linux. */
 const tickMs = 10;
 
 export interface CpuTimes {
   readonly processMs: number;
-  /** By thread. */
+  /** CPU time by thread id. */
   readonly threadsMs: ReadonlyMap<string, number>;
 }
 
-/** A node as anybody would start it, with a profile and a data directory that go with it. */
+/** An ordinary node process, started with a given profile and a temporary data directory. */
 export class TrialNode {
   readonly gateway: string;
   readonly #child: ChildProcess;
@@ -32,7 +32,7 @@ export class TrialNode {
     this.gateway = gateway;
   }
 
-  /** Throws what the node said, if it does not become ready. */
+  /** Starts the node. If it does not become ready, throws an error containing its stderr. */
   static async start(directory: string, profile: HardwareProfile): Promise<TrialNode> {
     const folder = mkdtempSync(join(directory, '.millrace-tune-'));
     const file = join(folder, 'profile.json');
@@ -46,17 +46,17 @@ export class TrialNode {
     };
     const options = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, value]);
     const args = ['--import', endWithParent, main, 'start', ...options];
-    // Neither this machine's settings nor its configuration file: the profile is what is tried.
+    // Ignore this machine's environment settings and config file, so that only the profile is tested.
     const environment = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('MILLRACE_')));
-    // A Ctrl-C is not for it: it ends with this process, and cleans up then.
-    const surroundings = { cwd: folder, env: environment, stdio: 'pipe', detached: true } as const;
-    const child = spawn(process.execPath, args, surroundings);
-    const said: string[] = [];
-    createInterface({ input: child.stderr }).on('line', (line) => said.push(line));
+    // Detach it so that Ctrl-C does not reach it. It exits and cleans up when this process ends.
+    const spawnOptions = { cwd: folder, env: environment, stdio: 'pipe', detached: true } as const;
+    const child = spawn(process.execPath, args, spawnOptions);
+    const stderrLines: string[] = [];
+    createInterface({ input: child.stderr }).on('line', (line) => stderrLines.push(line));
     const ready = await firstLine(child);
     if (ready === undefined) {
       rmSync(folder, { recursive: true, force: true });
-      throw new Error(`the node did not start: ${said.join('\n')}`);
+      throw new Error(`the node did not start: ${stderrLines.join('\n')}`);
     }
     const { gateway } = JSON.parse(ready) as { readonly gateway: string };
     return new TrialNode(child, folder, gateway.replace('http://', ''));
@@ -64,14 +64,14 @@ export class TrialNode {
 
   cpu(): CpuTimes {
     const tasks = `/proc/${this.#child.pid}/task`;
-    const threads = readdirSync(tasks).map((task) => [task, cpuIn(join(tasks, task, 'stat'))] as const);
-    return { processMs: cpuIn(`/proc/${this.#child.pid}/stat`), threadsMs: new Map(threads) };
+    const threads = readdirSync(tasks).map((task) => [task, readCpuMs(join(tasks, task, 'stat'))] as const);
+    return { processMs: readCpuMs(`/proc/${this.#child.pid}/stat`), threadsMs: new Map(threads) };
   }
 
   async stop(): Promise<void> {
     if (this.#child.exitCode === null && this.#child.signalCode === null) {
       const closed = once(this.#child, 'close');
-      // What it has written is not wanted: no checkpoint has to be waited for.
+      // Its data is discarded, so there is no need to wait for a checkpoint.
       this.#child.kill('SIGKILL');
       await closed;
     }
@@ -79,8 +79,11 @@ export class TrialNode {
   }
 }
 
-/** Fields 14 and 15 of proc(5), counted from behind the name, which may hold anything. A thread may have ended: then nothing. */
-function cpuIn(path: string): number {
+/**
+ * Reads utime and stime (fields 14 and 15 in proc(5)), counting from after the command name, which may contain any
+ * character. Returns 0 if the thread has exited.
+ */
+function readCpuMs(path: string): number {
   try {
     const text = readFileSync(path, 'utf8');
     const [user, system] = text

@@ -1,56 +1,59 @@
 import type { HardwareProfile } from '../../model/hardware-profile.js';
 import { coresAllowed, coresTime } from '../../native/cores.js';
 import { type Client, connect } from '../../sdk/node/index.js';
-import { type Limit, type Load, limitOf } from './limits.js';
+import { type Bottleneck, findBottleneck, type Load } from './limits.js';
 import type { Prediction } from './predict.js';
 import { TrialNode } from './trial-node.js';
-import { type Outcome, runCatchUp, runIngest, runSteady, type WorkloadName } from './workloads.js';
+import { runCatchUp, runIngest, runSteady, type WorkloadName, type WorkloadResult } from './workloads.js';
 
 export interface Trial {
   readonly workload: WorkloadName;
   readonly predicted: Prediction;
-  readonly measured: Outcome;
-  /** How far what was predicted is from what was measured, as a share of that; below zero: too low. */
+  readonly measured: WorkloadResult;
+  /** Prediction error relative to the measured value. Negative if the prediction was too low. */
   readonly errors: { readonly rate: number; readonly p50: number; readonly p99: number };
-  readonly limit: Limit;
+  readonly limit: Bottleneck;
   readonly load: Load;
 }
 
-const runs: Readonly<Record<WorkloadName, (client: Client, forMs: number) => Promise<Outcome>>> = {
+const runs: Readonly<Record<WorkloadName, (client: Client, durationMs: number) => Promise<WorkloadResult>>> = {
   steady: runSteady,
   ingest: runIngest,
   'catch-up': runCatchUp,
 };
 
-/** A node of its own with the profile, in a process of its own, and this process as its client, `forMs` for each workload. */
+/**
+ * Starts a node with the profile in a separate process, and runs each workload against it from this process for
+ * `durationMs`.
+ */
 export async function verify(
   directory: string,
   profile: HardwareProfile,
   predictions: readonly Prediction[],
-  forMs: number,
-  tell: (what: string) => void,
+  durationMs: number,
+  onProgress: (what: string) => void,
 ): Promise<readonly Trial[]> {
-  tell('a node starts');
+  onProgress('starting a node');
   const node = await TrialNode.start(directory, profile);
   try {
-    return await tryAll(node, predictions, forMs, tell);
+    return await runTrials(node, predictions, durationMs, onProgress);
   } finally {
     await node.stop();
   }
 }
 
-async function tryAll(
+async function runTrials(
   node: TrialNode,
   predictions: readonly Prediction[],
-  forMs: number,
-  tell: (what: string) => void,
+  durationMs: number,
+  onProgress: (what: string) => void,
 ): Promise<readonly Trial[]> {
   const client = await connect(node.gateway, { client: 'millrace-tune' });
   const trials: Trial[] = [];
   try {
     for (const predicted of predictions) {
-      tell(`workload ${predicted.workload}`);
-      trials.push(await tryOut(node, client, predicted, forMs));
+      onProgress(`workload ${predicted.workload}`);
+      trials.push(await runTrial(node, client, predicted, durationMs));
     }
     return trials;
   } finally {
@@ -58,41 +61,41 @@ async function tryAll(
   }
 }
 
-async function tryOut(node: TrialNode, client: Client, predicted: Prediction, forMs: number): Promise<Trial> {
+async function runTrial(node: TrialNode, client: Client, predicted: Prediction, durationMs: number): Promise<Trial> {
   const { workload } = predicted;
-  const stopwatch = loadOf(node);
-  const measured = await runs[workload](client, forMs);
+  const stopwatch = startLoadMeasurement(node);
+  const measured = await runs[workload](client, durationMs);
   const load = stopwatch();
   const errors = {
-    rate: errorOf(predicted.rate, measured.rate),
-    p50: errorOf(predicted.p50Ms, measured.p50Ms),
-    p99: errorOf(predicted.p99Ms, measured.p99Ms),
+    rate: relativeError(predicted.rate, measured.rate),
+    p50: relativeError(predicted.p50Ms, measured.p50Ms),
+    p99: relativeError(predicted.p99Ms, measured.p99Ms),
   };
-  return { workload, predicted, measured, errors, limit: limitOf(load, workload === 'steady'), load };
+  return { workload, predicted, measured, errors, limit: findBottleneck(load, workload === 'steady'), load };
 }
 
-/** From now until the answer is called: this process is the client. */
-function loadOf(node: TrialNode): () => Load {
+/** Starts measuring CPU use, with this process as the client. The returned function ends the measurement. */
+function startLoadMeasurement(node: TrialNode): () => Load {
   const cores = coresAllowed();
-  const [begin, ownBefore, before, coresBefore] = [performance.now(), process.cpuUsage(), node.cpu(), coresTime(cores)];
+  const [startedAt, ownBefore, before, coresBefore] = [performance.now(), process.cpuUsage(), node.cpu(), coresTime(cores)];
   return () => {
-    const elapsedMs = performance.now() - begin;
+    const elapsedMs = performance.now() - startedAt;
     const { user, system } = process.cpuUsage(ownBefore);
     const { processMs, threadsMs } = node.cpu();
     const threads = [...threadsMs].map(([thread, ms]) => ms - (before.threadsMs.get(thread) ?? 0));
     const { busy, all } = coresTime(cores);
-    const [client, ofNode] = [(user + system) / 1000 / elapsedMs, (processMs - before.processMs) / elapsedMs];
+    const [client, nodeLoad] = [(user + system) / 1000 / elapsedMs, (processMs - before.processMs) / elapsedMs];
     const used = (cores.length * (busy - coresBefore.busy)) / Math.max(1, all - coresBefore.all);
     return {
       client,
       thread: Math.max(...threads) / elapsedMs,
-      node: ofNode,
-      others: Math.max(0, used - client - ofNode),
+      node: nodeLoad,
+      others: Math.max(0, used - client - nodeLoad),
       coresCount: cores.length,
     };
   };
 }
 
-function errorOf(predicted: number, measured: number): number {
+function relativeError(predicted: number, measured: number): number {
   return measured === 0 ? Number.POSITIVE_INFINITY : (predicted - measured) / measured;
 }

@@ -1,46 +1,54 @@
 import { BatchWriter, type Client } from '../../sdk/node/index.js';
 
-// The three standard workloads, as real clients over WebSocket see them. Each is bounded in time and in bytes.
+// The three standard workloads, run by real WebSocket clients. Each is bounded in time and in bytes.
 
 export type WorkloadName = 'steady' | 'ingest' | 'catch-up';
 
-export interface Outcome {
-  /** Records a second. */
+export interface WorkloadResult {
+  /** Records per second. */
   readonly rate: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** Of single seconds, the least and the most: where they differ much, no other second can be told from them. */
+  /** The lowest and highest per-second p99. If they differ widely, the p99 is not predictable. */
   readonly secondsP99Ms?: readonly [number, number];
-  /** Of records that are due at a time, how much later they were sent: no latency here has it. */
+  /** For scheduled workloads, the p99 of how late records were sent. The latencies do not include this delay. */
   readonly behindP99Ms?: number;
 }
 
 export const workloadTexts: Readonly<Record<WorkloadName, string>> = {
-  steady: '1000 records of 100 B a second, each acknowledged from stable media; latency of one record',
-  ingest: '1 KiB records in batches of 64 KiB, 4 MiB under way, 8 partitions, from stable media; latency of a batch',
-  'catch-up': 'the same records read from the beginning; latency: from one MiB to the next',
+  steady: '1000 records/s of 100 B, acknowledged after fsync; latency is per record',
+  ingest: '1 KiB records in 64 KiB batches, 4 MiB in flight, 8 partitions, acknowledged after fsync; latency is per batch',
+  'catch-up': 'the same records read from the beginning; latency is the time per MiB',
 };
 
 export const steady = { ratePerSecond: 1000, valueSize: 100 } as const;
-export const ingest = { recordSize: 1024, recordsPerBatch: 64, partitions: 8, underWayMax: 4 << 20, sizeMax: 1 << 30 } as const;
-/** Between two marks of a reader. */
+export const ingest = {
+  recordSize: 1024,
+  recordsPerBatch: 64,
+  partitions: 8,
+  inFlightSizeMax: 4 << 20,
+  sizeMax: 1 << 30,
+} as const;
+/** Bytes read per latency sample in the catch-up workload. */
 export const markSize = 1 << 20;
 
-/** Compilers and empty caches are not what is asked for. */
-const warmMs = 1_000;
+/** Warm-up time, which keeps JIT compilation and cold caches out of the results. */
+const warmupMs = 1_000;
 
 const topic = 'ingest';
 
 export const steadyValue = new Uint8Array(steady.valueSize).fill(7);
 
-export async function runSteady(client: Client, forMs: number): Promise<Outcome> {
+export async function runSteady(client: Client, durationMs: number): Promise<WorkloadResult> {
   await client.admin.createTopic('steady', { partitions: 1 });
   const producer = client.producer({ lingerMs: 0 });
   const begin = performance.now();
-  const { latencies, behind } = await latenciesAtRate(forMs, () => producer.send({ topic: 'steady', value: steadyValue }));
-  const elapsedMs = performance.now() - begin - warmMs;
+  const { latencies, sendDelays } = await latenciesAtRate(durationMs, () =>
+    producer.send({ topic: 'steady', value: steadyValue }),
+  );
+  const elapsedMs = performance.now() - begin - warmupMs;
   const secondsP99Ms = rangeOfSeconds(latencies);
-  const behindP99Ms = quantiles(behind).p99Ms;
+  const behindP99Ms = quantiles(sendDelays).p99Ms;
   return { rate: (latencies.length * 1000) / elapsedMs, ...quantiles(latencies), secondsP99Ms, behindP99Ms };
 }
 
@@ -53,30 +61,30 @@ function rangeOfSeconds(latencies: readonly number[]): readonly [number, number]
   return [Math.min(...p99s), Math.max(...p99s)];
 }
 
-export interface AtRate {
+export interface OpenLoopResult {
   readonly latencies: number[];
-  /** Milliseconds by which each was sent later than it was due: a client without time to spare waits for itself. */
-  readonly behind: number[];
+  /** Milliseconds by which each request was sent late, which happens when the client itself is overloaded. */
+  readonly sendDelays: number[];
 }
 
-/** Of requests that are sent when they are due, whatever became of those before. */
-export async function latenciesAtRate(forMs: number, ask: () => Promise<unknown>): Promise<AtRate> {
-  const [latencies, behind]: [number[], number[]] = [[], []];
+/** Sends requests at a fixed rate without waiting for earlier responses (open loop), and returns their latencies. */
+export async function latenciesAtRate(durationMs: number, send: () => Promise<unknown>): Promise<OpenLoopResult> {
+  const [latencies, sendDelays]: [number[], number[]] = [[], []];
   const begin = performance.now();
-  const askOne = async (dueAt: number) => {
-    const askedAt = performance.now();
-    if (askedAt - begin >= warmMs) behind.push(askedAt - dueAt);
-    await ask();
-    if (askedAt - begin >= warmMs) latencies.push(performance.now() - askedAt);
+  const sendOne = async (dueAt: number) => {
+    const sentAt = performance.now();
+    if (sentAt - begin >= warmupMs) sendDelays.push(sentAt - dueAt);
+    await send();
+    if (sentAt - begin >= warmupMs) latencies.push(performance.now() - sentAt);
   };
-  const asked: Promise<void>[] = [];
-  while (performance.now() - begin < warmMs + forMs) {
+  const requests: Promise<void>[] = [];
+  while (performance.now() - begin < warmupMs + durationMs) {
     const due = ((performance.now() - begin) * steady.ratePerSecond) / 1000;
-    while (asked.length < due) asked.push(askOne(begin + (asked.length * 1000) / steady.ratePerSecond));
+    while (requests.length < due) requests.push(sendOne(begin + (requests.length * 1000) / steady.ratePerSecond));
     await new Promise((resolve) => setTimeout(resolve, 1));
   }
-  await Promise.all(asked);
-  return { latencies, behind };
+  await Promise.all(requests);
+  return { latencies, sendDelays };
 }
 
 const ingestValue = new Uint8Array(ingest.recordSize).fill(7);
@@ -87,15 +95,15 @@ export function makeBatch(): BatchWriter {
   return batch;
 }
 
-/** As fast as acknowledgements come. */
-export async function runIngest(client: Client, forMs: number): Promise<Outcome> {
-  const { recordSize, recordsPerBatch, partitions, underWayMax, sizeMax } = ingest;
+/** Produces as fast as acknowledgements allow. */
+export async function runIngest(client: Client, durationMs: number): Promise<WorkloadResult> {
+  const { recordSize, recordsPerBatch, partitions, inFlightSizeMax, sizeMax } = ingest;
   await client.admin.createTopic(topic, { partitions });
   const sentAt = Array.from({ length: partitions }, (): number[] => []);
   const latencies: number[] = [];
   let [warmUntil, acknowledged] = [Number.POSITIVE_INFINITY, 0];
   const producer = client.producer({
-    bufferSizeMax: underWayMax,
+    bufferSizeMax: inFlightSizeMax,
     onDelivery: ({ partition, count }) => {
       const before = sentAt[partition]?.shift() ?? 0;
       const now = performance.now();
@@ -106,8 +114,12 @@ export async function runIngest(client: Client, forMs: number): Promise<Outcome>
   });
   await producer.partitionsOf(topic);
   const begin = performance.now();
-  warmUntil = begin + warmMs;
-  for (let batches = 0; performance.now() < warmUntil + forMs && batches * recordsPerBatch * recordSize < sizeMax; batches++) {
+  warmUntil = begin + warmupMs;
+  for (
+    let batches = 0;
+    performance.now() < warmUntil + durationMs && batches * recordsPerBatch * recordSize < sizeMax;
+    batches++
+  ) {
     const partition = batches % partitions;
     const batch = makeBatch();
     sentAt[partition]?.push(performance.now());
@@ -118,34 +130,35 @@ export async function runIngest(client: Client, forMs: number): Promise<Outcome>
 }
 
 /**
- * What `runIngest` has left. Compilers have the first partition for themselves, again and again; the others are read once, as what was
- * checked before leaves a node another way (docs/decisions/0025-what-left-memory-is-checked-once-more.md).
+ * Reads the records that `runIngest` wrote. The first partition is read repeatedly as warm-up. The others are read only
+ * once, because a node serves already verified data by a different path
+ * (docs/decisions/0025-what-left-memory-is-checked-once-more.md).
  */
-export async function runCatchUp(client: Client, forMs: number): Promise<Outcome> {
+export async function runCatchUp(client: Client, durationMs: number): Promise<WorkloadResult> {
   const ends = await client.admin.listOffsets(topic, 'end');
-  const warmUntil = performance.now() + warmMs;
-  while (performance.now() < warmUntil) await readThrough(client, ends.slice(0, 1), warmUntil);
-  const { count, elapsedMs, marks } = await readThrough(client, ends.slice(1), performance.now() + forMs);
+  const warmUntil = performance.now() + warmupMs;
+  while (performance.now() < warmUntil) await readToEnd(client, ends.slice(0, 1), warmUntil);
+  const { count, elapsedMs, marks } = await readToEnd(client, ends.slice(1), performance.now() + durationMs);
   return { rate: (count * 1000) / elapsedMs, ...quantiles(marks) };
 }
 
-interface ReadThrough {
-  /** Of records. */
+interface ReadResult {
+  /** Number of records read. */
   readonly count: number;
   readonly elapsedMs: number;
-  /** From one to the next, in milliseconds. */
+  /** Milliseconds taken by each `markSize` bytes. */
   readonly marks: number[];
 }
 
 /**
- * These partitions up to their ends, or until the time is over. The clock starts when the first batch is there: who has a long way to go
- * begins once.
+ * Reads the partitions to their ends, or until the deadline. Timing starts with the first batch, because startup cost is
+ * negligible in a long catch-up.
  */
-async function readThrough(
+async function readToEnd(
   client: Client,
   ends: readonly { readonly partition: number; readonly offset: number }[],
-  until: number,
-): Promise<ReadThrough> {
+  deadline: number,
+): Promise<ReadResult> {
   const all = ends.reduce((sum, { offset }) => sum + offset, 0);
   const partitions = ends.map(({ partition }) => partition);
   const consumer = client.consumer({ topics: [{ topic, partitions }], from: 'beginning' });
@@ -161,14 +174,14 @@ async function readThrough(
       marks.push(now - last);
       [last, size] = [now, 0];
     }
-    if (count >= all || now > until) break;
+    if (count >= all || now > deadline) break;
   }
   const elapsedMs = performance.now() - begin;
   await consumer.close();
   return { count, elapsedMs, marks };
 }
 
-function quantiles(samples: number[]): Pick<Outcome, 'p50Ms' | 'p99Ms'> {
+function quantiles(samples: number[]): Pick<WorkloadResult, 'p50Ms' | 'p99Ms'> {
   samples.sort((one, other) => one - other);
   const at = (share: number) => samples[Math.floor((samples.length - 1) * share)] ?? 0;
   return { p50Ms: at(0.5), p99Ms: at(0.99) };

@@ -1,4 +1,5 @@
-// What an image asks of each shard of one node. Pure; the same deltas make the same assignments.
+// Computes the partition assignments of one node's shards from the metadata image. Pure: the same deltas always produce the
+// same assignments.
 
 import type { HostedPartition, PartitionName, ShardAssignment } from '../../model/assignment.js';
 import type { TopicId } from '../../model/ids.js';
@@ -7,31 +8,31 @@ import type { Image, TopicImage } from '../metadata/image.js';
 import type { Placement } from '../metadata/records/partitions-placed.js';
 import { shardOf } from './shard-of.js';
 
-export interface NodePlace {
+export interface NodeLayout {
   readonly nodeId: number;
   readonly shardsCount: number;
 }
 
-/** Everything the node hosts: what a start of it begins with. */
-export function assignAll(image: Image, place: NodePlace): readonly ShardAssignment[] {
-  const draft = new Draft(place);
-  for (const topic of image.topics.values()) draft.diff(topic.topicId, undefined, topic);
-  return draft.finish();
+/** Assigns every partition that the node hosts. Used at startup. */
+export function assignAll(image: Image, layout: NodeLayout): readonly ShardAssignment[] {
+  const builder = new AssignmentBuilder(layout);
+  for (const topic of image.topics.values()) builder.diff(topic.topicId, undefined, topic);
+  return builder.finish();
 }
 
 export function assignChanges(
   before: Image,
   after: Image,
   touched: Iterable<TopicId>,
-  place: NodePlace,
+  layout: NodeLayout,
 ): readonly ShardAssignment[] {
-  const draft = new Draft(place);
-  for (const topicId of touched) draft.diff(topicId, before.topics.get(topicId), after.topics.get(topicId));
-  return draft.finish();
+  const builder = new AssignmentBuilder(layout);
+  for (const topicId of touched) builder.diff(topicId, before.topics.get(topicId), after.topics.get(topicId));
+  return builder.finish();
 }
 
-/** These once more, as they are by now; what is gone meanwhile is left out. */
-export function assignThese(image: Image, names: Iterable<PartitionName>, shardsCount: number): readonly ShardAssignment[] {
+/** Assigns the named partitions again with their current metadata, skipping any that no longer exist. */
+export function reassign(image: Image, names: Iterable<PartitionName>, shardsCount: number): readonly ShardAssignment[] {
   const shards = new Map<number, HostedPartition[]>();
   for (const { topicId, partition } of names) {
     const topic = image.topics.get(topicId);
@@ -45,17 +46,17 @@ export function assignThese(image: Image, names: Iterable<PartitionName>, shards
   return [...shards].map(([shard, host]) => ({ shard, host, remove: [] }));
 }
 
-interface Lists {
+interface ShardChanges {
   readonly host: HostedPartition[];
   readonly remove: PartitionName[];
 }
 
-class Draft {
-  readonly #place: NodePlace;
-  readonly #shards = new Map<number, Lists>();
+class AssignmentBuilder {
+  readonly #layout: NodeLayout;
+  readonly #shards = new Map<number, ShardChanges>();
 
-  constructor(place: NodePlace) {
-    this.#place = place;
+  constructor(layout: NodeLayout) {
+    this.#layout = layout;
   }
 
   finish(): readonly ShardAssignment[] {
@@ -66,28 +67,28 @@ class Draft {
     const isReconfigured = before !== undefined && after !== undefined && !areSameSettings(before.settings, after.settings);
     const count = Math.max(before?.partitions.length ?? 0, after?.partitions.length ?? 0);
     for (let partition = 0; partition < count; partition++) {
-      const was = this.#own(before?.partitions[partition]);
-      const is = this.#own(after?.partitions[partition]);
-      if (after !== undefined && is !== undefined) {
-        if (isReconfigured || was?.leaderEpoch !== is.leaderEpoch) {
-          const { leaderEpoch } = is;
-          this.#of(topicId, partition).host.push({ topicId, partition, leaderEpoch, settings: after.settings });
+      const previous = this.#ifLedHere(before?.partitions[partition]);
+      const current = this.#ifLedHere(after?.partitions[partition]);
+      if (after !== undefined && current !== undefined) {
+        if (isReconfigured || previous?.leaderEpoch !== current.leaderEpoch) {
+          const { leaderEpoch } = current;
+          this.#changesFor(topicId, partition).host.push({ topicId, partition, leaderEpoch, settings: after.settings });
         }
-      } else if (was !== undefined) {
-        this.#of(topicId, partition).remove.push({ topicId, partition });
+      } else if (previous !== undefined) {
+        this.#changesFor(topicId, partition).remove.push({ topicId, partition });
       }
     }
   }
 
-  #own(placement: Placement | undefined): Placement | undefined {
-    return placement?.leader === this.#place.nodeId ? placement : undefined;
+  #ifLedHere(placement: Placement | undefined): Placement | undefined {
+    return placement?.leader === this.#layout.nodeId ? placement : undefined;
   }
 
-  #of(topicId: TopicId, partition: number): Lists {
-    const shard = shardOf(topicId, partition, this.#place.shardsCount);
+  #changesFor(topicId: TopicId, partition: number): ShardChanges {
+    const shard = shardOf(topicId, partition, this.#layout.shardsCount);
     const known = this.#shards.get(shard);
     if (known !== undefined) return known;
-    const lists: Lists = { host: [], remove: [] };
+    const lists: ShardChanges = { host: [], remove: [] };
     this.#shards.set(shard, lists);
     return lists;
   }

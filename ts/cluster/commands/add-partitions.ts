@@ -3,16 +3,16 @@ import type { TopicId } from '../../model/ids.js';
 import { failed, ok } from '../../model/result.js';
 import type { Assignments } from '../../model/topic-changes.js';
 import type { Image } from '../metadata/image.js';
-import { assignmentsFault } from './assignments.js';
+import { assignmentsError } from './assignments.js';
 import type { ClusterDefaults, Decision } from './decision.js';
-import { placeHere } from './place.js';
+import { placeOnThisNode } from './place.js';
 import { clientTopicOfName } from './topic-of-name.js';
 
 export interface AddPartitions {
   readonly name: string;
-  /** Of the topic in the end. */
+  /** The new total number of partitions. */
   readonly partitions: number;
-  /** Of those that are new. */
+  /** Replica assignments for the new partitions only. */
   readonly assignments?: Assignments | undefined;
 }
 
@@ -24,21 +24,24 @@ export function addPartitions(
   const topic = clientTopicOfName(image, request.name);
   if (!topic.ok) return topic;
   const { topicId, partitions } = topic.value;
-  const placed = placeHere(image, partitions.length, request.partitions, defaults);
+  const placed = placeOnThisNode(image, partitions.length, request.partitions, defaults);
   if (!placed.ok) return failed(placed.error);
-  const misplaced =
-    request.assignments === undefined ? undefined : misplacement(request.assignments, placed.value.length, defaults);
-  if (misplaced !== undefined) return failed(misplaced);
+  const assignmentError =
+    request.assignments === undefined ? undefined : checkAssignments(request.assignments, placed.value.length, defaults);
+  if (assignmentError !== undefined) return failed(assignmentError);
   return ok({
     records: [
       { type: 'topic-grown', topicId, partitions: request.partitions },
       { type: 'partitions-placed', topicId, first: partitions.length, placements: placed.value },
     ],
-    answer: { topicId },
+    response: { topicId },
   });
 }
 
-function misplacement(assignments: Assignments, added: number, defaults: ClusterDefaults): Failure | undefined {
-  if (assignments.length === added) return assignmentsFault(assignments, defaults);
-  return { error: 'invalid-assignment', message: `${assignments.length} assignments for ${added} new partitions` };
+function checkAssignments(assignments: Assignments, added: number, defaults: ClusterDefaults): Failure | undefined {
+  if (assignments.length === added) return assignmentsError(assignments, defaults);
+  return {
+    error: 'invalid-assignment',
+    message: `Attempted to add ${added} additional partition(s), but ${assignments.length} assignment(s) were specified.`,
+  };
 }

@@ -2,18 +2,18 @@ import { failed, ok } from '../../model/result.js';
 import type { Image } from '../metadata/image.js';
 import type { ClusterDefaults, Decision } from './decision.js';
 
-/** Producer ids from `first` up to `end`, exclusive. */
+/** The producer IDs from `first` (inclusive) to `end` (exclusive). */
 export interface ProducerIds {
   readonly first: number;
   readonly end: number;
 }
 
-const blockCount = 1000;
+const blockSize = 1000;
 
-/** A block for the node that decides. What it has not given out when it ends is lost, never given twice. */
+/** Allocates a block of producer IDs to this node. IDs still unused when the node stops are skipped and never reissued. */
 export function allocateProducerIds(image: Image, defaults: ClusterDefaults): Decision<ProducerIds> {
   const first = image.producerIdsEnd;
-  const end = first + blockCount;
-  if (!Number.isSafeInteger(end)) return failed({ error: 'internal', message: 'there are no producer ids left' });
-  return ok({ records: [{ type: 'producer-ids-taken', nodeId: defaults.nodeId, end }], answer: { first, end } });
+  const end = first + blockSize;
+  if (!Number.isSafeInteger(end)) return failed({ error: 'internal', message: 'all producer IDs have been used' });
+  return ok({ records: [{ type: 'producer-ids-taken', nodeId: defaults.nodeId, end }], response: { first, end } });
 }

@@ -30,40 +30,46 @@ export function alterTopic(
   if (!topic.ok) return topic;
   const fixed = isInternalTopic(request.name) ? namesIn(request).find(isFixed) : undefined;
   if (fixed !== undefined || (isInternalTopic(request.name) && request.resetsOthers === true))
-    return failed({ error: 'invalid-config', message: `${fixed ?? 'the whole'} of ${request.name} is the cluster’s own affair` });
-  const { topicId, configs: known } = topic.value;
-  const changed = changedConfigs(known, request, defaults);
+    return failed({
+      error: 'invalid-config',
+      message: `Cannot alter ${fixed ?? 'the whole configuration'} of internal topic '${request.name}'.`,
+    });
+  const { topicId, configs: current } = topic.value;
+  const changed = changedConfigs(current, request, defaults);
   if (!changed.ok) return failed({ error: 'invalid-config', message: changed.error });
   const configs = changed.value;
-  if (areSame(configs, known)) return ok({ records: [], answer: { topicId } });
+  if (areSame(configs, current)) return ok({ records: [], response: { topicId } });
   return ok({
     records: [
       { type: 'topic-configured', topicId, settings: settingsOf(configs, defaults.topicDefaults) },
       { type: 'topic-configs-set', topicId, configs },
     ],
-    answer: { topicId },
+    response: { topicId },
   });
 }
 
-function changedConfigs(known: TopicConfigs, change: ConfigChange, defaults: ClusterDefaults): Result<TopicConfigs, string> {
+function changedConfigs(current: TopicConfigs, change: ConfigChange, defaults: ClusterDefaults): Result<TopicConfigs, string> {
   const unknown = change.reset.find((name) => storedKey(name) === undefined);
   if (unknown !== undefined) return failed(unknownConfig(unknown));
-  const lists = changedLists(known, change, defaults);
+  const lists = changedLists(current, change, defaults);
   if (!lists.ok) return lists;
   const set = checkTopicConfigs({ ...change.set, ...lists.value });
   if (!set.ok) return set;
   const both = change.reset.find((name) => Object.hasOwn(set.value, storedKey(name) ?? name));
-  if (both !== undefined) return failed(`${both} is set and reset at once`);
+  if (both !== undefined) return failed(`Config ${both} cannot be both set and reset in one request.`);
   const reset = new Set<string | undefined>(change.reset.map(storedKey));
-  const kept = change.resetsOthers === true ? [] : Object.entries(known).filter(([key]) => !reset.has(key));
+  const kept = change.resetsOthers === true ? [] : Object.entries(current).filter(([key]) => !reset.has(key));
   const configs = { ...Object.fromEntries(kept), ...set.value };
   const conflict = topicConfigsConflict(configs, defaults.topicDefaults);
   return conflict === undefined ? ok(configs) : failed(conflict);
 }
 
-/** What lists come to: decided here, so that two who change one at the same time lose nothing. */
+/**
+ * Applies append and subtract operations to list configs. The controller does this so that concurrent changes to one list
+ * are not lost.
+ */
 function changedLists(
-  known: TopicConfigs,
+  current: TopicConfigs,
   change: ConfigChange,
   { topicDefaults }: ClusterDefaults,
 ): Result<Readonly<Record<string, string>>, string> {
@@ -72,9 +78,10 @@ function changedLists(
   for (const name of [...Object.keys(append), ...Object.keys(subtract)]) {
     const key = storedKey(name);
     if (key === undefined) return failed(unknownConfig(name));
-    if (name !== key || topicConfigs[key].type !== 'list') return failed(`${name} is no list: it is set as a whole`);
-    if (Object.hasOwn(set, name) || Object.hasOwn(changed, name)) return failed(`${name} is changed twice`);
-    const now = listOf(effectiveConfig(known, key, topicDefaults));
+    if (name !== key || topicConfigs[key].type !== 'list')
+      return failed(`Config value append or subtract is not allowed for config key: ${name}`);
+    if (Object.hasOwn(set, name) || Object.hasOwn(changed, name)) return failed(`Duplicate config key in request: ${name}`);
+    const now = listOf(effectiveConfig(current, key, topicDefaults));
     const added = (append[name] ?? []).filter((part) => !now.includes(part));
     const removed = new Set(subtract[name]);
     changed[name] = [...now.filter((part) => !removed.has(part)), ...added].join(',');
@@ -82,15 +89,20 @@ function changedLists(
   return ok(changed);
 }
 
-/** What an operator may choose for a topic of the cluster's own; anything else could lose what lies there, or keep more from coming. */
-const free: ReadonlySet<string> = new Set(['flush.messages', 'segment.bytes', 'segment.ms', 'index.interval.bytes']);
+/** The configs that an operator may change on an internal topic. Any other could lose its data or block new writes. */
+const alterableInternalConfigs: ReadonlySet<string> = new Set([
+  'flush.messages',
+  'segment.bytes',
+  'segment.ms',
+  'index.interval.bytes',
+]);
 
 function namesIn({ set, reset, append = {}, subtract = {} }: ConfigChange): readonly string[] {
   return [...Object.keys(set), ...reset, ...Object.keys(append), ...Object.keys(subtract)];
 }
 
 function isFixed(name: string): boolean {
-  return !free.has(storedKey(name) ?? name);
+  return !alterableInternalConfigs.has(storedKey(name) ?? name);
 }
 
 function areSame(a: TopicConfigs, b: TopicConfigs): boolean {

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { TopicId } from '../../model/ids.js';
 import type { ConfigChange } from '../../model/topic-changes.js';
 import type { TopicConfigs } from '../../model/topic-config.js';
-import { nameFault } from '../../model/topic-name.js';
+import { topicNameError } from '../../model/topic-name.js';
 import { emptyImage, type Image } from '../metadata/image.js';
 import { reduce } from '../metadata/reducer.js';
 import { addPartitions } from './add-partitions.js';
@@ -30,7 +30,7 @@ function after(image: Image, decision: Decision<unknown>): Image {
 
 const image = after(emptyImage, createTopic(emptyImage, request, defaults));
 
-test('a topic that says nothing gets the node’s defaults', () => {
+test('a new topic gets the broker defaults for everything it does not set', () => {
   expect(image.byName.get('clicks')).toMatchObject({
     configs: { 'flush.messages': '9223372036854775807' },
     settings: { durability: 'replicated', batchSizeMax: 1_048_588 },
@@ -38,23 +38,23 @@ test('a topic that says nothing gets the node’s defaults', () => {
   });
 });
 
-/** As a node has it that was started with these defaults for its topics. */
+/** Returns the cluster defaults of a node started with these topic defaults. */
 function defaultsWith(values: TopicConfigs): ClusterDefaults {
   const topicDefaults = Object.fromEntries(Object.entries(values).map(([key, value]) => [key, { value, given: [] }]));
   return { ...defaults, topicDefaults };
 }
 
-test('defaults for all topics reach the log’s settings, never the configs, and a start with others changes topics that say nothing', () => {
+test('broker defaults affect log settings but not topic configs, and changed defaults apply on restart', () => {
   const keeping = defaultsWith({ 'retention.ms': '5', 'segment.ms': '6' });
-  const made = after(emptyImage, createTopic(emptyImage, { ...request, configs: { 'segment.ms': '7' } }, keeping));
+  const created = after(emptyImage, createTopic(emptyImage, { ...request, configs: { 'segment.ms': '7' } }, keeping));
   const topicIn = (image: Image) => image.byName.get('clicks');
-  expect(topicIn(made)).toMatchObject({ configs: { 'segment.ms': '7' }, settings: { retentionMs: 5, segmentAgeMaxMs: 7 } });
-  const reset = after(made, alterTopic(made, { name: 'clicks', set: {}, reset: ['segment.ms'] }, keeping));
+  expect(topicIn(created)).toMatchObject({ configs: { 'segment.ms': '7' }, settings: { retentionMs: 5, segmentAgeMaxMs: 7 } });
+  const reset = after(created, alterTopic(created, { name: 'clicks', set: {}, reset: ['segment.ms'] }, keeping));
   expect(topicIn(reset)).toMatchObject({ configs: {}, settings: { retentionMs: 5, segmentAgeMaxMs: 6 } });
 
   const start = { nodeId: 1, startCount: 1, freshClusterId: 'x' };
   const others = defaultsWith({ 'retention.ms': '8', 'flush.messages': '2' });
-  const started = after(made, startNode(made, start, others));
+  const started = after(created, startNode(created, start, others));
   const settings = { retentionMs: 8, segmentAgeMaxMs: 7, durability: 'replicated' };
   expect(topicIn(started)).toMatchObject({ configs: { 'segment.ms': '7' }, settings });
   expect(topicIn(started)?.configs).toEqual({ 'segment.ms': '7' });
@@ -62,7 +62,7 @@ test('defaults for all topics reach the log’s settings, never the configs, and
   expect(again.ok && again.value.records).toEqual([{ type: 'node-started', nodeId: 1, startCount: 2 }]);
 });
 
-test('what has to go together does so with the node’s defaults, too, and lists are changed from them', () => {
+test('conflict checks and list operations take broker defaults into account', () => {
   const lagging = defaultsWith({ 'max.compaction.lag.ms': '4', 'cleanup.policy': 'compact' });
   const lag = { 'min.compaction.lag.ms': '5' };
   expect(createTopic(emptyImage, { ...request, configs: lag }, lagging)).toMatchObject({ ok: false });
@@ -86,15 +86,15 @@ test.each<[string, Partial<CreateTopic>]>([
   expect(createTopic(image, { ...request, ...change }, defaults)).toMatchObject({ ok: false, error: { error } });
 });
 
-test.each(['', '.', '..', 'a b', 'é', 'a/b', 'x'.repeat(250), '__transaction_state'])('%j is no name', (name) => {
-  expect(nameFault(name)).toBeDefined();
+test.each(['', '.', '..', 'a b', 'é', 'a/b', 'x'.repeat(250), '__transaction_state'])('rejects the topic name %j', (name) => {
+  expect(topicNameError(name)).toBeDefined();
 });
 
-test.each(['a', '...', '__mine', 'A-b_c.9', 'x'.repeat(249)])('%j is a name', (name) => {
-  expect(nameFault(name)).toBeUndefined();
+test.each(['a', '...', '__mine', 'A-b_c.9', 'x'.repeat(249)])('accepts the topic name %j', (name) => {
+  expect(topicNameError(name)).toBeUndefined();
 });
 
-test('names that differ only in "." and "_" are too alike, as metrics cannot tell them apart', () => {
+test('rejects names that differ only in "." and "_", because they collide in metrics', () => {
   const other = (name: string, digit: string) => ({ ...request, name, topicId: digit.repeat(32) as TopicId });
   const dotted = after(image, createTopic(image, other('a.b_c', '2'), defaults));
   for (const name of ['a_b.c', 'a.b.c', 'a_b_c']) {
@@ -107,7 +107,7 @@ test('names that differ only in "." and "_" are too alike, as metrics cannot tel
   expect(createTopic(gone, other('a_b_c', '3'), defaults).ok).toBe(true);
 });
 
-test('partitions are only ever added', () => {
+test('the partition count can only increase', () => {
   for (const partitions of [0, 2, 3, 101, Number.NaN]) {
     expect(addPartitions(image, { name: 'clicks', partitions }, defaults)).toMatchObject({
       ok: false,
@@ -118,7 +118,7 @@ test('partitions are only ever added', () => {
   expect(grown.byName.get('clicks')?.partitions.map(({ leader }) => leader)).toEqual([1, 1, 1, 1, 1]);
 });
 
-test('configs are set, reset, and left alone where nothing changes', () => {
+test('sets and resets configs, and writes no records when nothing changes', () => {
   const set = after(image, alterTopic(image, { name: 'clicks', set: { 'retention.ms': '5' }, reset: ['durability'] }, defaults));
   expect(set.byName.get('clicks')).toMatchObject({
     configs: { 'retention.ms': '5' },
@@ -136,33 +136,33 @@ test('configs are set, reset, and left alone where nothing changes', () => {
   });
 });
 
-test('partitions lie where a client says, if that is the node that decides', () => {
-  const made = (assignments: readonly (readonly number[])[]) =>
+test('accepts a manual assignment only if every partition is on this node', () => {
+  const create = (assignments: readonly (readonly number[])[]) =>
     createTopic(image, { name: 'b', configs: {}, topicId: '2'.repeat(32) as TopicId, assignments }, defaults);
-  expect(after(image, made([[1], [1], [1], [1]])).byName.get('b')?.partitions).toHaveLength(4);
+  expect(after(image, create([[1], [1], [1], [1]])).byName.get('b')?.partitions).toHaveLength(4);
   const wrong = { ok: false, error: { error: 'invalid-assignment' } };
-  for (const assignments of [[[1], [2]], [[1], []], [[1, 1]]]) expect(made(assignments)).toMatchObject(wrong);
+  for (const assignments of [[[1], [2]], [[1], []], [[1, 1]]]) expect(create(assignments)).toMatchObject(wrong);
   const grown = (partitions: number, assignments: readonly (readonly number[])[]) =>
     addPartitions(image, { name: 'clicks', partitions, assignments }, defaults);
   expect(after(image, grown(5, [[1], [1]])).byName.get('clicks')?.partitions).toHaveLength(5);
   for (const assignments of [[], [[1]], [[1], [1], [1]], [[1], [2]]]) expect(grown(5, assignments)).toMatchObject(wrong);
 });
 
-test('a topic is deleted by name only if it has the id that is meant', () => {
+test('deletes a topic by name only if the given topic ID matches', () => {
   expect(deleteTopic(image, { name: 'clicks', topicId })).toMatchObject({ ok: true });
   expect(deleteTopic(image, { name: 'clicks', topicId: '2'.repeat(32) as TopicId })).toMatchObject({
     error: { error: 'stale-topic-id' },
   });
 });
 
-test('lists change by what is in them now', () => {
+test('appends to and subtracts from the current value of a list config', () => {
   const change = (request: Partial<ConfigChange>) =>
     alterTopic(image, { name: 'clicks', set: {}, reset: [], ...request }, defaults);
   const policy = (request: Partial<ConfigChange>) =>
     after(image, change(request)).byName.get('clicks')?.configs['cleanup.policy'];
   expect(policy({ append: { 'cleanup.policy': ['delete', 'compact'] } })).toBe('delete,compact');
   expect(policy({ subtract: { 'cleanup.policy': ['delete', 'compact'] } })).toBe('');
-  const refused: Partial<ConfigChange>[] = [
+  const rejected: Partial<ConfigChange>[] = [
     { append: { 'retention.ms': ['1'] } },
     { append: { durability: ['fsync'] } },
     { append: { 'cleanup.polic': ['delete'] } },
@@ -170,20 +170,20 @@ test('lists change by what is in them now', () => {
     { append: { 'cleanup.policy': ['delete'] }, subtract: { 'cleanup.policy': ['compact'] } },
     { append: { 'cleanup.policy': ['delete'] }, set: { 'cleanup.policy': 'compact' } },
     { append: { 'cleanup.policy': ['delete'] }, reset: ['cleanup.policy'] },
-    // Each part is fine, and all of them together would be in the memory of every node.
+    // Each item is valid, but the combined value is too long to keep in every node's memory.
     { append: { 'leader.replication.throttled.replicas': Array.from({ length: 1000 }, (_, partition) => `${partition}:1`) } },
   ];
-  for (const request of refused) {
+  for (const request of rejected) {
     expect(change(request), JSON.stringify(request)).toMatchObject({ ok: false, error: { error: 'invalid-config' } });
   }
 });
 
-test('a change may put back everything that it does not name', () => {
+test('resetsOthers resets every config that the change does not name', () => {
   const change = { name: 'clicks', set: { 'retention.ms': '5' }, reset: [], resetsOthers: true };
   expect(after(image, alterTopic(image, change, defaults)).byName.get('clicks')?.configs).toEqual({ 'retention.ms': '5' });
 });
 
-test('what cannot hold together is refused, whether it is said at once or one after the other', () => {
+test('rejects conflicting configs, whether set together or in separate requests', () => {
   const lag = (name: string, value: string) => ({ [`${name}.compaction.lag.ms`]: value });
   const alter = (from: Image, set: Record<string, string>) => alterTopic(from, { name: 'clicks', set, reset: [] }, defaults);
   expect(alter(image, { ...lag('min', '2'), ...lag('max', '1') })).toMatchObject({ error: { error: 'invalid-config' } });
@@ -192,7 +192,7 @@ test('what cannot hold together is refused, whether it is said at once or one af
   expect(alter(first, lag('max', '2'))).toMatchObject({ ok: true });
 });
 
-test('a topic that is not there cannot be changed', () => {
+test('rejects changes to a topic that does not exist', () => {
   for (const decision of [
     deleteTopic(image, { name: 'x' }),
     addPartitions(image, { name: 'x', partitions: 9 }, defaults),

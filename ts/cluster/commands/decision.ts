@@ -3,24 +3,28 @@ import type { Result } from '../../model/result.js';
 import type { TopicDefaults } from '../../model/topic-config.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 
-/** What a command comes to: facts to be committed, and what its asker is told once they are. Without records it is done already. */
-export interface Decided<A> {
+/**
+ * The outcome of a command: the records to commit, and the response to send once they are committed. With no records, the
+ * command is already complete.
+ */
+export interface CommandOutcome<A> {
   readonly records: readonly MetadataRecord[];
-  readonly answer: A;
+  readonly response: A;
 }
 
-export type Decision<A> = Result<Decided<A>, Failure>;
+export type Decision<A> = Result<CommandOutcome<A>, Failure>;
 
-/** What the deciding node gives where a command says nothing, and what is too much for it. */
+/** The defaults and limits of the node that decides a command. */
 export interface ClusterDefaults {
   readonly nodeId: number;
   readonly partitions: number;
   readonly replicationFactor: number;
-  /** Of all topics together. */
+  /** Maximum number of partitions across all topics. */
   readonly partitionsMax: number;
   /**
-   * What the node's settings give to topics that say nothing. Where nodes of a cluster differ, logs are as the node says that decided
-   * last, on all of them, as that is committed; doors go by their own node's.
+   * The broker's defaults for configs that a topic does not set. If nodes have different defaults, every node's logs use
+   * those of the node that decided last, because log settings are committed to the metadata. Listeners use their own node's
+   * defaults.
    */
   readonly topicDefaults: TopicDefaults;
 }

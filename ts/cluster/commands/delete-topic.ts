@@ -6,7 +6,7 @@ import { clientTopicOfName } from './topic-of-name.js';
 
 export interface DeleteTopic {
   readonly name: string;
-  /** Another topic may have the name by now. */
+  /** Guards against deleting a newer topic that has reused the name. */
   readonly topicId?: TopicId | undefined;
 }
 
@@ -15,5 +15,5 @@ export function deleteTopic(image: Image, request: DeleteTopic): Decision<{ read
   if (!topic.ok) return topic;
   const { topicId } = topic.value;
   if (request.topicId !== undefined && request.topicId !== topicId) return failed({ error: 'stale-topic-id' });
-  return ok({ records: [{ type: 'topic-deleted', topicId }], answer: { topicId } });
+  return ok({ records: [{ type: 'topic-deleted', topicId }], response: { topicId } });
 }

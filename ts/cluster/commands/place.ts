@@ -5,23 +5,25 @@ import type { Placement } from '../metadata/records/partitions-placed.js';
 import type { ClusterDefaults } from './decision.js';
 
 /**
- * Placements of a topic's partitions from `present` up to `wanted`, all on the node that decides. They begin with the leader epoch
- * that this life of the node gives to all it leads.
+ * Places a topic's partitions from `currentCount` up to `targetCount`, all on this node. They start with the leader epoch
+ * that this run of the node uses for every partition it leads.
  */
-export function placeHere(
+export function placeOnThisNode(
   image: Image,
-  present: number,
-  wanted: number,
+  currentCount: number,
+  targetCount: number,
   defaults: ClusterDefaults,
 ): Result<readonly Placement[], Failure> {
   const { nodeId, partitionsMax } = defaults;
-  const no = (message: string) => failed({ error: 'invalid-partitions', message } as const);
-  if (!Number.isInteger(wanted) || wanted < 1) return no(`a topic has at least one partition, not ${wanted}`);
-  if (wanted <= present) return no(`the topic has ${present} partitions already, and none can be taken away`);
-  const added = wanted - present;
+  const invalid = (message: string) => failed({ error: 'invalid-partitions', message } as const);
+  if (!Number.isInteger(targetCount) || targetCount < 1)
+    return invalid(`Number of partitions must be larger than 0, not ${targetCount}.`);
+  if (targetCount <= currentCount)
+    return invalid(`Topic already has ${currentCount} partition(s). The number of partitions can only be increased.`);
+  const added = targetCount - currentCount;
   if (image.partitionsCount + added > partitionsMax) {
-    return no(
-      `${added} more partitions beside ${image.partitionsCount}: the node’s setting partitions-max allows ${partitionsMax}`,
+    return invalid(
+      `Cannot add ${added} partition(s) to the existing ${image.partitionsCount}: the broker setting partitions-max allows ${partitionsMax} in total.`,
     );
   }
   const leaderEpoch = image.nodes.get(nodeId) ?? 0;

@@ -7,29 +7,38 @@ import type { ClusterDefaults, Decision } from './decision.js';
 
 export interface StartNode {
   readonly nodeId: number;
-  /** As the superblock counts: larger than at any start before. */
+  /** The superblock's start count, which is larger than at any earlier start. */
   readonly startCount: number;
-  /** Becomes the cluster's id if it has none. */
+  /** Becomes the cluster ID if the cluster has none yet. */
   readonly freshClusterId: string;
 }
 
-/** The first thing of a node's life; nothing is appended before it is committed. */
+/** Records a node start. This is the first command of every run, and no append is accepted until it is committed. */
 export function startNode(
   image: Image,
   { nodeId, startCount, freshClusterId }: StartNode,
   { topicDefaults }: Pick<ClusterDefaults, 'topicDefaults'>,
 ): Decision<{ readonly clusterId: string }> {
-  const known = image.nodes.get(nodeId) ?? 0;
-  if (startCount <= known)
-    return failed({ error: 'internal', message: `node ${nodeId} has started ${known} times, and now for the ${startCount}th` });
+  const previous = image.nodes.get(nodeId) ?? 0;
+  if (startCount <= previous)
+    return failed({
+      error: 'internal',
+      message: `start count ${startCount} of node ${nodeId} is not above its previous start count ${previous}`,
+    });
   const clusterId = image.clusterId ?? freshClusterId;
-  const named: readonly MetadataRecord[] = image.clusterId === undefined ? [{ type: 'cluster-named', clusterId }] : [];
-  const drifted = [...image.topics.values()].flatMap((topic) => settled(topic, topicDefaults));
-  return ok({ records: [...named, { type: 'node-started', nodeId, startCount }, ...drifted], answer: { clusterId } });
+  const clusterIdRecords: readonly MetadataRecord[] = image.clusterId === undefined ? [{ type: 'cluster-named', clusterId }] : [];
+  const drifted = [...image.topics.values()].flatMap((topic) => reconcileSettings(topic, topicDefaults));
+  return ok({
+    records: [...clusterIdRecords, { type: 'node-started', nodeId, startCount }, ...drifted],
+    response: { clusterId },
+  });
 }
 
-/** Defaults may have changed since the topic was last configured: the node's settings, another version's table, or `log append`. */
-function settled({ topicId, configs, settings }: TopicImage, defaults: TopicDefaults): readonly MetadataRecord[] {
+/**
+ * Returns records that bring a topic's log settings up to date. They can be stale because of changed broker settings,
+ * another version's built-in defaults, or `log append`.
+ */
+function reconcileSettings({ topicId, configs, settings }: TopicImage, defaults: TopicDefaults): readonly MetadataRecord[] {
   const wanted = settingsOf(configs, defaults);
   if (areSameSettings(wanted, settings)) return [];
   return [

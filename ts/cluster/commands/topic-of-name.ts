@@ -3,14 +3,17 @@ import { isInternalTopic } from '../../model/internal-topics.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Image, TopicImage } from '../metadata/image.js';
 
-/** For what clients may not do to the cluster's own topics: groups would be looked for elsewhere, or gone. */
+/**
+ * Looks up a topic for an operation that is forbidden on internal topics. Adding partitions to the offsets topic would
+ * remap groups, and deleting it would lose them.
+ */
 export function clientTopicOfName(image: Image, name: string): Result<TopicImage, Failure> {
   return isInternalTopic(name)
-    ? failed({ error: 'invalid-topic', message: `${name} belongs to the cluster itself` })
+    ? failed({ error: 'invalid-topic', message: `This operation is not allowed on internal topic '${name}'.` })
     : topicOfName(image, name);
 }
 
 export function topicOfName(image: Image, name: string): Result<TopicImage, Failure> {
   const topic = image.byName.get(name);
-  return topic === undefined ? failed({ error: 'unknown-topic', message: `there is no topic ${name}` }) : ok(topic);
+  return topic === undefined ? failed({ error: 'unknown-topic', message: `Topic '${name}' does not exist.` }) : ok(topic);
 }

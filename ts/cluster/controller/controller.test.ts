@@ -10,7 +10,7 @@ import type { MetadataLog } from '../raft/host.js';
 import { View, type ViewChange } from '../view.js';
 import { Controller, type ControllerEvents, type ControllerOptions } from './controller.js';
 
-/** Time that passes when the test says so. */
+/** A clock that the test advances manually. */
 class TestClock implements Clock {
   #now = 0;
   #timers: { readonly at: number; readonly callback: () => void }[] = [];
@@ -31,7 +31,7 @@ class TestClock implements Clock {
     };
   }
 
-  pass(ms: number): void {
+  advance(ms: number): void {
     this.#now += ms;
     const due = this.#timers.filter(({ at }) => at <= this.#now);
     this.#timers = this.#timers.filter(({ at }) => at > this.#now);
@@ -39,20 +39,23 @@ class TestClock implements Clock {
   }
 }
 
-type Failing = { readonly code: 'io'; readonly message: string };
+type IoFailure = { readonly code: 'io'; readonly message: string };
 
-/** What stays of a log when its node dies: entries, the snapshot, and how many writes its disk has yet to take. */
+/**
+ * The state of the metadata log that survives a crash: entries, the snapshot, and the number of writes left before the disk
+ * fails.
+ */
 class TestDisk {
   snapshot: LogEntry = { index: 1, quorumEpoch: 1, content: new Uint8Array() };
   entries: LogEntry[] = [];
   quorumEpoch = 1;
   writesLeft = Number.POSITIVE_INFINITY;
   size = 0;
-  rests = 0;
+  commitMarkers = 0;
   rewrites = 0;
 }
 
-/** A quorum of one as the consensus engine behaves: durable in the turn in which it proposes. */
+/** A fake single-node consensus engine. Like the real one, it makes a proposal durable in the same tick. */
 class TestLog implements MetadataLog {
   readonly #disk: TestDisk;
   #proposed: Uint8Array[] = [];
@@ -105,8 +108,8 @@ class TestLog implements MetadataLog {
     return undefined;
   }
 
-  turn() {
-    const failure: Failing = { code: 'io', message: 'the disk is gone' };
+  processReady() {
+    const failure: IoFailure = { code: 'io', message: 'the disk is gone' };
     for (const content of this.#proposed.splice(0)) {
       if (this.#disk.writesLeft <= 0) return failed(failure);
       this.#disk.writesLeft -= 1;
@@ -127,8 +130,8 @@ class TestLog implements MetadataLog {
     return undefined;
   }
 
-  rest() {
-    this.#disk.rests += 1;
+  writeCommitMarker() {
+    this.#disk.commitMarkers += 1;
     return undefined;
   }
 
@@ -137,7 +140,7 @@ class TestLog implements MetadataLog {
   }
 }
 
-interface Told {
+interface RecordedEvents {
   readonly assignments: { readonly number: number; readonly assignment: ShardAssignment }[];
   readonly views: ViewChange[];
   readonly fatal: (readonly [ExitReason, string])[];
@@ -146,10 +149,10 @@ interface Told {
 
 const shardsCount = 2;
 
-/** A node whose shards and gateways answer when `settle` is called. */
+/** A node whose shards and gateways respond when `settle` is called. */
 class Node {
   readonly clock = new TestClock();
-  readonly told: Told = { assignments: [], views: [], fatal: [], ready: 0 };
+  readonly recorded: RecordedEvents = { assignments: [], views: [], fatal: [], ready: 0 };
   readonly view = new View({ nodeId: 1, nodes: [], autoCreateTopics: true, topicDefaults: {} });
   readonly controller: Controller;
   readonly hosted = new Map<string, HostedPartition>();
@@ -157,13 +160,13 @@ class Node {
 
   constructor(disk: TestDisk, options: Partial<ControllerOptions> = {}) {
     const events: ControllerEvents = {
-      onAssignment: (number, assignment) => this.told.assignments.push({ number, assignment }),
-      onView: (change) => this.told.views.push(change),
+      onAssignment: (number, assignment) => this.recorded.assignments.push({ number, assignment }),
+      onView: (change) => this.recorded.views.push(change),
       onReady: () => {
-        this.told.ready += 1;
+        this.recorded.ready += 1;
       },
       onOutgoing: () => undefined,
-      onFatal: (reason, message) => this.told.fatal.push([reason, message]),
+      onFatal: (reason, message) => this.recorded.fatal.push([reason, message]),
     };
     const defaults = {
       nodeId: 1,
@@ -179,20 +182,20 @@ class Node {
     );
   }
 
-  /** Shards and gateways do what they were told. */
+  /** Makes the shards and gateways apply and acknowledge everything sent to them. */
   settle(): void {
-    this.clock.pass(1);
-    // A shard gets its next assignment for the answer to the last one.
-    for (let next = this.told.assignments.shift(); next !== undefined; next = this.told.assignments.shift()) {
+    this.clock.advance(1);
+    // Acknowledging one assignment makes the controller send the shard its next one.
+    for (let next = this.recorded.assignments.shift(); next !== undefined; next = this.recorded.assignments.shift()) {
       const { number, assignment } = next;
       for (const partition of assignment.host) this.hosted.set(`${partition.topicId}/${partition.partition}`, partition);
       for (const { topicId, partition } of assignment.remove) this.hosted.delete(`${topicId}/${partition}`);
-      const answers = assignment.host.map(({ topicId, partition }) => ({ topicId, partition, handle: this.#handle++ }));
-      this.controller.assigned(number, assignment.shard, answers);
+      const results = assignment.host.map(({ topicId, partition }) => ({ topicId, partition, handle: this.#handle++ }));
+      this.controller.assigned(number, assignment.shard, results);
     }
-    for (const change of this.told.views.splice(0)) {
+    for (const change of this.recorded.views.splice(0)) {
       this.view.apply(change);
-      this.controller.viewed(change.version);
+      this.controller.viewApplied(change.version);
     }
   }
 }
@@ -204,35 +207,35 @@ function started(disk: TestDisk, startCount: number, options: Partial<Controller
   return node;
 }
 
-async function answered<T>(node: Node, answer: Promise<T>): Promise<T> {
+async function settleAndAwait<T>(node: Node, pending: Promise<T>): Promise<T> {
   node.settle();
-  return await answer;
+  return await pending;
 }
 
 const topic = (name: string) => ({ name, configs: {} });
 
-test('a topic is answered once its shards host it and its gateways route to it', async () => {
+test('createTopic resolves only after the shards host the topic and the gateways route to it', async () => {
   const node = started(new TestDisk(), 5);
-  expect(node.told.ready).toBe(1);
-  let isAnswered = false;
-  const answer = node.controller.createTopic(topic('a'), false).then((result) => {
-    isAnswered = true;
+  expect(node.recorded.ready).toBe(1);
+  let isResolved = false;
+  const pending = node.controller.createTopic(topic('a'), false).then((result) => {
+    isResolved = true;
     return result;
   });
-  node.clock.pass(1);
-  const { assignments } = node.told;
+  node.clock.advance(1);
+  const { assignments } = node.recorded;
   expect(assignments.flatMap(({ assignment }) => assignment.host)).toHaveLength(3);
   for (const { number, assignment } of assignments.splice(0)) {
     await Promise.resolve();
-    expect(node.told.views).toHaveLength(0);
+    expect(node.recorded.views).toHaveLength(0);
     const hosted = assignment.host.map(({ topicId, partition }) => ({ topicId, partition, handle: 10 + partition }));
     node.controller.assigned(number, assignment.shard, hosted);
   }
-  expect(node.told.views).toHaveLength(1);
+  expect(node.recorded.views).toHaveLength(1);
   await Promise.resolve();
-  expect(isAnswered).toBe(false);
+  expect(isResolved).toBe(false);
   node.settle();
-  const route = await answer;
+  const route = await pending;
   expect(route).toMatchObject({ ok: true, value: { name: 'a', durability: 'fsync', batchSizeMax: 1_048_588 } });
   const partitions = route.ok ? route.value.partitions : [];
   expect(partitions.map(({ handle, leaderEpoch }) => [handle, leaderEpoch])).toEqual([
@@ -243,18 +246,18 @@ test('a topic is answered once its shards host it and its gateways route to it',
   expect(node.view.topic('a')).toEqual(route.ok && route.value);
 });
 
-test('commands that arrive together share one entry, and each is decided on those before it', async () => {
+test('concurrent commands share one log entry, and each sees the effects of those before it', async () => {
   const disk = new TestDisk();
   const node = started(disk, 1);
   const before = disk.entries.length;
-  const answers = Promise.all([
+  const results = Promise.all([
     node.controller.createTopic(topic('a'), false),
     node.controller.createTopic(topic('a'), false),
     node.controller.addPartitions('a', 5, false),
     node.controller.alterTopic('a', { set: { durability: 'replicated' }, reset: [] }, false),
     node.controller.deleteTopic('b'),
   ]);
-  const [created, again, grown, altered, deleted] = await answered(node, answers);
+  const [created, again, grown, altered, deleted] = await settleAndAwait(node, results);
   expect(disk.entries.length).toBe(before + 1);
   expect([created.ok, grown.ok, altered.ok]).toEqual([true, true, true]);
   expect(again).toMatchObject({ ok: false, error: { error: 'topic-exists' } });
@@ -263,37 +266,37 @@ test('commands that arrive together share one entry, and each is decided on thos
   expect(node.view.configsOf('a')).toEqual({ 'flush.messages': '9223372036854775807' });
 });
 
-test('a deleted topic leaves the view before its shards take it away, and is answered when they have', async () => {
+test('a deleted topic leaves the view before shards remove it, and the delete resolves after they have', async () => {
   const node = started(new TestDisk(), 1);
-  const created = await answered(node, node.controller.createTopic(topic('a'), false));
-  const answer = node.controller.deleteTopic('a');
-  node.clock.pass(1);
-  expect(node.told.views.map(({ removed }) => removed.map(({ name }) => name))).toEqual([['a']]);
-  expect(node.told.assignments.flatMap(({ assignment }) => assignment.remove)).toHaveLength(3);
-  expect(await answered(node, answer)).toEqual({ ok: true, value: created.ok && created.value.topicId });
+  const created = await settleAndAwait(node, node.controller.createTopic(topic('a'), false));
+  const pending = node.controller.deleteTopic('a');
+  node.clock.advance(1);
+  expect(node.recorded.views.map(({ removed }) => removed.map(({ name }) => name))).toEqual([['a']]);
+  expect(node.recorded.assignments.flatMap(({ assignment }) => assignment.remove)).toHaveLength(3);
+  expect(await settleAndAwait(node, pending)).toEqual({ ok: true, value: created.ok && created.value.topicId });
   expect([node.view.topic('a'), node.hosted.size]).toEqual([undefined, 0]);
-  const again = await answered(node, node.controller.createTopic(topic('a'), false));
+  const again = await settleAndAwait(node, node.controller.createTopic(topic('a'), false));
   expect(again.ok && again.value.topicId).not.toBe(created.ok && created.value.topicId);
   expect(node.view.topic('a')?.topicId).toBe(again.ok && again.value.topicId);
 });
 
-test('a shard has one assignment at a time, in the order of the log', async () => {
+test('sends each shard one assignment at a time, in log order', async () => {
   const node = started(new TestDisk(), 1);
   const first = node.controller.createTopic({ ...topic('a'), partitions: 8 }, false);
-  node.clock.pass(1);
+  node.clock.advance(1);
   const second = node.controller.alterTopic('a', { set: { durability: 'replicated' }, reset: [] }, false);
-  node.clock.pass(1);
+  node.clock.advance(1);
   const third = node.controller.deleteTopic('a');
-  node.clock.pass(1);
-  expect(node.told.assignments.map(({ assignment }) => assignment.shard)).toEqual([0, 1]);
-  expect(node.told.assignments.every(({ assignment }) => assignment.host[0]?.settings.durability === 'fsync')).toBe(true);
-  const [created, altered, deleted] = await answered(node, Promise.all([first, second, third]));
+  node.clock.advance(1);
+  expect(node.recorded.assignments.map(({ assignment }) => assignment.shard)).toEqual([0, 1]);
+  expect(node.recorded.assignments.every(({ assignment }) => assignment.host[0]?.settings.durability === 'fsync')).toBe(true);
+  const [created, altered, deleted] = await settleAndAwait(node, Promise.all([first, second, third]));
   expect(created).toMatchObject({ ok: false, error: { error: 'unknown-topic' } });
   expect([altered.ok, deleted.ok]).toEqual([false, true]);
   expect([node.hosted.size, node.view.topic('a')]).toEqual([0, undefined]);
 });
 
-test('validating changes nothing and fails as the real one would', async () => {
+test('validateOnly changes nothing and fails like the real request', async () => {
   const disk = new TestDisk();
   const node = started(disk, 1);
   const before = disk.entries.length;
@@ -303,12 +306,12 @@ test('validating changes nothing and fails as the real one would', async () => {
   expect([disk.entries.length, node.controller.image.topics.size]).toEqual([before, 0]);
 });
 
-test('a shard that cannot host a partition fails the command about that topic alone', async () => {
+test('a partition that cannot be hosted fails only the command for its own topic', async () => {
   const node = started(new TestDisk(), 1);
-  const answers = Promise.all([node.controller.createTopic(topic('a'), false), node.controller.createTopic(topic('b'), false)]);
-  node.clock.pass(1);
+  const results = Promise.all([node.controller.createTopic(topic('a'), false), node.controller.createTopic(topic('b'), false)]);
+  node.clock.advance(1);
   const bad = node.controller.image.byName.get('a')?.topicId;
-  for (const { number, assignment } of node.told.assignments.splice(0)) {
+  for (const { number, assignment } of node.recorded.assignments.splice(0)) {
     const hosted = assignment.host.map(({ topicId, partition }) =>
       topicId === bad && partition === 1
         ? { topicId, partition, failure: { error: 'disk-full' } as const }
@@ -316,82 +319,82 @@ test('a shard that cannot host a partition fails the command about that topic al
     );
     node.controller.assigned(number, assignment.shard, hosted);
   }
-  const [a, b] = await answered(node, answers);
+  const [a, b] = await settleAndAwait(node, results);
   expect(a).toEqual({ ok: false, error: { error: 'disk-full' } });
   expect(b.ok).toBe(true);
   expect(node.view.topic('a')?.partitions.map(({ handle }) => handle)).toEqual([1, -1, 1]);
 });
 
-test('a partition that could not be changed keeps its readers, and says why it takes no batches until it is', async () => {
+test('a partition whose change failed stays readable and rejects appends until a change succeeds', async () => {
   const node = started(new TestDisk(), 1);
-  await answered(node, node.controller.createTopic({ ...topic('a'), partitions: 1 }, false));
+  await settleAndAwait(node, node.controller.createTopic({ ...topic('a'), partitions: 1 }, false));
   const failure = { error: 'storage-failed', message: 'the journal failed' } as const;
   const altered = node.controller.alterTopic('a', { set: { durability: 'replicated' }, reset: [] }, false);
-  node.clock.pass(1);
-  for (const { number, assignment } of node.told.assignments.splice(0)) {
-    const answers = assignment.host.map(({ topicId, partition }) => ({ topicId, partition, handle: 7, failure }));
-    node.controller.assigned(number, assignment.shard, answers);
+  node.clock.advance(1);
+  for (const { number, assignment } of node.recorded.assignments.splice(0)) {
+    const results = assignment.host.map(({ topicId, partition }) => ({ topicId, partition, handle: 7, failure }));
+    node.controller.assigned(number, assignment.shard, results);
   }
-  expect(await answered(node, altered)).toEqual({ ok: false, error: failure });
-  expect(node.view.topic('a')?.partitions).toMatchObject([{ handle: 7, produceRefusal: failure }]);
-  await answered(node, node.controller.alterTopic('a', { set: {}, reset: ['durability'] }, false));
-  expect(node.view.topic('a')?.partitions[0]?.produceRefusal).toBeUndefined();
+  expect(await settleAndAwait(node, altered)).toEqual({ ok: false, error: failure });
+  expect(node.view.topic('a')?.partitions).toMatchObject([{ handle: 7, produceRejection: failure }]);
+  await settleAndAwait(node, node.controller.alterTopic('a', { set: {}, reset: ['durability'] }, false));
+  expect(node.view.topic('a')?.partitions[0]?.produceRejection).toBeUndefined();
 });
 
-test('a change is done although partitions cannot take it that had failed before; the first failure of each is told', async () => {
+test('a change succeeds despite partitions that had already failed, but reports a new failure', async () => {
   const node = started(new TestDisk(), 1);
   const failure = { error: 'disk-full', message: 'no room for its files' } as const;
-  const answerWith = (failing: readonly number[]) => {
-    node.clock.pass(1);
-    for (const { number, assignment } of node.told.assignments.splice(0)) {
-      const answers = assignment.host.map(({ topicId, partition }) =>
+  const respondWith = (failing: readonly number[]) => {
+    node.clock.advance(1);
+    for (const { number, assignment } of node.recorded.assignments.splice(0)) {
+      const results = assignment.host.map(({ topicId, partition }) =>
         failing.includes(partition) ? { topicId, partition, failure } : { topicId, partition, handle: partition },
       );
-      node.controller.assigned(number, assignment.shard, answers);
+      node.controller.assigned(number, assignment.shard, results);
     }
     node.settle();
   };
   const alter = (ms: string) => node.controller.alterTopic('a', { set: { 'retention.ms': ms }, reset: [] }, false);
   const created = node.controller.createTopic(topic('a'), false);
-  answerWith([1]);
+  respondWith([1]);
   expect(await created).toEqual({ ok: false, error: failure });
   const shortened = alter('1000');
-  answerWith([1]);
+  respondWith([1]);
   expect(await shortened).toEqual({ ok: true, value: undefined });
   const again = alter('2000');
-  answerWith([1, 2]);
+  respondWith([1, 2]);
   expect(await again).toEqual({ ok: false, error: failure });
 });
 
-test('a producer gets its id while shards are still at work on a topic whose command came with its own', async () => {
+test('allocates a producer ID without waiting for a topic command in the same entry', async () => {
   const node = started(new TestDisk(), 1);
   const created = node.controller.createTopic(topic('a'), false);
   const producer = node.controller.allocateProducer();
-  node.clock.pass(1);
+  node.clock.advance(1);
   expect(await producer).toMatchObject({ ok: true });
-  expect(node.told.assignments.length).toBeGreaterThan(0);
-  expect(await answered(node, created)).toMatchObject({ ok: true });
+  expect(node.recorded.assignments.length).toBeGreaterThan(0);
+  expect(await settleAndAwait(node, created)).toMatchObject({ ok: true });
 });
 
-test('a full queue refuses, and a closed controller says so', async () => {
+test('rejects commands when the queue is full or the controller is closed', async () => {
   const node = started(new TestDisk(), 1, { capacity: 2 });
-  const answers = ['a', 'b', 'c'].map((name) => node.controller.createTopic(topic(name), false));
-  expect(await answers[2]).toEqual({ ok: false, error: { error: 'overloaded' } });
-  node.clock.pass(1);
+  const results = ['a', 'b', 'c'].map((name) => node.controller.createTopic(topic(name), false));
+  expect(await results[2]).toEqual({ ok: false, error: { error: 'overloaded' } });
+  node.clock.advance(1);
   node.controller.close();
-  expect(await Promise.all(answers.slice(0, 2))).toEqual([0, 1].map(() => ({ ok: false, error: { error: 'shutting-down' } })));
+  expect(await Promise.all(results.slice(0, 2))).toEqual([0, 1].map(() => ({ ok: false, error: { error: 'shutting-down' } })));
   expect(await node.controller.createTopic(topic('d'), false)).toEqual({ ok: false, error: { error: 'shutting-down' } });
   expect(await node.controller.allocateProducer()).toEqual({ ok: false, error: { error: 'shutting-down' } });
-  expect(node.told.fatal).toEqual([]);
+  expect(node.recorded.fatal).toEqual([]);
 });
 
-test('a journal that fails ends the node, and nothing is answered as done', async () => {
+test('a journal failure stops the node, and no command reports success', async () => {
   const disk = new TestDisk();
   const node = started(disk, 1);
   disk.writesLeft = 0;
-  const answer = node.controller.createTopic(topic('a'), false);
-  expect(await answered(node, answer)).toEqual({ ok: false, error: { error: 'timed-out' } });
-  expect(node.told.fatal).toEqual([['diskFenced', 'the disk is gone']]);
+  const pending = node.controller.createTopic(topic('a'), false);
+  expect(await settleAndAwait(node, pending)).toEqual({ ok: false, error: { error: 'timed-out' } });
+  expect(node.recorded.fatal).toEqual([['diskFenced', 'the disk is gone']]);
   expect(await node.controller.createTopic(topic('b'), false)).toMatchObject({ error: { error: 'shutting-down' } });
 });
 
@@ -399,77 +402,81 @@ test.each<[ExitReason, Uint8Array]>([
   ['failed', Uint8Array.from([77, 0, 0, 0, 0, 0])],
   ['corruption', Uint8Array.from([4, 0, 1, 0, 0, 0, 0])],
   ['corruption', encodeRecords([{ type: 'topic-deleted', topicId: '1'.repeat(32) as never }])],
-])('a log that cannot be read ends the node: %s', (reason, content) => {
+])('an unreadable log stops the node: %s', (reason, content) => {
   const disk = new TestDisk();
   disk.entries.push({ index: 2, quorumEpoch: 1, content });
   const node = new Node(disk);
   node.controller.start(1);
-  expect(node.told.fatal).toMatchObject([[reason, expect.any(String)]]);
-  expect(node.told.assignments).toEqual([]);
+  expect(node.recorded.fatal).toMatchObject([[reason, expect.any(String)]]);
+  expect(node.recorded.assignments).toEqual([]);
 });
 
-test('the journal gets its witness when commands pause, and is written anew when it is long', async () => {
+test('writes a commit marker when commands pause, and compacts a long journal', async () => {
   const disk = new TestDisk();
   const node = started(disk, 1);
-  for (let number = 0; number < 200; number++) await answered(node, node.controller.createTopic(topic(`t${number}`), false));
+  for (let number = 0; number < 200; number++)
+    await settleAndAwait(node, node.controller.createTopic(topic(`t${number}`), false));
   expect(disk.rewrites).toBeGreaterThan(0);
   expect(disk.entries.length).toBeLessThan(200);
-  node.clock.pass(100);
-  const { rests } = disk;
-  expect(rests).toBeGreaterThan(0);
-  node.clock.pass(1000);
-  expect(disk.rests).toBe(rests);
+  node.clock.advance(100);
+  const { commitMarkers } = disk;
+  expect(commitMarkers).toBeGreaterThan(0);
+  node.clock.advance(1000);
+  expect(disk.commitMarkers).toBe(commitMarkers);
   const again = started(disk, 2);
   expect([...again.controller.image.byName.keys()].sort()).toEqual([...node.controller.image.byName.keys()].sort());
   expect(again.hosted.size).toBe(600);
 });
 
-const life = fc.record({
+const run = fc.record({
   writes: fc.integer({ min: 0, max: 12 }),
   steps: fc.array(fc.constantFrom('producer', 'create', 'delete', 'grow', 'alter'), { maxLength: 12 }),
 });
 
-test('over random crashes producer ids and topic ids are never given twice, what was answered stays, and epochs rise', async () => {
+test('across random crashes, IDs are never reused, acknowledged changes survive and epochs increase', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(life, { maxLength: 6 }), async (lives) => {
+    fc.asyncProperty(fc.array(run, { maxLength: 6 }), async (runs) => {
       const disk = new TestDisk();
       const producers: number[] = [];
       const topicIds: string[] = [];
       const names = new Map<string, boolean>();
       let lastEpoch = 0;
-      for (const [number, { writes, steps }] of lives.entries()) {
+      for (const [number, { writes, steps }] of runs.entries()) {
         disk.writesLeft = writes;
         const node = started(disk, number * 2 + 1);
         for (const { leaderEpoch } of node.hosted.values()) expect(leaderEpoch).toBe(number * 2 + 1);
         if (node.hosted.size > 0) expect(number * 2 + 1).toBeGreaterThan(lastEpoch);
         lastEpoch = number * 2 + 1;
-        for (const [name, isThere] of names) {
-          if (node.told.fatal.length === 0) expect(node.view.topic(name) !== undefined, name).toBe(isThere);
+        for (const [name, exists] of names) {
+          if (node.recorded.fatal.length === 0) expect(node.view.topic(name) !== undefined, name).toBe(exists);
         }
         for (const [at, step] of steps.entries()) {
           const name = `t${at % 3}`;
           if (step === 'producer') {
-            // As many as a block has, so that blocks run out.
+            // Allocate enough IDs to exhaust blocks.
             for (let count = 0; count < 400; count++) {
               const allocated = node.controller.allocateProducer();
               if (count % 100 === 0) node.settle();
-              const result = await answered(node, allocated);
+              const result = await settleAndAwait(node, allocated);
               if (!result.ok) break;
               producers.push(result.value.producerId);
             }
           } else if (step === 'create') {
-            const result = await answered(node, node.controller.createTopic(topic(name), false));
+            const result = await settleAndAwait(node, node.controller.createTopic(topic(name), false));
             if (result.ok) topicIds.push(result.value.topicId);
             if (result.ok) names.set(name, true);
             else if (result.error.error === 'timed-out') names.delete(name);
           } else if (step === 'delete') {
-            const result = await answered(node, node.controller.deleteTopic(name));
+            const result = await settleAndAwait(node, node.controller.deleteTopic(name));
             if (result.ok) names.set(name, false);
             else if (result.error.error === 'timed-out') names.delete(name);
           } else if (step === 'grow') {
-            await answered(node, node.controller.addPartitions(name, 3 + at, false));
+            await settleAndAwait(node, node.controller.addPartitions(name, 3 + at, false));
           } else {
-            await answered(node, node.controller.alterTopic(name, { set: { 'retention.ms': String(at) }, reset: [] }, false));
+            await settleAndAwait(
+              node,
+              node.controller.alterTopic(name, { set: { 'retention.ms': String(at) }, reset: [] }, false),
+            );
           }
         }
       }

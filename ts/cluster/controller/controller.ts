@@ -1,5 +1,5 @@
 import { assert } from '../../model/assert.js';
-import type { HostAnswer, PartitionName, ShardAssignment } from '../../model/assignment.js';
+import type { HostResult, PartitionName, ShardAssignment } from '../../model/assignment.js';
 import type { Failure } from '../../model/errors.js';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { type TopicId, topicIdOf } from '../../model/ids.js';
@@ -7,7 +7,7 @@ import { offsetsTopic } from '../../model/internal-topics.js';
 import type { Assignments, Clock, ClusterCommands, ConfigChange, NewTopic, Random, TopicRoute } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Failure as LogFailure } from '../../native/failure.js';
-import { assignAll, assignChanges, assignThese } from '../assignments/diff.js';
+import { assignAll, assignChanges, reassign } from '../assignments/diff.js';
 import { addPartitions } from '../commands/add-partitions.js';
 import { allocateProducerIds } from '../commands/allocate-producer-ids.js';
 import { alterTopic } from '../commands/alter-topic.js';
@@ -21,12 +21,12 @@ import { reduce } from '../metadata/reducer.js';
 import { snapshotRecords } from '../metadata/snapshot.js';
 import { type MetadataLog, RaftHost } from '../raft/host.js';
 import type { ViewChange } from '../view.js';
+import { OfflinePartitionRetrier } from './offline-retrier.js';
 import { Outbox } from './outbox.js';
+import { PendingChanges } from './pending-changes.js';
 import { type NewProducer, ProducerIdBlock } from './producer-ids.js';
 import { CommandQueue } from './queue.js';
-import { Settlements } from './settlements.js';
-import { Unserved } from './unserved.js';
-import { Viewed } from './viewed.js';
+import { ViewPublisher } from './view-publisher.js';
 
 export interface ControllerOptions {
   readonly log: MetadataLog;
@@ -34,33 +34,39 @@ export interface ControllerOptions {
   readonly random: Random;
   readonly defaults: ClusterDefaults;
   readonly shardsCount: number;
-  /** How the topic is made in which groups live. */
+  /** Settings for creating `__consumer_offsets`. */
   readonly offsetsTopic: Omit<NewTopic, 'name'>;
-  /** Commands that wait, and changes on their way through shards and gateways: more is refused as `overloaded`. */
+  /**
+   * Limit on queued commands, and on changes still propagating to shards and gateways. Beyond it, commands fail with
+   * `overloaded`.
+   */
   readonly capacity?: number;
 }
 
 export interface ControllerEvents {
-  /** What a shard does from now on. It answers with `assigned` and this number, and gets the next one after that. */
+  /**
+   * Sends an assignment to a shard. The shard acknowledges it by calling `assigned` with the same number, and only then
+   * gets its next one.
+   */
   onAssignment(number: number, assignment: ShardAssignment): void;
-  /** What gateways route by from now on; when all of them do, `viewed` is called with its version. */
+  /** Sends a view change to the gateways. Once all of them route by it, the caller calls `viewPublisher` with its version. */
   onView(change: ViewChange): void;
-  /** Every partition is hosted and every gateway knows. Once. */
+  /** Called once, when every partition is hosted and every gateway has the initial view. */
   onReady(): void;
-  /** For another node of the quorum. */
+  /** Sends a Raft message to another node of the quorum. */
   onOutgoing(to: number, message: Uint8Array): void;
-  /** The node ends with this reason. */
+  /** The node must exit for this reason. */
   onFatal(reason: ExitReason, message: string): void;
 }
 
 const capacityDefault = 1024;
-/** So long after a commit the journal gets its witness. */
-const restDelayMs = 100;
+/** Delay between a commit and writing the journal's commit marker. */
+const commitMarkerDelayMs = 100;
 
 /**
- * The control plane of one node: commands in, one at a time, committed and reduced; assignments and views out.
- *
- * Lives on: the cluster thread. Owned by: the broker. Ends when: `close`.
+ * The control plane of one node. It decides commands in order, commits their records to the metadata log and reduces them
+ * into the image. It then publishes assignments to shards and view changes to gateways. Runs on the cluster thread and is
+ * owned by the broker until `close`.
  */
 export class Controller implements ClusterCommands {
   readonly #options: ControllerOptions;
@@ -68,21 +74,21 @@ export class Controller implements ClusterCommands {
   readonly #host: RaftHost;
   readonly #queue: CommandQueue;
   readonly #capacity: number;
-  readonly #settlements: Settlements;
+  readonly #pendingChanges: PendingChanges;
   readonly #outbox: Outbox;
-  readonly #viewed: Viewed;
+  readonly #viewPublisher: ViewPublisher;
   readonly #producerIds: ProducerIdBlock;
-  readonly #unserved: Unserved;
+  readonly #offlineRetrier: OfflinePartitionRetrier;
   #image: Image = emptyImage;
-  /** From its own start on the node acts on what is committed; before, it only learns. */
+  /** True once this run's start record is committed. Before that, the controller replays records without acting on them. */
   #isServing = false;
   #isStopped = false;
   #isClosed = false;
   #isInFlight = false;
   #cancelDrain: (() => void) | undefined;
-  #cancelRest: (() => void) | undefined;
-  /** Of the entry applied last. */
-  #settlement = 0;
+  #cancelCommitMarker: (() => void) | undefined;
+  /** The pending change number of the entry applied last. */
+  #lastChange = 0;
 
   constructor(options: ControllerOptions, events: ControllerEvents) {
     this.#options = options;
@@ -90,10 +96,12 @@ export class Controller implements ClusterCommands {
     this.#capacity = options.capacity ?? capacityDefault;
     this.#queue = new CommandQueue(this.#capacity);
     this.#outbox = new Outbox((number, assignment) => events.onAssignment(number, assignment));
-    this.#viewed = new Viewed(options.shardsCount, options.defaults.topicDefaults, (change) => events.onView(change));
-    this.#settlements = new Settlements({ publish: (touched) => this.#viewed.publish(this.#image, touched) });
+    this.#viewPublisher = new ViewPublisher(options.shardsCount, options.defaults.topicDefaults, (change) =>
+      events.onView(change),
+    );
+    this.#pendingChanges = new PendingChanges({ publish: (touched) => this.#viewPublisher.publish(this.#image, touched) });
     this.#producerIds = new ProducerIdBlock(this.#capacity, (done) => this.#refillProducerIds(done));
-    this.#unserved = new Unserved(options.clock, (names) => this.#assignAgain(names));
+    this.#offlineRetrier = new OfflinePartitionRetrier(options.clock, (names) => this.#assignAgain(names));
     this.#host = new RaftHost(options.log, {
       replace: (content) => this.#replace(content),
       apply: (content) => this.#apply(content),
@@ -107,8 +115,8 @@ export class Controller implements ClusterCommands {
   }
 
   /**
-   * Replays the log, records this start of the node and publishes everything it hosts. `startCount` is the superblock's. Where it
-   * fails, `onFatal` has been called.
+   * Replays the log, records this start and publishes everything that the node hosts. `startCount` comes from the
+   * superblock. On failure, `onFatal` is called before this returns.
    */
   start(startCount: number): void {
     this.#host.start(true);
@@ -117,13 +125,13 @@ export class Controller implements ClusterCommands {
     const { defaults } = this.#options;
     const started = startNode(this.#image, { nodeId: defaults.nodeId, startCount, freshClusterId }, defaults);
     if (!started.ok) {
-      this.#end('corruption', started.error.message ?? started.error.error);
+      this.#fatal('corruption', started.error.message ?? started.error.error);
       return;
     }
-    const failure = this.#host.propose(encodeRecords(started.value.records), (end) => {
-      if (end === 'committed') this.#serve();
+    const failure = this.#host.propose(encodeRecords(started.value.records), (outcome) => {
+      if (outcome === 'committed') this.#serve();
     });
-    if (failure === undefined) this.#host.turn();
+    if (failure === undefined) this.#host.processReady();
     else this.#fail(failure);
   }
 
@@ -135,51 +143,54 @@ export class Controller implements ClusterCommands {
     );
     const all = Array.from({ length: shardsCount }, (_, shard) => assigned.get(shard) ?? { shard, host: [], remove: [] });
     this.#publish(new Set(this.#image.topics.keys()), all);
-    this.#settlements.wait(this.#settlement, undefined, (failure) => {
+    this.#pendingChanges.wait(this.#lastChange, undefined, (failure) => {
       if (failure === undefined) this.#events.onReady();
     });
     this.#afterCommit();
   }
 
-  /** A shard has done what the assignment of this number asked; deleted partitions are tombstones by now, but for those it names. */
-  assigned(number: number, shard: number, answers: readonly HostAnswer[]): void {
-    // Where a partition had failed before, this change is done as far as it can be: it must not look refused.
-    const isNew = (answer: HostAnswer) => 'isRemoval' in answer || !this.#viewed.hasFailed(answer);
-    const failures = answers.flatMap((answer) =>
-      'failure' in answer && isNew(answer) ? [[answer.topicId, answer.failure] as const] : [],
+  /**
+   * Called when a shard has applied the assignment with this number. Removed partitions now have tombstones, except those
+   * that the results list as failed.
+   */
+  assigned(number: number, shard: number, results: readonly HostResult[]): void {
+    // Ignore partitions that had already failed. The change was applied as far as possible and must not appear rejected.
+    const isNew = (result: HostResult) => 'isRemoval' in result || !this.#viewPublisher.hasFailed(result);
+    const failures = results.flatMap((result) =>
+      'failure' in result && isNew(result) ? [[result.topicId, result.failure] as const] : [],
     );
-    for (const answer of answers) {
-      if (!('isRemoval' in answer)) this.#viewed.answer(answer);
-      this.#unserved.answer(answer);
+    for (const result of results) {
+      if (!('isRemoval' in result)) this.#viewPublisher.record(result);
+      this.#offlineRetrier.track(result);
     }
     this.#outbox.done(number, shard);
-    this.#settlements.shardDone(number, shard, failures);
+    this.#pendingChanges.shardDone(number, shard, failures);
   }
 
-  /** The disk has room again, also for the files of partitions that found none. */
-  roomAgain(): void {
-    this.#unserved.roomAgain();
+  /** Called when disk space is available again, to retry partitions that failed for lack of it. */
+  onDiskSpaceAvailable(): void {
+    this.#offlineRetrier.onDiskSpaceAvailable();
   }
 
   #assignAgain(names: readonly PartitionName[]): void {
     const { shardsCount } = this.#options;
-    const assignments = assignThese(this.#image, names, shardsCount);
+    const assignments = reassign(this.#image, names, shardsCount);
     this.#publish(new Set(names.map(topicOf)), assignments);
   }
 
-  /** Every gateway routes by the view of this version, and so by all before it. */
-  viewed(version: number): void {
-    this.#settlements.viewed(version);
+  /** Called when every gateway routes by this view version, and therefore by all earlier ones. */
+  viewApplied(version: number): void {
+    this.#pendingChanges.viewApplied(version);
   }
 
-  /** A message of another node's consensus engine. */
+  /** Handles a Raft message from another node. */
   step(message: Uint8Array): void {
     if (this.#isStopped) return;
     this.#host.step(message);
     this.#afterCommit();
   }
 
-  /** One unit of raft's time; a quorum of one needs none. */
+  /** Advances Raft's logical clock by one tick. A single-node quorum does not need it. */
   tick(): void {
     if (this.#isStopped) return;
     this.#host.tick();
@@ -193,7 +204,7 @@ export class Controller implements ClusterCommands {
 
   #freshTopicId(): TopicId {
     const topicId = topicIdOf(this.#options.random.bytes(16));
-    assert(topicId !== undefined, 'chance gives as many bytes as were asked for');
+    assert(topicId !== undefined, 'the random source must return the requested number of bytes');
     return topicId;
   }
 
@@ -249,44 +260,48 @@ export class Controller implements ClusterCommands {
     const decision = decide(this.#image);
     if (!decision.ok) return decision;
     const reduced = reduce(this.#image, decision.value.records);
-    assert(reduced.ok, 'a command decides on what the reducer refuses');
-    return this.#routeIn(reduced.value.after, decision.value.answer.topicId);
+    assert(reduced.ok, 'a command produced records that the reducer rejects');
+    return this.#routeIn(reduced.value.after, decision.value.response.topicId);
   }
 
   #routeIn(image: Image, topicId: TopicId): Result<TopicRoute, Failure> {
     const topic = image.topics.get(topicId);
-    if (topic === undefined) return failed({ error: 'unknown-topic', message: 'the topic was deleted meanwhile' });
-    return ok(this.#viewed.routeOf(topic));
+    if (topic === undefined)
+      return failed({ error: 'unknown-topic', message: 'the topic was deleted while the request was in progress' });
+    return ok(this.#viewPublisher.routeOf(topic));
   }
 
   /**
-   * Answers when the command is committed, shards have acted on it, and gateways route by it. What is about no topic concerns neither: it
-   * does not wait for those that share its entry.
+   * Queues a command. Resolves once it is committed, the shards have applied it and the gateways route by it. A command
+   * that concerns no topic resolves on commit, without waiting for others in the same entry.
    */
-  #submit<A>(decide: (image: Image) => Decision<A>, about: (answer: A) => TopicId | undefined): Promise<Result<A, Failure>> {
+  #submit<A>(
+    decide: (image: Image) => Decision<A>,
+    topicIdFor: (response: A) => TopicId | undefined,
+  ): Promise<Result<A, Failure>> {
     if (!this.#isServing || this.#isStopped) return Promise.resolve(failed({ error: 'shutting-down' }));
     return new Promise((resolve) => {
-      const isTaken =
-        this.#settlements.count < this.#capacity &&
+      const isQueued =
+        this.#pendingChanges.count < this.#capacity &&
         this.#queue.add<A>({
           decide,
-          refuse: (failure) => resolve(failed(failure)),
-          accept: (answer) => {
-            const topicId = about(answer);
+          reject: (failure) => resolve(failed(failure)),
+          accept: (response) => {
+            const topicId = topicIdFor(response);
             if (this.#isStopped) resolve(failed({ error: 'shutting-down' }));
-            else if (topicId === undefined) resolve(ok(answer));
+            else if (topicId === undefined) resolve(ok(response));
             else
-              this.#settlements.wait(this.#settlement, topicId, (failure) =>
-                resolve(failure === undefined ? ok(answer) : failed(failure)),
+              this.#pendingChanges.wait(this.#lastChange, topicId, (failure) =>
+                resolve(failure === undefined ? ok(response) : failed(failure)),
               );
           },
         });
-      if (isTaken) this.#drainSoon();
+      if (isQueued) this.#drainSoon();
       else resolve(failed({ error: 'overloaded' }));
     });
   }
 
-  // Later, so that all commands that have arrived share one entry and one sync.
+  // Deferred, so that all commands that have already arrived share one entry and one sync.
   #drainSoon(): void {
     if (this.#cancelDrain !== undefined || this.#isInFlight || this.#isStopped) return;
     this.#cancelDrain = this.#options.clock.after(0, () => {
@@ -297,21 +312,21 @@ export class Controller implements ClusterCommands {
 
   #drain(): void {
     if (this.#isInFlight || this.#isStopped || this.#queue.isEmpty) return;
-    const batch = this.#queue.take(this.#image);
+    const batch = this.#queue.takeBatch(this.#image);
     if (batch.content.length === 0) {
       batch.accept();
     } else {
       this.#isInFlight = true;
-      const failure = this.#host.propose(batch.content, (end) => {
+      const failure = this.#host.propose(batch.content, (outcome) => {
         this.#isInFlight = false;
-        if (end === 'committed') batch.accept();
-        else batch.refuse(end === 'lost' ? { error: 'not-leader' } : { error: 'timed-out' });
+        if (outcome === 'committed') batch.accept();
+        else batch.reject(outcome === 'lost' ? { error: 'not-leader' } : { error: 'timed-out' });
       });
       if (failure === undefined) {
-        this.#host.turn();
+        this.#host.processReady();
       } else {
         this.#isInFlight = false;
-        batch.refuse(commandFailure(failure));
+        batch.reject(commandFailure(failure));
       }
     }
     this.#afterCommit();
@@ -320,11 +335,11 @@ export class Controller implements ClusterCommands {
 
   #afterCommit(): void {
     if (this.#isStopped) return;
-    if (this.#host.isLong) this.#host.compact(encodeRecords(snapshotRecords(this.#image)));
-    if (this.#host.isRested || this.#cancelRest !== undefined) return;
-    this.#cancelRest = this.#options.clock.after(restDelayMs, () => {
-      this.#cancelRest = undefined;
-      this.#host.rest();
+    if (this.#host.needsCompaction) this.#host.compact(encodeRecords(snapshotRecords(this.#image)));
+    if (this.#host.hasCommitMarker || this.#cancelCommitMarker !== undefined) return;
+    this.#cancelCommitMarker = this.#options.clock.after(commitMarkerDelayMs, () => {
+      this.#cancelCommitMarker = undefined;
+      this.#host.writeCommitMarker();
     });
   }
 
@@ -333,50 +348,53 @@ export class Controller implements ClusterCommands {
     this.#image = emptyImage;
     const touched = this.#reduce(content);
     if (touched === undefined || !this.#isServing) return;
-    this.#act(before, new Set([...before.topics.keys(), ...touched]));
+    this.#publishChanges(before, new Set([...before.topics.keys(), ...touched]));
   }
 
   #apply(content: Uint8Array): void {
     const before = this.#image;
     const touched = this.#reduce(content);
-    if (touched !== undefined && this.#isServing) this.#act(before, touched);
+    if (touched !== undefined && this.#isServing) this.#publishChanges(before, touched);
   }
 
-  /** Undefined: the log says what cannot be, and the node ends. */
+  /**
+   * Applies an entry to the image and returns the affected topics. Returns `undefined` and stops the node if the entry is
+   * invalid.
+   */
   #reduce(content: Uint8Array): ReadonlySet<TopicId> | undefined {
     if (this.#isStopped) return undefined;
     const records = decodeRecords(content);
     if (!records.ok) {
-      this.#end(records.error.reason === 'newer' ? 'failed' : 'corruption', records.error.message);
+      this.#fatal(records.error.reason === 'newer' ? 'failed' : 'corruption', records.error.message);
       return undefined;
     }
     const reduced = reduce(this.#image, records.value);
     if (!reduced.ok) {
-      this.#end('corruption', `the metadata log contradicts itself: ${reduced.error}`);
+      this.#fatal('corruption', `the metadata log is inconsistent: ${reduced.error}`);
       return undefined;
     }
     this.#image = reduced.value.after;
     return reduced.value.touched;
   }
 
-  #act(before: Image, touched: ReadonlySet<TopicId>): void {
+  #publishChanges(before: Image, touched: ReadonlySet<TopicId>): void {
     const { shardsCount, defaults } = this.#options;
     this.#publish(touched, assignChanges(before, this.#image, touched, { nodeId: defaults.nodeId, shardsCount }));
   }
 
   #publish(touched: ReadonlySet<TopicId>, assignments: readonly ShardAssignment[]): void {
-    // Gateways stop routing to what is gone before shards take it away.
-    this.#viewed.withdraw(this.#image, touched);
-    const number = this.#settlements.begin(
+    // Gateways must stop routing to deleted topics before the shards remove them.
+    this.#viewPublisher.withdraw(this.#image, touched);
+    const number = this.#pendingChanges.add(
       touched,
       assignments.map(({ shard }) => shard),
     );
-    this.#settlement = number;
+    this.#lastChange = number;
     for (const assignment of assignments) this.#outbox.add(number, assignment);
-    this.#settlements.advance(number);
+    this.#pendingChanges.advance(number);
   }
 
-  /** Nothing more is taken; what waits is told so. The log is closed, before its directory. */
+  /** Stops accepting commands, fails those that are pending, and closes the log. Call it before closing the data directory. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -387,18 +405,18 @@ export class Controller implements ClusterCommands {
   #stop(): void {
     this.#isStopped = true;
     this.#cancelDrain?.();
-    this.#cancelRest?.();
-    this.#unserved.stop();
-    this.#queue.refuseAll({ error: 'shutting-down' });
+    this.#cancelCommitMarker?.();
+    this.#offlineRetrier.stop();
+    this.#queue.rejectAll({ error: 'shutting-down' });
     this.#outbox.clear();
-    this.#settlements.refuseAll({ error: 'shutting-down' });
+    this.#pendingChanges.rejectAll({ error: 'shutting-down' });
   }
 
   #fail({ code, message }: LogFailure): void {
-    this.#end(code === 'io' ? 'diskFenced' : 'failed', message);
+    this.#fatal(code === 'io' ? 'diskFenced' : 'failed', message);
   }
 
-  #end(reason: ExitReason, message: string): void {
+  #fatal(reason: ExitReason, message: string): void {
     if (this.#isStopped) return;
     this.#stop();
     this.#events.onFatal(reason, message);
@@ -412,7 +430,7 @@ function commandFailure({ code, message }: LogFailure): Failure {
   return code === 'busy' ? { error: 'overloaded', message } : { error: 'storage-failed', message };
 }
 
-/** 22 characters, as Kafka writes a cluster's id. */
+/** Encodes a cluster ID as Kafka does, in 22 characters. */
 function base64url(bytes: Uint8Array): string {
   const base64 = btoa(String.fromCharCode(...bytes));
   return base64.replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '');

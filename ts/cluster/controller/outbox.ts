@@ -1,18 +1,18 @@
 import type { ShardAssignment } from '../../model/assignment.js';
 
-interface Numbered {
+interface NumberedAssignment {
   readonly number: number;
   readonly assignment: ShardAssignment;
 }
 
 /**
- * Assignments on their way to shards, one at a time for each: a shard that still changes a partition refuses to change it again.
- * Bounded by the changes that may be open at once.
+ * Queues assignments so that each shard has only one in flight, because a shard rejects a change to a partition that it is
+ * still changing. The queues are bounded by the limit on pending changes.
  */
 export class Outbox {
   readonly #send: (number: number, assignment: ShardAssignment) => void;
-  /** By shard; the first one is with the shard. */
-  readonly #queues = new Map<number, Numbered[]>();
+  /** One queue per shard. The first item is in flight. */
+  readonly #queues = new Map<number, NumberedAssignment[]>();
 
   constructor(send: (number: number, assignment: ShardAssignment) => void) {
     this.#send = send;
@@ -25,7 +25,7 @@ export class Outbox {
     if (queue.length === 1) this.#send(number, assignment);
   }
 
-  /** The shard is done with this one. */
+  /** Called when a shard has finished an assignment. Sends it the next one. */
   done(number: number, shard: number): void {
     const queue = this.#queues.get(shard);
     if (queue?.[0]?.number !== number) return;
@@ -34,7 +34,7 @@ export class Outbox {
     if (next !== undefined) this.#send(next.number, next.assignment);
   }
 
-  /** Nothing more is sent. */
+  /** Drops all queued assignments. */
   clear(): void {
     this.#queues.clear();
   }

@@ -9,7 +9,7 @@ export interface NewProducer {
 
 type Waiter = (result: Result<NewProducer, Failure>) => void;
 
-/** This node's block of producer ids. What is left of it when the node ends is never given out. */
+/** Hands out producer IDs from this node's current block. IDs left when the node stops are never used. */
 export class ProducerIdBlock {
   readonly #capacity: number;
   readonly #refill: (done: (result: Result<ProducerIds, Failure>) => void) => void;
@@ -18,7 +18,7 @@ export class ProducerIdBlock {
   #end = 0;
   #isRefilling = false;
 
-  /** `refill` asks the log for a block. */
+  /** `refill` allocates a new block through the metadata log. */
   constructor(capacity: number, refill: (done: (result: Result<ProducerIds, Failure>) => void) => void) {
     this.#capacity = capacity;
     this.#refill = refill;
@@ -26,35 +26,35 @@ export class ProducerIdBlock {
 
   allocate(waiter: Waiter): void {
     if (this.#next < this.#end) {
-      waiter(this.#give());
+      waiter(this.#nextProducer());
     } else if (this.#waiting.length >= this.#capacity) {
       waiter(failed({ error: 'overloaded' }));
     } else {
       this.#waiting.push(waiter);
-      this.#ask();
+      this.#requestBlock();
     }
   }
 
-  #give(): Result<NewProducer, Failure> {
+  #nextProducer(): Result<NewProducer, Failure> {
     const producerId = this.#next;
     this.#next += 1;
     return ok({ producerId, producerEpoch: 0 });
   }
 
-  #ask(): void {
+  #requestBlock(): void {
     if (this.#isRefilling) return;
     this.#isRefilling = true;
     this.#refill((result) => {
       this.#isRefilling = false;
-      if (result.ok) this.#take(result.value);
+      if (result.ok) this.#useBlock(result.value);
       else for (const waiter of this.#waiting.splice(0)) waiter(result);
     });
   }
 
-  #take({ first, end }: ProducerIds): void {
+  #useBlock({ first, end }: ProducerIds): void {
     this.#next = first;
     this.#end = end;
-    for (const waiter of this.#waiting.splice(0, end - first)) waiter(this.#give());
-    if (this.#waiting.length > 0) this.#ask();
+    for (const waiter of this.#waiting.splice(0, end - first)) waiter(this.#nextProducer());
+    if (this.#waiting.length > 0) this.#requestBlock();
   }
 }

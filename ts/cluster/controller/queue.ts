@@ -6,28 +6,28 @@ import type { Image } from '../metadata/image.js';
 import { encodeRecords } from '../metadata/records/record.js';
 import { Draft } from '../metadata/reducer.js';
 
-/** A question to the image, and who waits for the answer. */
+/** A queued command: its decision function, and callbacks for the outcome. */
 export interface Command<A> {
   decide(image: Image): Decision<A>;
-  /** Of the two below one is called, once. */
-  refuse(failure: Failure): void;
-  /** Its records are committed, or it had none. */
-  accept(answer: A): void;
+  /** Exactly one of `reject` and `accept` is called, once. */
+  reject(failure: Failure): void;
+  /** Called when the command's records are committed, or if it produced none. */
+  accept(response: A): void;
 }
 
-/** Commands that stand in one entry of the log. */
+/** Commands that share one entry of the metadata log. */
 export interface Batch {
-  /** Empty: nothing is to be committed. */
+  /** Empty if there is nothing to commit. */
   readonly content: Uint8Array;
   accept(): void;
-  refuse(failure: Failure): void;
+  reject(failure: Failure): void;
 }
 
-/** An entry is one write; a larger one would delay those behind it. */
+/** An entry is a single write, so a larger one would delay the commands after it. */
 const batchCountMax = 256;
 const batchSizeMax = 2 ** 19;
 
-/** Commands in the order of their coming, each decided on the image that those before it leave behind. */
+/** A FIFO queue of commands. Each is decided against the image that results from those before it. */
 export class CommandQueue {
   readonly #capacity: number;
   readonly #waiting: Command<unknown>[] = [];
@@ -40,7 +40,7 @@ export class CommandQueue {
     return this.#waiting.length === 0;
   }
 
-  /** False: the queue is full. */
+  /** Returns false if the queue is full. */
   add<A>(command: Command<A>): boolean {
     if (this.#waiting.length >= this.#capacity) return false;
     this.#waiting.push(command as Command<unknown>);
@@ -48,12 +48,12 @@ export class CommandQueue {
   }
 
   /**
-   * Decides what fits one entry. Those that fail are told so at once, even if the reason is a command of the same entry that is not
-   * committed yet: whoever asks again learns how that one ended.
+   * Decides as many commands as fit in one entry. A failing command is rejected immediately, even if the cause is an
+   * uncommitted command in the same entry. A client that retries will see that command's final outcome.
    */
-  take(image: Image): Batch {
+  takeBatch(image: Image): Batch {
     const contents: Uint8Array[] = [];
-    const accepted: { readonly command: Command<unknown>; readonly answer: unknown }[] = [];
+    const accepted: { readonly command: Command<unknown>; readonly response: unknown }[] = [];
     const draft = new Draft(image);
     let size = 0;
     while (accepted.length < batchCountMax && size < batchSizeMax) {
@@ -61,45 +61,45 @@ export class CommandQueue {
       if (command === undefined) break;
       const decided = decideOn(draft, command);
       if (!decided.ok) {
-        command.refuse(decided.error);
+        command.reject(decided.error);
         continue;
       }
       size += decided.value.content.length;
       contents.push(decided.value.content);
-      accepted.push({ command, answer: decided.value.answer });
+      accepted.push({ command, response: decided.value.response });
     }
     return {
-      content: joined(contents, size),
+      content: concat(contents, size),
       accept: () => {
-        for (const { command, answer } of accepted) command.accept(answer);
+        for (const { command, response } of accepted) command.accept(response);
       },
-      refuse: (failure) => {
-        for (const { command } of accepted) command.refuse(failure);
+      reject: (failure) => {
+        for (const { command } of accepted) command.reject(failure);
       },
     };
   }
 
-  /** Nothing more is decided. */
-  refuseAll(failure: Failure): void {
-    for (const command of this.#waiting.splice(0)) command.refuse(failure);
+  /** Rejects all queued commands. */
+  rejectAll(failure: Failure): void {
+    for (const command of this.#waiting.splice(0)) command.reject(failure);
   }
 }
 
-interface DecidedOn {
+interface EncodedDecision {
   readonly content: Uint8Array;
-  readonly answer: unknown;
+  readonly response: unknown;
 }
 
-function decideOn(draft: Draft, command: Command<unknown>): Result<DecidedOn, Failure> {
+function decideOn(draft: Draft, command: Command<unknown>): Result<EncodedDecision, Failure> {
   const decision = command.decide(draft.image);
   if (!decision.ok) return failed(decision.error);
-  const { records, answer } = decision.value;
+  const { records, response } = decision.value;
   const contradiction = draft.applyAll(records);
-  assert(contradiction === undefined, `a command decides on what the reducer refuses: ${contradiction ?? ''}`);
-  return ok({ content: encodeRecords(records), answer });
+  assert(contradiction === undefined, `a command produced records that the reducer rejects: ${contradiction ?? ''}`);
+  return ok({ content: encodeRecords(records), response });
 }
 
-function joined(contents: readonly Uint8Array[], size: number): Uint8Array {
+function concat(contents: readonly Uint8Array[], size: number): Uint8Array {
   const bytes = new Uint8Array(size);
   let at = 0;
   for (const content of contents) {

@@ -3,32 +3,32 @@ import type { TopicConfigs } from '../../model/topic-config.js';
 import type { CompleteSettings } from '../../model/topic-settings.js';
 import type { Placement } from './records/partitions-placed.js';
 
-/** What one topic is. Replaced as a whole when anything of it changes. */
+/** The metadata of one topic. Immutable: any change replaces it. */
 export interface TopicImage {
   readonly topicId: TopicId;
   readonly name: string;
-  /** What was set for it. */
+  /** The configs set explicitly on the topic. */
   readonly configs: TopicConfigs;
-  /** What that comes to for its log, as recovery will read it. */
+  /** The log settings derived from the configs, as recovery reads them. */
   readonly settings: CompleteSettings;
   readonly partitions: readonly Placement[];
 }
 
-/** Everything the cluster has agreed on, up to one place in the metadata log. Never changed, only replaced. */
+/** The cluster's metadata as of one position in the metadata log. Immutable. */
 export interface Image {
   /** Undefined until the first broker of the cluster has started. */
   readonly clusterId: string | undefined;
   readonly topics: ReadonlyMap<TopicId, TopicImage>;
   readonly byName: ReadonlyMap<string, TopicImage>;
-  /** Names with "." or "_", by what they are with "_" alone: two that meet there are too alike. */
-  readonly alike: ReadonlyMap<string, ReadonlySet<string>>;
-  /** Ids that never come back, with the names they had. */
+  /** Topic names that contain "." or "_", keyed by the name with every "." replaced by "_". Names with the same key collide. */
+  readonly collisions: ReadonlyMap<string, ReadonlySet<string>>;
+  /** The IDs of deleted topics, which are never reused, with their former names. */
   readonly deleted: ReadonlyMap<TopicId, string>;
-  /** Of all topics. */
+  /** Total number of partitions across all topics. */
   readonly partitionsCount: number;
-  /** Below it a producer id may be somebody's. */
+  /** Producer IDs below this value may already be in use. */
   readonly producerIdsEnd: number;
-  /** How often each node has started. */
+  /** The start count of each node, by node ID. */
   readonly nodes: ReadonlyMap<number, number>;
 }
 
@@ -36,14 +36,14 @@ export const emptyImage: Image = {
   clusterId: undefined,
   topics: new Map(),
   byName: new Map(),
-  alike: new Map(),
+  collisions: new Map(),
   deleted: new Map(),
   partitionsCount: 0,
   producerIdsEnd: 0,
   nodes: new Map(),
 };
 
-/** What a name is likened by; undefined: no other name is like it. */
-export function likenessOf(name: string): string | undefined {
+/** Returns the name's key in the collision map, or `undefined` if no other name can collide with it. */
+export function collisionKey(name: string): string | undefined {
   return /[._]/.test(name) ? name.replaceAll('.', '_') : undefined;
 }

@@ -84,7 +84,7 @@ function reduced(image: Image, records: readonly MetadataRecord[]): Delta {
   return result.value;
 }
 
-/** The images on the way, the empty one first, and the records between them. */
+/** Runs the steps. Returns every intermediate image, starting with the empty one, and the records between them. */
 function history(steps: readonly Step[]): {
   readonly images: readonly Image[];
   readonly batches: readonly (readonly MetadataRecord[])[];
@@ -103,7 +103,7 @@ function history(steps: readonly Step[]): {
 
 const steps = fc.array(step, { maxLength: 40 });
 
-test('what a command decides the reducer accepts, and the image stays sound', () => {
+test('the reducer accepts the records of every command, and image invariants hold', () => {
   fc.assert(
     fc.property(steps, (given) => {
       const { images } = history(given);
@@ -116,7 +116,7 @@ test('what a command decides the reducer accepts, and the image stays sound', ()
         expect(image.partitionsCount).toBeLessThanOrEqual(defaults.partitionsMax);
         for (const topic of topics) expect(topic.settings).toEqual(settingsOf(topic.configs, {}));
         const before = images[at - 1] ?? emptyImage;
-        // An id that is gone never comes back, a producer id and a leader epoch never go back.
+        // Deleted topic IDs stay deleted, and producer IDs and leader epochs never decrease.
         for (const id of before.deleted.keys()) expect(image.deleted.has(id)).toBe(true);
         expect(image.producerIdsEnd).toBeGreaterThanOrEqual(before.producerIdsEnd);
         for (const topic of before.topics.values()) {
@@ -129,7 +129,7 @@ test('what a command decides the reducer accepts, and the image stays sound', ()
   );
 });
 
-test('a snapshot and the rest make the image that the whole log makes', () => {
+test('a snapshot plus the later records yields the same image as the whole log', () => {
   fc.assert(
     fc.property(steps, fc.nat(40), (given, cut) => {
       const { images, batches } = history(given);
@@ -137,13 +137,13 @@ test('a snapshot and the rest make the image that the whole log makes', () => {
       const bytes = encodeRecords(snapshotRecords(images[at] ?? emptyImage));
       const read = decodeRecords(bytes);
       const rest = batches.slice(at).flat();
-      const made = reduced(emptyImage, [...(read.ok ? read.value : []), ...rest]).after;
-      expect(made).toEqual(images.at(-1));
+      const result = reduced(emptyImage, [...(read.ok ? read.value : []), ...rest]).after;
+      expect(result).toEqual(images.at(-1));
     }),
   );
 });
 
-test('every start gives all that the node leads a new leader epoch, and the same one to what it makes', () => {
+test('a node start gives all its partitions a new leader epoch equal to the start count', () => {
   fc.assert(
     fc.property(steps, (given) => {
       const image = history(given).images.at(-1) ?? emptyImage;
@@ -158,21 +158,21 @@ test('every start gives all that the node leads a new leader epoch, and the same
   );
 });
 
-test('assignments of changes, one after the other, come to what a start is assigned', () => {
+test('incremental assignments add up to the full assignment at startup', () => {
   fc.assert(
     fc.property(steps, (given) => {
-      const place = { nodeId: 1, shardsCount: 3 };
+      const layout = { nodeId: 1, shardsCount: 3 };
       const hosted = new Map<string, unknown>();
       let image = emptyImage;
       for (const records of history(given).batches) {
         const { before, after, touched } = reduced(image, records);
-        for (const { shard, host, remove } of assignChanges(before, after, touched, place)) {
+        for (const { shard, host, remove } of assignChanges(before, after, touched, layout)) {
           for (const partition of host) hosted.set(`${partition.topicId}/${partition.partition}`, { shard, ...partition });
           for (const { topicId, partition } of remove) expect(hosted.delete(`${topicId}/${partition}`)).toBe(true);
         }
         image = after;
       }
-      const all = assignAll(image, place).flatMap(({ shard, host }) => host.map((partition) => ({ shard, ...partition })));
+      const all = assignAll(image, layout).flatMap(({ shard, host }) => host.map((partition) => ({ shard, ...partition })));
       expect(new Map(all.map((partition) => [`${partition.topicId}/${partition.partition}`, partition]))).toEqual(hosted);
     }),
   );
@@ -229,11 +229,11 @@ test.each<[string, readonly MetadataRecord[]]>([
     ],
   ],
   ['partitions', [{ ...created, partitions: 2 ** 32 - 1 }]],
-])('records that contradict each other are refused: %s', (reason, records) => {
+])('rejects inconsistent records: %s', (reason, records) => {
   expect(reduce(emptyImage, records)).toEqual({ ok: false, error: expect.stringContaining(reason) });
 });
 
-test('what log append made gets configs from its settings, and a leader when a node starts', () => {
+test('a topic created by log append gets configs from its settings, and a leader when a node starts', () => {
   const image = reduced(emptyImage, [
     created,
     { type: 'topic-configured', topicId, settings: { ...logDefaults, retentionMs: 5 } },
@@ -254,10 +254,10 @@ test('what log append made gets configs from its settings, and a leader when a n
   });
 });
 
-test('what log append changes is set for the topic, and nothing that came from the node’s defaults', () => {
+test('a change by log append becomes a topic config, but broker defaults do not', () => {
   const topicDefaults = { 'retention.ms': { value: '5', given: [] } };
-  const made = createTopic(emptyImage, { name: 'a', configs: {}, topicId }, { ...defaults, topicDefaults });
-  const image = reduced(emptyImage, made.ok ? made.value.records : []).after;
+  const result = createTopic(emptyImage, { name: 'a', configs: {}, topicId }, { ...defaults, topicDefaults });
+  const image = reduced(emptyImage, result.ok ? result.value.records : []).after;
   const settings = image.topics.get(topicId)?.settings ?? logDefaults;
   expect(settings.retentionMs).toBe(5);
   const changed = reduced(image, [{ type: 'topic-configured', topicId, settings: { ...settings, durability: 'replicated' } }]);

@@ -1,28 +1,28 @@
-// (image, records) → image, the same on every node. Total: records that contradict the image are an answer, and whoever replays a
-// log that holds such ones has a damaged log.
+// The metadata reducer: (image, records) → image, with the same result on every node. It never throws. Records that
+// contradict the image produce an error, which during replay means that the log is corrupt.
 
 import type { TopicId } from '../../model/ids.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { configsOf } from '../../model/topic-settings.js';
-import { type Image, likenessOf, type TopicImage } from './image.js';
+import { collisionKey, type Image, type TopicImage } from './image.js';
 import type { NodeStarted } from './records/node-started.js';
 import type { PartitionsPlaced, Placement } from './records/partitions-placed.js';
 import type { MetadataRecord } from './records/record.js';
 import type { TopicCreated } from './records/topic-created.js';
 import type { TopicGrown } from './records/topic-grown.js';
 
-/** What a batch of records made of an image. */
+/** The effect of a batch of records on an image. */
 export interface Delta {
   readonly before: Image;
   readonly after: Image;
-  /** Topics that came, changed or went. */
+  /** Topics that were created, changed or deleted. */
   readonly touched: ReadonlySet<TopicId>;
 }
 
-/** A record of leader 0: made without a broker, until one starts. */
+/** Leader 0 marks a partition that was created offline. It gets a leader when a broker starts. */
 const unplaced: Placement = { leader: 0, leaderEpoch: 0 };
 const leaderEpochMax = 2 ** 31 - 1;
-/** A partition's number is written in 32 bits, and a topic of more would be no topic. */
+/** Sanity limit. Partition counts are stored in 32 bits, but no real topic is larger than this. */
 const partitionsMax = 1_000_000;
 
 export function reduce(before: Image, records: readonly MetadataRecord[]): Result<Delta, string> {
@@ -31,32 +31,32 @@ export function reduce(before: Image, records: readonly MetadataRecord[]): Resul
   return contradiction === undefined ? ok({ before, after: draft.image, touched: draft.touched }) : failed(contradiction);
 }
 
-/** The next image while it is made: maps are copied when they first change, once for however many records. */
+/** Builds the next image. Each map is copied on its first write, once for any number of records. */
 export class Draft {
   readonly touched = new Set<TopicId>();
   #image: Image;
   #topics: Map<TopicId, TopicImage> | undefined;
   #byName: Map<string, TopicImage> | undefined;
-  #alike: Map<string, ReadonlySet<string>> | undefined;
+  #collisions: Map<string, ReadonlySet<string>> | undefined;
   #deleted: Map<TopicId, string> | undefined;
 
   constructor(before: Image) {
     this.#image = before;
   }
 
-  /** As it is now. Records applied later change it: it is kept only when there are none. */
+  /** The current state. It shares maps with the draft, so keep it only if no more records will be applied. */
   get image(): Image {
-    const { topics, byName, alike, deleted } = this.#image;
+    const { topics, byName, collisions, deleted } = this.#image;
     return {
       ...this.#image,
       topics: this.#topics ?? topics,
       byName: this.#byName ?? byName,
-      alike: this.#alike ?? alike,
+      collisions: this.#collisions ?? collisions,
       deleted: this.#deleted ?? deleted,
     };
   }
 
-  /** Why one of them cannot be; the draft is worth nothing then. */
+  /** Returns an error message if a record contradicts the image. The draft is unusable after that. */
   applyAll(records: readonly MetadataRecord[]): string | undefined {
     for (const record of records) {
       const contradiction = this.#apply(record);
@@ -86,44 +86,44 @@ export class Draft {
       case 'node-started':
         return this.#start(record);
       case 'node-known':
-        this.#know(record.nodeId, record.startCount);
+        this.#setStartCount(record.nodeId, record.startCount);
         return undefined;
       case 'producer-ids-taken':
         return this.#takeProducerIds(record.end);
       case 'cluster-named':
-        return this.#name(record.clusterId);
+        return this.#setClusterId(record.clusterId);
     }
   }
 
   #create({ topicId, name, partitions, settings }: TopicCreated): string | undefined {
-    if (this.#topic(topicId) !== undefined || this.#deletedIds().has(topicId)) return `topic id ${topicId} is used twice`;
+    if (this.#topic(topicId) !== undefined || this.#deletedIds().has(topicId)) return `topic ID ${topicId} is used twice`;
     if (this.#names().has(name)) return `topic ${name} is created twice`;
-    if (partitions > partitionsMax) return `topic ${name} has ${partitions} partitions`;
+    if (partitions > partitionsMax) return `topic ${name} has too many partitions (${partitions})`;
     const placements = Array.from({ length: partitions }, () => unplaced);
     this.#put({ topicId, name, settings, configs: configsOf(settings), partitions: placements });
-    this.#liken(name, (names) => names.add(name));
-    this.#count(partitions);
+    this.#updateCollisions(name, (names) => names.add(name));
+    this.#addPartitionsCount(partitions);
     return undefined;
   }
 
   #grow({ topicId, partitions }: TopicGrown): string | undefined {
-    if (partitions > partitionsMax) return `a topic grows to ${partitions} partitions`;
+    if (partitions > partitionsMax) return `a topic grows to too many partitions (${partitions})`;
     return this.#change(topicId, (topic) => {
       const added = Math.max(0, partitions - topic.partitions.length);
-      this.#count(added);
+      this.#addPartitionsCount(added);
       return { ...topic, partitions: [...topic.partitions, ...Array.from({ length: added }, () => unplaced)] };
     });
   }
 
   #place({ topicId, first, placements }: PartitionsPlaced): string | undefined {
     const topic = this.#topic(topicId);
-    if (topic === undefined) return unknown(topicId);
+    if (topic === undefined) return unknownTopicError(topicId);
     if (first + placements.length > topic.partitions.length)
       return `topic ${topic.name} has no partition ${first + placements.length - 1}`;
     const lowered = placements.find(
       (placement, index) => placement.leaderEpoch < (topic.partitions[first + index]?.leaderEpoch ?? 0),
     );
-    if (lowered !== undefined) return `a leader epoch of topic ${topic.name} goes back to ${lowered.leaderEpoch}`;
+    if (lowered !== undefined) return `a leader epoch of topic ${topic.name} decreases to ${lowered.leaderEpoch}`;
     return this.#change(topicId, (known) => ({
       ...known,
       partitions: [...known.partitions.slice(0, first), ...placements, ...known.partitions.slice(first + placements.length)],
@@ -132,65 +132,65 @@ export class Draft {
 
   #delete(topicId: TopicId): string | undefined {
     const topic = this.#topic(topicId);
-    if (topic === undefined) return unknown(topicId);
-    this.#ownTopics().delete(topicId);
-    this.#ownNames().delete(topic.name);
-    this.#liken(topic.name, (names) => names.delete(topic.name));
+    if (topic === undefined) return unknownTopicError(topicId);
+    this.#mutableTopics().delete(topicId);
+    this.#mutableNames().delete(topic.name);
+    this.#updateCollisions(topic.name, (names) => names.delete(topic.name));
     this.#deleted ??= new Map(this.#image.deleted);
     this.#deleted.set(topicId, topic.name);
     this.touched.add(topicId);
-    this.#count(-topic.partitions.length);
+    this.#addPartitionsCount(-topic.partitions.length);
     return undefined;
   }
 
   #start({ nodeId, startCount }: NodeStarted): string | undefined {
-    if (nodeId === 0) return 'node 0 has started, and there is none';
+    if (nodeId === 0) return 'a start record has the invalid node ID 0';
     const known = this.#image.nodes.get(nodeId) ?? 0;
     if (startCount <= known || startCount > leaderEpochMax)
-      return `node ${nodeId} has started ${known} times, and now for the ${startCount}th`;
+      return `node ${nodeId} has the invalid start count ${startCount} after ${known}`;
     for (const topic of (this.#topics ?? this.#image.topics).values()) {
-      if (!topic.partitions.some(({ leader }) => isTaken(leader, nodeId))) continue;
-      const partitions = topic.partitions.map((placement) => raised(placement, nodeId, startCount));
+      if (!topic.partitions.some(({ leader }) => isClaimedBy(leader, nodeId))) continue;
+      const partitions = topic.partitions.map((placement) => bumpEpoch(placement, nodeId, startCount));
       if (partitions.some(({ leaderEpoch }) => leaderEpoch > leaderEpochMax))
-        return `topic ${topic.name} has no leader epoch left`;
+        return `topic ${topic.name} has exhausted its leader epochs`;
       this.#put({ ...topic, partitions });
     }
-    this.#know(nodeId, startCount);
+    this.#setStartCount(nodeId, startCount);
     return undefined;
   }
 
-  #know(nodeId: number, startCount: number): void {
+  #setStartCount(nodeId: number, startCount: number): void {
     this.#image = { ...this.#image, nodes: new Map(this.#image.nodes).set(nodeId, startCount) };
   }
 
   #takeProducerIds(end: number): string | undefined {
     if (end < this.#image.producerIdsEnd)
-      return `producer ids below ${this.#image.producerIdsEnd} are taken, and now only those below ${end}`;
+      return `the end of the allocated producer IDs decreases from ${this.#image.producerIdsEnd} to ${end}`;
     this.#image = { ...this.#image, producerIdsEnd: end };
     return undefined;
   }
 
-  #name(clusterId: string): string | undefined {
+  #setClusterId(clusterId: string): string | undefined {
     const known = this.#image.clusterId;
-    if (known !== undefined && known !== clusterId) return `the cluster is ${known}, and now ${clusterId}`;
+    if (known !== undefined && known !== clusterId) return `the cluster ID changes from ${known} to ${clusterId}`;
     this.#image = { ...this.#image, clusterId };
     return undefined;
   }
 
   #change(topicId: TopicId, change: (topic: TopicImage) => TopicImage): string | undefined {
     const topic = this.#topic(topicId);
-    if (topic === undefined) return unknown(topicId);
+    if (topic === undefined) return unknownTopicError(topicId);
     this.#put(change(topic));
     return undefined;
   }
 
   #put(topic: TopicImage): void {
-    this.#ownTopics().set(topic.topicId, topic);
-    this.#ownNames().set(topic.name, topic);
+    this.#mutableTopics().set(topic.topicId, topic);
+    this.#mutableNames().set(topic.name, topic);
     this.touched.add(topic.topicId);
   }
 
-  #count(added: number): void {
+  #addPartitionsCount(added: number): void {
     this.#image = { ...this.#image, partitionsCount: this.#image.partitionsCount + added };
   }
 
@@ -206,38 +206,38 @@ export class Draft {
     return this.#deleted ?? this.#image.deleted;
   }
 
-  /** A log may hold names that are alike, from times when that was allowed: all of them are kept. */
-  #liken(name: string, change: (names: Set<string>) => void): void {
-    const likeness = likenessOf(name);
-    if (likeness === undefined) return;
-    this.#alike ??= new Map(this.#image.alike);
-    const names = new Set(this.#alike.get(likeness));
+  /** Updates the collision map. A log from before the collision check may contain colliding names, so all of them are kept. */
+  #updateCollisions(name: string, change: (names: Set<string>) => void): void {
+    const key = collisionKey(name);
+    if (key === undefined) return;
+    this.#collisions ??= new Map(this.#image.collisions);
+    const names = new Set(this.#collisions.get(key));
     change(names);
-    if (names.size === 0) this.#alike.delete(likeness);
-    else this.#alike.set(likeness, names);
+    if (names.size === 0) this.#collisions.delete(key);
+    else this.#collisions.set(key, names);
   }
 
-  #ownTopics(): Map<TopicId, TopicImage> {
+  #mutableTopics(): Map<TopicId, TopicImage> {
     this.#topics ??= new Map(this.#image.topics);
     return this.#topics;
   }
 
-  #ownNames(): Map<string, TopicImage> {
+  #mutableNames(): Map<string, TopicImage> {
     this.#byName ??= new Map(this.#image.byName);
     return this.#byName;
   }
 }
 
-function isTaken(leader: number, nodeId: number): boolean {
+function isClaimedBy(leader: number, nodeId: number): boolean {
   return leader === nodeId || leader === 0;
 }
 
-function raised({ leader, leaderEpoch }: Placement, nodeId: number, startCount: number): Placement {
-  return isTaken(leader, nodeId)
+function bumpEpoch({ leader, leaderEpoch }: Placement, nodeId: number, startCount: number): Placement {
+  return isClaimedBy(leader, nodeId)
     ? { leader: nodeId, leaderEpoch: Math.max(leaderEpoch + 1, startCount) }
     : { leader, leaderEpoch };
 }
 
-function unknown(topicId: TopicId): string {
-  return `topic ${topicId} is changed and does not exist`;
+function unknownTopicError(topicId: TopicId): string {
+  return `a record refers to topic ${topicId}, which does not exist`;
 }

@@ -2,12 +2,15 @@ import { logDefaults } from '../../model/topic-settings.js';
 import type { Image, TopicImage } from './image.js';
 import type { MetadataRecord } from './records/record.js';
 
-/** Records that make this image out of the empty one, and tell recovery the same as all the records before. */
+/**
+ * Returns records that rebuild this image from the empty one. They also give recovery the same information as all the
+ * records that they replace.
+ */
 export function snapshotRecords(image: Image): readonly MetadataRecord[] {
   const { clusterId, producerIdsEnd } = image;
   return [
     ...(clusterId === undefined ? [] : [{ type: 'cluster-named', clusterId } as const]),
-    // The deleted first: a name may have come back under another id.
+    // Deleted topics come first, because a name may have been reused under a new ID.
     ...[...image.deleted].flatMap(([topicId, name]): readonly MetadataRecord[] => [
       { type: 'topic-created', topicId, name, partitions: 0, settings: logDefaults },
       { type: 'topic-deleted', topicId },

@@ -1,47 +1,52 @@
 import type { Result } from '../../model/result.js';
 import type { Failure } from '../../native/failure.js';
-import type { ConsensusState, ConsensusTurn, LogEntry, LogPlace } from '../../native/raft.js';
+import type { ConsensusReady, ConsensusState, LogEntry, LogPosition } from '../../native/raft.js';
 
-/** The metadata log as ts/native/raft.ts gives it. Every call blocks until what it answers is durable. */
+/** The metadata log, as implemented by ts/native/raft.ts. Every call blocks until its result is durable. */
 export interface MetadataLog {
   state(): ConsensusState;
   snapshot(): LogEntry;
   campaign(): Failure | undefined;
-  propose(content: Uint8Array): Result<LogPlace, Failure>;
+  propose(content: Uint8Array): Result<LogPosition, Failure>;
   step(message: Uint8Array): Failure | undefined;
   tick(): Failure | undefined;
-  turn(): Result<ConsensusTurn, Failure>;
+  processReady(): Result<ConsensusReady, Failure>;
   compact(index: number, content: Uint8Array): Failure | undefined;
-  rest(): Failure | undefined;
+  writeCommitMarker(): Failure | undefined;
   close(): Failure | undefined;
 }
 
 export interface RaftEvents {
-  /** Replaces everything applied before. */
+  /** Replaces all applied state with a snapshot. */
   replace(content: Uint8Array): void;
-  /** The next content of the log, in its order. */
+  /** Applies the next committed entry, in log order. */
   apply(content: Uint8Array): void;
-  /** For another node. */
+  /** Sends a Raft message to another node. */
   send(to: number, message: Uint8Array): void;
-  /** The journal failed, or the log says what cannot be: the node ends. */
+  /** The journal has failed or the log is invalid, and the node must exit. */
   fail(failure: Failure): void;
 }
 
-/** `lost`: another leader's entry stands there. `unknown`: the journal failed; the next start tells. */
-export type ProposalEnd = 'committed' | 'lost' | 'unknown';
+/**
+ * The outcome of a proposal. `lost`: another leader's entry took its index. `unknown`: the journal failed, and the outcome
+ * is known only after a restart.
+ */
+export type ProposalOutcome = 'committed' | 'lost' | 'unknown';
 
 interface Proposal {
-  readonly place: LogPlace;
-  readonly end: (end: ProposalEnd) => void;
+  readonly position: LogPosition;
+  readonly onOutcome: (onOutcome: ProposalOutcome) => void;
 }
 
-/** A journal is written anew when it has grown by so much beyond four times its snapshot. native/src/store/topics.rs does alike. */
+/**
+ * The journal is compacted when it exceeds four times the snapshot size by this much. native/src/storage/topics.rs uses the
+ * same rule.
+ */
 const journalGrowthMax = 2 ** 20;
 
 /**
- * Drives the consensus engine: the only file of the control plane that touches a disk.
- *
- * Lives on: the cluster thread. Owned by: Controller. Not reentrant: what it calls must not call it.
+ * Drives the Raft consensus engine. This is the only part of the control plane that touches the disk. Runs on the cluster
+ * thread and is owned by the Controller. Not reentrant: its callbacks must not call back into it.
  */
 export class RaftHost {
   readonly #log: MetadataLog;
@@ -49,65 +54,68 @@ export class RaftHost {
   readonly #proposals: Proposal[] = [];
   #applied = 0;
   #hasFailed = false;
-  #isRested = true;
+  #hasCommitMarker = true;
 
   constructor(log: MetadataLog, events: RaftEvents) {
     this.#log = log;
     this.#events = events;
   }
 
-  /** Hands out the snapshot, then all that is certain behind it. A quorum of one leads from here on. */
-  start(isAlone: boolean): void {
+  /** Delivers the snapshot and then all entries known to be committed. In a single-node quorum, this node becomes leader. */
+  start(isSingleNode: boolean): void {
     const { index, content } = this.#log.snapshot();
     this.#applied = index;
     this.#events.replace(content);
-    if (isAlone) this.#check(this.#log.campaign());
-    this.turn();
+    if (isSingleNode) this.#check(this.#log.campaign());
+    this.processReady();
   }
 
   get isLeader(): boolean {
     return !this.#hasFailed && this.#log.state().isLeader;
   }
 
-  /** Places the content in the log; the next turn makes it durable. `end` is called from a turn. A failure: nothing was proposed. */
-  propose(content: Uint8Array, end: (end: ProposalEnd) => void): Failure | undefined {
+  /**
+   * Proposes an entry. The next `ready` makes it durable, and a `ready` reports the outcome to the callback. If a failure
+   * is returned, nothing was proposed.
+   */
+  propose(content: Uint8Array, onOutcome: (onOutcome: ProposalOutcome) => void): Failure | undefined {
     const placed = this.#log.propose(content);
     if (!placed.ok) return placed.error;
-    this.#proposals.push({ place: placed.value, end });
+    this.#proposals.push({ position: placed.value, onOutcome });
     return undefined;
   }
 
-  /** A message of another node. */
+  /** Handles a Raft message from another node. */
   step(message: Uint8Array): void {
     if (this.#hasFailed) return;
-    // A message that is none hurts only whoever sent it.
+    // Ignore a malformed message. Only I/O errors are fatal.
     const failure = this.#log.step(message);
     if (failure?.code === 'io') this.#check(failure);
-    this.turn();
+    this.processReady();
   }
 
-  /** One unit of raft's time. */
+  /** Advances Raft's logical clock by one tick. */
   tick(): void {
     if (this.#hasFailed) return;
     this.#check(this.#log.tick());
-    this.turn();
+    this.processReady();
   }
 
-  turn(): void {
+  processReady(): void {
     if (this.#hasFailed) return;
-    const turn = this.#log.turn();
-    if (!turn.ok) {
-      this.#fail(turn.error);
+    const ready = this.#log.processReady();
+    if (!ready.ok) {
+      this.#fail(ready.error);
       return;
     }
-    const { snapshot, committed, outgoing } = turn.value;
-    if (committed.length > 0 || snapshot !== undefined) this.#isRested = false;
+    const { snapshot, committed, outgoing } = ready.value;
+    if (committed.length > 0 || snapshot !== undefined) this.#hasCommitMarker = false;
     for (const { to, message } of outgoing) this.#events.send(to, message);
     if (snapshot !== undefined) {
       this.#applied = snapshot.index;
       this.#events.replace(snapshot.content);
-      // What stood below it may be in it, or may be not: nobody here can tell any more.
-      for (const { end } of this.#proposals.splice(0)) end('unknown');
+      // The snapshot may or may not include the pending proposals, and there is no way to tell.
+      for (const { onOutcome } of this.#proposals.splice(0)) onOutcome('unknown');
     }
     for (const entry of committed) this.#commit(entry);
   }
@@ -115,37 +123,39 @@ export class RaftHost {
   #commit({ index, quorumEpoch, content }: LogEntry): void {
     this.#applied = index;
     if (content.length > 0) this.#events.apply(content);
-    while ((this.#proposals[0]?.place.index ?? Number.POSITIVE_INFINITY) <= index) {
+    while ((this.#proposals[0]?.position.index ?? Number.POSITIVE_INFINITY) <= index) {
       const proposal = this.#proposals.shift();
-      proposal?.end(proposal.place.index === index && proposal.place.quorumEpoch === quorumEpoch ? 'committed' : 'lost');
+      proposal?.onOutcome(
+        proposal.position.index === index && proposal.position.quorumEpoch === quorumEpoch ? 'committed' : 'lost',
+      );
     }
   }
 
-  /** Has the journal grown enough to be written anew? */
-  get isLong(): boolean {
+  /** Whether the journal has grown enough to be compacted. */
+  get needsCompaction(): boolean {
     if (this.#hasFailed) return false;
     const { journalSize, snapshotSize, snapshotIndex } = this.#log.state();
     return this.#applied > snapshotIndex && journalSize > journalGrowthMax + 4 * snapshotSize;
   }
 
-  /** `content` makes the image as it is now. */
+  /** Compacts the journal. `content` is a snapshot of the current image. */
   compact(content: Uint8Array): void {
     if (!this.#hasFailed) this.#check(this.#log.compact(this.#applied, content));
   }
 
-  get isRested(): boolean {
-    return this.#isRested;
+  get hasCommitMarker(): boolean {
+    return this.#hasCommitMarker;
   }
 
-  /** Due when commands pause, once. */
-  rest(): void {
-    if (this.#hasFailed || this.#isRested) return;
-    this.#isRested = true;
-    this.#check(this.#log.rest());
+  /** Writes the journal's commit marker. Called once each time commands pause. */
+  writeCommitMarker(): void {
+    if (this.#hasFailed || this.#hasCommitMarker) return;
+    this.#hasCommitMarker = true;
+    this.#check(this.#log.writeCommitMarker());
   }
 
   close(): void {
-    for (const { end } of this.#proposals.splice(0)) end('unknown');
+    for (const { onOutcome } of this.#proposals.splice(0)) onOutcome('unknown');
     const failure = this.#log.close();
     if (!this.#hasFailed) this.#check(failure);
   }
@@ -157,7 +167,7 @@ export class RaftHost {
   #fail(failure: Failure): void {
     if (this.#hasFailed) return;
     this.#hasFailed = true;
-    for (const { end } of this.#proposals.splice(0)) end('unknown');
+    for (const { onOutcome } of this.#proposals.splice(0)) onOutcome('unknown');
     this.#events.fail(failure);
   }
 }

@@ -3,7 +3,7 @@ import { indentJson } from './indent-json.js';
 const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const lenient = new TextDecoder('utf-8', { ignoreBOM: true });
 
-/** Undefined: these bytes are no UTF-8. */
+/** Decodes UTF-8, or returns undefined if the bytes are invalid. */
 export function utf8(bytes: Uint8Array): string | undefined {
   try {
     return strict.decode(bytes);
@@ -12,12 +12,15 @@ export function utf8(bytes: Uint8Array): string | undefined {
   }
 }
 
-/** With what is no UTF-8 marked in it. */
+/** Decodes UTF-8, replacing invalid sequences with U+FFFD. */
 export function text(bytes: Uint8Array): string {
   return lenient.decode(bytes);
 }
 
-/** Indented; undefined: this is no JSON object, array or string. A number alone reads better as the text that it is. */
+/**
+ * Pretty-prints the bytes if they are a JSON object, array or string, and returns undefined otherwise. A bare number reads
+ * better as plain text.
+ */
 export function json(bytes: Uint8Array): string | undefined {
   const source = utf8(bytes);
   if (source === undefined || !/^\s*[[{"]/.test(source)) return undefined;
@@ -32,7 +35,7 @@ export function json(bytes: Uint8Array): string | undefined {
 const perLine = 16;
 const hexOf = (value: number, digits: number) => value.toString(16).padStart(digits, '0');
 
-/** As hexdump shows it: place, sixteen bytes, and what of them is ASCII. */
+/** Formats a hex dump: offset, sixteen bytes and their ASCII form. */
 export function hex(bytes: Uint8Array, linesMax = 1024): string {
   const lines: string[] = [];
   for (let at = 0; at < bytes.length && lines.length < linesMax; at += perLine) {
@@ -45,20 +48,20 @@ export function hex(bytes: Uint8Array, linesMax = 1024): string {
   return rest > 0 ? `${lines.join('\n')}\n… ${rest} bytes more` : lines.join('\n');
 }
 
-/** One line for the list: the beginning as text, with control characters shown as what they are. */
+/** A one-line preview of the start of the bytes, with control characters made visible. */
 export function preview(bytes: Uint8Array, sizeMax = 400): string {
-  // A character that the cut falls into would be shown as broken: a few bytes more than can be shown.
+  // Decode a few extra bytes so that a character at the cut is not shown as invalid.
   const part = lenient.decode(bytes.subarray(0, sizeMax + 4)).slice(0, sizeMax);
   return part.replace(/\s+/g, ' ').replace(/\p{Cc}/gu, pictureOf);
 }
 
-/** Unicode has a picture of each of the first 32 control characters; one stands for the others. */
+/** Returns the Unicode control picture of one of the first 32 control characters, and U+2421 for any other. */
 function pictureOf(control: string): string {
   const code = control.charCodeAt(0);
   return code < 0x20 ? String.fromCharCode(0x2400 + code) : '\u2421';
 }
 
-/** "00 ff 7a" or "00ff7a" to bytes; undefined: it is neither. */
+/** Parses hex such as "00 ff 7a" or "00ff7a". Returns undefined if it is invalid. */
 export function bytesOfHex(source: string): Uint8Array | undefined {
   const digits = source.replace(/\s+/g, '');
   if (digits.length % 2 !== 0 || !/^[0-9a-f]*$/i.test(digits)) return undefined;

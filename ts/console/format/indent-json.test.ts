@@ -2,13 +2,13 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { indentJson } from './indent-json.js';
 
-test('numbers, names and texts stay as they were written', () => {
+test('preserves numbers, keys and strings exactly as written', () => {
   expect(indentJson('{"id":9007199254740993,"one": 1.0,"id":[ ],"text":"a, {\\"b\\": 1}"}')).toBe(
     '{\n  "id": 9007199254740993,\n  "one": 1.0,\n  "id": [],\n  "text": "a, {\\"b\\": 1}"\n}',
   );
 });
 
-test('whatever it is, it looks as JavaScript writes it', () => {
+test('matches JSON.stringify with an indent of 2 for any value', () => {
   fc.assert(
     fc.property(fc.jsonValue({ maxDepth: 6 }), fc.constantFrom(undefined, 1, 7), (value, space) => {
       expect(indentJson(JSON.stringify(value, null, space))).toBe(JSON.stringify(value, null, 2));
@@ -16,7 +16,7 @@ test('whatever it is, it looks as JavaScript writes it', () => {
   );
 });
 
-test('what is nested deeply does not become large', () => {
+test('deep nesting does not blow up the output size', () => {
   const source = `${'['.repeat(5_000)}1${']'.repeat(5_000)}`;
   expect(indentJson(source).length).toBeLessThan(100 * source.length);
 });

@@ -1,25 +1,28 @@
-/** In deeper parts lines begin no further to the right: a small record must not grow to a page of spaces. */
+/** Indentation stops growing at this depth, so that a small, deeply nested record does not expand into pages of spaces. */
 const depthMax = 40;
 
-/** Texts, what is empty, the marks between values, and the space that is not part of any. */
-const parts = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g;
+/** Matches strings, empty containers, punctuation and whitespace between tokens. */
+const tokenPattern = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g;
 
-/** Valid JSON on lines of its own, each value as it was written: numbers beyond 2^53, 1.0, and names that occur twice. */
+/**
+ * Pretty-prints valid JSON without reparsing its values. This preserves integers above 2^53, forms such as 1.0, and
+ * duplicate keys.
+ */
 export function indentJson(source: string): string {
   let depth = 0;
   const line = () => `\n${'  '.repeat(Math.min(depth, depthMax))}`;
-  return source.replace(parts, (part) => {
-    const first = part[0];
-    if (first === '"') return part;
+  return source.replace(tokenPattern, (token) => {
+    const first = token[0];
+    if (first === '"') return token;
     if (first === ',') return `,${line()}`;
     if (first === ':') return ': ';
     if (first === '{' || first === '[') {
-      if (part.length > 1) return first === '{' ? '{}' : '[]';
+      if (token.length > 1) return first === '{' ? '{}' : '[]';
       depth += 1;
-      return part + line();
+      return token + line();
     }
     if (first !== '}' && first !== ']') return '';
     depth -= 1;
-    return line() + part;
+    return line() + token;
   });
 }

@@ -2,14 +2,14 @@ const two = (value: number) => String(value).padStart(2, '0');
 const three = (value: number) => String(value).padStart(3, '0');
 const none = '–';
 
-/** Local time of day, to the millisecond. */
+/** Formats the local time of day, with milliseconds. */
 export function clock(timestamp: number): string {
   if (!isTime(timestamp)) return none;
   const date = new Date(timestamp);
   return `${two(date.getHours())}:${two(date.getMinutes())}:${two(date.getSeconds())}.${three(date.getMilliseconds())}`;
 }
 
-/** Local date and time, in the form that the time field takes. */
+/** Formats the local date and time in the form that the time input accepts. */
 export function dateTime(timestamp: number): string {
   if (!isTime(timestamp)) return none;
   const date = new Date(timestamp);
@@ -20,7 +20,7 @@ export function utc(timestamp: number): string {
   return isTime(timestamp) ? new Date(timestamp).toISOString() : none;
 }
 
-/** The two largest units: 3 d 4 h, 12 min 5 s, 8 s. */
+/** Formats a duration with its two largest units: 3 d 4 h, 12 min 5 s, 8 s. */
 export function duration(ms: number): string {
   const seconds = Math.max(0, Math.floor(ms / 1000));
   const parts = [
@@ -38,7 +38,7 @@ export function duration(ms: number): string {
     .join(' ');
 }
 
-/** A Date holds 8.64e15 ms to either side; -1 is a record without a time. */
+/** Whether the timestamp can be displayed. A Date holds at most 8.64e15 ms, and -1 means that a record has no timestamp. */
 function isTime(timestamp: number): boolean {
   return Number.isSafeInteger(timestamp) && timestamp >= 0 && timestamp <= 8.64e15;
 }

@@ -7,19 +7,19 @@ export interface HeaderForm {
   readonly value: string;
 }
 
-/** What stands in the form. */
+/** The raw contents of the produce form. */
 export interface RecordForm {
   readonly key: string;
   readonly value: string;
   readonly encoding: Encoding;
-  /** A record without value: in a compacted topic it deletes its key. */
+  /** Sends a null value (a tombstone), which deletes the key in a compacted topic. */
   readonly hasNoValue: boolean;
-  /** Empty: chosen by key, or in turn. */
+  /** If empty, the partition is chosen by key, or round-robin without one. */
   readonly partition: string;
   readonly headers: readonly HeaderForm[];
 }
 
-export interface RecordWish {
+export interface RecordRequest {
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
   readonly partition: number | undefined;
@@ -27,19 +27,19 @@ export interface RecordWish {
 }
 
 export type RecordResult =
-  | { readonly isValid: true; readonly wish: RecordWish }
+  | { readonly isValid: true; readonly request: RecordRequest }
   | { readonly isValid: false; readonly field: 'value' | 'headers'; readonly why: string };
 
 const encoder = new TextEncoder();
 
-export function recordWishOf({ key, value, encoding, hasNoValue, partition, headers }: RecordForm): RecordResult {
-  const bytes = hasNoValue ? null : bytesOf(value, encoding);
+export function parseRecordForm({ key, value, encoding, hasNoValue, partition, headers }: RecordForm): RecordResult {
+  const bytes = hasNoValue ? null : encodeValue(value, encoding);
   if (typeof bytes === 'string') return { isValid: false, field: 'value', why: bytes };
   const named = headers.filter((header) => header.name !== '' || header.value !== '');
-  if (named.some((header) => header.name === '')) return { isValid: false, field: 'headers', why: 'A header needs a name.' };
+  if (named.some((header) => header.name === '')) return { isValid: false, field: 'headers', why: 'Every header needs a name.' };
   return {
     isValid: true,
-    wish: {
+    request: {
       key: key === '' ? null : encoder.encode(key),
       value: bytes,
       partition: partition === '' ? undefined : Number(partition),
@@ -48,19 +48,19 @@ export function recordWishOf({ key, value, encoding, hasNoValue, partition, head
   };
 }
 
-/** A text is what is wrong. */
-function bytesOf(value: string, encoding: Encoding): Uint8Array | string {
+/** Encodes the value, or returns an error message as a string. */
+function encodeValue(value: string, encoding: Encoding): Uint8Array | string {
   switch (encoding) {
     case 'text':
       return encoder.encode(value);
     case 'hex':
-      return bytesOfHex(value) ?? 'Bytes are pairs of hexadecimal digits: 00 ff 7a.';
+      return bytesOfHex(value) ?? 'Enter pairs of hexadecimal digits, such as 00 ff 7a.';
     case 'json':
       try {
         JSON.parse(value);
         return encoder.encode(value);
       } catch (error) {
-        return `This is no JSON: ${error instanceof Error ? error.message : String(error)}`;
+        return `Invalid JSON: ${error instanceof Error ? error.message : String(error)}`;
       }
   }
 }

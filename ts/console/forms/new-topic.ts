@@ -1,46 +1,46 @@
-/** What stands in the form. */
+/** The raw contents of the create-topic form. */
 export interface TopicForm {
   readonly name: string;
   readonly partitions: string;
   readonly durability: 'fsync' | 'replicated';
-  /** A setting on each line: name=value. */
+  /** One name=value config per line. */
   readonly settings: string;
 }
 
-export interface TopicWish {
+export interface TopicRequest {
   readonly name: string;
   readonly partitions: number;
   readonly configs: Readonly<Record<string, string>>;
 }
 
-/** A field of the form, and what is wrong with it. */
-export interface Problem {
+/** A validation error for one field of the form. */
+export interface FieldError {
   readonly field: keyof TopicForm;
   readonly why: string;
 }
 
 export type TopicResult =
-  | { readonly isValid: true; readonly wish: TopicWish }
-  | { readonly isValid: false; readonly problem: Problem };
+  | { readonly isValid: true; readonly request: TopicRequest }
+  | { readonly isValid: false; readonly problem: FieldError };
 
-const wrong = (field: keyof TopicForm, why: string): TopicResult => ({ isValid: false, problem: { field, why } });
+const invalid = (field: keyof TopicForm, why: string): TopicResult => ({ isValid: false, problem: { field, why } });
 
-/** Only what no server has to be asked for: the rest it says itself. */
-export function wishOf({ name, partitions, durability, settings }: TopicForm): TopicResult {
-  const wanted = name.trim();
-  if (!/^[\w.-]{1,249}$/.test(wanted) || wanted === '.' || wanted === '..') {
-    return wrong('name', 'A name has 1 to 249 letters, digits, dots, dashes and underscores.');
+/** Validates what can be checked without the server, which reports any other errors. */
+export function parseTopicForm({ name, partitions, durability, settings }: TopicForm): TopicResult {
+  const topicName = name.trim();
+  if (!/^[\w.-]{1,249}$/.test(topicName) || topicName === '.' || topicName === '..') {
+    return invalid('name', 'A name must be 1 to 249 letters, digits, dots, dashes or underscores.');
   }
   const number = Number(partitions.trim());
-  if (!/^\d+$/.test(partitions.trim()) || number < 1) return wrong('partitions', 'A topic has 1 partition or more.');
+  if (!/^\d+$/.test(partitions.trim()) || number < 1) return invalid('partitions', 'A topic needs at least 1 partition.');
   const configs: Record<string, string> = {};
   for (const line of settings.split('\n').map((each) => each.trim())) {
     if (line === '') continue;
     const at = line.indexOf('=');
-    if (at < 1) return wrong('settings', `“${line}” is no setting: name=value, one on each line.`);
+    if (at < 1) return invalid('settings', `“${line}” is not a valid setting. Enter one name=value per line.`);
     configs[line.slice(0, at).trim()] = line.slice(at + 1).trim();
   }
-  // The default is left to the node, which says so among the settings.
+  // Omit the default, so that the node reports it as a default rather than an override.
   if (durability === 'replicated') configs['durability'] = durability;
-  return { isValid: true, wish: { name: wanted, partitions: number, configs } };
+  return { isValid: true, request: { name: topicName, partitions: number, configs } };
 }

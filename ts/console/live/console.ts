@@ -1,28 +1,28 @@
 import { computed, type ReadonlySignal, signal } from '@preact/signals';
 import { hashOf, type Route, routeOf } from '../route.js';
 import type { Action } from '../shortcuts.js';
-import { Link } from './link.js';
-import { NodeWatch } from './node-watch.js';
-import { ThemeChoice } from './theme.js';
+import { GatewayConnection } from './gateway-connection.js';
+import { NodeMonitor } from './node-monitor.js';
+import { ThemePreference } from './theme.js';
 
 export type DialogName = 'create' | 'delete' | 'produce' | 'shortcuts';
 
-/** What all views share. Lives as long as the page. */
+/** Application state shared by all views. One instance exists for the lifetime of the page. */
 export class Console {
-  readonly link = new Link();
-  readonly node = new NodeWatch();
-  readonly theme = new ThemeChoice();
+  readonly link = new GatewayConnection();
+  readonly node = new NodeMonitor();
+  readonly theme = new ThemePreference();
   readonly #hash = signal(location.hash);
   readonly #dialog = signal<DialogName | undefined>(undefined);
   readonly #notice = signal('');
-  readonly #performers = new Set<(action: Action) => boolean>();
+  readonly #actionHandlers = new Set<(action: Action) => boolean>();
   readonly route: ReadonlySignal<Route> = computed(() => routeOf(this.#hash.value));
 
   get dialog(): ReadonlySignal<DialogName | undefined> {
     return this.#dialog;
   }
 
-  /** What was just done, for whoever looks and for screen readers. */
+  /** The latest status message, shown on screen and announced by screen readers. */
   get notice(): ReadonlySignal<string> {
     return this.#notice;
   }
@@ -33,10 +33,10 @@ export class Console {
       this.#dialog.value = undefined;
     });
     this.node.start();
-    this.link.open().catch((error: unknown) => this.tell(String(error)));
+    this.link.open().catch((error: unknown) => this.notify(String(error)));
   }
 
-  go(route: Route): void {
+  navigate(route: Route): void {
     location.hash = hashOf(route);
   }
 
@@ -48,28 +48,31 @@ export class Console {
     this.#dialog.value = undefined;
   }
 
-  tell(notice: string): void {
+  notify(notice: string): void {
     this.#notice.value = notice;
   }
 
-  /** A view that can do some of the actions: true where it did. */
-  performWith(perform: (action: Action) => boolean): () => void {
-    this.#performers.add(perform);
-    return () => this.#performers.delete(perform);
+  /**
+   * Registers a view's handler for shortcut actions. The handler returns true if it handled the action. Returns a function
+   * that unregisters it.
+   */
+  addActionHandler(perform: (action: Action) => boolean): () => void {
+    this.#actionHandlers.add(perform);
+    return () => this.#actionHandlers.delete(perform);
   }
 
   perform(action: Action): boolean {
-    for (const perform of this.#performers) if (perform(action)) return true;
-    return this.#performEverywhere(action);
+    for (const perform of this.#actionHandlers) if (perform(action)) return true;
+    return this.#performGlobalAction(action);
   }
 
-  #performEverywhere(action: Action): boolean {
+  #performGlobalAction(action: Action): boolean {
     switch (action) {
       case 'topics':
-        this.go({ view: 'topics' });
+        this.navigate({ view: 'topics' });
         return true;
       case 'node':
-        this.go({ view: 'node' });
+        this.navigate({ view: 'node' });
         return true;
       case 'theme':
         this.theme.next();

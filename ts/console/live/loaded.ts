@@ -1,4 +1,7 @@
-/** What a view asks for: not there yet, there, or not to be had. What was there stays while newer news fail. */
+/**
+ * The state of data that a view has requested: loading, ready or failed. Data that has loaded is kept if a later refresh
+ * fails.
+ */
 export type Loaded<T> =
   | { readonly is: 'loading' }
   | { readonly is: 'ready'; readonly value: T }
@@ -10,13 +13,13 @@ export function ready<T>(value: T): Loaded<T> {
   return { is: 'ready', value };
 }
 
-export function failedBy(error: unknown): { readonly is: 'failed'; readonly why: string; readonly code: string } {
+export function loadFailure(error: unknown): { readonly is: 'failed'; readonly why: string; readonly code: string } {
   return { is: 'failed', why: messageOf(error), code: codeOf(error) };
 }
 
 export function messageOf(error: unknown): string {
   const text = error instanceof Error ? error.message : String(error);
-  return text === '' ? 'no reason was given' : text;
+  return text === '' ? 'unknown error' : text;
 }
 
 export function codeOf(error: unknown): string {

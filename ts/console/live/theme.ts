@@ -5,23 +5,23 @@ export type Theme = (typeof themes)[number];
 
 const storageKey = 'millrace.theme';
 
-/** Dark or light: as the system says, unless it was chosen here. */
-export class ThemeChoice {
-  readonly #theme = signal<Theme>(stored());
-  readonly #drawn = signal(0);
+/** The color theme. It follows the system setting unless the user has chosen one. */
+export class ThemePreference {
+  readonly #theme = signal<Theme>(loadStoredTheme());
+  readonly #renderVersion = signal(0);
 
   constructor() {
-    matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => this.#drawn.value++);
-    this.#show();
+    matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => this.#renderVersion.value++);
+    this.#apply();
   }
 
   get theme(): ReadonlySignal<Theme> {
     return this.#theme;
   }
 
-  /** Changes when colours have changed: a canvas has to be drawn anew then. */
-  get drawn(): ReadonlySignal<number> {
-    return this.#drawn;
+  /** Incremented when the colors change, so that canvases can redraw. */
+  get renderVersion(): ReadonlySignal<number> {
+    return this.#renderVersion;
   }
 
   choose(theme: Theme): void {
@@ -29,22 +29,22 @@ export class ThemeChoice {
     try {
       localStorage.setItem(storageKey, theme);
     } catch {
-      // A browser that keeps nothing forgets it with the page.
+      // If storage is unavailable, the choice lasts only until the page is closed.
     }
-    this.#show();
+    this.#apply();
   }
 
   next(): void {
     this.choose(themes[(themes.indexOf(this.#theme.value) + 1) % themes.length] ?? 'system');
   }
 
-  #show(): void {
+  #apply(): void {
     document.documentElement.dataset['theme'] = this.#theme.value;
-    this.#drawn.value++;
+    this.#renderVersion.value++;
   }
 }
 
-function stored(): Theme {
+function loadStoredTheme(): Theme {
   try {
     return themes.find((theme) => theme === localStorage.getItem(storageKey)) ?? 'system';
   } catch {

@@ -1,10 +1,13 @@
-/** The value of each series, by the text of its labels. */
+/** The value of each series of a metric, keyed by its label text. */
 export type Series = ReadonlyMap<string, number>;
 
-/** What a node says of itself in Prometheus' text format, by name. */
+/** A parsed Prometheus text exposition, keyed by metric name. */
 export type Exposition = ReadonlyMap<string, Series>;
 
-/** Lines that are no samples are passed over: a newer node may say more than is understood here. */
+/**
+ * Parses the Prometheus text format. Lines that are not samples are skipped, since a newer node may emit syntax that this
+ * parser does not know.
+ */
 export function parseExposition(source: string): Exposition {
   const families = new Map<string, Map<string, number>>();
   for (const line of source.split('\n')) {
@@ -25,13 +28,13 @@ function numberOf(text: string): number {
   return text === '-Inf' ? Number.NEGATIVE_INFINITY : Number(text);
 }
 
-/** Of all series of a name: threads each have one. Undefined: the node does not have this metric. */
+/** Sums all series of a metric (there is one per thread). Returns undefined if the node does not export it. */
 export function total(exposition: Exposition, name: string): number | undefined {
   const series = exposition.get(name);
   return series === undefined ? undefined : [...series.values()].reduce((sum, value) => sum + value, 0);
 }
 
-/** A histogram's buckets, those of all threads added up: how many observations lay at or below each bound, ascending. */
+/** Returns a histogram's cumulative bucket counts by ascending upper bound, summed over all threads. */
 export function buckets(exposition: Exposition, name: string): ReadonlyMap<number, number> {
   const sums = new Map<number, number>();
   for (const [labels, value] of exposition.get(`${name}_bucket`) ?? []) {

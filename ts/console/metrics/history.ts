@@ -1,7 +1,7 @@
-/** What a chart draws: times in seconds, then a column for each line; null is a gap. */
+/** Chart data: timestamps in seconds, then one column per line. Null is a gap. */
 export type Columns = readonly [readonly number[], ...(readonly (number | null)[])[]];
 
-/** The last so many points of a chart. Replaced, never changed, so that whoever draws it sees that it moved. */
+/** The most recent points of a chart. It is immutable, so components detect updates by identity. */
 export class History {
   readonly #capacity: number;
   readonly columns: Columns;
@@ -17,14 +17,14 @@ export class History {
 
   with(timeMs: number, values: readonly (number | undefined)[]): History {
     const [times, ...lines] = this.columns;
-    // A clock that was set back would make a line that runs backwards.
-    const isBack = times.length > 0 && timeMs / 1000 <= (times.at(-1) ?? 0);
-    const from = isBack ? times.length : Math.max(0, times.length + 1 - this.#capacity);
+    // Start over if the clock went backwards, because the line would otherwise double back.
+    const hasClockGoneBack = times.length > 0 && timeMs / 1000 <= (times.at(-1) ?? 0);
+    const from = hasClockGoneBack ? times.length : Math.max(0, times.length + 1 - this.#capacity);
     const moved = lines.map((line, index) => [...line.slice(from), values[index] ?? null]);
     return new History(this.#capacity, [[...times.slice(from), timeMs / 1000], ...moved]);
   }
 
-  /** The newest value of a line, unless it is a gap. */
+  /** The latest value of a line, or undefined if it is a gap. */
   last(line: number): number | undefined {
     return this.columns[line + 1]?.at(-1) ?? undefined;
   }

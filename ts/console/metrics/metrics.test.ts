@@ -17,7 +17,7 @@ nonsense
 millrace_bad{a="b"} x
 `;
 
-test('a page of metrics is read, and what is none passed over', () => {
+test('parses the exposition format and skips invalid lines', () => {
   const read = parseExposition(page);
   expect(total(read, 'millrace_x_total')).toBe(7);
   expect(total(read, 'millrace_plain')).toBe(1500);
@@ -29,18 +29,18 @@ test('a page of metrics is read, and what is none passed over', () => {
   expect(buckets(read, 'none').size).toBe(0);
 });
 
-test('any text is read without an exception', () => {
+test('parsing arbitrary text never throws', () => {
   fc.assert(fc.property(fc.string(), (source) => parseExposition(source).size >= 0));
 });
 
-test('rates are per second, and a counter that began anew counts from nothing', () => {
+test('computes per-second rates and handles counter resets', () => {
   expect(rateBetween(undefined, { atMs: 0, value: 5 })).toBeUndefined();
   expect(rateBetween({ atMs: 0, value: 5 }, { atMs: 2_000, value: 25 })).toBe(10);
   expect(rateBetween({ atMs: 0, value: 500 }, { atMs: 1_000, value: 7 })).toBe(7);
   expect(rateBetween({ atMs: 5, value: 0 }, { atMs: 5, value: 7 })).toBeUndefined();
 });
 
-test('quantiles lie within their bucket', () => {
+test('interpolates a quantile within its bucket', () => {
   const cumulative = new Map([
     [1, 50],
     [2, 90],
@@ -53,7 +53,7 @@ test('quantiles lie within their bucket', () => {
   expect(quantile(0.5, new Map([[1, 0]]))).toBeUndefined();
 });
 
-test('quantiles rise with their share', () => {
+test('quantiles are monotonic', () => {
   const counts = fc.array(fc.nat(100), { minLength: 1, maxLength: 10 });
   fc.assert(
     fc.property(counts, fc.double({ min: 0, max: 1, noNaN: true }), fc.double({ min: 0, max: 1, noNaN: true }), (given, a, b) => {
@@ -70,7 +70,7 @@ test('quantiles rise with their share', () => {
   );
 });
 
-test('a histogram that began anew is taken as it is', () => {
+test('uses the current counts after a histogram reset', () => {
   const before = new Map([[1, 5]]);
   expect([...bucketsBetween(before, new Map([[1, 7]]))]).toEqual([[1, 2]]);
   expect([...bucketsBetween(before, new Map([[1, 2]]))]).toEqual([[1, 2]]);

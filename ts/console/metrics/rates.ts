@@ -1,17 +1,20 @@
-/** A counter, as it stood at a time. */
-export interface Reading {
+/** A counter's value at a point in time. */
+export interface CounterSample {
   readonly atMs: number;
   readonly value: number;
 }
 
-/** Per second. A counter that went down began anew with its node: all it counts has happened since. */
-export function rateBetween(before: Reading | undefined, now: Reading): number | undefined {
+/**
+ * The per-second rate between two samples. A decrease means that the node restarted, so the whole new value counts as the
+ * increase.
+ */
+export function rateBetween(before: CounterSample | undefined, now: CounterSample): number | undefined {
   if (before === undefined || now.atMs <= before.atMs) return undefined;
-  const grown = now.value >= before.value ? now.value - before.value : now.value;
-  return (grown * 1000) / (now.atMs - before.atMs);
+  const increase = now.value >= before.value ? now.value - before.value : now.value;
+  return (increase * 1000) / (now.atMs - before.atMs);
 }
 
-/** What was observed between two readings of a histogram. */
+/** The bucket counts observed between two samples of a histogram. */
 export function bucketsBetween(
   before: ReadonlyMap<number, number> | undefined,
   now: ReadonlyMap<number, number>,
@@ -22,19 +25,19 @@ export function bucketsBetween(
 }
 
 /**
- * The value below which such a share of the observations lies, taken as evenly spread within its bucket. Undefined: there were none.
- * Above the last bound nothing is known but that: the bound itself is the answer.
+ * Estimates a quantile by linear interpolation within its bucket. Returns undefined if there are no observations, and the
+ * highest finite bound if the quantile lies above it.
  */
-export function quantile(share: number, cumulative: ReadonlyMap<number, number>): number | undefined {
+export function quantile(fraction: number, cumulative: ReadonlyMap<number, number>): number | undefined {
   const rows = [...cumulative];
   const count = rows.at(-1)?.[1] ?? 0;
   if (count <= 0) return undefined;
-  const wanted = share * count;
+  const rank = fraction * count;
   let lower = 0;
   let below = 0;
   for (const [bound, upTo] of rows) {
-    if (upTo >= wanted && upTo > below) {
-      return Number.isFinite(bound) ? lower + ((bound - lower) * (wanted - below)) / (upTo - below) : lower;
+    if (upTo >= rank && upTo > below) {
+      return Number.isFinite(bound) ? lower + ((bound - lower) * (rank - below)) / (upTo - below) : lower;
     }
     if (Number.isFinite(bound)) lower = bound;
     below = upTo;

@@ -1,6 +1,6 @@
-import { type Reading, rateBetween } from './rates.js';
+import { type CounterSample, rateBetween } from './rates.js';
 
-/** A partition, as the node describes it. */
+/** A partition's usage as reported by the node. */
 export interface PartitionUsage {
   readonly partition: number;
   readonly logStartOffset: number;
@@ -10,13 +10,13 @@ export interface PartitionUsage {
 }
 
 export interface UsageRow extends PartitionUsage {
-  /** Records between log start and high watermark; where a log is compacted, there are fewer. */
+  /** High watermark minus log start offset. A compacted log holds fewer records than this. */
   readonly records: number;
-  /** Appended per second; undefined until it was seen twice. */
+  /** Records appended per second. Undefined until there are two samples. */
   readonly recordRate: number | undefined;
 }
 
-/** A topic at a time: what is needed to say how fast it grows. */
+/** A snapshot of a topic's usage, with its growth rates since the previous snapshot. */
 export interface Usage {
   readonly topicId: string;
   readonly atMs: number;
@@ -24,33 +24,33 @@ export interface Usage {
   readonly records: number;
   readonly size: number;
   readonly recordRate: number | undefined;
-  /** Grown per second; undefined also where retention has just made it smaller. */
+  /** Growth in bytes per second. Undefined for the first sample, and when retention has just shrunk the topic. */
   readonly sizeRate: number | undefined;
 }
 
 export function usageOf(before: Usage | undefined, topicId: string, partitions: readonly PartitionUsage[], atMs: number): Usage {
-  // A topic that was created anew began anew.
-  const known = before?.topicId === topicId ? before : undefined;
-  const earlier = new Map(known?.partitions.map((row) => [row.partition, row]));
+  // Ignore the previous snapshot if the topic was recreated.
+  const previous = before?.topicId === topicId ? before : undefined;
+  const earlier = new Map(previous?.partitions.map((row) => [row.partition, row]));
   const rows = partitions.map(({ partition, logStartOffset, highWatermark, size, segments }) => {
-    const recordRate = rateBetween(readingOf(known, earlier.get(partition)?.highWatermark), { atMs, value: highWatermark });
+    const recordRate = rateBetween(sampleOf(previous, earlier.get(partition)?.highWatermark), { atMs, value: highWatermark });
     return { partition, logStartOffset, highWatermark, size, segments, records: highWatermark - logStartOffset, recordRate };
   });
   const size = sum(rows.map((row) => row.size));
-  const isSmaller = known !== undefined && size < known.size;
+  const isSmaller = previous !== undefined && size < previous.size;
   return {
     topicId,
     atMs,
     partitions: rows,
     records: sum(rows.map((row) => row.records)),
     size,
-    recordRate: known === undefined ? undefined : sum(rows.map((row) => row.recordRate ?? 0)),
-    sizeRate: isSmaller ? undefined : rateBetween(readingOf(known, known?.size), { atMs, value: size }),
+    recordRate: previous === undefined ? undefined : sum(rows.map((row) => row.recordRate ?? 0)),
+    sizeRate: isSmaller ? undefined : rateBetween(sampleOf(previous, previous?.size), { atMs, value: size }),
   };
 }
 
-function readingOf(known: Usage | undefined, value: number | undefined): Reading | undefined {
-  return known === undefined || value === undefined ? undefined : { atMs: known.atMs, value };
+function sampleOf(previous: Usage | undefined, value: number | undefined): CounterSample | undefined {
+  return previous === undefined || value === undefined ? undefined : { atMs: previous.atMs, value };
 }
 
 function sum(values: readonly number[]): number {

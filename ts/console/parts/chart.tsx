@@ -4,7 +4,7 @@ import type { History } from '../metrics/history.js';
 
 export interface ChartLine {
   readonly label: string;
-  /** A custom property of the style sheet. */
+  /** The name of a CSS custom property. */
   readonly colour: string;
   readonly isDashed?: boolean;
 }
@@ -14,30 +14,30 @@ interface ChartProps {
   readonly lines: readonly ChartLine[];
   readonly history: History;
   readonly format: (value: number | undefined) => string;
-  /** Lines of the grid lie at powers of two. */
+  /** Places grid lines at powers of two. */
   readonly isBinary?: boolean;
-  /** Changes when colours change. */
+  /** Changes whenever the theme's colors change. */
   readonly theme: number;
 }
 
 const height = 150;
 const powersOfTwo = Array.from({ length: 50 }, (_, exponent) => 2 ** exponent);
 
-/** Lines over time. What they say now stands beside their names, as text: a canvas says nothing to a screen reader. */
+/** A time series chart. The legend shows the current values as text, because screen readers cannot read a canvas. */
 export function Chart({ title, lines, history, format, isBinary = false, theme }: ChartProps) {
-  const place = useRef<HTMLDivElement>(null);
+  const container = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | undefined>(undefined);
-  // Colours are read from the style sheet when the theme changes
+  // Recreate the plot when the theme changes, so that it rereads its colors from the style sheet.
   useEffect(() => {
-    const element = place.current;
+    const element = container.current;
     if (element === null) return;
-    const made = new uPlot(optionsOf(element, lines, format, isBinary), columnsOf(history), element);
-    plot.current = made;
-    const observer = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height }));
+    const instance = new uPlot(optionsOf(element, lines, format, isBinary), columnsOf(history), element);
+    plot.current = instance;
+    const observer = new ResizeObserver(() => instance.setSize({ width: element.clientWidth, height }));
     observer.observe(element);
     return () => {
       observer.disconnect();
-      made.destroy();
+      instance.destroy();
     };
   }, [theme]);
   useEffect(() => {
@@ -54,7 +54,7 @@ export function Chart({ title, lines, history, format, isBinary = false, theme }
           </span>
         ))}
       </figcaption>
-      <div ref={place} aria-hidden="true" />
+      <div ref={container} aria-hidden="true" />
     </figure>
   );
 }
@@ -71,8 +71,8 @@ function optionsOf(
 ): uPlot.Options {
   const style = getComputedStyle(element);
   const axis = {
-    stroke: resolved(element, '--muted'),
-    grid: { stroke: resolved(element, '--line'), width: 1 },
+    stroke: resolveColor(element, '--muted'),
+    grid: { stroke: resolveColor(element, '--line'), width: 1 },
     ticks: { show: false },
     font: `11px ${style.fontFamily}`,
   };
@@ -97,7 +97,7 @@ function optionsOf(
       {},
       ...lines.map((line) => ({
         label: line.label,
-        stroke: resolved(element, line.colour),
+        stroke: resolveColor(element, line.colour),
         width: 1.5,
         points: { show: false },
         ...(line.isDashed === true ? { dash: [4, 3] } : {}),
@@ -106,8 +106,8 @@ function optionsOf(
   };
 }
 
-/** light-dark() and var() mean nothing to a canvas: the browser is asked for the colour that they come to. */
-function resolved(element: HTMLElement, name: string): string {
+/** Resolves a CSS custom property to a concrete color, because a canvas does not understand light-dark() or var(). */
+function resolveColor(element: HTMLElement, name: string): string {
   const probe = document.createElement('span');
   probe.style.color = `var(${name})`;
   element.append(probe);

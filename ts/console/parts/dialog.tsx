@@ -7,13 +7,13 @@ interface DialogProps {
   readonly children: ComponentChildren;
 }
 
-/** The browser's own: it keeps the focus inside and gives it back at the end. */
+/** A modal built on the native dialog element, which traps focus and restores it on close. */
 export function Dialog({ title, onClose, children }: DialogProps) {
   const dialog = useRef<HTMLDialogElement>(null);
   const titleId = useId();
   useEffect(() => {
     dialog.current?.showModal();
-    // Else the button that closes it would come first.
+    // Focus the first field. By default the close button would get the focus.
     dialog.current?.querySelector<HTMLElement>('input, select, textarea')?.focus();
   }, []);
   return (

@@ -6,7 +6,7 @@ interface EmptyProps {
   readonly isAlert?: boolean;
 }
 
-/** Nothing to show: why, and what to do next. */
+/** An empty state that explains why there is nothing to show and what to do next. */
 export function Empty({ title, children, isAlert = false }: EmptyProps) {
   return (
     <div class="empty" role={isAlert ? 'alert' : undefined}>

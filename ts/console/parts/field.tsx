@@ -2,17 +2,17 @@ import type { ComponentChildren } from 'preact';
 
 interface FieldProps {
   readonly label: string;
-  /** What is wrong with it. */
+  /** The validation error, if any. */
   readonly problem?: string | undefined;
   readonly hint?: string;
   readonly children: ComponentChildren;
 }
 
-/** A control under its name. */
+/** A form control with its label, hint and error message. */
 export function Field({ label, problem, hint, children }: FieldProps) {
   return (
     <div class={problem === undefined ? 'field' : 'field wrong'}>
-      {/* biome-ignore lint/a11y/noLabelWithoutControl: the control is what it is given */}
+      {/* biome-ignore lint/a11y/noLabelWithoutControl: the control is passed in as children */}
       <label>
         <span>{label}</span>
         {children}

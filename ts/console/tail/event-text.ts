@@ -1,6 +1,6 @@
 import { count } from '../format/numbers.js';
 
-/** What the SDK tells of a subscription, as far as it is put in words here. */
+/** The fields of the SDK's consumer events that the console displays. */
 export type TailEvent =
   | {
       readonly type: 'history-lost' | 'truncated';
@@ -12,23 +12,23 @@ export type TailEvent =
   | { readonly type: 'topic-deleted' | 'partition-removed'; readonly partition: number }
   | { readonly type: 'partition-failed'; readonly partition: number; readonly error: { readonly message: string } };
 
-/** A sentence for whoever reads the list. */
+/** Describes a consumer event for display in the record list. */
 export function eventText(event: TailEvent): string {
   const at = `Partition ${event.partition}`;
   switch (event.type) {
     case 'history-lost':
-      return `${at}: offsets ${count(event.wantedOffset)} to ${count(event.offset - 1)} are gone (retention or deletion). It goes on at ${count(event.offset)}.`;
+      return `${at}: offsets ${count(event.wantedOffset)} to ${count(event.offset - 1)} were removed by retention or deletion. Continuing at ${count(event.offset)}.`;
     case 'truncated':
-      return `${at}: the log was cut at offset ${count(event.offset)}. What was shown from there on is no more.`;
+      return `${at}: the log was truncated to offset ${count(event.offset)}. Records shown at or after it no longer exist.`;
     case 'topic-recreated':
-      return `The topic was deleted and created anew. What follows has nothing to do with what came before.`;
+      return `The topic was deleted and recreated. The following records are from the new topic.`;
     case 'topic-deleted':
       return `The topic was deleted.`;
     case 'partition-added':
       return `${at} was added to the topic.`;
     case 'partition-removed':
-      return `The topic was created anew without partition ${event.partition}.`;
+      return `The topic was recreated without partition ${event.partition}.`;
     case 'partition-failed':
-      return `${at} cannot be read at the moment, and is asked again: ${event.error.message}`;
+      return `${at} is temporarily unavailable, retrying: ${event.error.message}`;
   }
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { filterOf, termsOf } from './filter.js';
+import { parseFilter, parseTerms } from './filter.js';
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const record = {
@@ -33,23 +33,23 @@ test.each([
   ['"two wor', true],
   ['"', true],
 ])('%j: %j', (query, expected) => {
-  expect(filterOf(query).matches(record)).toBe(expected);
+  expect(parseFilter(query).matches(record)).toBe(expected);
 });
 
-test('a record without key and value has nothing to find', () => {
+test('a null key or value matches no text', () => {
   const empty = { key: null, value: null, headers: [] };
-  expect(filterOf('null').matches(empty)).toBe(false);
-  expect(filterOf('-null').matches(empty)).toBe(true);
+  expect(parseFilter('null').matches(empty)).toBe(false);
+  expect(parseFilter('-null').matches(empty)).toBe(true);
 });
 
-test('bytes that are no text are looked through as far as they are', () => {
-  expect(filterOf('ok').matches({ key: null, value: new Uint8Array([0xff, 0x6f, 0x6b, 0xfe]), headers: [] })).toBe(true);
+test('searches the valid parts of bytes that are not UTF-8', () => {
+  expect(parseFilter('ok').matches({ key: null, value: new Uint8Array([0xff, 0x6f, 0x6b, 0xfe]), headers: [] })).toBe(true);
 });
 
-test('terms know their place', () => {
-  expect(termsOf('a -key:"b c"')).toEqual([
+test('parses field prefixes, quotes and negation', () => {
+  expect(parseTerms('a -key:"b c"')).toEqual([
     { place: 'any', text: 'a', isExcluded: false },
     { place: 'key', text: 'b c', isExcluded: true },
   ]);
-  expect(filterOf(' "" ').isEmpty).toBe(true);
+  expect(parseFilter(' "" ').isEmpty).toBe(true);
 });

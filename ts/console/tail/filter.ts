@@ -1,13 +1,13 @@
 import type { SourceRecord } from './row.js';
 
-// What is typed into the filter: words that must all occur, in any case of letters. "two words" is one, -word must not occur,
-// key:word, value:word and header:word look in one place only.
+// The record filter. A record matches if it contains every term, ignoring case. "two words" is one term, -word excludes
+// records, and key:word, value:word and header:word search only that field.
 
-type Place = 'key' | 'value' | 'header' | 'any';
+type SearchField = 'key' | 'value' | 'header' | 'any';
 
 interface Term {
-  readonly place: Place;
-  /** In lower case. */
+  readonly place: SearchField;
+  /** The text to search for, in lower case. */
   readonly text: string;
   readonly isExcluded: boolean;
 }
@@ -19,31 +19,31 @@ export interface Filter {
 
 const decoder = new TextDecoder();
 
-export function filterOf(query: string): Filter {
-  const terms = termsOf(query);
+export function parseFilter(query: string): Filter {
+  const terms = parseTerms(query);
   if (terms.length === 0) return { isEmpty: true, matches: () => true };
   return {
     isEmpty: false,
     matches: (record) => {
-      const texts = new Texts(record);
+      const texts = new RecordText(record);
       return terms.every(({ place, text, isExcluded }) => texts.includes(place, text) !== isExcluded);
     },
   };
 }
 
-export function termsOf(query: string): readonly Term[] {
+export function parseTerms(query: string): readonly Term[] {
   const terms: Term[] = [];
   for (const match of query.matchAll(/(-?)(?:(key|value|header):)?(?:"([^"]*)"?|(\S+))/gi)) {
     const [, minus, place, quoted, bare] = match;
     const text = (quoted ?? bare ?? '').toLowerCase();
     if (text === '') continue;
-    terms.push({ place: (place?.toLowerCase() as Place | undefined) ?? 'any', text, isExcluded: minus === '-' });
+    terms.push({ place: (place?.toLowerCase() as SearchField | undefined) ?? 'any', text, isExcluded: minus === '-' });
   }
   return terms;
 }
 
-/** Texts of one record, made when first asked for. */
-class Texts {
+/** A record's searchable text, decoded lazily. */
+class RecordText {
   readonly #record: Pick<SourceRecord, 'key' | 'value' | 'headers'>;
   #key: string | undefined;
   #value: string | undefined;
@@ -52,7 +52,7 @@ class Texts {
     this.#record = record;
   }
 
-  includes(place: Place, text: string): boolean {
+  includes(place: SearchField, text: string): boolean {
     if (place === 'key') return this.#keyText().includes(text);
     if (place === 'value') return this.#valueText().includes(text);
     if (place === 'header') return this.#hasHeader(text);
@@ -69,7 +69,7 @@ class Texts {
     return this.#value;
   }
 
-  /** Headers are found by "name=value", so by either and by both. */
+  /** Each header is searched as "name=value", so a term can match the name, the value or both. */
   #hasHeader(text: string): boolean {
     return this.#record.headers.some(({ name, value }) => `${name.toLowerCase()}=${textOf(value)}`.includes(text));
   }

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
-import { jumpOf } from './jump.js';
+import { parseJump } from './jump.js';
 
 const now = new Date(2026, 4, 17, 12, 0, 0).getTime();
 const local = (...parts: [number, number, number, number?, number?, number?, number?]) => new Date(...parts).getTime();
 
-test('ends of the log need no text', () => {
-  expect(jumpOf('end', 'whatever', now)).toEqual({ isValid: true, from: 'end' });
-  expect(jumpOf('beginning', '', now)).toEqual({ isValid: true, from: 'beginning' });
+test('jumping to the beginning or the end ignores the text', () => {
+  expect(parseJump('end', 'whatever', now)).toEqual({ isValid: true, from: 'end' });
+  expect(parseJump('beginning', '', now)).toEqual({ isValid: true, from: 'beginning' });
 });
 
 test.each([
@@ -14,11 +14,11 @@ test.each([
   [' 1,234,567 ', 1_234_567],
   ['9007199254740991', Number.MAX_SAFE_INTEGER],
 ])('offset %j', (text, offset) => {
-  expect(jumpOf('offset', text, now)).toEqual({ isValid: true, from: { offset } });
+  expect(parseJump('offset', text, now)).toEqual({ isValid: true, from: { offset } });
 });
 
-test.each(['', '-1', '1.5', 'abc', '9007199254740992'])('no offset: %j', (text) => {
-  expect(jumpOf('offset', text, now)).toMatchObject({ isValid: false });
+test.each(['', '-1', '1.5', 'abc', '9007199254740992'])('rejects offset %j', (text) => {
+  expect(parseJump('offset', text, now)).toMatchObject({ isValid: false });
 });
 
 test.each([
@@ -34,9 +34,9 @@ test.each([
   ['2026-01-31 14:30:05', local(2026, 0, 31, 14, 30, 5)],
   ['2026-01-31T14:30:05Z', Date.UTC(2026, 0, 31, 14, 30, 5)],
 ])('time %j', (text, time) => {
-  expect(jumpOf('time', text, now)).toEqual({ isValid: true, from: { time } });
+  expect(parseJump('time', text, now)).toEqual({ isValid: true, from: { time } });
 });
 
-test.each(['', 'yesterday', '25:00', '12:61', '2026-13-01', '5', '12'])('no time: %j', (text) => {
-  expect(jumpOf('time', text, now)).toMatchObject({ isValid: false, why: expect.stringContaining('14:30') });
+test.each(['', 'yesterday', '25:00', '12:61', '2026-13-01', '5', '12'])('rejects time %j', (text) => {
+  expect(parseJump('time', text, now)).toMatchObject({ isValid: false, why: expect.stringContaining('14:30') });
 });

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { rangeOf, scrollToRow } from './range.js';
 
-test('draws what is seen and a little more, never what is not there', () => {
+test('renders the visible rows plus overscan, and never rows that do not exist', () => {
   const whole = fc.record({
     first: fc.nat(100_000),
     count: fc.nat(5_000),
@@ -24,7 +24,7 @@ test('draws what is seen and a little more, never what is not there', () => {
   );
 });
 
-test('scrolls to a row no further than it must', () => {
+test('scrolls the minimum distance needed to show a row', () => {
   const viewport = { scrollTop: 240, height: 240 };
   expect(scrollToRow(15, 0, 24, viewport)).toBe(240);
   expect(scrollToRow(5, 0, 24, viewport)).toBe(120);

@@ -1,7 +1,7 @@
-/** Of a list whose rows are all as high as each other: those to draw, in row numbers, and how far down the first of them is. */
+/** The rows to render in a virtual list with a fixed row height, and the pixel offset of the first one. */
 export interface Range {
   readonly from: number;
-  /** Behind the last. */
+  /** Exclusive end row. */
   readonly to: number;
   readonly top: number;
 }
@@ -11,7 +11,7 @@ export interface Viewport {
   readonly height: number;
 }
 
-/** Drawn beyond either edge, so that a quick scroll does not show gaps. */
+/** Extra rows rendered beyond each edge, so that fast scrolling shows no gaps. */
 const overscan = 10;
 
 export function rangeOf(first: number, end: number, rowHeight: number, { scrollTop, height }: Viewport): Range {
@@ -21,7 +21,7 @@ export function rangeOf(first: number, end: number, rowHeight: number, { scrollT
   return { from: first + at, to: first + Math.max(at, to), top: at * rowHeight };
 }
 
-/** Where to scroll so that a row is seen whole, with as little movement as that takes. */
+/** The scroll position that makes a row fully visible with the least movement. */
 export function scrollToRow(number: number, first: number, rowHeight: number, { scrollTop, height }: Viewport): number {
   const top = (number - first) * rowHeight;
   if (top < scrollTop) return top;

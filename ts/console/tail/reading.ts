@@ -1,87 +1,90 @@
-// Whether the list reads on, decided here, done in live/tail.ts.
+// Pure state machine that decides whether the record list keeps reading. live/tail.ts acts on it.
 //
-//   opening ─opened─► catching-up ─all ends reached─► live
-//                        │   ▲
-//              page full │   │ continue
-//                        ▼   │
-//                       held ┘          any ─ended─► ended   any ─failed─► failed
+// ```
+// opening ─opened─► catching-up ─all ends reached─► live
+//                      │   ▲
+//            page full │   │ continue
+//                      ▼   │
+//                     held ┘          any ─ended─► ended   any ─failed─► failed
+// ```
 //
-// Live records are sampled when they come too fast. What lies before is shown whole, a page at a time: whoever jumps to an offset
-// wants to see what is there. Pausing is beside all this: it keeps the place, and nothing is skipped.
+// Live records are sampled if they arrive too fast. Historical records are shown in full, one page at a time, because the
+// point of jumping to an offset is to see what is there. Pausing is independent of the phase: it keeps the position and
+// skips nothing.
 
 export type Phase =
   | { readonly name: 'opening' }
-  /** Where each partition ended when reading began: it is live from there on. */
-  | { readonly name: 'catching-up'; readonly ends: ReadonlyMap<number, number>; readonly room: number }
+  /** `ends` holds each partition's end offset when reading started. A partition is live once it gets there. */
+  | { readonly name: 'catching-up'; readonly ends: ReadonlyMap<number, number>; readonly pageRemaining: number }
   | { readonly name: 'held'; readonly ends: ReadonlyMap<number, number> }
   | { readonly name: 'live' }
   | { readonly name: 'ended'; readonly why: string }
   | { readonly name: 'failed'; readonly why: string };
 
-export interface Reading {
+export interface ReadState {
   readonly phase: Phase;
   readonly isPaused: boolean;
 }
 
-export type ReadingEvent =
-  | { readonly type: 'opened'; readonly places: readonly Place[] }
+export type ReadEvent =
+  | { readonly type: 'opened'; readonly places: readonly PartitionRange[] }
   | { readonly type: 'batch'; readonly partition: number; readonly nextOffset: number; readonly shown: number }
   | { readonly type: 'pause' | 'continue' }
   | { readonly type: 'ended' | 'failed'; readonly why: string };
 
-/** Where a partition is read from, and where it ends now. */
-export interface Place {
+/** A partition's start offset and its current end offset. */
+export interface PartitionRange {
   readonly partition: number;
   readonly offset: number;
   readonly end: number;
 }
 
-/** Records that are shown before reading waits to be told to go on. */
+/** Number of records shown before reading waits for the user to continue. */
 export const pageMax = 1_000;
 
-export const beginning: Reading = { phase: { name: 'opening' }, isPaused: false };
+export const initialState: ReadState = { phase: { name: 'opening' }, isPaused: false };
 
-export function read(reading: Reading, event: ReadingEvent): Reading {
-  const { phase } = reading;
+export function nextState(state: ReadState, event: ReadEvent): ReadState {
+  const { phase } = state;
   switch (event.type) {
     case 'pause':
-      return { ...reading, isPaused: true };
+      return { ...state, isPaused: true };
     case 'continue':
-      return { isPaused: false, phase: phase.name === 'held' ? towards(phase.ends, pageMax) : phase };
+      return { isPaused: false, phase: phase.name === 'held' ? catchUpPhase(phase.ends, pageMax) : phase };
     case 'ended':
     case 'failed':
-      return { ...reading, phase: { name: event.type, why: event.why } };
+      return { ...state, phase: { name: event.type, why: event.why } };
     case 'opened':
-      return phase.name === 'opening' ? { ...reading, phase: towards(endsOf(event.places), pageMax) } : reading;
+      return phase.name === 'opening' ? { ...state, phase: catchUpPhase(endsOf(event.places), pageMax) } : state;
     case 'batch':
-      if (phase.name === 'held') return { ...reading, phase: { ...phase, ends: endsLeft(phase.ends, event) } };
+      if (phase.name === 'held') return { ...state, phase: { ...phase, ends: remainingEnds(phase.ends, event) } };
       return phase.name === 'catching-up'
-        ? { ...reading, phase: towards(endsLeft(phase.ends, event), phase.room - event.shown) }
-        : reading;
+        ? { ...state, phase: catchUpPhase(remainingEnds(phase.ends, event), phase.pageRemaining - event.shown) }
+        : state;
   }
 }
 
-export function mayRead({ phase, isPaused }: Reading): boolean {
+export function mayRead({ phase, isPaused }: ReadState): boolean {
   return !isPaused && (phase.name === 'catching-up' || phase.name === 'live');
 }
 
-/** How many records of what comes next are shown whole; undefined: it is live, and sampled. */
-export function roomOf({ phase }: Reading): number | undefined {
-  return phase.name === 'catching-up' ? phase.room : undefined;
+/** How many more records fit on the current page. Undefined when live, where records are sampled instead. */
+export function pageCapacity({ phase }: ReadState): number | undefined {
+  return phase.name === 'catching-up' ? phase.pageRemaining : undefined;
 }
 
-function endsOf(places: readonly Place[]): ReadonlyMap<number, number> {
+function endsOf(places: readonly PartitionRange[]): ReadonlyMap<number, number> {
   return new Map(places.filter(({ offset, end }) => offset < end).map(({ partition, end }) => [partition, end]));
 }
 
-function towards(ends: ReadonlyMap<number, number>, room: number): Phase {
+function catchUpPhase(ends: ReadonlyMap<number, number>, pageRemaining: number): Phase {
   if (ends.size === 0) return { name: 'live' };
-  return room > 0 ? { name: 'catching-up', ends, room } : { name: 'held', ends };
+  return pageRemaining > 0 ? { name: 'catching-up', ends, pageRemaining } : { name: 'held', ends };
 }
 
-type Batch = Extract<ReadingEvent, { readonly type: 'batch' }>;
+type Batch = Extract<ReadEvent, { readonly type: 'batch' }>;
 
-function endsLeft(ends: ReadonlyMap<number, number>, { partition, nextOffset }: Batch): ReadonlyMap<number, number> {
+function remainingEnds(ends: ReadonlyMap<number, number>, { partition, nextOffset }: Batch): ReadonlyMap<number, number> {
   const isReached = nextOffset >= (ends.get(partition) ?? Number.POSITIVE_INFINITY);
   return isReached ? new Map([...ends].filter(([other]) => other !== partition)) : ends;
 }

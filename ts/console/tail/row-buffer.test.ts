@@ -6,7 +6,7 @@ import { RowBuffer } from './row-buffer.js';
 const row = (offset: number, size = 0): Row =>
   rowOf({ partition: 0, offset, timestamp: 1, key: null, value: new Uint8Array(size), headers: [] });
 
-test('keeps the newest rows within both limits, under numbers that stay', () => {
+test('keeps the newest rows within both limits, with stable row numbers', () => {
   const sizes = fc.array(fc.nat(3_000), { maxLength: 200 });
   fc.assert(
     fc.property(sizes, fc.integer({ min: 1, max: 20 }), fc.integer({ min: 400, max: 20_000 }), (given, countMax, sizeMax) => {
@@ -28,13 +28,13 @@ test('keeps the newest rows within both limits, under numbers that stay', () => 
   );
 });
 
-test('drops no more than it must', () => {
+test('evicts no more rows than necessary', () => {
   const buffer = new RowBuffer({ countMax: 3, sizeMax: 10_000 });
   for (let offset = 0; offset < 5; offset++) buffer.push(row(offset));
   expect([buffer.first, buffer.end]).toEqual([2, 5]);
 });
 
-test('cleared, it goes on with the next number', () => {
+test('continues numbering after clear', () => {
   const buffer = new RowBuffer({ countMax: 3, sizeMax: 10_000 });
   buffer.push(row(1));
   buffer.clear();
@@ -43,7 +43,7 @@ test('cleared, it goes on with the next number', () => {
   expect(buffer.at(1)).toMatchObject({ offset: 2 });
 });
 
-test('a row has bytes of its own, and no more than is worth keeping', () => {
+test('a row copies its bytes and truncates large values', () => {
   const value = new Uint8Array(300 * 1024).fill(7);
   const kept = rowOf({ partition: 0, offset: 0, timestamp: 1, key: value.subarray(0, 3), value, headers: [] });
   value.fill(0);
@@ -53,7 +53,7 @@ test('a row has bytes of its own, and no more than is worth keeping', () => {
   expect(kept.value.bytes?.length).toBe(256 * 1024);
 });
 
-test('what is retained has new numbers', () => {
+test('retain gives the kept rows new numbers', () => {
   const buffer = new RowBuffer({ countMax: 4, sizeMax: 10_000 });
   for (let offset = 0; offset < 6; offset++) buffer.push(row(offset));
   buffer.retain((each) => each.kind === 'record' && each.offset % 2 === 0);

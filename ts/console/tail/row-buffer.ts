@@ -6,10 +6,12 @@ export interface RowLimits {
 }
 
 /**
- * The newest rows, in the order in which they came. Every row has a number that never changes while older ones are dropped, so that a
- * selection or a scroll position can name it.
+ * A bounded ring buffer of the newest rows, in arrival order. A row keeps its number as older rows are evicted, so a
+ * selection or scroll position can refer to it.
  *
- *   dropped │ first … end-1 │ to come          a row's place is its number modulo the capacity
+ * ```
+ * evicted │ first … end-1 │ future          a row's slot is its number modulo the capacity
+ * ```
  */
 export class RowBuffer {
   readonly #limits: RowLimits;
@@ -23,12 +25,12 @@ export class RowBuffer {
     this.#rows = new Array<Row | undefined>(limits.countMax);
   }
 
-  /** The oldest row that is kept. */
+  /** Number of the oldest row in the buffer. */
   get first(): number {
     return this.#first;
   }
 
-  /** Behind the newest row. */
+  /** One past the number of the newest row. */
   get end(): number {
     return this.#end;
   }
@@ -46,12 +48,12 @@ export class RowBuffer {
   }
 
   push(row: Row): void {
-    if (this.count === this.#limits.countMax) this.#drop();
+    if (this.count === this.#limits.countMax) this.#evictOldest();
     this.#rows[this.#end % this.#limits.countMax] = row;
     this.#end++;
     this.#size += sizeOf(row);
-    // One row is kept whatever its size: rows are bounded themselves.
-    while (this.#size > this.#limits.sizeMax && this.count > 1) this.#drop();
+    // Always keep at least one row. The size of a single row is already bounded.
+    while (this.#size > this.#limits.sizeMax && this.count > 1) this.#evictOldest();
   }
 
   clear(): void {
@@ -60,22 +62,22 @@ export class RowBuffer {
     this.#size = 0;
   }
 
-  /** Keeps those of which the claim is true, under new numbers: an old one names none of them. */
-  retain(claim: (row: Row) => boolean): void {
+  /** Keeps only the rows that satisfy `predicate`. They get new numbers, so old numbers no longer refer to any row. */
+  retain(predicate: (row: Row) => boolean): void {
     const kept: Row[] = [];
     for (let number = this.#first; number < this.#end; number++) {
       const row = this.at(number);
-      if (row !== undefined && claim(row)) kept.push(row);
+      if (row !== undefined && predicate(row)) kept.push(row);
     }
     this.clear();
     for (const row of kept) this.push(row);
   }
 
-  #drop(): void {
-    const place = this.#first % this.#limits.countMax;
-    const row = this.#rows[place];
+  #evictOldest(): void {
+    const slot = this.#first % this.#limits.countMax;
+    const row = this.#rows[slot];
     if (row !== undefined) this.#size -= sizeOf(row);
-    this.#rows[place] = undefined;
+    this.#rows[slot] = undefined;
     this.#first++;
   }
 }

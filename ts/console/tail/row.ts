@@ -1,28 +1,28 @@
-/** Bytes as far as they are kept; null is no value at all. */
-export interface KeptBytes {
+/** A possibly truncated copy of a key or value. `bytes` is null for a null field. */
+export interface TruncatedBytes {
   readonly bytes: Uint8Array | null;
-  /** Of the whole, which may be more than what is kept. */
+  /** The original size, which may exceed the bytes kept. */
   readonly size: number;
 }
 
-export interface KeptHeader {
+export interface RowHeader {
   readonly name: string;
-  readonly value: KeptBytes;
+  readonly value: TruncatedBytes;
 }
 
-/** A record as the list keeps it: with bytes of its own, as a view would hold on to the whole batch it lies in. */
+/** A record in the list. It owns copies of its bytes, because a view would keep the whole batch in memory. */
 export interface RecordRow {
   readonly kind: 'record';
   readonly partition: number;
   readonly offset: number;
-  /** Milliseconds since 1970; -1 where there is none. */
+  /** Milliseconds since the Unix epoch, or -1 if the record has no timestamp. */
   readonly timestamp: number;
-  readonly key: KeptBytes;
-  readonly value: KeptBytes;
-  readonly headers: readonly KeptHeader[];
+  readonly key: TruncatedBytes;
+  readonly value: TruncatedBytes;
+  readonly headers: readonly RowHeader[];
 }
 
-/** Something that a reader of the list has to know at this place: records that are gone, a topic created anew. */
+/** A notice shown between records, for example that records were deleted or the topic was recreated. */
 export interface EventRow {
   readonly kind: 'event';
   readonly partition: number;
@@ -31,7 +31,7 @@ export interface EventRow {
 
 export type Row = RecordRow | EventRow;
 
-/** What the SDK hands out, as far as a row needs it. */
+/** The fields of an SDK record that a row needs. */
 export interface SourceRecord {
   readonly partition: number;
   readonly offset: number;
@@ -41,32 +41,32 @@ export interface SourceRecord {
   readonly headers: readonly { readonly name: string; readonly value: Uint8Array | null }[];
 }
 
-/** Of one key, value or header. */
+/** Maximum bytes kept of one key, value or header. */
 const keptSizeMax = 256 * 1024;
 const headersMax = 100;
 
 export function rowOf(record: SourceRecord): RecordRow {
   const { partition, offset, timestamp, key, value, headers } = record;
-  const kept = headers.slice(0, headersMax).map((header) => ({ name: header.name, value: keep(header.value) }));
-  return { kind: 'record', partition, offset, timestamp, key: keep(key), value: keep(value), headers: kept };
+  const kept = headers.slice(0, headersMax).map((header) => ({ name: header.name, value: copyTruncated(header.value) }));
+  return { kind: 'record', partition, offset, timestamp, key: copyTruncated(key), value: copyTruncated(value), headers: kept };
 }
 
-/** As far as it is kept. */
+/** Converts a row back to a record, with its possibly truncated bytes. */
 export function sourceOf({ partition, offset, timestamp, key, value, headers }: RecordRow): SourceRecord {
   const kept = headers.map((header) => ({ name: header.name, value: header.value.bytes }));
   return { partition, offset, timestamp, key: key.bytes, value: value.bytes, headers: kept };
 }
 
-function keep(bytes: Uint8Array | null): KeptBytes {
+function copyTruncated(bytes: Uint8Array | null): TruncatedBytes {
   if (bytes === null) return { bytes: null, size: 0 };
   return { bytes: bytes.slice(0, keptSizeMax), size: bytes.length };
 }
 
-/** What a row costs, about: its bytes, and what an object with its fields takes. */
+/** Estimates a row's memory use: its bytes plus object overhead. */
 export function sizeOf(row: Row): number {
   if (row.kind === 'event') return 200;
   const headers = row.headers.reduce((sum, { name, value }) => sum + name.length * 2 + lengthOf(value) + 100, 0);
   return 300 + lengthOf(row.key) + lengthOf(row.value) + headers;
 }
 
-const lengthOf = ({ bytes }: KeptBytes) => bytes?.length ?? 0;
+const lengthOf = ({ bytes }: TruncatedBytes) => bytes?.length ?? 0;

@@ -1,14 +1,14 @@
 export interface SamplerSettings {
   readonly windowMs: number;
-  /** Shown of one window's records, at most. */
+  /** Maximum records shown per window. */
   readonly admittedMax: number;
-  /** How long it is said that records were left out: a word that comes and goes with every pause of the stream tells nobody anything. */
-  readonly saidMs: number;
+  /** How long `isSampling` stays true after a record was skipped, so that the indicator does not flicker. */
+  readonly indicatorMs: number;
 }
 
 /**
- * Chooses what is shown of a stream that is faster than anyone reads: all of it while it is slow, else every n-th, with n from the
- * rate of the window before. A sudden burst meets the bound of its window, whatever n was.
+ * Chooses which records of a stream to show. A slow stream is shown in full. A fast one is sampled at every n-th record,
+ * where n comes from the previous window's rate. A sudden burst is capped by the window limit regardless of n.
  */
 export class Sampler {
   readonly #settings: SamplerSettings;
@@ -23,19 +23,19 @@ export class Sampler {
     this.#settings = settings;
   }
 
-  /** Whether anything was left out lately. */
+  /** Whether any record was skipped recently. */
   isSampling(now: number): boolean {
-    return now - this.#skippedAt < this.#settings.saidMs;
+    return now - this.#skippedAt < this.#settings.indicatorMs;
   }
 
-  /** Of so many records that came now: the indices of those to show, ascending. */
+  /** Given `count` new records, returns the ascending indices of those to show. */
   pick(count: number, now: number): readonly number[] {
-    this.#turnTo(now);
+    this.#advanceWindow(now);
     const picked: number[] = [];
     for (let index = 0; index < count; index++) {
-      const isTurn = this.#phase === 0;
+      const isOnStride = this.#phase === 0;
       this.#phase = (this.#phase + 1) % this.#stride;
-      if (!isTurn || this.#admitted >= this.#settings.admittedMax) continue;
+      if (!isOnStride || this.#admitted >= this.#settings.admittedMax) continue;
       this.#admitted++;
       picked.push(index);
     }
@@ -44,7 +44,7 @@ export class Sampler {
     return picked;
   }
 
-  #turnTo(now: number): void {
+  #advanceWindow(now: number): void {
     const { windowMs, admittedMax } = this.#settings;
     const windows = Math.floor((now - this.#windowStart) / windowMs);
     if (windows < 1) return;

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
 import { eventText } from './event-text.js';
-import { beginning, type Reading } from './reading.js';
+import { initialState, type ReadState } from './reading.js';
 import { countsText, summaryOf } from './summary.js';
 
-const live: Reading = { phase: { name: 'live' }, isPaused: false };
+const live: ReadState = { phase: { name: 'live' }, isPaused: false };
 
 test.each([
-  [beginning, true, false, 'Opening…'],
+  [initialState, true, false, 'Opening…'],
   [live, true, false, 'Live'],
   [live, true, true, 'Live, sampled'],
   [live, false, true, 'Reconnecting…'],
@@ -14,15 +14,15 @@ test.each([
   [{ phase: { name: 'held', ends: new Map() }, isPaused: false }, true, false, 'Page full'],
   [{ phase: { name: 'failed', why: 'x' }, isPaused: true }, false, false, 'Failed'],
 ] as const)('%j, connected %j, sampling %j: %s', (reading, isConnected, isSampling, word) => {
-  expect(summaryOf(reading, isConnected, isSampling).word).toBe(word);
+  expect(summaryOf(reading, isConnected, isSampling).label).toBe(word);
 });
 
-test('a list that leaves out says how many', () => {
+test('shows how many records were received, matched and displayed', () => {
   expect(countsText({ received: 250_000, matched: 250_000, shown: 4_812 }, false)).toBe('Shown 4,812 of 250,000 received');
   expect(countsText({ received: 250_000, matched: 12, shown: 12 }, true)).toBe('Shown 12 of 12 that match, of 250,000 received');
 });
 
-test('what happened to the log is said in full', () => {
+test('describes log events with their details', () => {
   expect(eventText({ type: 'history-lost', partition: 1, wantedOffset: 5, offset: 1_000 })).toContain(
     'offsets 5 to 999 are gone',
   );

@@ -1,28 +1,28 @@
 import { count } from '../format/numbers.js';
-import type { Reading } from './reading.js';
+import type { ReadState } from './reading.js';
 
-/** What the list says of itself: a word or two, and where it helps, what to do. */
+/** The list's status: a short label and an optional explanation. */
 export interface Summary {
-  readonly word: string;
+  readonly label: string;
   readonly advice: string;
 }
 
-export function summaryOf({ phase, isPaused }: Reading, isConnected: boolean, isSampling: boolean): Summary {
-  if (phase.name === 'ended') return { word: 'Ended', advice: phase.why };
-  if (phase.name === 'failed') return { word: 'Failed', advice: phase.why };
-  if (!isConnected) return { word: 'Reconnecting…', advice: 'It goes on where it was as soon as the node is back.' };
-  if (isPaused) return { word: 'Paused', advice: 'Nothing is skipped: it goes on where it stopped.' };
+export function summaryOf({ phase, isPaused }: ReadState, isConnected: boolean, isSampling: boolean): Summary {
+  if (phase.name === 'ended') return { label: 'Ended', advice: phase.why };
+  if (phase.name === 'failed') return { label: 'Failed', advice: phase.why };
+  if (!isConnected) return { label: 'Reconnecting…', advice: 'Reading resumes at the same position when the node is back.' };
+  if (isPaused) return { label: 'Paused', advice: 'No records are skipped. Reading resumes where it stopped.' };
   switch (phase.name) {
     case 'opening':
-      return { word: 'Opening…', advice: '' };
+      return { label: 'Opening…', advice: '' };
     case 'catching-up':
-      return { word: 'Reading…', advice: '' };
+      return { label: 'Reading…', advice: '' };
     case 'held':
-      return { word: 'Page full', advice: 'There is more behind it.' };
+      return { label: 'Page full', advice: 'More records are available.' };
     case 'live':
       return isSampling
-        ? { word: 'Live, sampled', advice: 'Records come faster than they can be shown: these are some of them.' }
-        : { word: 'Live', advice: '' };
+        ? { label: 'Live, sampled', advice: 'Records are arriving faster than they can be shown, so this is a sample.' }
+        : { label: 'Live', advice: '' };
   }
 }
 
@@ -32,8 +32,8 @@ export interface Counts {
   readonly shown: number;
 }
 
-/** "Shown 12 of 3,400 received"; with a filter also how many it let through. */
+/** Formats the counts, such as "Showing 12 of 3,400 received". With a filter, it also gives the number of matches. */
 export function countsText({ received, matched, shown }: Counts, isFiltered: boolean): string {
-  const of = isFiltered ? `${count(matched)} that match, of ${count(received)} received` : `${count(received)} received`;
-  return `Shown ${count(shown)} of ${of}`;
+  const of = isFiltered ? `${count(matched)} matching, ${count(received)} received` : `${count(received)} received`;
+  return `Showing ${count(shown)} of ${of}`;
 }

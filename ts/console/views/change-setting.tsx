@@ -10,24 +10,24 @@ interface ChangeSettingProps {
   readonly topic: string;
   readonly setting: TopicConfig;
   readonly onClose: () => void;
-  /** The node acts by it: what is shown is old. */
+  /** Called after the node has applied the change, so that the view can refresh. */
   readonly onChanged: () => void;
 }
 
-/** One setting of a topic. What a value may be the node knows, and says so. */
+/** Dialog for changing one topic config. The node validates the value. */
 export function ChangeSetting({ client, topic, setting, onClose, onChanged }: ChangeSettingProps) {
-  const shared = useConsole();
+  const app = useConsole();
   const { name, source, documentation } = setting;
   const value = useSignal(setting.value);
   const problem = useSignal<string | undefined>(undefined);
   const isBusy = useSignal(false);
 
-  const change = async (wanted: string | null) => {
+  const change = async (newValue: string | null) => {
     isBusy.value = true;
     try {
-      await client.admin.alterTopic(topic, { [name]: wanted });
+      await client.admin.alterTopic(topic, { [name]: newValue });
       onClose();
-      shared.tell(wanted === null ? `${name} of ${topic} has its default again.` : `${name} of ${topic} is ${wanted} now.`);
+      app.notify(newValue === null ? `Reset ${name} of ${topic} to its default.` : `Set ${name} of ${topic} to ${newValue}.`);
       onChanged();
     } catch (error) {
       problem.value = messageOf(error);
@@ -55,11 +55,11 @@ export function ChangeSetting({ client, topic, setting, onClose, onChanged }: Ch
             }}
           />
         </Field>
-        <p>It takes effect at once, for {topic} alone.</p>
+        <p>The change takes effect immediately and applies to {topic} only.</p>
         <div class="actions">
           {source === 'topic' && (
             <button type="button" disabled={isBusy.value} onClick={() => void change(null)}>
-              Set back to the default
+              Reset to default
             </button>
           )}
           <button type="button" onClick={onClose}>

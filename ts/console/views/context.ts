@@ -6,19 +6,19 @@ import type { Action } from '../shortcuts.js';
 export const ConsoleContext = createContext<Console | undefined>(undefined);
 
 export function useConsole(): Console {
-  const shared = useContext(ConsoleContext);
-  if (shared === undefined) throw new Error('a view outside of the console');
-  return shared;
+  const app = useContext(ConsoleContext);
+  if (app === undefined) throw new Error('useConsole must be called inside a ConsoleContext provider');
+  return app;
 }
 
-/** The actions that this view performs while it is on the screen. Each says whether there was something to do. */
+/** Registers the shortcut actions that a view handles while it is mounted. */
 export function useActions(actions: Partial<Readonly<Record<Action, () => void>>>): void {
-  const shared = useConsole();
+  const app = useConsole();
   useEffect(() =>
-    shared.performWith((action) => {
-      const act = actions[action];
-      act?.();
-      return act !== undefined;
+    app.addActionHandler((action) => {
+      const handler = actions[action];
+      handler?.();
+      return handler !== undefined;
     }),
   );
 }

@@ -1,12 +1,12 @@
 import { useSignal } from '@preact/signals';
-import { type TopicForm, wishOf } from '../forms/new-topic.js';
+import { parseTopicForm, type TopicForm } from '../forms/new-topic.js';
 import { messageOf } from '../live/loaded.js';
 import { Dialog } from '../parts/dialog.js';
 import { Field } from '../parts/field.js';
 import { useConsole } from './context.js';
 
 export function CreateTopic() {
-  const shared = useConsole();
+  const app = useConsole();
   const form = useSignal<TopicForm>({ name: '', partitions: '1', durability: 'fsync', settings: '' });
   const problem = useSignal<{ readonly field: keyof TopicForm | 'all'; readonly why: string } | undefined>(undefined);
   const isBusy = useSignal(false);
@@ -14,26 +14,26 @@ export function CreateTopic() {
     form.value = { ...form.value, ...change };
     problem.value = undefined;
   };
-  const wrong = (field: keyof TopicForm | 'all') => (problem.value?.field === field ? problem.value.why : undefined);
+  const errorFor = (field: keyof TopicForm | 'all') => (problem.value?.field === field ? problem.value.why : undefined);
 
   const create = async () => {
-    const result = wishOf(form.value);
+    const result = parseTopicForm(form.value);
     if (!result.isValid) {
       problem.value = result.problem;
       return;
     }
-    const client = shared.link.client.value;
+    const client = app.link.client.value;
     if (client === undefined) {
-      problem.value = { field: 'all', why: 'There is no connection to the node yet: try again in a moment.' };
+      problem.value = { field: 'all', why: 'Not connected to the node yet. Try again in a moment.' };
       return;
     }
     isBusy.value = true;
-    const { name, partitions, configs } = result.wish;
+    const { name, partitions, configs } = result.request;
     try {
       await client.admin.createTopic(name, { partitions, configs });
-      shared.close();
-      shared.tell(`Topic ${name} was created.`);
-      shared.go({ view: 'topic', topic: name, tab: 'records' });
+      app.close();
+      app.notify(`Topic ${name} was created.`);
+      app.navigate({ view: 'topic', topic: name, tab: 'records' });
     } catch (error) {
       problem.value = { field: 'all', why: messageOf(error) };
     } finally {
@@ -42,14 +42,14 @@ export function CreateTopic() {
   };
 
   return (
-    <Dialog title="Create topic" onClose={() => shared.close()}>
+    <Dialog title="Create topic" onClose={() => app.close()}>
       <form
         onSubmit={(event) => {
           event.preventDefault();
           void create();
         }}
       >
-        <Field label="Name" problem={wrong('name')} hint="Letters, digits, dots, dashes and underscores.">
+        <Field label="Name" problem={errorFor('name')} hint="Letters, digits, dots, dashes and underscores.">
           <input
             type="text"
             autocomplete="off"
@@ -58,7 +58,7 @@ export function CreateTopic() {
             onInput={(event) => set({ name: event.currentTarget.value })}
           />
         </Field>
-        <Field label="Partitions" problem={wrong('partitions')} hint="More can be added later, fewer cannot.">
+        <Field label="Partitions" problem={errorFor('partitions')} hint="Partitions can be added later, but not removed.">
           <input
             type="text"
             inputMode="numeric"
@@ -68,17 +68,21 @@ export function CreateTopic() {
         </Field>
         <Field
           label="Durability"
-          hint="fsync: acknowledged once it is on stable media. replicated: once it is in the page cache, as Kafka does."
+          hint="fsync: acknowledged once on stable media. buffered: acknowledged once in the page cache, as in Kafka."
         >
           <select
             value={form.value.durability}
             onChange={(event) => set({ durability: event.currentTarget.value === 'replicated' ? 'replicated' : 'fsync' })}
           >
             <option value="fsync">fsync</option>
-            <option value="replicated">replicated</option>
+            <option value="replicated">buffered</option>
           </select>
         </Field>
-        <Field label="Settings" problem={wrong('settings')} hint="By their Kafka names, one on each line: retention.ms=86400000">
+        <Field
+          label="Settings"
+          problem={errorFor('settings')}
+          hint="Kafka topic configs, one per line, such as retention.ms=86400000"
+        >
           <textarea
             rows={3}
             spellcheck={false}
@@ -86,13 +90,13 @@ export function CreateTopic() {
             onInput={(event) => set({ settings: event.currentTarget.value })}
           />
         </Field>
-        {wrong('all') !== undefined && (
+        {errorFor('all') !== undefined && (
           <p class="failure" role="alert">
-            {wrong('all')}
+            {errorFor('all')}
           </p>
         )}
         <div class="actions">
-          <button type="button" onClick={() => shared.close()}>
+          <button type="button" onClick={() => app.close()}>
             Cancel
           </button>
           <button type="submit" class="main" disabled={isBusy.value}>

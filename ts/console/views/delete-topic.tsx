@@ -5,9 +5,9 @@ import { Dialog } from '../parts/dialog.js';
 import { Field } from '../parts/field.js';
 import { useConsole } from './context.js';
 
-/** Its name has to be typed: nothing brings the records back. */
+/** Confirmation dialog for deleting a topic. The user must type its name, because deletion cannot be undone. */
 export function DeleteTopic({ client, topic }: { readonly client: Client; readonly topic: string }) {
-  const shared = useConsole();
+  const app = useConsole();
   const typed = useSignal('');
   const failure = useSignal('');
   const isBusy = useSignal(false);
@@ -16,9 +16,9 @@ export function DeleteTopic({ client, topic }: { readonly client: Client; readon
     isBusy.value = true;
     try {
       await client.admin.deleteTopic(topic);
-      shared.close();
-      shared.tell(`Topic ${topic} was deleted.`);
-      shared.go({ view: 'topics' });
+      app.close();
+      app.notify(`Topic ${topic} was deleted.`);
+      app.navigate({ view: 'topics' });
     } catch (error) {
       failure.value = messageOf(error);
       isBusy.value = false;
@@ -26,14 +26,14 @@ export function DeleteTopic({ client, topic }: { readonly client: Client; readon
   };
 
   return (
-    <Dialog title={`Delete ${topic}`} onClose={() => shared.close()}>
+    <Dialog title={`Delete ${topic}`} onClose={() => app.close()}>
       <form
         onSubmit={(event) => {
           event.preventDefault();
           if (typed.value === topic) void remove();
         }}
       >
-        <p>All its records go with it, and nothing brings them back.</p>
+        <p>This permanently deletes the topic and all its records.</p>
         <Field label={`Type ${topic} to delete it`}>
           <input
             type="text"
@@ -49,7 +49,7 @@ export function DeleteTopic({ client, topic }: { readonly client: Client; readon
           </p>
         )}
         <div class="actions">
-          <button type="button" onClick={() => shared.close()}>
+          <button type="button" onClick={() => app.close()}>
             Cancel
           </button>
           <button type="submit" class="danger" disabled={typed.value !== topic || isBusy.value}>

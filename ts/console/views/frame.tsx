@@ -8,24 +8,25 @@ import { Shortcuts } from './shortcuts-list.js';
 import { TopicView } from './topic-view.js';
 import { TopicsView } from './topics-view.js';
 
-/** Where keys are text, or choose among options. */
-const textual = 'input, textarea, select, [contenteditable], dialog';
-/** What has a meaning of its own for a press of the space bar. */
-const pressable = 'button, a, summary';
+/** Elements in which key presses enter text or select options. */
+const textInputSelector = 'input, textarea, select, [contenteditable], dialog';
+/** Elements that handle the space bar themselves. */
+const spaceHandlerSelector = 'button, a, summary';
 
 export function Frame() {
-  const shared = useConsole();
+  const app = useConsole();
   useEffect(() => {
     const onKey = (event: KeyboardEvent) => {
       const target = event.target instanceof Element ? event.target : undefined;
-      const isTaken = target?.closest(textual) != null || (event.key === ' ' && target?.closest(pressable) != null);
+      const isHandledByFocus =
+        target?.closest(textInputSelector) != null || (event.key === ' ' && target?.closest(spaceHandlerSelector) != null);
       const hasModifier = event.ctrlKey || event.metaKey || event.altKey;
-      const action = actionOf({ key: event.key, hasModifier, isTaken }, shared.route.value);
-      if (action !== undefined && shared.dialog.value === undefined && shared.perform(action)) event.preventDefault();
+      const action = actionOf({ key: event.key, hasModifier, isHandledByFocus }, app.route.value);
+      if (action !== undefined && app.dialog.value === undefined && app.perform(action)) event.preventDefault();
     };
     document.addEventListener('keydown', onKey);
     return () => document.removeEventListener('keydown', onKey);
-  }, [shared]);
+  }, [app]);
   return (
     <>
       <Header />
@@ -34,10 +35,10 @@ export function Frame() {
         <View />
       </main>
       <p class="notice" role="status" aria-label="Last action">
-        {shared.notice.value}
+        {app.notice.value}
       </p>
-      {shared.dialog.value === 'shortcuts' && <Shortcuts />}
-      {shared.dialog.value === 'create' && <CreateTopic />}
+      {app.dialog.value === 'shortcuts' && <Shortcuts />}
+      {app.dialog.value === 'create' && <CreateTopic />}
     </>
   );
 }
@@ -54,7 +55,7 @@ function View() {
     case 'nowhere':
       return (
         <section class="empty">
-          <h1>There is nothing at this address</h1>
+          <h1>Page not found</h1>
           <p>
             Go to the <a href="#/topics">topics</a> or the <a href="#/node">node</a>.
           </p>
@@ -63,18 +64,18 @@ function View() {
   }
 }
 
-/** Said once, above whatever is shown: what was known stays on the screen. */
+/** A banner shown above the current view while the node is unreachable. The last known data stays on screen. */
 function Unreachable() {
   const { link } = useConsole();
   if (link.state.value === 'connected') return null;
   const isFirst = link.client.value === undefined;
-  if (isFirst && link.why.value === '') return null;
+  if (isFirst && link.lastError.value === '') return null;
   return (
     <div class="banner" role="alert">
-      <strong>{isFirst ? 'The node does not answer.' : 'The connection to the node is lost.'}</strong>{' '}
+      <strong>{isFirst ? 'The node is not responding.' : 'Lost connection to the node.'}</strong>{' '}
       {isFirst
-        ? 'Is it running, and does this address lead to its gateway? It is tried again by itself.'
-        : 'It is tried again by itself, and everything goes on where it was. If this lasts, see whether the node is running.'}
+        ? 'Check that it is running and that this address is its gateway. Retrying automatically.'
+        : 'Reconnecting automatically, then resuming where you left off. If this persists, check that the node is running.'}
     </div>
   );
 }

@@ -15,7 +15,7 @@ export function HeaderFields({ headers, problem, onChange }: HeaderFieldsProps) 
     <fieldset class={problem === undefined ? 'headers' : 'headers wrong'}>
       <legend>Headers</legend>
       {headers.map((header, index) => (
-        // A header has no other name than its place
+        // Headers have no stable identity other than their index.
         <div class="header-row" key={index}>
           <input
             type="text"

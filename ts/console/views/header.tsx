@@ -1,8 +1,8 @@
-import type { LinkState } from '../live/link.js';
+import type { ConnectionState } from '../live/gateway-connection.js';
 import { type Theme, themes } from '../live/theme.js';
 import { useConsole } from './context.js';
 
-const linkTexts: Readonly<Record<LinkState, string>> = {
+const linkTexts: Readonly<Record<ConnectionState, string>> = {
   connecting: 'Connecting…',
   connected: 'Connected',
   reconnecting: 'Reconnecting…',
@@ -10,33 +10,33 @@ const linkTexts: Readonly<Record<LinkState, string>> = {
 const themeTexts: Readonly<Record<Theme, string>> = { system: 'System', light: 'Light', dark: 'Dark' };
 
 export function Header() {
-  const shared = useConsole();
-  const { view } = shared.route.value;
-  const isAt = (wanted: boolean) => (wanted ? 'page' : undefined);
+  const app = useConsole();
+  const { view } = app.route.value;
+  const ariaCurrent = (isCurrent: boolean) => (isCurrent ? 'page' : undefined);
   return (
     <header class="header">
       <button type="button" class="skip" onClick={focusMain}>
-        Skip to the content
+        Skip to content
       </button>
       <a class="brand" href="#/topics">
         Millrace
       </a>
       <nav aria-label="Views">
-        <a href="#/topics" aria-current={isAt(view === 'topics' || view === 'topic')}>
+        <a href="#/topics" aria-current={ariaCurrent(view === 'topics' || view === 'topic')}>
           Topics
         </a>
-        <a href="#/node" aria-current={isAt(view === 'node')}>
+        <a href="#/node" aria-current={ariaCurrent(view === 'node')}>
           Node
         </a>
       </nav>
       <span class="grow" />
       <Health />
-      <span class={`state ${shared.link.state.value}`} role="status" aria-label="Connection">
-        {linkTexts[shared.link.state.value]}
+      <span class={`state ${app.link.state.value}`} role="status" aria-label="Connection">
+        {linkTexts[app.link.state.value]}
       </span>
       <label class="theme">
         <span class="hidden">Theme</span>
-        <select value={shared.theme.theme.value} onChange={(event) => choose(event.currentTarget.value)}>
+        <select value={app.theme.theme.value} onChange={(event) => choose(event.currentTarget.value)}>
           {themes.map((theme) => (
             <option key={theme} value={theme}>
               {themeTexts[theme]}
@@ -49,7 +49,7 @@ export function Header() {
         class="quiet"
         aria-label="Keyboard shortcuts"
         title="Keyboard shortcuts (?)"
-        onClick={() => shared.open('shortcuts')}
+        onClick={() => app.open('shortcuts')}
       >
         ?
       </button>
@@ -58,18 +58,18 @@ export function Header() {
 
   function choose(value: string): void {
     const theme = themes.find((one) => one === value);
-    if (theme !== undefined) shared.theme.choose(theme);
+    if (theme !== undefined) app.theme.choose(theme);
   }
 }
 
-/** No link: the address says what is shown. */
+/** Used by a button instead of a skip link, because the URL hash holds the route. */
 function focusMain(): void {
   const main = document.getElementById('main');
   main?.setAttribute('tabindex', '-1');
   main?.focus();
 }
 
-/** Only what is wrong takes room here. */
+/** Shows a warning only while the node is not ready. */
 function Health() {
   const readiness = useConsole().node.readiness.value;
   if (readiness.is !== 'ready' || readiness.value.isReady) return null;

@@ -1,7 +1,7 @@
 import { useSignal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
 import type { Tail } from '../live/tail.js';
-import { type From, type JumpKind, jumpOf } from '../tail/jump.js';
+import { type From, type JumpKind, parseJump } from '../tail/jump.js';
 import { useActions } from './context.js';
 
 const kinds: readonly (readonly [JumpKind, string])[] = [
@@ -16,7 +16,7 @@ const placeholders: Readonly<Record<JumpKind, string>> = {
   offset: '12345',
   time: '14:30, 15m, 2026-01-31 14:30',
 };
-/** A list of more would be of no use: the number can be typed. */
+/** Maximum partitions in the dropdown. A longer list would be unusable. */
 const listedMax = 2_000;
 
 interface JumpFormProps {
@@ -34,9 +34,9 @@ export function JumpForm({ tail, partitions, jump }: JumpFormProps) {
   const needsText = kind.value === 'offset' || kind.value === 'time';
 
   const go = () => {
-    const wanted = jumpOf(kind.value, text.value, Date.now());
-    problem.value = wanted.isValid ? '' : wanted.why;
-    if (wanted.isValid) jump(wanted.from, tail.partition.value);
+    const target = parseJump(kind.value, text.value, Date.now());
+    problem.value = target.isValid ? '' : target.why;
+    if (target.isValid) jump(target.from, tail.partition.value);
   };
 
   const chooseKind = (value: string) => {

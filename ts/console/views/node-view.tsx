@@ -1,7 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { count, latency, size, sizeRate } from '../format/numbers.js';
 import { duration } from '../format/times.js';
-import type { NodeFacts } from '../live/node-watch.js';
+import type { NodeInfo } from '../live/node-monitor.js';
 import { Chart } from '../parts/chart.js';
 import { Empty, Loading } from '../parts/empty.js';
 import { useConsole } from './context.js';
@@ -32,21 +32,21 @@ export function NodeView() {
           history={node.throughput.value}
           format={sizeRate}
           isBinary
-          theme={theme.drawn.value}
+          theme={theme.renderVersion.value}
         />
         <Chart
           title="Produce latency"
           lines={latencyLines}
           history={node.latency.value}
           format={latency}
-          theme={theme.drawn.value}
+          theme={theme.renderVersion.value}
         />
       </div>
-      {facts.is === 'loading' && <Loading what="the node" />}
+      {facts.is === 'loading' && <Loading what="node status" />}
       {facts.is === 'failed' && (
-        <Empty title="The node does not answer" isAlert>
+        <Empty title="The node is not responding" isAlert>
           <p>{facts.why}</p>
-          <p>It is asked again every second. See whether its process runs, and what its log says.</p>
+          <p>Retrying every second. Check that its process is running, and see its log.</p>
         </Empty>
       )}
       {facts.is === 'ready' && <Facts facts={facts.value} />}
@@ -76,7 +76,7 @@ function Reasons() {
   if (readiness.is !== 'ready' || readiness.value.reasons.length === 0) return null;
   return (
     <div class="banner" role="alert">
-      <strong>This node does not serve:</strong>
+      <strong>This node is not ready:</strong>
       <ul>
         {readiness.value.reasons.map((reason) => (
           <li key={reason}>{reason}</li>
@@ -86,7 +86,7 @@ function Reasons() {
   );
 }
 
-function Facts({ facts }: { readonly facts: NodeFacts }) {
+function Facts({ facts }: { readonly facts: NodeInfo }) {
   return (
     <div class="scroll fit">
       <table class="pairs" aria-label="Node">
@@ -96,7 +96,7 @@ function Facts({ facts }: { readonly facts: NodeFacts }) {
           <Row name="Cluster">
             <code>{facts.clusterId}</code>
           </Row>
-          <Row name="Up for">{duration(facts.uptimeMs)}</Row>
+          <Row name="Uptime">{duration(facts.uptimeMs)}</Row>
           <Row name="Shards">{count(facts.shards)}</Row>
           <Row name="Connections">{count(facts.connections)}</Row>
           <Row name="Subscriptions">{count(facts.subscriptions)}</Row>

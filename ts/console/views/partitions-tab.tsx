@@ -1,5 +1,5 @@
 import { count, recordRate, size } from '../format/numbers.js';
-import type { TopicWatch } from '../live/topic-watch.js';
+import type { TopicMonitor } from '../live/topic-monitor.js';
 import type { UsageRow } from '../metrics/usage.js';
 import { Chart } from '../parts/chart.js';
 import { Empty, Loading } from '../parts/empty.js';
@@ -8,15 +8,15 @@ import { useConsole } from './context.js';
 const lines = [{ label: 'Records', colour: '--accent' }] as const;
 const shownMax = 1_000;
 
-export function PartitionsTab({ watch }: { readonly watch: TopicWatch }) {
+export function PartitionsTab({ watch }: { readonly watch: TopicMonitor }) {
   const { theme } = useConsole();
   const details = watch.details.value;
   const usage = watch.usage.value;
   if (details.is === 'failed') {
     return (
-      <Empty title="The topic could not be read" isAlert>
+      <Empty title="Failed to load the topic" isAlert>
         <p>{details.why}</p>
-        <p>This is tried again by itself.</p>
+        <p>Retrying automatically.</p>
       </Empty>
     );
   }
@@ -30,7 +30,7 @@ export function PartitionsTab({ watch }: { readonly watch: TopicWatch }) {
         <Fact name="Durability" value={details.value.durability} />
         <Fact name="Topic id" value={details.value.topicId} />
       </dl>
-      <Chart title="Appended" lines={lines} history={watch.growth.value} format={recordRate} theme={theme.drawn.value} />
+      <Chart title="Appended" lines={lines} history={watch.growth.value} format={recordRate} theme={theme.renderVersion.value} />
       <div class="scroll">
         <table aria-label="Partitions">
           <thead>
@@ -53,7 +53,7 @@ export function PartitionsTab({ watch }: { readonly watch: TopicWatch }) {
       </div>
       {usage.partitions.length > shownMax && (
         <p>
-          Shown: the first {count(shownMax)} of {count(usage.partitions.length)} partitions.
+          Showing the first {count(shownMax)} of {count(usage.partitions.length)} partitions.
         </p>
       )}
     </>

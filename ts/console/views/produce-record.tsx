@@ -2,9 +2,9 @@ import { useSignal } from '@preact/signals';
 import { useEffect, useMemo } from 'preact/hooks';
 import type { Client } from '../../sdk/browser/index.js';
 import { count } from '../format/numbers.js';
-import { type Encoding, type RecordForm, recordWishOf } from '../forms/new-record.js';
+import { type Encoding, parseRecordForm, type RecordForm } from '../forms/new-record.js';
 import { messageOf } from '../live/loaded.js';
-import type { TopicWatch } from '../live/topic-watch.js';
+import type { TopicMonitor } from '../live/topic-monitor.js';
 import { Dialog } from '../parts/dialog.js';
 import { Field } from '../parts/field.js';
 import { useConsole } from './context.js';
@@ -20,14 +20,14 @@ const timeoutMs = 20_000;
 interface ProduceProps {
   readonly client: Client;
   readonly topic: string;
-  readonly watch: TopicWatch;
+  readonly watch: TopicMonitor;
 }
 
 type Outcome = { readonly isFailure: boolean; readonly text: string; readonly field?: 'value' | 'headers' };
 
-/** Stays open after a record was stored: the next one is often much like it. */
+/** Dialog for producing a record. It stays open after sending, because the next record is often similar. */
 export function ProduceRecord({ client, topic, watch }: ProduceProps) {
-  const shared = useConsole();
+  const app = useConsole();
   const form = useSignal<RecordForm>({ key: '', value: '', encoding: 'text', hasNoValue: false, partition: '', headers: [] });
   const outcome = useSignal<Outcome | undefined>(undefined);
   const isBusy = useSignal(false);
@@ -36,17 +36,17 @@ export function ProduceRecord({ client, topic, watch }: ProduceProps) {
   const set = (change: Partial<RecordForm>) => {
     form.value = { ...form.value, ...change };
   };
-  const wrong = (field: Outcome['field']) => (outcome.value?.field === field ? outcome.value?.text : undefined);
+  const errorFor = (field: Outcome['field']) => (outcome.value?.field === field ? outcome.value?.text : undefined);
 
   const send = async () => {
     if (isBusy.value) return;
-    const result = recordWishOf(form.value);
+    const result = parseRecordForm(form.value);
     if (!result.isValid) {
       outcome.value = { isFailure: true, text: result.why, field: result.field };
       return;
     }
     isBusy.value = true;
-    const { key, value, partition, headers } = result.wish;
+    const { key, value, partition, headers } = result.request;
     try {
       const stored = await producer.send({ topic, key, value, headers, ...(partition === undefined ? {} : { partition }) });
       const at = stored.offset === undefined ? '' : ` at offset ${count(stored.offset)}`;
@@ -61,7 +61,7 @@ export function ProduceRecord({ client, topic, watch }: ProduceProps) {
   const details = watch.details.value;
   const partitions = details.is === 'ready' ? details.value.partitions : [];
   return (
-    <Dialog title="Produce record" onClose={() => shared.close()}>
+    <Dialog title="Produce record" onClose={() => app.close()}>
       <form
         onSubmit={(event) => {
           event.preventDefault();
@@ -71,7 +71,7 @@ export function ProduceRecord({ client, topic, watch }: ProduceProps) {
           if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) void send();
         }}
       >
-        <Field label="Key" hint="Empty: none. Records of one key go to one partition.">
+        <Field label="Key" hint="Leave empty for no key. Records with the same key go to the same partition.">
           <input
             type="text"
             autocomplete="off"
@@ -80,7 +80,7 @@ export function ProduceRecord({ client, topic, watch }: ProduceProps) {
             onInput={(event) => set({ key: event.currentTarget.value })}
           />
         </Field>
-        <Field label="Value" problem={wrong('value')}>
+        <Field label="Value" problem={errorFor('value')}>
           <textarea
             rows={6}
             spellcheck={false}
@@ -90,7 +90,7 @@ export function ProduceRecord({ client, topic, watch }: ProduceProps) {
           />
         </Field>
         <div class="pair">
-          <Field label="Value is">
+          <Field label="Value format">
             <select
               value={form.value.encoding}
               onChange={(event) =>
@@ -106,7 +106,7 @@ export function ProduceRecord({ client, topic, watch }: ProduceProps) {
           </Field>
           <Field label="Partition">
             <select value={form.value.partition} onChange={(event) => set({ partition: event.currentTarget.value })}>
-              <option value="">By key, or in turn</option>
+              <option value="">Automatic</option>
               {partitions.map(({ partition }) => (
                 <option key={partition} value={String(partition)}>
                   {partition}
@@ -121,9 +121,9 @@ export function ProduceRecord({ client, topic, watch }: ProduceProps) {
             checked={form.value.hasNoValue}
             onChange={(event) => set({ hasNoValue: event.currentTarget.checked })}
           />{' '}
-          No value (deletes its key in a compacted topic)
+          Null value (tombstone)
         </label>
-        <HeaderFields headers={form.value.headers} problem={wrong('headers')} onChange={(headers) => set({ headers })} />
+        <HeaderFields headers={form.value.headers} problem={errorFor('headers')} onChange={(headers) => set({ headers })} />
         {outcome.value !== undefined && outcome.value.field === undefined && (
           <p class={outcome.value.isFailure ? 'failure' : 'success'} role={outcome.value.isFailure ? 'alert' : 'status'}>
             {outcome.value.text}
@@ -131,10 +131,10 @@ export function ProduceRecord({ client, topic, watch }: ProduceProps) {
         )}
         <div class="actions">
           <small>
-            <kbd>Ctrl</kbd> <kbd>Enter</kbd> sends
+            <kbd>Ctrl</kbd> <kbd>Enter</kbd> to send
           </small>
           <span class="grow" />
-          <button type="button" onClick={() => shared.close()}>
+          <button type="button" onClick={() => app.close()}>
             Close
           </button>
           <button type="submit" class="main" disabled={isBusy.value}>

@@ -3,7 +3,7 @@ import { useEffect } from 'preact/hooks';
 import { hex, json, text, utf8 } from '../format/bytes.js';
 import { size } from '../format/numbers.js';
 import { dateTime, utc } from '../format/times.js';
-import type { KeptBytes, RecordRow } from '../tail/row.js';
+import type { RecordRow, TruncatedBytes } from '../tail/row.js';
 import { useConsole } from './context.js';
 
 interface RecordDetailProps {
@@ -42,7 +42,7 @@ export function RecordDetail({ row, onClose }: RecordDetailProps) {
         <table aria-label="Headers">
           <tbody>
             {row.headers.map(({ name, value }, index) => (
-              // Headers may have the same name, and never move
+              // Header names may repeat, and the order never changes, so the index is the key.
               <tr key={index}>
                 <th scope="row">{name}</th>
                 <td>
@@ -66,22 +66,22 @@ function Fact({ name, value }: { readonly name: string; readonly value: string }
   );
 }
 
-type Shape = 'text' | 'json' | 'hex';
-const shapes: readonly (readonly [Shape, string])[] = [
+type DisplayFormat = 'text' | 'json' | 'hex';
+const formats: readonly (readonly [DisplayFormat, string])[] = [
   ['text', 'Text'],
   ['json', 'JSON'],
   ['hex', 'Hex'],
 ];
 
-/** What the bytes are like at first sight. */
-function shapeOf(bytes: Uint8Array): Shape {
+/** Picks the default display format for the bytes. */
+function detectFormat(bytes: Uint8Array): DisplayFormat {
   if (utf8(bytes) === undefined) return 'hex';
   return json(bytes) === undefined ? 'text' : 'json';
 }
 
-function Bytes({ name, kept }: { readonly name: string; readonly kept: KeptBytes }) {
-  const shared = useConsole();
-  const wanted = useSignal<Shape | undefined>(undefined);
+function Bytes({ name, kept }: { readonly name: string; readonly kept: TruncatedBytes }) {
+  const app = useConsole();
+  const selectedFormat = useSignal<DisplayFormat | undefined>(undefined);
   const { bytes } = kept;
   if (bytes === null) {
     return (
@@ -91,12 +91,12 @@ function Bytes({ name, kept }: { readonly name: string; readonly kept: KeptBytes
       </section>
     );
   }
-  const shape = wanted.value ?? shapeOf(bytes);
-  const shown = shape === 'hex' ? hex(bytes) : shape === 'json' ? (json(bytes) ?? 'These bytes are no JSON.') : text(bytes);
+  const format = selectedFormat.value ?? detectFormat(bytes);
+  const shown = format === 'hex' ? hex(bytes) : format === 'json' ? (json(bytes) ?? 'Not valid JSON.') : text(bytes);
   const copy = () =>
     navigator.clipboard.writeText(shown).then(
-      () => shared.tell(`${name} copied.`),
-      () => shared.tell('The browser did not allow copying.'),
+      () => app.notify(`${name} copied.`),
+      () => app.notify('The browser did not allow copying.'),
     );
   return (
     <section aria-label={name}>
@@ -106,8 +106,8 @@ function Bytes({ name, kept }: { readonly name: string; readonly kept: KeptBytes
         <span class="grow" />
         <fieldset class="choice">
           <legend class="hidden">{name} as</legend>
-          {shapes.map(([each, label]) => (
-            <button key={each} type="button" aria-pressed={each === shape} onClick={() => (wanted.value = each)}>
+          {formats.map(([each, label]) => (
+            <button key={each} type="button" aria-pressed={each === format} onClick={() => (selectedFormat.value = each)}>
               {label}
             </button>
           ))}
@@ -118,7 +118,7 @@ function Bytes({ name, kept }: { readonly name: string; readonly kept: KeptBytes
       </div>
       {kept.size > bytes.length && (
         <p class="muted">
-          The first {size(bytes.length)} of {size(kept.size)}.
+          Showing the first {size(bytes.length)} of {size(kept.size)}.
         </p>
       )}
       <pre class="bytes">{shown === '' ? ' ' : shown}</pre>

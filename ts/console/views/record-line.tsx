@@ -1,11 +1,11 @@
-// biome-ignore-all lint/a11y/useSemanticElements: a table element of thirty rows would say that there are thirty, not how many there are
-// biome-ignore-all lint/a11y/useFocusableInteractive: the grid is one stop of the tab key, and names the row that is chosen
+// biome-ignore-all lint/a11y/useSemanticElements: a table element would announce the rendered row count, not the total
+// biome-ignore-all lint/a11y/useFocusableInteractive: the grid is a single tab stop and identifies the selected row
 import { memo } from 'preact/compat';
 import { preview } from '../format/bytes.js';
 import { clock, dateTime } from '../format/times.js';
-import type { KeptBytes, Row } from '../tail/row.js';
+import type { Row, TruncatedBytes } from '../tail/row.js';
 
-/** In CSS pixels: --row-height of the style sheet says the same. */
+/** In CSS pixels. Must match --row-height in the style sheet. */
 export const rowHeight = 24;
 
 export function lineId(number: number): string {
@@ -13,18 +13,18 @@ export function lineId(number: number): string {
 }
 
 interface RecordLineProps {
-  /** In the buffer. */
+  /** The row's number in the buffer. */
   readonly number: number;
-  /** In the grid, from 1 on, the head included. */
+  /** The row's 1-based index in the grid, counting the header. */
   readonly index: number;
   readonly row: Row | undefined;
-  readonly isChosen: boolean;
-  readonly choose: (number: number) => void;
+  readonly isSelected: boolean;
+  readonly select: (number: number) => void;
 }
 
-/** Drawn once for as long as it is in sight: rows never change. */
+/** One row of the record list. Rows are immutable, so it is memoized. */
 export const RecordLine = memo(
-  ({ number, index, row, isChosen, choose }: RecordLineProps) => {
+  ({ number, index, row, isSelected, select }: RecordLineProps) => {
     if (row === undefined) return null;
     if (row.kind === 'event') {
       return (
@@ -36,14 +36,14 @@ export const RecordLine = memo(
       );
     }
     return (
-      // biome-ignore lint/a11y/useKeyWithClickEvents: the arrow keys choose rows, see shortcuts.ts
+      // biome-ignore lint/a11y/useKeyWithClickEvents: the arrow keys select rows, see shortcuts.ts
       <div
         id={lineId(number)}
         class="grid-row"
         role="row"
         aria-rowindex={index}
-        aria-selected={isChosen}
-        onClick={() => choose(number)}
+        aria-selected={isSelected}
+        onClick={() => select(number)}
       >
         <span class="cell time" role="gridcell" title={dateTime(row.timestamp)}>
           {clock(row.timestamp)}
@@ -63,10 +63,10 @@ export const RecordLine = memo(
       </div>
     );
   },
-  (before, after) => before.row === after.row && before.isChosen === after.isChosen && before.number === after.number,
+  (before, after) => before.row === after.row && before.isSelected === after.isSelected && before.number === after.number,
 );
 
-function Bytes({ kept }: { readonly kept: KeptBytes }) {
+function Bytes({ kept }: { readonly kept: TruncatedBytes }) {
   if (kept.bytes === null) return <i class="none">none</i>;
   if (kept.size === 0) return <i class="none">empty</i>;
   return <>{preview(kept.bytes)}</>;

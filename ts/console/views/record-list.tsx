@@ -1,91 +1,91 @@
-// biome-ignore-all lint/a11y/useSemanticElements: a table element of thirty rows would say that there are thirty, not how many there are
-// biome-ignore-all lint/a11y/useFocusableInteractive: the grid is one stop of the tab key, and names the row that is chosen
+// biome-ignore-all lint/a11y/useSemanticElements: a table element would announce the rendered row count, not the total
+// biome-ignore-all lint/a11y/useFocusableInteractive: the grid is a single tab stop and identifies the selected row
 import { type Signal, useSignal } from '@preact/signals';
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
 import type { Tail } from '../live/tail.js';
 import { Empty } from '../parts/empty.js';
-import type { Chosen } from '../tail/chosen.js';
 import { rangeOf, scrollToRow, type Viewport } from '../tail/range.js';
+import type { SelectedRecord } from '../tail/selected-record.js';
 import { useActions, useConsole } from './context.js';
 import { lineId, RecordLine, rowHeight } from './record-line.js';
 
 interface RecordListProps {
   readonly tail: Tail;
   readonly filter: string;
-  readonly chosen: Signal<Chosen | undefined>;
+  readonly selected: Signal<SelectedRecord | undefined>;
   readonly isFollowing: Signal<boolean>;
 }
 
 const columns = ['Time', 'Partition', 'Offset', 'Key', 'Value'];
 
 /**
- * Only the rows on the screen exist. While it follows, the newest is in sight; else what is looked at stays where it is, whatever is
- * appended below or dropped above.
+ * A virtual list that renders only the visible rows. In follow mode it keeps the newest row in view. Otherwise the visible
+ * rows stay in place as rows are appended or evicted.
  */
-export function RecordList({ tail, filter, chosen, isFollowing }: RecordListProps) {
+export function RecordList({ tail, filter, selected, isFollowing }: RecordListProps) {
   const box = useRef<HTMLDivElement>(null);
   const viewport = useSignal<Viewport>({ scrollTop: 0, height: 600 });
-  const drawnFirst = useRef(tail.rows.first);
+  const renderedFirst = useRef(tail.rows.first);
   const lastTop = useRef(0);
-  // Read so that this is drawn again with the rows.
-  const drawn = tail.drawn.value;
+  // Reading the signal makes this component re-render when the rows change.
+  const renderVersion = tail.renderVersion.value;
   const { first, end } = tail.rows;
 
-  const look = () => {
+  const updateViewport = () => {
     const element = box.current;
     if (element === null) return;
     lastTop.current = element.scrollTop;
-    // The head covers as much of the box as a row would.
+    // The header takes up one row's height.
     viewport.value = { scrollTop: element.scrollTop, height: element.clientHeight - rowHeight };
   };
   const scrollTo = (top: number) => {
     const element = box.current;
     if (element === null) return;
     element.scrollTop = top;
-    look();
+    updateViewport();
   };
 
   useEffect(() => {
     const element = box.current;
     if (element === null) return;
-    const observer = new ResizeObserver(look);
+    const observer = new ResizeObserver(updateViewport);
     observer.observe(element);
     return () => observer.disconnect();
   });
 
-  // What is drawn is the dependency
+  // Adjust the scroll position after each render of the rows.
   useLayoutEffect(() => {
-    const dropped = first - drawnFirst.current;
-    drawnFirst.current = first;
+    const dropped = first - renderedFirst.current;
+    renderedFirst.current = first;
     if (isFollowing.value) scrollTo((end - first) * rowHeight);
     else if (dropped > 0 && viewport.value.scrollTop > 0) scrollTo(Math.max(0, viewport.value.scrollTop - dropped * rowHeight));
-    // A list that has become short has moved by itself, which is no wish to go anywhere.
-    else look();
-  }, [drawn, first, end, isFollowing.value]);
+    // If the list shrank, the browser moved the scroll position. Record it so that it is not mistaken for user scrolling.
+    else updateViewport();
+  }, [renderVersion, first, end, isFollowing.value]);
 
   const onScroll = () => {
     const element = box.current;
     if (element === null) return;
     const isAtEnd = element.scrollTop + element.clientHeight >= element.scrollHeight - rowHeight;
-    // Only a move upwards leaves the end, and only one downwards finds it: rows that came or went since the last frame do neither.
+    // Only scrolling up leaves follow mode, and only scrolling down to the end enters it. Added or evicted rows do neither.
     if (element.scrollTop < lastTop.current - 1) isFollowing.value = false;
     else if (isAtEnd && element.scrollTop > lastTop.current) isFollowing.value = true;
-    look();
+    updateViewport();
   };
 
-  const choose = (number: number) => {
+  const select = (number: number) => {
     const row = tail.rows.at(number);
     if (row?.kind !== 'record') return;
-    chosen.value = { number, row };
+    selected.value = { number, row };
     isFollowing.value = false;
     scrollTo(scrollToRow(number, tail.rows.first, rowHeight, viewport.value));
   };
 
   const step = (by: 1 | -1) => {
     const { first: oldest, end: newest } = tail.rows;
-    const from = chosen.value === undefined ? (by > 0 ? oldest - 1 : newest) : Math.max(oldest - 1, chosen.value.number);
+    const from = selected.value === undefined ? (by > 0 ? oldest - 1 : newest) : Math.max(oldest - 1, selected.value.number);
     for (let number = from + by; number >= oldest && number < newest; number += by) {
-      if (tail.rows.at(number)?.kind === 'record') return choose(number);
+      if (tail.rows.at(number)?.kind === 'record') return select(number);
     }
   };
   useActions({ next: () => step(1), previous: () => step(-1) });
@@ -101,7 +101,7 @@ export function RecordList({ tail, filter, chosen, isFollowing }: RecordListProp
         aria-label="Records"
         aria-rowcount={end - first + 1}
         aria-colcount={columns.length}
-        aria-activedescendant={chosen.value === undefined ? undefined : lineId(chosen.value.number)}
+        aria-activedescendant={selected.value === undefined ? undefined : lineId(selected.value.number)}
         tabIndex={0}
         onScroll={onScroll}
       >
@@ -123,40 +123,40 @@ export function RecordList({ tail, filter, chosen, isFollowing }: RecordListProp
                   number={number}
                   index={number - first + 2}
                   row={tail.rows.at(number)}
-                  isChosen={chosen.value?.number === number}
-                  choose={choose}
+                  isSelected={selected.value?.number === number}
+                  select={select}
                 />
               ))}
             </div>
           </div>
         </div>
       </div>
-      {end === first && <Nothing tail={tail} filter={filter} />}
+      {end === first && <EmptyList tail={tail} filter={filter} />}
     </div>
   );
 }
 
-function Nothing({ tail, filter }: { readonly tail: Tail; readonly filter: string }) {
-  const shared = useConsole();
+function EmptyList({ tail, filter }: { readonly tail: Tail; readonly filter: string }) {
+  const app = useConsole();
   const { phase } = tail.reading.value;
   if (phase.name === 'opening') return <Empty title="Opening…" />;
   if (phase.name === 'failed') {
     return (
-      <Empty title="The records cannot be read" isAlert>
+      <Empty title="Failed to read records" isAlert>
         <p>{phase.why}</p>
-        <p>Try again, or jump to another place.</p>
+        <p>Try again, or jump to another position.</p>
       </Empty>
     );
   }
-  if (phase.name !== 'live') return <Empty title={filter === '' ? 'Reading…' : 'Nothing has matched the filter so far'} />;
+  if (phase.name !== 'live') return <Empty title={filter === '' ? 'Reading…' : 'No records match the filter so far'} />;
   return (
-    <Empty title={filter === '' ? 'Waiting for records' : 'Nothing has matched the filter so far'}>
-      <p>What comes from now on appears here. To see what was stored before, jump to the beginning, an offset or a time.</p>
+    <Empty title={filter === '' ? 'Waiting for records' : 'No records match the filter so far'}>
+      <p>New records appear here. To see earlier records, jump to the beginning, an offset or a time.</p>
       <p>
-        <button type="button" onClick={() => shared.perform('beginning')}>
+        <button type="button" onClick={() => app.perform('beginning')}>
           Jump to the beginning
         </button>{' '}
-        <button type="button" onClick={() => shared.open('produce')}>
+        <button type="button" onClick={() => app.open('produce')}>
           Produce record
         </button>
       </p>

@@ -2,27 +2,27 @@ import { useSignal } from '@preact/signals';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import type { Client } from '../../sdk/browser/index.js';
 import { Tail } from '../live/tail.js';
-import type { TopicWatch } from '../live/topic-watch.js';
-import type { Chosen } from '../tail/chosen.js';
+import type { TopicMonitor } from '../live/topic-monitor.js';
+import type { SelectedRecord } from '../tail/selected-record.js';
 import { useActions } from './context.js';
 import { JumpForm } from './jump-form.js';
 import { RecordDetail } from './record-detail.js';
 import { RecordList } from './record-list.js';
 import { TailState } from './tail-state.js';
 
-export function RecordsTab({ client, watch }: { readonly client: Client; readonly watch: TopicWatch }) {
+export function RecordsTab({ client, watch }: { readonly client: Client; readonly watch: TopicMonitor }) {
   const tail = useMemo(() => new Tail(client, watch.name), [client, watch]);
   const filter = useSignal('');
-  const chosen = useSignal<Chosen | undefined>(undefined);
+  const selected = useSignal<SelectedRecord | undefined>(undefined);
   const isFollowing = useSignal(true);
   const field = useRef<HTMLInputElement>(null);
   const jump = (from: Parameters<Tail['jump']>[0], partition: number | undefined) => {
     isFollowing.value = from === 'end';
-    chosen.value = undefined;
+    selected.value = undefined;
     tail.jump(from, partition);
   };
   useEffect(() => {
-    // The words stay in their field when a new client, of another cluster, takes over.
+    // Keep the filter text when the client is replaced because the cluster changed.
     tail.setFilter(filter.peek());
     tail.jump('end', undefined);
     return () => tail.close();
@@ -37,22 +37,22 @@ export function RecordsTab({ client, watch }: { readonly client: Client; readonl
   const details = watch.details.value;
   const partitions = details.is === 'ready' ? details.value.partitions.length : undefined;
   return (
-    <div class={chosen.value === undefined ? 'records' : 'records with-detail'}>
+    <div class={selected.value === undefined ? 'records' : 'records with-detail'}>
       <div class="bar" role="toolbar" aria-label="Records">
         <PauseButton tail={tail} toggle={toggle} />
         <input
           ref={field}
           type="search"
           aria-label="Filter records"
-          title={'Words that must all occur. "two words", -not, key:word, value:word, header:name=value'}
-          placeholder="Filter: words, -not, key:word"
+          title={'All terms must match. Examples: "two words", -exclude, key:word, value:word, header:name=value'}
+          placeholder="Filter: words, -exclude, key:word"
           value={filter.value}
           onInput={(event) => {
             filter.value = event.currentTarget.value;
             tail.setFilter(filter.value);
           }}
           onChange={() => {
-            // What is on the screen was chosen by other words: the same place is read again.
+            // The rows on screen were selected by the previous filter, so reread from the same position.
             if (tail.from.value !== 'end') jump(tail.from.value, tail.partition.value);
           }}
         />
@@ -60,8 +60,8 @@ export function RecordsTab({ client, watch }: { readonly client: Client; readonl
       </div>
       <TailState tail={tail} watch={watch} filter={filter.value} isFollowing={isFollowing} />
       <div class="panes">
-        <RecordList tail={tail} filter={filter.value} chosen={chosen} isFollowing={isFollowing} />
-        {chosen.value !== undefined && <RecordDetail row={chosen.value.row} onClose={() => (chosen.value = undefined)} />}
+        <RecordList tail={tail} filter={filter.value} selected={selected} isFollowing={isFollowing} />
+        {selected.value !== undefined && <RecordDetail row={selected.value.row} onClose={() => (selected.value = undefined)} />}
       </div>
     </div>
   );
@@ -69,10 +69,10 @@ export function RecordsTab({ client, watch }: { readonly client: Client; readonl
 
 function PauseButton({ tail, toggle }: { readonly tail: Tail; readonly toggle: () => void }) {
   const { phase, isPaused } = tail.reading.value;
-  const isOver = phase.name === 'ended' || phase.name === 'failed';
+  const isFinished = phase.name === 'ended' || phase.name === 'failed';
   const isHeld = phase.name === 'held';
   return (
-    <button type="button" class={isHeld ? 'main' : ''} disabled={isOver} title="Space" onClick={toggle}>
+    <button type="button" class={isHeld ? 'main' : ''} disabled={isFinished} title="Space" onClick={toggle}>
       {isHeld ? 'Next page' : isPaused ? 'Resume' : 'Pause'}
     </button>
   );

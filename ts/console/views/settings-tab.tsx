@@ -1,15 +1,15 @@
 import { useSignal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
 import type { Client } from '../../sdk/browser/index.js';
-import type { TopicWatch } from '../live/topic-watch.js';
+import type { TopicMonitor } from '../live/topic-monitor.js';
 import { Empty, Loading } from '../parts/empty.js';
 import { ChangeSetting } from './change-setting.js';
 import { useActions } from './context.js';
 
-export function SettingsTab({ client, watch }: { readonly client: Client; readonly watch: TopicWatch }) {
+export function SettingsTab({ client, watch }: { readonly client: Client; readonly watch: TopicMonitor }) {
   const filter = useSignal('');
   const isChangedOnly = useSignal(false);
-  /** By name, as its value may change while it is looked at. */
+  /** The setting being edited. It is tracked by name because its value may change while the dialog is open. */
   const changing = useSignal<string | undefined>(undefined);
   const field = useRef<HTMLInputElement>(null);
   useActions({ find: () => field.current?.focus() });
@@ -17,17 +17,17 @@ export function SettingsTab({ client, watch }: { readonly client: Client; readon
   if (details.is === 'loading') return <Loading what="settings" />;
   if (details.is === 'failed') {
     return (
-      <Empty title="The settings could not be read" isAlert>
+      <Empty title="Failed to load the settings" isAlert>
         <p>{details.why}</p>
       </Empty>
     );
   }
-  const wanted = filter.value.trim().toLowerCase();
+  const query = filter.value.trim().toLowerCase();
   const found = details.value.configs.filter(
     ({ name, documentation, source }) =>
-      (name.includes(wanted) || documentation.toLowerCase().includes(wanted)) && (!isChangedOnly.value || source === 'topic'),
+      (name.includes(query) || documentation.toLowerCase().includes(query)) && (!isChangedOnly.value || source === 'topic'),
   );
-  const chosen = details.value.configs.find(({ name }) => name === changing.value);
+  const editedSetting = details.value.configs.find(({ name }) => name === changing.value);
   return (
     <>
       <div class="bar">
@@ -35,7 +35,7 @@ export function SettingsTab({ client, watch }: { readonly client: Client; readon
           ref={field}
           type="search"
           aria-label="Filter settings"
-          placeholder="Filter by name or meaning"
+          placeholder="Filter by name or description"
           value={filter.value}
           onInput={(event) => (filter.value = event.currentTarget.value)}
         />
@@ -49,8 +49,8 @@ export function SettingsTab({ client, watch }: { readonly client: Client; readon
         </label>
       </div>
       {found.length === 0 ? (
-        <Empty title="No setting is like this">
-          <p>The filter looks at names and meanings; without it all settings are shown.</p>
+        <Empty title="No matching settings">
+          <p>The filter searches names and descriptions. Clear it to see all settings.</p>
         </Empty>
       ) : (
         <div class="scroll">
@@ -59,8 +59,8 @@ export function SettingsTab({ client, watch }: { readonly client: Client; readon
               <tr>
                 <th scope="col">Name</th>
                 <th scope="col">Value</th>
-                <th scope="col">From</th>
-                <th scope="col">Meaning</th>
+                <th scope="col">Source</th>
+                <th scope="col">Description</th>
                 <th scope="col">Change</th>
               </tr>
             </thead>
@@ -88,14 +88,14 @@ export function SettingsTab({ client, watch }: { readonly client: Client; readon
           </table>
         </div>
       )}
-      {chosen !== undefined && (
+      {editedSetting !== undefined && (
         <ChangeSetting
-          key={chosen.name}
+          key={editedSetting.name}
           client={client}
           topic={watch.name}
-          setting={chosen}
+          setting={editedSetting}
           onClose={() => (changing.value = undefined)}
-          onChanged={() => void watch.look()}
+          onChanged={() => void watch.refresh()}
         />
       )}
     </>

@@ -3,24 +3,24 @@ import { shortcuts } from '../shortcuts.js';
 import { useConsole } from './context.js';
 
 const keyTexts: Readonly<Record<string, string>> = { ' ': 'Space', ArrowDown: '↓', ArrowUp: '↑' };
-const places = { topics: 'in the list of topics', topic: 'in a topic', records: 'in a topic’s records' } as const;
+const scopeLabels = { topics: 'in the topic list', topic: 'in a topic', records: 'in the Records tab' } as const;
 
 export function Shortcuts() {
-  const shared = useConsole();
+  const app = useConsole();
   return (
-    <Dialog title="Keyboard shortcuts" onClose={() => shared.close()}>
+    <Dialog title="Keyboard shortcuts" onClose={() => app.close()}>
       <table aria-label="Keyboard shortcuts">
         <tbody>
-          {shortcuts.map(({ keys, does, where }) => (
-            <tr key={does}>
+          {shortcuts.map(({ keys, description, where }) => (
+            <tr key={description}>
               <th scope="row" class="keys">
                 {keys.map((key) => (
                   <kbd key={key}>{keyTexts[key] ?? key}</kbd>
                 ))}
               </th>
               <td>
-                {does}
-                {where !== undefined && <small> {places[where]}</small>}
+                {description}
+                {where !== undefined && <small> {scopeLabels[where]}</small>}
               </td>
             </tr>
           ))}
@@ -28,7 +28,7 @@ export function Shortcuts() {
             <th scope="row" class="keys">
               <kbd>Esc</kbd>
             </th>
-            <td>Close what is open</td>
+            <td>Close the open dialog or panel</td>
           </tr>
         </tbody>
       </table>

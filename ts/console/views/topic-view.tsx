@@ -1,5 +1,5 @@
 import { useEffect, useMemo } from 'preact/hooks';
-import { TopicWatch } from '../live/topic-watch.js';
+import { TopicMonitor } from '../live/topic-monitor.js';
 import { Empty, Loading } from '../parts/empty.js';
 import { hashOf, type Tab, tabs } from '../route.js';
 import { useConsole } from './context.js';
@@ -12,17 +12,17 @@ import { SettingsTab } from './settings-tab.js';
 const tabTexts: Readonly<Record<Tab, string>> = { records: 'Records', partitions: 'Partitions', settings: 'Settings' };
 
 export function TopicView({ topic, tab }: { readonly topic: string; readonly tab: Tab }) {
-  const shared = useConsole();
-  const client = shared.link.client.value;
-  const watch = useMemo(() => (client === undefined ? undefined : new TopicWatch(client.admin, topic)), [client, topic]);
+  const app = useConsole();
+  const client = app.link.client.value;
+  const watch = useMemo(() => (client === undefined ? undefined : new TopicMonitor(client.admin, topic)), [client, topic]);
   useEffect(() => watch?.start(), [watch]);
   const details = watch?.details.value;
-  const isGone = details?.is === 'failed' && details.code === 'unknown-topic';
+  const isMissing = details?.is === 'failed' && details.code === 'unknown-topic';
   return (
     <section class={`topic ${tab}`} aria-labelledby="topic-title">
       <div class="bar">
         <h1 id="topic-title">{topic}</h1>
-        {!isGone && (
+        {!isMissing && (
           <nav class="tabs" aria-label="Topic">
             {tabs.map((each) => (
               <a key={each} href={hashOf({ view: 'topic', topic, tab: each })} aria-current={each === tab ? 'page' : undefined}>
@@ -32,40 +32,40 @@ export function TopicView({ topic, tab }: { readonly topic: string; readonly tab
           </nav>
         )}
         <span class="grow" />
-        {!isGone && (
+        {!isMissing && (
           <>
-            <button type="button" onClick={() => shared.open('delete')}>
+            <button type="button" onClick={() => app.open('delete')}>
               Delete topic
             </button>
-            <button type="button" class="main" onClick={() => shared.open('produce')}>
+            <button type="button" class="main" onClick={() => app.open('produce')}>
               Produce record
             </button>
           </>
         )}
       </div>
       {client === undefined || watch === undefined || details === undefined ? (
-        <Loading what="the topic" />
-      ) : isGone ? (
-        <Gone topic={topic} />
+        <Loading what="topic" />
+      ) : isMissing ? (
+        <TopicNotFound topic={topic} />
       ) : (
         <>
           {tab === 'records' && <RecordsTab key={topic} client={client} watch={watch} />}
           {tab === 'partitions' && <PartitionsTab watch={watch} />}
           {tab === 'settings' && <SettingsTab client={client} watch={watch} />}
-          {shared.dialog.value === 'produce' && <ProduceRecord client={client} topic={topic} watch={watch} />}
-          {shared.dialog.value === 'delete' && <DeleteTopic client={client} topic={topic} />}
+          {app.dialog.value === 'produce' && <ProduceRecord client={client} topic={topic} watch={watch} />}
+          {app.dialog.value === 'delete' && <DeleteTopic client={client} topic={topic} />}
         </>
       )}
     </section>
   );
 }
 
-function Gone({ topic }: { readonly topic: string }) {
+function TopicNotFound({ topic }: { readonly topic: string }) {
   return (
-    <Empty title={`There is no topic ${topic}`} isAlert>
-      <p>It was deleted, or never was.</p>
+    <Empty title={`Topic ${topic} does not exist`} isAlert>
+      <p>It may have been deleted.</p>
       <p>
-        Go to <a href="#/topics">all topics</a>, or create it there.
+        Go to <a href="#/topics">all topics</a>, where you can create it.
       </p>
     </Empty>
   );

@@ -2,7 +2,7 @@ import { useSignal } from '@preact/signals';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import type { TopicDescription } from '../../sdk/browser/index.js';
 import { count, recordRate, size, sizeRate } from '../format/numbers.js';
-import { TopicsWatch } from '../live/topics-watch.js';
+import { TopicsMonitor } from '../live/topics-monitor.js';
 import type { Usage } from '../metrics/usage.js';
 import { Empty, Loading } from '../parts/empty.js';
 import { hashOf } from '../route.js';
@@ -11,9 +11,9 @@ import { useActions, useConsole } from './context.js';
 const pageSize = 50;
 
 export function TopicsView() {
-  const shared = useConsole();
-  const client = shared.link.client.value;
-  const watch = useMemo(() => (client === undefined ? undefined : new TopicsWatch(client.admin)), [client]);
+  const app = useConsole();
+  const client = app.link.client.value;
+  const watch = useMemo(() => (client === undefined ? undefined : new TopicsMonitor(client.admin)), [client]);
   useEffect(() => watch?.start(), [watch]);
   const filter = useSignal('');
   const page = useSignal(0);
@@ -35,53 +35,53 @@ export function TopicsView() {
           }}
         />
         <span class="grow" />
-        <button type="button" class="main" onClick={() => shared.open('create')}>
+        <button type="button" class="main" onClick={() => app.open('create')}>
           Create topic
         </button>
       </div>
       {watch === undefined ? (
         <Loading what="topics" />
       ) : (
-        <Content watch={watch} filter={filter.value} page={page.value} turn={(to) => (page.value = to)} />
+        <Content watch={watch} filter={filter.value} page={page.value} onPageChange={(to) => (page.value = to)} />
       )}
     </section>
   );
 }
 
 interface ContentProps {
-  readonly watch: TopicsWatch;
+  readonly watch: TopicsMonitor;
   readonly filter: string;
   readonly page: number;
-  readonly turn: (page: number) => void;
+  readonly onPageChange: (page: number) => void;
 }
 
-function Content({ watch, filter, page: asked, turn }: ContentProps) {
-  const shared = useConsole();
+function Content({ watch, filter, page: requestedPage, onPageChange }: ContentProps) {
+  const app = useConsole();
   const topics = watch.topics.value;
   const all = topics.is === 'ready' ? topics.value : [];
   const found = all.filter(({ name }) => name.toLowerCase().includes(filter.trim().toLowerCase()));
   const last = Math.max(0, Math.ceil(found.length / pageSize) - 1);
-  // Topics may have gone since somebody turned to this page.
-  const page = Math.min(asked, last);
+  // Topics may have been deleted since the user opened this page.
+  const page = Math.min(requestedPage, last);
   const shown = found.slice(page * pageSize, (page + 1) * pageSize);
   const names = shown.map(({ name }) => name).join('/');
-  // The names stand for the topics that are shown
-  useEffect(() => watch.show(shown.map(({ name }) => name)), [watch, names]);
+  // Depend on the joined names, because the array is new on every render.
+  useEffect(() => watch.setVisible(shown.map(({ name }) => name)), [watch, names]);
   if (topics.is === 'loading') return <Loading what="topics" />;
   if (topics.is === 'failed') {
     return (
-      <Empty title="The topics could not be read" isAlert>
+      <Empty title="Failed to load topics" isAlert>
         <p>{topics.why}</p>
-        <p>This is tried again by itself.</p>
+        <p>Retrying automatically.</p>
       </Empty>
     );
   }
   if (all.length === 0) {
     return (
-      <Empty title="There are no topics yet">
-        <p>Create the first one, or produce to any name: a topic is created when a record comes for it.</p>
+      <Empty title="No topics yet">
+        <p>Create one, or produce to any name: a topic is created automatically with its first record.</p>
         <p>
-          <button type="button" class="main" onClick={() => shared.open('create')}>
+          <button type="button" class="main" onClick={() => app.open('create')}>
             Create topic
           </button>
         </p>
@@ -89,11 +89,11 @@ function Content({ watch, filter, page: asked, turn }: ContentProps) {
       </Empty>
     );
   }
-  if (found.length === 0) return <Empty title={`No topic has “${filter}” in its name`} />;
+  if (found.length === 0) return <Empty title={`No topic name contains “${filter}”`} />;
   return (
     <>
       <Table topics={shown} usages={watch.usages.value} />
-      <Pages count={found.length} page={page} last={last} turn={turn} />
+      <Pages count={found.length} page={page} last={last} onPageChange={onPageChange} />
     </>
   );
 }
@@ -159,23 +159,23 @@ function Pages({
   count: all,
   page,
   last,
-  turn,
+  onPageChange,
 }: {
   readonly count: number;
   readonly page: number;
   readonly last: number;
-  readonly turn: (page: number) => void;
+  readonly onPageChange: (page: number) => void;
 }) {
   if (last === 0) return null;
   return (
     <nav class="pages" aria-label="Pages">
-      <button type="button" disabled={page === 0} onClick={() => turn(page - 1)}>
+      <button type="button" disabled={page === 0} onClick={() => onPageChange(page - 1)}>
         Previous
       </button>
       <span>
         {count(page * pageSize + 1)}–{count(Math.min(all, (page + 1) * pageSize))} of {count(all)}
       </span>
-      <button type="button" disabled={page === last} onClick={() => turn(page + 1)}>
+      <button type="button" disabled={page === last} onClick={() => onPageChange(page + 1)}>
         Next
       </button>
     </nav>

@@ -1,13 +1,13 @@
 import type { GroupError } from '../../model/group-errors.js';
-import type { Turn } from './turn.js';
+import type { StepContext } from './step-context.js';
 
-/** With all its offsets. Only one without members can go; undefined: it has. */
-export function deleteGroup(turn: Turn): GroupError | undefined {
-  const { group } = turn;
+/** Deletes a group and all its offsets. Only an empty group can be deleted. Returns `undefined` on success. */
+export function deleteGroup(context: StepContext): GroupError | undefined {
+  const { group } = context;
   if (group.state.name === 'Dead') return 'group-id-not-found';
   if (group.state.name !== 'Empty') return 'non-empty-group';
-  for (const record of group.stored.tombstones()) turn.record(record);
+  for (const record of group.stored.tombstones()) context.record(record);
   group.pending.clear();
-  turn.enter({ name: 'Dead' });
+  context.transitionTo({ name: 'Dead' });
   return undefined;
 }

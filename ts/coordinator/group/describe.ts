@@ -2,11 +2,11 @@ import type { DescribedGroup, ListedGroup, ListRequest } from '../../model/group
 import type { Group } from './group.js';
 import { metadataOf } from './members.js';
 
-export function listed({ groupId, protocolType = '', state }: Group): ListedGroup {
+export function toListedGroup({ groupId, protocolType = '', state }: Group): ListedGroup {
   return { groupId, protocolType, state: state.name, type: 'classic' };
 }
 
-export function isListed(group: ListedGroup, { states, types }: ListRequest): boolean {
+export function matchesFilter(group: ListedGroup, { states, types }: ListRequest): boolean {
   return isAmong(group.state, states) && isAmong(group.type, types);
 }
 
@@ -14,8 +14,8 @@ function isAmong(name: string, names: readonly string[]): boolean {
   return names.length === 0 || names.some((each) => each.toLowerCase() === name.toLowerCase());
 }
 
-/** What members want is shown where it is settled what they have in common. */
-export function described(group: Group): DescribedGroup {
+/** Describes a group. The protocol and the members' metadata are included only when the group is stable. */
+export function describeGroup(group: Group): DescribedGroup {
   const { groupId, protocolType = '', state } = group;
   const protocolName = state.name === 'Stable' ? group.protocolName : undefined;
   const members = Array.from(group.members, (member) => ({
@@ -29,6 +29,6 @@ export function described(group: Group): DescribedGroup {
   return { groupId, state: state.name, protocolType, protocolName: protocolName ?? '', members };
 }
 
-export function describedMissing(groupId: string): DescribedGroup {
+export function describeMissingGroup(groupId: string): DescribedGroup {
   return { groupId, state: 'Dead', protocolType: '', protocolName: '', members: [] };
 }

@@ -1,37 +1,37 @@
 import { type Group, sessionDeadlineOf } from './group.js';
 import { completeIfAllJoined, dropMember, expireJoin, prepareRebalance, rebalanceWithout } from './rebalance.js';
-import type { Turn } from './turn.js';
+import type { StepContext } from './step-context.js';
 
-/** Tells the group the time: everything whose deadline has come, and when the next one comes. */
-export function tick(turn: Turn): void {
-  expirePending(turn);
-  expireSessions(turn);
-  expireJoin(turn);
-  expireSync(turn);
-  turn.group.wakeAtMs = earliestDeadline(turn.group);
+/** Expires everything in the group whose deadline has passed, and computes the next deadline. */
+export function tick(context: StepContext): void {
+  expirePending(context);
+  expireSessions(context);
+  expireJoin(context);
+  expireSync(context);
+  context.group.wakeAtMs = earliestDeadline(context.group);
 }
 
-/** Ids that nobody came with. */
-function expirePending(turn: Turn): void {
-  if (turn.group.pending.expire(turn.now.monotonicMs)) completeIfAllJoined(turn);
+/** Expires member IDs that were issued but never used to join. */
+function expirePending(context: StepContext): void {
+  if (context.group.pending.expire(context.now.monotonicMs)) completeIfAllJoined(context);
 }
 
-function expireSessions(turn: Turn): void {
-  const { group, now } = turn;
-  const silent = [...group.members].filter((member) => (sessionDeadlineOf(group, member) ?? Infinity) <= now.monotonicMs);
-  for (const member of silent) dropMember(turn, member);
-  if (silent.length > 0) rebalanceWithout(turn, `not heard of in time: ${namesOf(silent)}`);
+function expireSessions(context: StepContext): void {
+  const { group, now } = context;
+  const expired = [...group.members].filter((member) => (sessionDeadlineOf(group, member) ?? Infinity) <= now.monotonicMs);
+  for (const member of expired) dropMember(context, member);
+  if (expired.length > 0) rebalanceWithout(context, `session timed out: ${namesOf(expired)}`);
 }
 
-/** Who joined the generation and does not ask what it has to do would keep its share for itself. */
-function expireSync(turn: Turn): void {
-  const { group, now } = turn;
+/** Removes members that joined the generation but never sent SyncGroup. Their partitions would otherwise go unconsumed. */
+function expireSync(context: StepContext): void {
+  const { group, now } = context;
   const { state } = group;
   if (!('unsynced' in state) || state.unsynced.size === 0 || state.syncDeadlineMs > now.monotonicMs) return;
   const late = [...group.members].filter(({ memberId }) => state.unsynced.has(memberId));
-  for (const member of late) dropMember(turn, member);
-  prepareRebalance(turn, `did not ask for an assignment in time: ${namesOf(late)}`);
-  completeIfAllJoined(turn);
+  for (const member of late) dropMember(context, member);
+  prepareRebalance(context, `no SyncGroup request in time: ${namesOf(late)}`);
+  completeIfAllJoined(context);
 }
 
 const namesOf = (members: readonly { readonly memberId: string }[]) => members.map(({ memberId }) => memberId).join(', ');

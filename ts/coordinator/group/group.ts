@@ -2,19 +2,19 @@ import { type Member, Members, metadataOf } from './members.js';
 import { PendingIds } from './pending-ids.js';
 import { StoredGroup } from './stored-group.js';
 
-/** Names a request that waits for its answer. */
-export type Ticket = number;
+/** Identifies a request that is waiting for its response. */
+export type RequestId = number;
 
-/** An empty group has got its first member and waits for more. */
+/** State of the initial rebalance delay, in which a formerly empty group waits for more members. */
 export interface InitialDelay {
-  /** Of the delay that runs now. */
+  /** Length of the current delay. */
   readonly delayMs: number;
-  /** So much more may be waited after it. */
+  /** How much longer the group may wait after the current delay. */
   readonly leftMs: number;
   hasGrown: boolean;
 }
 
-/** Members that have joined the generation and not asked for their assignment: they have until the deadline. */
+/** Members that have joined the generation but not yet sent SyncGroup, and their deadline for doing so. */
 interface Unsynced {
   readonly unsynced: Set<string>;
   readonly syncDeadlineMs: number;
@@ -24,19 +24,19 @@ export type GroupState =
   | { readonly name: 'Empty' }
   | {
       readonly name: 'PreparingRebalance';
-      readonly joining: Map<string, Ticket>;
+      readonly joining: Map<string, RequestId>;
       deadlineMs: number;
       initial: InitialDelay | undefined;
     }
-  | ({ readonly name: 'CompletingRebalance'; readonly syncing: Map<string, Ticket> } & Unsynced)
+  | ({ readonly name: 'CompletingRebalance'; readonly syncing: Map<string, RequestId> } & Unsynced)
   | ({ readonly name: 'Stable' } & Unsynced)
   | { readonly name: 'Dead' };
 
 /**
- * A group that is coordinated by its members: they join, one of them leads and shares the work out, and the coordinator sees to it
- * that all of them mean the same generation.
+ * A group that uses Kafka's classic protocol. Members join, one becomes leader and computes the assignment, and the
+ * coordinator ensures that all of them agree on the generation.
  *
- * Lives on: the shard thread that leads its partition. Owned by: the runtime. Changed by `step` alone.
+ * Lives on the thread of the shard that leads its partition and is owned by the runtime. Only `step` may modify it.
  */
 export interface Group {
   readonly groupId: string;
@@ -44,14 +44,14 @@ export interface Group {
   readonly members: Members;
   readonly pending: PendingIds;
   state: GroupState;
-  /** Undefined: nobody ever joined. */
+  /** `undefined` if no member has ever joined. */
   protocolType: string | undefined;
   protocolName: string | undefined;
   generationId: number;
   leaderId: string | undefined;
-  /** By the wall clock: of the last change of state. */
+  /** Wall-clock time of the last state change. */
   changedAtMs: number | undefined;
-  /** No deadline of this group lies before it. */
+  /** A lower bound on all of the group's deadlines. */
   wakeAtMs: number;
 }
 
@@ -71,18 +71,18 @@ export function newGroup(groupId: string, stored: StoredGroup = new StoredGroup(
   };
 }
 
-/** When it has to be told the time, at the earliest; it may find nothing to do then. */
+/** The earliest time at which the group needs a tick. The tick may find nothing to do. */
 export function nextDeadline(group: Group): number {
   return group.wakeAtMs;
 }
 
-/** It was deleted, or there is nothing to it: whoever keeps it may let it go. */
-export function isOver(group: Group): boolean {
+/** Whether the group is deleted or holds no state, so that its owner can drop it. */
+export function canDiscard(group: Group): boolean {
   if (group.state.name === 'Dead') return true;
   return group.state.name === 'Empty' && group.pending.count === 0 && group.stored.isEmpty;
 }
 
-/** As a replay leaves it: the generation goes on, members are given their whole session again. */
+/** Rebuilds a group after replay. The generation continues, and every member gets a full session timeout. */
 export function restoreGroup(stored: StoredGroup, monotonicMs: number): Group {
   const group = newGroup(stored.groupId, stored);
   const { metadata } = stored;
@@ -102,7 +102,10 @@ export function restoreGroup(stored: StoredGroup, monotonicMs: number): Group {
   return group;
 }
 
-/** Undefined: it waits for us, so its silence says nothing about it. */
+/**
+ * Returns the member's session deadline, or `undefined` while it is waiting for a response and is not expected to
+ * heartbeat.
+ */
 export function sessionDeadlineOf({ state }: Group, member: Member): number | undefined {
   if (member.isNew) return member.sessionDeadlineMs;
   if (state.name === 'PreparingRebalance' && state.joining.has(member.memberId)) return undefined;
@@ -110,7 +113,7 @@ export function sessionDeadlineOf({ state }: Group, member: Member): number | un
   return member.sessionDeadlineMs;
 }
 
-/** What a replay has to find of the group as it is now. */
+/** Returns the metadata to persist so that a replay restores the group's current state. */
 export function metadataFor(group: Group): NonNullable<StoredGroup['metadata']> {
   const { protocolType = '', generationId, protocolName, leaderId, changedAtMs } = group;
   const members = Array.from(group.members, (member) => ({

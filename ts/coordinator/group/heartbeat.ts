@@ -1,19 +1,19 @@
 import type { MemberClaim } from '../../model/group-requests.js';
-import type { Ticket } from './group.js';
-import type { Turn } from './turn.js';
+import type { RequestId } from './group.js';
+import type { StepContext } from './step-context.js';
 
-export function heartbeat(turn: Turn, ticket: Ticket, claim: MemberClaim): void {
-  const { group } = turn;
+export function heartbeat(context: StepContext, requestId: RequestId, claim: MemberClaim): void {
+  const { group } = context;
   if (group.state.name === 'Dead') {
-    turn.refuse(ticket, 'coordinator-not-available');
+    context.reject(requestId, 'coordinator-not-available');
     return;
   }
-  const member = group.members.claimed(claim.memberId, claim.instanceId);
-  if (typeof member === 'string') turn.refuse(ticket, member);
-  else if (claim.generationId !== group.generationId) turn.refuse(ticket, 'illegal-generation');
+  const member = group.members.validate(claim.memberId, claim.instanceId);
+  if (typeof member === 'string') context.reject(requestId, member);
+  else if (claim.generationId !== group.generationId) context.reject(requestId, 'illegal-generation');
   else {
-    turn.renew(member);
-    if (group.state.name === 'PreparingRebalance') turn.refuse(ticket, 'rebalance-in-progress');
-    else turn.answer('heartbeat', ticket, undefined);
+    context.renewSession(member);
+    if (group.state.name === 'PreparingRebalance') context.reject(requestId, 'rebalance-in-progress');
+    else context.respond('heartbeat', requestId, undefined);
   }
 }

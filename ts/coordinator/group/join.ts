@@ -1,41 +1,41 @@
 import type { GroupError } from '../../model/group-errors.js';
 import type { GroupProtocol, JoinRequest } from '../../model/group-requests.js';
-import type { Group, InitialDelay, Ticket } from './group.js';
-import { type Member, metadataSize, termsOf } from './members.js';
-import { completeIfAllJoined, dropMember, joinedAs, waitForOthers } from './rebalance.js';
+import type { Group, InitialDelay, RequestId } from './group.js';
+import { joinParametersOf, type Member, metadataSize } from './members.js';
+import { awaitRebalance, completeIfAllJoined, dropMember, joinResponseFor } from './rebalance.js';
 import { nameLengthMax } from './settings.js';
 import { replaceStatic } from './static-join.js';
-import type { Turn } from './turn.js';
+import type { StepContext } from './step-context.js';
 
-const nothing = new Uint8Array(0);
+const emptyBytes = new Uint8Array(0);
 
-/** `freshId` has never been used: for a member that comes without one. */
-export function join(turn: Turn, ticket: Ticket, request: JoinRequest, freshId: string): void {
-  const error = refusal(turn, request);
+/** Handles JoinGroup. `freshId` is an unused member ID, for a member that joins without one. */
+export function join(context: StepContext, requestId: RequestId, request: JoinRequest, freshId: string): void {
+  const error = validateJoin(context, request);
   if (error !== undefined) {
-    turn.refuse(ticket, error, request.memberId);
-    if (error === 'group-max-size-reached') giveUp(turn, request);
-  } else if (request.memberId === '') joinNewcomer(turn, ticket, request, freshId);
-  else joinKnown(turn, ticket, request);
+    context.reject(requestId, error, request.memberId);
+    if (error === 'group-max-size-reached') dropRejected(context, request);
+  } else if (request.memberId === '') joinNewMember(context, requestId, request, freshId);
+  else joinKnownMember(context, requestId, request);
 }
 
-/** The others wait for whoever is in the group or was given an id: no longer for one that was turned away. */
-function giveUp(turn: Turn, { memberId, instanceId }: JoinRequest): void {
-  const { pending, members, state } = turn.group;
-  const member = members.claimed(memberId, instanceId);
-  const isMissed = state.name === 'PreparingRebalance' && typeof member !== 'string';
-  if (isMissed) dropMember(turn, member);
-  if (isMissed || pending.take(memberId)) completeIfAllJoined(turn);
+/** Removes a rejected member or its pending ID, so that the rebalance does not keep waiting for it. */
+function dropRejected(context: StepContext, { memberId, instanceId }: JoinRequest): void {
+  const { pending, members, state } = context.group;
+  const member = members.validate(memberId, instanceId);
+  const isAwaited = state.name === 'PreparingRebalance' && typeof member !== 'string';
+  if (isAwaited) dropMember(context, member);
+  if (isAwaited || pending.take(memberId)) completeIfAllJoined(context);
 }
 
-function refusal(turn: Turn, request: JoinRequest): GroupError | undefined {
-  const { group, settings } = turn;
+function validateJoin(context: StepContext, request: JoinRequest): GroupError | undefined {
+  const { group, settings } = context;
   const { sessionTimeoutMs } = request;
   if (sessionTimeoutMs < settings.sessionTimeoutMsMin || sessionTimeoutMs > settings.sessionTimeoutMsMax)
     return 'invalid-session-timeout';
   if (group.state.name === 'Dead') return 'coordinator-not-available';
   if (namesOf(request).some((name) => name.length > nameLengthMax)) return 'policy-violation';
-  if (!hasRoom(turn, request)) return 'group-max-size-reached';
+  if (!hasCapacity(context, request)) return 'group-max-size-reached';
   if (!isCompatible(group, request)) return 'inconsistent-group-protocol';
   return undefined;
 }
@@ -45,14 +45,14 @@ function namesOf({ instanceId = '', clientId, clientHost, protocolType, protocol
 }
 
 /**
- * While a group rebalances it takes the first that come, so that one that has become too large (the limit was lowered) sheds
- * the rest; else whoever is in it may stay.
+ * Checks the group's size limits. During a rebalance the first members to join are admitted, so a group that exceeds a
+ * lowered limit sheds the rest. At other times existing members may stay.
  */
-function hasRoom({ group, settings }: Turn, request: JoinRequest): boolean {
+function hasCapacity({ group, settings }: StepContext, request: JoinRequest): boolean {
   const { members, pending, state } = group;
-  const member = members.get(request.memberId) ?? members.ofInstance(request.instanceId);
-  const room = settings.groupSizeMax - members.size + (member === undefined ? 0 : metadataSize(member.protocols));
-  if (metadataSize(request.protocols) > room) return false;
+  const member = members.get(request.memberId) ?? members.byInstanceId(request.instanceId);
+  const freeSize = settings.groupSizeMax - members.size + (member === undefined ? 0 : metadataSize(member.protocols));
+  if (metadataSize(request.protocols) > freeSize) return false;
   if (request.memberId === '' && member === undefined && pending.count >= settings.membersMax) return false;
   if (state.name !== 'PreparingRebalance') return member !== undefined || members.count < settings.membersMax;
   return (member !== undefined && state.joining.has(member.memberId)) || state.joining.size < settings.membersMax;
@@ -61,34 +61,35 @@ function hasRoom({ group, settings }: Turn, request: JoinRequest): boolean {
 function isCompatible(group: Group, { protocolType, protocols }: JoinRequest): boolean {
   if (protocolType === '' || protocols.length === 0) return false;
   if (group.state.name === 'Empty') return true;
-  return group.protocolType === protocolType && group.members.canShare(protocols);
+  return group.protocolType === protocolType && group.members.supportsAny(protocols);
 }
 
-function joinNewcomer(turn: Turn, ticket: Ticket, request: JoinRequest, freshId: string): void {
-  const { group } = turn;
-  const predecessor = group.members.ofInstance(request.instanceId);
-  if (predecessor !== undefined) replaceStatic(turn, ticket, request, { predecessor, freshId });
-  else if (request.instanceId === undefined && request.comesAgainWithId) {
-    group.pending.add(freshId, turn.deadline(request.sessionTimeoutMs));
-    turn.refuse(ticket, 'member-id-required', freshId);
-  } else enroll(turn, ticket, request, freshId);
+function joinNewMember(context: StepContext, requestId: RequestId, request: JoinRequest, freshId: string): void {
+  const { group } = context;
+  const predecessor = group.members.byInstanceId(request.instanceId);
+  if (predecessor !== undefined) replaceStatic(context, requestId, request, { predecessor, freshId });
+  else if (request.instanceId === undefined && request.requiresKnownMemberId) {
+    group.pending.add(freshId, context.deadline(request.sessionTimeoutMs));
+    context.reject(requestId, 'member-id-required', freshId);
+  } else addMember(context, requestId, request, freshId);
 }
 
-function joinKnown(turn: Turn, ticket: Ticket, request: JoinRequest): void {
-  const { group } = turn;
+function joinKnownMember(context: StepContext, requestId: RequestId, request: JoinRequest): void {
+  const { group } = context;
   if (request.instanceId === undefined && group.pending.take(request.memberId)) {
-    enroll(turn, ticket, request, request.memberId);
+    addMember(context, requestId, request, request.memberId);
     return;
   }
-  const member = group.members.claimed(request.memberId, request.instanceId);
-  if (typeof member === 'string') turn.refuse(ticket, member, request.memberId);
-  else if (changesGeneration(group, member, request)) rejoin(turn, ticket, request, member);
-  else turn.answer('join', ticket, joinedAs(group, member.memberId));
+  const member = group.members.validate(request.memberId, request.instanceId);
+  if (typeof member === 'string') context.reject(requestId, member, request.memberId);
+  else if (changesGeneration(group, member, request)) rejoin(context, requestId, request, member);
+  else context.respond('join', requestId, joinResponseFor(group, member.memberId));
 }
 
 /**
- * Who has only lost its answer gets it again. A leader that joins a stable group asks for a rebalance: it has seen that what there
- * is to share has changed. A cooperative member that gave partitions back does so by joining at once with another subscription.
+ * Whether a join by a known member triggers a rebalance. A member that only lost its response gets the same response again.
+ * A leader that joins a stable group requests a rebalance, because it has seen the subscribed topics change. A cooperative
+ * member that has revoked partitions requests one by rejoining immediately with a different subscription.
  */
 function changesGeneration({ state, leaderId }: Group, member: Member, { protocols }: JoinRequest): boolean {
   if (state.name === 'PreparingRebalance') return true;
@@ -110,33 +111,38 @@ function areEqual(some: Uint8Array, others: Uint8Array): boolean {
   return some.length === others.length && some.every((byte, index) => byte === others[index]);
 }
 
-function enroll(turn: Turn, ticket: Ticket, request: JoinRequest, memberId: string): void {
-  const { group, settings } = turn;
+function addMember(context: StepContext, requestId: RequestId, request: JoinRequest, memberId: string): void {
+  const { group, settings } = context;
   const { instanceId, clientId, clientHost } = request;
   if (group.members.count === 0) group.protocolType = request.protocolType;
-  const terms = termsOf(request);
-  const sessionDeadlineMs = turn.deadline(settings.newMemberTimeoutMs);
+  const joinParameters = joinParametersOf(request);
+  const sessionDeadlineMs = context.deadline(settings.newMemberTimeoutMs);
   group.members.add({
     memberId,
     instanceId,
     clientId,
     clientHost,
-    ...terms,
-    assignment: nothing,
+    ...joinParameters,
+    assignment: emptyBytes,
     sessionDeadlineMs,
     isNew: true,
   });
   group.leaderId ??= memberId;
   const delay = initialDelayOf(group);
   if (delay !== undefined) delay.hasGrown = true;
-  waitForOthers(turn, ticket, memberId, `member ${memberId} joins: ${request.reason ?? 'no reason given'}`);
+  awaitRebalance(context, requestId, memberId, `member ${memberId} joined: ${request.reason ?? 'no reason given'}`);
 }
 
 function initialDelayOf({ state }: Group): InitialDelay | undefined {
   return state.name === 'PreparingRebalance' ? state.initial : undefined;
 }
 
-function rejoin(turn: Turn, ticket: Ticket, request: JoinRequest, member: Member): void {
-  turn.group.members.update(member, termsOf(request));
-  waitForOthers(turn, ticket, member.memberId, `member ${member.memberId} joins again: ${request.reason ?? 'no reason given'}`);
+function rejoin(context: StepContext, requestId: RequestId, request: JoinRequest, member: Member): void {
+  context.group.members.update(member, joinParametersOf(request));
+  awaitRebalance(
+    context,
+    requestId,
+    member.memberId,
+    `member ${member.memberId} rejoined: ${request.reason ?? 'no reason given'}`,
+  );
 }

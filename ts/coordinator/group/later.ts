@@ -1,4 +1,7 @@
-/** A time that is so much later. Who asks for "ever" says the largest number there is, and the sum is to be one that can be stored. */
-export function later(fromMs: number, byMs: number): number {
+/**
+ * Adds a delay to a time, saturating at the largest safe integer. Clients send the maximum value to mean "forever", and the
+ * sum must remain storable.
+ */
+export function addSaturating(fromMs: number, byMs: number): number {
   return Math.min(fromMs + byMs, Number.MAX_SAFE_INTEGER);
 }

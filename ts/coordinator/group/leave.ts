@@ -1,32 +1,32 @@
 import type { GroupError } from '../../model/group-errors.js';
 import type { LeaveRequest, LeavingMember } from '../../model/group-requests.js';
-import type { Ticket } from './group.js';
+import type { RequestId } from './group.js';
 import { completeIfAllJoined, dropMember, rebalanceWithout } from './rebalance.js';
-import type { Turn } from './turn.js';
+import type { StepContext } from './step-context.js';
 
-export function leave(turn: Turn, ticket: Ticket, { members }: LeaveRequest): void {
-  if (turn.group.state.name === 'Dead') {
-    turn.refuse(ticket, 'coordinator-not-available');
+export function leave(context: StepContext, requestId: RequestId, { members }: LeaveRequest): void {
+  if (context.group.state.name === 'Dead') {
+    context.reject(requestId, 'coordinator-not-available');
     return;
   }
-  const countBefore = turn.group.members.count;
-  const left = members.map((each) => ({ memberId: each.memberId, instanceId: each.instanceId, error: leaveOne(turn, each) }));
+  const countBefore = context.group.members.count;
+  const left = members.map((each) => ({ memberId: each.memberId, instanceId: each.instanceId, error: leaveOne(context, each) }));
   const gone = members.filter((_, index) => left[index]?.error === undefined);
-  // Whoever was given an id and never joined with it has no share that others could take over.
-  if (turn.group.members.count === countBefore) completeIfAllJoined(turn);
+  // Only pending member IDs were removed. They have no partitions to reassign, so no new rebalance is needed.
+  if (context.group.members.count === countBefore) completeIfAllJoined(context);
   else {
-    const who = gone.map(({ memberId, instanceId }) => (memberId === '' ? instanceId : memberId)).join(', ');
-    rebalanceWithout(turn, `${who} left: ${gone[0]?.reason ?? 'no reason given'}`);
+    const names = gone.map(({ memberId, instanceId }) => (memberId === '' ? instanceId : memberId)).join(', ');
+    rebalanceWithout(context, `${names} left: ${gone[0]?.reason ?? 'no reason given'}`);
   }
-  turn.answer('leave', ticket, { members: left });
+  context.respond('leave', requestId, { members: left });
 }
 
-function leaveOne(turn: Turn, { memberId, instanceId }: LeavingMember): GroupError | undefined {
-  const { members, pending } = turn.group;
+function leaveOne(context: StepContext, { memberId, instanceId }: LeavingMember): GroupError | undefined {
+  const { members, pending } = context.group;
   if (pending.take(memberId)) return undefined;
-  const member = memberId === '' ? members.ofInstance(instanceId) : members.claimed(memberId, instanceId);
+  const member = memberId === '' ? members.byInstanceId(instanceId) : members.validate(memberId, instanceId);
   if (typeof member === 'string') return member;
   if (member === undefined) return 'unknown-member-id';
-  dropMember(turn, member);
+  dropMember(context, member);
   return undefined;
 }

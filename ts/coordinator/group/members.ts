@@ -11,26 +11,26 @@ export interface Member {
   sessionTimeoutMs: number;
   rebalanceTimeoutMs: number;
   assignment: Uint8Array;
-  /** On the monotonic clock. Means nothing while it waits for an answer of ours, unless it is new. */
+  /** On the monotonic clock. Ignored while the member is waiting for a response, unless the member is new. */
   sessionDeadlineMs: number;
-  /** It has never had an answer, so nothing says that there is anybody. */
+  /** Whether the member has never received a join response, so there is no evidence that its client is alive. */
   isNew: boolean;
 }
 
-/** What a member brings along each time that it joins. */
-export type MemberTerms = Pick<Member, 'protocols' | 'sessionTimeoutMs' | 'rebalanceTimeoutMs'>;
+/** The parameters that a member sends with every join. */
+export type JoinParameters = Pick<Member, 'protocols' | 'sessionTimeoutMs' | 'rebalanceTimeoutMs'>;
 
-/** The oldest clients name no time for a rebalance. */
-export function termsOf(request: JoinRequest): MemberTerms {
+/** The oldest clients send no rebalance timeout, so it defaults to the session timeout. */
+export function joinParametersOf(request: JoinRequest): JoinParameters {
   const { protocols, sessionTimeoutMs, rebalanceTimeoutMs = sessionTimeoutMs } = request;
   return { protocols, sessionTimeoutMs, rebalanceTimeoutMs: Math.max(rebalanceTimeoutMs, 0) };
 }
 
-/** Who is in a group, in the order in which they came, and which protocols all of them share. */
+/** The members of a group in join order, and the protocols that all of them support. */
 export class Members {
   #byId = new Map<string, Member>();
   readonly #instances = new Map<string, string>();
-  /** By protocol: how many members can use it. */
+  /** The number of members that support each protocol. */
   readonly #supporters = new Map<string, number>();
   #size = 0;
 
@@ -38,7 +38,7 @@ export class Members {
     return this.#byId.size;
   }
 
-  /** Of names, metadata and assignments, roughly in bytes. */
+  /** Approximate size in bytes of the members' names, metadata and assignments. */
   get size(): number {
     return this.#size;
   }
@@ -51,22 +51,25 @@ export class Members {
     return this.#byId.get(memberId);
   }
 
-  ofInstance(instanceId: string | undefined): Member | undefined {
+  byInstanceId(instanceId: string | undefined): Member | undefined {
     const memberId = instanceId === undefined ? undefined : this.#instances.get(instanceId);
     return memberId === undefined ? undefined : this.#byId.get(memberId);
   }
 
-  /** Fences: an instance id belongs to the member that came with it last. */
-  claimed(memberId: string, instanceId: string | undefined): Member | GroupError {
+  /**
+   * Looks up the member that a request claims to be from, or returns an error. An instance ID belongs to the member that
+   * last joined with it, and earlier members are fenced.
+   */
+  validate(memberId: string, instanceId: string | undefined): Member | GroupError {
     const known = this.#byId.get(memberId);
     if (instanceId === undefined) return known ?? 'unknown-member-id';
-    const current = this.ofInstance(instanceId);
+    const current = this.byInstanceId(instanceId);
     if (current === undefined) return 'unknown-member-id';
     return current === known ? known : 'fenced-instance-id';
   }
 
   add(member: Member): void {
-    assert(!this.#byId.has(member.memberId) && this.ofInstance(member.instanceId) === undefined, 'a member is added twice');
+    assert(!this.#byId.has(member.memberId) && this.byInstanceId(member.instanceId) === undefined, 'a member was added twice');
     this.#byId.set(member.memberId, member);
     if (member.instanceId !== undefined) this.#instances.set(member.instanceId, member.memberId);
     this.#count(member, 1);
@@ -78,7 +81,7 @@ export class Members {
     this.#count(member, -1);
   }
 
-  /** Another process of the same instance takes its place, in the order too, and with it what is assigned there. */
+  /** Replaces a static member with a new process of the same instance, keeping its position in the order and its assignment. */
   replace(member: Member, successor: Member): void {
     this.#byId = new Map(Array.from(this, (each) => (each === member ? [successor.memberId, successor] : [each.memberId, each])));
     if (successor.instanceId !== undefined) this.#instances.set(successor.instanceId, successor.memberId);
@@ -86,9 +89,9 @@ export class Members {
     this.#count(successor, 1);
   }
 
-  update(member: Member, terms: MemberTerms): void {
+  update(member: Member, parameters: JoinParameters): void {
     this.#count(member, -1);
-    Object.assign(member, terms);
+    Object.assign(member, parameters);
     this.#count(member, 1);
   }
 
@@ -97,24 +100,27 @@ export class Members {
     member.assignment = assignment;
   }
 
-  /** All of them can use at least one of these. */
-  canShare(protocols: readonly GroupProtocol[]): boolean {
+  /** Whether at least one of these protocols is supported by every member. */
+  supportsAny(protocols: readonly GroupProtocol[]): boolean {
     return protocols.some(({ name }) => this.#isShared(name));
   }
 
-  /** Each votes for the first of its list that all can use; the most votes win, the earliest vote where two are even. */
+  /**
+   * Each member votes for its first protocol that all members support. The most votes win, and a tie goes to the protocol
+   * voted for first.
+   */
   chooseProtocol(): string {
     const votes = new Map<string, number>();
     for (const { protocols } of this) {
       const vote = protocols.find(({ name }) => this.#isShared(name));
-      assert(vote !== undefined, 'a member shares no protocol with its group');
+      assert(vote !== undefined, 'a member has no protocol in common with its group');
       votes.set(vote.name, (votes.get(vote.name) ?? 0) + 1);
     }
     const [chosen] = [...votes].reduce((best, each) => (each[1] > best[1] ? each : best), ['', 0]);
     return chosen;
   }
 
-  /** The longest of all. */
+  /** The longest rebalance timeout of any member. */
   get rebalanceTimeoutMs(): number {
     let longest = 0;
     for (const member of this) longest = Math.max(longest, member.rebalanceTimeoutMs);
@@ -139,10 +145,13 @@ function namesSize({ memberId, instanceId = '', clientId, clientHost }: Member):
   return memberId.length + instanceId.length + clientId.length + clientHost.length;
 }
 
-/** What is not chosen lies in memory alone, and costs a quarter. */
+/** Protocols that are not chosen stay in memory only, so they count at a quarter of their size. */
 const offeredShare = 1 / 4;
 
-/** One of them is stored, and nobody knows yet which. With what each costs, however little it says. */
+/**
+ * Estimates the size of a member's protocol metadata. Only one protocol is persisted, but it is not yet known which. Each
+ * protocol has a fixed overhead, even if it is empty.
+ */
 export function metadataSize(protocols: readonly GroupProtocol[]): number {
   let [largest, all] = [0, 0];
   for (const { name, metadata } of protocols) {
@@ -153,8 +162,8 @@ export function metadataSize(protocols: readonly GroupProtocol[]): number {
   return Math.max(largest, all * offeredShare);
 }
 
-const nothing = new Uint8Array(0);
+const emptyBytes = new Uint8Array(0);
 
 export function metadataOf(member: Member, protocolName: string | undefined): Uint8Array {
-  return member.protocols.find(({ name }) => name === protocolName)?.metadata ?? nothing;
+  return member.protocols.find(({ name }) => name === protocolName)?.metadata ?? emptyBytes;
 }

@@ -9,84 +9,95 @@ import type {
 } from '../../model/group-requests.js';
 import type { TopicId } from '../../model/ids.js';
 import { isOffset } from '../../model/offset.js';
-import type { Group, Ticket } from './group.js';
-import { later } from './later.js';
+import type { Group, RequestId } from './group.js';
+import { addSaturating } from './later.js';
 import type { Member } from './members.js';
+import type { StepContext } from './step-context.js';
 import type { StoredGroup } from './stored-group.js';
 import { isConsumerGroup, isSubscribed } from './subscription.js';
-import type { Turn } from './turn.js';
 
-/** Kafka's limit for the name of a topic. */
+/** Kafka's maximum topic name length. */
 const topicLengthMax = 249;
 
-export function commit(turn: Turn, ticket: Ticket, request: CommitRequest): void {
-  const committer = committerOf(turn.group, request);
+export function commit(context: StepContext, requestId: RequestId, request: CommitRequest): void {
+  const committer = committerOf(context.group, request);
   if (typeof committer === 'string') {
-    turn.refuse(ticket, committer);
+    context.reject(requestId, committer);
     return;
   }
   // A commit keeps the session alive, as a heartbeat does.
-  if (committer !== undefined) turn.renew(committer);
+  if (committer !== undefined) context.renewSession(committer);
   const topics = request.topics.map(({ topic, topicId, partitions }) => ({
     topic,
     topicId,
     partitions: partitions.map((each) => ({
       partition: each.partition,
-      error: commitOne(turn, topic, each, { topicId, retentionMs: request.retentionMs }),
+      error: commitOne(context, topic, each, { topicId, retentionMs: request.retentionMs }),
     })),
   }));
-  turn.answer('commit', ticket, { topics });
+  context.respond('commit', requestId, { topics });
 }
 
-/** The member, or nobody: whoever is no member may set the offsets of a group that has none. */
+/**
+ * Returns the committing member or an error. Returns `undefined` for a commit by a non-member, which is allowed if the
+ * group is empty.
+ */
 function committerOf(group: Group, { memberId, instanceId, generationId }: CommitRequest): Member | undefined | GroupError {
   const { state } = group;
   if (state.name === 'Dead') return 'coordinator-not-available';
   if (generationId < 0 && state.name === 'Empty') return undefined;
-  const member = group.members.claimed(memberId, instanceId);
+  const member = group.members.validate(memberId, instanceId);
   if (typeof member === 'string') return member;
   if (generationId !== group.generationId) return 'illegal-generation';
-  // It has joined the next generation, and does not know yet what of this is still its own.
+  // The member has joined the next generation but does not yet know which partitions it still owns.
   return state.name === 'CompletingRebalance' ? 'rebalance-in-progress' : member;
 }
 
-interface CommitTerms {
+interface CommitOptions {
   readonly topicId: TopicId | undefined;
   readonly retentionMs: number | undefined;
 }
 
-function commitOne(turn: Turn, topic: string, committed: PartitionCommit, terms: CommitTerms): GroupError | undefined {
-  const { group, settings } = turn;
+function commitOne(
+  context: StepContext,
+  topic: string,
+  committed: PartitionCommit,
+  options: CommitOptions,
+): GroupError | undefined {
+  const { group, settings } = context;
   const { partition, metadata, offset } = committed;
   if (metadata.length > settings.offsetMetadataMax) return 'offset-metadata-too-large';
   if (offset < 0) {
-    // How clients take an offset back: kafkajs resets a group so, and every client reads a negative one as none.
-    forgetOffset(turn, topic, partition);
+    // A negative offset clears the commit. kafkajs resets a group this way, and every client treats a negative offset as none.
+    forgetOffset(context, topic, partition);
     return undefined;
   }
   if (!isOffset(offset)) return 'offset-out-of-range';
   const isNew = group.stored.offset(topic, partition) === undefined;
   if (topic.length > topicLengthMax || (isNew && group.stored.offsetsCount >= settings.offsetsMax))
     return 'invalid-commit-offset-size';
-  turn.record({
+  context.record({
     kind: 'offset',
     groupId: group.groupId,
     topic,
     partition,
-    committed: storable(turn, { ...committed, offset }, terms),
+    committed: toStoredOffset(context, { ...committed, offset }, options),
   });
   return undefined;
 }
 
-/** The stored form with an expiry is older than leader epochs and topic ids, and so are the clients that ask for one. */
-function storable(
-  { now }: Turn,
+/**
+ * Builds the stored offset. The record format with an expiry time predates leader epochs and topic IDs, as do the clients
+ * that request one.
+ */
+function toStoredOffset(
+  { now }: StepContext,
   { offset, metadata, leaderEpoch = -1 }: PartitionCommit & Pick<CommittedOffset, 'offset'>,
-  { topicId, retentionMs = -1 }: CommitTerms,
+  { topicId, retentionMs = -1 }: CommitOptions,
 ): CommittedOffset {
   const committedAtMs = now.wallMs;
   if (retentionMs >= 0) {
-    const expiresAtMs = later(committedAtMs, retentionMs);
+    const expiresAtMs = addSaturating(committedAtMs, retentionMs);
     return { offset, metadata, committedAtMs, expiresAtMs, leaderEpoch: undefined, topicId: undefined };
   }
   return {
@@ -99,12 +110,15 @@ function storable(
   };
 }
 
-/** A group that is not there has no offsets, which is no error. */
+/** Fetches committed offsets. A missing group has no offsets, which is not an error. */
 export function fetchOffsets(stored: StoredGroup | undefined, { topics }: FetchOffsetsRequest): FetchedOffsets {
-  const asked = topics ?? allOf(stored);
+  const requested = topics ?? allOf(stored);
   return {
-    topics: asked.map(({ topic, topicId, partitions }) => {
-      const found = partitions.map((partition) => ({ partition, committed: known(stored?.offset(topic, partition), topicId) }));
+    topics: requested.map(({ topic, topicId, partitions }) => {
+      const found = partitions.map((partition) => ({
+        partition,
+        committed: unlessStale(stored?.offset(topic, partition), topicId),
+      }));
       return { topic, topicId: topicId ?? found[0]?.committed?.topicId, partitions: found };
     }),
   };
@@ -114,35 +128,35 @@ function allOf(stored: StoredGroup | undefined): NonNullable<FetchOffsetsRequest
   return Array.from(stored?.offsets ?? [], ([topic, offsets]) => ({ topic, partitions: [...offsets.keys()] }));
 }
 
-/** What was committed of a topic of the same name that was deleted since says nothing about this one. */
-function known(committed: CommittedOffset | undefined, topicId: TopicId | undefined): CommittedOffset | undefined {
+/** Hides an offset that was committed for a deleted topic with the same name. */
+function unlessStale(committed: CommittedOffset | undefined, topicId: TopicId | undefined): CommittedOffset | undefined {
   const isOther = topicId !== undefined && committed?.topicId !== undefined && committed.topicId !== topicId;
   return isOther ? undefined : committed;
 }
 
-export function deleteOffsets(turn: Turn, ticket: Ticket, { topics }: DeleteOffsetsRequest): void {
-  const { group } = turn;
+export function deleteOffsets(context: StepContext, requestId: RequestId, { topics }: DeleteOffsetsRequest): void {
+  const { group } = context;
   const { name } = group.state;
-  if (name === 'Dead') turn.refuse(ticket, 'group-id-not-found');
-  else if (name !== 'Empty' && !isConsumerGroup(group)) turn.refuse(ticket, 'non-empty-group');
+  if (name === 'Dead') context.reject(requestId, 'group-id-not-found');
+  else if (name !== 'Empty' && !isConsumerGroup(group)) context.reject(requestId, 'non-empty-group');
   else {
-    const isTaken = isSubscribed(group);
+    const isSubscribedTo = isSubscribed(group);
     const outcomes = topics.map(({ topic, partitions }) => {
-      const error: GroupError | undefined = isTaken(topic) ? 'group-subscribed-to-topic' : undefined;
-      if (error === undefined) for (const partition of partitions) forgetOffset(turn, topic, partition);
+      const error: GroupError | undefined = isSubscribedTo(topic) ? 'group-subscribed-to-topic' : undefined;
+      if (error === undefined) for (const partition of partitions) forgetOffset(context, topic, partition);
       return { topic, topicId: undefined, partitions: partitions.map((partition) => ({ partition, error })) };
     });
-    turn.answer('deleteOffsets', ticket, { topics: outcomes });
+    context.respond('deleteOffsets', requestId, { topics: outcomes });
   }
 }
 
-export function forgetOffset(turn: Turn, topic: string, partition: number): void {
-  const { groupId, stored } = turn.group;
+export function forgetOffset(context: StepContext, topic: string, partition: number): void {
+  const { groupId, stored } = context.group;
   if (stored.offset(topic, partition) === undefined) return;
-  turn.record({ kind: 'offset', groupId, topic, partition, committed: undefined });
+  context.record({ kind: 'offset', groupId, topic, partition, committed: undefined });
 }
 
-/** A topic that is no more. */
+/** Identifies a deleted topic. */
 export interface DeletedTopic {
   readonly topic: string;
   readonly topicId: TopicId;
@@ -150,12 +164,13 @@ export interface DeletedTopic {
 }
 
 /**
- * A new topic of its name begins at its beginning. An offset knows by its id which one it belongs to; those of the oldest clients are
- * stored in a form without ids, and go by time.
+ * Removes a deleted topic's offsets, so that consumers of a new topic with the same name start from its beginning. Offsets
+ * are matched by topic ID. Those of the oldest clients are stored without an ID and are matched by commit time.
  */
-export function forgetTopic(turn: Turn, { topic, topicId, deletedAtMs }: DeletedTopic): void {
-  for (const [partition, committed] of [...(turn.group.stored.offsets.get(topic) ?? [])]) {
-    const isOfIt = committed.topicId === undefined ? committed.committedAtMs <= deletedAtMs : committed.topicId === topicId;
-    if (isOfIt) forgetOffset(turn, topic, partition);
+export function forgetTopic(context: StepContext, { topic, topicId, deletedAtMs }: DeletedTopic): void {
+  for (const [partition, committed] of [...(context.group.stored.offsets.get(topic) ?? [])]) {
+    const belongsToDeleted =
+      committed.topicId === undefined ? committed.committedAtMs <= deletedAtMs : committed.topicId === topicId;
+    if (belongsToDeleted) forgetOffset(context, topic, partition);
   }
 }

@@ -1,4 +1,4 @@
-/** Ids that were given out, and until when somebody may come with them. */
+/** Member IDs that were issued but not yet used to join, with their deadlines. */
 export class PendingIds {
   readonly #deadlines = new Map<string, number>();
   #size = 0;
@@ -7,7 +7,7 @@ export class PendingIds {
     return this.#deadlines.size;
   }
 
-  /** Of the ids, roughly in bytes. */
+  /** Approximate size of the IDs in bytes. */
   get size(): number {
     return this.#size;
   }
@@ -18,20 +18,20 @@ export class PendingIds {
     return earliest;
   }
 
-  /** An id that was never given out before. */
+  /** Adds an ID, which must be new. */
   add(memberId: string, deadlineMs: number): void {
     this.#deadlines.set(memberId, deadlineMs);
     this.#size += sizeOf(memberId);
   }
 
-  /** False: nobody waits for it. */
+  /** Removes an ID. Returns false if it was not pending. */
   take(memberId: string): boolean {
     const isKnown = this.#deadlines.delete(memberId);
     if (isKnown) this.#size -= sizeOf(memberId);
     return isKnown;
   }
 
-  /** Forgets those whose time has come; whether there were any. */
+  /** Removes expired IDs and returns whether there were any. */
   expire(nowMs: number): boolean {
     const before = this.count;
     for (const [memberId, deadlineMs] of this.#deadlines) if (deadlineMs <= nowMs) this.take(memberId);

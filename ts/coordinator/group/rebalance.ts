@@ -1,104 +1,115 @@
 import { assert } from '../../model/assert.js';
-import type { Joined } from '../../model/group-requests.js';
-import type { Group, Ticket } from './group.js';
+import type { JoinResult } from '../../model/group-requests.js';
+import type { Group, RequestId } from './group.js';
 import { type Member, metadataOf } from './members.js';
-import type { Turn } from './turn.js';
+import type { StepContext } from './step-context.js';
 
-// How a group gets from one generation to the next:
+// The rebalance state machine, which takes a group from one generation to the next:
 //
+// ```
 //   Empty ──first member──┐
-//                         ▼            all are there, or time is up            leader's assignment
+//                         ▼            all joined, or timeout                  leader's assignment
 //   Stable ──change──► PreparingRebalance ──────────► CompletingRebalance ──────────► Stable
-//                         ▲    │ nobody is left             │ change, or time is up
+//                         ▲    │ no members left            │ change, or timeout
 //                         │    └──► Empty                   │
 //                         └─────────────────────────────────┘
+// ```
 
-const nothing = new Uint8Array(0);
+const emptyBytes = new Uint8Array(0);
 
-/** Everybody has to join anew; whoever waits for an assignment of the generation that ends now gets none. */
-export function prepareRebalance(turn: Turn, reason: string): void {
-  const { group, settings } = turn;
+/** Starts a rebalance in which every member must rejoin. Pending SyncGroup requests of the old generation fail. */
+export function prepareRebalance(context: StepContext, reason: string): void {
+  const { group, settings } = context;
   const { state, members } = group;
-  assert(state.name !== 'Dead' && state.name !== 'PreparingRebalance', 'a rebalance begins twice');
-  if (state.name === 'CompletingRebalance') withholdAssignments(turn, state.syncing);
+  assert(
+    state.name !== 'Dead' && state.name !== 'PreparingRebalance',
+    'cannot start a rebalance in a dead or already rebalancing group',
+  );
+  if (state.name === 'CompletingRebalance') withholdAssignments(context, state.syncing);
   const rebalanceTimeoutMs = members.rebalanceTimeoutMs;
   const isInitial = state.name === 'Empty' && settings.initialRebalanceDelayMs > 0;
   const delayMs = isInitial ? settings.initialRebalanceDelayMs : rebalanceTimeoutMs;
   const initial = isInitial ? { delayMs, leftMs: Math.max(rebalanceTimeoutMs - delayMs, 0), hasGrown: false } : undefined;
-  turn.enter({ name: 'PreparingRebalance', joining: new Map(), deadlineMs: turn.deadline(delayMs), initial });
-  turn.notes.push(`generation ${group.generationId} ends: ${reason}`);
+  context.transitionTo({ name: 'PreparingRebalance', joining: new Map(), deadlineMs: context.deadline(delayMs), initial });
+  context.notes.push(`generation ${group.generationId} ended: ${reason}`);
 }
 
-function withholdAssignments(turn: Turn, syncing: ReadonlyMap<string, Ticket>): void {
-  for (const member of turn.group.members) {
-    turn.group.members.assign(member, nothing);
-    const ticket = syncing.get(member.memberId);
-    if (ticket === undefined) continue;
-    turn.refuse(ticket, 'rebalance-in-progress');
-    turn.renew(member);
+function withholdAssignments(context: StepContext, syncing: ReadonlyMap<string, RequestId>): void {
+  for (const member of context.group.members) {
+    context.group.members.assign(member, emptyBytes);
+    const requestId = syncing.get(member.memberId);
+    if (requestId === undefined) continue;
+    context.reject(requestId, 'rebalance-in-progress');
+    context.renewSession(member);
   }
 }
 
-/** Joins the rebalance, which begins with this if there is none. */
-export function waitForOthers(turn: Turn, ticket: Ticket, memberId: string, reason: string): void {
-  if (turn.group.state.name !== 'PreparingRebalance') prepareRebalance(turn, reason);
-  const { state } = turn.group;
+/** Adds a member's join request to the rebalance, starting one if necessary. */
+export function awaitRebalance(context: StepContext, requestId: RequestId, memberId: string, reason: string): void {
+  if (context.group.state.name !== 'PreparingRebalance') prepareRebalance(context, reason);
+  const { state } = context.group;
   if (state.name !== 'PreparingRebalance') return;
   const before = state.joining.get(memberId);
-  // It asks again, on another connection as a rule: whoever still waits on the first is told to come again.
-  if (before !== undefined) turn.refuse(before, 'rebalance-in-progress', memberId);
-  state.joining.set(memberId, ticket);
-  completeIfAllJoined(turn);
+  // The member has retried, usually on another connection. Fail its earlier request with a retriable error.
+  if (before !== undefined) context.reject(before, 'rebalance-in-progress', memberId);
+  state.joining.set(memberId, requestId);
+  completeIfAllJoined(context);
 }
 
-/** A rebalance that waits for nobody any more is over. The initial one waits for those that it does not know of, too. */
-export function completeIfAllJoined(turn: Turn): void {
-  const { state, members, pending } = turn.group;
+/**
+ * Completes the join phase once all members have joined. The initial rebalance always waits out its delay, for members that
+ * are not known yet.
+ */
+export function completeIfAllJoined(context: StepContext): void {
+  const { state, members, pending } = context.group;
   if (state.name !== 'PreparingRebalance' || state.initial !== undefined) return;
-  if (state.joining.size === members.count && pending.count === 0) completeJoin(turn);
+  if (state.joining.size === members.count && pending.count === 0) completeJoin(context);
 }
 
-/** After members have gone: the others share the work out anew. */
-export function rebalanceWithout(turn: Turn, reason: string): void {
-  const { name } = turn.group.state;
-  if (name === 'Stable' || name === 'CompletingRebalance') prepareRebalance(turn, reason);
-  completeIfAllJoined(turn);
+/** Rebalances after members have been removed. */
+export function rebalanceWithout(context: StepContext, reason: string): void {
+  const { name } = context.group.state;
+  if (name === 'Stable' || name === 'CompletingRebalance') prepareRebalance(context, reason);
+  completeIfAllJoined(context);
 }
 
-/** The deadline has come: the initial delay may begin anew while members still come, all else goes on with who is there. */
-export function expireJoin(turn: Turn): void {
-  const { group, now, settings } = turn;
+/**
+ * Handles the join deadline. The initial delay is extended while new members keep arriving. Otherwise the rebalance
+ * continues with the members that have joined.
+ */
+export function expireJoin(context: StepContext): void {
+  const { group, now, settings } = context;
   const { state } = group;
   if (state.name !== 'PreparingRebalance' || state.deadlineMs > now.monotonicMs) return;
   const { initial } = state;
   if (initial?.hasGrown === true && initial.leftMs > 0) {
     const delayMs = Math.min(settings.initialRebalanceDelayMs, initial.leftMs);
     state.initial = { delayMs, leftMs: Math.max(initial.leftMs - initial.delayMs, 0), hasGrown: false };
-    state.deadlineMs = turn.deadline(delayMs);
+    state.deadlineMs = context.deadline(delayMs);
     return;
   }
-  completeJoin(turn);
+  completeJoin(context);
 }
 
-/** The next generation begins with those that joined, and with static members, whose process may be on its way back. */
-function completeJoin(turn: Turn): void {
-  const { group } = turn;
+/** Starts the next generation with the members that joined, plus all static members, whose processes may be restarting. */
+function completeJoin(context: StepContext): void {
+  const { group } = context;
   const { state, members } = group;
-  assert(state.name === 'PreparingRebalance', 'a join completes without a rebalance');
+  assert(state.name === 'PreparingRebalance', 'cannot complete a join outside a rebalance');
   for (const member of [...members])
-    if (member.instanceId === undefined && !state.joining.has(member.memberId)) dropMember(turn, member);
+    if (member.instanceId === undefined && !state.joining.has(member.memberId)) dropMember(context, member);
   if (members.count > 0 && !electLeader(group, state.joining)) {
-    // Static members alone, and none of them is there: nobody could lead.
+    // Only static members remain and none has rejoined, so there is no candidate for leader.
     state.initial = undefined;
-    state.deadlineMs = turn.deadline(members.rebalanceTimeoutMs);
+    state.deadlineMs = context.deadline(members.rebalanceTimeoutMs);
     return;
   }
   group.generationId += 1;
-  if (members.count === 0) becomeEmpty(turn);
-  else beginGeneration(turn, state.joining);
+  if (members.count === 0) becomeEmpty(context);
+  else startGeneration(context, state.joining);
 }
 
-function electLeader(group: Group, joining: ReadonlyMap<string, Ticket>): boolean {
+function electLeader(group: Group, joining: ReadonlyMap<string, RequestId>): boolean {
   if (group.leaderId === undefined || !joining.has(group.leaderId)) {
     const [successor] = joining.keys();
     if (successor === undefined) return false;
@@ -107,39 +118,39 @@ function electLeader(group: Group, joining: ReadonlyMap<string, Ticket>): boolea
   return true;
 }
 
-function becomeEmpty(turn: Turn): void {
-  const { group } = turn;
-  turn.notes.push(`generation ${group.generationId} has no members`);
+function becomeEmpty(context: StepContext): void {
+  const { group } = context;
+  context.notes.push(`generation ${group.generationId} has no members`);
   group.protocolName = undefined;
   group.leaderId = undefined;
-  turn.enter({ name: 'Empty' });
-  turn.recordGroup();
+  context.transitionTo({ name: 'Empty' });
+  context.recordGroup();
 }
 
-function beginGeneration(turn: Turn, joining: ReadonlyMap<string, Ticket>): void {
-  const { group } = turn;
+function startGeneration(context: StepContext, joining: ReadonlyMap<string, RequestId>): void {
+  const { group } = context;
   const { members } = group;
   group.protocolName = members.chooseProtocol();
   const unsynced = new Set(Array.from(members, ({ memberId }) => memberId));
-  const syncDeadlineMs = turn.deadline(members.rebalanceTimeoutMs);
-  turn.enter({ name: 'CompletingRebalance', syncing: new Map(), unsynced, syncDeadlineMs });
-  turn.notes.push(`generation ${group.generationId} begins with ${members.count} members, ${group.leaderId} leads`);
+  const syncDeadlineMs = context.deadline(members.rebalanceTimeoutMs);
+  context.transitionTo({ name: 'CompletingRebalance', syncing: new Map(), unsynced, syncDeadlineMs });
+  context.notes.push(`generation ${group.generationId} started with ${members.count} members and leader ${group.leaderId}`);
   for (const member of members) {
-    const ticket = joining.get(member.memberId);
-    turn.renew(member);
+    const requestId = joining.get(member.memberId);
+    context.renewSession(member);
     member.isNew = false;
-    if (ticket !== undefined) turn.answer('join', ticket, joinedAs(group, member.memberId));
+    if (requestId !== undefined) context.respond('join', requestId, joinResponseFor(group, member.memberId));
   }
 }
 
-/** Who is in the generation: the leader, who shares the work out, hears of all, the others of themselves. */
-export function joinedAs(group: Group, memberId: string): Joined {
+/** Builds a member's join response. Only the leader, which computes the assignment, receives the member list. */
+export function joinResponseFor(group: Group, memberId: string): JoinResult {
   const { generationId, protocolType = '', protocolName = '', leaderId = '' } = group;
   const members = memberId === leaderId ? membersFor(group) : [];
   return { memberId, generationId, protocolType, protocolName, leaderId, skipAssignment: false, members };
 }
 
-export function membersFor({ members, protocolName }: Group): Joined['members'] {
+export function membersFor({ members, protocolName }: Group): JoinResult['members'] {
   return Array.from(members, (member) => ({
     memberId: member.memberId,
     instanceId: member.instanceId,
@@ -147,20 +158,20 @@ export function membersFor({ members, protocolName }: Group): Joined['members'] 
   }));
 }
 
-/** Out of the group, with an answer if it waits for one. What becomes of the others is the caller's business. */
-export function dropMember(turn: Turn, member: Member): void {
-  const { group } = turn;
+/** Removes a member and fails its pending request, if any. The caller is responsible for rebalancing the other members. */
+export function dropMember(context: StepContext, member: Member): void {
+  const { group } = context;
   const { state } = group;
   group.members.remove(member);
   if (group.leaderId === member.memberId) group.leaderId = [...group.members][0]?.memberId;
-  if (state.name === 'PreparingRebalance') takeBack(turn, state.joining, member);
-  if (state.name === 'CompletingRebalance') takeBack(turn, state.syncing, member);
+  if (state.name === 'PreparingRebalance') failPending(context, state.joining, member);
+  if (state.name === 'CompletingRebalance') failPending(context, state.syncing, member);
   if (state.name === 'CompletingRebalance' || state.name === 'Stable') state.unsynced.delete(member.memberId);
 }
 
-function takeBack(turn: Turn, waiting: Map<string, Ticket>, { memberId }: Member): void {
-  const ticket = waiting.get(memberId);
-  if (ticket === undefined) return;
+function failPending(context: StepContext, waiting: Map<string, RequestId>, { memberId }: Member): void {
+  const requestId = waiting.get(memberId);
+  if (requestId === undefined) return;
   waiting.delete(memberId);
-  turn.refuse(ticket, 'unknown-member-id');
+  context.reject(requestId, 'unknown-member-id');
 }

@@ -1,63 +1,71 @@
 import type { CommittedOffset } from '../../model/group-requests.js';
 import { deleteGroup } from './deletion.js';
 import type { Group } from './group.js';
-import { later } from './later.js';
+import { addSaturating } from './later.js';
 import { forgetOffset } from './offsets.js';
+import type { StepContext } from './step-context.js';
 import { isConsumerGroup, isSubscribed } from './subscription.js';
-import type { Turn } from './turn.js';
 
 /**
- * Lets go of offsets that nobody has needed for the time of retention, and then of the group. While a group has members, none
- * expires: not for a partition that is quiet for weeks, or its reader would begin at the end of the log as if it were new. Stable
- * consumers alone say what they read; what they no longer do counts from its last commit.
+ * Expires offsets that have been unused for the retention period, and then deletes the group if nothing is left. Offsets in
+ * use by members never expire, even for a partition that is quiet for weeks, because its consumer would otherwise restart
+ * at the end of the log. Only stable consumer groups reveal their subscriptions. There, offsets of topics that are no
+ * longer subscribed expire counting from their last commit.
  */
-export function sweep(turn: Turn): void {
-  const { group, now, settings } = turn;
-  const rest = restOf(group);
-  if (rest === undefined) return;
-  const isTaken = isSubscribed(group);
+export function sweep(context: StepContext): void {
+  const { group, now, settings } = context;
+  const retentionStart = retentionStartOf(group);
+  if (retentionStart === undefined) return;
+  const isSubscribedTo = isSubscribed(group);
   for (const [topic, partitions] of [...group.stored.offsets]) {
-    if (isTaken(topic)) continue;
+    if (isSubscribedTo(topic)) continue;
     for (const [partition, committed] of [...partitions]) {
-      const expiresAtMs = committed.expiresAtMs ?? rest(committed) + settings.offsetsRetentionMs;
-      if (expiresAtMs <= now.wallMs) forgetOffset(turn, topic, partition);
+      const expiresAtMs = committed.expiresAtMs ?? retentionStart(committed) + settings.offsetsRetentionMs;
+      if (expiresAtMs <= now.wallMs) forgetOffset(context, topic, partition);
     }
   }
-  if (group.state.name === 'Empty' && group.stored.offsetsCount === 0 && group.pending.count === 0) deleteGroup(turn);
+  if (group.state.name === 'Empty' && group.stored.offsetsCount === 0 && group.pending.count === 0) deleteGroup(context);
 }
 
-/** Since when an offset rests; undefined: none of this group does. */
-function restOf(group: Group): ((committed: CommittedOffset) => number) | undefined {
+/**
+ * Returns a function that gives the start of an offset's retention period, or `undefined` if none of the group's offsets
+ * can expire.
+ */
+function retentionStartOf(group: Group): ((committed: CommittedOffset) => number) | undefined {
   const { state, protocolType, changedAtMs = 0 } = group;
   const isStandalone = state.name === 'Empty' && protocolType === undefined;
   if (isStandalone || (state.name === 'Stable' && isConsumerGroup(group))) return ({ committedAtMs }) => committedAtMs;
-  // Kafka counts from the moment when the group became empty even where somebody set the offset after that: gone in minutes.
+  // Kafka counts from when the group became empty even if the offset was committed later, so such an offset can vanish
+  // within minutes. We use the later of the two times.
   if (state.name === 'Empty') return ({ committedAtMs }) => Math.max(committedAtMs, changedAtMs);
   return undefined;
 }
 
-/** The wall clock told `fromMs` to `toMs` when it was so much later. */
+/** A forward clock correction: from `fromMs` to `toMs`, the wall clock was `byMs` behind the true time. */
 export interface ClockJump {
   readonly fromMs: number;
   readonly toMs: number;
   readonly byMs: number;
 }
 
-/** Stamps what was stamped by the wrong clock anew, and records it: the next start could not know. */
-export function restamp(turn: Turn, { fromMs, toMs, byMs }: ClockJump): void {
-  const { group } = turn;
+/**
+ * Corrects the timestamps taken with the wrong clock. The corrections are written to the log, because the next start could
+ * not detect the jump.
+ */
+export function restamp(context: StepContext, { fromMs, toMs, byMs }: ClockJump): void {
+  const { group } = context;
   const { groupId, stored, state, changedAtMs = -1 } = group;
   const isWrong = (stampedMs: number) => stampedMs >= fromMs && stampedMs <= toMs;
   for (const [topic, partitions] of [...stored.offsets]) {
     for (const [partition, committed] of [...partitions]) {
       if (!isWrong(committed.committedAtMs)) continue;
-      const expiresAtMs = committed.expiresAtMs === undefined ? undefined : later(committed.expiresAtMs, byMs);
+      const expiresAtMs = committed.expiresAtMs === undefined ? undefined : addSaturating(committed.expiresAtMs, byMs);
       const restamped = { ...committed, committedAtMs: committed.committedAtMs + byMs, expiresAtMs };
-      turn.record({ kind: 'offset', groupId, topic, partition, committed: restamped });
+      context.record({ kind: 'offset', groupId, topic, partition, committed: restamped });
     }
   }
   if (!isWrong(changedAtMs)) return;
   group.changedAtMs = changedAtMs + byMs;
-  // Of others it is recorded with the next change, and nothing of theirs rests before that.
-  if (state.name === 'Empty') turn.recordGroup();
+  // A non-empty group is persisted with its next state change, and its retention does not depend on this timestamp before then.
+  if (state.name === 'Empty') context.recordGroup();
 }

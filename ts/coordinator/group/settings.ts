@@ -1,23 +1,23 @@
-/** What a group is held to. Named behind each: Kafka's setting. */
+/** Limits and timings of a group. Each comment names the corresponding Kafka setting, if there is one. */
 export interface GroupSettings {
   /** `group.min.session.timeout.ms`, `group.max.session.timeout.ms`. */
   readonly sessionTimeoutMsMin: number;
   readonly sessionTimeoutMsMax: number;
   /**
-   * `group.initial.rebalance.delay.ms`: so long an empty group waits for more members after the first. It costs every first
-   * consumer of a group that long before it reads its first record, a console consumer too; it saves a service that starts many
-   * consumers at once a rebalance for each of them.
+   * `group.initial.rebalance.delay.ms`: how long an empty group waits for more members after the first. The first consumer
+   * of any group, including a console consumer, waits this long for its first record. In return, a service that starts many
+   * consumers at once avoids a rebalance for each.
    */
   readonly initialRebalanceDelayMs: number;
-  /** A new member that waits for its first answer may be silent for so long: its own timeouts begin with the answer. */
+  /** How long a new member may wait for its first join response. Its own timeouts start with that response. */
   readonly newMemberTimeoutMs: number;
-  /** `group.max.size`, and as many more that were given an id and have not come with it yet. */
+  /** `group.max.size`. The same limit applies separately to pending member IDs. */
   readonly membersMax: number;
-  /** Of all members' metadata and assignments: they are one record, and one record has to fit into a batch. */
+  /** Maximum total size of the members' metadata and assignments. They are stored as one record, which must fit in a batch. */
   readonly groupSizeMax: number;
-  /** `offset.metadata.max.bytes`, which Kafka counts in characters too. */
+  /** `offset.metadata.max.bytes`. Kafka also counts it in characters. */
   readonly offsetMetadataMax: number;
-  /** Committed offsets of one group. */
+  /** Maximum number of committed offsets per group. */
   readonly offsetsMax: number;
   /** `offsets.retention.minutes`. */
   readonly offsetsRetentionMs: number;
@@ -35,8 +35,8 @@ export const groupDefaults: GroupSettings = {
   offsetsRetentionMs: 7 * 24 * 3_600_000,
 };
 
-/** What is counted of a group is counted in characters, and has to fit into a batch all the same. */
+/** A group's size is counted in characters, so this leaves a margin for the encoded record to fit in a batch. */
 export const groupSizeMaxIn = (batchSizeMax: number): number => batchSizeMax / 4;
 
-/** Of whatever names something: a stored name has 16 bits for its size in bytes, and an id is made of one and some more. */
+/** Maximum length of any name. A stored string has a 16-bit byte length, and a member ID is a name plus a suffix. */
 export const nameLengthMax = 8_000;

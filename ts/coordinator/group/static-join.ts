@@ -1,52 +1,53 @@
 import type { JoinRequest } from '../../model/group-requests.js';
-import type { Group, Ticket } from './group.js';
-import { type Member, termsOf } from './members.js';
-import { joinedAs, membersFor, waitForOthers } from './rebalance.js';
-import type { Turn } from './turn.js';
+import type { Group, RequestId } from './group.js';
+import { joinParametersOf, type Member } from './members.js';
+import { awaitRebalance, joinResponseFor, membersFor } from './rebalance.js';
+import type { StepContext } from './step-context.js';
 
 /**
- * A static member comes without its id: its process was started again. It takes its predecessor's place under a fresh id, which
- * fences the predecessor, should that still live. A stable group goes on as it was, if the same protocol would be chosen with it:
- * that is what static members are for, so what it says of itself does not count (it owns nothing yet, its predecessor did).
+ * Handles a static member that joins without its member ID, which means that its process restarted. It replaces its
+ * predecessor under a new ID, which fences the predecessor if that is still alive. A stable group does not rebalance as
+ * long as the same protocol would be chosen, which is the purpose of static membership. The new member's metadata is not
+ * compared, because it owns no partitions yet whereas its predecessor did.
  */
 export function replaceStatic(
-  turn: Turn,
-  ticket: Ticket,
+  context: StepContext,
+  requestId: RequestId,
   request: JoinRequest,
   { predecessor, freshId }: { readonly predecessor: Member; readonly freshId: string },
 ): void {
-  const { group } = turn;
+  const { group } = context;
   const leaderBefore = group.leaderId;
   const { clientId, clientHost } = request;
-  const successor = { ...predecessor, memberId: freshId, clientId, clientHost, ...termsOf(request), isNew: false };
-  fence(turn, predecessor);
+  const successor = { ...predecessor, memberId: freshId, clientId, clientHost, ...joinParametersOf(request), isNew: false };
+  fence(context, predecessor);
   group.members.replace(predecessor, successor);
   if (group.leaderId === predecessor.memberId) group.leaderId = freshId;
-  turn.renew(successor);
+  context.renewSession(successor);
   if (group.state.name === 'Stable' && group.members.chooseProtocol() === group.protocolName) {
-    turn.recordGroup();
-    turn.answer('join', ticket, rejoinedAs(group, freshId, request.canSkipAssignment ? undefined : leaderBefore));
-  } else waitForOthers(turn, ticket, freshId, `static member ${request.instanceId} comes back as ${freshId}`);
+    context.recordGroup();
+    context.respond('join', requestId, rejoinResponseFor(group, freshId, request.canSkipAssignment ? undefined : leaderBefore));
+  } else awaitRebalance(context, requestId, freshId, `static member ${request.instanceId} rejoined as ${freshId}`);
 }
 
-/** Whoever waits in the predecessor's name is told to stop. */
-function fence(turn: Turn, { memberId }: Member): void {
-  const { state } = turn.group;
+/** Fails the predecessor's pending request with `fenced-instance-id`. */
+function fence(context: StepContext, { memberId }: Member): void {
+  const { state } = context.group;
   const waiting =
     state.name === 'PreparingRebalance' ? state.joining : state.name === 'CompletingRebalance' ? state.syncing : undefined;
-  const ticket = waiting?.get(memberId);
-  if (ticket !== undefined) turn.refuse(ticket, 'fenced-instance-id', memberId);
+  const requestId = waiting?.get(memberId);
+  if (requestId !== undefined) context.reject(requestId, 'fenced-instance-id', memberId);
   waiting?.delete(memberId);
   if ('unsynced' in state) state.unsynced.delete(memberId);
 }
 
 /**
- * A leader that came back must not share the work out: nobody waits for it. It is told so where it understands that; else the
- * leader that it is told of is the one before, which it is not.
+ * A returning leader must not compute an assignment, because no member is waiting for one. A client that supports it is
+ * told to skip the assignment. An older client is given the previous leader ID, so that it acts as a follower.
  */
-function rejoinedAs(group: Group, memberId: string, leaderToName: string | undefined) {
-  const joined = joinedAs(group, memberId);
-  if (leaderToName !== undefined) return { ...joined, leaderId: leaderToName, members: [] };
+function rejoinResponseFor(group: Group, memberId: string, reportedLeaderId: string | undefined) {
+  const joined = joinResponseFor(group, memberId);
+  if (reportedLeaderId !== undefined) return { ...joined, leaderId: reportedLeaderId, members: [] };
   const isLeader = group.leaderId === memberId;
   return { ...joined, skipAssignment: isLeader, members: isLeader ? membersFor(group) : [] };
 }

@@ -1,8 +1,8 @@
 import type { GroupRequest } from '../../model/group-requests.js';
 import { deleteGroup } from './deletion.js';
-import { described } from './describe.js';
+import { describeGroup } from './describe.js';
 import { tick } from './expiry.js';
-import type { Group, Ticket } from './group.js';
+import type { Group, RequestId } from './group.js';
 import { heartbeat } from './heartbeat.js';
 import { join } from './join.js';
 import { leave } from './leave.js';
@@ -10,71 +10,74 @@ import { commit, type DeletedTopic, deleteOffsets, fetchOffsets, forgetTopic } f
 import { prepareRebalance } from './rebalance.js';
 import { type ClockJump, restamp, sweep } from './retention.js';
 import type { GroupSettings } from './settings.js';
+import { type Effects, type Now, StepContext } from './step-context.js';
 import { sync } from './sync.js';
-import { type Effects, type Now, Turn } from './turn.js';
 
 export type GroupEvent =
-  | { readonly kind: 'request'; readonly ticket: Ticket; readonly request: GroupRequest; readonly freshId: string }
+  | { readonly kind: 'request'; readonly requestId: RequestId; readonly request: GroupRequest; readonly freshId: string }
   | { readonly kind: 'tick' }
-  /** From time to time: what has rested too long goes. */
+  /** Sent periodically to expire offsets whose retention has passed. */
   | { readonly kind: 'sweep' }
   | ({ readonly kind: 'clock-jumped' } & ClockJump)
   | ({ readonly kind: 'topic-deleted' } & DeletedTopic)
-  /** Once, after a replay. */
+  /** Sent once, after a replay. */
   | { readonly kind: 'restored' };
 
-/** One event. The group, the event and the time decide everything: the same again makes the same again. */
+/** Applies one event to a group. Deterministic: the result depends only on the group, the event and the time. */
 export function step(group: Group, event: GroupEvent, now: Now, settings: GroupSettings): Effects {
-  const turn = new Turn(group, now, settings);
-  if (event.kind === 'request') answer(turn, event.ticket, event.request, event.freshId);
-  else if (event.kind === 'tick') tick(turn);
-  else if (event.kind === 'sweep') sweep(turn);
-  else if (event.kind === 'clock-jumped') restamp(turn, event);
-  else if (event.kind === 'topic-deleted') forgetTopic(turn, event);
-  else shedIfTooLarge(turn);
-  return turn;
+  const context = new StepContext(group, now, settings);
+  if (event.kind === 'request') handleRequest(context, event.requestId, event.request, event.freshId);
+  else if (event.kind === 'tick') tick(context);
+  else if (event.kind === 'sweep') sweep(context);
+  else if (event.kind === 'clock-jumped') restamp(context, event);
+  else if (event.kind === 'topic-deleted') forgetTopic(context, event);
+  else shedIfTooLarge(context);
+  return context;
 }
 
-function answer(turn: Turn, ticket: Ticket, request: GroupRequest, freshId: string): void {
-  switch (request.verb) {
+function handleRequest(context: StepContext, requestId: RequestId, request: GroupRequest, freshId: string): void {
+  switch (request.operation) {
     case 'join':
-      join(turn, ticket, request, freshId);
+      join(context, requestId, request, freshId);
       break;
     case 'sync':
-      sync(turn, ticket, request);
+      sync(context, requestId, request);
       break;
     case 'heartbeat':
-      heartbeat(turn, ticket, request);
+      heartbeat(context, requestId, request);
       break;
     case 'leave':
-      leave(turn, ticket, request);
+      leave(context, requestId, request);
       break;
     case 'commit':
-      commit(turn, ticket, request);
+      commit(context, requestId, request);
       break;
     case 'fetchOffsets':
-      turn.answer('fetchOffsets', ticket, fetchOffsets(turn.group.stored, request));
+      context.respond('fetchOffsets', requestId, fetchOffsets(context.group.stored, request));
       break;
     case 'deleteOffsets':
-      deleteOffsets(turn, ticket, request);
+      deleteOffsets(context, requestId, request);
       break;
     case 'describe':
-      turn.answer('describe', ticket, described(turn.group));
+      context.respond('describe', requestId, describeGroup(context.group));
       break;
     case 'deleteGroup':
-      answerDeletion(turn, ticket);
+      handleDeleteGroup(context, requestId);
       break;
   }
 }
 
-function answerDeletion(turn: Turn, ticket: Ticket): void {
-  const error = deleteGroup(turn);
-  if (error === undefined) turn.answer('deleteGroup', ticket, undefined);
-  else turn.refuse(ticket, error);
+function handleDeleteGroup(context: StepContext, requestId: RequestId): void {
+  const error = deleteGroup(context);
+  if (error === undefined) context.respond('deleteGroup', requestId, undefined);
+  else context.reject(requestId, error);
 }
 
-/** The limit was lowered while the group was away: members get the chance to commit, and the first to come again stay. */
-function shedIfTooLarge(turn: Turn): void {
-  const { group, settings } = turn;
-  if (group.members.count > settings.membersMax) prepareRebalance(turn, 'the group is larger than it may be');
+/**
+ * Rebalances a restored group that exceeds a lowered size limit. Members get a chance to commit, and the first to rejoin
+ * stay.
+ */
+function shedIfTooLarge(context: StepContext): void {
+  const { group, settings } = context;
+  if (group.members.count > settings.membersMax) prepareRebalance(context, 'the group exceeds the maximum size');
 }

@@ -3,8 +3,8 @@ import type { GroupMetadata } from '../records/group-metadata.js';
 import type { GroupRecord } from '../records/record.js';
 
 /**
- * What of a group its records hold: what a crash leaves. A live group carries its own along and changes it by its records alone,
- * through the same function as a replay, so that the two cannot drift apart.
+ * The persistent state of a group, which is what survives a crash. A live group changes it only by applying records,
+ * through the same function as a replay, so the two cannot diverge.
  */
 export class StoredGroup {
   readonly groupId: string;
@@ -29,12 +29,12 @@ export class StoredGroup {
     return this.#offsetsCount;
   }
 
-  /** What it takes of memory, roughly. */
+  /** Approximate memory use in bytes. */
   get size(): number {
     return this.#size;
   }
 
-  /** Nothing is left that a replay would find. */
+  /** Whether a replay would find nothing of this group. */
   get isEmpty(): boolean {
     return this.#metadata === undefined && this.#offsetsCount === 0;
   }
@@ -44,14 +44,15 @@ export class StoredGroup {
   }
 
   apply(record: GroupRecord): void {
-    if (record.kind === 'group') this.#describe(record.metadata);
+    if (record.kind === 'group') this.#setMetadata(record.metadata);
     else if (record.committed === undefined) this.#delete(record.topic, record.partition);
     else this.#set(record.topic, record.partition, record.committed);
   }
 
   /**
-   * Records that make the same again; which of them there are is settled at the first, what each holds when it is taken. So they
-   * can be written between others, in pieces: what changed meanwhile comes in its newer form, or not at all.
+   * Yields records that rebuild this state. The set of keys is fixed at the start, but each value is read when it is
+   * yielded. The records can therefore be written in chunks between other appends: an entry that changed meanwhile appears
+   * in its newer form, or not at all.
    */
   *snapshot(): Generator<GroupRecord> {
     const { groupId } = this;
@@ -62,7 +63,7 @@ export class StoredGroup {
     }
   }
 
-  /** What makes a replay forget it. */
+  /** Yields the tombstones that delete this group from the log. */
   *tombstones(): Generator<GroupRecord> {
     const { groupId } = this;
     for (const [topic, partition] of this.#keys()) yield { kind: 'offset', groupId, topic, partition, committed: undefined };
@@ -73,7 +74,7 @@ export class StoredGroup {
     return [...this.#offsets].flatMap(([topic, partitions]) => Array.from(partitions.keys(), (key) => [topic, key] as const));
   }
 
-  #describe(metadata: GroupMetadata | undefined): void {
+  #setMetadata(metadata: GroupMetadata | undefined): void {
     this.#size += metadataSize(metadata) - metadataSize(this.#metadata);
     this.#metadata = metadata;
   }

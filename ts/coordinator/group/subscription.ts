@@ -5,15 +5,16 @@ import { Reader } from '../../wire/kafka/reader.js';
 import type { Group } from './group.js';
 import { metadataOf } from './members.js';
 
-// The one place that looks into what members say of themselves, and only for the protocol type of plain consumers. The head of
-// their subscription has been the same in all versions.
+// The only code that decodes member metadata, and only for the `consumer` protocol type. It reads the topic list at the
+// start of the subscription, which is the same in all versions.
 
 const consumerType = 'consumer';
 const head = new Message('subscription', { topics: list(string) }, [0, 0], Number.POSITIVE_INFINITY);
 
 /**
- * Is some member subscribed to the topic? Where that cannot be told (members of a consumer group whose subscription cannot be read,
- * or that have not agreed on a protocol yet) it is taken for granted: what depends on it here is the deletion of offsets.
+ * Returns a predicate for whether any member subscribes to a topic. If that is unknown, because a subscription is
+ * unreadable or no protocol has been chosen yet, it assumes so. This is the safe side, as the result decides whether
+ * offsets are deleted.
  */
 export function isSubscribed(group: Group): (topic: string) => boolean {
   if (!isConsumerGroup(group)) return () => false;
@@ -36,7 +37,7 @@ function subscribedTopics(group: Group): ReadonlySet<string> | undefined {
   return topics;
 }
 
-/** Undefined: these bytes are no subscription. */
+/** Returns `undefined` if the bytes are not a valid subscription. */
 function topicsOf(metadata: Uint8Array): readonly string[] | undefined {
   try {
     const reader = new Reader(metadata);

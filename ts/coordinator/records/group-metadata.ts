@@ -1,8 +1,8 @@
 import { bytes, int32, int64, rows, string } from '../../wire/kafka/field.js';
-import { Stored } from './stored.js';
+import { VersionedCodec } from './stored.js';
 
 /** Kafka's GroupMetadataValue. */
-const schema = new Stored(
+const schema = new VersionedCodec(
   'group metadata',
   {
     protocolType: string,
@@ -32,19 +32,19 @@ export interface StoredMember {
   readonly clientHost: string;
   readonly rebalanceTimeoutMs: number;
   readonly sessionTimeoutMs: number;
-  /** Its metadata under the protocol that was chosen. */
+  /** The member's metadata for the chosen protocol. */
   readonly subscription: Uint8Array;
   readonly assignment: Uint8Array;
 }
 
-/** A group as it was when its generation got its assignment, or when it became empty. */
+/** A group's state when its generation received its assignment, or when it became empty. */
 export interface GroupMetadata {
-  /** Empty: nobody ever joined. */
+  /** Empty if no member has ever joined. */
   readonly protocolType: string;
   readonly generationId: number;
   readonly protocolName: string | undefined;
   readonly leaderId: string | undefined;
-  /** Undefined in the oldest versions. */
+  /** `undefined` in the oldest record versions. */
   readonly changedAtMs: number | undefined;
   readonly members: readonly StoredMember[];
 }
@@ -82,10 +82,10 @@ export function decodeGroupMetadata(value: Uint8Array): GroupMetadata {
       instanceId: member.groupInstanceId ?? undefined,
       clientId: member.clientId,
       clientHost: member.clientHost,
-      // Before there was one, the session timeout served.
+      // Version 0 has no rebalance timeout and used the session timeout.
       rebalanceTimeoutMs: member.rebalanceTimeout < 0 ? member.sessionTimeout : member.rebalanceTimeout,
       sessionTimeoutMs: member.sessionTimeout,
-      // Copies: they are kept for long, what they were read from is large.
+      // Copy the bytes, because they are long-lived and a view would keep a large read buffer alive.
       subscription: member.subscription.slice(),
       assignment: member.assignment.slice(),
     })),

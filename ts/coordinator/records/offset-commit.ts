@@ -1,10 +1,10 @@
 import type { CommittedOffset } from '../../model/group-requests.js';
 import { isOffset } from '../../model/offset.js';
 import { int32, int64, noTopicId, string, topicId } from '../../wire/kafka/field.js';
-import { Stored } from './stored.js';
+import { VersionedCodec } from './stored.js';
 
 /** Kafka's OffsetCommitValue. */
-const schema = new Stored(
+const schema = new VersionedCodec(
   'offset commit',
   {
     offset: int64,
@@ -17,7 +17,7 @@ const schema = new Stored(
   { last: 4, flexibleFrom: 4 },
 );
 
-/** The oldest that holds everything. */
+/** Returns the oldest record version that can hold all of the fields. */
 function versionFor({ expiresAtMs, topicId: id }: CommittedOffset): number {
   if (expiresAtMs !== undefined) return 1;
   return id === undefined ? 3 : 4;
@@ -34,18 +34,18 @@ export function encodeOffsetCommit(committed: CommittedOffset): Uint8Array {
   });
 }
 
-/** Undefined: it names no offset that there can be. */
+/** Returns `undefined` if the stored offset is invalid. */
 export function decodeOffsetCommit(value: Uint8Array): CommittedOffset | undefined {
   const stored = schema.decode(value);
   if (!isOffset(stored.offset)) return undefined;
   return {
     offset: stored.offset,
-    leaderEpoch: known(stored.leaderEpoch),
+    leaderEpoch: undefinedIfNegative(stored.leaderEpoch),
     metadata: stored.metadata,
     committedAtMs: stored.commitTimestamp,
-    expiresAtMs: known(stored.expireTimestamp),
+    expiresAtMs: undefinedIfNegative(stored.expireTimestamp),
     topicId: stored.topicId === noTopicId ? undefined : stored.topicId,
   };
 }
 
-const known = (value: number) => (value < 0 ? undefined : value);
+const undefinedIfNegative = (value: number) => (value < 0 ? undefined : value);

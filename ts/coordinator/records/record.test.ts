@@ -6,7 +6,7 @@ import { offset, offsetMax } from '../../model/offset.js';
 import type { GroupMetadata } from './group-metadata.js';
 import { decodeRecord, encodeRecord, type GroupRecord } from './record.js';
 
-// The bytes were written by the classes of Kafka 4.3.1.
+// The expected bytes were produced by the classes of Kafka 4.3.1.
 const groupId = 'gruppe-ä';
 const offsetKey = '000100096772757070652dc3a400066f726465727300000007';
 const groupKey = '000200096772757070652dc3a4';
@@ -104,23 +104,23 @@ const offsetRecord = (committed: CommittedOffset | undefined): GroupRecord => ({
   committed,
 });
 
-test.each(offsetValues)('an offset of version %i is read as Kafka wrote it', (_, value, committed) => {
+test.each(offsetValues)('decodes a version %i offset record written by Kafka', (_, value, committed) => {
   const decoded = decodeRecord({ key: bytes(offsetKey), value: bytes(value), timestampMs: 0 });
   expect(decoded).toEqual({ ok: true, value: offsetRecord(committed) });
 });
 
-test.each(groupValues)('a group of version %i is read as Kafka wrote it', (_, value, metadata) => {
+test.each(groupValues)('decodes a version %i group record written by Kafka', (_, value, metadata) => {
   const decoded = decodeRecord({ key: bytes(groupKey), value: bytes(value), timestampMs: 0 });
   expect(decoded).toEqual({ ok: true, value: { kind: 'group', groupId, metadata } });
 });
 
-test.each([1, 3, 4])('an offset of version %i is written as Kafka writes it', (version) => {
+test.each([1, 3, 4])('encodes a version %i offset record exactly as Kafka does', (version) => {
   const [, value, committed] = offsetValues[version] ?? [];
   const { key, value: written } = encodeRecord(offsetRecord(committed), 5);
   expect([hex(key), hex(written)]).toEqual([offsetKey, value]);
 });
 
-test('groups are written in version 3, as Kafka writes them', () => {
+test('encodes group records in version 3 exactly as Kafka does', () => {
   const written = (metadata: GroupMetadata | undefined) => encodeRecord({ kind: 'group', groupId, metadata }, 5);
   const withTimeouts = {
     ...named,
@@ -135,12 +135,12 @@ test('groups are written in version 3, as Kafka writes them', () => {
   expect(written(undefined).value).toBeUndefined();
 });
 
-test('records of newer kinds of groups are passed over', () => {
+test('skips records of newer group types', () => {
   expect(decodeRecord({ key: bytes('00030001'), value: bytes('00'), timestampMs: 0 })).toEqual({ ok: true, value: undefined });
 });
 
 const text = fc.string({ unit: 'grapheme', maxLength: 20 });
-const some = fc.uint8Array({ maxLength: 300 });
+const anyBytes = fc.uint8Array({ maxLength: 300 });
 const i32 = fc.integer({ min: 0, max: 2 ** 31 - 1 });
 const time = fc.integer({ min: 0, max: 4e12 });
 const optional = <T>(value: fc.Arbitrary<T>) => fc.option(value, { nil: undefined });
@@ -157,8 +157,8 @@ const member = fc.record({
   clientHost: text,
   rebalanceTimeoutMs: i32,
   sessionTimeoutMs: i32,
-  subscription: some,
-  assignment: some,
+  subscription: anyBytes,
+  assignment: anyBytes,
 });
 const metadata: fc.Arbitrary<GroupMetadata> = fc.record({
   protocolType: text,
@@ -173,7 +173,7 @@ const record: fc.Arbitrary<GroupRecord> = fc.oneof(
   fc.record({ kind: fc.constant('group' as const), groupId: text, metadata: optional(metadata) }),
 );
 
-test('whatever is written is read again', () => {
+test('every record round-trips', () => {
   fc.assert(
     fc.property(record, (written) => {
       expect(decodeRecord(encodeRecord(written, 0))).toEqual({ ok: true, value: written });
@@ -182,7 +182,7 @@ test('whatever is written is read again', () => {
   );
 });
 
-test('broken bytes are an answer, never an exception', () => {
+test('returns an error for corrupt bytes and never throws', () => {
   const broken = fc.record({ record, cut: fc.nat(400), flipped: fc.nat(400), mask: fc.integer({ min: 1, max: 255 }) });
   fc.assert(
     fc.property(broken, ({ record: whole, cut, flipped, mask }) => {

@@ -6,17 +6,18 @@ import { int32, string } from '../../wire/kafka/field.js';
 import { Reader } from '../../wire/kafka/reader.js';
 import { decodeGroupMetadata, encodeGroupMetadata, type GroupMetadata } from './group-metadata.js';
 import { decodeOffsetCommit, encodeOffsetCommit } from './offset-commit.js';
-import { Stored } from './stored.js';
+import { VersionedCodec } from './stored.js';
 
-// What lies in `__consumer_offsets`: Kafka's own formats, so that its tools read them. The version that begins a key says what
-// the record is: 0 and 1 an offset, 2 a group; those above belong to newer kinds of groups.
+// Encodes and decodes the records of `__consumer_offsets`, in Kafka's own formats so that Kafka tools can read them. The
+// version at the start of the key gives the record type: 0 and 1 are offsets, 2 is group metadata, and higher versions
+// belong to newer group types.
 
 export interface OffsetRecord {
   readonly kind: 'offset';
   readonly groupId: string;
   readonly topic: string;
   readonly partition: number;
-  /** Undefined: it is gone. */
+  /** `undefined` for a tombstone. */
   readonly committed: CommittedOffset | undefined;
 }
 
@@ -29,10 +30,10 @@ export interface MetadataRecord {
 export type GroupRecord = OffsetRecord | MetadataRecord;
 
 /** Kafka's OffsetCommitKey. */
-const offsetKey = new Stored('offset key', { group: string, topic: string, partition: int32 }, { last: 1 });
+const offsetKey = new VersionedCodec('offset key', { group: string, topic: string, partition: int32 }, { last: 1 });
 const offsetKeyWritten = 1;
-/** Kafka's GroupMetadataKey; the versions before it are those of offsets. */
-const groupKey = new Stored('group key', { group: string }, { last: 2 });
+/** Kafka's GroupMetadataKey. Lower key versions identify offset records. */
+const groupKey = new VersionedCodec('group key', { group: string }, { last: 2 });
 const groupKeyWritten = 2;
 
 export function encodeRecord(record: GroupRecord, timestampMs: number): LogRecord {
@@ -46,7 +47,7 @@ export function encodeRecord(record: GroupRecord, timestampMs: number): LogRecor
   return { key, value: committed && encodeOffsetCommit(committed), timestampMs };
 }
 
-/** Undefined: of a kind that is not known here, which is passed over. An error says what is wrong with it. */
+/** Returns `undefined` for an unknown record type, which the caller skips, and an error message for a malformed record. */
 export function decodeRecord({ key, value }: LogRecord): Result<GroupRecord | undefined, string> {
   try {
     const kind = new Reader(key).int16();
@@ -66,6 +67,6 @@ function decodeGroup(key: Uint8Array, value: Uint8Array | undefined): MetadataRe
 function decodeOffset(key: Uint8Array, value: Uint8Array | undefined): Result<OffsetRecord, string> {
   const { group, topic, partition } = offsetKey.decode(key);
   const committed = value && decodeOffsetCommit(value);
-  if (value !== undefined && committed === undefined) return failed(`no offset for ${topic}-${partition}`);
+  if (value !== undefined && committed === undefined) return failed(`invalid offset for ${topic}-${partition}`);
   return ok({ kind: 'offset', groupId: group, topic, partition, committed });
 }

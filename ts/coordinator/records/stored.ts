@@ -3,17 +3,17 @@ import type { Decoded, Encodable, Fields } from '../../wire/kafka/field.js';
 import { Reader } from '../../wire/kafka/reader.js';
 import { Writer } from '../../wire/kafka/writer.js';
 
-/** Most records fit: what is written here is copied out before anything else is written. */
+/** A reusable buffer, large enough for most records. Its content is copied out before the next use. */
 const scratch = new Uint8Array(1024);
 
 interface Versions {
   readonly last: number;
-  /** None is, where it is absent. */
+  /** The first flexible version. If absent, no version is flexible. */
   readonly flexibleFrom?: number;
 }
 
-/** What a key or a value of `__consumer_offsets` is: its version, and the fields that it has there. */
-export class Stored<F extends Fields> {
+/** Codec for a key or value in `__consumer_offsets`: an int16 version followed by the fields of that version. */
+export class VersionedCodec<F extends Fields> {
   readonly #message: Message<F>;
   readonly #last: number;
 
@@ -29,11 +29,11 @@ export class Stored<F extends Fields> {
     return writer.finish().bytes.slice();
   }
 
-  /** Bytes in it are views. Throws a `CodecError`, also for a version that is not known. */
+  /** Byte fields in the result are views of the input. Throws a `CodecError` for malformed input or an unknown version. */
   decode(bytes: Uint8Array): Decoded<F> {
     const reader = new Reader(bytes);
     const version = reader.int16();
-    if (!isWithin([0, this.#last], version)) reader.fail(`${this.#message.name} of version ${version}`);
+    if (!isWithin([0, this.#last], version)) reader.fail(`unsupported version ${version} of ${this.#message.name}`);
     return this.#message.decode(version, reader);
   }
 }

@@ -18,7 +18,7 @@ test.each([
   ['localhost:9080', 'http://localhost:9080'],
   ['node-1.example', 'https://node-1.example'],
   ['127.0.0.1:9080', 'https://UI.example'],
-])('host %j with origin %j is served', (host, origin) => {
+])('accepts host %j with origin %j', (host, origin) => {
   expect(local.check(host, origin)).toEqual({ isAdmitted: true });
 });
 
@@ -34,11 +34,11 @@ test.each([
   ['localhost:9080', 'http://evil.example'],
   ['localhost:9080', 'null'],
   ['localhost:9080', 'http://localhost:9080.evil.example'],
-])('host %j with origin %j is refused, with a reason', (host, origin) => {
+])('rejects host %j with origin %j and gives a reason', (host, origin) => {
   expect(local.check(host, origin)).toMatchObject({ isAdmitted: false, reason: expect.stringContaining('node') });
 });
 
-test('bound to all addresses, every address is its own, and no foreign name', () => {
+test('accepts any IP address but no unknown host name when bound to all addresses', () => {
   const open = new Admission({ host: '0.0.0.0', advertised: [], origins: [] });
   expect(open.check('10.0.0.1:9080', '')).toEqual({ isAdmitted: true });
   expect(open.check('[fe80::1]', '')).toEqual({ isAdmitted: true });

@@ -1,73 +1,77 @@
-// Whose requests are served at all. A page on another site can make its visitor's browser call this address: then Origin names that
-// site. A name that the attacker owns can be made to point here after the page was loaded (DNS rebinding): then Host names it. So
-// Host must be a name of this node, and Origin, where there is one, the same place or one that was allowed.
+// Checks the Host and Origin headers of HTTP and WebSocket requests, to block two browser-based attacks. A page on another
+// site can make a visitor's browser call this address, in which case Origin names that site. An attacker can also point
+// their own host name at this node after the page has loaded (DNS rebinding), in which case Host carries that name. So Host
+// must be one of this node's names, and Origin, if present, must match Host or be explicitly allowed.
 
-import { isEverywhere } from '../../model/quantities.js';
+import { isWildcard } from '../../model/quantities.js';
 
 export interface AdmissionSettings {
-  /** Where the gateway is bound. */
+  /** The address that the gateway is bound to. */
   readonly host: string;
-  /** Names or addresses under which others know this node, with or without port. */
+  /** Host names or addresses by which clients know this node, with or without a port. */
   readonly advertised: readonly string[];
-  /** Other origins whose pages may use this node: "https://console.example". */
+  /** Additional origins whose pages may use this node, such as "https://console.example". */
   readonly origins: readonly string[];
 }
 
-export type Admitted =
+export type AdmissionResult =
   | { readonly isAdmitted: true }
-  /** `by`: the header that stands against it. */
+  /** `by` names the header that caused the rejection. */
   | { readonly isAdmitted: false; readonly by: 'host' | 'origin'; readonly reason: string };
 
-const admitted: Admitted = { isAdmitted: true };
-const refused = (by: 'host' | 'origin', reason: string): Admitted => ({ isAdmitted: false, by, reason });
+const admitted: AdmissionResult = { isAdmitted: true };
+const rejected = (by: 'host' | 'origin', reason: string): AdmissionResult => ({ isAdmitted: false, by, reason });
 
 const loopback = new Set(['localhost', '127.0.0.1', '::1']);
 
 export class Admission {
   readonly #names: ReadonlySet<string>;
   readonly #origins: ReadonlySet<string>;
-  /** Bound to all addresses, a node cannot list them: then any literal address is one of its names, as no rebinding makes one. */
-  readonly #takesAnyAddress: boolean;
+  /**
+   * A node bound to all addresses cannot enumerate them, so it accepts any IP literal as Host. This is safe because DNS
+   * rebinding needs a host name.
+   */
+  readonly #acceptsAnyAddress: boolean;
 
   constructor({ host, advertised, origins }: AdmissionSettings) {
     const known = [host, ...advertised].flatMap((name) => hostnameOf(name) ?? []);
     this.#names = new Set([...loopback, ...known]);
     this.#origins = new Set(origins.map((origin) => origin.toLowerCase().replace(/\/$/, '')));
-    this.#takesAnyAddress = isEverywhere({ host });
+    this.#acceptsAnyAddress = isWildcard({ host });
   }
 
-  /** Empty headers are absent ones. */
-  check(host: string, origin: string): Admitted {
+  /** Pass an empty string for an absent header. */
+  check(host: string, origin: string): AdmissionResult {
     const name = hostnameOf(host);
-    if (name === undefined || !this.#isOwn(name)) {
-      return refused(
+    if (name === undefined || !this.#isOwnHost(name)) {
+      return rejected(
         'host',
-        `this node is not known as ${JSON.stringify(host)}: name it in the setting gateway-advertised if it is one of its own`,
+        `Host ${JSON.stringify(host)} is not a known name of this node; if it should be, add it to the gateway-advertised setting`,
       );
     }
-    if (origin === '' || this.#isOrigin(origin, host)) return admitted;
-    return refused(
+    if (origin === '' || this.#isOriginAllowed(origin, host)) return admitted;
+    return rejected(
       'origin',
-      `pages of ${JSON.stringify(origin)} may not use this node: name it in the setting origins if they should`,
+      `Origin ${JSON.stringify(origin)} is not allowed to use this node; to allow it, add it to the origins setting`,
     );
   }
 
-  /** One of those that were allowed by name. */
-  isListed(origin: string): boolean {
+  /** Whether the origin is on the configured allow list. */
+  isOnAllowList(origin: string): boolean {
     return this.#origins.has(origin.toLowerCase());
   }
 
-  #isOrigin(origin: string, host: string): boolean {
+  #isOriginAllowed(origin: string, host: string): boolean {
     const lower = origin.toLowerCase();
     return this.#origins.has(lower) || lower === `http://${host.toLowerCase()}` || lower === `https://${host.toLowerCase()}`;
   }
 
-  #isOwn(name: string): boolean {
-    return this.#names.has(name) || (this.#takesAnyAddress && isAddress(name));
+  #isOwnHost(name: string): boolean {
+    return this.#names.has(name) || (this.#acceptsAnyAddress && isAddress(name));
   }
 }
 
-/** Without port and brackets, lower case; undefined if it is none. */
+/** Returns the lower-case host name without port or brackets, or `undefined` if `host` is malformed. */
 function hostnameOf(host: string): string | undefined {
   const match = /^(?:\[([0-9a-f:.]+)\]|([^:/?#@[\]\s]+))(?::\d{1,5})?\.?$/i.exec(host);
   const name = match?.[1] ?? match?.[2];

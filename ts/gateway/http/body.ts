@@ -3,16 +3,16 @@ import type { HttpRequest } from './message.js';
 
 export type Fields = Readonly<Record<string, unknown>>;
 
-/** The body as a JSON object, or the sentence that says why it is none. */
+/** Parses the body as a JSON object. Returns an error message on failure. */
 export function jsonBody({ body, header }: HttpRequest): Result<Fields, string> {
   const type = header('content-type').split(';')[0]?.trim().toLowerCase();
-  // A form that another site submits cannot have this type, so it never gets as far as being understood.
+  // A cross-site form cannot send this content type, so a forged submission is rejected before it is parsed.
   if (type !== 'application/json') return failed('the body must be JSON, with content-type: application/json');
   try {
     const value: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(body));
     return isFields(value) ? ok(value) : failed('the body must be a JSON object');
   } catch {
-    return failed('the body is no JSON');
+    return failed('the body is not valid JSON');
   }
 }
 
@@ -20,22 +20,25 @@ export function isFields(value: unknown): value is Fields {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** The first field that is not known here. */
+/** Returns the name of the first field that is not in `known`. */
 export function unknownField(fields: Fields, known: readonly string[]): string | undefined {
   return Object.keys(fields).find((name) => !known.includes(name));
 }
 
-export function isCount(value: unknown): value is number {
+export function isNonNegativeInteger(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
 }
 
-/** Absent is false. */
+/** Whether the value is an optional boolean. An absent flag means false. */
 export function isFlag(value: unknown): value is boolean | undefined {
   return value === undefined || typeof value === 'boolean';
 }
 
-/** Settings: numbers and booleans are taken as the text that they are. Numbers beyond 2^53 are others by now, and have to come as text. */
-export function textMap(value: unknown): Readonly<Record<string, string>> | undefined {
+/**
+ * Converts a JSON object of configs to strings. Numbers and booleans are stringified. Numbers beyond 2^53 have already lost
+ * precision in parsing, so they must be sent as strings.
+ */
+export function stringMap(value: unknown): Readonly<Record<string, string>> | undefined {
   if (!isFields(value)) return undefined;
   const entries = Object.entries(value);
   const isText = (each: unknown) => ['string', 'boolean'].includes(typeof each) || isExact(each);

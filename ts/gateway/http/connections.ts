@@ -1,4 +1,4 @@
-import { failure, json } from './replies.js';
+import { failure, json } from './responses.js';
 import type { Route } from './route.js';
 
 const number = { type: 'integer' };
@@ -17,15 +17,15 @@ const connection = {
 export const listConnections: Route = {
   method: 'GET',
   path: '/api/v1/connections',
-  summary: 'The 20 connections that move most bytes in the second after the request, and how long each has taken nothing',
+  summary: 'Sample traffic for one second and list the 20 busiest connections, with how long each has been blocked',
   replies: {
     200: {
-      description: 'The heaviest first',
+      description: 'The connections, busiest first',
       schema: { type: 'object', properties: { connections: { type: 'array', items: connection } } },
     },
   },
-  answer: async ({ verbs }) => {
-    const result = await verbs.nodeCommands.listConnections();
+  handle: async ({ operations }) => {
+    const result = await operations.nodeCommands.listConnections();
     return result.ok ? json(200, { connections: result.value }) : failure(result.error);
   },
 };

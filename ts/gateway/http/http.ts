@@ -1,23 +1,23 @@
 import { exposition } from '../../metrics/exposition.js';
 import type { MetricsRegistry } from '../../metrics/registry.js';
 import type { NodeView } from '../../model/ports.js';
+import type { Operations } from '../operations/operations.js';
 import type { GatewaySettings } from '../settings.js';
-import type { Verbs } from '../verbs/verbs.js';
 import type { Admission } from './admission.js';
 import { listConnections } from './connections.js';
 import { getLogLevel, setLogLevel } from './log-level.js';
-import type { HttpReply, HttpRequest } from './message.js';
+import type { HttpRequest, HttpResponse } from './message.js';
 import { healthz, metrics, node, readyz } from './node.js';
-import { describe, openapiRoute } from './openapi.js';
+import { openapiDocument, openapiRoute } from './openapi.js';
 import type { RecordViews, StaticFiles } from './ports.js';
 import { produceRecords, readRecords } from './records.js';
-import { securityHeaders, text } from './replies.js';
+import { securityHeaders, text } from './responses.js';
 import type { Route, RouteContext } from './route.js';
 import { staticFile } from './static.js';
 import { alterTopic, createTopic, deleteTopic, getTopic, listTopics } from './topics.js';
 
 export interface HttpOptions {
-  readonly verbs: Verbs;
+  readonly operations: Operations;
   readonly settings: Pick<GatewaySettings, 'restRecordsMax' | 'bodySizeMax'>;
   readonly ports: {
     readonly records: RecordViews;
@@ -26,27 +26,27 @@ export interface HttpOptions {
     readonly node: NodeView;
   };
   readonly admission: Admission;
-  /** Brings the gauges up to date. */
+  /** Called before rendering /metrics, to update the gauges. */
   readonly beforeMetrics: () => void;
 }
 
-/** Answers HTTP requests: the routes of the REST interface first, then files. */
-export class Http {
+/** Handles HTTP requests. Tries the REST routes first, then static files. */
+export class HttpHandler {
   readonly routes: readonly Route[];
   readonly #files: StaticFiles;
   readonly #admission: Admission;
   readonly #context: RouteContext;
   #rotation = 0;
 
-  constructor({ verbs, settings, ports, admission, beforeMetrics }: HttpOptions) {
+  constructor({ operations, settings, ports, admission, beforeMetrics }: HttpOptions) {
     this.#admission = admission;
     this.#files = ports.files;
-    const openapi = openapiRoute(() => describe(this.routes, ports.node.version));
+    const openapi = openapiRoute(() => openapiDocument(this.routes, ports.node.version));
     const topics = [listTopics, createTopic, getTopic, alterTopic, deleteTopic];
-    const ofNode = [healthz, readyz, metrics, openapi, node, listConnections, getLogLevel, setLogLevel];
-    this.routes = [...ofNode, ...topics, produceRecords, readRecords];
+    const nodeRoutes = [healthz, readyz, metrics, openapi, node, listConnections, getLogLevel, setLogLevel];
+    this.routes = [...nodeRoutes, ...topics, produceRecords, readRecords];
     this.#context = {
-      verbs,
+      operations,
       records: ports.records,
       recordsMax: settings.restRecordsMax,
       sizeMax: settings.bodySizeMax,
@@ -58,48 +58,51 @@ export class Http {
     };
   }
 
-  async serve(request: HttpRequest): Promise<HttpReply> {
-    const shared = this.#headersFor(request);
+  async serve(request: HttpRequest): Promise<HttpResponse> {
+    const shared = this.#corsHeaders(request);
     const isPreflight = request.method === 'OPTIONS' && 'access-control-allow-origin' in shared;
-    const reply = isPreflight ? preflight : await this.#answer(request);
+    const reply = isPreflight ? preflight : await this.#route(request);
     return { ...reply, headers: { ...securityHeaders, ...shared, ...reply.headers } };
   }
 
-  /** Pages of other origins may read answers only if their origin was allowed; others were turned away before. */
-  #headersFor({ header }: HttpRequest): HttpReply['headers'] {
+  /**
+   * Returns CORS headers if the request's origin is on the allow list. Requests from other foreign origins have already
+   * been rejected.
+   */
+  #corsHeaders({ header }: HttpRequest): HttpResponse['headers'] {
     const origin = header('origin');
-    if (!this.#admission.isListed(origin)) return {};
+    if (!this.#admission.isOnAllowList(origin)) return {};
     return { 'access-control-allow-origin': origin, 'cross-origin-resource-policy': 'cross-origin', vary: 'origin' };
   }
 
-  #answer(request: HttpRequest): HttpReply | Promise<HttpReply> {
+  #route(request: HttpRequest): HttpResponse | Promise<HttpResponse> {
     const method = request.method === 'HEAD' ? 'GET' : request.method;
     const allowed: string[] = [];
     for (const route of this.routes) {
       const path = match(route.path, request.path);
       if (path === undefined) continue;
-      if (route.method === method) return route.answer(this.#context, request, path);
+      if (route.method === method) return route.handle(this.#context, request, path);
       allowed.push(route.method);
     }
     if (allowed.length > 0) return notAllowed(allowed);
     const file = staticFile(this.#files, request);
-    if (file === undefined) return text(404, 'there is nothing here\n');
+    if (file === undefined) return text(404, 'not found\n');
     return method === 'GET' ? file : notAllowed(['GET']);
   }
 }
 
-const preflight: HttpReply = {
+const preflight: HttpResponse = {
   status: 204,
   headers: { 'access-control-allow-methods': 'GET, POST, PUT, PATCH, DELETE', 'access-control-allow-headers': 'content-type' },
   body: '',
 };
 
-function notAllowed(methods: readonly string[]): HttpReply {
-  const reply = text(405, `this path takes ${methods.join(', ')}\n`);
+function notAllowed(methods: readonly string[]): HttpResponse {
+  const reply = text(405, `method not allowed; this path accepts ${methods.join(', ')}\n`);
   return { ...reply, headers: { ...reply.headers, allow: methods.join(', ') } };
 }
 
-/** The segments that stand for something; undefined: another path. */
+/** Matches a path against a route pattern. Returns the path parameters, or `undefined` if it does not match. */
 function match(pattern: string, path: string): Readonly<Record<string, string>> | undefined {
   const wanted = pattern.split('/');
   const given = path.split('/');

@@ -1,7 +1,7 @@
 import { isLogLevel, logLevels } from '../../model/log-level.js';
 import { suggestion } from '../../model/nearest.js';
 import { jsonBody, unknownField } from './body.js';
-import { badRequest, failure, json } from './replies.js';
+import { badRequest, failure, json } from './responses.js';
 import type { Route } from './route.js';
 
 const path = '/api/v1/node/log-level';
@@ -10,18 +10,18 @@ const schema = { type: 'object', required: ['level'], properties: { level: { enu
 export const getLogLevel: Route = {
   method: 'GET',
   path,
-  summary: 'What this node logs',
-  replies: { 200: { description: 'The level', schema } },
-  answer: ({ verbs }) => json(200, { level: verbs.node.logLevel() }),
+  summary: 'Get the log level of this node',
+  replies: { 200: { description: 'The current log level', schema } },
+  handle: ({ operations }) => json(200, { level: operations.node.logLevel() }),
 };
 
 export const setLogLevel: Route = {
   method: 'PUT',
   path,
-  summary: 'Change what this node logs, until it is started again: then its setting log-level holds',
+  summary: 'Set the log level of this node. After a restart, the log-level setting applies again',
   body: { 'application/json': schema },
-  replies: { 200: { description: 'Changed: all threads of the node follow', schema } },
-  answer: async ({ verbs }, request) => {
+  replies: { 200: { description: 'The level was changed on all threads of the node', schema } },
+  handle: async ({ operations }, request) => {
     const body = jsonBody(request);
     if (!body.ok) return badRequest(body.error);
     const unknown = unknownField(body.value, ['level']);
@@ -29,10 +29,10 @@ export const setLogLevel: Route = {
     const { level } = body.value;
     if (!isLogLevel(level)) {
       return badRequest(
-        `level is one of ${logLevels.join(', ')}${typeof level === 'string' ? suggestion(level, logLevels) : ''}`,
+        `level must be one of ${logLevels.join(', ')}${typeof level === 'string' ? suggestion(level, logLevels) : ''}`,
       );
     }
-    const result = await verbs.nodeCommands.setLogLevel(level);
+    const result = await operations.nodeCommands.setLogLevel(level);
     return result.ok ? json(200, { level }) : failure(result.error);
   },
 };

@@ -1,14 +1,14 @@
-/** A request whose body has arrived. */
+/** An HTTP request whose body has been fully received. */
 export interface HttpRequest {
   readonly method: string;
   readonly path: string;
   readonly query: URLSearchParams;
-  /** By lower-case name; absent ones are empty. */
+  /** Returns a header by its lower-case name, or an empty string if it is absent. */
   header(name: string): string;
   readonly body: Uint8Array;
 }
 
-export interface HttpReply {
+export interface HttpResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array | string;

@@ -1,4 +1,4 @@
-import { json } from './replies.js';
+import { json } from './responses.js';
 import type { Route } from './route.js';
 
 const errorSchema = {
@@ -17,17 +17,17 @@ const errorSchema = {
   },
 };
 
-/** The REST interface as OpenAPI 3.1 describes it, made from its routes. */
-export function describe(routes: readonly Route[], version: string): object {
+/** Generates the OpenAPI 3.1 document for the REST API from its routes. */
+export function openapiDocument(routes: readonly Route[], version: string): object {
   const paths: Record<string, Record<string, object>> = {};
   for (const route of routes) {
-    const same = paths[route.path] ?? {};
-    same[route.method.toLowerCase()] = operation(route);
-    paths[route.path] = same;
+    const pathItem = paths[route.path] ?? {};
+    pathItem[route.method.toLowerCase()] = operation(route);
+    paths[route.path] = pathItem;
   }
   return {
     openapi: '3.1.0',
-    info: { title: 'Millrace', version, description: 'REST interface of a Millrace node. Streams go over the WebSocket at /v1.' },
+    info: { title: 'Millrace', version, description: 'REST API of a Millrace node. For streaming, use the WebSocket at /v1.' },
     paths,
     components: { schemas: { Failure: errorSchema } },
   };
@@ -38,17 +38,17 @@ function operation({ method, path, summary, parameters = [], body, replies }: Ro
     Object.entries(replies).map(([status, reply]) => [status, response(reply)]),
   );
   responses['default'] = {
-    description: 'What went wrong',
+    description: 'An error',
     content: { 'application/json': { schema: { $ref: '#/components/schemas/Failure' } } },
   };
   return {
     operationId: `${method.toLowerCase()}${path.replaceAll(/[{}]/g, '').replaceAll(/[/.](\w?)/g, (_, first: string) => first.toUpperCase())}`,
     summary,
-    parameters: parameters.map(({ name, in: place, description, type }) => ({
+    parameters: parameters.map(({ name, in: location, description, type }) => ({
       name,
-      in: place,
+      in: location,
       description,
-      required: place === 'path',
+      required: location === 'path',
       schema: { type },
     })),
     ...(body === undefined ? {} : { requestBody: { required: true, content: content(body) } }),
@@ -68,8 +68,8 @@ export function openapiRoute(document: () => object): Route {
   return {
     method: 'GET',
     path: '/openapi.json',
-    summary: 'This description',
+    summary: 'Get this OpenAPI document',
     replies: { 200: { description: 'OpenAPI 3.1', schema: { type: 'object' } } },
-    answer: () => json(200, document()),
+    handle: () => json(200, document()),
   };
 }

@@ -2,7 +2,10 @@ import type { Offset } from '../../model/offset.js';
 import type { Failure } from '../../model/ports.js';
 import type { Result } from '../../model/result.js';
 
-/** Text where the bytes are UTF-8, else base64, and then `encoding` says so. Null is null. */
+/**
+ * Bytes as shown in JSON. Valid UTF-8 is shown as text. Anything else is base64, with `encoding` set. A null key or value
+ * has a null `text`.
+ */
 export interface BytesView {
   readonly text: string | null;
   readonly encoding?: 'base64';
@@ -18,27 +21,27 @@ export interface RecordView {
 
 export interface ViewLimits {
   readonly countMax: number;
-  /** Of keys, values and headers together. */
+  /** Maximum total bytes of keys, values and headers. */
   readonly sizeMax: number;
 }
 
-/** Looks into batches, away from the thread that serves sockets: the gateway itself never does. */
+/** Decodes batches into records on a worker thread, so that decoding never blocks the thread that serves sockets. */
 export interface RecordViews {
   /**
-   * Records of whole batches from an offset on; no more than so many, and no more than so many bytes of them. The batches are given away,
-   * with all of their buffer.
+   * Decodes the records at or after `from` in complete batches, up to the count and size limits. Takes ownership of the
+   * entire buffer underlying `batches`.
    */
   decode(batches: Uint8Array<ArrayBuffer>, from: Offset, limits: ViewLimits): Promise<Result<DecodedRecords, Failure>>;
 }
 
 export interface DecodedRecords {
   readonly records: readonly RecordView[];
-  /** Where the next call begins. */
+  /** The offset to read from next. */
   readonly next: Offset;
 }
 
-/** Bytes that belong to the program: the console's page and what it loads, the SDK for browsers. */
+/** Static files shipped with the broker: the console with its assets, and the browser SDK. */
 export interface StaticFiles {
-  /** Undefined: there is none of this path. A path has no dots in it that lead anywhere. */
+  /** Returns `undefined` if there is no such file. `path` never contains `.` or `..` segments. */
   find(path: string): { readonly bytes: Uint8Array; readonly etag: string } | undefined;
 }

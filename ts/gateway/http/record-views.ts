@@ -6,13 +6,16 @@ import { type BatchRecord, iterateRecords } from '../../wire/records/iterate.js'
 import { layout } from '../../wire/records/layout.js';
 import type { BytesView, DecodedRecords, RecordView, ViewLimits } from './ports.js';
 
-/** The records of a whole batch, uncompressed, at most so many bytes of them. */
+/** Decompresses the records of one batch, up to `sizeMax` bytes. */
 export type Decompress = (batch: Uint8Array, sizeMax: number) => Result<Uint8Array, Failure>;
 
-/** Of one batch, as a thread of its own has them one after the other. What a producer packed is often many times larger. */
-const unpackedSizeMax = 64 << 20;
+/**
+ * Maximum decompressed size of one batch, which is often many times its compressed size. The worker thread holds only one
+ * decompressed batch at a time.
+ */
+const decompressedSizeMax = 64 << 20;
 
-/** What a pool's worker runs: whole batches to records as JSON shows them. Control batches are passed over. */
+/** Decodes complete batches into the JSON form of their records, skipping control batches. Runs on a pool worker. */
 export function decodeRecords(
   batches: Uint8Array,
   from: Offset,
@@ -31,15 +34,15 @@ export function decodeRecords(
     if (header.lastOffset < from) continue;
     if (views.length >= limits.countMax) break;
     const records = header.isControl ? ok(new Uint8Array(0)) : uncompressed(batch, header, decompress);
-    // What lies before it can be read, and who goes on from there is told.
+    // Return the records before the bad batch. The next request starts at it and gets the error.
     if (!records.ok) return views.length > 0 ? ok({ records: views, next }) : records;
-    for (const taken of header.isControl ? [] : iterateRecords(header, records.value)) {
-      if (!taken.ok) return failed({ error: 'corrupt-log', message: `the batch at offset ${header.baseOffset} cannot be read` });
-      if (taken.value.offset < from) continue;
-      size += sizeOf(taken.value);
+    for (const record of header.isControl ? [] : iterateRecords(header, records.value)) {
+      if (!record.ok) return failed({ error: 'corrupt-log', message: `the batch at offset ${header.baseOffset} cannot be read` });
+      if (record.value.offset < from) continue;
+      size += sizeOf(record.value);
       if (views.length >= limits.countMax || (size > limits.sizeMax && views.length > 0)) return ok({ records: views, next });
-      views.push(viewOf(taken.value));
-      next = (taken.value.offset + 1) as Offset;
+      views.push(viewOf(record.value));
+      next = (record.value.offset + 1) as Offset;
     }
     next = (header.lastOffset + 1) as Offset;
   }
@@ -47,7 +50,7 @@ export function decodeRecords(
 }
 
 function uncompressed(batch: Uint8Array, header: BatchHeader, decompress: Decompress): Result<Uint8Array, Failure> {
-  return header.compression === 'none' ? ok(recordsOf(batch, header)) : decompress(batch, unpackedSizeMax);
+  return header.compression === 'none' ? ok(recordsOf(batch, header)) : decompress(batch, decompressedSizeMax);
 }
 
 function sizeOf({ key, value, headers }: BatchRecord): number {

@@ -1,15 +1,15 @@
 import type { Offset } from '../../model/offset.js';
 import type { Failure } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
-import { joined } from '../../wire/joined.js';
-import type { Listed } from '../verbs/list-offsets.js';
-import { listOffsets } from '../verbs/list-offsets.js';
-import type { ProduceResult } from '../verbs/produce.js';
-import type { Start } from '../verbs/start.js';
-import { isCount, jsonBody, unknownField } from './body.js';
-import type { HttpReply, HttpRequest } from './message.js';
-import { batchOf, type PlacedRecord, place, recordOf } from './new-records.js';
-import { badRequest, failure, json } from './replies.js';
+import { concatBytes } from '../../wire/concat.js';
+import type { ListedOffsets } from '../operations/list-offsets.js';
+import { listOffsets } from '../operations/list-offsets.js';
+import type { ProduceResult } from '../operations/produce.js';
+import type { Start } from '../operations/start.js';
+import { isNonNegativeInteger, jsonBody, unknownField } from './body.js';
+import type { HttpRequest, HttpResponse } from './message.js';
+import { assignPartitions, batchOf, type ParsedRecord, parseRecord } from './new-records.js';
+import { badRequest, failure, json } from './responses.js';
 import { type Route, type RouteContext, topicParameter } from './route.js';
 
 const acksNames = ['all', 'leader', 'none'] as const;
@@ -18,23 +18,23 @@ const timeoutMs = 30_000;
 const recordSchema = {
   type: 'object',
   properties: {
-    key: { description: 'Text, or any JSON; absent: none' },
-    value: { description: 'Text, or any JSON; absent: none' },
+    key: { description: 'A string or any JSON value. Defaults to null' },
+    value: { description: 'A string or any JSON value. Defaults to null' },
     headers: { type: 'object' },
     timestamp: { type: 'integer' },
     partition: { type: 'integer' },
-    encoding: { enum: ['text', 'base64'], description: 'Of texts in key, value and headers' },
+    encoding: { enum: ['text', 'base64'], description: 'Encoding of the strings in key, value and headers' },
   },
 };
 
 export const produceRecords: Route = {
   method: 'POST',
   path: '/api/v1/topics/{topic}/records',
-  summary: 'Store records: several as JSON, or the body as the value of one',
+  summary: 'Produce records: a JSON array of records, or a binary body as the value of a single record',
   parameters: [
     topicParameter,
-    { name: 'partition', in: 'query', description: 'For records that name none', type: 'integer' },
-    { name: 'key', in: 'query', description: 'Of the one record that the body is', type: 'string' },
+    { name: 'partition', in: 'query', description: 'Partition for records that do not specify one', type: 'integer' },
+    { name: 'key', in: 'query', description: 'Record key, when the body is the value of a single record', type: 'string' },
     { name: 'acks', in: 'query', description: 'all (default), leader or none', type: 'string' },
   ],
   body: {
@@ -47,26 +47,26 @@ export const produceRecords: Route = {
   },
   replies: {
     200: {
-      description: 'One result for each record: where it is and what was promised, or an error',
+      description: 'One result per record: its partition, offset and durability, or an error',
       schema: { type: 'object', properties: { results: { type: 'array', items: { type: 'object' } } } },
     },
-    404: { description: 'There is no such topic, and none may be created' },
+    404: { description: 'The topic does not exist and cannot be created automatically' },
   },
-  answer: async (context, request, { topic = '' }) => {
+  handle: async (context, request, { topic = '' }) => {
     const acks = acksNames.find((name) => name === (request.query.get('acks') ?? 'all'));
-    if (acks === undefined) return badRequest(`acks is one of ${acksNames.join(', ')}`);
-    const records = recordsIn(context, request);
+    if (acks === undefined) return badRequest(`acks must be one of ${acksNames.join(', ')}`);
+    const records = parseRecords(context, request);
     if (!records.ok) return badRequest(records.error);
-    const partitions = await partitionsOf(context, topic);
+    const partitions = await partitionCountOf(context, topic);
     if (!partitions.ok) return failure(partitions.error);
     return store(context, { topic, acks, records: records.value, partitions: partitions.value });
   },
 };
 
-/** An error is a sentence. */
-function recordsIn(context: RouteContext, request: HttpRequest): Result<readonly PlacedRecord[], string> {
-  const { clock } = context.verbs;
-  const partition = countIn(request, 'partition');
+/** Parses the records in a produce request. Returns an error message on failure. */
+function parseRecords(context: RouteContext, request: HttpRequest): Result<readonly ParsedRecord[], string> {
+  const { clock } = context.operations;
+  const partition = integerParameter(request, 'partition');
   if (!partition.ok) return partition;
   const type = request.header('content-type').split(';')[0]?.trim().toLowerCase();
   if (type === 'application/octet-stream') {
@@ -75,60 +75,63 @@ function recordsIn(context: RouteContext, request: HttpRequest): Result<readonly
     return ok([{ record, partition: partition.value }]);
   }
   const body = jsonBody(request);
-  if (!body.ok) return failed(`${body.error}; bytes go with content-type: application/octet-stream`);
+  if (!body.ok) return failed(`${body.error}; to send raw bytes, use content-type: application/octet-stream`);
   const unknown = unknownField(body.value, ['records']);
   const list = body.value['records'];
   if (unknown !== undefined) return failed(`unknown field ${unknown}`);
-  if (!Array.isArray(list) || list.length === 0) return failed('records is an array with at least one record');
-  if (list.length > context.recordsMax) return failed(`at most ${context.recordsMax} records in one request`);
-  const records: PlacedRecord[] = [];
+  if (!Array.isArray(list) || list.length === 0) return failed('records must be a non-empty array');
+  if (list.length > context.recordsMax) return failed(`a request may contain at most ${context.recordsMax} records`);
+  const records: ParsedRecord[] = [];
   for (const [index, each] of list.entries()) {
-    const made = recordOf(each, clock.wallMs());
-    if (!made.ok) return failed(`record ${index}: ${made.error}`);
-    records.push({ ...made.value, partition: made.value.partition ?? partition.value });
+    const parsed = parseRecord(each, clock.wallMs());
+    if (!parsed.ok) return failed(`record ${index}: ${parsed.error}`);
+    records.push({ ...parsed.value, partition: parsed.value.partition ?? partition.value });
   }
   return ok(records);
 }
 
-function countIn({ query }: HttpRequest, name: string): Result<number | undefined, string> {
+function integerParameter({ query }: HttpRequest, name: string): Result<number | undefined, string> {
   const text = query.get(name);
   if (text === null) return ok(undefined);
-  return /^\d{1,16}$/.test(text) && isCount(Number(text)) ? ok(Number(text)) : failed(`${name} is a count`);
+  return /^\d{1,16}$/.test(text) && isNonNegativeInteger(Number(text))
+    ? ok(Number(text))
+    : failed(`${name} must be a non-negative integer`);
 }
 
-/** How many the topic has; a missing topic is created as for any producer. */
-async function partitionsOf({ verbs }: RouteContext, topic: string): Promise<Result<number, Failure>> {
-  if (verbs.missing.isMissing(topic)) {
+/** Returns the topic's partition count. A missing topic is auto-created, as for any other producer. */
+async function partitionCountOf({ operations }: RouteContext, topic: string): Promise<Result<number, Failure>> {
+  if (operations.missing.isMissing(topic)) {
     const created = await new Promise<Failure | undefined>((resolve) => {
-      const refusal = verbs.missing.ensure(topic, resolve);
-      if (refusal !== undefined) resolve(refusal);
+      const rejection = operations.missing.ensure(topic, resolve);
+      if (rejection !== undefined) resolve(rejection);
     });
     if (created !== undefined) return failed(created);
   }
-  const found = verbs.routing.topic(topic);
+  const found = operations.routing.topic(topic);
   return found === undefined || found.partitions.length === 0 ? failed({ error: 'unknown-topic' }) : ok(found.partitions.length);
 }
 
-interface Storing {
+interface StoreRequest {
   readonly topic: string;
   readonly acks: (typeof acksNames)[number];
-  readonly records: readonly PlacedRecord[];
+  readonly records: readonly ParsedRecord[];
   readonly partitions: number;
 }
 
-function store(context: RouteContext, { topic, acks, records, partitions }: Storing): Promise<HttpReply> {
-  const placed = [...place(records, partitions, context.rotation())];
-  const entries = placed.map(([partition, { records: same }]) => ({ topic, partition, batch: batchOf(same) }));
+function store(context: RouteContext, { topic, acks, records, partitions }: StoreRequest): Promise<HttpResponse> {
+  const byPartition = [...assignPartitions(records, partitions, context.rotation())];
+  const entries = byPartition.map(([partition, { records: group }]) => ({ topic, partition, batch: batchOf(group) }));
   return new Promise((resolve) => {
-    context.verbs.produce.begin({ acks, timeoutMs, durabilityMin: undefined, makesTopics: true, entries }, (results) => {
-      const shown = new Array<object>(records.length);
-      for (const [at, [partition, { indexes }]] of placed.entries()) {
-        for (const [delta, index] of indexes.entries()) shown[index] = resultOf(partition, delta, results[at] as ProduceResult);
+    context.operations.produce.start({ acks, timeoutMs, durabilityMin: undefined, createsTopics: true, entries }, (results) => {
+      const recordResults = new Array<object>(records.length);
+      for (const [at, [partition, { indexes }]] of byPartition.entries()) {
+        for (const [delta, index] of indexes.entries())
+          recordResults[index] = resultOf(partition, delta, results[at] as ProduceResult);
       }
       const [first] = results;
-      // Where nothing was stored and all failed alike, the status says so too.
+      // If the request had only one batch and it failed, report that failure in the HTTP status.
       const isOneFailure = first !== undefined && !first.ok && results.length === 1;
-      resolve(isOneFailure ? failure(first.error) : json(200, { results: shown }));
+      resolve(isOneFailure ? failure(first.error) : json(200, { results: recordResults }));
     });
   });
 }
@@ -144,21 +147,21 @@ function resultOf(partition: number, delta: number, result: ProduceResult): obje
 export const readRecords: Route = {
   method: 'GET',
   path: '/api/v1/topics/{topic}/partitions/{partition}/records',
-  summary: 'Read records of a partition from an offset on',
+  summary: 'Read records from a partition, starting at an offset',
   parameters: [
     topicParameter,
-    { name: 'partition', in: 'path', description: 'Number of the partition', type: 'integer' },
+    { name: 'partition', in: 'path', description: 'Partition number', type: 'integer' },
     {
       name: 'from',
       in: 'query',
-      description: 'An offset, beginning (default), end, or @ and milliseconds since 1970',
+      description: 'Where to start: an offset, beginning (default), end, or @ followed by milliseconds since the Unix epoch',
       type: 'string',
     },
-    { name: 'limit', in: 'query', description: 'Records, at most', type: 'integer' },
+    { name: 'limit', in: 'query', description: 'Maximum number of records to return', type: 'integer' },
   ],
   replies: {
     200: {
-      description: 'The records, and where to go on',
+      description: 'The records and the next offset to read',
       schema: {
         type: 'object',
         properties: {
@@ -169,12 +172,13 @@ export const readRecords: Route = {
         },
       },
     },
-    404: { description: 'There is no such topic, partition or offset' },
+    404: { description: 'The topic or partition does not exist, or the offset is out of range' },
   },
-  answer: async (context, request, { topic = '', partition: number = '' }) => {
-    const start = startIn(request);
-    const limit = countIn(request, 'limit');
-    if (start === undefined) return badRequest('from is an offset, beginning, end, or @ and milliseconds since 1970');
+  handle: async (context, request, { topic = '', partition: number = '' }) => {
+    const start = startParameter(request);
+    const limit = integerParameter(request, 'limit');
+    if (start === undefined)
+      return badRequest('from must be an offset, beginning, end, or @ followed by milliseconds since the Unix epoch');
     if (!limit.ok) return badRequest(limit.error);
     if (!/^\d{1,9}$/.test(number)) return failure({ error: 'unknown-partition' });
     const partition = Number(number);
@@ -184,25 +188,28 @@ export const readRecords: Route = {
   },
 };
 
-function startIn({ query }: HttpRequest): Start | undefined {
+function startParameter({ query }: HttpRequest): Start | undefined {
   const from = query.get('from') ?? 'beginning';
   if (from === 'beginning' || from === 'end') return { at: from };
   const match = /^(@?)(\d{1,16})$/.exec(from);
   const value = Number(match?.[2] ?? Number.NaN);
-  if (!isCount(value)) return undefined;
+  if (!isNonNegativeInteger(value)) return undefined;
   return match?.[1] === '@' ? { at: 'timestamp', timestampMs: value } : { at: 'offset', offset: value as Offset };
 }
 
-/** An offset below the log start is an error here: nobody keeps a position that could be told of it. */
+/**
+ * Resolves `start` to an offset. Reading below the log start is an error over REST, because there is no subscription to
+ * notify of lost history.
+ */
 async function firstOffset(
-  { verbs }: RouteContext,
+  { operations }: RouteContext,
   topic: string,
   partition: number,
   start: Start,
 ): Promise<Result<Offset, Failure>> {
   if (start.at === 'offset') return ok(start.offset);
-  const listed = await new Promise<Result<Listed, Failure>>((resolve) => {
-    listOffsets(verbs.routing, { topic, partitions: [partition], at: start }, resolve);
+  const listed = await new Promise<Result<ListedOffsets, Failure>>((resolve) => {
+    listOffsets(operations.routing, { topic, partitions: [partition], at: start }, resolve);
   });
   if (!listed.ok) return listed;
   const [first] = listed.value.offsets;
@@ -210,31 +217,33 @@ async function firstOffset(
   return first.result.ok ? ok(first.result.value.offset) : first.result;
 }
 
-interface Reading {
+interface ReadRequest {
   readonly topic: string;
   readonly partition: number;
   readonly offset: Offset;
   readonly countMax: number;
 }
 
-interface Bytes {
+interface FetchedBytes {
   readonly bytes: Uint8Array<ArrayBuffer>;
   readonly logStart: Offset;
   readonly highWatermark: Offset;
 }
 
-async function read(context: RouteContext, { topic, partition, offset, countMax }: Reading): Promise<HttpReply> {
+async function read(context: RouteContext, { topic, partition, offset, countMax }: ReadRequest): Promise<HttpResponse> {
   const { sizeMax } = context;
   const request = { topic, partition, offset, sizeMax, sizeMin: 0, waitMs: 0, topicId: undefined, leaderEpoch: undefined };
-  const fetched = await new Promise<Result<Bytes, Failure>>((resolve) => {
-    context.verbs.fetch.begin(request, (result) => {
+  const fetched = await new Promise<Result<FetchedBytes, Failure>>((resolve) => {
+    context.operations.fetch.start(request, (result) => {
       if (!result.ok) return resolve(result);
       const { batches, divergence, logStart, highWatermark } = result.value;
       if (divergence !== undefined) {
-        return resolve(failed({ error: 'offset-out-of-range', message: `the log begins at offset ${divergence.offset}` }));
+        return resolve(
+          failed({ error: 'offset-out-of-range', message: `offset out of range: the log starts at offset ${divergence.offset}` }),
+        );
       }
-      // A copy: they are the shard's memory, good for the length of this callback.
-      resolve(ok({ bytes: joined(batches?.parts ?? []), logStart, highWatermark }));
+      // Copy the batches, because they are in shard memory that is valid only during this callback.
+      resolve(ok({ bytes: concatBytes(batches?.parts ?? []), logStart, highWatermark }));
     });
   });
   if (!fetched.ok) return failure(fetched.error);

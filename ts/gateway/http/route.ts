@@ -1,18 +1,18 @@
-import type { Verbs } from '../verbs/verbs.js';
-import type { HttpReply, HttpRequest } from './message.js';
+import type { Operations } from '../operations/operations.js';
+import type { HttpRequest, HttpResponse } from './message.js';
 import type { RecordViews } from './ports.js';
 
 export type Method = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
 
-/** What the routes are given. */
+/** The dependencies passed to every route handler. */
 export interface RouteContext {
-  readonly verbs: Verbs;
+  readonly operations: Operations;
   readonly records: RecordViews;
   readonly recordsMax: number;
-  /** Of one batch made from a request, and of one answer's records. */
+  /** Maximum bytes of a batch built from a request, and of the records in one response. */
   readonly sizeMax: number;
   metrics(): string;
-  /** For records that name no partition and have no key. */
+  /** Returns the next round-robin counter, which picks the partition for records with neither a partition nor a key. */
   rotation(): number;
 }
 
@@ -23,17 +23,21 @@ export interface Parameter {
   readonly type: 'string' | 'integer';
 }
 
-/** One row of the REST interface: what it does and what /openapi.json says of it. */
+/** One REST endpoint: its handler and its description in /openapi.json. */
 export interface Route {
   readonly method: Method;
-  /** `{name}` stands for one segment. */
+  /** `{name}` matches one path segment. */
   readonly path: string;
   readonly summary: string;
   readonly parameters?: readonly Parameter[];
-  /** Schemas of the request's body by content type. */
+  /** Request body schemas, by content type. */
   readonly body?: Readonly<Record<string, object>>;
   readonly replies: Readonly<Record<number, { readonly description: string; readonly type?: string; readonly schema?: object }>>;
-  answer(context: RouteContext, request: HttpRequest, path: Readonly<Record<string, string>>): HttpReply | Promise<HttpReply>;
+  handle(
+    context: RouteContext,
+    request: HttpRequest,
+    path: Readonly<Record<string, string>>,
+  ): HttpResponse | Promise<HttpResponse>;
 }
 
 export const topicParameter: Parameter = { name: 'topic', in: 'path', description: 'Name of the topic', type: 'string' };

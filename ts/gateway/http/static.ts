@@ -1,4 +1,4 @@
-import type { HttpReply, HttpRequest } from './message.js';
+import type { HttpRequest, HttpResponse } from './message.js';
 import type { StaticFiles } from './ports.js';
 
 const types: Readonly<Record<string, string>> = {
@@ -14,7 +14,7 @@ const types: Readonly<Record<string, string>> = {
   txt: 'text/plain; charset=utf-8',
 };
 
-/** The console loads nothing from elsewhere and talks to where it came from. */
+/** The console loads resources from, and connects to, its own origin only. */
 const contentSecurityPolicy = [
   "default-src 'self'",
   "style-src 'self' 'unsafe-inline'",
@@ -25,8 +25,8 @@ const contentSecurityPolicy = [
   "frame-ancestors 'none'",
 ].join('; ');
 
-/** Undefined: no file of that path. */
-export function staticFile(files: StaticFiles, request: HttpRequest): HttpReply | undefined {
+/** Serves a static file. Returns `undefined` if there is none at the request's path. */
+export function staticFile(files: StaticFiles, request: HttpRequest): HttpResponse | undefined {
   const path = request.path === '/' ? '/index.html' : request.path;
   if (!/^(\/[\w-][\w.-]*)+$/.test(path)) return undefined;
   const file = files.find(path);

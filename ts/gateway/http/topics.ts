@@ -1,12 +1,12 @@
 import type { TopicRoute } from '../../model/ports.js';
-import { describeTopic } from '../verbs/describe-topic.js';
-import { isCount, isFlag, jsonBody, textMap, unknownField } from './body.js';
-import type { HttpReply } from './message.js';
-import { badRequest, failure, json } from './replies.js';
+import { describeTopic } from '../operations/describe-topic.js';
+import { isFlag, isNonNegativeInteger, jsonBody, stringMap, unknownField } from './body.js';
+import type { HttpResponse } from './message.js';
+import { badRequest, failure, json } from './responses.js';
 import { type Route, topicParameter } from './route.js';
 
-const noFlag = 'validateOnly is true or false';
-const configs = { type: 'object', additionalProperties: { type: 'string' }, description: 'Settings by their Kafka names' };
+const invalidValidateOnly = 'validateOnly must be true or false';
+const configs = { type: 'object', additionalProperties: { type: 'string' }, description: 'Topic configs, by their Kafka names' };
 
 const summarySchema = {
   type: 'object',
@@ -28,14 +28,14 @@ const summaryOf = ({ name, topicId, durability, partitions }: TopicRoute) => ({
 export const listTopics: Route = {
   method: 'GET',
   path: '/api/v1/topics',
-  summary: 'All topics',
+  summary: 'List all topics',
   replies: {
     200: {
       description: 'The topics',
       schema: { type: 'object', properties: { topics: { type: 'array', items: summarySchema } } },
     },
   },
-  answer: ({ verbs }) => json(200, { topics: [...verbs.routing.view.topics()].map(summaryOf) }),
+  handle: ({ operations }) => json(200, { topics: [...operations.routing.view.topics()].map(summaryOf) }),
 };
 
 export const createTopic: Route = {
@@ -57,28 +57,31 @@ export const createTopic: Route = {
   },
   replies: {
     201: { description: 'Created', schema: summarySchema },
-    200: { description: 'Could be created', schema: summarySchema },
+    200: { description: 'Validation succeeded; nothing was created', schema: summarySchema },
   },
-  answer: async ({ verbs }, request) => {
+  handle: async ({ operations }, request) => {
     const body = jsonBody(request);
     if (!body.ok) return badRequest(body.error);
     const { name, partitions, replicationFactor, validateOnly } = body.value;
     const unknown = unknownField(body.value, ['name', 'partitions', 'replicationFactor', 'configs', 'validateOnly']);
     if (unknown !== undefined) return badRequest(`unknown field ${unknown}`);
-    const settings = textMap(body.value['configs'] ?? {});
+    const settings = stringMap(body.value['configs'] ?? {});
     if (typeof name !== 'string') return badRequest('name is missing');
-    if (settings === undefined) return badRequest('configs is an object of texts');
-    if ((partitions !== undefined && !isCount(partitions)) || (replicationFactor !== undefined && !isCount(replicationFactor))) {
-      return badRequest('partitions and replicationFactor are counts');
+    if (settings === undefined) return badRequest('configs must be an object with string values');
+    if (
+      (partitions !== undefined && !isNonNegativeInteger(partitions)) ||
+      (replicationFactor !== undefined && !isNonNegativeInteger(replicationFactor))
+    ) {
+      return badRequest('partitions and replicationFactor must be non-negative integers');
     }
-    if (!isFlag(validateOnly)) return badRequest(noFlag);
+    if (!isFlag(validateOnly)) return badRequest(invalidValidateOnly);
     const topic = {
       name,
       configs: settings,
       ...(partitions === undefined ? {} : { partitions }),
       ...(replicationFactor === undefined ? {} : { replicationFactor }),
     };
-    const result = await verbs.commands.createTopic(topic, validateOnly === true);
+    const result = await operations.commands.createTopic(topic, validateOnly === true);
     return result.ok ? json(validateOnly === true ? 200 : 201, summaryOf(result.value)) : failure(result.error);
   },
 };
@@ -86,7 +89,7 @@ export const createTopic: Route = {
 export const getTopic: Route = {
   method: 'GET',
   path: '/api/v1/topics/{topic}',
-  summary: 'A topic: its partitions with offsets and sizes, its settings',
+  summary: 'Describe a topic: its configs, and the offsets and sizes of its partitions',
   parameters: [topicParameter],
   replies: {
     200: {
@@ -113,14 +116,14 @@ export const getTopic: Route = {
         },
       },
     },
-    404: { description: 'There is no such topic' },
+    404: { description: 'The topic does not exist' },
   },
-  answer: ({ verbs }, _request, { topic = '' }) =>
-    new Promise<HttpReply>((resolve) => {
-      describeTopic(verbs.routing, topic, (result) => {
+  handle: ({ operations }, _request, { topic = '' }) =>
+    new Promise<HttpResponse>((resolve) => {
+      describeTopic(operations.routing, topic, (result) => {
         if (!result.ok) return resolve(failure(result.error));
         const partitions = result.value.partitions.map(({ segmentsCount, ...rest }) => ({ ...rest, segments: segmentsCount }));
-        resolve(json(200, { ...summaryOf(result.value.topic), partitions, configs: verbs.node.configsOf(topic) }));
+        resolve(json(200, { ...summaryOf(result.value.topic), partitions, configs: operations.node.configsOf(topic) }));
       });
     }),
 };
@@ -128,47 +131,49 @@ export const getTopic: Route = {
 export const alterTopic: Route = {
   method: 'PATCH',
   path: '/api/v1/topics/{topic}',
-  summary: 'Change settings of a topic, or give it more partitions',
+  summary: 'Change the configs of a topic or add partitions',
   parameters: [topicParameter],
   body: {
     'application/json': {
       type: 'object',
       properties: {
         set: configs,
-        reset: { type: 'array', items: { type: 'string' }, description: 'Settings that go back to their default' },
-        partitions: { type: 'integer', description: 'Of the topic in the end' },
+        reset: { type: 'array', items: { type: 'string' }, description: 'Configs to reset to their defaults' },
+        partitions: { type: 'integer', description: 'The new total number of partitions' },
         validateOnly: { type: 'boolean' },
       },
     },
   },
-  replies: { 200: { description: 'Changed', schema: summarySchema }, 404: { description: 'There is no such topic' } },
-  answer: async ({ verbs }, request, { topic = '' }) => {
+  replies: { 200: { description: 'Changed', schema: summarySchema }, 404: { description: 'The topic does not exist' } },
+  handle: async ({ operations }, request, { topic = '' }) => {
     const body = jsonBody(request);
     if (!body.ok) return badRequest(body.error);
     const { partitions, reset = [], validateOnly } = body.value;
     const unknown = unknownField(body.value, ['set', 'reset', 'partitions', 'validateOnly']);
     if (unknown !== undefined) return badRequest(`unknown field ${unknown}`);
-    const set = textMap(body.value['set'] ?? {});
+    const set = stringMap(body.value['set'] ?? {});
     const isReset = (value: unknown): value is string[] =>
       Array.isArray(value) && value.every((each) => typeof each === 'string');
-    if (set === undefined || !isReset(reset)) return badRequest('set is an object of texts, reset an array of names');
-    if (partitions !== undefined && !isCount(partitions)) return badRequest('partitions is a count');
-    if (!isFlag(validateOnly)) return badRequest(noFlag);
-    const isDry = validateOnly === true;
+    if (set === undefined || !isReset(reset))
+      return badRequest('set must be an object with string values, and reset an array of config names');
+    if (partitions !== undefined && !isNonNegativeInteger(partitions))
+      return badRequest('partitions must be a non-negative integer');
+    if (!isFlag(validateOnly)) return badRequest(invalidValidateOnly);
+    const isDryRun = validateOnly === true;
     if (partitions !== undefined) {
-      // Before anything is changed: who is refused has changed nothing.
-      const possible = await verbs.commands.addPartitions(topic, partitions, true);
-      if (!possible.ok) return failure(possible.error);
+      // Validate the partition count first, so that a rejected request changes nothing.
+      const validated = await operations.commands.addPartitions(topic, partitions, true);
+      if (!validated.ok) return failure(validated.error);
     }
     if (Object.keys(set).length > 0 || reset.length > 0) {
-      const altered = await verbs.commands.alterTopic(topic, { set, reset }, isDry);
+      const altered = await operations.commands.alterTopic(topic, { set, reset }, isDryRun);
       if (!altered.ok) return failure(altered.error);
     }
-    if (partitions !== undefined && !isDry) {
-      const grown = await verbs.commands.addPartitions(topic, partitions, false);
+    if (partitions !== undefined && !isDryRun) {
+      const grown = await operations.commands.addPartitions(topic, partitions, false);
       if (!grown.ok) return failure(grown.error);
     }
-    const now = verbs.routing.topic(topic);
+    const now = operations.routing.topic(topic);
     return now === undefined ? failure({ error: 'unknown-topic' }) : json(200, summaryOf(now));
   },
 };
@@ -176,14 +181,14 @@ export const alterTopic: Route = {
 export const deleteTopic: Route = {
   method: 'DELETE',
   path: '/api/v1/topics/{topic}',
-  summary: 'Delete a topic and everything in it',
+  summary: 'Delete a topic and all of its records',
   parameters: [topicParameter],
   replies: {
     200: { description: 'Deleted', schema: { type: 'object', properties: { topicId: { type: 'string' } } } },
-    404: { description: 'There is no such topic' },
+    404: { description: 'The topic does not exist' },
   },
-  answer: async ({ verbs }, _request, { topic = '' }) => {
-    const result = await verbs.commands.deleteTopic(topic);
+  handle: async ({ operations }, _request, { topic = '' }) => {
+    const result = await operations.commands.deleteTopic(topic);
     return result.ok ? json(200, { topicId: result.value }) : failure(result.error);
   },
 };

@@ -3,7 +3,7 @@ import type { Encodable } from '../../wire/kafka/field.js';
 import type { saslHandshake } from '../../wire/kafka/schema/17-sasl-handshake.js';
 import type { saslAuthenticate } from '../../wire/kafka/schema/36-sasl-authenticate.js';
 
-/** Whom requests are from. */
+/** The authenticated identity behind a connection's requests. */
 export interface Principal {
   readonly name: string;
 }
@@ -11,55 +11,58 @@ export interface Principal {
 type HandshakeReply = Encodable<(typeof saslHandshake)['response']['fields']>;
 export type TokenReply = Encodable<(typeof saslAuthenticate)['response']['fields']>;
 
-/** What becomes of something that a client said about itself. */
+/** The result of one SASL step. */
 interface Step<Reply> {
   readonly reply: Reply;
   readonly next: Authentication;
-  /** Why the connection ends behind the reply, if it does. */
+  /** If set, the connection is closed for this reason after the reply is sent. */
   readonly end?: string;
 }
 
 /**
- * How far a client has come in saying who it is. Never changed: each step names the next one, so all connections of a listener begin with
- * the same.
+ * State of a SASL exchange. Immutable: each step returns the next state, so all connections of a listener can share the
+ * initial state.
  */
 export interface Authentication {
-  /** Undefined: it is not known yet. Once it is, it stays known. */
+  /** `undefined` until the client has authenticated. Once set, it stays set. */
   readonly principal: Principal | undefined;
-  /** The client names the mechanism of its tokens. */
+  /** Handles SaslHandshake, in which the client selects a mechanism. */
   handshake(mechanism: string): Step<HandshakeReply>;
   token(bytes: Uint8Array): Step<TokenReply>;
 }
 
-/** Who the client of a connection is, as far as it has said. Lives as long as the connection. */
+/** A connection's authentication state and client id. Has the same lifetime as the connection. */
 export class Identity {
   #authentication: Authentication;
-  readonly #onKnown: () => void;
-  /** As it calls itself with each request: whoever it likes to be. */
+  readonly #onAuthenticated: () => void;
+  /** The client id from the request headers. The client chooses it freely, so it cannot be trusted. */
   clientId: string | undefined;
 
-  /** `onKnown`: of a client that is not known from the first. */
-  constructor(first: Authentication, onKnown: () => void) {
-    this.#authentication = first;
-    this.#onKnown = onKnown;
+  /**
+   * `onAuthenticated` is called when the client authenticates. It is not called if the initial state already has a
+   * principal.
+   */
+  constructor(initial: Authentication, onAuthenticated: () => void) {
+    this.#authentication = initial;
+    this.#onAuthenticated = onAuthenticated;
   }
 
   get principal(): Principal | undefined {
     return this.#authentication.principal;
   }
 
-  /** `answer` and `end` are those of the request that says it. */
-  take<Reply>(
+  /** Applies one SASL step. `respond` and `end` belong to the request that carries the step. */
+  applyStep<Reply>(
     step: (authentication: Authentication) => Step<Reply>,
-    answer: (reply: Reply, sent?: () => void) => void,
-    end: (reason: string) => void,
+    respond: (reply: Reply, sent?: () => void) => void,
+    close: (reason: string) => void,
   ): void {
-    const wasKnown = this.principal !== undefined;
+    const wasAuthenticated = this.principal !== undefined;
     const { reply, next, end: reason } = step(this.#authentication);
-    const isKnown = next.principal !== undefined;
-    assert(isKnown || !wasKnown, 'who was known stays known: native code goes on by it');
+    const isAuthenticated = next.principal !== undefined;
+    assert(isAuthenticated || !wasAuthenticated, 'an authenticated connection stays authenticated: the fast path relies on it');
     this.#authentication = next;
-    if (isKnown && !wasKnown) this.#onKnown();
-    answer(reply, reason === undefined ? undefined : () => end(reason));
+    if (isAuthenticated && !wasAuthenticated) this.#onAuthenticated();
+    respond(reply, reason === undefined ? undefined : () => close(reason));
   }
 }

@@ -1,102 +1,110 @@
 import { Reader } from '../../wire/kafka/reader.js';
-import type { Row } from './apis/row.js';
-import type { Burden } from './burden.js';
-import { type ConnectionExchange, dispatch } from './dispatch.js';
-import type { OwnEnd } from './ends.js';
+import type { ApiHandler } from './apis/handler.js';
+import type { BrokerCloseReason } from './close-reasons.js';
+import { type ConnectionContext, dispatch } from './dispatch.js';
 import { Outbox } from './outbox.js';
-import { type Finished, Pipeline } from './pipeline.js';
+import { type FinishedResponse, Pipeline } from './pipeline.js';
+import type { ConnectionMemory } from './request-memory.js';
 
-/** What a connection needs of the door that made it. */
+/** What a connection needs from the server that owns it. */
 export interface ConnectionPorts {
-  readonly rows: ReadonlyMap<number, Row>;
-  /** Answers can leave: `collect` will find them. */
-  ready(connection: KafkaConnection): void;
-  /** It has to end, with what it was answered before. `isAnswered`: so was the request for whose sake it ends. */
-  broken(connection: KafkaConnection, reason: string, isAnswered: boolean): void;
+  readonly handlers: ReadonlyMap<number, ApiHandler>;
+  /** Called when responses are ready for `collect`. */
+  onResponsesReady(connection: KafkaConnection): void;
+  /**
+   * Called when the connection must close once its earlier responses are sent. `hasResponded` says whether the request that
+   * caused this also got a response.
+   */
+  onMustClose(connection: KafkaConnection, reason: string, hasResponded: boolean): void;
 }
 
-/** A frame where it was received. */
+/** A request frame that is still in its receive buffer. */
 export interface ReceivedFrame {
-  readonly place: number;
+  readonly bufferId: number;
   readonly bytes: Uint8Array;
 }
 
-/** Of a request, whatever it says. */
-const requestSize = 512;
+/** Fixed memory overhead charged for each request, in bytes. */
+const requestOverhead = 512;
 
-/** A client's connection: frames in, answers out in their order. Lives on: the door's thread. */
+/**
+ * One Kafka client connection. Dispatches request frames and queues their responses in request order. Runs on the server's
+ * thread.
+ */
 export class KafkaConnection {
   readonly number: number;
-  readonly exchange: ConnectionExchange;
+  readonly context: ConnectionContext;
   readonly outbox = new Outbox();
-  readonly burden: Burden;
-  /** Frames that may not begin yet. */
+  readonly memory: ConnectionMemory;
+  /** Frames waiting for request memory before they can start. */
   readonly postponed: ReceivedFrame[] = [];
   readonly #ports: ConnectionPorts;
   readonly #pipeline = new Pipeline();
-  /** The socket took less than it was given: nothing more is given before it says that it can take more. */
+  /** Set when the socket accepted only part of a write. Nothing more is written until it is writable again. */
   isBlocked = false;
-  /** Since when. */
-  blockedMs = 0;
-  /** Of what it was given, something has left memory. */
+  /** Monotonic time at which the connection became blocked or last made progress. */
+  blockedSinceMs = 0;
+  /** Set when part of a queued response has been evicted from memory. */
   isIncomplete = false;
-  /** And is read again. */
+  /** Set while the evicted part is being read again. */
   isRestoring = false;
-  /** No more requests of it are begun. */
-  isEnding = false;
-  /** Why we ended it, if we did. */
-  endedFor: OwnEnd | undefined;
-  #isOver = false;
+  /** Set when the connection is closing and starts no more requests. */
+  isClosing = false;
+  /** The reason, if the broker closed the connection. */
+  closeReason: BrokerCloseReason | undefined;
+  #isClosed = false;
 
-  constructor(number: number, exchange: Omit<ConnectionExchange, 'inTurn'>, burden: Burden, ports: ConnectionPorts) {
+  constructor(number: number, context: Omit<ConnectionContext, 'runInOrder'>, memory: ConnectionMemory, ports: ConnectionPorts) {
     this.number = number;
-    this.exchange = { ...exchange, inTurn: (task) => this.#pipeline.inTurn(task) };
-    this.burden = burden;
+    this.context = { ...context, runInOrder: (task) => this.#pipeline.runInOrder(task) };
+    this.memory = memory;
     this.#ports = ports;
   }
 
-  /** Valid for the call. */
+  /** Handles one request. `frame` is valid only during the call. */
   onFrame(frame: Uint8Array): void {
-    const finish = this.#pipeline.begin(() => this.#ports.ready(this));
+    const finish = this.#pipeline.add(() => this.#ports.onResponsesReady(this));
     const reader = new Reader(frame);
     let size = 0;
-    let isAnswered = false;
-    const reply = (finished: Finished) => {
-      isAnswered = true;
-      this.burden.add(-size);
-      if (this.#isOver) finished.sent();
-      else finish(this.#carried(finished));
+    let hasResponded = false;
+    const reply = (finished: FinishedResponse) => {
+      hasResponded = true;
+      this.memory.add(-size);
+      if (this.#isClosed) finished.sent();
+      else finish(this.#chargeUntilSent(finished));
     };
-    const problem = dispatch(this.#ports.rows, this.exchange, reader, reply, (reason) => this.end('refused', reason, isAnswered));
+    const problem = dispatch(this.#ports.handlers, this.context, reader, reply, (reason) =>
+      this.close('refused', reason, hasResponded),
+    );
     if (problem !== undefined) {
-      this.end('protocol', problem);
+      this.close('protocol', problem);
       return;
     }
-    if (isAnswered) return;
-    size = requestSize + reader.madeSize;
-    this.burden.add(size);
+    if (hasResponded) return;
+    size = requestOverhead + reader.decodedSize;
+    this.memory.add(size);
   }
 
-  /** The answer's own bytes are carried until they have left. */
-  #carried({ encoded, sent }: Finished): Finished {
+  /** Charges the response's encoded bytes to the connection until they have been sent. */
+  #chargeUntilSent({ encoded, sent }: FinishedResponse): FinishedResponse {
     const size = encoded?.bytes.length ?? 0;
-    this.burden.add(size);
+    this.memory.add(size);
     const onSent = () => {
-      this.burden.add(-size);
+      this.memory.add(-size);
       sent();
     };
     return { encoded, sent: onSent };
   }
 
-  /** Begins nothing more; what it was asked last is not answered, or was. */
-  end(why: OwnEnd, reason: string, isAnswered = false): void {
-    if (this.isEnding) return;
-    this.isEnding = true;
-    this.endedFor = why;
-    this.#ports.broken(this, reason, isAnswered);
+  /** Stops starting requests and closes the connection. `hasResponded` says whether the last request got a response. */
+  close(cause: BrokerCloseReason, reason: string, hasResponded = false): void {
+    if (this.isClosing) return;
+    this.isClosing = true;
+    this.closeReason = cause;
+    this.#ports.onMustClose(this, reason, hasResponded);
   }
 
-  /** Moves finished answers into the outbox, in order; how many. */
+  /** Moves finished responses to the outbox in request order, and returns how many it moved. */
   collect(): number {
     let count = 0;
     for (let next = this.#pipeline.next(); next !== undefined; next = this.#pipeline.next()) {
@@ -107,10 +115,10 @@ export class KafkaConnection {
   }
 
   onClosed(): void {
-    this.#isOver = true;
-    this.isEnding = true;
+    this.#isClosed = true;
+    this.isClosing = true;
     this.#pipeline.drop();
     this.outbox.drop();
-    this.burden.close();
+    this.memory.close();
   }
 }

@@ -9,7 +9,7 @@ export type TopicResponse = FetchResponse['responses'][number];
 export type PartitionResponse = TopicResponse['partitions'][number];
 type ForgottenTopic = FetchRequest['forgottenTopicsData'][number];
 
-/** How requests call a topic: in one session all by name, or all by id. */
+/** Identifies a topic. A session uses either names or ids for all of its topics. */
 type TopicName = Pick<TopicRequest, 'topic' | 'topicId'>;
 
 interface Topic extends TopicName {
@@ -17,38 +17,44 @@ interface Topic extends TopicName {
 }
 
 interface Partition {
-  readonly of: Topic;
-  wanted: PartitionRequest;
-  /** As its client was told them. */
+  readonly parent: Topic;
+  request: PartitionRequest;
+  /** The values last sent to the client. */
   highWatermark: number;
   logStart: number;
 }
 
-/** What one of each takes in memory, with its places in maps, about. */
+/** Estimated bytes of memory per topic and per partition, including their map entries. */
 const topicSize = 768;
 const partitionSize = 384;
 
-/** Of a session that wants these, or somewhat less. */
+/** An upper estimate of the memory that a session for these topics would use. */
 export function sessionSizeOf(topics: readonly TopicRequest[]): number {
   return topics.reduce((sum, { topic, partitions }) => sum + sizeOfTopic(topic) + partitions.length * partitionSize, 0);
 }
 
-// Names may be as long as the protocol has room for, also where no topic could be called so.
+// Count the name's length, because a request can carry names far longer than any valid topic name.
 function sizeOfTopic(name: string): number {
   return topicSize + 2 * name.length;
 }
 
-/** What a client fetches again and again without naming it, and what it was told of that. */
+/**
+ * An incremental fetch session (KIP-227). Remembers the partitions that a client fetches and the offsets last reported for
+ * each, so that requests and responses need to carry only changes.
+ */
 export class FetchSession {
   readonly id: number;
   readonly isById: boolean;
   readonly createdMs: number;
   usedMs: number;
-  /** Which the next request has to say. */
+  /** The epoch that the next request must carry. */
   epoch = 1;
   #size = 0;
   readonly #topics = new Map<string, Topic>();
-  /** Who brings records goes behind all others: so each comes to be the first, and none starves behind a few that are always full. */
+  /**
+   * The fetch order. A partition that returns records moves to the end, so that a few busy partitions cannot starve the
+   * others.
+   */
   readonly #order = new Set<Partition>();
 
   constructor(id: number, isById: boolean, nowMs: number) {
@@ -62,24 +68,24 @@ export class FetchSession {
     return this.#order.size === 0;
   }
 
-  /** In memory, about. */
+  /** Estimated memory use, in bytes. */
   get size(): number {
     return this.#size;
   }
 
-  /** From here on, or from other offsets on. */
-  want(topics: readonly TopicRequest[]): void {
+  /** Adds partitions to the session, or updates the fetch offsets of those already in it. */
+  addOrUpdate(topics: readonly TopicRequest[]): void {
     for (const { topic, topicId, partitions } of topics) {
       if (partitions.length === 0) continue;
-      const own = this.#topic({ topic, topicId });
-      for (const wanted of partitions) this.#want(own, wanted);
+      const entry = this.#topic({ topic, topicId });
+      for (const wanted of partitions) this.#addOrUpdate(entry, wanted);
     }
   }
 
   #topic({ topic, topicId }: TopicName): Topic {
     const key = this.#keyOf({ topic, topicId });
-    const known = this.#topics.get(key);
-    if (known !== undefined) return known;
+    const existing = this.#topics.get(key);
+    if (existing !== undefined) return existing;
     const added = { topic, topicId, partitions: new Map() };
     this.#topics.set(key, added);
     this.#size += sizeOfTopic(topic);
@@ -90,14 +96,14 @@ export class FetchSession {
     return this.isById ? topicId : topic;
   }
 
-  #want(of: Topic, wanted: PartitionRequest): void {
-    const known = of.partitions.get(wanted.partition);
-    if (known !== undefined) {
-      known.wanted = wanted;
+  #addOrUpdate(parent: Topic, wanted: PartitionRequest): void {
+    const existing = parent.partitions.get(wanted.partition);
+    if (existing !== undefined) {
+      existing.request = wanted;
       return;
     }
-    const added = { of, wanted, highWatermark: untold, logStart: untold };
-    of.partitions.set(wanted.partition, added);
+    const added = { parent, request: wanted, highWatermark: notSent, logStart: notSent };
+    parent.partitions.set(wanted.partition, added);
     this.#order.add(added);
     this.#size += partitionSize;
   }
@@ -105,12 +111,12 @@ export class FetchSession {
   forget(topics: readonly ForgottenTopic[]): void {
     for (const { topic, topicId, partitions } of topics) {
       const key = this.#keyOf({ topic, topicId });
-      const known = this.#topics.get(key);
-      if (known === undefined) continue;
-      for (const partition of partitions) this.#forget(known, partition);
-      if (known.partitions.size > 0) continue;
+      const existing = this.#topics.get(key);
+      if (existing === undefined) continue;
+      for (const partition of partitions) this.#forget(existing, partition);
+      if (existing.partitions.size > 0) continue;
       this.#topics.delete(key);
-      this.#size -= sizeOfTopic(known.topic);
+      this.#size -= sizeOfTopic(existing.topic);
     }
   }
 
@@ -122,51 +128,56 @@ export class FetchSession {
     this.#size -= partitionSize;
   }
 
-  /** All of it, as if it had just been named: in the order of its turns. */
-  wanted(): readonly TopicRequest[] {
-    const topics: { readonly of: Topic; readonly partitions: PartitionRequest[] }[] = [];
-    for (const { of, wanted } of this.#order) {
+  /** Returns all partitions of the session in fetch order, in the form of a full request. */
+  toFullRequest(): readonly TopicRequest[] {
+    const topics: { readonly parent: Topic; readonly partitions: PartitionRequest[] }[] = [];
+    for (const { parent, request } of this.#order) {
       const last = topics.at(-1);
-      if (last?.of === of) last.partitions.push(wanted);
-      else topics.push({ of, partitions: [wanted] });
+      if (last?.parent === parent) last.partitions.push(request);
+      else topics.push({ parent, partitions: [request] });
     }
-    return topics.map(({ of: { topic, topicId }, partitions }) => ({ topic, topicId, partitions }));
+    return topics.map(({ parent: { topic, topicId }, partitions }) => ({ topic, topicId, partitions }));
   }
 
-  /** Of these answers those that its client does not know yet. */
-  news(topics: readonly TopicResponse[]): readonly TopicResponse[] {
-    return topics.flatMap((told) => {
-      const { partitions } = this.#topics.get(this.#keyOf(told as TopicName)) ?? {};
-      const news = told.partitions.filter((response) => isNews(partitions?.get(response.partitionIndex), response));
-      return news.length === 0 ? [] : [{ ...told, partitions: news }];
+  /** Filters a response down to the partitions that have something new for the client. */
+  changesIn(topics: readonly TopicResponse[]): readonly TopicResponse[] {
+    return topics.flatMap((topicResponse) => {
+      const { partitions } = this.#topics.get(this.#keyOf(topicResponse as TopicName)) ?? {};
+      const changed = topicResponse.partitions.filter((response) =>
+        hasChanged(partitions?.get(response.partitionIndex), response),
+      );
+      return changed.length === 0 ? [] : [{ ...topicResponse, partitions: changed }];
     });
   }
 
-  /** Its client is told these. */
-  note(topics: readonly TopicResponse[]): void {
-    for (const told of topics) {
-      const { partitions } = this.#topics.get(this.#keyOf(told as TopicName)) ?? {};
-      for (const response of told.partitions) this.#note(partitions?.get(response.partitionIndex), response);
+  /** Records the partition responses that are being sent to the client. */
+  recordSent(topics: readonly TopicResponse[]): void {
+    for (const topicResponse of topics) {
+      const { partitions } = this.#topics.get(this.#keyOf(topicResponse as TopicName)) ?? {};
+      for (const response of topicResponse.partitions) this.#recordSent(partitions?.get(response.partitionIndex), response);
     }
   }
 
-  #note(partition: Partition | undefined, response: PartitionResponse): void {
+  #recordSent(partition: Partition | undefined, response: PartitionResponse): void {
     if (partition === undefined) return;
-    const { errorCode, highWatermark, logStartOffset = untold, records } = response;
+    const { errorCode, highWatermark, logStartOffset = notSent, records } = response;
     partition.highWatermark = highWatermark;
     partition.logStart = logStartOffset;
-    // Others may have given way to one that failed.
+    // A failed partition also moves to the end, because it may have used up response space at the expense of others.
     if (errorCode === 0 && !hasRecords(records)) return;
     this.#order.delete(partition);
     this.#order.add(partition);
   }
 }
 
-/** Behind an error, too: what comes after it is told whatever it is. */
-const untold = -1;
+/**
+ * Marks an offset that the client has not been sent. Error responses also set it, so the first response after an error is
+ * always included.
+ */
+const notSent = -1;
 
-function isNews(partition: Partition | undefined, response: PartitionResponse): boolean {
-  const { errorCode, highWatermark, logStartOffset = untold, records, divergingEpoch } = response;
+function hasChanged(partition: Partition | undefined, response: PartitionResponse): boolean {
+  const { errorCode, highWatermark, logStartOffset = notSent, records, divergingEpoch } = response;
   if (partition === undefined || errorCode !== 0 || divergingEpoch !== undefined || hasRecords(records)) return true;
   return highWatermark !== partition.highWatermark || logStartOffset !== partition.logStart;
 }

@@ -11,10 +11,10 @@ import { epochAfter, FetchSessions } from './fetch-sessions.js';
 const code = (name: keyof typeof kafkaErrors) => kafkaErrors[name].code;
 const none = new Uint8Array(0);
 const some = new Uint8Array(1);
-const roomy = { countMax: 100, sizeMax: 1 << 24, partitionsMin: 1 };
+const largeLimits = { countMax: 100, sizeMax: 1 << 24, partitionsMin: 1 };
 
-/** Numbers that anybody can guess. */
-function counting(thread = 0) {
+/** A predictable source of session ids. */
+function sequentialRandom(thread = 0) {
   let next = 0;
   return {
     bytes: () => {
@@ -24,7 +24,7 @@ function counting(thread = 0) {
   };
 }
 
-const byNumber = (partition: number, fetchOffset = 0): PartitionRequest => ({
+const partitionRequest = (partition: number, fetchOffset = 0): PartitionRequest => ({
   partition,
   currentLeaderEpoch: -1,
   fetchOffset,
@@ -41,7 +41,7 @@ const topicOf = (topic: string, partitions: readonly PartitionRequest[]): TopicR
   partitions,
 });
 
-function asking(given: Partial<FetchRequest>): FetchRequest {
+function fetchRequest(overrides: Partial<FetchRequest>): FetchRequest {
   return {
     clusterId: null,
     replicaId: -1,
@@ -55,19 +55,19 @@ function asking(given: Partial<FetchRequest>): FetchRequest {
     topics: [],
     forgottenTopicsData: [],
     rackId: '',
-    ...given,
+    ...overrides,
   };
 }
 
-const wanting = (...numbers: readonly number[]) => [
+const topicsWith = (...numbers: readonly number[]) => [
   topicOf(
     't',
-    numbers.map((number) => byNumber(number)),
+    numbers.map((number) => partitionRequest(number)),
   ),
 ];
 
-/** Every partition at the same place. */
-function answersTo(topics: readonly TopicRequest[], tell: Partial<PartitionResponse> = {}): FetchResponse['responses'] {
+/** Builds responses that report the same offsets for every partition. */
+function responsesTo(topics: readonly TopicRequest[], fields: Partial<PartitionResponse> = {}): FetchResponse['responses'] {
   return topics.map(({ topic, topicId, partitions }) => ({
     topic,
     topicId,
@@ -78,42 +78,46 @@ function answersTo(topics: readonly TopicRequest[], tell: Partial<PartitionRespo
       logStartOffset: 0,
       abortedTransactions: null,
       records: none,
-      ...tell,
+      ...fields,
     })),
   }));
 }
 
-/** Sessions, and what one request comes to there: the code it is refused with, or what is told. */
-class Rig {
+/** Wraps `FetchSessions`. Each request yields either an error code or the partitions that were read and reported. */
+class Harness {
   readonly sessions: FetchSessions;
   now = 0;
 
-  constructor(limits = roomy) {
-    this.sessions = new FetchSessions(limits, counting());
+  constructor(limits = largeLimits) {
+    this.sessions = new FetchSessions(limits, sequentialRandom());
   }
 
-  ask(given: Partial<FetchRequest>, tell: Partial<PartitionResponse> = {}, isById = false) {
-    const taken = this.sessions.take(asking(given), isById, this.now);
-    if (!taken.ok) return { errorCode: taken.error };
-    const read = taken.value.topics.map(({ topic, partitions }) => [topic, ...partitions.map(({ partition }) => partition)]);
-    const { errorCode = 0, sessionId, responses } = taken.value.tell(answersTo(taken.value.topics, tell), this.now);
+  send(overrides: Partial<FetchRequest>, fields: Partial<PartitionResponse> = {}, isById = false) {
+    const resolved = this.sessions.resolve(fetchRequest(overrides), isById, this.now);
+    if (!resolved.ok) return { errorCode: resolved.error };
+    const read = resolved.value.topics.map(({ topic, partitions }) => [topic, ...partitions.map(({ partition }) => partition)]);
+    const {
+      errorCode = 0,
+      sessionId,
+      responses,
+    } = resolved.value.buildResponse(responsesTo(resolved.value.topics, fields), this.now);
     const told = responses.flatMap(({ partitions }) => partitions.map(({ partitionIndex }) => partitionIndex));
     return { errorCode, sessionId, read, told };
   }
 
-  /** The id of a session that was just begun. */
-  begin(...numbers: readonly number[]): number {
-    return this.ask({ topics: wanting(...numbers) }).sessionId ?? 0;
+  /** Creates a session and returns its id. */
+  createSession(...numbers: readonly number[]): number {
+    return this.send({ topics: topicsWith(...numbers) }).sessionId ?? 0;
   }
 }
 
 describe('a session', () => {
-  test('begins with a full request, and tells from then on what is new', () => {
-    const rig = new Rig();
-    const begun = rig.ask({ topics: wanting(0, 1) });
-    expect(begun).toEqual({ errorCode: 0, sessionId: 1, read: [['t', 0, 1]], told: [0, 1] });
-    const next = (sessionEpoch: number, tell: Partial<PartitionResponse> = {}) =>
-      rig.ask({ sessionId: 1, sessionEpoch }, tell).told;
+  test('starts with a full request and then reports only changes', () => {
+    const harness = new Harness();
+    const created = harness.send({ topics: topicsWith(0, 1) });
+    expect(created).toEqual({ errorCode: 0, sessionId: 1, read: [['t', 0, 1]], told: [0, 1] });
+    const next = (sessionEpoch: number, fields: Partial<PartitionResponse> = {}) =>
+      harness.send({ sessionId: 1, sessionEpoch }, fields).told;
     expect(next(1)).toEqual([]);
     expect(next(2, { highWatermark: 6 })).toEqual([0, 1]);
     expect(next(3, { highWatermark: 6 })).toEqual([]);
@@ -121,7 +125,7 @@ describe('a session', () => {
     const known = { highWatermark: 6, logStartOffset: 1 };
     expect(next(5, { ...known, records: some })).toEqual([0, 1]);
     expect(next(6, { ...known, divergingEpoch: { epoch: 1, endOffset: 3 } })).toEqual([0, 1]);
-    // An error is told as long as it lasts, and so is its end.
+    // An error is reported for as long as it lasts, and so is the recovery from it.
     const failed = { highWatermark: -1, errorCode: 3 };
     expect(next(7, failed)).toEqual([0, 1]);
     expect(next(8, failed)).toEqual([0, 1]);
@@ -129,14 +133,18 @@ describe('a session', () => {
     expect(next(10, known)).toEqual([]);
   });
 
-  test('reads what was added, from where it was last said, and no more what was forgotten', () => {
-    const rig = new Rig();
-    const sessionId = rig.begin(0, 1);
+  test('reads added partitions from their latest offsets and skips forgotten ones', () => {
+    const harness = new Harness();
+    const sessionId = harness.createSession(0, 1);
     const forgotten = (...partitions: readonly number[]) => [{ topic: 't', topicId: noTopicId, partitions }];
-    const added = { sessionId, sessionEpoch: 1, topics: wanting(2), forgottenTopicsData: forgotten(0, 7) };
-    expect(rig.ask(added)).toMatchObject({ read: [['t', 1, 2]], told: [2] });
-    const moved = rig.sessions.take(
-      asking({ sessionId, sessionEpoch: 2, topics: [topicOf('t', [byNumber(1, 40)]), topicOf('u', [byNumber(0)])] }),
+    const added = { sessionId, sessionEpoch: 1, topics: topicsWith(2), forgottenTopicsData: forgotten(0, 7) };
+    expect(harness.send(added)).toMatchObject({ read: [['t', 1, 2]], told: [2] });
+    const moved = harness.sessions.resolve(
+      fetchRequest({
+        sessionId,
+        sessionEpoch: 2,
+        topics: [topicOf('t', [partitionRequest(1, 40)]), topicOf('u', [partitionRequest(0)])],
+      }),
       false,
       0,
     );
@@ -146,33 +154,33 @@ describe('a session', () => {
       ['t', [40, 0]],
       ['u', [0]],
     ]);
-    expect(rig.ask({ sessionId, sessionEpoch: 3, forgottenTopicsData: forgotten(1, 2) }).read).toEqual([['u', 0]]);
-    // Nothing is left of it.
+    expect(harness.send({ sessionId, sessionEpoch: 3, forgottenTopicsData: forgotten(1, 2) }).read).toEqual([['u', 0]]);
+    // Forgetting the last partition closes the session.
     const rest = [{ topic: 'u', topicId: noTopicId, partitions: [0] }];
-    expect(rig.ask({ sessionId, sessionEpoch: 4, forgottenTopicsData: rest })).toMatchObject({
+    expect(harness.send({ sessionId, sessionEpoch: 4, forgottenTopicsData: rest })).toMatchObject({
       errorCode: 0,
       sessionId: 0,
       read: [],
     });
-    expect([rig.sessions.count, rig.sessions.size]).toEqual([0, 0]);
+    expect([harness.sessions.count, harness.sessions.size]).toEqual([0, 0]);
   });
 
   test.each([
-    ['brought something', { records: some }],
+    ['returned records', { records: some }],
     ['failed', { errorCode: 56 }],
-  ])('puts those behind the others that %s last time', (_what, outcome) => {
-    const rig = new Rig();
-    const sessionId = rig.begin(0, 1, 2, 3);
+  ])('moves partitions that %s in the last fetch to the end', (_what, outcome) => {
+    const harness = new Harness();
+    const sessionId = harness.createSession(0, 1, 2, 3);
     const orders: (readonly number[])[] = [];
     for (let sessionEpoch = 1; sessionEpoch <= 4; sessionEpoch++) {
-      const taken = rig.sessions.take(asking({ sessionId, sessionEpoch }), false, 0);
-      if (!taken.ok) throw new Error(`refused with ${taken.error}`);
-      const [topic] = taken.value.topics;
+      const resolved = harness.sessions.resolve(fetchRequest({ sessionId, sessionEpoch }), false, 0);
+      if (!resolved.ok) throw new Error(`rejected with ${resolved.error}`);
+      const [topic] = resolved.value.topics;
       orders.push((topic?.partitions ?? []).map(({ partition }) => partition));
-      // Room for the first two alone.
-      const [first, ...others] = answersTo(taken.value.topics);
+      // Only the first two partitions fit in the response.
+      const [first, ...others] = responsesTo(resolved.value.topics);
       const partitions = (first?.partitions ?? []).map((each, at) => (at < 2 ? { ...each, ...outcome } : each));
-      taken.value.tell([{ ...first, partitions }, ...others], 0);
+      resolved.value.buildResponse([{ ...first, partitions }, ...others], 0);
     }
     expect(orders).toEqual([
       [0, 1, 2, 3],
@@ -182,108 +190,118 @@ describe('a session', () => {
     ]);
   });
 
-  test('counts its epochs, and begins again behind the largest', () => {
-    const rig = new Rig();
-    const sessionId = rig.begin(0);
-    expect(rig.ask({ sessionId, sessionEpoch: 2 }).errorCode).toBe(code('INVALID_FETCH_SESSION_EPOCH'));
-    expect(rig.ask({ sessionId, sessionEpoch: -7 }).errorCode).toBe(code('INVALID_FETCH_SESSION_EPOCH'));
-    expect(rig.ask({ sessionId, sessionEpoch: 1 }).errorCode).toBe(0);
-    expect(rig.ask({ sessionId, sessionEpoch: 1 }).errorCode).toBe(code('INVALID_FETCH_SESSION_EPOCH'));
-    for (let epoch = 2; epoch < 5; epoch++) expect(rig.ask({ sessionId, sessionEpoch: epoch }).errorCode).toBe(0);
-    expect(rig.ask({ sessionId: sessionId + 1, sessionEpoch: 1 }).errorCode).toBe(code('FETCH_SESSION_ID_NOT_FOUND'));
+  test('checks the epoch, which wraps to 1 after the maximum', () => {
+    const harness = new Harness();
+    const sessionId = harness.createSession(0);
+    expect(harness.send({ sessionId, sessionEpoch: 2 }).errorCode).toBe(code('INVALID_FETCH_SESSION_EPOCH'));
+    expect(harness.send({ sessionId, sessionEpoch: -7 }).errorCode).toBe(code('INVALID_FETCH_SESSION_EPOCH'));
+    expect(harness.send({ sessionId, sessionEpoch: 1 }).errorCode).toBe(0);
+    expect(harness.send({ sessionId, sessionEpoch: 1 }).errorCode).toBe(code('INVALID_FETCH_SESSION_EPOCH'));
+    for (let epoch = 2; epoch < 5; epoch++) expect(harness.send({ sessionId, sessionEpoch: epoch }).errorCode).toBe(0);
+    expect(harness.send({ sessionId: sessionId + 1, sessionEpoch: 1 }).errorCode).toBe(code('FETCH_SESSION_ID_NOT_FOUND'));
     expect([epochAfter(1), epochAfter(0x7fffffff)]).toEqual([2, 1]);
   });
 
-  test('holds names or ids, not both', () => {
-    const rig = new Rig();
+  test('uses either topic names or topic ids, not both', () => {
+    const harness = new Harness();
     const id = 'a'.repeat(32) as TopicId;
-    const topics = [{ topic: '', topicId: id, partitions: [byNumber(0)] }];
-    const { sessionId } = rig.ask({ topics }, {}, true);
-    expect(rig.ask({ sessionId: sessionId ?? 0, sessionEpoch: 1 }).errorCode).toBe(code('FETCH_SESSION_TOPIC_ID_ERROR'));
+    const topics = [{ topic: '', topicId: id, partitions: [partitionRequest(0)] }];
+    const { sessionId } = harness.send({ topics }, {}, true);
+    expect(harness.send({ sessionId: sessionId ?? 0, sessionEpoch: 1 }).errorCode).toBe(code('FETCH_SESSION_TOPIC_ID_ERROR'));
     const forgottenTopicsData = [{ topic: '', topicId: id, partitions: [0] }];
-    const more = [{ topic: '', topicId: 'b'.repeat(32) as TopicId, partitions: [byNumber(0)] }];
-    const next = rig.ask({ sessionId: sessionId ?? 0, sessionEpoch: 1, forgottenTopicsData, topics: more }, {}, true);
+    const more = [{ topic: '', topicId: 'b'.repeat(32) as TopicId, partitions: [partitionRequest(0)] }];
+    const next = harness.send({ sessionId: sessionId ?? 0, sessionEpoch: 1, forgottenTopicsData, topics: more }, {}, true);
     expect(next).toMatchObject({ errorCode: 0, told: [0] });
   });
 
-  test('ends when its client says so, or asks for everything anew', () => {
-    const rig = new Rig();
-    const first = rig.begin(0);
-    expect(rig.ask({ sessionId: first, sessionEpoch: -1, topics: wanting(4) })).toMatchObject({ sessionId: 0, told: [4] });
-    expect(rig.ask({ sessionId: first, sessionEpoch: 1 }).errorCode).toBe(code('FETCH_SESSION_ID_NOT_FOUND'));
-    const second = rig.begin(0);
-    const third = rig.ask({ sessionId: second, topics: wanting(0) }).sessionId;
-    expect([second, third, rig.sessions.count]).toEqual([2, 3, 1]);
+  test('closes when the client asks for that or sends a new full request', () => {
+    const harness = new Harness();
+    const first = harness.createSession(0);
+    expect(harness.send({ sessionId: first, sessionEpoch: -1, topics: topicsWith(4) })).toMatchObject({
+      sessionId: 0,
+      told: [4],
+    });
+    expect(harness.send({ sessionId: first, sessionEpoch: 1 }).errorCode).toBe(code('FETCH_SESSION_ID_NOT_FOUND'));
+    const second = harness.createSession(0);
+    const third = harness.send({ sessionId: second, topics: topicsWith(0) }).sessionId;
+    expect([second, third, harness.sessions.count]).toEqual([2, 3, 1]);
   });
 
-  test('a request that was overtaken tells nothing', () => {
-    const rig = new Rig();
-    const sessionId = rig.begin(0);
-    const [one, two] = [1, 2].map((sessionEpoch) => rig.sessions.take(asking({ sessionId, sessionEpoch }), false, 0));
+  test('fails a request that a later one has overtaken', () => {
+    const harness = new Harness();
+    const sessionId = harness.createSession(0);
+    const [one, two] = [1, 2].map((sessionEpoch) =>
+      harness.sessions.resolve(fetchRequest({ sessionId, sessionEpoch }), false, 0),
+    );
     if (!one?.ok || !two?.ok) throw new Error('refused');
-    const news = answersTo(one.value.topics, { highWatermark: 9 });
-    expect(one.value.tell(news, 0)).toEqual({ errorCode: code('INVALID_FETCH_SESSION_EPOCH'), sessionId, responses: [] });
-    expect(two.value.tell(news, 0).responses).toHaveLength(1);
+    const updated = responsesTo(one.value.topics, { highWatermark: 9 });
+    expect(one.value.buildResponse(updated, 0)).toEqual({
+      errorCode: code('INVALID_FETCH_SESSION_EPOCH'),
+      sessionId,
+      responses: [],
+    });
+    expect(two.value.buildResponse(updated, 0).responses).toHaveLength(1);
   });
 });
 
-describe('sessions are bounded', () => {
+describe('session limits', () => {
   const old = 120_001;
 
-  test('one more finds no room, until another rests for long or is older and smaller', () => {
-    const rig = new Rig({ countMax: 2, sizeMax: 1 << 20, partitionsMin: 1 });
-    const [one, two] = [rig.begin(0, 1), rig.begin(0, 1, 2)];
-    expect(rig.begin(0, 1, 2, 3)).toBe(0);
-    rig.now = old;
-    for (const sessionId of [one, two]) rig.ask({ sessionId, sessionEpoch: 1 });
-    expect(rig.begin(0)).toBe(0);
-    expect(rig.begin(0, 1, 2)).toBe(3);
-    expect(rig.ask({ sessionId: one, sessionEpoch: 2 }).errorCode).toBe(code('FETCH_SESSION_ID_NOT_FOUND'));
-    rig.now += old;
-    rig.ask({ sessionId: two, sessionEpoch: 2 });
-    // The third has rested since.
-    expect(rig.begin(9)).toBe(4);
-    expect(rig.ask({ sessionId: two, sessionEpoch: 3 }).errorCode).toBe(0);
+  test('a full cache admits a session only by evicting one that is idle, or old and smaller', () => {
+    const harness = new Harness({ countMax: 2, sizeMax: 1 << 20, partitionsMin: 1 });
+    const [one, two] = [harness.createSession(0, 1), harness.createSession(0, 1, 2)];
+    expect(harness.createSession(0, 1, 2, 3)).toBe(0);
+    harness.now = old;
+    for (const sessionId of [one, two]) harness.send({ sessionId, sessionEpoch: 1 });
+    expect(harness.createSession(0)).toBe(0);
+    expect(harness.createSession(0, 1, 2)).toBe(3);
+    expect(harness.send({ sessionId: one, sessionEpoch: 2 }).errorCode).toBe(code('FETCH_SESSION_ID_NOT_FOUND'));
+    harness.now += old;
+    harness.send({ sessionId: two, sessionEpoch: 2 });
+    // The third session has been idle since then.
+    expect(harness.createSession(9)).toBe(4);
+    expect(harness.send({ sessionId: two, sessionEpoch: 3 }).errorCode).toBe(0);
   });
 
-  test('by their memory, too: what grows beyond it is over, and nobody gives way in vain', () => {
-    const rig = new Rig({ countMax: 10, sizeMax: 4096, partitionsMin: 1 });
-    const [one, two] = [rig.begin(0, 1), rig.begin(0, 1)];
-    const full = rig.sessions.size;
-    rig.now = old;
-    for (const sessionId of [one, two]) rig.ask({ sessionId, sessionEpoch: 1 });
-    expect(rig.begin(...Array.from({ length: 10 }, (_, index) => index))).toBe(0);
-    expect([rig.sessions.count, rig.sessions.size]).toEqual([2, full]);
-    const more = wanting(...Array.from({ length: 10 }, (_, index) => index));
-    expect(rig.ask({ sessionId: two, sessionEpoch: 2, topics: more }).errorCode).toBe(code('FETCH_SESSION_ID_NOT_FOUND'));
-    expect([rig.sessions.count, rig.sessions.size]).toEqual([1, full / 2]);
-    expect(rig.ask({ topics: [topicOf('n'.repeat(5000), [byNumber(0)])] }).sessionId).toBe(0);
+  test('a session that outgrows the memory limit is closed, and none is evicted unless that frees enough', () => {
+    const harness = new Harness({ countMax: 10, sizeMax: 4096, partitionsMin: 1 });
+    const [one, two] = [harness.createSession(0, 1), harness.createSession(0, 1)];
+    const full = harness.sessions.size;
+    harness.now = old;
+    for (const sessionId of [one, two]) harness.send({ sessionId, sessionEpoch: 1 });
+    expect(harness.createSession(...Array.from({ length: 10 }, (_, index) => index))).toBe(0);
+    expect([harness.sessions.count, harness.sessions.size]).toEqual([2, full]);
+    const more = topicsWith(...Array.from({ length: 10 }, (_, index) => index));
+    expect(harness.send({ sessionId: two, sessionEpoch: 2, topics: more }).errorCode).toBe(code('FETCH_SESSION_ID_NOT_FOUND'));
+    expect([harness.sessions.count, harness.sessions.size]).toEqual([1, full / 2]);
+    expect(harness.send({ topics: [topicOf('n'.repeat(5000), [partitionRequest(0)])] }).sessionId).toBe(0);
   });
 
-  test('none at all, where there are no slots', () => {
-    expect(new Rig({ countMax: 0, sizeMax: 1 << 20, partitionsMin: 1 }).begin(0)).toBe(0);
+  test('creates no sessions if the cache has no slots', () => {
+    expect(new Harness({ countMax: 0, sizeMax: 1 << 20, partitionsMin: 1 }).createSession(0)).toBe(0);
   });
 });
 
-test('a request for a thousand partitions takes a fiftieth of its bytes, or none, once it has a session', () => {
+test('a session shrinks a 1000-partition request to about 2% of its size, or to almost nothing', () => {
   const numbers = Array.from({ length: 1000 }, (_, index) => index);
-  const sizeOf = (version: number, given: Partial<FetchRequest>) => {
-    const request = asking(given);
+  const sizeOf = (version: number, overrides: Partial<FetchRequest>) => {
+    const request = fetchRequest(overrides);
     return encodeRequest(fetch, version, { correlationId: 1, clientId: 'consumer-1' }, request).size;
   };
   const sizes = (version: number) => {
-    const full = sizeOf(version, { topics: wanting(...numbers) });
+    const full = sizeOf(version, { topics: topicsWith(...numbers) });
     const session = { sessionId: 7, sessionEpoch: 1 };
-    return [full, sizeOf(version, { ...session, topics: wanting(...numbers.slice(0, 20)) }), sizeOf(version, session)];
+    return [full, sizeOf(version, { ...session, topics: topicsWith(...numbers.slice(0, 20)) }), sizeOf(version, session)];
   };
   expect(sizes(11)).toEqual([28_066, 626, 59]);
   expect(sizes(17)).toEqual([33_069, 728, 50]);
 });
 
-// A client as Java's is, against the client that names everything each time: whatever happens, it wants the same, and knows the same.
+// Compares a session client that behaves like Java's with one that always sends full requests. After any sequence of events,
+// both must fetch the same partitions and know the same offsets.
 
-const [topicsCount, partitionsCount, answersMax] = [3, 4, 2];
-type Place = readonly [topic: number, partition: number];
+const [topicsCount, partitionsCount, recordsPerResponseMax] = [3, 4, 2];
+type TopicPartition = readonly [topic: number, partition: number];
 const place = fc.tuple(fc.nat(topicsCount - 1), fc.nat(partitionsCount - 1));
 
 const step = fc.oneof(
@@ -299,9 +317,9 @@ interface Log {
   hasFailed: boolean;
 }
 
-class Story {
+class Scenario {
   readonly #threads = [0, 1].map(
-    (thread) => new FetchSessions({ countMax: 2, sizeMax: 9000, partitionsMin: 1 }, counting(thread)),
+    (thread) => new FetchSessions({ countMax: 2, sizeMax: 9000, partitionsMin: 1 }, sequentialRandom(thread)),
   );
   readonly #logs = Array.from({ length: topicsCount }, () =>
     Array.from({ length: partitionsCount }, (): Log => ({ start: 0, end: 0, hasFailed: false })),
@@ -309,7 +327,7 @@ class Story {
   readonly #isById: boolean;
   #thread = 0;
   #now = 0;
-  // The client.
+  // Client state.
   readonly #positions = new Map<string, number>();
   readonly #known = new Map<string, readonly number[]>();
   #session: { id: number; epoch: number } = { id: 0, epoch: 0 };
@@ -319,7 +337,7 @@ class Story {
     this.#isById = isById;
   }
 
-  run({ kind, place: at = [0, 0] }: { readonly kind: string; readonly place?: Place }): void {
+  run({ kind, place: at = [0, 0] }: { readonly kind: string; readonly place?: TopicPartition }): void {
     const log = this.#logAt(...at);
     const key = at.join('/');
     if (kind === 'fetch') this.#fetch();
@@ -330,9 +348,9 @@ class Story {
     else if (kind === 'trim') log.start = Math.min(log.start + 1, log.end);
     else if (kind === 'fail' || kind === 'mend') log.hasFailed = kind === 'fail';
     else if (kind === 'rest') this.#now += 120_001;
-    else if (kind === 'intrude') this.#intrude();
+    else if (kind === 'intrude') this.#createCompetingSession();
     else if (kind === 'elsewhere') this.#thread = 1 - this.#thread;
-    // An answer was lost: the client closes its session with the next request and begins anew.
+    // A response was lost, so the client's next request closes its session and starts a new one.
     else if (kind === 'lose') this.#session = { id: this.#session.id, epoch: 0 };
   }
 
@@ -340,10 +358,10 @@ class Story {
     return this.#logs[topic]?.[partition] as Log;
   }
 
-  /** Others take what room there is. */
-  #intrude(): void {
-    const taken = this.#sessions.take(asking({ topics: wanting(0, 1, 2) }), false, this.#now);
-    if (taken.ok) taken.value.tell(answersTo(taken.value.topics), this.#now);
+  /** Another client creates a session and competes for the cache. */
+  #createCompetingSession(): void {
+    const resolved = this.#sessions.resolve(fetchRequest({ topics: topicsWith(0, 1, 2) }), false, this.#now);
+    if (resolved.ok) resolved.value.buildResponse(responsesTo(resolved.value.topics), this.#now);
   }
 
   get #sessions(): FetchSessions {
@@ -367,27 +385,28 @@ class Story {
     const isFull = sessionEpoch === 0;
     const changed = [...this.#positions].filter(([key, offset]) => isFull || this.#sent.get(key) !== offset);
     const gone = isFull ? [] : [...this.#sent].filter(([key]) => !this.#positions.has(key));
-    // Who leaves a partition and is back before the next fetch has told nobody, and is told nothing again.
+    // If the client drops a partition and adds it back between two fetches, the broker never learns of it and does not
+    // resend its offsets.
     for (const [key] of isFull ? [...this.#known] : gone) this.#known.delete(key);
-    const topics = this.#named(changed, byNumber);
+    const topics = this.#named(changed, partitionRequest);
     const forgottenTopicsData = this.#named(gone, (partition) => partition);
-    const request = asking({ sessionId, sessionEpoch, topics, forgottenTopicsData });
+    const request = fetchRequest({ sessionId, sessionEpoch, topics, forgottenTopicsData });
     this.#sent = new Map(this.#positions);
-    const taken = this.#sessions.take(request, this.#isById, this.#now);
+    const resolved = this.#sessions.resolve(request, this.#isById, this.#now);
     expect(this.#sessions.count).toBeLessThanOrEqual(2);
     expect(this.#sessions.size).toBeLessThanOrEqual(9000);
-    if (!taken.ok) {
-      // Only ever a session that is not there; whoever begins anew is never refused.
-      expect([isFull, taken.error]).toEqual([false, code('FETCH_SESSION_ID_NOT_FOUND')]);
+    if (!resolved.ok) {
+      // The only possible error is an unknown session. A full request is never rejected.
+      expect([isFull, resolved.error]).toEqual([false, code('FETCH_SESSION_ID_NOT_FOUND')]);
       this.#session = { id: 0, epoch: 0 };
       return;
     }
-    const wanted = taken.value.topics.flatMap((topic) =>
+    const wanted = resolved.value.topics.flatMap((topic) =>
       topic.partitions.map(({ partition, fetchOffset }) => [this.#keyOf(topic, partition), fetchOffset] as const),
     );
     expect([...wanted].sort()).toEqual([...this.#positions].sort());
-    const answers = this.#read(taken.value.topics);
-    this.#receive(taken.value.tell(answers, this.#now), answers, isFull);
+    const fullResponses = this.#read(resolved.value.topics);
+    this.#receive(resolved.value.buildResponse(fullResponses, this.#now), fullResponses, isFull);
   }
 
   #keyOf(
@@ -397,9 +416,9 @@ class Story {
     return `${this.#isById ? Number(topicId?.[0]) - 1 : Number(topic?.slice(1))}/${partition}`;
   }
 
-  /** What the logs hold, with room for a few records. */
+  /** Reads from the model logs. Only a few records fit in each response. */
   #read(topics: readonly TopicRequest[]): FetchResponse['responses'] {
-    let left = answersMax;
+    let left = recordsPerResponseMax;
     return topics.map(({ partitions, ...name }) => ({
       ...name,
       partitions: partitions.map(({ partition, fetchOffset }): PartitionResponse => {
@@ -419,7 +438,7 @@ class Story {
   #receive({ sessionId = 0, responses }: FetchResponse, all: FetchResponse['responses'], isFull: boolean): void {
     for (const { partitions, ...name } of responses)
       for (const told of partitions) this.#learn(this.#keyOf(name, told.partitionIndex), told);
-    // What it knows is what it would know if it had been told everything.
+    // The client must know exactly what a full response would have given it.
     for (const { partitions, ...name } of all) {
       for (const { partitionIndex, errorCode, highWatermark, logStartOffset = -1 } of partitions) {
         expect(this.#known.get(this.#keyOf(name, partitionIndex))).toEqual([errorCode, highWatermark, logStartOffset]);
@@ -438,11 +457,11 @@ class Story {
 }
 
 test.each([false, true])(
-  'whatever happens, a client with sessions wants and knows what one without them does (ids: %s)',
+  'a session client fetches and learns the same as a sessionless one in random scenarios (ids: %s)',
   (isById) => {
     const property = fc.property(fc.array(step, { minLength: 1, maxLength: 120, size: 'max' }), (steps) => {
-      const story = new Story(isById);
-      for (const each of steps) story.run(each);
+      const scenario = new Scenario(isById);
+      for (const each of steps) scenario.run(each);
     });
     fc.assert(property, { numRuns: 150 });
   },

@@ -3,42 +3,45 @@ import { failed, ok, type Result } from '../../model/result.js';
 import { kafkaErrors } from '../../wire/kafka/error-codes.js';
 import { type FetchRequest, type FetchResponse, FetchSession, sessionSizeOf, type TopicRequest } from './fetch-session.js';
 
-// KIP-227. A client that names all its partitions is given a session; from then on it says what changed, and is told what changed.
-// What a request is says its epoch:
+// Incremental fetch sessions (KIP-227). A client that sends a full fetch request gets a session. After that, requests and
+// responses carry only what has changed. The session epoch in a request says what kind it is:
 //
-//    0         all that is wanted stands in it; whatever session it names is over, and a new one begins if there is room
-//   -1         the same, without a new one: also what requests from before sessions say
-//   1, 2, …    goes on with its session, which is at that epoch, or is refused: its client begins anew with 0
+// ```text
+//  0         Full request. Closes the session it names, if any, and creates a new one if there is capacity.
+// -1         Full request that creates no session. Versions that predate sessions also use this value.
+//  1, 2, …   Incremental request. Rejected unless the session is at this epoch; the client then restarts with 0.
+// ```
 //
-// A session belongs to the node's thread that began it. Its client may go on with it over another connection; where the system gives that
-// one to another thread, the session is not known there, and the client begins anew, as it would after a restart. That another client's
-// has the same id there, and is at the same epoch, is for chance alone.
+// A session belongs to the gateway thread that created it. The client may continue it over another connection. If the kernel
+// assigns that connection to another thread, the session is unknown there and the client starts a new one, as after a broker
+// restart. Session ids are random, so a collision with another client's session at the same epoch is possible but very
+// unlikely.
 
-/** A session that nobody used for so long gives way to a new one; one that is as old gives way to a larger one. */
-const restMs = 120_000;
+/** A session idle for this long can be evicted for any new one. A session older than this can be evicted for a larger one. */
+const evictionMs = 120_000;
 const epochMax = 0x7fffffff;
 const [initialEpoch, finalEpoch] = [0, -1];
 
 export interface FetchSessionsLimits {
   readonly countMax: number;
-  /** Who wants fewer names them each time: such requests go by themselves (express.ts). */
+  /** Fetches of fewer partitions get no session. They remain full requests, which the fast path can handle (fast-path.ts). */
   readonly partitionsMin: number;
-  /** In memory, about. */
+  /** Limit on the estimated memory of all sessions, in bytes. */
   readonly sizeMax: number;
 }
 
-/** One request: what it wants, and how that is told. */
-export interface FetchTurn {
+/** A fetch request resolved against its session: the partitions to read and how to build the response. */
+export interface FetchContext {
   readonly topics: readonly TopicRequest[];
-  /** The answers to `topics`, in their order. Once. */
-  tell(responses: FetchResponse['responses'], nowMs: number): FetchResponse;
+  /** Builds the response from the results for `topics`, in the same order. Call it only once. */
+  buildResponse(responses: FetchResponse['responses'], nowMs: number): FetchResponse;
 }
 
-/** Lives on: a gateway thread. Owned by: its Kafka door. */
+/** The fetch session cache of one gateway thread. Owned by that thread's Kafka server. */
 export class FetchSessions {
   readonly #limits: FetchSessionsLimits;
   readonly #random: Random;
-  /** Who was used last is the last. */
+  /** Ordered from least to most recently used. */
   readonly #sessions = new Map<number, FetchSession>();
   #size = 0;
 
@@ -55,32 +58,35 @@ export class FetchSessions {
     return this.#size;
   }
 
-  /** Or the code of the refusal. Requests about one session come here in their order. */
-  take(request: FetchRequest, isById: boolean, nowMs: number): Result<FetchTurn, number> {
+  /**
+   * Resolves a request against its session, or returns a Kafka error code. Requests for one session must be passed in
+   * order.
+   */
+  resolve(request: FetchRequest, isById: boolean, nowMs: number): Result<FetchContext, number> {
     const { sessionId, sessionEpoch, topics } = request;
-    if (sessionEpoch !== initialEpoch && sessionEpoch !== finalEpoch) return this.#goOn(request, isById, nowMs);
-    this.#end(this.#sessions.get(sessionId));
-    return ok(sessionEpoch === finalEpoch ? alone(topics) : this.#begun(topics, isById));
+    if (sessionEpoch !== initialEpoch && sessionEpoch !== finalEpoch) return this.#continueSession(request, isById, nowMs);
+    this.#close(this.#sessions.get(sessionId));
+    return ok(sessionEpoch === finalEpoch ? sessionlessContext(topics) : this.#newSessionContext(topics, isById));
   }
 
-  #begun(topics: readonly TopicRequest[], isById: boolean): FetchTurn {
+  #newSessionContext(topics: readonly TopicRequest[], isById: boolean): FetchContext {
     return {
       topics,
-      tell: (responses, nowMs) => {
+      buildResponse: (responses, nowMs) => {
         const session = this.#open(topics, isById, nowMs);
-        session?.note(responses);
+        session?.recordSent(responses);
         return { sessionId: session?.id ?? 0, responses };
       },
     };
   }
 
-  /** Undefined: there is no room, and the client goes on naming all that it wants. */
+  /** Returns `undefined` if the fetch is too small or the cache is full. The client then keeps sending full requests. */
   #open(topics: readonly TopicRequest[], isById: boolean, nowMs: number): FetchSession | undefined {
     const partitionsCount = topics.reduce((sum, { partitions }) => sum + partitions.length, 0);
     if (partitionsCount < Math.max(1, this.#limits.partitionsMin)) return undefined;
-    if (!this.#makeRoom(sessionSizeOf(topics), nowMs)) return undefined;
+    if (!this.#ensureCapacity(sessionSizeOf(topics), nowMs)) return undefined;
     const session = new FetchSession(this.#newId(), isById, nowMs);
-    session.want(topics);
+    session.addOrUpdate(topics);
     this.#sessions.set(session.id, session);
     this.#size += session.size;
     return session;
@@ -92,63 +98,66 @@ export class FetchSessions {
     return id === 0 || this.#sessions.has(id) ? this.#newId() : id;
   }
 
-  #goOn(request: FetchRequest, isById: boolean, nowMs: number): Result<FetchTurn, number> {
+  #continueSession(request: FetchRequest, isById: boolean, nowMs: number): Result<FetchContext, number> {
     const session = this.#sessions.get(request.sessionId);
     if (session === undefined) return failed(kafkaErrors.FETCH_SESSION_ID_NOT_FOUND.code);
     if (session.epoch !== request.sessionEpoch) return failed(kafkaErrors.INVALID_FETCH_SESSION_EPOCH.code);
     if (session.isById !== isById) return failed(kafkaErrors.FETCH_SESSION_TOPIC_ID_ERROR.code);
-    if (!this.#change(session, request, nowMs)) return failed(kafkaErrors.FETCH_SESSION_ID_NOT_FOUND.code);
+    if (!this.#applyChanges(session, request, nowMs)) return failed(kafkaErrors.FETCH_SESSION_ID_NOT_FOUND.code);
     if (session.isEmpty) {
-      this.#end(session);
-      return ok(alone([]));
+      this.#close(session);
+      return ok(sessionlessContext([]));
     }
     const epoch = epochAfter(session.epoch);
     session.epoch = epoch;
-    return ok({ topics: session.wanted(), tell: (responses) => toldIn(session, epoch, responses) });
+    return ok({ topics: session.toFullRequest(), buildResponse: (responses) => incrementalResponse(session, epoch, responses) });
   }
 
-  /** False: it wants more than there is room for, and is over. */
-  #change(session: FetchSession, { topics, forgottenTopicsData }: FetchRequest, nowMs: number): boolean {
+  /** Applies the request's changes to the session. Returns false, and closes the session, if it no longer fits in the cache. */
+  #applyChanges(session: FetchSession, { topics, forgottenTopicsData }: FetchRequest, nowMs: number): boolean {
     this.#sessions.delete(session.id);
     this.#size -= session.size;
     session.forget(forgottenTopicsData);
-    session.want(topics);
+    session.addOrUpdate(topics);
     session.usedMs = nowMs;
-    if (!this.#makeRoom(session.size, nowMs)) return false;
+    if (!this.#ensureCapacity(session.size, nowMs)) return false;
     this.#sessions.set(session.id, session);
     this.#size += session.size;
     return true;
   }
 
-  #end(session: FetchSession | undefined): void {
+  #close(session: FetchSession | undefined): void {
     if (session !== undefined && this.#sessions.delete(session.id)) this.#size -= session.size;
   }
 
-  /** For a session of this size; ends others if that is what it takes, and none if that would not be enough. */
-  #makeRoom(size: number, nowMs: number): boolean {
+  /** Makes space for a session of `size` bytes, evicting others if necessary. Evicts nothing if that would not free enough. */
+  #ensureCapacity(size: number, nowMs: number): boolean {
     const { countMax, sizeMax } = this.#limits;
     if (countMax === 0 || size > sizeMax) return false;
     let [count, used] = [this.#sessions.size, this.#size];
-    const hasRoom = () => count < countMax && used + size <= sizeMax;
-    if (hasRoom()) return true;
-    const ended: FetchSession[] = [];
-    for (const session of this.#yielding(size, nowMs)) {
-      ended.push(session);
+    const fits = () => count < countMax && used + size <= sizeMax;
+    if (fits()) return true;
+    const evicted: FetchSession[] = [];
+    for (const session of this.#evictionCandidates(size, nowMs)) {
+      evicted.push(session);
       count -= 1;
       used -= session.size;
-      if (hasRoom()) break;
+      if (fits()) break;
     }
-    if (!hasRoom()) return false;
-    for (const session of ended) this.#end(session);
+    if (!fits()) return false;
+    for (const session of evicted) this.#close(session);
     return true;
   }
 
-  /** Those that would give way, the first first: who rests, the longest first, then who is smaller and not new, the smallest first. */
-  #yielding(size: number, nowMs: number): readonly FetchSession[] {
+  /**
+   * Evictable sessions in eviction order: idle sessions, longest idle first, then old sessions smaller than `size`,
+   * smallest first.
+   */
+  #evictionCandidates(size: number, nowMs: number): readonly FetchSession[] {
     const all = [...this.#sessions.values()];
-    const rests = ({ usedMs }: FetchSession) => nowMs - usedMs > restMs;
-    const smaller = all.filter((each) => !rests(each) && each.size < size && nowMs - each.createdMs > restMs);
-    return [...all.filter(rests), ...smaller.sort((one, other) => one.size - other.size)];
+    const isIdle = ({ usedMs }: FetchSession) => nowMs - usedMs > evictionMs;
+    const smaller = all.filter((each) => !isIdle(each) && each.size < size && nowMs - each.createdMs > evictionMs);
+    return [...all.filter(isIdle), ...smaller.sort((one, other) => one.size - other.size)];
   }
 }
 
@@ -156,16 +165,16 @@ export function epochAfter(epoch: number): number {
   return epoch === epochMax ? 1 : epoch + 1;
 }
 
-function alone(topics: readonly TopicRequest[]): FetchTurn {
-  return { topics, tell: (responses) => ({ sessionId: 0, responses }) };
+function sessionlessContext(topics: readonly TopicRequest[]): FetchContext {
+  return { topics, buildResponse: (responses) => ({ sessionId: 0, responses }) };
 }
 
-function toldIn(session: FetchSession, epoch: number, responses: FetchResponse['responses']): FetchResponse {
-  // A later request has overtaken this one: what its client knows after both could not be told.
+function incrementalResponse(session: FetchSession, epoch: number, responses: FetchResponse['responses']): FetchResponse {
+  // A later request has overtaken this one, so the broker could not know the client's state after both responses.
   if (session.epoch !== epoch) {
     return { errorCode: kafkaErrors.INVALID_FETCH_SESSION_EPOCH.code, sessionId: session.id, responses: [] };
   }
-  const news = session.news(responses);
-  session.note(news);
-  return { sessionId: session.id, responses: news };
+  const changed = session.changesIn(responses);
+  session.recordSent(changed);
+  return { sessionId: session.id, responses: changed };
 }

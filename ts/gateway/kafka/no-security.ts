@@ -1,16 +1,16 @@
 import { kafkaErrors } from '../../wire/kafka/error-codes.js';
-import { refused } from './apis/refusal.js';
+import { rejected } from './apis/outcome.js';
 import type { Authentication } from './authentication.js';
 
 /**
- * Of a listener without security: clients are nobody in particular from their first frame on. One that wants to say who it is is told that
- * there is no mechanism, instead of losing its connection again and again.
+ * Authentication for a listener without security. Every client is ANONYMOUS from its first request. A client that attempts
+ * SASL gets an error response with no mechanisms, instead of being disconnected repeatedly.
  */
 export const noSecurity: Authentication = {
   principal: { name: 'ANONYMOUS' },
   handshake: () => ({ reply: { errorCode: kafkaErrors.ILLEGAL_SASL_STATE.code, mechanisms: [] }, next: noSecurity }),
   token: () => ({
-    reply: { ...refused('ILLEGAL_SASL_STATE', 'this listener has no security'), authBytes: new Uint8Array(0) },
+    reply: { ...rejected('ILLEGAL_SASL_STATE', 'SASL is not enabled on this listener'), authBytes: new Uint8Array(0) },
     next: noSecurity,
   }),
 };

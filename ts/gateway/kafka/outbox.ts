@@ -1,83 +1,89 @@
-import type { FilePlace, HeldBatches, HeldPiece } from '../../model/ports.js';
+import type { FileLocation, HeldBatches, HeldChunk } from '../../model/ports.js';
 import type { Encoded, Span } from '../../wire/kafka/writer.js';
-import type { Served } from '../routing.js';
-import type { Gather } from '../verbs/gather.js';
-import type { HeldAgain } from '../verbs/gathering.js';
-import type { Finished } from './pipeline.js';
+import type { RereadPieces } from '../operations/fetch-types.js';
+import type { MultiFetch } from '../operations/multi-fetch.js';
+import type { RoutedPartition } from '../routing.js';
+import type { FinishedResponse } from './pipeline.js';
 
-/** Records that are left out of the answer's own bytes: they go from where they lie to the socket. */
+/** Records that are not copied into the encoded response. They go to the socket directly from where they are stored. */
 interface HeldSpan extends Span {
-  readonly pieces: readonly HeldPiece[];
-  /** All of it anew, when a piece has left memory. Undefined: it is not to be had any more. */
-  readonly again: (done: (again: HeldAgain | undefined) => void) => void;
+  readonly pieces: readonly HeldChunk[];
+  /**
+   * Re-reads the whole span after one of its pieces was evicted from memory. Passes `undefined` if the batches no longer
+   * exist.
+   */
+  readonly reread: (done: (reread: RereadPieces | undefined) => void) => void;
 }
 
-export function spanOf(gather: Gather, served: Served, batches: HeldBatches): HeldSpan {
-  const { size, pieces } = batches;
-  return { size, pieces, again: (done) => gather.again(served, batches, done) };
+export function spanOf(multiFetch: MultiFetch, routed: RoutedPartition, batches: HeldBatches): HeldSpan {
+  const { size, chunks } = batches;
+  return { size, pieces: chunks, reread: (done) => multiFetch.reread(routed, batches, done) };
 }
 
 interface Part {
-  readonly piece: HeldPiece;
-  /** Of the piece, what is left. */
+  readonly piece: HeldChunk;
+  /** Offset of the first unsent byte in `piece`. */
   readonly from: number;
-  /** Of an answer's own bytes: absent. */
+  /** Absent if the part is encoded response bytes and not records. */
   readonly span?: HeldSpan;
-  /** Where the piece begins in its span. */
+  /** Offset of `piece` within its span. */
   readonly spanFrom: number;
-  /** Called when it, and so all before it, was taken. */
-  readonly taken: (() => void) | undefined;
+  /** Called once the socket has accepted this part, and therefore all earlier ones. */
+  readonly onSent: (() => void) | undefined;
 }
 
-/** What sockets are given, and in which order. */
+/** Receives the parts of responses, in order, for writing to a socket. */
 export interface PartSink {
-  /** Copied. */
+  /** Copies the bytes into the send buffer. */
   send(bytes: Uint8Array): void;
-  /** Copied as well: records, which are counted. */
+  /** Like `send`, but for record data, whose copying is counted in the metrics. */
   sendRecords(bytes: Uint8Array): void;
   sendSpan(bytes: Uint8Array): void;
-  sendFile(place: FilePlace, size: number): void;
+  sendFile(place: FileLocation, size: number): void;
 }
 
-/** Below it a part is cheaper to copy than to name. */
+/** Up to this size, copying a part is cheaper than passing it by reference. */
 const copiedSizeMax = 4096;
 
-/** The answers of one connection that are on their way into its socket. */
+/** One connection's responses that are ready but have not yet been fully accepted by its socket. */
 export class Outbox {
   #parts: Part[] = [];
-  /** Of the last `queue`. */
+  /** The number of parts that the last `queue` call passed to the sink. */
   #queuedCount = 0;
 
   get isEmpty(): boolean {
     return this.#parts.length === 0;
   }
 
-  /** Bytes that keep memory of the node's fetches from others. */
-  get holdsOwn(): boolean {
+  /** Whether any queued records occupy the shared fetch memory budget. */
+  get holdsFetchMemory(): boolean {
     return this.#parts.some(({ piece, span }) => span !== undefined && piece.isOwn);
   }
 
-  /** What has to stay where it is while `queue` and the flush behind it run. */
-  addPieces(pieces: HeldPiece[]): void {
+  /** Adds the pieces that must stay leased during `queue` and the flush that follows it. */
+  addPieces(pieces: HeldChunk[]): void {
     for (const { piece, span } of this.#parts) if (span !== undefined) pieces.push(piece);
   }
 
-  add({ encoded, sent }: Finished): void {
-    // One by one: there may be more than a call takes as arguments.
+  add({ encoded, sent }: FinishedResponse): void {
+    // Push one at a time, because spreading could exceed the limit on call arguments.
     for (const part of encoded === undefined ? [] : partsOf(encoded)) this.#parts.push(part);
     const last = this.#parts.pop();
-    // Without bytes of its own it is done when all before it is.
+    // The response completes with the last queued part. For an empty response, that part belongs to an earlier one.
     if (last === undefined) sent();
-    else this.#parts.push({ ...last, taken: both(last.taken, sent) });
+    else this.#parts.push({ ...last, onSent: both(last.onSent, sent) });
   }
 
-  /** Everything, in order, up to what has left memory. False: something has, and `restore` brings it back. */
+  /**
+   * Passes all parts to the sink in order. Stops and returns false at a part that was evicted from memory; `restore` reads
+   * it again.
+   */
   queue(sink: PartSink): boolean {
     this.#queuedCount = 0;
     for (const { piece, from, span } of this.#parts) {
-      const { place } = piece;
-      if (place !== undefined) {
-        sink.sendFile({ ...place, position: place.position + from }, piece.size - from);
+      const { location } = piece;
+      if (location !== undefined) {
+        sink.sendFile({ ...location, position: location.position + from }, piece.size - from);
         this.#queuedCount += 1;
         continue;
       }
@@ -91,58 +97,64 @@ export class Outbox {
     return true;
   }
 
-  /** All that was queued. */
-  tookAll(): void {
-    this.took(this.#queuedCount, 0);
+  /** Records that the socket accepted everything from the last `queue` call. */
+  markAllSent(): void {
+    this.markSent(this.#queuedCount, 0);
   }
 
-  /** Whether more parts than these were queued. */
+  /** Whether the last `queue` call passed more than `partsCount` parts. */
   hasMoreThan(partsCount: number): boolean {
     return this.#queuedCount > partsCount;
   }
 
-  /** So many parts, and then so many bytes of the next. */
-  took(partsCount: number, partSize: number): void {
+  /** Records that the socket accepted `partsCount` whole parts and `partSize` bytes of the next one. */
+  markSent(partsCount: number, partSize: number): void {
     const done = this.#parts.splice(0, partsCount);
-    const [cut] = this.#parts;
-    if (cut !== undefined && partSize > 0) this.#parts[0] = { ...cut, from: cut.from + partSize };
-    for (const { taken } of done) taken?.();
+    const [partial] = this.#parts;
+    if (partial !== undefined && partSize > 0) this.#parts[0] = { ...partial, from: partial.from + partSize };
+    for (const { onSent } of done) onSent?.();
   }
 
-  /** Reads again what the first part of it names. `done`: true, it can be queued; false, the answer cannot go on. */
-  restore(done: (isThere: boolean) => void): void {
+  /**
+   * Re-reads the span of the first part. `done` receives true if it can be queued again, and false if the response cannot
+   * be completed.
+   */
+  restore(done: (isRestored: boolean) => void): void {
     const part = this.#parts[0];
     const { span } = part ?? {};
     if (part === undefined || span === undefined) {
       done(true);
       return;
     }
-    span.again((again) => {
-      // The connection may have ended meanwhile.
-      if (this.#parts[0] === part && again !== undefined) this.#replace(span, part.spanFrom + part.from, again);
-      else again?.letGo();
-      done(again !== undefined);
+    span.reread((result) => {
+      // The connection may have closed during the read.
+      if (this.#parts[0] === part && result !== undefined) this.#replace(span, part.spanFrom + part.from, result);
+      else result?.release();
+      done(result !== undefined);
     });
   }
 
-  /** What is left of a span, in pieces that may be others than before: the bytes from `at` on. */
-  #replace(span: HeldSpan, at: number, { pieces, letGo }: HeldAgain): void {
+  /** Replaces the rest of a span, from byte `at`, with re-read pieces. Their boundaries may differ from the original ones. */
+  #replace(span: HeldSpan, at: number, { pieces, release }: RereadPieces): void {
     const end = this.#parts.findIndex((part) => part.span !== span);
     const count = end < 0 ? this.#parts.length : end;
-    const taken = this.#parts[count - 1]?.taken;
+    const onSent = this.#parts[count - 1]?.onSent;
     const parts: Part[] = [];
     addSpan(parts, span, pieces);
-    const left = parts.filter(({ piece, spanFrom }) => spanFrom + piece.size > at);
-    const [first, last] = [left[0], left.at(-1)];
-    if (first !== undefined) left[0] = { ...first, from: Math.max(0, at - first.spanFrom) };
+    const remaining = parts.filter(({ piece, spanFrom }) => spanFrom + piece.size > at);
+    const [first, last] = [remaining[0], remaining.at(-1)];
+    if (first !== undefined) remaining[0] = { ...first, from: Math.max(0, at - first.spanFrom) };
     if (last !== undefined)
-      left[left.length - 1] = { ...(left.at(-1) as Part), taken: taken === undefined ? letGo : both(taken, letGo) };
-    for (const { piece } of this.#parts.splice(0, count, ...left)) piece.letGo?.();
+      remaining[remaining.length - 1] = {
+        ...(remaining.at(-1) as Part),
+        onSent: onSent === undefined ? release : both(onSent, release),
+      };
+    for (const { piece } of this.#parts.splice(0, count, ...remaining)) piece.release?.();
   }
 
-  /** The connection is gone. */
+  /** Discards everything after the connection has closed. */
   drop(): void {
-    this.took(this.#parts.length, 0);
+    this.markSent(this.#parts.length, 0);
   }
 }
 
@@ -154,30 +166,30 @@ function both(first: (() => void) | undefined, second: () => void): () => void {
   };
 }
 
-function ownPiece(bytes: Uint8Array): HeldPiece {
+function encodedPiece(bytes: Uint8Array): HeldChunk {
   return { size: bytes.length, isOwn: true, bytes: () => bytes };
 }
 
-function ownPart(bytes: Uint8Array): Part {
-  return { piece: ownPiece(bytes), from: 0, spanFrom: 0, taken: undefined };
+function encodedPart(bytes: Uint8Array): Part {
+  return { piece: encodedPiece(bytes), from: 0, spanFrom: 0, onSent: undefined };
 }
 
 function partsOf({ bytes, gaps }: Encoded): Part[] {
   const parts: Part[] = [];
   let at = 0;
   for (const { position, span } of gaps) {
-    if (position > at) parts.push(ownPart(bytes.subarray(at, position)));
+    if (position > at) parts.push(encodedPart(bytes.subarray(at, position)));
     at = position;
     addSpan(parts, span as HeldSpan, (span as HeldSpan).pieces);
   }
-  if (at < bytes.length) parts.push(ownPart(bytes.subarray(at)));
+  if (at < bytes.length) parts.push(encodedPart(bytes.subarray(at)));
   return parts;
 }
 
-function addSpan(parts: Part[], span: HeldSpan, pieces: readonly HeldPiece[]): void {
+function addSpan(parts: Part[], span: HeldSpan, pieces: readonly HeldChunk[]): void {
   let spanFrom = 0;
   for (const piece of pieces) {
-    parts.push({ piece, from: 0, span, spanFrom, taken: undefined });
+    parts.push({ piece, from: 0, span, spanFrom, onSent: undefined });
     spanFrom += piece.size;
   }
 }

@@ -1,90 +1,99 @@
 import type { Encoded } from '../../wire/kafka/writer.js';
 
-/** What a request is answered with. */
-export interface Finished {
-  /** Undefined: nothing, as a produce with acks 0. */
+/** The response to a completed request. */
+export interface FinishedResponse {
+  /** `undefined` if the request has no response, such as a produce with acks=0. */
   readonly encoded: Encoded | undefined;
-  /** Its bytes have left, or never will. */
+  /** Called once the bytes have been sent or discarded. */
   readonly sent: () => void;
 }
 
-/** The work of a request that has to wait for its turn; begun, it answers how it is called off. */
+/** Work that must wait for earlier responses. Calling it starts the work and returns a function that cancels it. */
 export type Task = () => () => void;
 
-/** A request that came. */
-interface Turn {
-  /** Its work, until that is begun. */
+/** One request in the pipeline. */
+interface Entry {
+  /** The request's deferred work, until it starts. */
   task: Task | undefined;
   cancel: (() => void) | undefined;
-  finished: Finished | undefined;
+  finished: FinishedResponse | undefined;
 }
 
-/** Requests of one connection: begun in order, finished in any, answered in order. */
+/**
+ * Orders the requests of one connection. They start in order and may finish in any order, but responses are sent in request
+ * order.
+ */
 export class Pipeline {
-  #turns: Turn[] = [];
-  /** Answers that were taken and have not left. */
-  #leaving = 0;
+  #entries: Entry[] = [];
+  /** The number of responses returned by `next` and not yet sent. */
+  #unsentCount = 0;
   #isDropped = false;
 
   get isEmpty(): boolean {
-    return this.#turns.length === 0;
+    return this.#entries.length === 0;
   }
 
-  /** The next request; what is answered is called once. `ready`: answers can leave. */
-  begin(ready: () => void): (finished: Finished) => void {
-    const turn: Turn = { task: undefined, cancel: undefined, finished: undefined };
-    this.#turns.push(turn);
+  /**
+   * Adds a request and returns the function to call, once, when it finishes. `ready` is called if its response is then
+   * first in line.
+   */
+  add(ready: () => void): (finished: FinishedResponse) => void {
+    const entry: Entry = { task: undefined, cancel: undefined, finished: undefined };
+    this.#entries.push(entry);
     return (finished) => {
-      turn.cancel = undefined;
-      turn.finished = finished;
-      if (this.#turns[0] === turn) ready();
+      entry.cancel = undefined;
+      entry.finished = finished;
+      if (this.#entries[0] === entry) ready();
     };
   }
 
   /**
-   * The work of the request that came last begins when every answer before its own has left: what it holds until it is sent waits for
-   * its own socket alone, never for a slow request before it.
+   * Defers the newest request's work until all earlier responses have been sent. The memory that its response holds then
+   * waits only for the socket, never for a slow earlier request.
    */
-  inTurn(task: Task): void {
-    const turn = this.#turns.at(-1);
-    if (turn === undefined) return;
-    turn.task = task;
-    this.#beginFirst();
+  runInOrder(task: Task): void {
+    const entry = this.#entries.at(-1);
+    if (entry === undefined) return;
+    entry.task = task;
+    this.#startHeadTask();
   }
 
-  #beginFirst(): void {
-    const turn = this.#turns[0];
-    if (turn?.task === undefined || this.#leaving > 0) return;
-    const { task } = turn;
-    turn.task = undefined;
+  #startHeadTask(): void {
+    const entry = this.#entries[0];
+    if (entry?.task === undefined || this.#unsentCount > 0) return;
+    const { task } = entry;
+    entry.task = undefined;
     const cancel = task();
-    // It may have been answered at once.
-    if (turn.finished === undefined) turn.cancel = cancel;
+    // The task may have finished synchronously.
+    if (entry.finished === undefined) entry.cancel = cancel;
   }
 
-  /** Nobody is answered any more: what was finished is let go, what is under way is called off or let go when it finishes. */
+  /**
+   * Discards all requests after the connection has closed. Finished responses are released. In-flight requests are
+   * cancelled, or released when they finish.
+   */
   drop(): void {
-    const turns = this.#turns;
-    this.#turns = [];
+    const entries = this.#entries;
+    this.#entries = [];
     this.#isDropped = true;
-    for (const { finished, cancel } of turns) {
+    for (const { finished, cancel } of entries) {
       finished?.sent();
       cancel?.();
     }
   }
 
-  /** Takes the oldest request if it is finished. */
-  next(): Finished | undefined {
-    const finished = this.#turns[0]?.finished;
+  /** Removes and returns the oldest request's response, if it has finished. */
+  next(): FinishedResponse | undefined {
+    const finished = this.#entries[0]?.finished;
     if (finished === undefined) return undefined;
-    this.#turns.shift();
-    this.#leaving += 1;
+    this.#entries.shift();
+    this.#unsentCount += 1;
     return { encoded: finished.encoded, sent: () => this.#onSent(finished) };
   }
 
-  #onSent({ sent }: Finished): void {
+  #onSent({ sent }: FinishedResponse): void {
     sent();
-    this.#leaving -= 1;
-    if (!this.#isDropped) this.#beginFirst();
+    this.#unsentCount -= 1;
+    if (!this.#isDropped) this.#startHeadTask();
   }
 }

@@ -1,22 +1,22 @@
 import type { Offset } from '../../model/offset.js';
-import type { Batches, Failure, PartitionEnds, ReadResult, Tail } from '../../model/ports.js';
+import type { Batches, Failure, PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
 import type { Result } from '../../model/result.js';
 import type { Frame } from '../frame.js';
-import type { Served } from '../routing.js';
+import type { RoutedPartition } from '../routing.js';
 import type { TailFollower } from '../tails.js';
+import type { Flow } from './backpressure.js';
 import { type LiveReader, LiveSet } from './live-set.js';
-import type { Flow } from './outflow.js';
 
-/** A reader as its feed sees it. */
+/** The interface through which a feed calls its readers. */
 export interface FeedMember extends LiveReader {
   readonly flow: Flow;
-  /** The offset it gets next. */
+  /** The next offset that the reader needs. */
   readonly next: Offset;
-  /** The feed has ends now, or a failure. */
+  /** Called when the feed has opened and knows the partition's offsets. */
   onOpened(): void;
-  /** Out of the live ones; the feed stood at this offset. */
-  onLeft(next: Offset): void;
-  /** The log was cut to here. */
+  /** Called when the reader is removed from the live set. `next` is the feed's offset at that point. */
+  onLeftLive(next: Offset): void;
+  /** Called when the log was truncated to `highWatermark`. */
   onTruncated(highWatermark: Offset): void;
   sendLive(frame: Frame): void;
   advance(): void;
@@ -24,85 +24,96 @@ export interface FeedMember extends LiveReader {
 }
 
 export interface FeedPorts {
-  /** The message that pushes these batches, which belongs to the call. */
-  frame(served: Served, batches: Batches, ends: PartitionEnds): Frame;
-  /** To every socket that follows the channel. */
+  /** Builds the push message for these batches. The frame is valid only during the current call. */
+  frame(routed: RoutedPartition, batches: Batches, ends: PartitionOffsets): Frame;
+  /** Sends the frame to every socket subscribed to the channel. */
   publish(channel: number, frame: Frame): void;
   countPublished(size: number, deliveries: number, pushes: number): void;
-  /** Absent: JavaScript publishes everything. */
-  readonly lender?: FeedLender | undefined;
+  /** If absent, JavaScript publishes all pushes. */
+  readonly delegate?: FeedDelegate | undefined;
   readonly frameSizeMax: number;
-  /** So few are sent to one by one: that is quicker, and tells at once who cannot take it. */
+  /**
+   * With up to this many live readers, the feed sends to each directly. That is faster and reveals a full socket
+   * immediately.
+   */
   readonly directMax: number;
 }
 
-/** Publishes in place of feeds, as long as there is nothing to decide (docs/decisions/0034-websocket-messages-without-javascript.md). */
-export interface FeedLender {
-  /** It publishes no less than so many bytes: else a feed comes back before it was worth it. */
+/**
+ * Native code that publishes on a feed's behalf while no flow control decision is needed
+ * (docs/decisions/0034-websocket-messages-without-javascript.md).
+ */
+export interface FeedDelegate {
+  /** The fewest bytes worth delegating. With fewer, the feed would be recalled too soon to pay off. */
   readonly sizeMin: number;
-  /** What comes from `next` on, so many bytes at most. False: not this one, or not now. */
-  lend(served: Served, channel: number, next: Offset, size: number): boolean;
-  /** Undefined: it was not lent. */
-  recall(channel: number): Fed | undefined;
+  /** Delegates publishing of up to `size` bytes from offset `next`. Returns false if the feed cannot be delegated now. */
+  takeOver(routed: RoutedPartition, channel: number, next: Offset, size: number): boolean;
+  /** Ends the delegation and returns its progress, or `undefined` if the feed was not delegated. */
+  recall(channel: number): DelegationProgress | undefined;
 }
 
-/** What became of a feed that was lent. */
-export interface Fed extends PartitionEnds {
+/** The progress that native code made on a delegated feed. */
+export interface DelegationProgress extends PartitionOffsets {
   readonly next: Offset;
-  /** Of batches. */
+  /** Bytes of batches published. */
   readonly size: number;
   readonly pushes: number;
   readonly deliveries: number;
 }
 
-/** Nor is it worth it where so few pushes would use up what is granted. */
-const lentPushesMin = 8;
+/** Delegation is not worthwhile if the granted bytes cover fewer pushes than this. */
+const delegatedPushesMin = 8;
 
 /**
- * The tail of one partition on this gateway, as one reader that reads for many. It stands at `next`: everything below it has gone to
- * whoever was live when it went. A subscriber that stands there too joins, and one that cannot take a publish leaves before it and
- * reads by offset, so each gets every batch once and in order, whatever the others do.
+ * Reads the tail of one partition once and publishes it to all live subscribers on this gateway.
  *
- *   tail with batches at `next` ─► publish      tail without, or too large ─► read from `next` on, publish what comes
+ * Everything below `next` has been sent to the readers that were live at the time. A reader that reaches `next` joins the
+ * live set. A reader that cannot accept a publish leaves before it and catches up by offset. Each reader therefore gets
+ * every batch once and in order, regardless of the others.
+ *
+ * ```text
+ * tail with batches at `next`          ─► publish them
+ * tail without batches, or too large   ─► read from `next`, then publish
+ * ```
  */
 export class Feed implements TailFollower {
-  readonly served: Served;
+  readonly routed: RoutedPartition;
   readonly channel: number;
   readonly #ports: FeedPorts;
   readonly #live = new LiveSet<FeedMember>();
   readonly #members = new Set<FeedMember>();
-  /** Those that wait for `next` to come to them: they want an offset that is not published yet. */
+  /** Readers whose offset is beyond `next`, waiting for the feed to reach it. */
   readonly #ahead = new Set<FeedMember>();
   #next = 0 as Offset;
-  #ends: PartitionEnds | undefined;
+  #ends: PartitionOffsets | undefined;
   #isReading = false;
-  /** A read begun before the log was cut brings what is no longer there. */
+  /** Identifies the current read, so that stale results are dropped, such as those of a read started before a truncation. */
   #readNumber = 0;
-  /** Native code publishes: whoever looks at it, or changes it, takes it back first. */
-  #isLent = false;
-  #isSettling = false;
-  /** Where it stood when it came back: of what was published until then tails may still be on their way. */
-  #cameBackAt: Offset | undefined;
-  /** Of the last one. */
+  /** Whether native code is publishing. The feed must be recalled before its state is read or changed. */
+  #isDelegated = false;
+  #isFlushScheduled = false;
+  /** The feed's offset when it was last recalled. Tails for batches that native code already published may still arrive. */
+  #recalledAt: Offset | undefined;
+  /** Size of the most recent push. */
   #pushSize = 0;
-  /** Why it never opened: for those who come when everybody has been told. */
+  /** Why the feed failed to open. Kept for readers that attach after the others were notified. */
   failure: Failure | undefined;
-  isOver = false;
+  isClosed = false;
 
-  constructor(served: Served, channel: number, ports: FeedPorts) {
-    this.served = served;
+  constructor(routed: RoutedPartition, channel: number, ports: FeedPorts) {
+    this.routed = routed;
     this.channel = channel;
     this.#ports = ports;
   }
 
-  /** Undefined: not open yet. */
-  get ends(): PartitionEnds | undefined {
-    this.#takeBack();
+  /** The partition's offsets, or `undefined` until the feed has opened. */
+  get ends(): PartitionOffsets | undefined {
+    this.#recall();
     return this.#ends;
   }
 
   get next(): Offset {
-    this.#takeBack();
+    this.#recall();
     return this.#next;
   }
 
@@ -129,24 +140,24 @@ export class Feed implements TailFollower {
   }
 
   join(reader: FeedMember): void {
-    this.#takeBack();
+    this.#recall();
     this.#live.add(reader);
-    reader.flow.outlet.follow(this.channel);
+    reader.flow.socket.follow(this.channel);
   }
 
   leave(reader: FeedMember): void {
-    if (reader.place < 0) return;
-    this.#takeBack();
+    if (reader.liveIndex < 0) return;
+    this.#recall();
     this.#live.remove(reader);
     this.#unfollow(reader);
   }
 
   waitFor(reader: FeedMember): void {
-    this.#takeBack();
+    this.#recall();
     this.#ahead.add(reader);
   }
 
-  onOpened(result: Result<PartitionEnds, Failure>): void {
+  onOpened(result: Result<PartitionOffsets, Failure>): void {
     if (!result.ok) {
       this.#fail(result.error);
       return;
@@ -157,70 +168,73 @@ export class Feed implements TailFollower {
   }
 
   onTail(tail: Tail): void {
-    // Native code knows, and wants it back if there is something that it cannot publish.
-    if (this.isOver || this.#isLent) return;
+    // While the feed is delegated, native code sees new batches itself and requests a recall if it cannot publish them.
+    if (this.isClosed || this.#isDelegated) return;
     const { batches, highWatermark, logStart } = tail;
-    if (highWatermark < this.#next && this.#next === this.#cameBackAt) return;
+    if (highWatermark < this.#next && this.#next === this.#recalledAt) return;
     this.#ends = { highWatermark, logStart };
     if (highWatermark < this.#next) {
       this.#onTruncated(highWatermark);
       return;
     }
-    this.#settleSoon();
+    this.#scheduleFlush();
     if (this.#live.count === 0) this.#skipTo(highWatermark);
     else if (this.#isReading || highWatermark === this.#next) return;
     else if (batches !== undefined && batches.base === this.#next && batches.size <= this.#ports.frameSizeMax) {
       this.#publish(batches);
-      this.#readRest();
-    } else this.#readRest();
+      this.#readBacklog();
+    } else this.#readBacklog();
   }
 
-  #takeBack(): void {
-    if (!this.#isLent) return;
-    this.#isLent = false;
-    const fed = this.#ports.lender?.recall(this.channel);
-    if (fed === undefined) return;
-    const { next, highWatermark, logStart, size, pushes, deliveries } = fed;
+  #recall(): void {
+    if (!this.#isDelegated) return;
+    this.#isDelegated = false;
+    const progress = this.#ports.delegate?.recall(this.channel);
+    if (progress === undefined) return;
+    const { next, highWatermark, logStart, size, pushes, deliveries } = progress;
     this.#live.onPublished(size);
     this.#next = next;
-    this.#cameBackAt = next;
+    this.#recalledAt = next;
     this.#ends = { highWatermark, logStart };
     if (pushes === 0) return;
     this.#pushSize = size / pushes;
     this.#ports.countPublished(size, deliveries, pushes);
   }
 
-  /** Native code cannot go on for long, or not at all. */
-  onWanted(): void {
-    this.#takeBack();
-    this.#settleSoon();
+  /** Called when native code is running out of granted bytes or cannot continue. */
+  onRecallRequested(): void {
+    this.#recall();
+    this.#scheduleFlush();
   }
 
-  /** Publishes what is left, and lends the rest: once what runs now is done, which may want to look at it. */
-  #settleSoon(): void {
-    if (this.#isSettling || this.#ports.lender === undefined) return;
-    this.#isSettling = true;
+  /**
+   * Publishes any backlog and then tries to delegate the feed. Runs in a microtask, because the current caller may still
+   * need the feed's state.
+   */
+  #scheduleFlush(): void {
+    if (this.#isFlushScheduled || this.#ports.delegate === undefined) return;
+    this.#isFlushScheduled = true;
     queueMicrotask(() => {
-      this.#isSettling = false;
-      if (this.isOver || this.#isLent) return;
-      this.#readRest();
-      this.#lend();
+      this.#isFlushScheduled = false;
+      if (this.isClosed || this.#isDelegated) return;
+      this.#readBacklog();
+      this.#tryDelegate();
     });
   }
 
-  #lend(): void {
-    const { lender } = this.#ports;
-    if (lender === undefined || this.#live.count === 0 || this.#ahead.size > 0) return;
+  #tryDelegate(): void {
+    const { delegate } = this.#ports;
+    if (delegate === undefined || this.#live.count === 0 || this.#ahead.size > 0) return;
     if (this.#isReading || this.#next !== this.#ends?.highWatermark) return;
-    // With so many readers that each is granted little at a time, it would come back with every push.
-    const sizeMin = 2 * lender.sizeMin;
-    const size = this.#live.ahead(sizeMin);
-    if (size < sizeMin || size < this.#pushSize * lentPushesMin) return;
-    this.#isLent = lender.lend(this.served, this.channel, this.#next, size);
+    // With so many readers that each gets only a small grant, the feed would be recalled after every push.
+    const sizeMin = 2 * delegate.sizeMin;
+    const size = this.#live.grantAhead(sizeMin);
+    if (size < sizeMin || size < this.#pushSize * delegatedPushesMin) return;
+    this.#isDelegated = delegate.takeOver(this.routed, this.channel, this.#next, size);
   }
 
   #unfollow(reader: FeedMember): void {
-    if (!reader.flow.isOver) reader.flow.outlet.unfollow(this.channel);
+    if (!reader.flow.isClosed) reader.flow.socket.unfollow(this.channel);
   }
 
   #fail(failure: Failure): void {
@@ -228,9 +242,12 @@ export class Feed implements TailFollower {
     for (const reader of [...this.#members]) reader.fail(failure);
   }
 
-  /** Nobody listens: whoever comes back reads what went by. */
-  // 1. the last live reader leaves while a read is under way  2. a tail comes, nobody listens, and the feed skips to its end
-  // 3. somebody joins there  4. the read arrives. It would be published to one who never wanted it, and set the feed back.
+  /** Moves the feed to `next` without publishing. Readers that return later catch up by reading. */
+  // A read in flight must be dropped. Consider this sequence:
+  // 1. The last live reader leaves while a read is in flight.
+  // 2. A tail arrives and, with no live readers, the feed skips to its end.
+  // 3. A new reader joins there.
+  // 4. The read completes. Publishing it would send that reader old batches and move the feed backwards.
   #skipTo(next: Offset): void {
     this.#dropRead();
     this.#next = next;
@@ -246,13 +263,13 @@ export class Feed implements TailFollower {
     this.#next = batches.next;
     if (this.#live.count > 0) this.#send(batches);
     this.#live.onPublished(size);
-    for (const reader of leaving) reader.onLeft(from);
+    for (const reader of leaving) reader.onLeftLive(from);
     this.#wakeAhead();
   }
 
   #send(batches: Batches): void {
-    const ends = this.#ends as PartitionEnds;
-    const frame = this.#ports.frame(this.served, batches, ends);
+    const ends = this.#ends as PartitionOffsets;
+    const frame = this.#ports.frame(this.routed, batches, ends);
     this.#ports.countPublished(batches.size, this.#live.count, 1);
     if (this.#live.count > this.#ports.directMax) {
       this.#ports.publish(this.channel, frame);
@@ -275,16 +292,16 @@ export class Feed implements TailFollower {
     this.#isReading = false;
   }
 
-  /** What is stored and not published yet, one read after the other. */
-  #readRest(): void {
-    if (this.#isReading || this.isOver || this.#ends === undefined || this.#next >= this.#ends.highWatermark) return;
+  /** Reads and publishes the stored batches that have not been published yet, one read at a time. */
+  #readBacklog(): void {
+    if (this.#isReading || this.isClosed || this.#ends === undefined || this.#next >= this.#ends.highWatermark) return;
     if (this.#live.count === 0) {
       this.#skipTo(this.#ends.highWatermark);
       return;
     }
     this.#isReading = true;
     const number = ++this.#readNumber;
-    const { calls, route } = this.served;
+    const { calls, route } = this.routed;
     calls.call<ReadResult>(
       (port, done) => port.read(route.handle, this.#next, this.#ports.frameSizeMax, done),
       (result) => this.#onRead(number, result),
@@ -292,23 +309,23 @@ export class Feed implements TailFollower {
   }
 
   #onRead(number: number, result: Result<ReadResult, Failure>): void {
-    if (number !== this.#readNumber || this.isOver) return;
+    if (number !== this.#readNumber || this.isClosed) return;
     this.#isReading = false;
     const read = result.ok && result.value.logStart <= this.#next ? result.value : undefined;
-    if (read === undefined) this.#disband();
+    if (read === undefined) this.#removeAllLive();
     else if (read.batches === undefined) this.#skipTo(Math.max(this.#next, read.highWatermark) as Offset);
     else this.#publish(read.batches);
-    this.#readRest();
-    this.#settleSoon();
+    this.#readBacklog();
+    this.#scheduleFlush();
   }
 
-  /** What comes next cannot be read for all: each finds out for itself why, and is told. */
-  #disband(): void {
+  /** Removes all live readers after the shared read failed. Each then reads on its own and reports the error to its client. */
+  #removeAllLive(): void {
     const from = this.#next;
     const leaving = [...this.#live.readers];
     for (const reader of leaving) this.leave(reader);
     this.#skipTo(this.#ends?.highWatermark ?? from);
-    for (const reader of leaving) reader.onLeft(from);
+    for (const reader of leaving) reader.onLeftLive(from);
   }
 
   #onTruncated(highWatermark: Offset): void {
@@ -317,7 +334,7 @@ export class Feed implements TailFollower {
     const live = [...this.#live.readers];
     for (const reader of live) this.leave(reader);
     this.#next = highWatermark;
-    for (const reader of live) reader.onLeft(from);
+    for (const reader of live) reader.onLeftLive(from);
     for (const reader of [...this.#members]) reader.onTruncated(highWatermark);
     this.#wakeAhead();
   }

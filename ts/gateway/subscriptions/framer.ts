@@ -1,29 +1,29 @@
 import { topicIdBytes } from '../../model/ids.js';
-import type { Batches, PartitionEnds, TopicRoute } from '../../model/ports.js';
+import type { Batches, PartitionOffsets, TopicRoute } from '../../model/ports.js';
 import { pushFrame } from '../../wire/proto/messages.js';
 import type { Frame } from '../frame.js';
-import type { Served } from '../routing.js';
+import type { RoutedPartition } from '../routing.js';
 
-/** The same batches once more, as bytes of our own. Undefined: they are gone. */
-export type ReadAgain = (served: Served, batches: Batches, done: (bytes: Uint8Array | undefined) => void) => void;
+/** Re-reads the same batches into a private buffer. Passes `undefined` if they no longer exist. */
+export type Reread = (routed: RoutedPartition, batches: Batches, done: (bytes: Uint8Array | undefined) => void) => void;
 
-/** Puts what a message says of batches in front of them, where they lie. */
+/** Builds Push messages by prepending a header to stored batches, without copying the batches. */
 export class Framer {
-  readonly #readAgain: ReadAgain;
+  readonly #reread: Reread;
   readonly #ids = new WeakMap<TopicRoute, Uint8Array>();
 
-  constructor(readAgain: ReadAgain) {
-    this.#readAgain = readAgain;
+  constructor(reread: Reread) {
+    this.#reread = reread;
   }
 
-  /** The message that pushes these batches. */
-  push(served: Served, batches: Batches, { highWatermark }: PartitionEnds): Frame {
+  /** Builds the Push message for these batches. */
+  push(routed: RoutedPartition, batches: Batches, { highWatermark }: PartitionOffsets): Frame {
     const { base: baseOffset, next: nextOffset, leaderEpoch, size, file: piece } = batches;
-    const { topic, route } = served;
+    const { topic, route } = routed;
     const fields = { topicId: this.#idOf(topic), partition: route.partition, baseOffset, nextOffset, leaderEpoch, highWatermark };
     const frame = withBatches(pushFrame(fields, size), batches);
     if (piece === undefined) return frame;
-    return { ...frame, file: { piece, again: (done) => this.#readAgain(served, batches, done) } };
+    return { ...frame, file: { piece, reread: (done) => this.#reread(routed, batches, done) } };
   }
 
   #idOf(topic: TopicRoute): Uint8Array {
@@ -36,6 +36,6 @@ export class Framer {
   }
 }
 
-export function withBatches(head: Uint8Array, { parts, size }: Batches): Frame {
-  return { parts: [head, ...parts], size: head.length + size };
+export function withBatches(header: Uint8Array, { parts, size }: Batches): Frame {
+  return { parts: [header, ...parts], size: header.length + size };
 }

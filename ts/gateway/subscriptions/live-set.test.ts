@@ -2,9 +2,9 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type LiveReader, LiveSet } from './live-set.js';
 
-/** Has so much credit, and takes so much of it at once. */
+/** A reader with `credit` bytes of credit, of which it takes up to `ahead` per grant. */
 class Reader implements LiveReader {
-  place = -1;
+  liveIndex = -1;
   readonly aheadMax = Number.POSITIVE_INFINITY;
   credit: number;
   received = 0;
@@ -44,12 +44,12 @@ const command = fc.oneof(
     .map((ahead) => ({ ahead })),
 );
 
-test('a reader in the set can pay for everything that is published, and gets back what it did not use', () => {
+test('live readers always have credit for what is published, and unused grants are refunded', () => {
   const property = fc.property(fc.array(command, { maxLength: 100, size: 'max' }), (commands) => {
     const set = new LiveSet<Reader>();
     const members = new Map<Reader, number>();
-    const gone = (reader: Reader) => {
-      expect([reader.place, reader.credit]).toEqual([-1, members.get(reader)]);
+    const expectRemoved = (reader: Reader) => {
+      expect([reader.liveIndex, reader.credit]).toEqual([-1, members.get(reader)]);
       members.delete(reader);
     };
     for (const each of commands) {
@@ -61,28 +61,28 @@ test('a reader in the set can pay for everything that is published, and gets bac
         const reader = [...members.keys()][each.remove];
         if (reader === undefined) continue;
         set.remove(reader);
-        gone(reader);
+        expectRemoved(reader);
       } else if ('ahead' in each) {
-        // Nobody is asked for what is published of it.
-        const room = set.ahead(each.ahead.size);
+        // Publishing within this allowance consults no reader.
+        const allowance = set.grantAhead(each.ahead.size);
         if (members.size === 0) continue;
-        expect(room).toBeLessThanOrEqual(Math.min(...members.values()));
-        const size = Math.floor(room * each.ahead.used);
+        expect(allowance).toBeLessThanOrEqual(Math.min(...members.values()));
+        const size = Math.floor(allowance * each.ahead.used);
         set.onPublished(size);
         for (const [reader, credit] of members) members.set(reader, credit - size);
       } else {
         const canPay = [...members].filter(([, credit]) => credit >= each.publish).map(([reader]) => reader);
-        for (const reader of set.prepare(each.publish)) gone(reader);
+        for (const reader of set.prepare(each.publish)) expectRemoved(reader);
         expect(new Set(set.readers)).toEqual(new Set(canPay));
         set.onPublished(each.publish);
         for (const [reader, credit] of members) members.set(reader, credit - each.publish);
       }
       expect(set.count).toBe(members.size);
-      for (const [place, reader] of set.readers.entries()) expect(reader.place).toBe(place);
+      for (const [index, reader] of set.readers.entries()) expect(reader.liveIndex).toBe(index);
     }
     for (const reader of [...members.keys()]) {
       set.remove(reader);
-      gone(reader);
+      expectRemoved(reader);
     }
   });
   fc.assert(property, { numRuns: 2000 });

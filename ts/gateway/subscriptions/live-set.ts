@@ -1,25 +1,31 @@
-// The readers of a feed that get what is published. Their grants are numbers in one array: most publishes compare one number and
-// touch no reader.
+// The readers of a feed that receive its publishes. Each holds a grant: a number of bytes that it has agreed to accept.
+// Grants are stored in one array with a cached minimum, so most publishes compare one number and touch no reader.
 
-/** A reader as this set sees it. */
+/** The interface through which the set calls its readers. */
 export interface LiveReader {
-  /** Where it stands in the set; -1: not in it. */
-  place: number;
-  /** Bytes granted for this publish and maybe some more; 0: it cannot take it. What an old grant left comes back first. */
-  renew(left: number, size: number): number;
-  /** Bytes granted for what is yet to be published, whatever its size; 0: none. What an old grant left comes back first. */
-  renewAhead(left: number): number;
-  /** So much it may be granted for later at most, as nobody else waits for it. */
+  /** The reader's index in the set, or -1 if it is not a member. */
+  liveIndex: number;
+  /**
+   * Refunds the `unused` unused bytes of the old grant and returns a new grant of at least `size` bytes. Returns 0 if the
+   * reader cannot accept this publish.
+   */
+  renew(unused: number, size: number): number;
+  /**
+   * Refunds the `unused` unused bytes of the old grant and returns a new grant, possibly 0, for future publishes of any
+   * size.
+   */
+  renewAhead(unused: number): number;
+  /** The most that may be granted in advance. Nonzero only if no other reader shares the credit. */
   readonly aheadMax: number;
-  /** It leaves, and gets back what it was granted and did not use. */
-  refund(left: number): void;
+  /** Called when the reader leaves the set, with the unused bytes of its grant. */
+  refund(unused: number): void;
 }
 
 export class LiveSet<Reader extends LiveReader> {
   readonly #readers: Reader[] = [];
-  /** Of `published`, up to which each reader's grant lasts. */
+  /** For each reader, the value of `#published` at which its grant runs out. */
   readonly #limits: number[] = [];
-  /** Not above the smallest of them. */
+  /** A lower bound of `#limits`. */
   #limitMin = Number.POSITIVE_INFINITY;
   /** Bytes published so far. */
   #published = 0;
@@ -33,62 +39,65 @@ export class LiveSet<Reader extends LiveReader> {
   }
 
   add(reader: Reader): void {
-    reader.place = this.#readers.length;
+    reader.liveIndex = this.#readers.length;
     this.#readers.push(reader);
     this.#limits.push(this.#published);
     this.#limitMin = Math.min(this.#limitMin, this.#published);
   }
 
   remove(reader: Reader): void {
-    const place = reader.place;
-    if (place < 0) return;
-    reader.refund((this.#limits[place] ?? 0) - this.#published);
-    reader.place = -1;
+    const index = reader.liveIndex;
+    if (index < 0) return;
+    reader.refund((this.#limits[index] ?? 0) - this.#published);
+    reader.liveIndex = -1;
     const last = this.#readers.pop();
     const limit = this.#limits.pop();
     if (last === undefined || limit === undefined || last === reader) return;
-    this.#readers[place] = last;
-    this.#limits[place] = limit;
-    last.place = place;
+    this.#readers[index] = last;
+    this.#limits[index] = limit;
+    last.liveIndex = index;
   }
 
-  /** Makes room for a publish of this size: those that cannot take it are out of the set, and the answer. */
+  /** Renews grants as needed for a publish of `size` bytes. Removes and returns the readers that cannot accept it. */
   prepare(size: number): readonly Reader[] {
     const end = this.#published + size;
-    if (end <= this.#limitMin) return nobody;
+    if (end <= this.#limitMin) return noReaders;
     const leaving: Reader[] = [];
     let limitMin = Number.POSITIVE_INFINITY;
-    for (let place = 0; place < this.#readers.length; ) {
-      const reader = this.#readers[place] as Reader;
-      let limit = this.#limits[place] as number;
+    for (let index = 0; index < this.#readers.length; ) {
+      const reader = this.#readers[index] as Reader;
+      let limit = this.#limits[index] as number;
       if (limit < end) {
         limit = this.#published + reader.renew(limit - this.#published, size);
-        this.#limits[place] = limit;
+        this.#limits[index] = limit;
       }
       if (limit < end) {
-        // What it was given back is given back: it leaves with nothing.
-        this.#limits[place] = this.#published;
+        // `renew` has already refunded the old grant, so the reader leaves with nothing to refund.
+        this.#limits[index] = this.#published;
         this.remove(reader);
         leaving.push(reader);
         continue;
       }
       limitMin = Math.min(limitMin, limit);
-      place += 1;
+      index += 1;
     }
     this.#limitMin = limitMin;
     return leaving;
   }
 
-  /** How much may be published without asking anybody. Those who have less than `sizeMin` are asked now; who can take no more stays. */
-  ahead(sizeMin: number): number {
+  /**
+   * Returns how many bytes may be published without consulting any reader. First renews grants smaller than `sizeMin`. A
+   * reader that cannot be granted more stays in the set.
+   */
+  grantAhead(sizeMin: number): number {
     const end = this.#published + sizeMin;
     if (end <= this.#limitMin) return this.#limitMin - this.#published;
     let limitMin = Number.POSITIVE_INFINITY;
-    for (const [place, reader] of this.#readers.entries()) {
-      let limit = this.#limits[place] as number;
+    for (const [index, reader] of this.#readers.entries()) {
+      let limit = this.#limits[index] as number;
       if (limit < end && reader.aheadMax >= sizeMin) {
         limit = this.#published + reader.renewAhead(limit - this.#published);
-        this.#limits[place] = limit;
+        this.#limits[index] = limit;
       }
       limitMin = Math.min(limitMin, limit);
     }
@@ -101,4 +110,4 @@ export class LiveSet<Reader extends LiveReader> {
   }
 }
 
-const nobody: readonly never[] = [];
+const noReaders: readonly never[] = [];

@@ -1,34 +1,34 @@
 import type { TopicId } from '../../model/ids.js';
 import type { Offset } from '../../model/offset.js';
-import type { Batches, Failure, PartitionEnds } from '../../model/ports.js';
+import type { Batches, Failure, PartitionOffsets } from '../../model/ports.js';
 import type { Deadlines } from '../deadlines.js';
 import type { Frame } from '../frame.js';
-import type { Served } from '../routing.js';
-import type { Divergence } from '../verbs/start.js';
+import type { Divergence } from '../operations/start.js';
+import type { RoutedPartition } from '../routing.js';
+import type { SendBudget } from './backpressure.js';
 import type { Feed } from './feed.js';
-import type { Outflow } from './outflow.js';
-import type { Turns } from './turns.js';
+import type { ReadScheduler } from './read-scheduler.js';
 
-/** What the readers of all subscriptions share. */
+/** Dependencies shared by the readers of all subscriptions. */
 export interface SubscriptionsPorts {
-  readonly outflow: Outflow;
-  readonly turns: Turns;
+  readonly sendBudget: SendBudget;
+  readonly readScheduler: ReadScheduler;
   readonly deadlines: Deadlines;
   readonly frameSizeMax: number;
-  frame(served: Served, batches: Batches, ends: PartitionEnds): Frame;
-  /** Opens the partition's feed, or finds it. Whoever attaches to it gives it back. */
-  acquire(served: Served): Feed;
+  frame(routed: RoutedPartition, batches: Batches, ends: PartitionOffsets): Frame;
+  /** Returns the partition's feed, opening it if necessary. A reader that attaches to the feed must `release` it. */
+  acquire(routed: RoutedPartition): Feed;
   release(feed: Feed): void;
-  /** Bytes that one subscriber got by reading. */
+  /** Counts bytes sent to a subscriber by a catch-up read. */
   countCaughtUp(size: number): void;
 }
 
-/** What a subscriber must be told besides batches. */
+/** A change that a subscriber must be notified of, apart from new batches. */
 export interface SubscriberEvent {
   readonly subscriptionId: number;
   readonly topicId: TopicId;
   readonly partition: number;
-  readonly what:
+  readonly detail:
     | Divergence
     | { readonly kind: 'renewed'; readonly topicId: TopicId; readonly offset: Offset }
     | { readonly kind: 'added'; readonly offset: Offset }

@@ -1,58 +1,70 @@
 import { errorRow } from '../../model/errors.js';
 import type { Offset } from '../../model/offset.js';
-import type { Failure, PartitionDescription, PartitionEnds, ReadResult } from '../../model/ports.js';
+import type { Failure, PartitionDescription, PartitionOffsets, ReadResult } from '../../model/ports.js';
 import type { Result } from '../../model/result.js';
 import type { Deadline } from '../deadlines.js';
 import type { Frame } from '../frame.js';
-import type { Begin, Divergence, Start } from '../verbs/start.js';
-import { findStart } from '../verbs/start.js';
+import type { Divergence, ResolvedStart, Start } from '../operations/start.js';
+import { findStart } from '../operations/start.js';
+import type { CatchUpReader, Flow } from './backpressure.js';
 import type { Feed, FeedMember } from './feed.js';
-import type { Flow, Hungry } from './outflow.js';
 import type { SubscriptionsPorts } from './ports.js';
 
 type State =
-  /** Looks for its first offset. */
+  /** Resolving its start offset. */
   | 'starting'
-  /** Waits for credit, for its socket, for the feed, or for the subscription's answer to go out first. */
+  /** Waiting for credit, for the socket, for the feed, or for the subscribe response to be sent. */
   | 'idle'
   | 'live'
-  /** Waits for its turn to read. */
+  /** Queued for a catch-up read. */
   | 'hungry'
   | 'reading'
-  /** A read failed: until it is tried again, nothing wakes it, or it would try as often as others are woken. */
+  /**
+   * Backing off after a failed read. Only the retry timer wakes it; otherwise it would retry whenever other readers are
+   * woken.
+   */
   | 'pausing'
-  /** Asks where the log is, as it does not hold what is wanted. */
+  /** Its offset was out of range, and it is looking up the log's current offsets. */
   | 'lost'
   | 'over';
 
 const retryMs = 100;
 
-/** A shard learns of a change of the topic before the view here does. So long the view has to follow. */
+/**
+ * Maximum retries of errors that need fresh metadata. A shard learns of a topic change before this gateway's cluster view
+ * does, and the retries give the view time to catch up.
+ */
 const refreshesMax = 50;
 
-/** Bytes of a message around its batches, at most, and how many times the smallest batch a message of it is. */
+/**
+ * Upper bounds on framing: the bytes that a Push message adds to its batches, and the ratio of message size to batch size
+ * for the smallest batch.
+ */
 const frameOverhead = 96;
 const frameFactorMax = 3;
 
-/** The subscription of some readers, as they see it. */
+/** The interface through which readers call their subscription. */
 export interface ReaderOwner {
   readonly flow: Flow;
-  /** Bytes that may be sent and are not granted to a reader yet. Below zero after a batch that was larger than what was left. */
+  /** Bytes of credit not yet granted to a reader. Negative after a batch larger than the remaining credit. */
   credit: number;
-  /** Some reader found no credit: when some comes back, it is called again. */
-  hasStarved: boolean;
-  /** Its answer is out: batches may follow. */
+  /** Set when a reader found no credit, so that readers are woken when credit is returned. */
+  isStarved: boolean;
+  /** Whether the subscribe response has been sent, so that pushes may follow. */
   readonly isStarted: boolean;
-  /** It has one reader. */
+  /** Whether the subscription has exactly one reader. */
   readonly isSingle: boolean;
   onCreditReturned(): void;
   onStarted(reader: Reader, divergence: Divergence | undefined): void;
   onFailed(reader: Reader, failure: Failure, wasStarting: boolean): void;
-  tell(reader: Reader, divergence: Divergence): void;
+  notifyDivergence(reader: Reader, divergence: Divergence): void;
 }
 
-/** One partition of one subscription. */
-export class Reader implements FeedMember, Hungry, Deadline {
+/**
+ * Delivers one partition of one subscription. It is either live, receiving its feed's publishes, or catching up by reading
+ * from its own offset.
+ */
+export class Reader implements FeedMember, CatchUpReader, Deadline {
   readonly subscription: ReaderOwner;
   readonly flow: Flow;
   readonly partition: number;
@@ -60,21 +72,21 @@ export class Reader implements FeedMember, Hungry, Deadline {
   readonly #ports: SubscriptionsPorts;
   #state: State = 'starting';
   #start: Start | undefined;
-  #isFinding = false;
-  /** It is live, and was alone in its subscription when it joined. */
+  #isResolvingStart = false;
+  /** Whether it may take grants in advance: it is live and was its subscription's only reader when it joined. */
   #isAhead = false;
   #next = 0 as Offset;
-  /** Of credit, for the read under way. */
+  /** Credit reserved for the read in flight. */
   #reserved = 0;
-  sizeLeast = 0;
+  sizeMin = 0;
   #readNumber = 0;
   #refreshes = 0;
-  place = -1;
+  liveIndex = -1;
 
   constructor(subscription: ReaderOwner, feed: Feed, start: Start, ports: SubscriptionsPorts) {
     this.subscription = subscription;
     this.flow = subscription.flow;
-    this.partition = feed.served.route.partition;
+    this.partition = feed.routed.route.partition;
     this.#feed = feed;
     this.#start = start;
     this.#ports = ports;
@@ -85,7 +97,7 @@ export class Reader implements FeedMember, Hungry, Deadline {
     return this.#feed;
   }
 
-  /** What it gets next; for a live one the feed knows. */
+  /** The next offset to deliver. While the reader is live, the feed tracks it. */
   get next(): Offset {
     return this.#state === 'live' ? this.#feed.next : this.#next;
   }
@@ -94,24 +106,24 @@ export class Reader implements FeedMember, Hungry, Deadline {
     return this.#state;
   }
 
-  /** The feed knows its ends: now the first offset can be found. */
+  /** Called once the feed knows the partition's offsets, so that the start offset can be resolved. */
   onOpened(): void {
     const { ends, failure } = this.#feed;
     if (failure !== undefined) {
       this.fail(failure);
       return;
     }
-    if (this.#state !== 'starting' || this.#start === undefined || this.#isFinding || ends === undefined) return;
-    this.#isFinding = true;
+    if (this.#state !== 'starting' || this.#start === undefined || this.#isResolvingStart || ends === undefined) return;
+    this.#isResolvingStart = true;
     const feed = this.#feed;
-    findStart(feed.served, ends, this.#start, (result) => {
+    findStart(feed.routed, ends, this.#start, (result) => {
       if (this.#state === 'starting' && this.#feed === feed) this.#onStart(result);
     });
   }
 
-  #onStart(result: Result<Begin, Failure>): void {
+  #onStart(result: Result<ResolvedStart, Failure>): void {
     this.#start = undefined;
-    this.#isFinding = false;
+    this.#isResolvingStart = false;
     if (!result.ok) {
       this.fail(result.error);
       return;
@@ -121,84 +133,84 @@ export class Reader implements FeedMember, Hungry, Deadline {
     this.subscription.onStarted(this, result.value.divergence);
   }
 
-  /** Does the next thing that can be done; if nothing can, whoever changes that calls again. */
+  /** Takes the next possible step. If the reader is blocked, whatever unblocks it calls this again. */
   advance(): void {
-    if (this.#state !== 'idle' || !this.subscription.isStarted || this.flow.isOver || this.flow.isBlocked) return;
-    if (this.subscription.credit <= 0) this.subscription.hasStarved = true;
+    if (this.#state !== 'idle' || !this.subscription.isStarted || this.flow.isClosed || this.flow.isBlocked) return;
+    if (this.subscription.credit <= 0) this.subscription.isStarved = true;
     else if (this.#next === this.#feed.next) {
       this.#state = 'live';
       this.#isAhead = this.subscription.isSingle;
-      if (this.#isAhead) this.#ports.outflow.aheadCount += 1;
+      if (this.#isAhead) this.#ports.sendBudget.aheadCount += 1;
       this.#feed.join(this);
     } else if (this.#next > this.#feed.next) this.#feed.waitFor(this);
     else {
       this.#state = 'hungry';
-      this.#ports.turns.request(this.flow, this);
+      this.#ports.readScheduler.request(this.flow, this);
     }
   }
 
-  // While live.
+  // Live delivery.
 
-  /** Nobody else draws on the credit of a single partition: it is granted for several publishes at once. */
+  /** A subscription's only reader does not share its credit, so it can take a grant for several publishes at once. */
   get aheadMax(): number {
-    return this.#isAhead ? Math.floor(this.#ports.outflow.aheadSize / frameFactorMax) : 0;
+    return this.#isAhead ? Math.floor(this.#ports.sendBudget.aheadSize / frameFactorMax) : 0;
   }
 
-  renew(left: number, size: number): number {
+  renew(unused: number, size: number): number {
     const { subscription } = this;
-    subscription.credit += left;
+    subscription.credit += unused;
     if (subscription.credit < size) return 0;
     const ahead = Math.min(subscription.credit, this.aheadMax);
-    if (ahead > size && this.#grant(ahead * frameFactorMax)) return this.#draw(ahead);
-    // Where little is left for all, there may be enough for this one publish.
-    return this.#grant(size + frameOverhead) ? this.#draw(size) : 0;
+    if (ahead > size && this.#grant(ahead * frameFactorMax)) return this.#deductCredit(ahead);
+    // If the shared budget is low, it may still cover this one publish.
+    return this.#grant(size + frameOverhead) ? this.#deductCredit(size) : 0;
   }
 
-  renewAhead(left: number): number {
+  renewAhead(unused: number): number {
     const { subscription } = this;
-    subscription.credit += left;
+    subscription.credit += unused;
     const ahead = Math.min(subscription.credit, this.aheadMax);
-    return this.#draw(ahead > left && this.#grant(ahead * frameFactorMax) ? ahead : left);
+    return this.#deductCredit(ahead > unused && this.#grant(ahead * frameFactorMax) ? ahead : unused);
   }
 
   #grant(charge: number): boolean {
-    return this.#ports.outflow.grant(this.flow, charge);
+    return this.#ports.sendBudget.grant(this.flow, charge);
   }
 
-  #draw(size: number): number {
+  #deductCredit(size: number): number {
     this.subscription.credit -= size;
     return size;
   }
 
-  refund(left: number): void {
-    if (this.#isAhead) this.#ports.outflow.aheadCount -= 1;
+  refund(unused: number): void {
+    if (this.#isAhead) this.#ports.sendBudget.aheadCount -= 1;
     this.#isAhead = false;
-    this.subscription.credit += left;
+    this.subscription.credit += unused;
   }
 
   sendLive(frame: Frame): void {
-    this.#ports.outflow.send(this.flow, frame);
+    this.#ports.sendBudget.send(this.flow, frame);
   }
 
-  /** Credit that was granted ahead is for all again: this partition is not alone any more. */
-  giveBack(): void {
+  /** Leaves and rejoins the feed to return credit granted in advance. Called when the subscription gains or loses readers. */
+  returnAdvanceCredit(): void {
     if (this.#state !== 'live') return;
     const next = this.#feed.next;
     this.#feed.leave(this);
-    this.onLeft(next);
+    this.onLeftLive(next);
   }
 
-  /** Out of the feed, which stood at this offset. */
-  onLeft(next: Offset): void {
+  /** Called after leaving the live set. `next` is the feed's offset at that point. */
+  onLeftLive(next: Offset): void {
     if (this.#state !== 'live') return;
     this.#next = next;
     this.#state = 'idle';
     this.advance();
   }
 
-  // While it reads by offset.
+  // Catch-up reads.
 
-  wants(): boolean {
+  needsRead(): boolean {
     return this.#state === 'hungry';
   }
 
@@ -218,68 +230,68 @@ export class Reader implements FeedMember, Hungry, Deadline {
     }
     const sizeMax = Math.min(this.#sizeAllowed, Math.max(1, granted - frameOverhead));
     this.#state = 'reading';
-    this.sizeLeast = 0;
+    this.sizeMin = 0;
     this.#reserved = sizeMax;
     this.subscription.credit -= sizeMax;
     const number = ++this.#readNumber;
-    const { calls, route } = this.#feed.served;
-    const { takesFile } = this.flow.outlet;
+    const { calls, route } = this.#feed.routed;
+    const { canSendFile } = this.flow.socket;
     calls.call<ReadResult>(
-      (port, done) => port.read(route.handle, this.#next, sizeMax, done, takesFile),
+      (port, done) => port.read(route.handle, this.#next, sizeMax, done, canSendFile),
       (result) => this.#onRead(number, result),
     );
   }
 
   #onRead(number: number, result: Result<ReadResult, Failure>): void {
     const isWanted = this.#state === 'reading' && number === this.#readNumber;
-    if (!isWanted && result.ok) result.value.batches?.file?.letGo?.();
+    if (!isWanted && result.ok) result.value.batches?.file?.release?.();
     if (isWanted) {
       this.subscription.credit += this.#reserved;
       this.#reserved = 0;
       this.#state = 'idle';
-      if (result.ok) this.#take(result.value);
+      if (result.ok) this.#deliver(result.value);
     }
-    // The turn ends with what was sent in it; what comes of a failure is no part of it.
-    this.#ports.outflow.endRead(this.flow);
-    this.#ports.outflow.look(this.flow);
-    this.#ports.turns.readEnded(this.flow);
+    // Finish the scheduled read before handling a failure, so that it covers only the batches sent.
+    this.#ports.sendBudget.endRead(this.flow);
+    this.#ports.sendBudget.refresh(this.flow);
+    this.#ports.readScheduler.readEnded(this.flow);
     if (!isWanted) return;
     if (result.ok) this.advance();
     else this.#onReadFailed(result.error);
     this.subscription.onCreditReturned();
   }
 
-  #take(result: ReadResult): void {
+  #deliver(result: ReadResult): void {
     this.#refreshes = 0;
     const { batches, logStart, highWatermark } = result;
     if (logStart > this.#next) {
-      batches?.file?.letGo?.();
+      batches?.file?.release?.();
       this.#moveTo({ kind: 'history-lost', wanted: this.#next, offset: logStart });
       return;
     }
     if (batches === undefined) {
-      // Nothing lies between the two.
+      // There are no batches between the reader's offset and the high watermark.
       this.#next = Math.max(this.#next, highWatermark) as Offset;
       return;
     }
-    if (!this.#ports.outflow.hasRoomFor(this.flow, batches.size + frameOverhead)) {
-      // It is read again once there is room for all of it.
-      this.sizeLeast = batches.size + frameOverhead;
-      batches.file?.letGo?.();
+    if (!this.#ports.sendBudget.tryExtendRead(this.flow, batches.size + frameOverhead)) {
+      // Drop the batches and read them again once the budget can cover them.
+      this.sizeMin = batches.size + frameOverhead;
+      batches.file?.release?.();
       return;
     }
-    // Only one read of a connection is under way, and the live take no more than there is: so a batch that is larger than what is
-    // left overdraws the credit alone.
+    // A connection has only one read in flight, and live readers never exceed the credit. So the credit is overdrawn by at
+    // most one oversized batch.
     this.subscription.credit -= batches.size;
     this.#next = batches.next;
     this.#ports.countCaughtUp(batches.size);
-    this.#ports.outflow.endRead(this.flow);
-    this.#ports.outflow.send(this.flow, this.#ports.frame(this.#feed.served, batches, result));
+    this.#ports.sendBudget.endRead(this.flow);
+    this.#ports.sendBudget.send(this.flow, this.#ports.frame(this.#feed.routed, batches, result));
   }
 
   #onReadFailed(failure: Failure): void {
     if (failure.error === 'offset-out-of-range') {
-      this.#findLost();
+      this.#handleOutOfRange();
       return;
     }
     if (!this.#mayRetry(failure)) {
@@ -301,17 +313,17 @@ export class Reader implements FeedMember, Hungry, Deadline {
     return retry === 'refresh' && this.#refreshes <= refreshesMax;
   }
 
-  onTime(): void {
+  onDeadline(): void {
     if (this.#state !== 'pausing') return;
     this.#state = 'idle';
     this.advance();
   }
 
-  /** The log does not hold the offset: retention was faster, or the log was cut. */
-  #findLost(): void {
+  /** Handles an out-of-range offset, caused by retention overtaking the reader or by log truncation. */
+  #handleOutOfRange(): void {
     this.#state = 'lost';
     const feed = this.#feed;
-    const { calls, route } = feed.served;
+    const { calls, route } = feed.routed;
     calls.call<PartitionDescription>(
       (port, done) => port.describe(route.handle, done),
       (result) => {
@@ -323,7 +335,7 @@ export class Reader implements FeedMember, Hungry, Deadline {
     );
   }
 
-  #resumeWithin({ logStart, highWatermark }: PartitionEnds): void {
+  #resumeWithin({ logStart, highWatermark }: PartitionOffsets): void {
     const wanted = this.#next;
     if (wanted < logStart) this.#moveTo({ kind: 'history-lost', wanted, offset: logStart });
     else if (wanted > highWatermark) this.#moveTo({ kind: 'truncated', wanted, offset: highWatermark });
@@ -341,10 +353,10 @@ export class Reader implements FeedMember, Hungry, Deadline {
 
   #moveTo(divergence: Divergence): void {
     this.#next = divergence.offset;
-    this.subscription.tell(this, divergence);
+    this.subscription.notifyDivergence(this, divergence);
   }
 
-  /** The read under way still ends its turn, and brings nothing. */
+  /** Discards the result of the read in flight. That read still releases its scheduler slot when it completes. */
   #dropRead(): void {
     this.#readNumber += 1;
     this.subscription.credit += this.#reserved;
@@ -353,7 +365,7 @@ export class Reader implements FeedMember, Hungry, Deadline {
     this.subscription.onCreditReturned();
   }
 
-  /** The topic was created anew: from the beginning of this one. */
+  /** Restarts from the beginning after the topic was recreated. */
   restart(feed: Feed): void {
     this.#leaveFeed();
     this.#feed = feed;
@@ -363,7 +375,7 @@ export class Reader implements FeedMember, Hungry, Deadline {
     this.onOpened();
   }
 
-  /** The same partition by another way: from where it stands. */
+  /** Continues from the current offset on a new feed, after the partition's route changed. */
   reroute(feed: Feed): void {
     const next = this.next;
     const wasStarted = this.#state !== 'starting';
@@ -376,7 +388,7 @@ export class Reader implements FeedMember, Hungry, Deadline {
   }
 
   #leaveFeed(): void {
-    this.#isFinding = false;
+    this.#isResolvingStart = false;
     this.#dropRead();
     this.#feed.detach(this);
     this.#ports.release(this.#feed);
@@ -385,11 +397,11 @@ export class Reader implements FeedMember, Hungry, Deadline {
   fail(failure: Failure): void {
     if (this.#state === 'over') return;
     const wasStarting = this.#state === 'starting';
-    this.end();
+    this.close();
     this.subscription.onFailed(this, failure, wasStarting);
   }
 
-  end(): void {
+  close(): void {
     if (this.#state === 'over') return;
     this.#leaveFeed();
     this.#state = 'over';

@@ -1,15 +1,15 @@
 import { retryOf } from '../../model/errors.js';
 import type { TopicId } from '../../model/ids.js';
 import type { Offset } from '../../model/offset.js';
-import type { Failure, PartitionEnds, TopicRoute } from '../../model/ports.js';
+import type { Failure, PartitionOffsets, TopicRoute } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import type { Divergence, Start } from '../operations/start.js';
 import type { Routing } from '../routing.js';
-import type { Divergence, Start } from '../verbs/start.js';
-import type { Flow } from './outflow.js';
+import type { Flow } from './backpressure.js';
 import type { SubscriberEvent, SubscriptionsPorts } from './ports.js';
 import { Reader, type ReaderOwner } from './reader.js';
 
-interface Wanted {
+interface RequestedPartition {
   readonly partition: number;
   readonly start: Start | undefined;
 }
@@ -17,8 +17,8 @@ interface Wanted {
 export interface SubscribeRequest {
   readonly id: number;
   readonly topic: string;
-  /** Empty: all. */
-  readonly partitions: readonly Wanted[];
+  /** Empty means all partitions. */
+  readonly partitions: readonly RequestedPartition[];
   readonly start: Start;
   readonly credit: number;
   readonly includesNew: boolean;
@@ -26,49 +26,49 @@ export interface SubscribeRequest {
 
 export interface Subscribed {
   readonly topicId: TopicId;
-  readonly partitions: readonly ({ readonly partition: number; readonly offset: Offset } & PartitionEnds)[];
+  readonly partitions: readonly ({ readonly partition: number; readonly offset: Offset } & PartitionOffsets)[];
 }
 
-/** Whether it is about all partitions of its topic, named or not. */
-export function isOfAll({ partitions, includesNew }: SubscribeRequest): boolean {
+/** Whether the request covers all partitions of its topic, listed or not. */
+export function coversAllPartitions({ partitions, includesNew }: SubscribeRequest): boolean {
   return partitions.length === 0 || includesNew;
 }
 
-/** Those that are named, and behind them all others where it is about all. */
-export function wantedOf(request: SubscribeRequest, topic: TopicRoute): readonly Wanted[] {
-  if (!isOfAll(request)) return request.partitions;
+/** Returns the listed partitions, followed by all others if the request covers the whole topic. */
+export function partitionsToRead(request: SubscribeRequest, topic: TopicRoute): readonly RequestedPartition[] {
+  if (!coversAllPartitions(request)) return request.partitions;
   const named = new Set(request.partitions.map(({ partition }) => partition));
   const others = topic.partitions.filter(({ partition }) => !named.has(partition));
   return [...request.partitions, ...others.map(({ partition }) => ({ partition, start: undefined }))];
 }
 
-/** The connection of some subscriptions, as they see it. */
+/** The interface through which subscriptions call their connection. */
 export interface SubscriptionOwner {
   readonly flow: Flow;
   readonly routing: Routing;
   readonly ports: SubscriptionsPorts;
   readonly creditMax: number;
-  tell(event: SubscriberEvent): void;
-  /** It is over by itself. */
-  onOver(subscription: Subscription): void;
+  emit(event: SubscriberEvent): void;
+  /** Called when a subscription ends without an unsubscribe request. */
+  onSubscriptionClosed(subscription: Subscription): void;
 }
 
-/** A subscription of one connection: its credit, and a reader for each partition. */
+/** One subscription on a connection. Holds its credit and one reader per partition. */
 export class Subscription implements ReaderOwner {
   readonly id: number;
   readonly name: string;
   credit: number;
   isStarted = false;
-  hasStarved = false;
+  isStarved = false;
   readonly #owner: SubscriptionOwner;
   readonly #includesNew: boolean;
-  // One, mostly: and what looks for a partition in it happens seldom.
+  // An array is enough, because there is usually one reader and lookups by partition are rare.
   #readers: Reader[] = [];
   #topicId: TopicId;
-  #starting = 0;
-  #early: { readonly reader: Reader; readonly divergence: Divergence }[] | undefined;
+  #startingCount = 0;
+  #pendingDivergences: { readonly reader: Reader; readonly divergence: Divergence }[] | undefined;
   #added: Set<Reader> | undefined;
-  /** Partitions of this topic that it reads no more: its client may have subscribed to them otherwise. */
+  /** Partitions that failed. They are not added again, because the client may have subscribed to them separately. */
   #failed: Set<number> | undefined;
   #done: ((result: Result<Subscribed, Failure>) => void) | undefined;
 
@@ -97,20 +97,23 @@ export class Subscription implements ReaderOwner {
     return this.#readers.length === 1;
   }
 
-  /** `done` is called once, maybe before this returns: when every partition knows where it begins, or one cannot. */
-  begin(request: SubscribeRequest, topic: TopicRoute, done: (result: Result<Subscribed, Failure>) => void): void {
+  /**
+   * Starts the subscription. `done` is called once, possibly synchronously, when all start offsets are resolved or one of
+   * them fails.
+   */
+  open(request: SubscribeRequest, topic: TopicRoute, done: (result: Result<Subscribed, Failure>) => void): void {
     this.#done = done;
-    const wanted = wantedOf(request, topic);
-    if (new Set(wanted.map(({ partition }) => partition)).size < wanted.length) {
-      this.#failStart({ error: 'invalid-request', message: 'a partition is named twice' });
+    const requested = partitionsToRead(request, topic);
+    if (new Set(requested.map(({ partition }) => partition)).size < requested.length) {
+      this.#failStart({ error: 'invalid-request', message: 'the request lists a partition more than once' });
       return;
     }
-    const failure = this.#openAll(request, topic, wanted);
+    const failure = this.#openAll(request, topic, requested);
     if (failure !== undefined) {
       this.#failStart(failure);
       return;
     }
-    this.#starting = this.#readers.length;
+    this.#startingCount = this.#readers.length;
     for (const reader of [...this.#readers]) reader.onOpened();
   }
 
@@ -120,41 +123,41 @@ export class Subscription implements ReaderOwner {
   }
 
   onCreditReturned(): void {
-    if (this.hasStarved && this.credit > 0) this.advance();
+    if (this.isStarved && this.credit > 0) this.advance();
   }
 
   advance(): void {
-    this.hasStarved = false;
+    this.isStarved = false;
     for (const reader of [...this.#readers]) reader.advance();
   }
 
-  /** One that has not begun yet is answered now: its request is owed an answer. */
-  end(): void {
+  /** Closes the subscription. If it has not started yet, its pending subscribe request fails. */
+  close(): void {
     const done = this.#done;
     this.#done = undefined;
     const readers = this.#readers;
     this.#readers = [];
-    for (const reader of readers) reader.end();
-    done?.(failed({ error: 'invalid-request', message: 'it was ended before it began' }));
+    for (const reader of readers) reader.close();
+    done?.(failed({ error: 'invalid-request', message: 'the subscription was cancelled before it started' }));
   }
 
-  // What readers tell.
+  // Callbacks from readers.
 
   onStarted(reader: Reader, divergence: Divergence | undefined): void {
     if (this.isStarted) {
       const isNew = this.#added?.delete(reader) === true;
-      if (isNew) this.#tell(reader.partition, { kind: 'added', offset: reader.next });
-      else if (divergence !== undefined) this.tell(reader, divergence);
-      else if (reader.feed.served.topic.topicId !== this.#topicIdOf(reader)) this.#tellRenewed(reader);
+      if (isNew) this.#emit(reader.partition, { kind: 'added', offset: reader.next });
+      else if (divergence !== undefined) this.notifyDivergence(reader, divergence);
+      else if (reader.feed.routed.topic.topicId !== this.#topicIdOf(reader)) this.#emitRecreated(reader);
       reader.advance();
       return;
     }
     if (divergence !== undefined) {
-      this.#early ??= [];
-      this.#early.push({ reader, divergence });
+      this.#pendingDivergences ??= [];
+      this.#pendingDivergences.push({ reader, divergence });
     }
-    this.#starting -= 1;
-    if (this.#starting === 0) this.#start();
+    this.#startingCount -= 1;
+    if (this.#startingCount === 0) this.#start();
   }
 
   onFailed(reader: Reader, failure: Failure, wasStarting: boolean): void {
@@ -165,16 +168,16 @@ export class Subscription implements ReaderOwner {
     this.#readers = this.#readers.filter((each) => each !== reader);
     this.#failed ??= new Set();
     this.#failed.add(reader.partition);
-    this.#tell(reader.partition, { kind: 'failed', failure });
-    // Alone from now on, it may be granted ahead: it joins its feed anew.
-    if (this.isSingle) this.#readers[0]?.giveBack();
+    this.#emit(reader.partition, { kind: 'failed', failure });
+    // The remaining reader rejoins its feed so that it can now take grants in advance.
+    if (this.isSingle) this.#readers[0]?.returnAdvanceCredit();
   }
 
-  tell(reader: Reader, divergence: Divergence): void {
-    this.#tell(reader.partition, divergence);
+  notifyDivergence(reader: Reader, divergence: Divergence): void {
+    this.#emit(reader.partition, divergence);
   }
 
-  /** The cluster's view has changed, and this topic with it. */
+  /** Called when this topic has changed in the cluster view. */
   onTopicChanged(): void {
     const topic = this.#owner.routing.topic(this.name);
     if (topic === undefined) {
@@ -194,13 +197,13 @@ export class Subscription implements ReaderOwner {
     this.#done = undefined;
     this.isStarted = true;
     const partitions = this.#readers.map((reader) => {
-      const { logStart, highWatermark } = reader.feed.ends as PartitionEnds;
+      const { logStart, highWatermark } = reader.feed.ends as PartitionOffsets;
       return { partition: reader.partition, offset: reader.next, logStart, highWatermark };
     });
     done?.(ok({ topicId: this.#topicId, partitions }));
-    for (const { reader, divergence } of this.#early ?? []) this.#tell(reader.partition, divergence);
-    this.#early = undefined;
-    // While it was looked up where to begin, partitions may have been added.
+    for (const { reader, divergence } of this.#pendingDivergences ?? []) this.#emit(reader.partition, divergence);
+    this.#pendingDivergences = undefined;
+    // Partitions may have been added while the start offsets were being resolved.
     const topic = this.#includesNew ? this.#owner.routing.topic(this.name) : undefined;
     if (topic !== undefined && topic.topicId === this.#topicId) this.#addNew(topic);
     this.advance();
@@ -209,26 +212,27 @@ export class Subscription implements ReaderOwner {
   #failStart(failure: Failure): void {
     const done = this.#done;
     this.#done = undefined;
-    this.end();
-    this.#owner.onOver(this);
+    this.close();
+    this.#owner.onSubscriptionClosed(this);
     done?.(failed(failure));
   }
 
-  #openAll(request: SubscribeRequest, topic: TopicRoute, wanted: readonly Wanted[]): Failure | undefined {
+  #openAll(request: SubscribeRequest, topic: TopicRoute, requested: readonly RequestedPartition[]): Failure | undefined {
     let unopened: Failure = { error: 'unknown-partition' };
-    for (const [index, { partition, start }] of wanted.entries()) {
-      const failure = this.#open(topic, partition, start ?? request.start);
+    for (const [index, { partition, start }] of requested.entries()) {
+      const failure = this.#openReader(topic, partition, start ?? request.start);
       if (failure === undefined) continue;
       const isNamed = index < request.partitions.length;
-      // One that is still to be made, as without room on the disk, is added once it is served. What else is wrong would never be told.
+      // A partition that is not created yet, for example because the disk is full, is added once it comes online. Any other
+      // failure must be returned now, or the client would never learn of it.
       if (isNamed || !request.includesNew || retryOf(failure) !== 'later') return failure;
       unopened = failure;
     }
     return this.#readers.length === 0 ? unopened : undefined;
   }
 
-  #open(topic: TopicRoute, partition: number, start: Start): Failure | undefined {
-    const found = this.#owner.routing.in(topic, partition);
+  #openReader(topic: TopicRoute, partition: number, start: Start): Failure | undefined {
+    const found = this.#owner.routing.findInTopic(topic, partition);
     if (!found.ok) return found.error;
     const feed = this.#owner.ports.acquire(found.value);
     this.#readers.push(new Reader(this, feed, start, this.#owner.ports));
@@ -237,26 +241,26 @@ export class Subscription implements ReaderOwner {
 
   #addNew(topic: TopicRoute): void {
     const known = new Set([...this.#readers.map(({ partition }) => partition), ...(this.#failed ?? [])]);
-    const alone = this.isSingle ? this.#readers[0] : undefined;
+    const soleReader = this.isSingle ? this.#readers[0] : undefined;
     for (const { partition } of topic.partitions) {
-      if (known.has(partition) || this.#open(topic, partition, { at: 'beginning' }) !== undefined) continue;
+      if (known.has(partition) || this.#openReader(topic, partition, { at: 'beginning' }) !== undefined) continue;
       const reader = this.#readers.at(-1) as Reader;
       this.#added ??= new Set();
       this.#added.add(reader);
       reader.onOpened();
     }
-    if (!this.isSingle) alone?.giveBack();
-    // What it gave back may be all that there is, and those that came found none.
+    if (!this.isSingle) soleReader?.returnAdvanceCredit();
+    // The new readers may have found no credit, because the previous sole reader held all of it until now.
     this.onCreditReturned();
   }
 
   #reroute(reader: Reader, topic: TopicRoute): void {
-    const found = this.#owner.routing.in(topic, reader.partition);
+    const found = this.#owner.routing.findInTopic(topic, reader.partition);
     if (!found.ok) {
       reader.fail(found.error);
       return;
     }
-    const { route } = reader.feed.served;
+    const { route } = reader.feed.routed;
     if (found.value.route.shard === route.shard && found.value.route.handle === route.handle) return;
     reader.reroute(this.#owner.ports.acquire(found.value));
   }
@@ -266,20 +270,23 @@ export class Subscription implements ReaderOwner {
       this.#failStart({ error: 'unknown-topic' });
       return;
     }
-    this.#tell(0, { kind: 'deleted' });
-    this.end();
-    this.#owner.onOver(this);
+    this.#emit(0, { kind: 'deleted' });
+    this.close();
+    this.#owner.onSubscriptionClosed(this);
   }
 
-  /** Deleted and created again, seen at once: the readers begin anew, and say so when they know where. */
+  /**
+   * Handles a topic that was deleted and recreated within one view change. The readers restart, and each notifies the
+   * client once it has its new start offset.
+   */
   #onRecreated(topic: TopicRoute): void {
     if (!this.isStarted) {
       this.#failStart({ error: 'stale-topic-id' });
       return;
     }
-    this.#renewing = { from: this.#topicId, readers: new Set(this.#readers) };
+    this.#recreation = { from: this.#topicId, readers: new Set(this.#readers) };
     for (const reader of [...this.#readers]) {
-      const found = this.#owner.routing.in(topic, reader.partition);
+      const found = this.#owner.routing.findInTopic(topic, reader.partition);
       if (!found.ok) reader.fail(found.error);
       else reader.restart(this.#owner.ports.acquire(found.value));
     }
@@ -288,22 +295,22 @@ export class Subscription implements ReaderOwner {
     if (this.#includesNew) this.#addNew(topic);
   }
 
-  #renewing: { readonly from: TopicId; readonly readers: Set<Reader> } | undefined;
+  #recreation: { readonly from: TopicId; readonly readers: Set<Reader> } | undefined;
 
-  /** As its client knows it. */
+  /** The topic id that the client currently knows for this reader. */
   #topicIdOf(reader: Reader): TopicId {
-    return this.#renewing?.readers.has(reader) === true ? this.#renewing.from : this.#topicId;
+    return this.#recreation?.readers.has(reader) === true ? this.#recreation.from : this.#topicId;
   }
 
-  #tellRenewed(reader: Reader): void {
-    const { topicId } = reader.feed.served.topic;
-    this.#tell(reader.partition, { kind: 'renewed', topicId, offset: reader.next });
-    this.#renewing?.readers.delete(reader);
+  #emitRecreated(reader: Reader): void {
+    const { topicId } = reader.feed.routed.topic;
+    this.#emit(reader.partition, { kind: 'renewed', topicId, offset: reader.next });
+    this.#recreation?.readers.delete(reader);
   }
 
-  #tell(partition: number, what: SubscriberEvent['what']): void {
+  #emit(partition: number, detail: SubscriberEvent['detail']): void {
     const reader = this.#readers.find((each) => each.partition === partition);
     const topicId = reader === undefined ? this.#topicId : this.#topicIdOf(reader);
-    this.#owner.tell({ subscriptionId: this.id, topicId, partition, what });
+    this.#owner.emit({ subscriptionId: this.id, topicId, partition, detail });
   }
 }

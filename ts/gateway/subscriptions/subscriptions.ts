@@ -1,26 +1,26 @@
-import type { Batches, Failure, PartitionEnds } from '../../model/ports.js';
+import type { Batches, Failure, PartitionOffsets } from '../../model/ports.js';
 import { failed, type Result } from '../../model/result.js';
 import type { Deadlines } from '../deadlines.js';
 import type { Frame } from '../frame.js';
-import type { Routing, Served } from '../routing.js';
+import type { RoutedPartition, Routing } from '../routing.js';
 import type { Tails } from '../tails.js';
+import type { Flow, SendBudget } from './backpressure.js';
 import { Feed, type FeedPorts } from './feed.js';
-import type { Flow, Outflow } from './outflow.js';
 import type { SubscriberEvent, SubscriptionsPorts } from './ports.js';
+import { ReadScheduler } from './read-scheduler.js';
 import {
-  isOfAll,
+  coversAllPartitions,
+  partitionsToRead,
   type Subscribed,
   type SubscribeRequest,
   Subscription,
   type SubscriptionOwner,
-  wantedOf,
 } from './subscription.js';
-import { Turns } from './turns.js';
 
 export interface SubscriptionLimits {
-  /** Of one connection. */
+  /** Maximum subscriptions per connection. */
   readonly subscriptionsMax: number;
-  /** In all subscriptions of one connection. */
+  /** Maximum partitions across all subscriptions of one connection. */
   readonly partitionsMax: number;
   readonly creditMax: number;
   readonly readsMax: number;
@@ -29,18 +29,18 @@ export interface SubscriptionLimits {
 export interface SubscriptionsOptions {
   readonly routing: Routing;
   readonly tails: Tails;
-  readonly outflow: Outflow;
+  readonly sendBudget: SendBudget;
   readonly deadlines: Deadlines;
   readonly feeds: FeedPorts;
   readonly limits: SubscriptionLimits;
   readonly countCaughtUp: (size: number) => void;
 }
 
-/** All subscriptions of this gateway, and the feeds behind them. */
+/** All subscriptions on this gateway, and the feeds that serve them. */
 export class Subscriptions implements SubscriptionsPorts {
   readonly routing: Routing;
-  readonly outflow: Outflow;
-  readonly turns: Turns;
+  readonly sendBudget: SendBudget;
+  readonly readScheduler: ReadScheduler;
   readonly deadlines: Deadlines;
   readonly limits: SubscriptionLimits;
   readonly #options: SubscriptionsOptions;
@@ -53,10 +53,10 @@ export class Subscriptions implements SubscriptionsPorts {
   constructor(options: SubscriptionsOptions) {
     this.#options = options;
     this.routing = options.routing;
-    this.outflow = options.outflow;
+    this.sendBudget = options.sendBudget;
     this.deadlines = options.deadlines;
     this.limits = options.limits;
-    this.turns = new Turns(options.outflow, options.limits.readsMax);
+    this.readScheduler = new ReadScheduler(options.sendBudget, options.limits.readsMax);
   }
 
   get count(): number {
@@ -67,48 +67,48 @@ export class Subscriptions implements SubscriptionsPorts {
     return this.#feeds.values();
   }
 
-  /** At all feeds: what native code did for them is counted then. */
-  look(): void {
+  /** Recalls all delegated feeds, so that what native code published for them appears in the metrics. */
+  recallFeeds(): void {
     for (const feed of this.#feeds.values()) void feed.ends;
   }
 
-  onFeedWanted(channel: number): void {
-    this.#byChannel.get(channel)?.onWanted();
+  onRecallRequested(channel: number): void {
+    this.#byChannel.get(channel)?.onRecallRequested();
   }
 
   get frameSizeMax(): number {
     return this.#options.feeds.frameSizeMax;
   }
 
-  frame(served: Served, batches: Batches, ends: PartitionEnds): Frame {
-    return this.#options.feeds.frame(served, batches, ends);
+  frame(routed: RoutedPartition, batches: Batches, ends: PartitionOffsets): Frame {
+    return this.#options.feeds.frame(routed, batches, ends);
   }
 
   countCaughtUp(size: number): void {
     this.#options.countCaughtUp(size);
   }
 
-  acquire(served: Served): Feed {
-    const key = keyOf(served);
-    const known = this.#feeds.get(key);
-    if (known !== undefined) return known;
-    // Never used again, so that nothing published on it meets a follower of another feed.
-    const feed = new Feed(served, ++this.#channels, this.#options.feeds);
+  acquire(routed: RoutedPartition): Feed {
+    const key = keyOf(routed);
+    const existing = this.#feeds.get(key);
+    if (existing !== undefined) return existing;
+    // Channel numbers are never reused, so a publish cannot reach the subscribers of another feed.
+    const feed = new Feed(routed, ++this.#channels, this.#options.feeds);
     this.#feeds.set(key, feed);
     this.#byChannel.set(feed.channel, feed);
-    this.#options.tails.follow(served, feed);
+    this.#options.tails.follow(routed, feed);
     return feed;
   }
 
   release(feed: Feed): void {
-    if (feed.membersCount > 0 || feed.isOver) return;
-    feed.isOver = true;
-    this.#feeds.delete(keyOf(feed.served));
+    if (feed.membersCount > 0 || feed.isClosed) return;
+    feed.isClosed = true;
+    this.#feeds.delete(keyOf(feed.routed));
     this.#byChannel.delete(feed.channel);
-    this.#options.tails.unfollow(feed.served, feed);
+    this.#options.tails.unfollow(feed.routed, feed);
   }
 
-  /** Called by the cluster's watch: some topics came, changed or went. */
+  /** Called when topics were created, changed or deleted in the cluster view. */
   onTopicsChanged(names: Iterable<string>): void {
     for (const name of new Set(names)) {
       for (const subscription of [...(this.#byTopic.get(name) ?? [])]) subscription.onTopicChanged();
@@ -116,38 +116,38 @@ export class Subscriptions implements SubscriptionsPorts {
   }
 
   add(subscription: Subscription): void {
-    const same = this.#byTopic.get(subscription.name);
-    if (same === undefined) this.#byTopic.set(subscription.name, new Set([subscription]));
-    else same.add(subscription);
+    const ofTopic = this.#byTopic.get(subscription.name);
+    if (ofTopic === undefined) this.#byTopic.set(subscription.name, new Set([subscription]));
+    else ofTopic.add(subscription);
     this.#count += 1;
   }
 
   remove(subscription: Subscription): void {
-    const same = this.#byTopic.get(subscription.name);
-    if (same?.delete(subscription) !== true) return;
+    const ofTopic = this.#byTopic.get(subscription.name);
+    if (ofTopic?.delete(subscription) !== true) return;
     this.#count -= 1;
-    if (same.size === 0) this.#byTopic.delete(subscription.name);
+    if (ofTopic.size === 0) this.#byTopic.delete(subscription.name);
   }
 }
 
-function keyOf({ topic, route }: Served): string {
+function keyOf({ topic, route }: RoutedPartition): string {
   return `${topic.topicId}/${route.shard}/${route.handle}`;
 }
 
-/** Who hears of what happens to the subscriptions of a connection. */
+/** Receives the events of a connection's subscriptions. */
 export interface Subscriber {
   onEvent(event: SubscriberEvent): void;
 }
 
 const none: readonly Subscription[] = [];
 
-/** Those of one connection. */
+/** The subscriptions of one connection. */
 export class ConnectionSubscriptions implements SubscriptionOwner {
   readonly flow: Flow;
   readonly #all: Subscriptions;
   readonly #subscriber: Subscriber;
-  // One, mostly, and never many.
-  #own = none;
+  // An array is enough, because there is usually one subscription and never many.
+  #subscriptions = none;
 
   constructor(all: Subscriptions, flow: Flow, subscriber: Subscriber) {
     this.flow = flow;
@@ -167,11 +167,11 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
     return this.#all.limits.creditMax;
   }
 
-  tell(event: SubscriberEvent): void {
+  emit(event: SubscriberEvent): void {
     this.#subscriber.onEvent(event);
   }
 
-  onOver(subscription: Subscription): void {
+  onSubscriptionClosed(subscription: Subscription): void {
     this.#forget(subscription);
   }
 
@@ -181,72 +181,75 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
       done(failed({ error: 'unknown-topic' }));
       return;
     }
-    const refusal = this.#refusal(request, wantedOf(request, topic).length);
-    if (refusal !== undefined) {
-      done(failed(refusal));
+    const rejection = this.#validate(request, partitionsToRead(request, topic).length);
+    if (rejection !== undefined) {
+      done(failed(rejection));
       return;
     }
     const subscription = new Subscription(request, topic, this);
-    this.#own = [...this.#own, subscription];
+    this.#subscriptions = [...this.#subscriptions, subscription];
     this.#all.add(subscription);
-    subscription.begin(request, topic, done);
+    subscription.open(request, topic, done);
   }
 
   nameOf(id: number): string | undefined {
     return this.#find(id)?.name;
   }
 
-  /** False: there is none of this id. */
+  /** Returns false if there is no subscription with this id. */
   unsubscribe(id: number): boolean {
     const subscription = this.#find(id);
     if (subscription === undefined) return false;
-    subscription.end();
+    subscription.close();
     this.#forget(subscription);
     return true;
   }
 
-  /** For one that is over the credit comes too late, and means nothing. */
+  /** Credit for a subscription that has already ended is ignored. */
   addCredit(id: number, size: number): void {
     this.#find(id)?.addCredit(size);
   }
 
-  /** The socket takes bytes again. */
+  /** Called when the socket becomes writable again. */
   onWritable(): void {
-    for (const subscription of this.#own) subscription.advance();
+    for (const subscription of this.#subscriptions) subscription.advance();
   }
 
   close(): void {
-    for (const subscription of this.#own) {
-      subscription.end();
+    for (const subscription of this.#subscriptions) {
+      subscription.close();
       this.#forget(subscription);
     }
   }
 
   #find(id: number): Subscription | undefined {
-    return this.#own.find((each) => each.id === id);
+    return this.#subscriptions.find((each) => each.id === id);
   }
 
   #forget(subscription: Subscription): void {
-    this.#own = this.#own.filter((each) => each !== subscription);
+    this.#subscriptions = this.#subscriptions.filter((each) => each !== subscription);
     this.#all.remove(subscription);
   }
 
-  #refusal(request: SubscribeRequest, partitions: number): Failure | undefined {
-    const own = this.#own;
+  #validate(request: SubscribeRequest, partitions: number): Failure | undefined {
+    const subscriptions = this.#subscriptions;
     const { subscriptionsMax, partitionsMax } = this.#all.limits;
-    if (request.id === 0) return { error: 'invalid-request', message: 'a subscription id is above 0' };
-    if (this.#find(request.id) !== undefined) return { error: 'invalid-request', message: `subscription ${request.id} exists` };
-    const held = own.reduce((sum, { readers }) => sum + readers.length, 0);
-    if (own.length >= subscriptionsMax)
-      return { error: 'limit-exceeded', message: `a connection has ${subscriptionsMax} subscriptions at most` };
-    if (held + partitions > partitionsMax) {
-      return { error: 'limit-exceeded', message: `the subscriptions of a connection have ${partitionsMax} partitions at most` };
+    if (request.id === 0) return { error: 'invalid-request', message: 'the subscription id must be greater than 0' };
+    if (this.#find(request.id) !== undefined)
+      return { error: 'invalid-request', message: `subscription ${request.id} already exists` };
+    const partitionCount = subscriptions.reduce((sum, { readers }) => sum + readers.length, 0);
+    if (subscriptions.length >= subscriptionsMax)
+      return { error: 'limit-exceeded', message: `a connection may have at most ${subscriptionsMax} subscriptions` };
+    if (partitionCount + partitions > partitionsMax) {
+      return { error: 'limit-exceeded', message: `a connection may subscribe to at most ${partitionsMax} partitions in total` };
     }
     const wanted = new Set(request.partitions.map(({ partition }) => partition));
-    const overlaps = own.some(
+    const overlaps = subscriptions.some(
       ({ name, readers }) =>
-        name === request.topic && (isOfAll(request) || readers.some(({ partition }) => wanted.has(partition))),
+        name === request.topic && (coversAllPartitions(request) || readers.some(({ partition }) => wanted.has(partition))),
     );
-    return overlaps ? { error: 'invalid-request', message: 'this connection has a subscription of such a partition' } : undefined;
+    return overlaps
+      ? { error: 'invalid-request', message: 'this connection is already subscribed to one of the requested partitions' }
+      : undefined;
   }
 }

@@ -4,49 +4,49 @@ import { type Draft, decodeClientMessage, encodeReply, encodeServerMessage, fetc
 import { closeCodes } from '../../wire/websocket/frames.js';
 import { clientName } from '../client-name.js';
 import { type Frame, frameOf } from '../frame.js';
+import type { Operations } from '../operations/operations.js';
+import { Flow, type FlowOwner, type SocketWriter } from '../subscriptions/backpressure.js';
 import { withBatches } from '../subscriptions/framer.js';
-import { Flow, type FlowOwner, type Outlet } from '../subscriptions/outflow.js';
 import type { SubscriberEvent } from '../subscriptions/ports.js';
 import { ConnectionSubscriptions, type Subscriber, type Subscriptions } from '../subscriptions/subscriptions.js';
-import type { Verbs } from '../verbs/verbs.js';
-import type { Answering, Answers } from './answers.js';
 import { wireEvent } from './messages/event.js';
-import type { Exchange } from './messages/exchange.js';
 import { wireError } from './messages/failure.js';
+import type { MessageContext } from './messages/handler.js';
 import type { RequestName } from './messages/names.js';
-import { type ToldResult, wireResult } from './messages/produce.js';
-import { beginRequest } from './messages/table.js';
+import { type AppendResult, wireResult } from './messages/produce.js';
+import { dispatchRequest } from './messages/table.js';
+import type { Flushable, ResponseBatcher } from './response-batcher.js';
 import { closeCodeOf, type Incoming, protocolVersion, Session, type Verdict } from './session.js';
 
-/** The socket of one connection. */
-export interface Socket extends Outlet {
-  /** As `send` for each of them, in one go. */
+/** The transport of one WebSocket connection. */
+export interface Socket extends SocketWriter {
+  /** Sends several messages in one write. */
   sendAll(messages: readonly Uint8Array[]): void;
-  /** What was sent goes first. */
+  /** Closes the connection after the data already sent. */
   close(code: number, reason: string): void;
-  /** Of the client; undefined: it has gone. */
+  /** The client's address, or `undefined` if it has disconnected. */
   readonly address: string | undefined;
-  /** When the last byte of it came; absent: `onHeard` tells. */
-  heardMs?(): number;
-  /** Absent: every message comes here. */
-  readonly elsewhere?: Elsewhere | undefined;
+  /** Monotonic time at which the last byte was received. Transports without this method call `onActivity` instead. */
+  lastReceivedMs?(): number;
+  /** Absent if there is no fast path, in which case every message reaches `onMessage`. */
+  readonly fastPath?: ConnectionFastPath | undefined;
 }
 
-/** Messages of the same connection that are answered without JavaScript. */
-export interface Elsewhere {
-  /** What is under way here, which decides whose the next message is. */
-  rest(rest: Session['rest']): void;
-  underWay(requestId: number): Incoming['elsewhere'];
+/** The connection's view of the fast path, which handles some of its messages without JavaScript. */
+export interface ConnectionFastPath {
+  /** Reports what is in flight on the slow path, which decides which path takes the next message. */
+  setSlowPathState(setSlowPathState: Session['slowPathState']): void;
+  inFlight(requestId: number): Incoming['fastPath'];
 }
 
-/** What all connections share. */
+/** Dependencies shared by all connections. */
 export interface ConnectionPorts {
-  readonly verbs: Verbs;
+  readonly operations: Operations;
   readonly subscriptions: Subscriptions;
-  readonly answers: Answers;
-  /** "millrace/0.1.0" */
+  readonly responses: ResponseBatcher;
+  /** Server name and version, such as "millrace/0.1.0". */
   readonly server: string;
-  /** Bytes of answers that may lie unread before the connection is closed. */
+  /** Maximum bytes of unread responses before the connection is closed. */
   readonly unreadSizeMax: number;
   readonly count: ConnectionCounts;
   readonly log: DebugLog;
@@ -55,58 +55,61 @@ export interface ConnectionPorts {
 
 export interface ConnectionCounts {
   received(size: number): void;
-  began(request: RequestName): void;
+  started(request: RequestName): void;
   failed(): void;
   closed(code: number): void;
 }
 
-/** One WebSocket connection: bytes to the session, its verdicts to acts. */
-export class Connection implements Exchange, FlowOwner, Subscriber, Answering {
+/**
+ * One WebSocket connection. Decodes its messages, passes them to the `Session` state machine and carries out the resulting
+ * verdicts.
+ */
+export class Connection implements MessageContext, FlowOwner, Subscriber, Flushable {
   readonly flow: Flow;
   readonly subscriptions: ConnectionSubscriptions;
   readonly #socket: Socket;
   readonly #ports: ConnectionPorts;
   readonly #session: Session;
-  #answers: Uint8Array[] | undefined;
+  #responses: Uint8Array[] | undefined;
   client: string | undefined;
 
   constructor(socket: Socket, ports: ConnectionPorts) {
     this.#socket = socket;
     this.#ports = ports;
-    this.#session = new Session(ports.verbs.limits, ports.verbs.clock.monotonicMs());
+    this.#session = new Session(ports.operations.limits, ports.operations.clock.monotonicMs());
     this.flow = new Flow(socket, this);
     this.subscriptions = new ConnectionSubscriptions(ports.subscriptions, this.flow, this);
-    ports.subscriptions.outflow.open(this.flow);
+    ports.subscriptions.sendBudget.open(this.flow);
   }
 
-  get verbs(): Verbs {
-    return this.#ports.verbs;
+  get operations(): Operations {
+    return this.#ports.operations;
   }
 
-  /** The bytes are valid for the call only. */
+  /** `bytes` is valid only during the call. */
   onMessage(bytes: Uint8Array, isBinary: boolean): void {
-    this.#hear(bytes, isBinary);
-    this.#tellRest();
+    this.#handleMessage(bytes, isBinary);
+    this.#reportSlowPathState();
   }
 
-  #tellRest(): void {
-    this.#socket.elsewhere?.rest(this.#session.rest);
+  #reportSlowPathState(): void {
+    this.#socket.fastPath?.setSlowPathState(this.#session.slowPathState);
   }
 
-  #hear(bytes: Uint8Array, isBinary: boolean): void {
+  #handleMessage(bytes: Uint8Array, isBinary: boolean): void {
     if (this.#session.isClosing) return;
     this.#ports.count.received(bytes.length);
     if (!isBinary) {
-      this.#act(this.#session.onText());
+      this.#applyVerdict(this.#session.onText());
       return;
     }
-    if (bytes.length > this.verbs.limits.messageSizeMax) {
-      this.#act(this.#session.onTooLarge(bytes.length));
+    if (bytes.length > this.operations.limits.messageSizeMax) {
+      this.#applyVerdict(this.#session.onTooLarge(bytes.length));
       return;
     }
     const decoded = decodeClientMessage(bytes);
     if (!decoded.ok) {
-      this.#act(this.#session.onMalformed(problems[decoded.error]));
+      this.#applyVerdict(this.#session.onMalformed(decodeErrorMessages[decoded.error]));
       return;
     }
     this.#onDecoded(decoded.value, bytes.length);
@@ -115,44 +118,44 @@ export class Connection implements Exchange, FlowOwner, Subscriber, Answering {
   #onDecoded(message: ClientMessage, size: number): void {
     const { requestId, body } = message;
     const version = body === 'hello' ? message.hello.version : undefined;
-    const elsewhere = this.#socket.elsewhere?.underWay(requestId);
-    const incoming = { requestId, body, size, version, elsewhere };
-    const verdict = this.#session.onMessage(incoming, this.verbs.clock.monotonicMs());
-    if (verdict.do === 'begin') this.#begin(message as ClientMessage & { body: RequestName });
+    const fastPath = this.#socket.fastPath?.inFlight(requestId);
+    const incoming = { requestId, body, size, version, fastPath };
+    const verdict = this.#session.onMessage(incoming, this.operations.clock.monotonicMs());
+    if (verdict.do === 'begin') this.#dispatch(message as ClientMessage & { body: RequestName });
     else if (verdict.do === 'welcome') this.#welcome(message);
     else if (verdict.do === 'refuse') this.#send({ requestId, error: wireError(verdict.failure) });
-    else this.#act(verdict);
+    else this.#applyVerdict(verdict);
   }
 
-  #begin(message: ClientMessage & { readonly body: RequestName }): void {
-    this.#ports.count.began(message.body);
-    beginRequest(this, message);
+  #dispatch(message: ClientMessage & { readonly body: RequestName }): void {
+    this.#ports.count.started(message.body);
+    dispatchRequest(this, message);
   }
 
   #welcome(message: ClientMessage): void {
-    const { verbs, server, log } = this.#ports;
+    const { operations, server, log } = this.#ports;
     const { requestId } = message;
     if (message.body === 'hello') this.client = clientName(message.hello.client);
-    log.debug({ client: this.client }, 'a client has said hello');
-    const { clusterId, nodeId } = verbs.routing.view;
-    const { helloMsMax: _, ...limits } = verbs.limits;
+    log.debug({ client: this.client }, 'WebSocket client sent hello');
+    const { clusterId, nodeId } = operations.routing.view;
+    const { helloMsMax: _, ...limits } = operations.limits;
     this.#send({
       requestId,
-      welcome: { version: protocolVersion, server, clusterId, nodeId, limits, nowMs: verbs.clock.wallMs() },
+      welcome: { version: protocolVersion, server, clusterId, nodeId, limits, nowMs: operations.clock.wallMs() },
     });
   }
 
   onDrain(): void {
-    this.#ports.subscriptions.outflow.onDrain(this.flow);
+    this.#ports.subscriptions.sendBudget.onDrain(this.flow);
   }
 
   onFull(): void {
-    this.#ports.subscriptions.outflow.look(this.flow);
+    this.#ports.subscriptions.sendBudget.refresh(this.flow);
   }
 
-  onOwing(): void {
+  onFastPathBacklog(): void {
     this.onFull();
-    this.#endIfUnread();
+    this.#closeIfUnread();
   }
 
   onWritable(): void {
@@ -160,108 +163,111 @@ export class Connection implements Exchange, FlowOwner, Subscriber, Answering {
   }
 
   onStalled(): void {
-    const text = 'a connection is ended: it takes nothing of what it was sent, and others wait for the memory';
+    const text = 'closing WebSocket connection: the client is not reading, and other connections are waiting for send memory';
     this.#ports.log.info({ address: this.#socket.address }, text);
   }
 
-  onCutOff(code: number): void {
+  onTransportClose(code: number): void {
     this.#ports.count.closed(code);
-    const text = 'a connection is ended: there is not enough memory for messages in parts or frames that are not whole';
+    const text = 'closing WebSocket connection: not enough memory for fragmented messages or partially received frames';
     if (code === closeCodes.tryLater) this.#ports.log.info({ address: this.#socket.address }, text);
   }
 
-  /** The socket is closed, by whomever: nothing is sent any more. */
+  /** Called when the socket has closed, from either side. Nothing more is sent. */
   onClosed(): void {
-    if (this.flow.isOver) return;
-    this.flow.isOver = true;
+    if (this.flow.isClosed) return;
+    this.flow.isClosed = true;
     this.subscriptions.close();
-    this.#ports.subscriptions.outflow.close(this.flow);
+    this.#ports.subscriptions.sendBudget.close(this.flow);
     this.#ports.onClosed(this);
   }
 
-  onHeard(): void {
-    this.#session.onHeard(this.verbs.clock.monotonicMs());
+  onActivity(): void {
+    this.#session.onActivity(this.operations.clock.monotonicMs());
   }
 
   onTime(nowMs: number): void {
-    this.#act(this.#session.onTime(nowMs, () => this.#socket.heardMs?.() ?? 0));
+    this.#applyVerdict(this.#session.onTime(nowMs, () => this.#socket.lastReceivedMs?.() ?? 0));
   }
 
-  /** The node goes down: requests under way are still answered. */
-  sayGoodbye(reason: string, reconnectAfterMs: number): void {
+  /** Announces shutdown to the client. In-flight requests still get responses. */
+  sendGoodbye(reason: string, reconnectAfterMs: number): void {
     if (this.#session.isClosing) return;
     this.#send({ goodbye: { reason, reconnectAfterMs } });
     this.#session.onGoodbye();
-    this.#tellRest();
+    this.#reportSlowPathState();
   }
 
   closeForRestart(): void {
-    this.#act(this.#session.onEnd());
+    this.#applyVerdict(this.#session.onShutdown());
   }
 
   get hasRequests(): boolean {
     return this.#session.requestsCount > 0;
   }
 
-  /** Of a request that was begun elsewhere, and has to be explained. */
-  onProduced(requestId: number, results: readonly ToldResult[]): void {
-    this.answer(requestId, { produce: { results: results.map(wireResult) } });
+  /** Responds to a produce request that the fast path started and rejected. */
+  onFastPathRejection(requestId: number, results: readonly AppendResult[]): void {
+    this.respond(requestId, { produce: { results: results.map(wireResult) } });
   }
 
-  #onAnswered(requestId: number): void {
-    this.#session.onAnswered(requestId);
-    this.#tellRest();
+  #onResponded(requestId: number): void {
+    this.#session.onResponded(requestId);
+    this.#reportSlowPathState();
   }
 
-  // Exchange
+  // Implementation of `MessageContext`.
 
-  answer(requestId: number, reply: Draft<ServerMessage>): void {
-    this.#onAnswered(requestId);
-    if (this.flow.isOver || this.#session.isClosing) return;
+  respond(requestId: number, reply: Draft<ServerMessage>): void {
+    this.#onResponded(requestId);
+    if (this.flow.isClosed || this.#session.isClosing) return;
     const frame = encodeReply(requestId, reply);
-    if (this.#answers !== undefined) this.#answers.push(frame);
+    if (this.#responses !== undefined) this.#responses.push(frame);
     else {
-      this.#answers = [frame];
-      this.#ports.answers.add(this);
+      this.#responses = [frame];
+      this.#ports.responses.add(this);
     }
   }
 
-  answerAtOnce(requestId: number, reply: Draft<ServerMessage>): void {
-    this.#onAnswered(requestId);
+  respondImmediately(requestId: number, reply: Draft<ServerMessage>): void {
+    this.#onResponded(requestId);
     this.#sendFrame(frameOf(encodeReply(requestId, reply)));
   }
 
   flush(): void {
-    const answers = this.#answers;
-    this.#answers = undefined;
-    if (answers === undefined || this.flow.isOver) return;
-    const { outflow } = this.#ports.subscriptions;
-    for (const { length } of answers) outflow.adds(this.flow, length);
-    this.#socket.sendAll(answers);
-    outflow.look(this.flow);
-    this.#endIfUnread();
+    const responses = this.#responses;
+    this.#responses = undefined;
+    if (responses === undefined || this.flow.isClosed) return;
+    const { sendBudget } = this.#ports.subscriptions;
+    for (const { length } of responses) sendBudget.recordBuffered(this.flow, length);
+    this.#socket.sendAll(responses);
+    sendBudget.refresh(this.flow);
+    this.#closeIfUnread();
   }
 
   fail(requestId: number, failure: Failure): void {
     this.#ports.count.failed();
-    this.answer(requestId, { error: wireError(failure) });
+    this.respond(requestId, { error: wireError(failure) });
   }
 
-  answerFetch(requestId: number, reply: Draft<FetchReply>, batches: Batches | undefined): void {
+  respondWithBatches(requestId: number, reply: Draft<FetchReply>, batches: Batches | undefined): void {
     if (batches === undefined) {
-      this.answer(requestId, { fetch: reply });
+      this.respond(requestId, { fetch: reply });
       return;
     }
-    if (!this.#ports.subscriptions.outflow.hasRoom(this.flow, batches.size)) {
-      this.fail(requestId, { error: 'overloaded', message: 'what was sent before is not read yet' });
+    if (!this.#ports.subscriptions.sendBudget.canSendResponse(this.flow, batches.size)) {
+      this.fail(requestId, {
+        error: 'overloaded',
+        message: 'too much unread data is buffered; read earlier responses and retry',
+      });
       return;
     }
-    this.#onAnswered(requestId);
+    this.#onResponded(requestId);
     this.#sendFrame(withBatches(fetchReplyFrame(requestId, reply, batches.size), batches));
   }
 
   onEvent(event: SubscriberEvent): void {
-    const currentId = this.verbs.routing.topic(this.subscriptions.nameOf(event.subscriptionId) ?? '')?.topicId;
+    const currentId = this.operations.routing.topic(this.subscriptions.nameOf(event.subscriptionId) ?? '')?.topicId;
     this.#send({ requestId: 0, event: wireEvent(event, currentId) });
   }
 
@@ -270,26 +276,26 @@ export class Connection implements Exchange, FlowOwner, Subscriber, Answering {
   }
 
   #sendFrame(frame: Frame): void {
-    if (this.flow.isOver || this.#session.isClosing) return;
-    this.#ports.subscriptions.outflow.send(this.flow, frame);
-    this.#endIfUnread();
+    if (this.flow.isClosed || this.#session.isClosing) return;
+    this.#ports.subscriptions.sendBudget.send(this.flow, frame);
+    this.#closeIfUnread();
   }
 
-  #endIfUnread(): void {
-    if (this.flow.isBlocked && this.flow.charged > this.#ports.unreadSizeMax) this.#act(this.#session.onUnread());
+  #closeIfUnread(): void {
+    if (this.flow.isBlocked && this.flow.charged > this.#ports.unreadSizeMax) this.#applyVerdict(this.#session.onUnread());
   }
 
-  #act(verdict: Verdict): void {
-    if (verdict.do !== 'close' || this.flow.isOver) return;
+  #applyVerdict(verdict: Verdict): void {
+    if (verdict.do !== 'close' || this.flow.isClosed) return;
     this.#ports.count.closed(verdict.code);
     const { error: reason, message } = verdict.failure;
-    this.#ports.log.debug({ code: verdict.code, reason, message }, 'a connection is closed');
-    this.#flushLast();
+    this.#ports.log.debug({ code: verdict.code, reason, message }, 'WebSocket connection closed');
+    this.#flushBeforeClose();
     const error = wireError(verdict.failure);
-    // Subscriptions end first: behind this error nothing is pushed.
+    // Close the subscriptions first, so that no push follows the error.
     this.subscriptions.close();
-    // One that reads nothing would keep its buffer until the library gives it up.
-    if (this.flow.isBlocked && endedInSilence.has(verdict.code)) {
+    // If the client is not reading, a graceful close would hold its buffer until the transport times out.
+    if (this.flow.isBlocked && terminateCodes.has(verdict.code)) {
       this.#socket.terminate();
       return;
     }
@@ -297,17 +303,17 @@ export class Connection implements Exchange, FlowOwner, Subscriber, Answering {
     this.#socket.close(verdict.code, verdict.failure.error);
   }
 
-  /** What is owed goes out before the last word. */
-  #flushLast(): void {
-    if (this.#answers !== undefined) this.#socket.sendAll(this.#answers);
-    this.#answers = undefined;
+  /** Sends the buffered responses, so that they precede the final error. */
+  #flushBeforeClose(): void {
+    if (this.#responses !== undefined) this.#socket.sendAll(this.#responses);
+    this.#responses = undefined;
   }
 }
 
-/** Of the name that a client gives itself, what is kept. */
-const endedInSilence: ReadonlySet<number> = new Set([closeCodeOf('limit-exceeded'), closeCodeOf('idle')]);
+/** Close codes for which a blocked connection is terminated without a closing handshake. */
+const terminateCodes: ReadonlySet<number> = new Set([closeCodeOf('limit-exceeded'), closeCodeOf('idle')]);
 
-const problems = {
-  malformed: 'this is no message of the protocol',
-  'number-too-large': 'offsets, sizes and times are below 2^53',
+const decodeErrorMessages = {
+  malformed: 'not a valid protocol message',
+  'number-too-large': 'offsets, sizes and times must be below 2^53',
 } as const;

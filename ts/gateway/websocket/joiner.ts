@@ -1,7 +1,10 @@
 import type { CopyInto } from '../../model/ports.js';
 import type { Frame } from '../frame.js';
 
-/** Frames in one piece, for a library that wants them so, in memory that is used again: it copies what it is given before it returns. */
+/**
+ * Joins a frame's parts into one buffer for uWebSockets.js, which needs contiguous data. The buffer can be reused because
+ * the library copies it before returning.
+ */
 export class Joiner {
   #memory: Uint8Array;
   readonly #copy: CopyInto;
@@ -12,11 +15,11 @@ export class Joiner {
     this.#memory = new Uint8Array(size);
   }
 
-  /** Valid until the next call. */
+  /** The result is valid until the next call. */
   join({ parts, size }: Frame): Uint8Array {
     const [first] = parts;
     if (first !== undefined && parts.length === 1) return first;
-    // One larger than all others gets memory of its own: it shall not stay this large for ever.
+    // An oversized frame gets a temporary buffer, so that the reusable one does not grow permanently.
     const target = size > this.#memory.length ? new Uint8Array(size) : this.#memory;
     let at = 0;
     for (const part of parts) {

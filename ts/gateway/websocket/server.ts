@@ -2,46 +2,48 @@ import uws from 'uWebSockets.js';
 import type { CopyInto } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { type Frame, frameOf } from '../frame.js';
-import type { HttpReply, HttpRequest } from '../http/message.js';
+import type { HttpRequest, HttpResponse } from '../http/message.js';
 import type { Socket } from './connection.js';
+import { Joiner } from './joiner.js';
 import {
-  type Entrance,
-  type EntrancePorts,
+  checkUpgrade,
   isHandshake,
-  noAddress,
+  listenErrorMessage,
   path,
-  refusalOf,
   type SocketEvents,
   subprotocol,
-  type UpgradeRefusal,
-} from './entrance.js';
-import { Budget } from './hearing.js';
-import { Joiner } from './joiner.js';
+  type UpgradeRejection,
+  type WebSocketListener,
+  type WebSocketListenerPorts,
+} from './listener.js';
+import { Budget } from './message-assembler.js';
 
-// The only file that knows the library: sockets and HTTP on one port, as the rest of the gateway wants to see them; or HTTP alone, behind
-// the sockets of native/door.ts.
+// The only file that uses uWebSockets.js. It serves either WebSockets and HTTP on one port, or only HTTP behind the native
+// sockets of native/server.ts.
 //
-// What it relies on, each held by a test: `send` puts what was published before in front; `maxBackpressure: 0` drops nothing; closing
-// the app while a socket is inside a callback is safe only after the callbacks of all sockets have run.
+// It relies on these library behaviors, each covered by a test:
+// - `send` first flushes anything published earlier.
+// - `maxBackpressure: 0` drops nothing.
+// - Closing the app while a socket is inside a callback is safe only after the callbacks of all sockets have run.
 
 interface UserData {
   socket: UwsSocket | undefined;
 }
 
-/** Frames on their way to the library, which copies them once more for each socket. */
-interface Given {
+/** Joins frames for the library and counts the bytes passed to it, which it copies once more for each socket. */
+interface SendState {
   readonly joiner: Joiner;
   size: number;
 }
 
 class UwsSocket implements Socket {
   #ws: uws.WebSocket<UserData> | undefined;
-  readonly #given: Given;
+  readonly #sendState: SendState;
   events: SocketEvents | undefined;
 
-  constructor(ws: uws.WebSocket<UserData>, given: Given) {
+  constructor(ws: uws.WebSocket<UserData>, sendState: SendState) {
     this.#ws = ws;
-    this.#given = given;
+    this.#sendState = sendState;
   }
 
   onClosed(): void {
@@ -50,13 +52,13 @@ class UwsSocket implements Socket {
     this.events = undefined;
   }
 
-  /** Nor ever will: it wants a frame in one piece. */
-  readonly takesFile = false;
+  /** Always false, because the library needs each frame in one buffer. */
+  readonly canSendFile = false;
 
   send(frame: Frame): void {
     if (this.#ws === undefined) return;
-    this.#given.size += frame.size;
-    this.#ws.send(this.#given.joiner.join(frame), true);
+    this.#sendState.size += frame.size;
+    this.#ws.send(this.#sendState.joiner.join(frame), true);
   }
 
   get address(): string | undefined {
@@ -94,46 +96,46 @@ class UwsSocket implements Socket {
 }
 
 /**
- * Every socket follows it. Without a channel the library frees what it keeps for publishing to a socket, and what was published to
- * it in this turn of the loop with it.
+ * Every socket subscribes to this channel. When a socket has no channels left, the library frees its publish state,
+ * including messages published to it in the current event loop iteration.
  */
-const ownChannel = 'all';
+const keepAliveChannel = 'all';
 
-const noSocket = 'HTTP has no socket behind its port: neither /dev/shm nor the data directory takes one';
+const noSocket = 'cannot create the Unix socket for the HTTP server in /dev/shm or in the data directory';
 
 export interface ServerOptions {
-  /** A socket in the file system instead of a port: HTTP alone comes there. */
+  /** If set, the server listens on this Unix socket instead of a port, and serves only HTTP. */
   readonly socketPath?: string;
   readonly copy: CopyInto;
-  /** Of most frames. */
+  /** Size of the reusable frame buffer. Most frames fit in it. */
   readonly frameSizeMax: number;
 }
 
-export class Server implements Entrance {
-  readonly #ports: EntrancePorts;
+export class UwsServer implements WebSocketListener {
+  readonly #ports: WebSocketListenerPorts;
   readonly #socketPath: string | undefined;
   readonly #app: uws.TemplatedApp;
   #listening: uws.us_listen_socket | undefined;
   #bodiesSize = 0;
-  readonly #answers: Budget;
-  readonly #given: Given;
-  /** HTTP requests whose answer has not left. */
-  #exchanges = 0;
-  /** What everybody is told who comes now. */
-  #goodbye: HttpReply | undefined;
+  readonly #responseBudget: Budget;
+  readonly #sendState: SendState;
+  /** The number of HTTP requests whose response has not been fully sent. */
+  #requestsInFlight = 0;
+  /** The response to all new requests while the server is draining. */
+  #shutdownResponse: HttpResponse | undefined;
   #isClosed = false;
 
-  constructor(ports: EntrancePorts, { socketPath, copy, frameSizeMax }: ServerOptions) {
+  constructor(ports: WebSocketListenerPorts, { socketPath, copy, frameSizeMax }: ServerOptions) {
     this.#ports = ports;
     this.#socketPath = socketPath;
-    this.#answers = new Budget(ports.bodiesSizeMax);
-    this.#given = { joiner: new Joiner(frameSizeMax, copy), size: 0 };
+    this.#responseBudget = new Budget(ports.bodiesSizeMax);
+    this.#sendState = { joiner: new Joiner(frameSizeMax, copy), size: 0 };
     this.#app = uws.App();
-    if (socketPath === undefined) this.#takeSockets();
+    if (socketPath === undefined) this.#acceptWebSockets();
     this.#app.any('/*', (response, request) => this.#guard(() => this.#http(response, request)));
   }
 
-  #takeSockets(): void {
+  #acceptWebSockets(): void {
     const ports = this.#ports;
     this.#app.ws<UserData>(path, {
       maxPayloadLength: ports.messageSizeMax,
@@ -145,7 +147,7 @@ export class Server implements Entrance {
       open: (ws) => this.#guard(() => this.#open(ws)),
       message: (ws, bytes, isBinary) =>
         this.#guard(() => ws.getUserData().socket?.events?.onMessage(new Uint8Array(bytes), isBinary)),
-      ping: (ws) => this.#guard(() => ws.getUserData().socket?.events?.onHeard()),
+      ping: (ws) => this.#guard(() => ws.getUserData().socket?.events?.onActivity()),
       drain: (ws) => this.#guard(() => ws.getUserData().socket?.events?.onDrain()),
       close: (ws) => this.#guard(() => ws.getUserData().socket?.onClosed()),
     });
@@ -155,14 +157,14 @@ export class Server implements Entrance {
     return new Promise((resolve) => {
       if (this.#socketPath !== undefined) {
         this.#app.listen_unix((listening) => {
-          // The library calls back with nothing where it failed, whatever its types say.
+          // On failure, the library passes a falsy value, despite its type declarations.
           this.#listening = listening || undefined;
           resolve(listening ? ok(0) : failed(noSocket));
         }, this.#socketPath);
         return;
       }
       this.#app.listen(this.#ports.host, this.#ports.port, (listening) => {
-        if (listening === false) return resolve(failed(noAddress(this.#ports)));
+        if (listening === false) return resolve(failed(listenErrorMessage(this.#ports)));
         this.#listening = listening;
         resolve(ok(uws.us_socket_local_port(listening as uws.us_socket)));
       });
@@ -172,23 +174,24 @@ export class Server implements Entrance {
   publish(channel: number, frame: Frame): void {
     if (this.#isClosed) return;
     const name = `${channel}`;
-    this.#given.size += frame.size * this.#app.numSubscribers(name);
-    this.#app.publish(name, this.#given.joiner.join(frame), true);
+    this.#sendState.size += frame.size * this.#app.numSubscribers(name);
+    this.#app.publish(name, this.#sendState.joiner.join(frame), true);
   }
 
   get copied(): { readonly frame: number; readonly library: number } {
-    return { frame: this.#given.joiner.copiedSize, library: this.#given.size };
+    return { frame: this.#sendState.joiner.copiedSize, library: this.#sendState.size };
   }
 
   get hasRequests(): boolean {
-    return this.#exchanges > 0;
+    return this.#requestsInFlight > 0;
   }
 
-  /** Takes no new connections and no new requests; what is under way goes on. */
+  /** Stops accepting connections and requests. In-flight requests continue. */
   drain(reconnectAfterMs: number): void {
     const headers = { ...plain, 'retry-after': String(Math.max(1, Math.ceil(reconnectAfterMs / 1000))) };
-    this.#goodbye = { status: 503, headers, body: 'the node is shutting down: come back later\n' };
-    // Behind another door it is for that one to let nobody in: who was let in is told goodbye here.
+    this.#shutdownResponse = { status: 503, headers, body: 'the node is shutting down; retry later\n' };
+    // Behind the native listener, keep listening. That listener stops new connections, and those it already accepted get the
+    // shutdown response here.
     if (this.#socketPath === undefined) this.#stopListening();
   }
 
@@ -197,7 +200,7 @@ export class Server implements Entrance {
     this.#listening = undefined;
   }
 
-  /** Ends every connection. A worker that ends without this aborts the process. */
+  /** Closes all connections. If a worker thread exits without calling this, the process aborts. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -205,22 +208,22 @@ export class Server implements Entrance {
     this.#app.close();
   }
 
-  #guard(act: () => void): void {
+  #guard(callback: () => void): void {
     try {
-      act();
+      callback();
     } catch (error) {
       this.#ports.onFault(error);
     }
   }
 
   #upgrade(response: uws.HttpResponse, request: uws.HttpRequest, context: uws.us_socket_context_t): void {
-    if (this.#goodbye !== undefined) {
-      this.#exchange(response, false).reply(this.#goodbye);
+    if (this.#shutdownResponse !== undefined) {
+      this.#exchange(response, false).reply(this.#shutdownResponse);
       return;
     }
-    const refusal = refusalOf((name) => request.getHeader(name), this.#ports);
-    if (refusal !== undefined) {
-      this.#refuse(response, refusal);
+    const rejection = checkUpgrade((name) => request.getHeader(name), this.#ports);
+    if (rejection !== undefined) {
+      this.#reject(response, rejection);
       return;
     }
     const key = request.getHeader('sec-websocket-key');
@@ -228,15 +231,15 @@ export class Server implements Entrance {
     response.upgrade<UserData>({ socket: undefined }, key, subprotocol, extensions, context);
   }
 
-  #refuse(response: uws.HttpResponse, { status, by, reason }: UpgradeRefusal): void {
-    this.#ports.refused({ by, reason, address: addressOf(response) });
+  #reject(response: uws.HttpResponse, { status, by, reason }: UpgradeRejection): void {
+    this.#ports.rejected({ by, reason, address: addressOf(response) });
     response.writeStatus(status).writeHeader('content-type', 'text/plain; charset=utf-8');
     if (by === 'too-many-connections') response.writeHeader('retry-after', '1');
     response.end(`${reason}\n`);
   }
 
   #open(ws: uws.WebSocket<UserData>): void {
-    const socket = new UwsSocket(ws, this.#given);
+    const socket = new UwsSocket(ws, this.#sendState);
     const events = this.#ports.open(socket);
     if (events === undefined) {
       ws.close();
@@ -244,7 +247,7 @@ export class Server implements Entrance {
     }
     socket.events = events;
     ws.getUserData().socket = socket;
-    ws.subscribe(ownChannel);
+    ws.subscribe(keepAliveChannel);
   }
 
   #http(response: uws.HttpResponse, request: uws.HttpRequest): void {
@@ -253,17 +256,18 @@ export class Server implements Entrance {
     const header = (name: string) => headers.get(name) ?? '';
     const verdict = this.#ports.admit(header('host'), header('origin'));
     if (!verdict.isAdmitted) {
-      this.#refuse(response, { status: '403 Forbidden', by: verdict.by, reason: verdict.reason });
+      this.#reject(response, { status: '403 Forbidden', by: verdict.by, reason: verdict.reason });
       return;
     }
     const method = request.getCaseSensitiveMethod();
     const head = { method, path: request.getUrl(), query: new URLSearchParams(request.getQuery()), header };
     const exchange = this.#exchange(response, method === 'HEAD');
-    if (this.#goodbye !== undefined) {
-      exchange.reply(this.#goodbye);
+    if (this.#shutdownResponse !== undefined) {
+      exchange.reply(this.#shutdownResponse);
       return;
     }
-    // Only the first request of a connection can make it a WebSocket. A proxy that used one again tries another when this one just ends.
+    // Only a connection's first request can upgrade it to a WebSocket. If a proxy reuses a connection for an upgrade,
+    // closing it makes the proxy retry on another.
     if (this.#socketPath !== undefined && isHandshake(method, head.path, header('upgrade'))) {
       response.close();
       return;
@@ -277,37 +281,37 @@ export class Server implements Entrance {
   }
 
   #exchange(response: uws.HttpResponse, isHead: boolean): HttpExchange {
-    this.#exchanges += 1;
+    this.#requestsInFlight += 1;
     return new HttpExchange(response, isHead, {
-      answers: this.#answers,
-      isLast: () => this.#goodbye !== undefined,
-      onOver: () => {
-        this.#exchanges -= 1;
+      responseBudget: this.#responseBudget,
+      isLast: () => this.#shutdownResponse !== undefined,
+      onFinished: () => {
+        this.#requestsInFlight -= 1;
       },
     });
   }
 
-  #receive(response: uws.HttpResponse, exchange: HttpExchange, whole: (body: Uint8Array) => void): void {
+  #receive(response: uws.HttpResponse, exchange: HttpExchange, onBody: (body: Uint8Array) => void): void {
     let chunks: Uint8Array[] = [];
     let size = 0;
-    const forget = () => {
+    const releaseBody = () => {
       this.#bodiesSize -= size;
       chunks = [];
       size = 0;
     };
-    exchange.onAborted = forget;
+    exchange.onAborted = releaseBody;
     response.onData((chunk, isLast) => {
-      if (exchange.isAnswered) return;
+      if (exchange.hasResponded) return;
       size += chunk.byteLength;
       this.#bodiesSize += chunk.byteLength;
-      const refusal =
+      const rejection =
         size > this.#ports.bodySizeMax ? tooLarge : this.#bodiesSize > this.#ports.bodiesSizeMax ? tooMany : undefined;
-      if (refusal === undefined) chunks.push(new Uint8Array(chunk.slice(0)));
-      if (refusal === undefined && !isLast) return;
+      if (rejection === undefined) chunks.push(new Uint8Array(chunk.slice(0)));
+      if (rejection === undefined && !isLast) return;
       const body = chunks.length === 1 ? (chunks[0] as Uint8Array) : Buffer.concat(chunks);
-      forget();
-      if (refusal === undefined) whole(body);
-      else exchange.reply(refusal);
+      releaseBody();
+      if (rejection === undefined) onBody(body);
+      else exchange.reply(rejection);
     });
   }
 
@@ -321,37 +325,44 @@ export class Server implements Entrance {
   }
 }
 
-/** Undefined: it came by a socket in the file system. */
+/** Returns `undefined` for a connection over the Unix socket. */
 function addressOf(from: Pick<uws.HttpResponse, 'getRemoteAddressAsText'>): string | undefined {
   return Buffer.from(from.getRemoteAddressAsText()).toString() || undefined;
 }
 
 const plain = { 'content-type': 'text/plain; charset=utf-8' };
-const tooLarge: HttpReply = { status: 413, headers: plain, body: 'the body is too large\n' };
-const tooMany: HttpReply = { status: 503, headers: plain, body: 'too many bodies are arriving: try again\n' };
-const tooManyUnread: HttpReply = { status: 503, headers: plain, body: 'too many answers are not read yet: try again\n' };
+const tooLarge: HttpResponse = { status: 413, headers: plain, body: 'the request body is too large\n' };
+const tooMany: HttpResponse = { status: 503, headers: plain, body: 'too many request bodies are being received; retry later\n' };
+const tooManyUnread: HttpResponse = {
+  status: 503,
+  headers: plain,
+  body: 'too many responses are waiting to be read; retry later\n',
+};
 
-/** Sockets take it at once, as a rule: probes are answered however little others read. */
+/**
+ * Responses up to this size bypass the budget, because sockets usually accept them at once. Health checks therefore work
+ * even when other clients are not reading.
+ */
 const smallSize = 128 * 1024;
 
 interface ExchangePorts {
-  /** Memory for those that sockets do not take at once. */
-  readonly answers: Budget;
-  /** Nothing more is taken on this connection. */
+  /** Memory budget for responses that sockets do not accept at once. */
+  readonly responseBudget: Budget;
+  /** Whether the connection must close after this response. */
   isLast(): boolean;
-  /** The last byte of the answer has left, or nobody waits for it any more. */
-  onOver(): void;
+  /** Called when the response has been fully sent or the request was aborted. */
+  onFinished(): void;
 }
 
-/** One response. After an abort or the end the library forbids every touch. */
+/** One HTTP response. The library forbids any use of its response object after it has ended or been aborted. */
 class HttpExchange {
   readonly #response: uws.HttpResponse;
   readonly #isHead: boolean;
   readonly #ports: ExchangePorts;
-  #isOver = false;
-  #keptSize = 0;
-  /** Or never will be. */
-  isAnswered = false;
+  #isFinished = false;
+  #reservedSize = 0;
+  /** Also set if the request was aborted. */
+  hasResponded = false;
   onAborted: () => void = () => undefined;
 
   constructor(response: uws.HttpResponse, isHead: boolean, ports: ExchangePorts) {
@@ -359,27 +370,27 @@ class HttpExchange {
     this.#isHead = isHead;
     this.#ports = ports;
     response.onAborted(() => {
-      this.isAnswered = true;
+      this.hasResponded = true;
       this.onAborted();
-      this.#end();
+      this.#finish();
     });
   }
 
-  reply(reply: HttpReply): void {
-    if (this.isAnswered) return;
-    this.isAnswered = true;
-    this.#answer(this.#mayKeep(reply) ? reply : tooManyUnread);
+  reply(reply: HttpResponse): void {
+    if (this.hasResponded) return;
+    this.hasResponded = true;
+    this.#write(this.#tryReserve(reply) ? reply : tooManyUnread);
   }
 
-  #mayKeep({ body }: HttpReply): boolean {
+  #tryReserve({ body }: HttpResponse): boolean {
     const size = sizeOf(body);
     if (this.#isHead || size <= smallSize) return true;
-    if (!this.#ports.answers.take(size)) return false;
-    this.#keptSize = size;
+    if (!this.#ports.responseBudget.tryReserve(size)) return false;
+    this.#reservedSize = size;
     return true;
   }
 
-  #answer({ status, headers, body }: HttpReply): void {
+  #write({ status, headers, body }: HttpResponse): void {
     this.#response.cork(() => {
       this.#response.writeStatus(`${status} ${statusTexts[status] ?? 'Status'}`);
       for (const [name, value] of Object.entries(headers)) this.#response.writeHeader(name, value);
@@ -391,29 +402,32 @@ class HttpExchange {
         return;
       }
       this.#response.endWithoutBody(status === 304 ? undefined : size, isLast);
-      this.#end();
+      this.#finish();
     });
   }
 
-  /** As much as the socket takes, the rest when it takes more: what the library kept for it a close would drop. */
+  /**
+   * Sends as much as the socket accepts, and the rest when it is writable. Data left in the library's own buffer would be
+   * dropped on close.
+   */
   #send(body: Uint8Array): void {
     const [, isSent] = this.#response.tryEnd(body, body.length);
     if (isSent) {
-      this.#end();
+      this.#finish();
       return;
     }
     this.#response.onWritable((offset) => {
       const [isTaken, isDone] = this.#response.tryEnd(body.subarray(offset), body.length);
-      if (isDone) this.#end();
+      if (isDone) this.#finish();
       return isTaken;
     });
   }
 
-  #end(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
-    this.#ports.answers.giveBack(this.#keptSize);
-    this.#ports.onOver();
+  #finish(): void {
+    if (this.#isFinished) return;
+    this.#isFinished = true;
+    this.#ports.responseBudget.release(this.#reservedSize);
+    this.#ports.onFinished();
   }
 }
 

@@ -23,7 +23,7 @@ function opened(): Session {
   return session;
 }
 
-test('hello comes first, once, with a version that is spoken here', () => {
+test('requires exactly one hello, first, with a supported version', () => {
   expect(new Session(limits, 0).onMessage(message(1, 'ping'), 0)).toMatchObject({
     code: 4003,
     failure: { error: 'out-of-order' },
@@ -36,22 +36,22 @@ test('hello comes first, once, with a version that is spoken here', () => {
   expect(opened().onMessage(hello, 0)).toMatchObject({ do: 'close', failure: { error: 'out-of-order' } });
 });
 
-test('ids: none, one that is under way, one that is free again', () => {
+test('closes on request id 0 or an id in flight, and allows reuse after the response', () => {
   expect(opened().onMessage(message(0, 'ping'), 0)).toMatchObject({ do: 'close', failure: { error: 'out-of-order' } });
   const session = opened();
   expect(session.onMessage(message(7, 'fetch'), 0)).toEqual({ do: 'begin' });
-  session.onAnswered(7);
+  session.onResponded(7);
   expect(session.onMessage(message(7, 'fetch'), 0)).toEqual({ do: 'begin' });
   expect(session.onMessage(message(7, 'fetch'), 0)).toMatchObject({ do: 'close', code: 4003 });
   expect(session.onMessage(message(8, 'fetch'), 0)).toEqual({ do: 'nothing' });
 });
 
-test('credit has no id, and no answer', () => {
+test('a credit message must have request id 0', () => {
   expect(opened().onMessage(message(0, 'credit'), 0)).toEqual({ do: 'begin' });
   expect(opened().onMessage(message(5, 'credit'), 0)).toMatchObject({ do: 'close', failure: { error: 'malformed' } });
 });
 
-test('what is unknown or too much is refused, and the connection lives on', () => {
+test('rejects unknown or excess requests without closing the connection', () => {
   const session = opened();
   expect(session.onMessage(message(1, undefined), 0)).toMatchObject({ do: 'refuse', failure: { error: 'invalid-request' } });
   for (const id of [1, 2, 3]) expect(session.onMessage(message(id, 'fetch'), 0)).toEqual({ do: 'begin' });
@@ -59,21 +59,21 @@ test('what is unknown or too much is refused, and the connection lives on', () =
     do: 'refuse',
     failure: { error: 'limit-exceeded', retry: 'later' },
   });
-  session.onAnswered(2);
+  session.onResponded(2);
   expect(session.onMessage(message(4, 'ping'), 0)).toEqual({ do: 'begin' });
 });
 
-test('bytes of produce requests are counted until they are answered', () => {
+test('counts the bytes of produce requests until their responses', () => {
   const session = opened();
   expect(session.onMessage(message(1, 'produce', 900), 0)).toEqual({ do: 'begin' });
   expect(session.onMessage(message(2, 'produce', 1), 0)).toMatchObject({ do: 'refuse', failure: { error: 'limit-exceeded' } });
-  session.onAnswered(1);
+  session.onResponded(1);
   expect(session.onMessage(message(2, 'produce', 400), 0)).toEqual({ do: 'begin' });
   expect(session.onMessage(message(3, 'produce', 400), 0)).toEqual({ do: 'begin' });
   expect(session.produceSize).toBe(800);
 });
 
-test('silence closes: before hello soon, later after a while', () => {
+test('closes after the hello timeout, and after the longer idle timeout once open', () => {
   expect(new Session(limits, 0).onTime(5_001)).toMatchObject({ do: 'close', code: 4005, failure: { error: 'idle' } });
   const session = opened();
   expect(session.onTime(59_000)).toEqual({ do: 'nothing' });
@@ -83,7 +83,7 @@ test('silence closes: before hello soon, later after a while', () => {
   expect(session.onTime(500_000)).toEqual({ do: 'nothing' });
 });
 
-test('behind a goodbye nothing begins but credit, and what is under way can still be answered', () => {
+test('after goodbye, accepts only credit and lets in-flight requests finish', () => {
   const session = opened();
   expect(session.onMessage(message(1, 'fetch'), 0)).toEqual({ do: 'begin' });
   session.onGoodbye();
@@ -92,12 +92,12 @@ test('behind a goodbye nothing begins but credit, and what is under way can stil
   }
   expect(session.onMessage(message(0, 'credit'), 0)).toEqual({ do: 'begin' });
   expect(session.requestsCount).toBe(1);
-  session.onAnswered(1);
+  session.onResponded(1);
   expect(session.requestsCount).toBe(0);
   expect(session.onMessage(message(0, 'ping'), 0)).toMatchObject({ do: 'close', failure: { error: 'out-of-order' } });
 });
 
-test('one that has not said hello when the node goes down is closed', () => {
+test('closes a connection that sends hello after shutdown has started', () => {
   const session = new Session(limits, 0);
   session.onGoodbye();
   expect(session.onMessage(hello, 0)).toMatchObject({ do: 'close', code: 4006, failure: { error: 'shutting-down' } });
@@ -110,24 +110,24 @@ const event = fc.oneof(
   fc.constantFrom('text', 'large', 'malformed', 'time', 'unread', 'goodbye' as const),
 );
 
-test('whatever comes, in whatever order: one close, nothing behind it, and what is owed is bounded', () => {
+test('for any event sequence, closes at most once, does nothing afterwards and bounds in-flight requests', () => {
   const property = fc.property(fc.array(event, { maxLength: 60, size: 'max' }), (events) => {
     const session = new Session(limits, 0);
-    const underWay = new Map<number, number>();
+    const inFlight = new Map<number, number>();
     let closes = 0;
     for (const [at, each] of events.entries()) {
       const verdict = feed(session, each, at * 3_000);
-      if (typeof each === 'number') underWay.delete(each);
+      if (typeof each === 'number') inFlight.delete(each);
       if (verdict === undefined) continue;
       if (closes > 0) expect(verdict).toEqual({ do: 'nothing' });
       if (verdict.do === 'close') closes += 1;
       if (verdict.do === 'begin' && typeof each === 'object' && each.body !== 'credit') {
-        expect(underWay.has(each.requestId)).toBe(false);
-        underWay.set(each.requestId, each.body === 'produce' ? each.size : 0);
+        expect(inFlight.has(each.requestId)).toBe(false);
+        inFlight.set(each.requestId, each.body === 'produce' ? each.size : 0);
       }
-      expect(session.requestsCount).toBe(underWay.size);
+      expect(session.requestsCount).toBe(inFlight.size);
       expect(session.requestsCount).toBeLessThanOrEqual(limits.requestsMax);
-      expect(session.produceSize).toBe([...underWay.values()].reduce((sum, size) => sum + size, 0));
+      expect(session.produceSize).toBe([...inFlight.values()].reduce((sum, size) => sum + size, 0));
     }
     expect(closes).toBeLessThanOrEqual(1);
     expect(session.isClosing).toBe(closes === 1);
@@ -137,7 +137,7 @@ test('whatever comes, in whatever order: one close, nothing behind it, and what 
 
 function feed(session: Session, each: Incoming | number | string, nowMs: number) {
   if (typeof each === 'object') return session.onMessage(each, nowMs);
-  if (typeof each === 'number') return void session.onAnswered(each);
+  if (typeof each === 'number') return void session.onResponded(each);
   if (each === 'goodbye') return void session.onGoodbye();
   if (each === 'text') return session.onText();
   if (each === 'large') return session.onTooLarge(5000);
@@ -145,34 +145,34 @@ function feed(session: Session, each: Incoming | number | string, nowMs: number)
   return each === 'time' ? session.onTime(nowMs) : session.onMalformed('x');
 }
 
-test('what is under way without this session counts as its own', () => {
+test('counts fast-path requests towards the session limits', () => {
   const session = opened();
-  const elsewhere = { count: 2, size: 500, hasId: false };
-  expect(session.onMessage({ ...message(1, 'produce', 400), elsewhere }, 0)).toMatchObject({
+  const fastPath = { count: 2, size: 500, hasId: false };
+  expect(session.onMessage({ ...message(1, 'produce', 400), fastPath }, 0)).toMatchObject({
     do: 'refuse',
     failure: { retry: 'later' },
   });
-  expect(session.onMessage({ ...message(1, 'produce', 300), elsewhere }, 0)).toEqual({ do: 'begin' });
-  expect(session.onMessage({ ...message(2, 'ping'), elsewhere }, 0)).toMatchObject({ failure: { error: 'limit-exceeded' } });
-  expect(session.onMessage({ ...message(3, 'ping'), elsewhere: { ...elsewhere, hasId: true } }, 0)).toMatchObject({ code: 4003 });
+  expect(session.onMessage({ ...message(1, 'produce', 300), fastPath }, 0)).toEqual({ do: 'begin' });
+  expect(session.onMessage({ ...message(2, 'ping'), fastPath }, 0)).toMatchObject({ failure: { error: 'limit-exceeded' } });
+  expect(session.onMessage({ ...message(3, 'ping'), fastPath: { ...fastPath, hasId: true } }, 0)).toMatchObject({ code: 4003 });
 });
 
-test('whose the next message is: its own as long as anything but produce requests is under way, or nothing may begin', () => {
-  expect(new Session(limits, 0).rest).toBe('busy');
+test('reports busy unless the session is open and only produce requests are in flight', () => {
+  expect(new Session(limits, 0).slowPathState).toBe('busy');
   const session = opened();
-  expect(session.rest).toBe('nothing');
+  expect(session.slowPathState).toBe('nothing');
   session.onMessage(message(1, 'produce'), 0);
-  expect(session.rest).toBe('quick');
+  expect(session.slowPathState).toBe('quick');
   session.onMessage(message(2, 'fetch'), 0);
-  expect(session.rest).toBe('busy');
-  session.onAnswered(2);
-  session.onAnswered(1);
-  expect(session.rest).toBe('nothing');
+  expect(session.slowPathState).toBe('busy');
+  session.onResponded(2);
+  session.onResponded(1);
+  expect(session.slowPathState).toBe('nothing');
   session.onGoodbye();
-  expect(session.rest).toBe('busy');
+  expect(session.slowPathState).toBe('busy');
 });
 
-test('who is heard elsewhere is not idle', () => {
+test('does not treat a connection with fast-path activity as idle', () => {
   const session = opened();
   expect(session.onTime(60_001, () => 1000)).toEqual({ do: 'nothing' });
   expect(session.onTime(61_001, () => 1000)).toMatchObject({ do: 'close', failure: { error: 'idle' } });

@@ -2,17 +2,20 @@ import { type ErrorName, errors } from '../../model/errors.js';
 import type { Failure } from '../../model/ports.js';
 import type { ClientMessage } from '../../wire/proto/generated/messages.js';
 
-// One connection's protocol: what may come next, and what is owed. Pure: every event gives one verdict, and the connection acts.
+// The protocol state machine of one WebSocket connection. It tracks which messages are allowed next and which requests are
+// in flight. It does no I/O: each event returns a verdict, which the connection carries out.
 //
-//   greeting ──hello──► open ──anything wrong, idle, the node's end──► closing
+// ```text
+// greeting ──hello──► open ──protocol error, idle timeout or shutdown──► closing
+// ```
 //
-// From the node's goodbye on nothing begins any more; what is under way is still answered.
+// After the node sends Goodbye, no new request starts, but in-flight requests still get responses.
 //
-// What a client may do wrong once it is told of in an answer; what shows that the two do not speak the same language closes.
+// An invalid request gets an error response. A protocol violation closes the connection.
 
 export type BodyName = NonNullable<ClientMessage['body']>;
 
-/** What the server announces and holds to. */
+/** The limits that the server announces in Welcome and enforces. */
 export interface SessionLimits {
   readonly messageSizeMax: number;
   readonly batchSizeMax: number;
@@ -22,45 +25,51 @@ export interface SessionLimits {
   readonly creditMax: number;
   readonly fetchSizeMax: number;
   readonly idleMsMax: number;
-  /** Not announced: how long a connection may take to say hello. */
+  /** How long a connection may take to send Hello. Not announced. */
   readonly helloMsMax: number;
 }
 
-/** What a connection that ends with this error is closed with; docs/PROTOCOL.md tells what to make of it. */
+/** The WebSocket close code for an error. docs/PROTOCOL.md explains how clients should react. */
 export const closeCodeOf = (error: ErrorName) => 4000 + errors[error].code;
 
-/** WebSocket's own code for a message that is too large: what its libraries say where they notice first. */
+/**
+ * The standard WebSocket close code for an oversized message. WebSocket libraries use the same code when they detect one
+ * first.
+ */
 export const tooBig = 1009;
 
 export type Verdict =
-  /** Welcome it. */
+  /** Send Welcome. */
   | { readonly do: 'welcome' }
-  /** The request begins. */
+  /** Start the request. */
   | { readonly do: 'begin' }
-  /** The request is answered with this and does not begin. */
+  /** Respond with this failure instead of starting the request. */
   | { readonly do: 'refuse'; readonly failure: Failure }
-  /** Say this and close. */
+  /** Send this failure and close the connection. */
   | { readonly do: 'close'; readonly code: number; readonly failure: Failure }
   | { readonly do: 'nothing' };
 
 const welcome: Verdict = { do: 'welcome' };
 const begin: Verdict = { do: 'begin' };
 const nothing: Verdict = { do: 'nothing' };
-const nowhere = { count: 0, size: 0, hasId: false };
+const noFastPathRequests = { count: 0, size: 0, hasId: false };
 
-/** The highest version of the protocol, and the only one. */
+/** The highest protocol version, and currently the only one. */
 export const protocolVersion = 1;
 
 export interface Incoming {
   readonly requestId: number;
-  /** Undefined: one that this version does not know. */
+  /** `undefined` for a request type that this version does not know. */
   readonly body: BodyName | undefined;
-  /** Of the whole message. */
+  /** Size of the whole message, in bytes. */
   readonly size: number;
-  /** Of a hello. */
+  /** The protocol version, for a Hello. */
   readonly version?: number | undefined;
-  /** Of the same connection, what is under way without this session's knowledge; `hasId`: a request of this number is. */
-  readonly elsewhere?: { readonly count: number; readonly size: number; readonly hasId: boolean } | undefined;
+  /**
+   * This connection's requests in flight on the fast path, which the session does not track. `hasId` says whether one of
+   * them has this request id.
+   */
+  readonly fastPath?: { readonly count: number; readonly size: number; readonly hasId: boolean } | undefined;
 }
 
 export class Session {
@@ -68,10 +77,10 @@ export class Session {
   readonly #openedMs: number;
   #phase: 'greeting' | 'open' | 'closing' = 'greeting';
   #isDraining = false;
-  #lastMs: number;
-  // Requests without an answer: most connections have none or one, and pay for no map.
-  #only = 0;
-  #onlySize = 0;
+  #lastActivityMs: number;
+  // In-flight requests. Most connections have at most one, which is stored inline to avoid allocating a map.
+  #inlineId = 0;
+  #inlineSize = 0;
   #others: Map<number, number> | undefined;
   #produceSize = 0;
   #produceCount = 0;
@@ -79,7 +88,7 @@ export class Session {
   constructor(limits: SessionLimits, nowMs: number) {
     this.#limits = limits;
     this.#openedMs = nowMs;
-    this.#lastMs = nowMs;
+    this.#lastActivityMs = nowMs;
   }
 
   get isClosing(): boolean {
@@ -91,26 +100,29 @@ export class Session {
   }
 
   get requestsCount(): number {
-    return (this.#only === 0 ? 0 : 1) + (this.#others?.size ?? 0);
+    return (this.#inlineId === 0 ? 0 : 1) + (this.#others?.size ?? 0);
   }
 
   get produceSize(): number {
     return this.#produceSize;
   }
 
-  /** What is under way: produce requests alone are `quick`. Who may not ask for anything is always busy. */
-  get rest(): 'nothing' | 'quick' | 'busy' {
+  /**
+   * The slow path's state, as reported to the fast path: `nothing` if no request is in flight, `quick` if only produce
+   * requests are, and otherwise `busy`. A session that accepts no requests is always `busy`.
+   */
+  get slowPathState(): 'nothing' | 'quick' | 'busy' {
     const { requestsCount } = this;
     if (this.#phase !== 'open' || this.#isDraining || this.#produceCount < requestsCount) return 'busy';
     return requestsCount === 0 ? 'nothing' : 'quick';
   }
 
   onText(): Verdict {
-    return this.#close({ error: 'malformed', message: 'messages are binary: this one was text' });
+    return this.#close({ error: 'malformed', message: 'received a text message; only binary messages are supported' });
   }
 
   onTooLarge(size: number): Verdict {
-    const message = `a message of ${size} bytes; at most ${this.#limits.messageSizeMax} are taken`;
+    const message = `a message of ${size} bytes exceeds the limit of ${this.#limits.messageSizeMax}`;
     return this.#close({ error: 'limit-exceeded', message }, tooBig);
   }
 
@@ -118,52 +130,56 @@ export class Session {
     return this.#close({ error: 'malformed', message });
   }
 
-  /** What was sent to it lies here unread, beyond measure. */
+  /** Called when the client has left too much data unread. */
   onUnread(): Verdict {
-    return this.#close({ error: 'limit-exceeded', message: 'answers are not read' });
+    return this.#close({ error: 'limit-exceeded', message: 'the client is not reading its responses' });
   }
 
-  /** The node goes down: what is under way is answered, nothing more begins. */
+  /** Called at shutdown. In-flight requests complete, but no new ones start. */
   onGoodbye(): void {
     this.#isDraining = true;
   }
 
-  onEnd(): Verdict {
+  onShutdown(): Verdict {
     return this.#close({ error: 'shutting-down' });
   }
 
-  /** Something came that is no message, and shows that somebody is there. */
-  onHeard(nowMs: number): void {
-    this.#lastMs = nowMs;
+  /** Records activity other than a message, which resets the idle timer. */
+  onActivity(nowMs: number): void {
+    this.#lastActivityMs = nowMs;
   }
 
-  /** `heardMs`: when something came that this session was not told of. */
-  onTime(nowMs: number, heardMs: () => number = () => 0): Verdict {
+  /**
+   * Checks the hello and idle timeouts. `lastReceivedMs` returns the time of the last activity that this session did not
+   * see.
+   */
+  onTime(nowMs: number, lastReceivedMs: () => number = () => 0): Verdict {
     if (this.#phase === 'greeting' && nowMs - this.#openedMs > this.#limits.helloMsMax) {
-      return this.#close({ error: 'idle', message: 'no hello came' });
+      return this.#close({ error: 'idle', message: 'timed out waiting for hello' });
     }
-    if (nowMs - this.#lastMs > this.#limits.idleMsMax) this.#lastMs = Math.max(this.#lastMs, heardMs());
-    return nowMs - this.#lastMs > this.#limits.idleMsMax ? this.#close({ error: 'idle' }) : nothing;
+    if (nowMs - this.#lastActivityMs > this.#limits.idleMsMax)
+      this.#lastActivityMs = Math.max(this.#lastActivityMs, lastReceivedMs());
+    return nowMs - this.#lastActivityMs > this.#limits.idleMsMax ? this.#close({ error: 'idle' }) : nothing;
   }
 
   onMessage(incoming: Incoming, nowMs: number): Verdict {
     if (this.#phase === 'closing') return nothing;
-    this.#lastMs = nowMs;
-    return this.#phase === 'greeting' ? this.#onGreeting(incoming) : this.#onOpen(incoming);
+    this.#lastActivityMs = nowMs;
+    return this.#phase === 'greeting' ? this.#onFirstMessage(incoming) : this.#onOpen(incoming);
   }
 
-  onAnswered(requestId: number): void {
+  onResponded(requestId: number): void {
     const size = this.#forget(requestId);
     if (size === undefined) return;
     this.#produceSize -= size;
     if (size > 0) this.#produceCount -= 1;
   }
 
-  #onGreeting({ requestId, body, version }: Incoming): Verdict {
-    if (body !== 'hello') return this.#outOfOrder('the first message is hello');
-    if (requestId === 0) return this.#outOfOrder('hello wants a request id above 0');
+  #onFirstMessage({ requestId, body, version }: Incoming): Verdict {
+    if (body !== 'hello') return this.#outOfOrder('the first message must be hello');
+    if (requestId === 0) return this.#outOfOrder('hello must have a request id greater than 0');
     if (version === undefined || version < protocolVersion) {
-      const message = `version ${version} is not spoken here; version ${protocolVersion} is`;
+      const message = `protocol version ${version} is not supported; use version ${protocolVersion}`;
       return this.#close({ error: 'unsupported-version', message });
     }
     if (this.#isDraining) return this.#close({ error: 'shutting-down' });
@@ -171,22 +187,23 @@ export class Session {
     return welcome;
   }
 
-  #onOpen({ requestId, body, size, elsewhere = nowhere }: Incoming): Verdict {
-    if (body === 'hello') return this.#outOfOrder('hello comes once');
-    if (body === 'credit') return requestId === 0 ? begin : this.onMalformed('credit has no request id: nothing answers it');
-    if (requestId === 0) return this.#outOfOrder('a request has an id above 0');
-    if (this.#isUnderWay(requestId) || elsewhere.hasId) return this.#outOfOrder(`request ${requestId} is under way`);
-    if (this.#isDraining) return refused('shutting-down', 'the node said goodbye: ask on the next connection');
-    if (body === undefined) return refused('invalid-request', 'this request is unknown here');
-    if (this.requestsCount + elsewhere.count >= this.#limits.requestsMax) {
-      return refused('limit-exceeded', `${this.#limits.requestsMax} requests are under way`, 'later');
+  #onOpen({ requestId, body, size, fastPath = noFastPathRequests }: Incoming): Verdict {
+    if (body === 'hello') return this.#outOfOrder('hello may be sent only once');
+    if (body === 'credit')
+      return requestId === 0 ? begin : this.onMalformed('credit must have request id 0, because it has no response');
+    if (requestId === 0) return this.#outOfOrder('the request id must be greater than 0');
+    if (this.#isInFlight(requestId) || fastPath.hasId) return this.#outOfOrder(`request id ${requestId} is already in flight`);
+    if (this.#isDraining) return rejected('shutting-down', 'the node is shutting down; retry on a new connection');
+    if (body === undefined) return rejected('invalid-request', 'unknown request type');
+    if (this.requestsCount + fastPath.count >= this.#limits.requestsMax) {
+      return rejected('limit-exceeded', `too many requests in flight; the limit is ${this.#limits.requestsMax}`, 'later');
     }
     const produceSize = body === 'produce' ? size : 0;
-    // A single request may be larger than the limit: else it could never be made.
-    const sizeUnderWay = this.#produceSize + elsewhere.size;
-    if (produceSize > 0 && sizeUnderWay > 0 && sizeUnderWay + produceSize > this.#limits.produceSizeInFlightMax) {
-      const message = `${sizeUnderWay} bytes of produce requests are under way: nothing was stored`;
-      return refused('limit-exceeded', message, 'later');
+    // A request that is alone in flight may exceed the limit. Otherwise it could never be accepted.
+    const sizeInFlight = this.#produceSize + fastPath.size;
+    if (produceSize > 0 && sizeInFlight > 0 && sizeInFlight + produceSize > this.#limits.produceSizeInFlightMax) {
+      const message = `too much produce data in flight (${sizeInFlight} bytes); nothing was stored`;
+      return rejected('limit-exceeded', message, 'later');
     }
     this.#remember(requestId, produceSize);
     this.#produceSize += produceSize;
@@ -204,14 +221,14 @@ export class Session {
     return { do: 'close', code, failure };
   }
 
-  #isUnderWay(requestId: number): boolean {
-    return this.#only === requestId || this.#others?.has(requestId) === true;
+  #isInFlight(requestId: number): boolean {
+    return this.#inlineId === requestId || this.#others?.has(requestId) === true;
   }
 
   #remember(requestId: number, size: number): void {
-    if (this.#only === 0) {
-      this.#only = requestId;
-      this.#onlySize = size;
+    if (this.#inlineId === 0) {
+      this.#inlineId = requestId;
+      this.#inlineSize = size;
       return;
     }
     this.#others ??= new Map();
@@ -219,9 +236,9 @@ export class Session {
   }
 
   #forget(requestId: number): number | undefined {
-    if (requestId !== 0 && this.#only === requestId) {
-      this.#only = 0;
-      return this.#onlySize;
+    if (requestId !== 0 && this.#inlineId === requestId) {
+      this.#inlineId = 0;
+      return this.#inlineSize;
     }
     const size = this.#others?.get(requestId);
     this.#others?.delete(requestId);
@@ -229,6 +246,6 @@ export class Session {
   }
 }
 
-function refused(error: Failure['error'], message: string, retry?: Failure['retry']): Verdict {
+function rejected(error: Failure['error'], message: string, retry?: Failure['retry']): Verdict {
   return { do: 'refuse', failure: { error, message, ...(retry === undefined ? {} : { retry }) } };
 }

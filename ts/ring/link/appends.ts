@@ -1,68 +1,71 @@
 import { assert } from '../../model/assert.js';
 import { offset as offsetOf } from '../../model/offset.js';
-import type { Appended, AppendTaken, CopyInto, Failure } from '../../model/ports.js';
+import type { Appended, AppendSubmitStatus, CopyInto, Failure } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
-import { type RingWriter, refusal } from '../writer.js';
+import { claimError, type RingWriter } from '../writer.js';
 import type { LargeBatches } from './large-batches.js';
-import { appendedMark, appendedWords, wordSize } from './layout.js';
+import { appendedFlag, appendedWords, wordSize } from './layout.js';
 import type { ReplySlot } from './read-reply.js';
 
 type Done = (result: Result<Appended, Failure>) => void;
 
-export interface BatchWays {
+export interface BatchChannels {
   readonly ring: RingWriter;
-  /** Of a batch into the ring. */
+  /** Copies a batch into the ring. */
   readonly copy: CopyInto;
-  /** For batches that no ring has room for. */
+  /** Carries batches that are too large for any ring. */
   readonly large: LargeBatches;
 }
 
-/** Appends of one gateway that one shard has not answered yet: in order for each partition, whichever way a batch goes. */
+/**
+ * The in-flight appends from one gateway to one shard. Keeps each partition's batches in order, whether they go through the
+ * ring or the message port.
+ */
 export class Appends {
-  readonly #ways: BatchWays;
+  readonly #channels: BatchChannels;
   readonly #countMax: number;
-  readonly #nextTicket: () => number;
+  readonly #nextRequestId: () => number;
   readonly #waiting = new Map<number, Done>();
-  /** By partition: a large batch waits for those before it. */
+  /** In-flight appends by partition. An oversize batch waits until the earlier ones have completed. */
   readonly #counts = new Map<number, number>();
-  /** Told, while their replies are still in the ring: their room is not free before they are. */
-  #toldCount = 0;
+  /** Completed appends whose replies still occupy the reply ring. They count against the limit until the ring is freed. */
+  #deliveredCount = 0;
 
-  constructor(ways: BatchWays, countMax: number, nextTicket: () => number) {
-    this.#ways = ways;
+  constructor(channels: BatchChannels, countMax: number, nextRequestId: () => number) {
+    this.#channels = channels;
     this.#countMax = countMax;
-    this.#nextTicket = nextTicket;
+    this.#nextRequestId = nextRequestId;
   }
 
-  append(handle: number, batch: Uint8Array, done: Done): AppendTaken {
-    const { ring, copy, large } = this.#ways;
-    if (large.isUnderWay(handle)) return 'held';
-    if (this.#waiting.size + this.#toldCount >= this.#countMax) return 'full';
+  append(handle: number, batch: Uint8Array, done: Done): AppendSubmitStatus {
+    const { ring, copy, large } = this.#channels;
+    if (large.isInFlight(handle)) return 'held';
+    if (this.#waiting.size + this.#deliveredCount >= this.#countMax) return 'full';
     const claim = ring.claim(batch.length);
-    if (claim === refusal.tooLarge) return this.#appendLarge(handle, batch, done);
-    if (claim < 0) return claim === refusal.closed ? 'closed' : 'full';
+    if (claim === claimError.tooLarge) return this.#appendLarge(handle, batch, done);
+    if (claim < 0) return claim === claimError.closed ? 'closed' : 'full';
     copy(ring.data, claim, batch);
     ring.publish(claim, handle, 0, this.#expect(handle, done));
     return 'taken';
   }
 
-  /** A batch that does not fit a ring takes another way, on which it could overtake those before it. */
-  #appendLarge(handle: number, batch: Uint8Array, done: Done): AppendTaken {
-    const { large } = this.#ways;
-    if ((this.#counts.get(handle) ?? 0) > 0 || !large.hasRoom(batch.length)) return 'held';
+  /** An oversize batch goes by message port, where it could overtake earlier batches, so it waits for those. */
+  #appendLarge(handle: number, batch: Uint8Array, done: Done): AppendSubmitStatus {
+    const { large } = this.#channels;
+    if ((this.#counts.get(handle) ?? 0) > 0 || !large.hasCapacity(batch.length)) return 'held';
     large.send(handle, this.#expect(handle, done), batch);
     return 'apart';
   }
 
   #expect(handle: number, done: Done): number {
-    const ticket = this.#nextTicket();
-    this.#waiting.set(ticket, (result) => {
+    const requestId = this.#nextRequestId();
+    this.#waiting.set(requestId, (result) => {
       this.#countDown(handle);
-      this.#ways.large.answered(handle);
+      this.#channels.large.completed(handle);
       done(result);
     });
     this.#counts.set(handle, (this.#counts.get(handle) ?? 0) + 1);
-    return ticket;
+    return requestId;
   }
 
   #countDown(handle: number): void {
@@ -71,39 +74,39 @@ export class Appends {
     else this.#counts.delete(handle);
   }
 
-  /** A reply has the outcomes of a whole turn of the shard. */
-  tell(slot: ReplySlot, words: Float64Array): void {
+  /** Completes the appends in one reply, which holds the acknowledgements of a whole shard tick. */
+  deliver(slot: ReplySlot, words: Float64Array): void {
     const end = slot.word + slot.size / wordSize;
-    for (let at = slot.word; at < end; at += appendedWords) this.#answer(words[at] ?? 0, ok(appendedAt(words, at)));
+    for (let at = slot.word; at < end; at += appendedWords) this.#complete(words[at] ?? 0, ok(appendedAt(words, at)));
   }
 
-  tellFailed(ticket: number, failure: Failure): void {
-    this.#answer(ticket, failed(failure));
+  deliverFailure(requestId: number, failure: Failure): void {
+    this.#complete(requestId, failed(failure));
   }
 
-  #answer(ticket: number, result: Result<Appended, Failure>): void {
-    const done = this.#waiting.get(ticket);
-    assert(done !== undefined, () => `append ${ticket} is answered twice`);
-    this.#waiting.delete(ticket);
-    this.#toldCount += 1;
+  #complete(requestId: number, result: Result<Appended, Failure>): void {
+    const done = this.#waiting.get(requestId);
+    assert(done !== undefined, () => `append ${requestId} was completed twice`);
+    this.#waiting.delete(requestId);
+    this.#deliveredCount += 1;
     done(result);
   }
 
-  /** The replies that were told have left the ring. */
-  replyRoomIsFree(): void {
-    this.#toldCount = 0;
+  /** Called when the delivered replies have been freed from the ring. */
+  onRepliesFreed(): void {
+    this.#deliveredCount = 0;
   }
 }
 
 function appendedAt(words: Float64Array, at: number): Appended {
-  const marks = words[at + 6] ?? 0;
+  const flags = words[at + 6] ?? 0;
   return {
     base: offsetOf(words[at + 1] ?? 0),
     next: offsetOf(words[at + 2] ?? 0),
     timestampMs: words[at + 3] ?? 0,
     leaderEpoch: words[at + 4] ?? 0,
     logStart: offsetOf(words[at + 5] ?? 0),
-    durability: (marks & appendedMark.replicated) === 0 ? 'fsync' : 'replicated',
-    isDuplicate: (marks & appendedMark.duplicate) !== 0,
+    durability: (flags & appendedFlag.buffered) === 0 ? 'fsync' : 'replicated',
+    isDuplicate: (flags & appendedFlag.duplicate) !== 0,
   };
 }

@@ -3,7 +3,7 @@ import type { Offset } from '../../model/offset.js';
 import { offset as offsetOf } from '../../model/offset.js';
 import type {
   Appended,
-  AppendTaken,
+  AppendSubmitStatus,
   CopyInto,
   Failure,
   FoundOffset,
@@ -12,49 +12,49 @@ import type {
   KnownProducer,
   LargerBatch,
   PartitionDescription,
-  PartitionEnds,
+  PartitionOffsets,
   ReadResult,
   ShardPort,
+  SubmitStatus,
   Tail,
-  Taken,
 } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import type { MemoryBudget } from '../memory-budget.js';
 import type { RingReader } from '../reader.js';
-import type { Room } from '../room.js';
 import type { Sleeper } from '../wakeup.js';
-import { type RingWriter, refusal } from '../writer.js';
+import { claimError, type RingWriter } from '../writer.js';
 import { Appends } from './appends.js';
-import { LentPiece } from './held.js';
+import { FileRegionPiece } from './held.js';
 import type { HotMemory, Slice } from './hot-memory.js';
 import type { LargeBatches, LargeRead } from './large-batches.js';
 import {
   bytesMax,
-  heldBits,
   linkLimits,
-  linkTicket,
+  linkRequestId,
   producersMax,
   producerWords,
   readWords,
+  replyForms,
   replyKind,
   requestKind,
   slicesMax,
   sliceWords,
   wordSize,
 } from './layout.js';
-import { heldIn, hotBatches, lentReplyIn, type ReplySlot, slicesIn, tellRead } from './read-reply.js';
+import { completeRead, decodeFileRegionReply, decodeHeldRead, decodeSlices, hotBatches, type ReplySlot } from './read-reply.js';
 
 type Done<T> = (result: Result<T, Failure>) => void;
 
-/** A read that is asked for once more. */
+/** The parameters of a read, kept so that it can be retried. */
 interface Read {
   readonly handle: number;
   readonly from: Offset;
   readonly size: number;
   readonly done: Done<ReadResult>;
-  readonly mayLend: boolean;
+  readonly allowFileRegion: boolean;
 }
 
-/** What a ticket waits for: every kind of reply tells it, and a failure tells all. */
+/** An in-flight request. `reply` handles any successful reply kind, and `done` receives a failure. */
 interface Pending {
   readonly done: Done<never>;
   readonly reply: (slot: ReplySlot, words: Float64Array) => void;
@@ -69,185 +69,199 @@ export interface GatewayRings {
   readonly replies: RingReader;
   readonly replyWords: Float64Array;
   readonly replyCapacity: number;
-  /** Of a batch into its ring. */
+  /** Copies a batch into its ring. */
   readonly copy: CopyInto;
 }
 
-/** For batches that no ring has room for, or that lie in files. */
-export interface LargeWays {
+/** Support for batches that are too large for a ring or are sent from files. */
+export interface OversizePorts {
   readonly batches: LargeBatches;
-  readonly reads: Room;
-  /** A lease is about to be given back that the shard wants: nobody may send from this file any more. */
-  readonly recalling: (file: number) => void;
+  readonly reads: MemoryBudget;
+  /** Called before a lease that the shard has recalled is released. Nothing may be sent from this file afterwards. */
+  readonly onRecall: (file: number) => void;
 }
 
-/** A batch is a header at least. */
+/** The size of a batch header, the minimum size of a batch. */
 const batchSizeMin = 61;
 
-/** Replies looked at in one turn: the rest comes behind whatever else waits. */
-const repliesPerTurn = 1024;
+/** Maximum replies handled per tick. The rest are handled after other pending events. */
+const repliesPerTick = 1024;
 
 /**
  * A gateway's end of its link to one shard.
  *
- * Lives on: the gateway's thread. Every reply has its room reserved before the request goes out, so a shard never waits.
+ * Runs on the gateway's thread. Space for every reply is reserved before the request is sent, so the shard never waits.
  */
 export class GatewayEnd implements ShardPort, Sleeper {
   readonly #gateway: number;
   readonly #rings: GatewayRings;
   readonly #hot: HotMemory;
-  readonly #largeReads: Room;
-  readonly #recalling: (file: number) => void;
+  readonly #largeReads: MemoryBudget;
+  readonly #onRecall: (file: number) => void;
   readonly #limits: ReturnType<typeof linkLimits>;
   readonly #appends: Appends;
   readonly #pending = new Map<number, Pending>();
   readonly #watchers = new Map<number, (tail: Tail) => void>();
-  /** Pieces of files, by their leases. */
-  readonly #lent = new Map<number, LentPiece>();
-  /** Of the shard, by number, each once it was first answered in. */
-  readonly #answerMemory = new Map<number, Uint8Array>();
+  /** Leased file regions, by lease. */
+  readonly #fileRegions = new Map<number, FileRegionPiece>();
+  /** The shard's reply buffers by index, each added when it is first received. */
+  readonly #replyBuffers = new Map<number, Uint8Array>();
   #sequence = 1;
   #readSize = 0;
-  /** Of replies that were told and are still in the ring: their room is not free before they are. */
-  readonly #told = { requests: 0, readSize: 0 };
+  /** Replies that were delivered but still occupy the ring. They count against the limits until the ring is freed. */
+  readonly #delivered = { requests: 0, readSize: 0 };
   #waiting: (() => void)[] = [];
   #isClosed = false;
 
-  constructor(gateway: number, rings: GatewayRings, hot: HotMemory, large: LargeWays) {
+  constructor(gateway: number, rings: GatewayRings, hot: HotMemory, large: OversizePorts) {
     this.#gateway = gateway;
     this.#rings = rings;
     this.#hot = hot;
     this.#largeReads = large.reads;
-    this.#recalling = large.recalling;
+    this.#onRecall = large.onRecall;
     this.#limits = linkLimits(rings.replyCapacity);
-    const ways = { ring: rings.batches, copy: rings.copy, large: large.batches };
-    this.#appends = new Appends(ways, this.#limits.appendsMax, () => this.#nextTicket());
-    large.batches.onRead((read) => this.#tellLargeRead(read));
+    const channels = { ring: rings.batches, copy: rings.copy, large: large.batches };
+    this.#appends = new Appends(channels, this.#limits.appendsMax, () => this.#nextRequestId());
+    large.batches.onRead((read) => this.#deliverLargeRead(read));
   }
 
-  append(handle: number, batch: Uint8Array, done: Done<Appended>): AppendTaken {
+  append(handle: number, batch: Uint8Array, done: Done<Appended>): AppendSubmitStatus {
     return this.#isClosed ? 'closed' : this.#appends.append(handle, batch, done);
   }
 
-  #nextTicket(): number {
-    const ticket = linkTicket(this.#sequence, this.#gateway);
+  #nextRequestId(): number {
+    const requestId = linkRequestId(this.#sequence, this.#gateway);
     this.#sequence += 1;
-    return ticket;
+    return requestId;
   }
 
-  read(handle: number, from: Offset, sizeMax: number, done: Done<ReadResult>, mayLend = false): Taken {
+  read(handle: number, from: Offset, sizeMax: number, done: Done<ReadResult>, allowFileRegion = false): SubmitStatus {
     const size = Math.min(sizeMax, bytesMax(this.#rings.replyCapacity));
     const reply = (slot: ReplySlot, words: Float64Array) => {
-      if (slot.kind === replyKind.roomWanted) this.#readLarge({ handle, from, size: words[slot.word] ?? 0, done, mayLend });
-      else if (slot.kind === replyKind.lent) done(ok(this.#readInPlace(slot, words)));
-      // The bytes left memory between the reply and now: they are in a file.
-      else if (!this.#tellRead(slot, words, done)) this.#readAgain({ handle, from, size, done, mayLend });
+      if (slot.kind === replyKind.sizeRequired)
+        this.#readLarge({ handle, from, size: words[slot.word] ?? 0, done, allowFileRegion });
+      else if (slot.kind === replyKind.fileRegion) done(ok(this.#readInPlace(slot, words)));
+      // The bytes were evicted from ring memory after the reply was written, so read them again from the file.
+      else if (!this.#deliverRead(slot, words, done)) this.#readAgain({ handle, from, size, done, allowFileRegion });
     };
-    const asked = [from, size, mayLend ? heldBits.inFiles : 0];
-    return this.#ask(requestKind.read, handle, asked, { done, reply, size });
+    const args = [from, size, allowFileRegion ? replyForms.inFiles : 0];
+    return this.#request(requestKind.read, handle, args, { done, reply, size });
   }
 
   #readInPlace(slot: ReplySlot, words: Float64Array): ReadResult {
-    const { logStart, highWatermark, leaderEpoch, batches } = this.#lentIn(slot, words);
-    const { base, next, size, pieces } = batches;
-    return { logStart, highWatermark, batches: { parts: [], file: pieces[0], size, base, next, leaderEpoch } };
+    const { logStart, highWatermark, leaderEpoch, batches } = this.#decodeFileRegion(slot, words);
+    const { base, next, size, chunks } = batches;
+    return { logStart, highWatermark, batches: { parts: [], file: chunks[0], size, base, next, leaderEpoch } };
   }
 
-  #tellRead(slot: ReplySlot, words: Float64Array, done: Done<ReadResult>): boolean {
-    return tellRead(slot, words, this.#rings.replies.data, this.#hot, done);
+  #deliverRead(slot: ReplySlot, words: Float64Array, done: Done<ReadResult>): boolean {
+    return completeRead(slot, words, this.#rings.replies.data, this.#hot, done);
   }
 
   #readAgain(read: Read): void {
-    const { handle, from, size, done, mayLend } = read;
-    const taken = this.read(handle, from, size, done, mayLend);
-    if (taken === 'full') this.space(() => this.#readAgain(read));
+    const { handle, from, size, done, allowFileRegion } = read;
+    const taken = this.read(handle, from, size, done, allowFileRegion);
+    if (taken === 'full') this.onSpace(() => this.#readAgain(read));
     if (taken === 'closed') done(failed({ error: 'shutting-down' }));
   }
 
-  /** One batch, larger than was asked for. Where no reply may be so large its memory is reserved first, and free when `done` returns. */
+  /**
+   * Reads one batch that exceeds the requested size. If it is too large for any reply, its memory is reserved first and
+   * released when `done` returns.
+   */
   #readLarge(read: Read): void {
     if (read.size <= bytesMax(this.#rings.replyCapacity)) this.#readAgain(read);
-    else this.#largeReads.reserve(read.size, () => this.#askLarge(read));
+    else this.#largeReads.reserve(read.size, () => this.#requestLarge(read));
   }
 
-  #askLarge(read: Read): void {
-    const { handle, from, size, done, mayLend } = read;
-    const told: Done<ReadResult> = (result) => {
+  #requestLarge(read: Read): void {
+    const { handle, from, size, done, allowFileRegion } = read;
+    const finish: Done<ReadResult> = (result) => {
       done(result);
       this.#largeReads.release(size);
     };
     const reply = (slot: ReplySlot, words: Float64Array) => {
-      if (slot.kind === replyKind.lent) return told(ok(this.#readInPlace(slot, words)));
-      if (slot.kind !== replyKind.roomWanted && this.#tellRead(slot, words, told)) return;
-      // The log was cut meanwhile, and is another: whoever asks again holds nothing.
+      if (slot.kind === replyKind.fileRegion) return finish(ok(this.#readInPlace(slot, words)));
+      if (slot.kind !== replyKind.sizeRequired && this.#deliverRead(slot, words, finish)) return;
+      // The log was truncated meanwhile and holds other data now. Release the reservation before retrying.
       this.#largeReads.release(size);
       this.#readAgain(read);
     };
-    const asked = [from, size, mayLend ? heldBits.inFiles : 0];
-    const taken = this.#ask(requestKind.largeRead, handle, asked, { done: told, reply, size: 0 });
-    if (taken === 'closed') told(failed({ error: 'shutting-down' }));
-    if (taken === 'full') this.space(() => this.#askLarge(read));
+    const args = [from, size, allowFileRegion ? replyForms.inFiles : 0];
+    const taken = this.#request(requestKind.largeRead, handle, args, { done: finish, reply, size: 0 });
+    if (taken === 'closed') finish(failed({ error: 'shutting-down' }));
+    if (taken === 'full') this.onSpace(() => this.#requestLarge(read));
   }
 
-  /** Its bytes have no room in the reply ring: they stay in ring memory or in their file, or come by message port. */
-  hold(handle: number, range: HeldRange, done: Done<HeldRead | LargerBatch>): Taken {
+  /**
+   * Reads batches to be sent later. Their bytes bypass the reply ring: they stay in ring memory or in their file, or arrive
+   * by message port.
+   */
+  hold(handle: number, range: HeldRange, done: Done<HeldRead | LargerBatch>): SubmitStatus {
     const reply = (slot: ReplySlot, words: Float64Array) => {
-      if (slot.kind === replyKind.roomWanted) done(ok({ sizeWanted: words[slot.word] ?? 0 }));
-      else if (slot.kind === replyKind.lent) done(ok(this.#lentIn(slot, words)));
+      if (slot.kind === replyKind.sizeRequired) done(ok({ sizeNeeded: words[slot.word] ?? 0 }));
+      else if (slot.kind === replyKind.fileRegion) done(ok(this.#decodeFileRegion(slot, words)));
       else done(ok(this.#heldIn(slot, words)));
     };
-    const { offset, sizeMax, mayLend } = range;
-    // Of slices alone: bytes come by message port.
+    const { offset, sizeMax, allowFileRegion } = range;
+    // Reserve space for slices only, because bytes arrive by message port.
     const size = Math.min(slicesMax, 1 + Math.floor(sizeMax / batchSizeMin)) * sliceWords * wordSize;
-    const asked = [offset, sizeMax, heldBits.inAnswerMemory | (mayLend ? heldBits.inFiles : 0)];
-    return this.#ask(requestKind.largeRead, handle, asked, { done, reply, size });
+    const args = [offset, sizeMax, replyForms.inReplyBuffer | (allowFileRegion ? replyForms.inFiles : 0)];
+    return this.#request(requestKind.largeRead, handle, args, { done, reply, size });
   }
 
   #heldIn(slot: ReplySlot, words: Float64Array): HeldRead {
     const { handle } = slot;
-    const memory = slot.kind === replyKind.kept ? (words[slot.word + readWords] ?? 0) : slot.memory;
-    if (memory === undefined) return heldIn(slot, words, this.#hot);
-    const bytes = slot.bytes ?? this.#answerMemory.get(memory)?.subarray(0, words[slot.word + readWords - 1]);
-    assert(bytes !== undefined, () => `answer memory ${memory}, which this gateway has never had`);
-    this.#answerMemory.set(memory, new Uint8Array(bytes.buffer));
-    return heldIn({ ...slot, bytes }, words, this.#hot, () => this.#giveBack(requestKind.giveBackMemory, handle, memory));
+    const memory = slot.kind === replyKind.pooledBuffer ? (words[slot.word + readWords] ?? 0) : slot.memory;
+    if (memory === undefined) return decodeHeldRead(slot, words, this.#hot);
+    const bytes = slot.bytes ?? this.#replyBuffers.get(memory)?.subarray(0, words[slot.word + readWords - 1]);
+    assert(bytes !== undefined, () => `reply buffer ${memory} is unknown to this gateway`);
+    this.#replyBuffers.set(memory, new Uint8Array(bytes.buffer));
+    return decodeHeldRead({ ...slot, bytes }, words, this.#hot, () =>
+      this.#sendRelease(requestKind.releaseBuffer, handle, memory),
+    );
   }
 
-  #lentIn(slot: ReplySlot, words: Float64Array) {
+  #decodeFileRegion(slot: ReplySlot, words: Float64Array) {
     const { handle } = slot;
-    const { lease, place, size, ...read } = lentReplyIn(slot, words);
-    const piece = new LentPiece(place, size, () => {
-      this.#lent.delete(lease);
-      this.#giveBack(requestKind.giveBack, handle, lease);
+    const { lease, place, size, ...read } = decodeFileRegionReply(slot, words);
+    const piece = new FileRegionPiece(place, size, () => {
+      this.#fileRegions.delete(lease);
+      this.#sendRelease(requestKind.releaseLease, handle, lease);
     });
-    this.#lent.set(lease, piece);
-    return { ...read, batches: { ...read.batches, size, pieces: [piece] as const } };
+    this.#fileRegions.set(lease, piece);
+    return { ...read, batches: { ...read.batches, size, chunks: [piece] as const } };
   }
 
-  #giveBack(kind: number, handle: number, what: number): void {
-    if (this.#isClosed || this.#put(kind, handle, 0, [what]) === 'taken') return;
-    this.space(() => this.#giveBack(kind, handle, what));
+  #sendRelease(kind: number, handle: number, id: number): void {
+    if (this.#isClosed || this.#put(kind, handle, 0, [id]) === 'taken') return;
+    this.onSpace(() => this.#sendRelease(kind, handle, id));
   }
 
-  find(handle: number, timestampMs: number, done: Done<FoundOffset | undefined>): Taken {
+  find(handle: number, timestampMs: number, done: Done<FoundOffset | undefined>): SubmitStatus {
     const reply = (slot: ReplySlot, words: Float64Array) => {
       const [offset = -1, timestamp = 0, leaderEpoch = 0] = words.subarray(slot.word, slot.word + 3);
       done(ok(offset < 0 ? undefined : { offset: offsetOf(offset), timestampMs: timestamp, leaderEpoch }));
     };
-    return this.#ask(requestKind.find, handle, [timestampMs], { done, reply, size: 0 });
+    return this.#request(requestKind.find, handle, [timestampMs], { done, reply, size: 0 });
   }
 
-  epochEnd(handle: number, leaderEpoch: number, done: Done<{ readonly leaderEpoch: number; readonly end: Offset }>): Taken {
+  epochEnd(
+    handle: number,
+    leaderEpoch: number,
+    done: Done<{ readonly leaderEpoch: number; readonly end: Offset }>,
+  ): SubmitStatus {
     const reply = (slot: ReplySlot, words: Float64Array) => {
       const [epoch = 0, end = 0] = words.subarray(slot.word, slot.word + 2);
       done(ok({ leaderEpoch: epoch, end: offsetOf(end) }));
     };
-    return this.#ask(requestKind.epochEnd, handle, [leaderEpoch], { done, reply, size: 0 });
+    return this.#request(requestKind.epochEnd, handle, [leaderEpoch], { done, reply, size: 0 });
   }
 
-  describe(handle: number, done: Done<PartitionDescription>): Taken {
+  describe(handle: number, done: Done<PartitionDescription>): SubmitStatus {
     const reply = (slot: ReplySlot, words: Float64Array) => {
-      // A fetch asks this of each of thousands of partitions: a spread with further fields would be a third of all that it costs.
+      // Avoid an object spread here. A fetch may describe thousands of partitions, and a spread would be a third of its
+      // total cost.
       const word = (index: number) => words[slot.word + index] ?? 0;
       done(
         ok({
@@ -259,96 +273,96 @@ export class GatewayEnd implements ShardPort, Sleeper {
         }),
       );
     };
-    return this.#ask(requestKind.describe, handle, [], { done, reply, size: 0 });
+    return this.#request(requestKind.describe, handle, [], { done, reply, size: 0 });
   }
 
-  raiseLogStart(handle: number, to: Offset | undefined, done: Done<Offset>): Taken {
+  raiseLogStart(handle: number, to: Offset | undefined, done: Done<Offset>): SubmitStatus {
     const reply = (slot: ReplySlot, words: Float64Array) => done(ok(offsetOf(words[slot.word] ?? 0)));
-    return this.#ask(requestKind.raiseLogStart, handle, [to ?? -1], { done, reply, size: 0 });
+    return this.#request(requestKind.raiseLogStart, handle, [to ?? -1], { done, reply, size: 0 });
   }
 
-  producers(handle: number, done: Done<readonly KnownProducer[]>): Taken {
+  producers(handle: number, done: Done<readonly KnownProducer[]>): SubmitStatus {
     const size = Math.min(producersMax * producerWords * wordSize, bytesMax(this.#rings.replyCapacity));
     const reply = (slot: ReplySlot, words: Float64Array) => {
-      done(ok(producersIn(words.subarray(slot.word, slot.word + slot.size / wordSize))));
+      done(ok(decodeProducers(words.subarray(slot.word, slot.word + slot.size / wordSize))));
     };
     const countMax = Math.floor(size / (producerWords * wordSize));
-    return this.#ask(requestKind.producers, handle, [countMax], { done, reply, size });
+    return this.#request(requestKind.producers, handle, [countMax], { done, reply, size });
   }
 
-  watch(handle: number, tail: (tail: Tail) => void, done: Done<PartitionEnds>): Taken {
+  watch(handle: number, tail: (tail: Tail) => void, done: Done<PartitionOffsets>): SubmitStatus {
     assert(!this.#watchers.has(handle), 'a partition has one watcher per gateway');
     const reply = (slot: ReplySlot, words: Float64Array) => done(ok(endsAt(slot, words)));
-    const watched: Done<PartitionEnds> = (result) => {
+    const watched: Done<PartitionOffsets> = (result) => {
       if (!result.ok && this.#watchers.get(handle) === tail) this.#watchers.delete(handle);
       done(result);
     };
-    const taken = this.#ask(requestKind.watch, handle, [], { done: watched, reply, size: 0 });
+    const taken = this.#request(requestKind.watch, handle, [], { done: watched, reply, size: 0 });
     if (taken === 'taken') this.#watchers.set(handle, tail);
     return taken;
   }
 
   unwatch(handle: number): void {
     if (!this.#watchers.delete(handle)) return;
-    const ask = () => {
+    const send = () => {
       if (this.#isClosed || this.#watchers.has(handle)) return;
-      if (this.#put(requestKind.unwatch, handle, 0, []) !== 'taken') this.space(ask);
+      if (this.#put(requestKind.unwatch, handle, 0, []) !== 'taken') this.onSpace(send);
     };
-    ask();
+    send();
   }
 
-  space(callback: () => void): void {
+  onSpace(callback: () => void): void {
     this.#waiting.push(callback);
   }
 
-  #ask<T>(
+  #request<T>(
     kind: number,
     handle: number,
     words: readonly number[],
     wait: { done: Done<T>; reply: Pending['reply']; size: number },
-  ): Taken {
+  ): SubmitStatus {
     if (this.#isClosed) return 'closed';
-    if (!this.#hasRoom(wait.size)) return 'full';
-    const ticket = this.#nextTicket();
-    const taken = this.#put(kind, handle, ticket, words);
+    if (!this.#hasCapacity(wait.size)) return 'full';
+    const requestId = this.#nextRequestId();
+    const taken = this.#put(kind, handle, requestId, words);
     if (taken !== 'taken') return taken;
     this.#readSize += wait.size;
-    this.#pending.set(ticket, wait as unknown as Pending);
+    this.#pending.set(requestId, wait as unknown as Pending);
     return 'taken';
   }
 
-  /** In the reply ring. */
-  #hasRoom(readSize: number): boolean {
+  /** Whether the reply ring has capacity for one more reply with `readSize` bytes of data. */
+  #hasCapacity(readSize: number): boolean {
     const { requestsMax, readSizeMax } = this.#limits;
-    const isCountLow = this.#pending.size + this.#told.requests < requestsMax;
-    return isCountLow && this.#readSize + this.#told.readSize + readSize <= readSizeMax;
+    const isCountLow = this.#pending.size + this.#delivered.requests < requestsMax;
+    return isCountLow && this.#readSize + this.#delivered.readSize + readSize <= readSizeMax;
   }
 
-  #put(kind: number, handle: number, ticket: number, words: readonly number[]): Taken {
+  #put(kind: number, handle: number, requestId: number, words: readonly number[]): SubmitStatus {
     const { requests, requestWords } = this.#rings;
     const claim = requests.claim(words.length * wordSize);
-    if (claim < 0) return claim === refusal.closed ? 'closed' : 'full';
+    if (claim < 0) return claim === claimError.closed ? 'closed' : 'full';
     requestWords.set(words, claim / wordSize);
-    requests.publish(claim, handle, kind, ticket);
+    requests.publish(claim, handle, kind, requestId);
     return 'taken';
   }
 
-  /** Tells what came. True: there may be more. */
-  turn(): boolean {
+  /** Delivers the replies that have arrived. Returns true if there may be more. */
+  tick(): boolean {
     const slots = this.#collect();
-    const hasMore = slots.length === repliesPerTurn;
+    const hasMore = slots.length === repliesPerTick;
     const { replyWords } = this.#rings;
-    if (slots.length > 0) this.#tellAll(slots, replyWords);
-    this.#appends.replyRoomIsFree();
-    this.#told.requests = 0;
-    this.#told.readSize = 0;
+    if (slots.length > 0) this.#deliverAll(slots, replyWords);
+    this.#appends.onRepliesFreed();
+    this.#delivered.requests = 0;
+    this.#delivered.readSize = 0;
     this.#wakeWaiting();
     return hasMore;
   }
 
-  #tellAll(slots: ReplySlot[], words: Float64Array): void {
+  #deliverAll(slots: ReplySlot[], words: Float64Array): void {
     this.#hot.lease(slicesOf(slots));
-    for (const slot of slots) this.#tell(slot, words);
+    for (const slot of slots) this.#deliver(slot, words);
     this.#hot.release();
     this.#rings.replies.free();
   }
@@ -356,65 +370,65 @@ export class GatewayEnd implements ShardPort, Sleeper {
   #collect(): ReplySlot[] {
     const slots: ReplySlot[] = [];
     const { replyWords } = this.#rings;
-    while (slots.length < repliesPerTurn) {
+    while (slots.length < repliesPerTick) {
       const slot = this.#rings.replies.next();
       if (slot === undefined) break;
-      const { target, flags, ticket, offset, size } = slot;
+      const { target, flags, requestId, offset, size } = slot;
       const word = offset / wordSize;
-      slots.push({ handle: target, kind: flags, ticket, offset, word, size, slices: slicesIn(flags, word, replyWords) });
+      slots.push({ handle: target, kind: flags, requestId, offset, word, size, slices: decodeSlices(flags, word, replyWords) });
     }
     return slots;
   }
 
-  #tell(slot: ReplySlot, words: Float64Array): void {
-    if (slot.kind === replyKind.appended) this.#appends.tell(slot, words);
-    else if (slot.kind === replyKind.tail) this.#tellTail(slot, words);
-    else if (slot.kind === replyKind.failed) this.#tellFailed(slot);
-    else if (slot.kind === replyKind.recalled) this.#giveUp(words[slot.word] ?? 0);
-    else this.#take(slot.ticket).reply(slot, words);
+  #deliver(slot: ReplySlot, words: Float64Array): void {
+    if (slot.kind === replyKind.appended) this.#appends.deliver(slot, words);
+    else if (slot.kind === replyKind.tail) this.#deliverTail(slot, words);
+    else if (slot.kind === replyKind.failed) this.#deliverFailure(slot);
+    else if (slot.kind === replyKind.recalled) this.#handleRecall(words[slot.word] ?? 0);
+    else this.#take(slot.requestId).reply(slot, words);
   }
 
-  /** Given back meanwhile, it is known no more. */
-  #giveUp(lease: number): void {
-    const piece = this.#lent.get(lease);
-    if (piece?.place === undefined) return;
-    this.#recalling(piece.place.file);
-    piece.letGo();
+  /** Releases a recalled lease. It is ignored if it has been released in the meantime. */
+  #handleRecall(lease: number): void {
+    const piece = this.#fileRegions.get(lease);
+    if (piece?.location === undefined) return;
+    this.#onRecall(piece.location.file);
+    piece.release();
   }
 
-  #tellTail(slot: ReplySlot, words: Float64Array): void {
+  #deliverTail(slot: ReplySlot, words: Float64Array): void {
     const tail = this.#watchers.get(slot.handle);
-    // It may have been on its way while the watch ended.
+    // The notification may have been in flight when the watch ended.
     if (tail === undefined) return;
     const { logStart, highWatermark } = endsAt(slot, words);
-    const held = () => heldIn(slot, words, this.#hot).batches;
+    const held = () => decodeHeldRead(slot, words, this.#hot).batches;
     tail({ logStart, highWatermark, batches: hotBatches(this.#hot, slot, words), held });
   }
 
-  #tellFailed(slot: ReplySlot): void {
-    const failure = this.#failureIn(slot);
-    if (this.#pending.has(slot.ticket)) this.#take(slot.ticket).done(failed(failure));
-    else this.#appends.tellFailed(slot.ticket, failure);
+  #deliverFailure(slot: ReplySlot): void {
+    const failure = this.#decodeFailure(slot);
+    if (this.#pending.has(slot.requestId)) this.#take(slot.requestId).done(failed(failure));
+    else this.#appends.deliverFailure(slot.requestId, failure);
   }
 
-  #failureIn({ offset, size }: ReplySlot): Failure {
-    // Copied: a decoder takes no shared memory.
+  #decodeFailure({ offset, size }: ReplySlot): Failure {
+    // Copy the bytes, because `TextDecoder` does not accept shared memory.
     return JSON.parse(new TextDecoder().decode(this.#rings.replies.data.slice(offset, offset + size))) as Failure;
   }
 
-  #tellLargeRead({ ticket, words, bytes, memory }: LargeRead): void {
-    const slot = { handle: 0, kind: replyKind.bytes, ticket, offset: 0, word: 0, size: bytes.length, slices: [], bytes };
-    this.#take(ticket).reply(memory === undefined ? slot : { ...slot, memory }, words);
+  #deliverLargeRead({ requestId, words, bytes, memory }: LargeRead): void {
+    const slot = { handle: 0, kind: replyKind.bytes, requestId, offset: 0, word: 0, size: bytes.length, slices: [], bytes };
+    this.#take(requestId).reply(memory === undefined ? slot : { ...slot, memory }, words);
     this.#wakeWaiting();
   }
 
-  #take(ticket: number): Pending {
-    const pending = this.#pending.get(ticket);
-    assert(pending !== undefined, () => `request ${ticket} is answered twice`);
-    this.#pending.delete(ticket);
+  #take(requestId: number): Pending {
+    const pending = this.#pending.get(requestId);
+    assert(pending !== undefined, () => `request ${requestId} was completed twice`);
+    this.#pending.delete(requestId);
     this.#readSize -= pending.size;
-    this.#told.requests += 1;
-    this.#told.readSize += pending.size;
+    this.#delivered.requests += 1;
+    this.#delivered.readSize += pending.size;
     return pending;
   }
 
@@ -433,7 +447,7 @@ export class GatewayEnd implements ShardPort, Sleeper {
     this.#rings.replies.awake();
   }
 
-  /** Takes nothing more; what is under way is answered. */
+  /** Accepts no new requests. Those in flight still complete. */
   close(): void {
     this.#isClosed = true;
     this.#rings.batches.end();
@@ -442,7 +456,7 @@ export class GatewayEnd implements ShardPort, Sleeper {
   }
 }
 
-function producersIn(words: Float64Array): readonly KnownProducer[] {
+function decodeProducers(words: Float64Array): readonly KnownProducer[] {
   return Array.from({ length: words.length / producerWords }, (_, index) => {
     const at = index * producerWords;
     const [producerId = 0, producerEpoch = 0, lastSequence = 0, timestampMs = 0] = words.subarray(at, at + producerWords);
@@ -451,7 +465,7 @@ function producersIn(words: Float64Array): readonly KnownProducer[] {
 }
 
 function slicesOf(slots: readonly ReplySlot[]): readonly Slice[] {
-  // Nearly always of one slot: its own.
+  // There is nearly always just one slot, whose array can be used as it is.
   const [first] = slots;
   if (slots.length === 1 && first !== undefined) return first.slices;
   const all: Slice[] = [];
@@ -459,6 +473,6 @@ function slicesOf(slots: readonly ReplySlot[]): readonly Slice[] {
   return all;
 }
 
-function endsAt(slot: ReplySlot, words: Float64Array): PartitionEnds {
+function endsAt(slot: ReplySlot, words: Float64Array): PartitionOffsets {
   return { logStart: offsetOf(words[slot.word] ?? 0), highWatermark: offsetOf(words[slot.word + 1] ?? 0) };
 }

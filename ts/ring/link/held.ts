@@ -1,14 +1,16 @@
-import type { FilePlace, HeldPiece } from '../../model/ports.js';
+// The places where read batches stay until they are sent: ring memory, a buffer, or a file.
+
+import type { FileLocation, HeldChunk } from '../../model/ports.js';
 import type { HotMemory, Slice } from './hot-memory.js';
 
-/** In ring memory, which goes on without us. */
-export class SlicePiece implements HeldPiece {
+/** A batch in ring memory. The ring may overwrite it whenever no lease is held. */
+export class SlicePiece implements HeldChunk {
   readonly isOwn = false;
-  readonly home: HotMemory;
+  readonly hotMemory: HotMemory;
   readonly slice: Slice;
 
-  constructor(home: HotMemory, slice: Slice) {
-    this.home = home;
+  constructor(hotMemory: HotMemory, slice: Slice) {
+    this.hotMemory = hotMemory;
     this.slice = slice;
   }
 
@@ -17,19 +19,19 @@ export class SlicePiece implements HeldPiece {
   }
 
   bytes(): Uint8Array | undefined {
-    return this.home.find(this.slice);
+    return this.hotMemory.find(this.slice);
   }
 }
 
-/** In memory of our own, or of the shard's that it wants back. */
-export class BytesPiece implements HeldPiece {
+/** Batches in a dedicated buffer, or in a pooled buffer of the shard that must be released. */
+export class BytesPiece implements HeldChunk {
   readonly isOwn = true;
   readonly #bytes: Uint8Array;
-  #giveBack: (() => void) | undefined;
+  #onRelease: (() => void) | undefined;
 
-  constructor(bytes: Uint8Array, giveBack?: () => void) {
+  constructor(bytes: Uint8Array, onRelease?: () => void) {
     this.#bytes = bytes;
-    this.#giveBack = giveBack;
+    this.#onRelease = onRelease;
   }
 
   get size(): number {
@@ -40,28 +42,28 @@ export class BytesPiece implements HeldPiece {
     return this.#bytes;
   }
 
-  letGo(): void {
-    const giveBack = this.#giveBack;
-    this.#giveBack = undefined;
-    giveBack?.();
+  release(): void {
+    const onRelease = this.#onRelease;
+    this.#onRelease = undefined;
+    onRelease?.();
   }
 }
 
-/** In a file, under a lease of its shard's. */
-export class LentPiece implements HeldPiece {
+/** A zero-copy file region, under a lease from its shard. */
+export class FileRegionPiece implements HeldChunk {
   readonly isOwn = false;
   readonly size: number;
-  readonly #giveBack: () => void;
-  #place: FilePlace | undefined;
+  readonly #onRelease: () => void;
+  #place: FileLocation | undefined;
 
-  constructor(place: FilePlace, size: number, giveBack: () => void) {
+  constructor(place: FileLocation, size: number, onRelease: () => void) {
     this.#place = place;
     this.size = size;
-    this.#giveBack = giveBack;
+    this.#onRelease = onRelease;
   }
 
-  /** Undefined once the lease has ended: the shard may have wanted it back. */
-  get place(): FilePlace | undefined {
+  /** Undefined once the lease has ended, for example because the shard recalled it. */
+  get location(): FileLocation | undefined {
     return this.#place;
   }
 
@@ -69,23 +71,26 @@ export class LentPiece implements HeldPiece {
     return undefined;
   }
 
-  letGo(): void {
+  release(): void {
     if (this.#place === undefined) return;
     this.#place = undefined;
-    this.#giveBack();
+    this.#onRelease();
   }
 }
 
-/** Calls `use` while nothing of these pieces that is still in memory is overwritten (DURABILITY.md rule 17): not from within another turn of replies. */
-export function withLeases(pieces: readonly HeldPiece[], use: () => void): void {
-  const homes = new Map<HotMemory, Slice[]>();
+/**
+ * Calls `use` while leases keep the pieces that are still in ring memory from being overwritten (DURABILITY.md rule 17).
+ * Must not be called while replies are being delivered.
+ */
+export function withLeases(pieces: readonly HeldChunk[], use: () => void): void {
+  const byMemory = new Map<HotMemory, Slice[]>();
   for (const piece of pieces) {
     if (!(piece instanceof SlicePiece)) continue;
-    const slices = homes.get(piece.home);
-    if (slices === undefined) homes.set(piece.home, [piece.slice]);
+    const slices = byMemory.get(piece.hotMemory);
+    if (slices === undefined) byMemory.set(piece.hotMemory, [piece.slice]);
     else slices.push(piece.slice);
   }
-  for (const [home, slices] of homes) home.lease(slices);
+  for (const [hotMemory, slices] of byMemory) hotMemory.lease(slices);
   use();
-  for (const home of homes.keys()) home.release();
+  for (const hotMemory of byMemory.keys()) hotMemory.release();
 }

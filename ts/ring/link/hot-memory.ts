@@ -8,16 +8,16 @@ export interface Slice {
   readonly size: number;
 }
 
-/** The memory of a ring that batches of the shard lie in, and this thread's lease on it. */
+/** The data area of one of the shard's batch rings, and this thread's lease on it. */
 export interface HotRing {
   readonly data: Uint8Array;
   readonly lease: Lease;
 }
 
-/** Batches in ring memory, held for the length of one turn (DURABILITY.md rule 17). */
+/** Access to batches in ring memory, under leases that last for one tick (DURABILITY.md rule 17). */
 export class HotMemory {
   readonly #rings: readonly HotRing[];
-  /** From where on the bytes of each ring are held; absent: not at all. */
+  /** The leased position of each ring, or undefined if the ring is not leased. */
   readonly #held: (bigint | undefined)[];
 
   constructor(rings: readonly HotRing[]) {
@@ -25,7 +25,7 @@ export class HotMemory {
     this.#held = rings.map(() => undefined);
   }
 
-  /** Takes one lease per ring, from the oldest slice on. What has gone already is found out by `find`. */
+  /** Acquires one lease per ring, at the oldest slice. `find` reveals which slices were already evicted. */
   lease(slices: readonly Slice[]): void {
     const oldest = oldestOf(slices);
     for (let ring = 0; ring < oldest.length; ring++) {
@@ -34,7 +34,7 @@ export class HotMemory {
     }
   }
 
-  /** From where on its bytes are held: if the oldest slice has gone already, the oldest of the others. */
+  /** Acquires the lease and returns its position. If the oldest slice was already evicted, uses the oldest remaining one. */
   #acquire(ring: number, position: bigint, slices: readonly Slice[]): bigint | undefined {
     const lease = this.#rings[ring]?.lease;
     if (lease === undefined) return undefined;
@@ -51,7 +51,7 @@ export class HotMemory {
     });
   }
 
-  /** Undefined: its bytes may be others by now. */
+  /** Returns the slice's bytes, or undefined if they may have been overwritten. */
   find(slice: Slice): Uint8Array | undefined {
     return this.#isHeld(slice) ? this.#bytes(slice) : undefined;
   }
@@ -63,12 +63,12 @@ export class HotMemory {
 
   #bytes({ ring, offset, size }: Slice): Uint8Array {
     const memory = this.#rings[ring];
-    if (memory === undefined) throw new Error(`a slice in ring ${ring}, which this thread does not know`);
+    if (memory === undefined) throw new Error(`a slice refers to ring ${ring}, which is unknown to this thread`);
     return memory.data.subarray(offset, offset + size);
   }
 }
 
-/** By ring. */
+/** The oldest position among the slices, indexed by ring. */
 function oldestOf(slices: readonly Slice[]): (bigint | undefined)[] {
   const oldest: (bigint | undefined)[] = [];
   for (const { ring, position } of slices) {

@@ -1,18 +1,18 @@
 import { expect, test } from 'vitest';
 import { LargeBatches } from './large-batches.js';
 
-test('others are held back as long as any is under way', () => {
+test('pauses other writers while any oversize batch is in flight', () => {
   const held: boolean[] = [];
   const port = { send: () => undefined, receive: () => undefined };
   const batches = new LargeBatches(port, 100, (isHeld) => held.push(isHeld));
   batches.send(1, 1, new Uint8Array(50));
   batches.send(2, 2, new Uint8Array(50));
-  batches.answered(1);
+  batches.completed(1);
   expect(held).toEqual([true]);
-  // Of a batch that took the ring.
-  batches.answered(3);
-  batches.answered(2);
+  // Partition 3's batch went through the ring.
+  batches.completed(3);
+  batches.completed(2);
   expect(held).toEqual([true, false]);
-  batches.answered(3);
+  batches.completed(3);
   expect(held).toHaveLength(2);
 });

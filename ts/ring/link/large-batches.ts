@@ -1,65 +1,71 @@
-/** Ends of a message channel, as far as the link needs them: Node's MessagePort, or two queues in a test. */
+/** The part of a message channel that the link needs: Node's `MessagePort`, or two queues in a test. */
 export interface LinkPort<Out, In> {
   send(message: Out, transfer: readonly ArrayBuffer[]): void;
   receive(callback: (message: In) => void): void;
 }
 
-/** A batch that can never fit a ring, on its way to the shard. Its acknowledgement comes through the ring like any other. */
+/**
+ * A batch too large for any ring, sent to the shard by message port. Its acknowledgement comes through the reply ring like
+ * any other.
+ */
 export interface LargeAppend {
   readonly handle: number;
-  readonly ticket: number;
+  readonly requestId: number;
   readonly batch: Uint8Array;
 }
 
-/** What was read, where a single batch is larger than a reply may be. */
+/** A read result sent by message port, because it is too large for the reply ring. */
 export interface LargeRead {
-  readonly ticket: number;
-  /** As in a reply. */
+  readonly requestId: number;
+  /** The header words, laid out as in a ring reply. */
   readonly words: Float64Array;
   readonly bytes: Uint8Array;
-  /** The number of the answer memory that they lie in; absent: in their own. */
+  /** The index of the pooled reply buffer that holds the bytes. Absent for a dedicated buffer. */
   readonly memory?: number;
 }
 
 export type GatewayPort = LinkPort<LargeAppend, LargeRead>;
 export type ShardLinkPort = LinkPort<LargeRead, LargeAppend>;
 
-/** Large appends under way: one per partition, and a budget for all (DURABILITY.md rule 19). */
+/** In-flight oversize appends: at most one per partition, within a shared memory budget (DURABILITY.md rule 19). */
 export class LargeBatches {
   readonly #port: GatewayPort;
   readonly #sizeMax: number;
-  readonly #hold: (isHeld: boolean) => void;
+  readonly #setPaused: (isPaused: boolean) => void;
   readonly #sizes = new Map<number, number>();
   #size = 0;
 
-  /** `hold`: whether any is under way. Whoever else writes into the ring must not overtake it. */
-  constructor(port: GatewayPort, sizeMax: number, hold: (isHeld: boolean) => void) {
+  /** `setPaused` reports whether any oversize batch is in flight, because other writers of the ring must not overtake it. */
+  constructor(port: GatewayPort, sizeMax: number, setPaused: (isPaused: boolean) => void) {
     this.#port = port;
     this.#sizeMax = sizeMax;
-    this.#hold = hold;
+    this.#setPaused = setPaused;
   }
 
-  isUnderWay(handle: number): boolean {
+  isInFlight(handle: number): boolean {
     return this.#sizes.has(handle);
   }
 
-  /** A batch above the whole budget goes alone: topics are refused such a limit, so it is close to it. */
-  hasRoom(size: number): boolean {
+  /**
+   * A batch larger than the whole budget is sent alone. Topics cannot be configured with such a limit, so it exceeds the
+   * budget only slightly.
+   */
+  hasCapacity(size: number): boolean {
     return this.#size === 0 || this.#size + size <= this.#sizeMax;
   }
 
-  /** Copies the batch: its memory is the caller's again. */
-  send(handle: number, ticket: number, batch: Uint8Array): void {
+  /** Sends a copy of the batch, so the caller may reuse its memory. */
+  send(handle: number, requestId: number, batch: Uint8Array): void {
     const copy = new Uint8Array(batch);
-    if (this.#sizes.size === 0) this.#hold(true);
+    if (this.#sizes.size === 0) this.#setPaused(true);
     this.#sizes.set(handle, copy.length);
     this.#size += copy.length;
-    this.#port.send({ handle, ticket, batch: copy }, [copy.buffer]);
+    this.#port.send({ handle, requestId, batch: copy }, [copy.buffer]);
   }
 
-  answered(handle: number): void {
+  completed(handle: number): void {
     this.#size -= this.#sizes.get(handle) ?? 0;
-    if (this.#sizes.delete(handle) && this.#sizes.size === 0) this.#hold(false);
+    if (this.#sizes.delete(handle) && this.#sizes.size === 0) this.#setPaused(false);
   }
 
   onRead(callback: (read: LargeRead) => void): void {

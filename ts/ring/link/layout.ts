@@ -1,19 +1,21 @@
-// What passes between a gateway and a shard beside the batches themselves: small requests one way, replies the other, each in a
-// slot of a ring that JavaScript reads (ts/ring/layout.ts).
+// The protocol between a gateway and a shard, apart from the batches themselves: small requests in one direction and replies
+// in the other, each in a slot of a ring that JavaScript reads (ts/ring/layout.ts).
 //
-//   slot      target     flags   ticket                      payload
-//   request   handle     kind    sequence · 64 + gateway     words
-//   reply     handle     kind    of the request; tail: 0     words, then bytes
-//   batch     handle     0       sequence · 64 + gateway     the batch; read by native code, which tells the ticket back
+// ```
+//   slot      target     flags   request id                  payload
+//   request   handle     kind    sequence * 64 + gateway     words
+//   reply     handle     kind    the request's; 0 for tail   words, then bytes
+//   batch     handle     0       sequence * 64 + gateway     the batch; read by native code, which echoes the request id
+// ```
 //
-// Words are 64-bit floats, which hold every offset exactly. A payload begins at a multiple of 32 bytes.
+// Words are 64-bit floats, which represent every offset exactly. A payload starts at a multiple of 32 bytes.
 //
-// A failure carries its words as JSON, as it is rare and has text.
+// A failure is encoded as JSON, because it is rare and contains text.
 
 import { assert } from '../../model/assert.js';
 import { layout as ringLayout } from '../layout.js';
 
-/** `largeRead` is a read whose bytes come by message port: their room is not the reply ring's. */
+/** `largeRead` is a read whose bytes arrive by message port, so they take no space in the reply ring. */
 export const requestKind = {
   read: 1,
   find: 2,
@@ -24,98 +26,101 @@ export const requestKind = {
   largeRead: 7,
   raiseLogStart: 8,
   producers: 9,
-  /** Unanswered: a lease has ended. */
-  giveBack: 10,
-  /** Unanswered: answer memory is the shard's again. */
-  giveBackMemory: 11,
+  /** Releases the lease on a file region. Has no reply. */
+  releaseLease: 10,
+  /** Returns a reply buffer to the shard's pool. Has no reply. */
+  releaseBuffer: 11,
 } as const;
 
 export const replyKind = {
-  /** Of many batches: words of each, one behind the other. */
+  /** Acknowledgements of many batches, `appendedWords` words each. */
   appended: 1,
   failed: 2,
-  /** Ends, then what was read: slices in ring memory. */
+  /** A read header followed by slices in ring memory. */
   slices: 3,
-  /** Ends, then what was read: its bytes. */
+  /** A read header followed by the bytes read. */
   bytes: 4,
-  /** What else was asked for, as words. */
-  answer: 5,
-  /** As `slices`, unasked: the high watermark of a watched partition has moved. */
+  /** The result words of any other request. */
+  result: 5,
+  /** Unsolicited: the high watermark of a watched partition has advanced. Laid out like `slices`. */
   tail: 6,
-  /** Of a read: the first batch is larger than what was asked for. Its size. */
-  roomWanted: 7,
-  /** Ends, then where in a file: lease, file, position. */
-  lent: 8,
-  /** Unasked: the lease that it names is wanted back. */
+  /** The first batch of a read exceeds the requested size. Carries the batch's size. */
+  sizeRequired: 7,
+  /** A read header followed by a file region: lease, file, position. */
+  fileRegion: 8,
+  /** Unsolicited: the shard needs the named lease back. */
   recalled: 9,
-  /** Ends, then where in answer memory: its number. */
-  kept: 10,
+  /** A read header followed by the index of a pooled reply buffer. */
+  pooledBuffer: 10,
 } as const;
 
-/** What a large read may be answered with, besides slices and bytes of its own: the third of its words. */
-export const heldBits = { inAnswerMemory: 1, inFiles: 2 } as const;
+/** Flags in the third word of a read request: the reply forms allowed besides slices and plain bytes. */
+export const replyForms = { inReplyBuffer: 1, inFiles: 2 } as const;
 
 export const wordSize = 8;
 
-/** ticket · base · next · timestamp · leader epoch · log start · marks */
+/** Request id, base offset, next offset, timestamp, leader epoch, log start offset, flags. */
 export const appendedWords = 7;
-/** Bits of the marks. */
-export const appendedMark = { replicated: 1, duplicate: 2 } as const;
+/** Bits of an acknowledgement's flags. */
+export const appendedFlag = { buffered: 1, duplicate: 2 } as const;
 
-/** log start · high watermark · base · next · leader epoch · count of slices, or size of the bytes */
+/** The read header: log start offset, high watermark, base offset, next offset, leader epoch, and slice count or byte count. */
 export const readWords = 6;
-/** ring · position's high half · its low half · byte offset in the ring's data area · size */
+/** Ring, high half of the position, low half, byte offset in the ring's data area, size. */
 export const sliceWords = 5;
-/** lease · file · position */
-export const placeWords = 3;
-/** In one reply. */
+/** Lease, file, position. */
+export const fileRegionWords = 3;
+/** Maximum slices in one reply. */
 export const slicesMax = 256;
 
-/** id · epoch · last sequence · timestamp */
+/** Producer id, epoch, last sequence, timestamp. */
 export const producerWords = 4;
-/** In one reply. */
+/** Maximum producers in one reply. */
 export const producersMax = 1000;
 
-/** Which gateway a ticket came from, so that a shard needs no table of them; the last number is the shard's own. */
+/**
+ * A request id modulo this value is the sending gateway, so a shard needs no lookup table. The last value stands for the
+ * shard itself.
+ */
 const gatewaysMax = 64;
 const shardItself = gatewaysMax - 1;
 
-/** Of batches and requests alike: a failure names nothing but its ticket. */
-export function linkTicket(sequence: number, gateway: number): number {
-  assert(gateway < shardItself, `at most ${shardItself} gateways`);
+/** The request id of a batch or a request. Both share one sequence, because a failure carries only the id. */
+export function linkRequestId(sequence: number, gateway: number): number {
+  assert(gateway < shardItself, `at most ${shardItself} gateways are supported`);
   return sequence * gatewaysMax + gateway;
 }
 
-/** Of a batch of a coordinator that lives in the shard. */
-export function internalTicket(sequence: number): number {
+/** The request id of a batch written by a coordinator on the shard. */
+export function internalRequestId(sequence: number): number {
   return sequence * gatewaysMax + shardItself;
 }
 
-export function isInternal(ticket: number): boolean {
-  return gatewayOf(ticket) === shardItself;
+export function isInternal(requestId: number): boolean {
+  return gatewayOf(requestId) === shardItself;
 }
 
-export function gatewayOf(ticket: number): number {
-  return ticket % gatewaysMax;
+export function gatewayOf(requestId: number): number {
+  return requestId % gatewaysMax;
 }
 
-/** Of a reply, with its slot's header, besides the bytes or slices that its request has asked for. */
+/** Maximum size of a reply, including its slot header but not the bytes or slices that were requested. */
 const replySizeMax = 256;
-/** Of a failure's words: longer ones are cut. */
+/** Maximum size of an encoded failure. Longer messages are truncated. */
 export const failureSizeMax = replySizeMax - ringLayout.slotHeaderSize;
 
-/** How much a gateway may have under way, so that every reply finds room in its ring: a shard never waits for a gateway. */
+/** Limits on a gateway's in-flight work that guarantee space for every reply, so that a shard never waits for a gateway. */
 export function linkLimits(replyCapacity: number) {
   return {
-    /** Replies of appends take a quarter of the ring at most, even if all of them fail. */
+    /** Append replies take at most a quarter of the ring, even if all appends fail. */
     appendsMax: Math.floor(replyCapacity / 4 / replySizeMax),
-    /** Bytes of reads, another quarter. */
+    /** Read data takes at most another quarter. */
     readSizeMax: replyCapacity / 4,
     requestsMax: Math.floor(replyCapacity / 8 / replySizeMax),
   } as const;
 }
 
-/** What a read may ask for; a batch that is larger is asked for by a large read. */
+/** Maximum size of an ordinary read. A larger batch needs a `largeRead`. */
 export function bytesMax(replyCapacity: number): number {
   return replyCapacity / 16;
 }

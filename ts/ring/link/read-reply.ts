@@ -5,24 +5,24 @@ import { BytesPiece, SlicePiece } from './held.js';
 import type { HotMemory, Slice } from './hot-memory.js';
 import { readWords, replyKind, sliceWords, wordSize } from './layout.js';
 
-/** A slot of the reply ring, remembered until the ring is freed. */
+/** A slot of the reply ring. Valid until the ring is freed. */
 export interface ReplySlot {
   readonly handle: number;
   readonly kind: number;
-  readonly ticket: number;
-  /** Of the payload in the data area, and the same in words. */
+  readonly requestId: number;
+  /** The payload's byte offset in the data area. `word` is the same position in words. */
   readonly offset: number;
   readonly word: number;
   readonly size: number;
-  /** Batches in ring memory that it names. */
+  /** The batches in ring memory that the reply refers to. */
   readonly slices: readonly Slice[];
-  /** What came by message port, beside its words. */
+  /** The bytes, if the reply arrived by message port. */
   readonly bytes?: Uint8Array;
-  /** The answer memory that they lie in. */
+  /** The index of the pooled reply buffer that holds `bytes`. */
   readonly memory?: number;
 }
 
-/** Of what precedes the batches: how many slices, or bytes, there are. */
+/** Index of the read header's word that holds the slice count or byte count. */
 const countWord = 5;
 
 function countOf(slot: ReplySlot, words: Float64Array): number {
@@ -31,8 +31,8 @@ function countOf(slot: ReplySlot, words: Float64Array): number {
 
 const noSlices: readonly Slice[] = [];
 
-/** The slices that a reply names, whose words begin at an index. */
-export function slicesIn(kind: number, word: number, words: Float64Array): readonly Slice[] {
+/** Decodes the slices of the reply whose payload starts at index `word`. */
+export function decodeSlices(kind: number, word: number, words: Float64Array): readonly Slice[] {
   if (kind !== replyKind.slices && kind !== replyKind.tail) return noSlices;
   const slices: Slice[] = [];
   const count = words[word + countWord] ?? 0;
@@ -49,7 +49,7 @@ function sliceAt(words: Float64Array, at: number): Slice {
   };
 }
 
-/** What a reply names, if all of it is held. */
+/** The batches that a reply refers to, or undefined unless all of them are still in ring memory. */
 export function hotBatches(hot: HotMemory, slot: ReplySlot, words: Float64Array): Batches | undefined {
   const parts: Uint8Array[] = [];
   for (const slice of slot.slices) {
@@ -69,22 +69,22 @@ function batchesOf(slot: ReplySlot, words: Float64Array, parts: readonly Uint8Ar
   return { parts, size, base, next, leaderEpoch: words[at + 2] ?? 0 };
 }
 
-/** What a read found, to be sent later: nothing of it is copied. */
-export function heldIn(slot: ReplySlot, words: Float64Array, hot: HotMemory, giveBack?: () => void): HeldRead {
+/** Decodes a read result to be sent later, without copying any of its data. */
+export function decodeHeldRead(slot: ReplySlot, words: Float64Array, hot: HotMemory, onRelease?: () => void): HeldRead {
   const logStart = offsetOf(words[slot.word] ?? 0);
   const highWatermark = offsetOf(words[slot.word + 1] ?? 0);
   if (countOf(slot, words) === 0) return { logStart, highWatermark, batches: undefined };
   const base = offsetOf(words[slot.word + 2] ?? 0);
   const next = offsetOf(words[slot.word + 3] ?? 0);
   const { bytes, slices } = slot;
-  const pieces = bytes === undefined ? slices.map((slice) => new SlicePiece(hot, slice)) : [new BytesPiece(bytes, giveBack)];
+  const pieces = bytes === undefined ? slices.map((slice) => new SlicePiece(hot, slice)) : [new BytesPiece(bytes, onRelease)];
   let size = 0;
   for (const piece of pieces) size += piece.size;
-  return { logStart, highWatermark, batches: { size, base, next, pieces } };
+  return { logStart, highWatermark, batches: { size, base, next, chunks: pieces } };
 }
 
-/** A read that was answered by a place in a file. */
-export function lentReplyIn({ word }: ReplySlot, words: Float64Array) {
+/** Decodes a read reply that holds a file region. */
+export function decodeFileRegionReply({ word }: ReplySlot, words: Float64Array) {
   const at = (index: number) => words[word + index] ?? 0;
   return {
     logStart: offsetOf(at(0)),
@@ -97,8 +97,8 @@ export function lentReplyIn({ word }: ReplySlot, words: Float64Array) {
   };
 }
 
-/** Answers a read. False: its bytes are in memory no more. */
-export function tellRead(
+/** Completes a read. Returns false if its bytes have been evicted from ring memory. */
+export function completeRead(
   slot: ReplySlot,
   words: Float64Array,
   data: Uint8Array,

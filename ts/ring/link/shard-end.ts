@@ -2,10 +2,19 @@ import { assert } from '../../model/assert.js';
 import type { Failure } from '../../model/ports.js';
 import type { RingReader, RingSlot } from '../reader.js';
 import type { RingWriter } from '../writer.js';
-import { type AnswerBuffer, AnswerMemory } from './answer-memory.js';
 import type { Slice } from './hot-memory.js';
 import type { LargeAppend, ShardLinkPort } from './large-batches.js';
-import { appendedWords, failureSizeMax, placeWords, readWords, replyKind, slicesMax, sliceWords, wordSize } from './layout.js';
+import {
+  appendedWords,
+  failureSizeMax,
+  fileRegionWords,
+  readWords,
+  replyKind,
+  slicesMax,
+  sliceWords,
+  wordSize,
+} from './layout.js';
+import { type ReplyBuffer, ReplyBufferPool } from './reply-buffer-pool.js';
 
 export interface ShardRings {
   readonly requests: RingReader;
@@ -15,15 +24,15 @@ export interface ShardRings {
   readonly replyCapacity: number;
 }
 
-/** Batches in a file, as the log names them. */
-export interface LentPlace {
+/** A leased file region of batches, as the log reports it. */
+export interface LeasedRegion {
   readonly lease: number;
   readonly file: number;
   readonly position: number;
   readonly size: number;
 }
 
-/** What precedes the batches of a reply. */
+/** The header that precedes the batches in a read reply. */
 export interface ReadHead {
   readonly logStart: number;
   readonly highWatermark: number;
@@ -33,50 +42,50 @@ export interface ReadHead {
 }
 
 export interface AppendedReply {
-  readonly ticket: number;
+  readonly requestId: number;
   readonly base: number;
   readonly next: number;
   readonly timestampMs: number;
   readonly leaderEpoch: number;
   readonly logStart: number;
-  readonly marks: number;
+  readonly flags: number;
 }
 
 export interface ReadSize {
   readonly size: number;
-  /** Of the reply ring, which the gateway keeps for it. */
-  readonly room: number;
-  /** The gateway gives back memory that it was answered in. */
-  readonly mayKeep: boolean;
+  /** Space in the reply ring that the gateway has reserved for the bytes. */
+  readonly reservedSize: number;
+  /** Whether the gateway accepts a pooled reply buffer, which it must release later. */
+  readonly allowPooledBuffer: boolean;
 }
 
-/** Acknowledgements of one turn that go out in one slot. */
+/** Maximum acknowledgements sent in one slot. */
 const appendsPerReply = 512;
 
 /**
  * A shard's end of its link to one gateway.
  *
- * Lives on: the shard's thread. Replies never wait: the gateway keeps room for them (`linkLimits`). A notice that nobody asked
- * for does: `tail` says when it found none.
+ * Runs on the shard's thread. Replies never wait, because the gateway reserves space for them (`linkLimits`). Unsolicited
+ * notifications can find the ring full, which `tail` reports.
  */
 export class ShardEnd {
   readonly #rings: ShardRings;
   readonly #port: ShardLinkPort;
-  readonly #memory: AnswerMemory;
+  readonly #pool: ReplyBufferPool;
   readonly #appends = new Float64Array(appendsPerReply * appendedWords);
   #appendsCount = 0;
 
-  constructor(rings: ShardRings, port: ShardLinkPort, answersSizeMax: number) {
+  constructor(rings: ShardRings, port: ShardLinkPort, poolSizeMax: number) {
     this.#rings = rings;
     this.#port = port;
-    this.#memory = new AnswerMemory(answersSizeMax);
+    this.#pool = new ReplyBufferPool(poolSizeMax);
   }
 
   onLargeAppend(callback: (append: LargeAppend) => void): void {
     this.#port.receive(callback);
   }
 
-  /** The next request; its words begin at `offset / 8` in `requestWords`. Valid until the next call. */
+  /** The next request, valid until the next call. Its words start at `offset / 8` in `requestWords`. */
   next(): RingSlot | undefined {
     return this.#rings.requests.next();
   }
@@ -85,26 +94,26 @@ export class ShardEnd {
     return this.#rings.requestWords[slot.offset / wordSize + index] ?? 0;
   }
 
-  /** After a turn's requests: their room is the gateway's again. */
+  /** Frees the ring space of the requests read in this tick. */
   freeRequests(): void {
     this.#rings.requests.free();
   }
 
-  appended({ ticket, base, next, timestampMs, leaderEpoch, logStart, marks }: AppendedReply): void {
+  appended({ requestId, base, next, timestampMs, leaderEpoch, logStart, flags }: AppendedReply): void {
     if (this.#appendsCount === appendsPerReply) this.flush();
     const words = this.#appends;
     const at = this.#appendsCount * appendedWords;
-    words[at] = ticket;
+    words[at] = requestId;
     words[at + 1] = base;
     words[at + 2] = next;
     words[at + 3] = timestampMs;
     words[at + 4] = leaderEpoch;
     words[at + 5] = logStart;
-    words[at + 6] = marks;
+    words[at + 6] = flags;
     this.#appendsCount += 1;
   }
 
-  /** Sends the turn's acknowledgements. */
+  /** Sends the acknowledgements collected in this tick. */
   flush(): void {
     if (this.#appendsCount === 0) return;
     const size = this.#appendsCount * appendedWords;
@@ -112,87 +121,104 @@ export class ShardEnd {
     this.#appendsCount = 0;
   }
 
-  failed(handle: number, ticket: number, failure: Failure): void {
+  failed(handle: number, requestId: number, failure: Failure): void {
     this.flush();
     const bytes = failureBytes(failure);
     const claim = this.#claim(bytes.length);
     this.#rings.replies.data.set(bytes, claim);
-    this.#rings.replies.publish(claim, handle, replyKind.failed, ticket);
+    this.#rings.replies.publish(claim, handle, replyKind.failed, requestId);
   }
 
-  answer(handle: number, ticket: number, words: ArrayLike<number>): void {
-    this.#reply(replyKind.answer, handle, ticket, words);
+  respond(handle: number, requestId: number, words: ArrayLike<number>): void {
+    this.#reply(replyKind.result, handle, requestId, words);
   }
 
-  slices(handle: number, ticket: number, head: ReadHead, batches: readonly Slice[]): void {
+  slices(handle: number, requestId: number, head: ReadHead, batches: readonly Slice[]): void {
     const claim = this.#claim(sliceReplySize(batches) * wordSize);
     this.#putSlices(claim, head, batches);
-    this.#rings.replies.publish(claim, handle, replyKind.slices, ticket);
+    this.#rings.replies.publish(claim, handle, replyKind.slices, requestId);
   }
 
-  /** What was read lies in a file, where it stays until its lease is given back. */
-  lent(handle: number, ticket: number, head: ReadHead, { lease, file, position, size }: LentPlace): void {
-    const claim = this.#claim((readWords + placeWords) * wordSize);
+  /** Replies with a file region, which stays unchanged until its lease is released. */
+  fileRegion(handle: number, requestId: number, head: ReadHead, { lease, file, position, size }: LeasedRegion): void {
+    const claim = this.#claim((readWords + fileRegionWords) * wordSize);
     const { replyWords, replies } = this.#rings;
     const at = claim / wordSize;
     putHead(replyWords, at, head, size);
     replyWords.set([lease, file, position], at + readWords);
-    replies.publish(claim, handle, replyKind.lent, ticket);
+    replies.publish(claim, handle, replyKind.fileRegion, requestId);
   }
 
-  /** Asks for a lease back. False: no room now. */
+  /** Asks the gateway to release a lease. Returns false if the ring has no space now. */
   recalled(handle: number, lease: number): boolean {
-    const claim = this.#rings.replies.claim(wordSize, this.#unaskedMax);
+    const claim = this.#rings.replies.claim(wordSize, this.#replyReserve);
     if (claim < 0) return false;
     this.#publish(claim, replyKind.recalled, handle, 0, [lease]);
     return true;
   }
 
-  /** The read would take so much room, and took none. */
-  roomWanted(handle: number, ticket: number, size: number): void {
-    this.#reply(replyKind.roomWanted, handle, ticket, [size]);
+  /** Replies that the read needs `size` bytes and returned nothing. */
+  sizeRequired(handle: number, requestId: number, size: number): void {
+    this.#reply(replyKind.sizeRequired, handle, requestId, [size]);
   }
 
-  /** `fill` puts the bytes that were read where they belong, and then knows what they are. */
-  bytes(handle: number, ticket: number, { size, room, mayKeep }: ReadSize, fill: (target: Uint8Array) => ReadHead): void {
-    if (size > room) {
-      const buffer = mayKeep && size > 0 ? this.#memory.take(size) : undefined;
-      if (buffer === undefined) this.#sendOwn(ticket, size, fill);
-      else this.#keep(handle, ticket, buffer, size, fill);
+  /** Replies with bytes read from a file. `fill` copies them into the target and returns their header. */
+  bytes(
+    handle: number,
+    requestId: number,
+    { size, reservedSize, allowPooledBuffer }: ReadSize,
+    fill: (target: Uint8Array) => ReadHead,
+  ): void {
+    if (size > reservedSize) {
+      const buffer = allowPooledBuffer && size > 0 ? this.#pool.take(size) : undefined;
+      if (buffer === undefined) this.#sendDedicated(requestId, size, fill);
+      else this.#sendPooled(handle, requestId, buffer, size, fill);
       return;
     }
     const claim = this.#claim(readWords * wordSize + size);
     const from = claim + readWords * wordSize;
     const head = fill(this.#rings.replies.data.subarray(from, from + size));
     putHead(this.#rings.replyWords, claim / wordSize, head, size);
-    this.#rings.replies.publish(claim, handle, replyKind.bytes, ticket);
+    this.#rings.replies.publish(claim, handle, replyKind.bytes, requestId);
   }
 
-  #sendOwn(ticket: number, size: number, fill: (target: Uint8Array) => ReadHead): void {
+  #sendDedicated(requestId: number, size: number, fill: (target: Uint8Array) => ReadHead): void {
     const bytes = new Uint8Array(size);
     const words = new Float64Array(readWords);
     putHead(words, 0, fill(bytes), size);
-    this.#port.send({ ticket, words, bytes }, [bytes.buffer]);
+    this.#port.send({ requestId, words, bytes }, [bytes.buffer]);
   }
 
-  /** The first time the gateway is given the memory with its number, on the way that takes both. */
-  #keep(handle: number, ticket: number, buffer: AnswerBuffer, size: number, fill: (target: Uint8Array) => ReadHead): void {
+  /**
+   * Replies with a pooled buffer. On first use the buffer itself must reach the gateway, so that reply goes by message
+   * port.
+   */
+  #sendPooled(
+    handle: number,
+    requestId: number,
+    buffer: ReplyBuffer,
+    size: number,
+    fill: (target: Uint8Array) => ReadHead,
+  ): void {
     const bytes = buffer.bytes.subarray(0, size);
     const words = new Float64Array(readWords + 1);
     putHead(words, 0, fill(bytes), size);
     words[readWords] = buffer.index;
-    if (buffer.isKnown) this.#reply(replyKind.kept, handle, ticket, words);
-    else this.#port.send({ ticket, words, bytes, memory: buffer.index }, []);
+    if (buffer.isKnown) this.#reply(replyKind.pooledBuffer, handle, requestId, words);
+    else this.#port.send({ requestId, words, bytes, memory: buffer.index }, []);
   }
 
-  /** The gateway has sent, or will not send, what lay in it. */
-  giveBackMemory(index: number): void {
-    this.#memory.giveBack(index);
+  /** Returns a reply buffer to the pool once the gateway has finished with it. */
+  releaseBuffer(index: number): void {
+    this.#pool.release(index);
   }
 
-  /** Tells of a new high watermark. False: no room now; the next notice says it all. */
+  /**
+   * Notifies the gateway of a new high watermark. Returns false if the ring has no space now, in which case the next
+   * notification covers it.
+   */
   tail(handle: number, head: ReadHead, batches: readonly Slice[]): boolean {
-    const claim = this.#rings.replies.claim(sliceReplySize(batches) * wordSize, this.#unaskedMax);
+    const claim = this.#rings.replies.claim(sliceReplySize(batches) * wordSize, this.#replyReserve);
     if (claim < 0) return false;
     this.#putSlices(claim, head, batches);
     this.#rings.replies.publish(claim, handle, replyKind.tail, 0);
@@ -214,23 +240,23 @@ export class ShardEnd {
     }
   }
 
-  /** Notices take what replies leave: they come without being asked for. */
-  get #unaskedMax(): number {
+  /** Bytes that an unsolicited notification must leave free for replies. */
+  get #replyReserve(): number {
     return (this.#rings.replyCapacity * 3) / 4;
   }
 
-  #reply(kind: number, handle: number, ticket: number, words: ArrayLike<number>): void {
-    this.#publish(this.#claim(words.length * wordSize), kind, handle, ticket, words);
+  #reply(kind: number, handle: number, requestId: number, words: ArrayLike<number>): void {
+    this.#publish(this.#claim(words.length * wordSize), kind, handle, requestId, words);
   }
 
-  #publish(claim: number, kind: number, handle: number, ticket: number, words: ArrayLike<number>): void {
+  #publish(claim: number, kind: number, handle: number, requestId: number, words: ArrayLike<number>): void {
     this.#rings.replyWords.set(words, claim / wordSize);
-    this.#rings.replies.publish(claim, handle, kind, ticket);
+    this.#rings.replies.publish(claim, handle, kind, requestId);
   }
 
   #claim(size: number): number {
     const claim = this.#rings.replies.claim(size);
-    assert(claim >= 0, () => `a reply of ${size} bytes found no room: the gateway asks for more than it may`);
+    assert(claim >= 0, () => `no space for a reply of ${size} bytes: the gateway has exceeded its in-flight limits`);
     return claim;
   }
 
@@ -248,7 +274,7 @@ function failureBytes(failure: Failure): Uint8Array {
   const excess = bytes.length - failureSizeMax;
   const { message = '' } = failure;
   if (excess <= 0 || message === '') return bytes;
-  // Each character is a byte at least.
+  // Each character takes at least one byte.
   return failureBytes({ ...failure, message: message.slice(0, Math.max(0, message.length - excess)) });
 }
 
@@ -261,8 +287,8 @@ function putHead(words: Float64Array, at: number, head: ReadHead, count: number)
   words[at + 5] = count;
 }
 
-/** In words. */
+/** The reply's size in words. */
 function sliceReplySize(batches: readonly Slice[]): number {
-  assert(batches.length <= slicesMax, 'more batches than a reply has room for');
+  assert(batches.length <= slicesMax, 'too many batches for one reply');
   return readWords + batches.length * sliceWords;
 }

@@ -1,3 +1,5 @@
+// Browser entry point of the SDK: binds the portable core to the page's WebSocket, timers and wake-up events.
+
 import { type Client, type ConnectOptions, connectWith, type Runtime } from '../core/client.js';
 import { systemClock } from '../core/clock.js';
 import { codecLoaders } from '../core/compression/loaders.js';
@@ -11,13 +13,16 @@ const runtime: Runtime = {
   name: `millrace-js/${version} browser`,
   dial,
   clock: systemClock,
-  chance: Math.random,
+  random: Math.random,
   codecs: codecLoaders,
   observe: () => undefined,
   onWake,
 };
 
-/** Timers stand still while a page sleeps or is offline: what wakes it is told, so that no time-out has to pass first. */
+/**
+ * Calls `wake` when the page comes back online or becomes visible. Timers may have been suspended in the meantime, so this
+ * lets the client react without waiting for a timeout. Returns a function that removes the listeners.
+ */
 function onWake(wake: () => void): () => void {
   const { document } = page;
   const onVisible = () => {
@@ -31,12 +36,12 @@ function onWake(wake: () => void): () => void {
   };
 }
 
-/** Connects to the gateway that served this page, unless another one is named. */
-export function connect(url: string = ownGateway(), options: ConnectOptions = {}): Promise<Client> {
+/** Connects to the gateway at `url`. Defaults to the gateway that served this page. */
+export function connect(url: string = defaultGateway(), options: ConnectOptions = {}): Promise<Client> {
   return connectWith(url, options, runtime);
 }
 
-function ownGateway(): string {
+function defaultGateway(): string {
   const { location } = page;
   return location === undefined ? '127.0.0.1:9080' : `${location.protocol}//${location.host}`;
 }

@@ -1,4 +1,5 @@
-// The few names of a browser that this package uses, so that the rest of the project is checked without all the others.
+// Minimal declarations of the browser globals that this package uses, so that the project type-checks without the full DOM
+// library.
 
 export interface BrowserSocket {
   binaryType: string;

@@ -8,7 +8,7 @@ export const dial: Dial = (url, events) => {
   socket.onmessage = ({ data }) => {
     if (data instanceof ArrayBuffer) events.onMessage(new Uint8Array(data));
   };
-  // Browsers keep the reason of an error to themselves; a close follows.
+  // There is no `onerror` handler: browsers do not expose the cause of an error, and a close event always follows.
   socket.onclose = ({ code, reason }) => events.onClose({ code, reason });
   return {
     send: (bytes) => socket.send(bytes),

@@ -1,12 +1,12 @@
 import { topicIdOf } from '../../model/ids.js';
-import { type AckedDurability, type ConfigSourceName, configSourceNamed, durabilityNamed } from '../../wire/proto/enums.js';
+import { type AckedDurability, type ConfigSourceName, configSourceNameOf, durabilityNameOf } from '../../wire/proto/enums.js';
 import type {
   DescribeNodeReply,
   PartitionDescription as WirePartition,
   TopicDescription as WireTopic,
 } from '../../wire/proto/generated/messages.js';
 import { type From, startAt } from './consumer/start.js';
-import { type Context, retrying } from './context.js';
+import { type Context, withRetries } from './context.js';
 import { errorOf, type MillraceError, ProtocolError } from './errors.js';
 
 export interface PartitionDescription {
@@ -19,19 +19,19 @@ export interface PartitionDescription {
 
 export interface TopicDescription {
   readonly name: string;
-  /** 32 hexadecimal digits; another one after delete and create. */
+  /** 32 hexadecimal digits. A topic that is deleted and recreated gets a new id. */
   readonly topicId: string;
   readonly durability: AckedDurability;
   readonly partitions: readonly PartitionDescription[];
 }
 
-/** The node that answers. */
+/** Status of the node that handled the request. */
 export interface NodeDescription {
   readonly nodeId: number;
   readonly version: string;
   readonly uptimeMs: number;
   readonly isReady: boolean;
-  /** Why not, if it is not; else whatever a person should know. */
+  /** Why the node is not ready. If it is ready, any warnings for the operator. */
   readonly reasons: readonly string[];
   readonly shards: number;
   readonly connections: number;
@@ -64,18 +64,18 @@ export interface TopicDetails extends TopicDescription {
 export interface ListedOffset {
   readonly partition: number;
   readonly offset: number;
-  /** Of the record that was found by time. */
+  /** Timestamp of the matching record. Set only when the offset was looked up by time. */
   readonly timestamp: number | undefined;
   readonly error: MillraceError | undefined;
 }
 
 export interface NewTopic {
-  /** Absent: the node's default. */
+  /** Number of partitions. Defaults to the node's `num.partitions`. */
   readonly partitions?: number;
   readonly replicationFactor?: number;
-  /** By Kafka's names, and `durability`. */
+  /** Topic configs under their Kafka names, plus Millrace's `durability`. */
   readonly configs?: Readonly<Record<string, string>>;
-  /** Everything is checked, nothing is created. */
+  /** Validates the request without creating the topic. */
   readonly validateOnly?: boolean;
 }
 
@@ -86,7 +86,10 @@ export interface ClusterDescription {
   readonly topics: readonly TopicDescription[];
 }
 
-/** Questions are repeated where they get no answer; changes are not, as the first attempt may have happened. */
+/**
+ * Admin client for topics, offsets and cluster metadata. Read-only requests are retried. Requests that change something are
+ * not, because the first attempt may have succeeded.
+ */
 export class Admin {
   readonly #context: Context;
   readonly #timeoutMs: number;
@@ -96,62 +99,65 @@ export class Admin {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** All nodes and topics. */
+  /** Describes all nodes and topics of the cluster. */
   async describeCluster(): Promise<ClusterDescription> {
-    const reply = await this.#ask((ms) => this.#context.connection.call({ metadata: {} }, 'metadata', ms));
+    const reply = await this.#query((ms) => this.#context.connection.call({ metadata: {} }, 'metadata', ms));
     const { clusterId, controllerId, nodes, topics } = reply;
-    const known = nodes.map(({ nodeId, gateway }) => ({ nodeId, gateway }));
-    return { clusterId, controllerId, nodes: known, topics: topics.map(topicOf) };
+    const nodeDescriptions = nodes.map(({ nodeId, gateway }) => ({ nodeId, gateway }));
+    return { clusterId, controllerId, nodes: nodeDescriptions, topics: topics.map(topicOf) };
   }
 
-  /** Those of the names that exist; without names all. */
+  /** Describes the named topics, omitting those that do not exist. Lists all topics if `names` is empty. */
   async listTopics(names: readonly string[] = []): Promise<readonly TopicDescription[]> {
-    const { topics } = await this.#ask((ms) => this.#context.connection.call({ metadata: { topics: names } }, 'metadata', ms));
+    const { topics } = await this.#query((ms) => this.#context.connection.call({ metadata: { topics: names } }, 'metadata', ms));
     return topics.map(topicOf);
   }
 
-  /** A topic, which is created with the node's defaults if it is not there; undefined where the node does not do that. */
+  /**
+   * Describes a topic, first creating it with the node's defaults if it does not exist. Resolves to undefined if the topic
+   * is missing and the node does not auto-create topics.
+   */
   async ensureTopic(name: string): Promise<TopicDescription | undefined> {
     const metadata = { topics: [name], createMissing: true };
-    const { topics } = await this.#ask((ms) => this.#context.connection.call({ metadata }, 'metadata', ms));
+    const { topics } = await this.#query((ms) => this.#context.connection.call({ metadata }, 'metadata', ms));
     const [topic] = topics.map(topicOf);
-    if (topic !== undefined) this.#context.fresh.add(name);
+    if (topic !== undefined) this.#context.recentTopics.add(name);
     return topic;
   }
 
-  /** Its partitions, settings and sizes. That there is no such topic is an answer: it is not waited for. */
+  /** Describes a topic's partitions, configs and sizes. If the topic does not exist, this fails at once instead of retrying. */
   async describeTopic(name: string): Promise<TopicDetails> {
-    const { topic, configs, usage } = await this.#askAbout(name, (ms) =>
+    const { topic, configs, usage } = await this.#queryTopic(name, (ms) =>
       this.#context.connection.call({ describeTopic: { name } }, 'describeTopic', ms),
     );
     const rows = configs.map(({ name: config, value, source, documentation, isReadOnly }) => {
-      return { name: config, value, source: configSourceNamed(source), documentation, isReadOnly };
+      return { name: config, value, source: configSourceNameOf(source), documentation, isReadOnly };
     });
-    const used = usage.map(({ partition, logStartOffset, highWatermark, size, segments }) => {
+    const partitionUsage = usage.map(({ partition, logStartOffset, highWatermark, size, segments }) => {
       return { partition, logStartOffset, highWatermark, size, segments };
     });
-    return { ...topicOf(present(topic)), configs: rows, usage: used };
+    return { ...topicOf(requireTopic(topic)), configs: rows, usage: partitionUsage };
   }
 
   async createTopic(name: string, topic: NewTopic = {}): Promise<TopicDescription> {
     const reply = await this.#context.connection.call({ createTopic: { name, ...topic } }, 'createTopic', this.#timeoutMs);
-    if (topic.validateOnly !== true) this.#context.fresh.add(name);
-    return topicOf(present(reply.topic));
+    if (topic.validateOnly !== true) this.#context.recentTopics.add(name);
+    return topicOf(requireTopic(reply.topic));
   }
 
   async deleteTopic(name: string): Promise<void> {
     await this.#context.connection.call({ deleteTopic: { name } }, 'deleteTopic', this.#timeoutMs);
-    this.#context.fresh.delete(name);
+    this.#context.recentTopics.delete(name);
   }
 
-  /** `partitions` is what the topic has in the end. */
+  /** Increases a topic's partition count. `partitions` is the new total, not the number to add. */
   async addPartitions(name: string, partitions: number, { validateOnly = false } = {}): Promise<TopicDescription> {
     const body = { addPartitions: { name, partitions, validateOnly } };
     const reply = await this.#context.connection.call(body, 'addPartitions', this.#timeoutMs);
-    return topicOf(present(reply.topic));
+    return topicOf(requireTopic(reply.topic));
   }
 
-  /** Settings by Kafka's names; null sets one back to its default. */
+  /** Changes topic configs, given under their Kafka names. A null value resets that config to its default. */
   async alterTopic(name: string, configs: Readonly<Record<string, string | null>>, { validateOnly = false } = {}): Promise<void> {
     const rows = Object.entries(configs);
     const set = Object.fromEntries(rows.filter((row): row is [string, string] => row[1] !== null));
@@ -159,10 +165,10 @@ export class Admin {
     await this.#context.connection.call({ alterTopic: { name, set, reset, validateOnly } }, 'alterTopic', this.#timeoutMs);
   }
 
-  /** Where `from` lies in each partition; without partitions in all of them. */
+  /** Resolves `from` to an offset in each of the given partitions, or in all partitions if none are given. */
   async listOffsets(topic: string, from: From, partitions: readonly number[] = []): Promise<readonly ListedOffset[]> {
     const body = { listOffsets: { topic, partitions, at: startAt(from) } };
-    const { offsets } = await this.#askAbout(topic, (ms) => this.#context.connection.call(body, 'listOffsets', ms));
+    const { offsets } = await this.#queryTopic(topic, (ms) => this.#context.connection.call(body, 'listOffsets', ms));
     return offsets.map(({ partition, offset, timestampMs, error }) => ({
       partition,
       offset,
@@ -171,37 +177,43 @@ export class Admin {
     }));
   }
 
-  /** The node that this client is connected to. */
+  /** Describes the node that this client is connected to. */
   async describeNode(): Promise<NodeDescription> {
-    return nodeOf(await this.#ask((ms) => this.#context.connection.call({ describeNode: {} }, 'describeNode', ms)));
+    return nodeOf(await this.#query((ms) => this.#context.connection.call({ describeNode: {} }, 'describeNode', ms)));
   }
 
-  /** How long an empty request takes there and back, in milliseconds. */
+  /** Returns the round-trip time of an empty request, in milliseconds. */
   async ping(): Promise<number> {
     const startedAt = this.#context.clock.monotonicMs();
     await this.#context.connection.call({ ping: {} }, 'pong', this.#timeoutMs);
     return this.#context.clock.monotonicMs() - startedAt;
   }
 
-  #askAbout<T>(topic: string, ask: (timeoutMs: number) => Promise<T>): Promise<T> {
-    return this.#ask((ms) => this.#context.fresh.ask(topic, () => ask(ms)));
+  #queryTopic<T>(topic: string, ask: (timeoutMs: number) => Promise<T>): Promise<T> {
+    return this.#query((ms) => this.#context.recentTopics.request(topic, () => ask(ms)));
   }
 
-  #ask<T>(ask: (timeoutMs: number) => Promise<T>): Promise<T> {
-    return retrying(this.#context, this.#timeoutMs, ask);
+  #query<T>(query: (timeoutMs: number) => Promise<T>): Promise<T> {
+    return withRetries(this.#context, this.#timeoutMs, query);
   }
 }
 
-function present(topic: WireTopic | null): WireTopic {
-  if (topic === null) throw new ProtocolError('unexpected-reply', 'the answer names no topic');
+function requireTopic(topic: WireTopic | null): WireTopic {
+  if (topic === null) throw new ProtocolError('unexpected-reply', 'the response contains no topic');
   return topic;
 }
 
-// A message keeps what is absent on its prototype, where neither JSON nor a spread finds it: each field is named.
+// Decoded messages keep the defaults of absent fields on their prototype, where JSON.stringify and spread do not see them.
+// These functions therefore copy each field explicitly.
 
 function topicOf({ name, topicId, durability, partitions }: WireTopic): TopicDescription {
-  const known = partitions.map(partitionOf);
-  return { name, topicId: topicIdOf(topicId) ?? '', durability: durabilityNamed(durability) ?? 'none', partitions: known };
+  const partitionDescriptions = partitions.map(partitionOf);
+  return {
+    name,
+    topicId: topicIdOf(topicId) ?? '',
+    durability: durabilityNameOf(durability) ?? 'none',
+    partitions: partitionDescriptions,
+  };
 }
 
 function partitionOf({ partition, leaderId, leaderEpoch, replicas, inSyncReplicas }: WirePartition): PartitionDescription {

@@ -1,12 +1,15 @@
-import type { Chance } from './clock.js';
+import type { Random } from './clock.js';
 
 export interface Backoff {
-  readonly firstMs: number;
-  readonly mostMs: number;
+  readonly initialMs: number;
+  readonly maxMs: number;
 }
 
-/** Doubles with each attempt (the first is 0); half of it is chance, so that clients that fell together do not rise together. */
-export function backoffMs({ firstMs, mostMs }: Backoff, attempt: number, chance: Chance): number {
-  const whole = Math.min(mostMs, firstMs * 2 ** Math.min(attempt, 30));
-  return whole / 2 + (whole / 2) * chance();
+/**
+ * Exponential backoff with jitter. The delay doubles with each attempt (counted from 0), and half of it is random so that
+ * clients that were disconnected together do not retry together.
+ */
+export function backoffMs({ initialMs, maxMs }: Backoff, attempt: number, random: Random): number {
+  const delayMs = Math.min(maxMs, initialMs * 2 ** Math.min(attempt, 30));
+  return delayMs / 2 + (delayMs / 2) * random();
 }

@@ -1,107 +1,113 @@
 import type { Clock } from '../../model/ports.js';
 import { crc32c } from '../../wire/records/crc32c.js';
 import { Admin } from './admin.js';
-import type { Chance } from './clock.js';
+import type { Random } from './clock.js';
 import { type CodecLoaders, Codecs } from './compression/codec.js';
-import { Connection, type MetCluster } from './connection/connection.js';
+import { Connection, type KnownCluster } from './connection/connection.js';
 import type { Dial } from './connection/transport.js';
 import type { ConsumedRecord } from './consumer/batch.js';
+import { ConnectionPool } from './consumer/connection-pool.js';
 import { Consumer } from './consumer/consumer.js';
 import { type Fetched, type FetchOptions, fetchOnce } from './consumer/fetch.js';
-import { Lanes } from './consumer/lanes.js';
 import type { ConsumerOptions } from './consumer/options.js';
 import { type RangeOptions, readRange } from './consumer/range.js';
 import type { Context } from './context.js';
 import { ConnectionError, graver, invalidArgument, knownError, MillraceError, ProtocolError } from './errors.js';
-import { FreshTopics } from './fresh-topics.js';
 import type { Observer } from './observer.js';
-import { bounded, type ProducerOptions, requestTimeoutMsMax, timerMsMax } from './producer/options.js';
+import { checkRange, type ProducerOptions, requestTimeoutMsMax, timerMsMax } from './producer/options.js';
 import { Producer, type ProducerCallbacks } from './producer/producer.js';
+import { RecentTopics } from './recent-topics.js';
 import type { Bytes } from './serde.js';
 
 export interface ConnectOptions {
-  /** Named in the server's log. */
+  /** Client id, shown in the server's log. */
   readonly client?: string;
-  /** How long `connect` tries. Default 10 s. */
+  /** How long `connect` keeps trying before it rejects. Default: 10 s. */
   readonly connectTimeoutMs?: number;
-  /** Of a request, where the call says nothing else. Default 30 s. */
+  /** Timeout for requests that do not set their own. Default: 30 s. */
   readonly requestTimeoutMs?: number;
-  /** How long `close` waits for a connection that is away, to send what producers still have. Default 5 s. */
+  /**
+   * How long `close` waits for a lost connection to come back so that producers can send their buffered records. Default: 5
+   * s.
+   */
   readonly closeWaitMs?: number;
-  /** Between two attempts to connect: from the first to the most, doubling. Default 100 ms to 5 s. */
+  /** Backoff between connection attempts. It starts at `first` and doubles up to `most`. Default: 100 ms to 5 s. */
   readonly reconnectMs?: { readonly first: number; readonly most: number };
 }
 
-/** What the SDK takes from its surroundings; a runtime's index brings it. */
+/** Platform services that the SDK depends on. The Node and browser entry points each supply an implementation. */
 export interface Runtime {
   readonly name: string;
   readonly dial: Dial;
   readonly clock: Clock;
-  readonly chance: Chance;
+  readonly random: Random;
   readonly codecs: CodecLoaders;
   readonly observe: Observer;
-  /** Calls back when the network is said to be back; the answer ends that. */
+  /**
+   * Registers a callback for when the platform reports that the network may be back. Returns a function that unregisters
+   * it.
+   */
   onWake(wake: () => void): () => void;
 }
 
 const attemptTimeoutMs = 5_000;
-const silenceMsMax = 30_000;
-const retryBackoff = { firstMs: 20, mostMs: 2_000 };
+const pingTimeoutMs = 30_000;
+const retryBackoff = { initialMs: 20, maxMs: 2_000 };
 
-/** `host:port`, `http(s)://…` and `ws(s)://…` all name the gateway. */
-export function gatewayUrl(given: string): string {
-  const text = /^[a-z]+:\/\//i.test(given) ? given : `ws://${given}`;
+/** Converts a gateway address (`host:port`, `http(s)://…` or `ws(s)://…`) to its WebSocket URL. */
+export function gatewayUrl(address: string): string {
+  const text = /^[a-z]+:\/\//i.test(address) ? address : `ws://${address}`;
   let url: URL;
   try {
     url = new URL(text.replace(/^http/i, 'ws'));
   } catch {
-    throw invalidArgument(`${given} is no address of a gateway: host:port, or ws://host:port`);
+    throw invalidArgument(`invalid gateway address '${address}': expected host:port or ws://host:port`);
   }
   if (url.protocol !== 'ws:' && url.protocol !== 'wss:')
-    throw invalidArgument(`${given} is no address of a gateway: ws:// or wss://`);
+    throw invalidArgument(`invalid gateway address '${address}': the scheme must be ws, wss, http or https`);
   if (url.pathname === '/' || url.pathname === '') url.pathname = '/v1';
   return url.href;
 }
 
 /**
- * A connection to a cluster, shared by all producers and consumers that are made of it. Consumers that read the same topic have
- * further ones.
+ * A client for one cluster. The producers and consumers created from it share one connection. Extra connections are opened
+ * only when several consumers read the same topic.
  */
 export class Client {
   readonly admin: Admin;
   readonly #context: Context;
   readonly #requestTimeoutMs: number;
-  readonly #lanes: Lanes;
-  readonly #stopWaking: () => void;
+  readonly #connectionPool: ConnectionPool;
+  readonly #removeWakeListener: () => void;
   readonly #producers = new Set<{ close(): Promise<void>; abandon(): void }>();
   readonly #consumers = new Set<{ close(): Promise<void> }>();
 
-  /** Use `connect`. */
+  /** Internal. Use `connect` to create a client. */
   constructor(url: string, options: ConnectOptions, runtime: Runtime) {
-    const requestTimeoutMs = bounded('requestTimeoutMs', options.requestTimeoutMs ?? 30_000, 1, requestTimeoutMsMax);
+    const requestTimeoutMs = checkRange('requestTimeoutMs', options.requestTimeoutMs ?? 30_000, 1, requestTimeoutMsMax);
     this.#requestTimeoutMs = requestTimeoutMs;
     const settings = {
       url: gatewayUrl(url),
       client: options.client ?? runtime.name,
       requestTimeoutMs,
-      backoff: { firstMs: options.reconnectMs?.first ?? 100, mostMs: options.reconnectMs?.most ?? 5_000 },
+      backoff: { initialMs: options.reconnectMs?.first ?? 100, maxMs: options.reconnectMs?.most ?? 5_000 },
       connectTimeoutMs: attemptTimeoutMs,
-      silenceMsMax,
+      pingTimeoutMs,
     };
-    const cluster: MetCluster = { id: undefined };
+    const cluster: KnownCluster = { id: undefined };
     const connect = () => new Connection(settings, runtime, cluster);
     const connection = connect();
-    this.#lanes = new Lanes(connection, connect);
-    const { clock, chance, observe } = runtime;
-    const closeWaitMs = bounded('closeWaitMs', options.closeWaitMs ?? 5_000, 0, timerMsMax);
+    this.#connectionPool = new ConnectionPool(connection, connect);
+    const { clock, random, observe } = runtime;
+    const closeWaitMs = checkRange('closeWaitMs', options.closeWaitMs ?? 5_000, 0, timerMsMax);
     const codecs = new Codecs(runtime.codecs);
-    const fresh = new FreshTopics(clock);
-    this.#context = { connection, clock, chance, codecs, fresh, crc32c, observe, retryBackoff, closeWaitMs };
+    const recentTopics = new RecentTopics(clock);
+    this.#context = { connection, clock, random, codecs, recentTopics, crc32c, observe, retryBackoff, closeWaitMs };
     this.admin = new Admin(this.#context, requestTimeoutMs);
-    this.#stopWaking = runtime.onWake(() => this.#lanes.wake());
+    this.#removeWakeListener = runtime.onWake(() => this.#connectionPool.wake());
   }
 
-  /** Of the cluster; undefined while there is no connection. */
+  /** The cluster id, or undefined while disconnected. */
   get clusterId(): string | undefined {
     return this.#context.connection.welcome?.clusterId;
   }
@@ -110,18 +116,18 @@ export class Client {
     return this.#context.connection.welcome !== undefined;
   }
 
-  /** Resolves when there is a connection. */
+  /** Resolves once the client is connected. Rejects with a `ConnectionError` after `timeoutMs`. */
   async opened(timeoutMs: number): Promise<void> {
     try {
       await this.#context.connection.opened(timeoutMs);
     } catch (error) {
       if (!(error instanceof MillraceError) || error.code !== 'connection-lost') throw error;
-      const why = this.#context.connection.lastFailure;
+      const reason = this.#context.connection.lastFailure;
       throw new ConnectionError(
         'connection-failed',
-        `no connection within ${timeoutMs} ms: ${why}`,
+        `could not connect within ${timeoutMs} ms: ${reason}`,
         true,
-        'is the gateway running there?',
+        'check that the gateway is running at that address',
       );
     }
   }
@@ -133,19 +139,22 @@ export class Client {
   }
 
   consumer<Key = Uint8Array | null, Value = Uint8Array | null>(options: ConsumerOptions<Key, Value>): Consumer<Key, Value> {
-    const consumer: Consumer<Key, Value> = new Consumer(this.#context, this.#lanes, options, () =>
+    const consumer: Consumer<Key, Value> = new Consumer(this.#context, this.#connectionPool, options, () =>
       this.#consumers.delete(consumer),
     );
     this.#consumers.add(consumer);
     return consumer;
   }
 
-  /** Asks for records of one partition once, without a subscription: for who wants to pull. */
+  /** Fetches records from one partition with a single request, without subscribing. Use it for pull-style reads. */
   fetch<Key = Uint8Array | null, Value = Uint8Array | null>(options: FetchOptions<Key, Value>): Promise<Fetched<Key, Value>> {
     return fetchOnce(this.#context, this.#requestTimeoutMs, options);
   }
 
-  /** The records of a range of one partition, up to the end that the log has now, or a given one; then the loop is over. */
+  /**
+   * Iterates over a range of one partition. The iteration ends at the given end position, or by default at the current end
+   * of the log.
+   */
   read<Key = Uint8Array | null, Value = Uint8Array | null>(
     options: RangeOptions<Key, Value>,
   ): AsyncIterableIterator<ConsumedRecord<Key, Value>> {
@@ -154,42 +163,43 @@ export class Client {
       fetch: (one) => this.fetch(one),
       offsetOf: async (from) => {
         const [found] = await this.admin.listOffsets(topic, from, [partition]);
-        if (found === undefined) throw new ProtocolError('unexpected-reply', `no offset was answered for ${topic}-${partition}`);
+        if (found === undefined)
+          throw new ProtocolError('unexpected-reply', `the response contains no offset for ${topic}-${partition}`);
         if (found.error !== undefined) throw found.error;
         return found.offset;
       },
     });
   }
 
-  /** Sends what producers still have, ends consumers, then closes the connection. Rejects if something could not be sent. */
+  /** Flushes producers, closes consumers, then closes the connection. Rejects if any records could not be sent. */
   async close(): Promise<void> {
-    // All of them, whichever fails: the connection is theirs together.
-    const ends = await Promise.allSettled([...this.#consumers, ...this.#producers].map((one) => one.close()));
+    // They share the connection, so wait for all of them even if one fails.
+    const results = await Promise.allSettled([...this.#consumers, ...this.#producers].map((one) => one.close()));
     this.#disconnect();
     let failure: MillraceError | undefined;
-    for (const end of ends) if (end.status === 'rejected') failure = graver(failure, knownError(end.reason));
+    for (const result of results) if (result.status === 'rejected') failure = graver(failure, knownError(result.reason));
     if (failure !== undefined) throw failure;
   }
 
-  /** Closes at once: what producers still have fails. */
+  /** Closes immediately without flushing. Sends that are still pending fail. */
   async abandon(): Promise<void> {
     for (const producer of [...this.#producers]) producer.abandon();
-    // Before the connection ends, so that loops over them end without an error.
+    // Close consumers before the connection, so that loops iterating over them finish without an error.
     const consumers = [...this.#consumers].map((consumer) => consumer.close());
     this.#disconnect();
     await Promise.all(consumers);
   }
 
   #disconnect(): void {
-    this.#stopWaking();
-    this.#lanes.close();
+    this.#removeWakeListener();
+    this.#connectionPool.close();
   }
 }
 
 export async function connectWith(url: string, options: ConnectOptions, runtime: Runtime): Promise<Client> {
   const client = new Client(url, options, runtime);
   try {
-    await client.opened(bounded('connectTimeoutMs', options.connectTimeoutMs ?? 10_000, 1, timerMsMax));
+    await client.opened(checkRange('connectTimeoutMs', options.connectTimeoutMs ?? 10_000, 1, timerMsMax));
     return client;
   } catch (error) {
     await client.close();

@@ -1,10 +1,10 @@
 import type { Clock } from '../../model/ports.js';
 
-// What browsers and Node both have. Tests bring clocks of their own.
+// The real clock, built on APIs that both browsers and Node provide. Tests inject their own clocks.
 
 export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
-  // Not from the monotonic clock, which stands still in some browsers while the machine sleeps.
+  // Not derived from the monotonic clock, which stops in some browsers while the machine sleeps.
   wallMs: () => Date.now(),
   after: (delayMs, callback) => {
     const timer = setTimeout(callback, delayMs);
@@ -12,5 +12,5 @@ export const systemClock: Clock = {
   },
 };
 
-/** From 0 to below 1. */
-export type Chance = () => number;
+/** Returns a random number in [0, 1), like `Math.random`. */
+export type Random = () => number;

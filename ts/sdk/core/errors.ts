@@ -1,8 +1,8 @@
 import { type ErrorName, errors, type Retry } from '../../model/errors.js';
-import { errorNamed, retryNamed } from '../../wire/proto/enums.js';
+import { errorNameOf, retryNameOf } from '../../wire/proto/enums.js';
 import type { Error as WireError } from '../../wire/proto/generated/messages.js';
 
-/** What went wrong here rather than at a node. */
+/** Codes of errors that are raised by the client rather than returned by a node. */
 type LocalCode =
   | 'buffer-full'
   | 'closed'
@@ -17,17 +17,17 @@ type LocalCode =
 
 export type ErrorCode = ErrorName | LocalCode | 'unknown-error';
 
-/** All errors of this package. */
+/** Base class of all errors thrown by this package. */
 export class MillraceError extends Error {
   override readonly name: string = 'MillraceError';
   readonly code: ErrorCode;
-  /** Whether the same call may succeed later. */
+  /** Whether the same call may succeed if retried. */
   readonly isRetriable: boolean;
-  /** What to do about it, in a sentence; empty where the message says it all. */
+  /** A one-sentence suggestion of what to do. Empty if the message needs none. */
   readonly advice: string;
   /** The message without the advice. */
   readonly reason: string;
-  /** What a server asks to wait before the next attempt; 0: it does not say. */
+  /** How long the server asks the client to wait before retrying. 0 if it gave no hint. */
   retryAfterMs = 0;
 
   constructor(code: ErrorCode, message: string, isRetriable = false, advice = '') {
@@ -39,67 +39,70 @@ export class MillraceError extends Error {
   }
 }
 
-/** No connection, or one that was lost. The client connects again by itself; a call that failed this way may be repeated. */
+/**
+ * The connection could not be established or was lost. The client reconnects automatically, and the failed call can be
+ * retried.
+ */
 export class ConnectionError extends MillraceError {
   override readonly name = 'ConnectionError';
 }
 
-/** No answer in time: it may or may not have happened. */
+/** No response arrived in time. The operation may or may not have been applied. */
 export class TimeoutError extends MillraceError {
   override readonly name = 'TimeoutError';
 }
 
-/** Client and server do not understand one another. */
+/** The client or the server received a message that it could not understand. */
 export class ProtocolError extends MillraceError {
   override readonly name = 'ProtocolError';
 }
 
-/** More than the server, or the client's own buffer, takes at once. */
+/** A limit of the server, or the capacity of the client's buffer, was exceeded. */
 export class LimitError extends MillraceError {
   override readonly name = 'LimitError';
 }
 
-/** An argument that cannot be: the caller has to change it. */
+/** An argument is invalid. Retrying with the same argument will fail again. */
 export class InvalidArgumentError extends MillraceError {
   override readonly name = 'InvalidArgumentError';
 }
 
-/** The topic or partition is not there, or not any more. */
+/** The topic or partition does not exist, or was deleted. */
 export class UnknownTopicError extends MillraceError {
   override readonly name = 'UnknownTopicError';
 }
 
-/** The server refused a batch: nothing of it was stored. */
+/** The server rejected a batch. None of its records were stored. */
 export class BatchRefusedError extends MillraceError {
   override readonly name = 'BatchRefusedError';
 }
 
-/** The server lost track of this producer, or another one took its place. */
+/** The server has lost this producer's state, or another producer has fenced it. */
 export class ProducerStateError extends MillraceError {
   override readonly name = 'ProducerStateError';
 }
 
-/** Sent, but whether it was stored is not known and cannot be found out any more. */
+/** The records were sent, but the client can no longer determine whether they were stored. */
 export class DeliveryUncertainError extends MillraceError {
   override readonly name = 'DeliveryUncertainError';
 }
 
-/** The node's disk. */
+/** A storage operation failed on the node, for example because its disk failed or is full. */
 export class StorageError extends MillraceError {
   override readonly name = 'StorageError';
 }
 
-/** The log does not hold this offset. */
+/** The requested offset is outside the range of the log. */
 export class OffsetOutOfRangeError extends MillraceError {
   override readonly name = 'OffsetOutOfRangeError';
 }
 
-/** Bytes that are not what was written: a wrong checksum, or a batch or value that cannot be read. */
+/** Data is corrupt: a checksum does not match, or a batch or value cannot be decoded. */
 export class CorruptDataError extends MillraceError {
   override readonly name = 'CorruptDataError';
 }
 
-/** Another cluster answers at this address: offsets, positions and producer ids mean nothing there. */
+/** The address now leads to a different cluster, where this client's offsets, positions and producer ids are not valid. */
 export class ClusterChangedError extends MillraceError {
   override readonly name = 'ClusterChangedError';
 }
@@ -109,14 +112,14 @@ export class ClosedError extends MillraceError {
   override readonly name = 'ClosedError';
 }
 
-/** A fault of the node. */
+/** An internal error on the node. */
 export class ServerError extends MillraceError {
   override readonly name = 'ServerError';
 }
 
 type ErrorClass = new (code: ErrorCode, message: string, isRetriable?: boolean, advice?: string) => MillraceError;
 
-const classes: Readonly<Record<ErrorName, ErrorClass>> = {
+const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
   malformed: ProtocolError,
   'unsupported-version': ProtocolError,
   'out-of-order': ProtocolError,
@@ -158,64 +161,76 @@ const classes: Readonly<Record<ErrorName, ErrorClass>> = {
   unconfirmed: StorageError,
 };
 
-const adviceFor: Readonly<Record<Retry, string>> = {
+const adviceByRetry: Readonly<Record<Retry, string>> = {
   never: '',
-  later: 'try again a little later',
-  reconnect: 'connect again',
-  refresh: 'ask for the topic again, then repeat',
+  later: 'retry after a short delay',
+  reconnect: 'reconnect and retry',
+  refresh: 'refresh the topic metadata and retry',
 };
 
-/** Where the retry says too little. */
-const adviceAbout: Readonly<Partial<Record<ErrorName, string>>> = {
+/** Specific advice for errors where the generic advice of the retry class is not enough. */
+const adviceByError: Readonly<Partial<Record<ErrorName, string>>> = {
   'storage-failed':
-    'nothing was written: do not repeat it on this node before it was started again on a disk that works; what else it holds can still be read',
-  unconfirmed: 'once the node was started again, read what is there before you send it again',
+    'nothing was written; do not retry on this node until it has been restarted with a working disk; its existing data can still be read',
+  unconfirmed: 'after the node restarts, check whether the records were stored before resending them',
 };
 
-function adviceOn(name: ErrorName, retry: Retry): string {
-  return adviceAbout[name] ?? adviceFor[retry];
+function getAdvice(name: ErrorName, retry: Retry): string {
+  return adviceByError[name] ?? adviceByRetry[retry];
 }
 
-/** What a server answered, as it is thrown. `place`: what it is about, where its text does not say. */
-export function errorOf(wire: WireError, place?: string): MillraceError {
-  const name = errorNamed(wire.code);
-  const retry = retryNamed(wire.retry) ?? 'never';
-  const said = wire.text || (name === undefined ? `error ${wire.code}` : errors[name].text);
-  const text = place === undefined ? said : `${place}: ${said}`;
-  if (name === undefined) return new ServerError('unknown-error', text, retry !== 'never', 'a newer client knows this error');
-  const error = new classes[name](name, text, retry !== 'never', adviceOn(name, retry));
+/**
+ * Converts an error returned by the server to a `MillraceError`. `resource` is a prefix naming the affected resource, for
+ * server messages that omit it.
+ */
+export function errorOf(wire: WireError, resource?: string): MillraceError {
+  const name = errorNameOf(wire.code);
+  const retry = retryNameOf(wire.retry) ?? 'never';
+  const serverMessage = wire.text || (name === undefined ? `error ${wire.code}` : errors[name].text);
+  const text = resource === undefined ? serverMessage : `${resource}: ${serverMessage}`;
+  if (name === undefined)
+    return new ServerError('unknown-error', text, retry !== 'never', 'unrecognized error code; upgrade the client');
+  const error = new errorClasses[name](name, text, retry !== 'never', getAdvice(name, retry));
   error.retryAfterMs = wire.retryAfterMs;
   return error;
 }
 
 export function errorNamedAs(name: ErrorName, message: string = errors[name].text): MillraceError {
   const { retry } = errors[name];
-  return new classes[name](name, message, retry !== 'never', adviceOn(name, retry));
+  return new errorClasses[name](name, message, retry !== 'never', getAdvice(name, retry));
 }
 
 export const connectionLost = (why: string) =>
-  new ConnectionError('connection-lost', `the connection was lost: ${why}`, true, 'it comes back by itself: repeat the call');
+  new ConnectionError('connection-lost', `connection lost: ${why}`, true, 'the client reconnects automatically; retry the call');
 
 export const timedOut = (what: string, timeoutMs: number) =>
-  new TimeoutError('timed-out', `${what}: no answer within ${timeoutMs} ms`, true, 'it may or may not have happened');
+  new TimeoutError(
+    'timed-out',
+    `${what}: timed out after ${timeoutMs} ms`,
+    true,
+    'the operation may or may not have been applied',
+  );
 
-/** Whatever the cause advises: to repeat this could store it twice. */
+/**
+ * Wraps a failure whose outcome is unknown. The result is never retriable, even if its cause is, because a retry could
+ * store duplicates.
+ */
 export function uncertain({ reason }: MillraceError): DeliveryUncertainError {
-  const message = `sent, but it is not known whether it was stored: ${reason}`;
-  return new DeliveryUncertainError('delivery-uncertain', message, false, 'read what is there before you send it again');
+  const message = `the records were sent but may or may not have been stored: ${reason}`;
+  return new DeliveryUncertainError('delivery-uncertain', message, false, 'check whether they were stored before resending them');
 }
 
-/** Of two failures the one to tell: the first, unless only the other one says that something may be stored. */
+/** Picks which of two failures to report: the first, unless only the second is a `DeliveryUncertainError`. */
 export function graver(first: MillraceError | undefined, second: MillraceError | undefined): MillraceError | undefined {
-  const isGraver = second instanceof DeliveryUncertainError && !(first instanceof DeliveryUncertainError);
-  return first === undefined || isGraver ? second : first;
+  const isMoreSevere = second instanceof DeliveryUncertainError && !(first instanceof DeliveryUncertainError);
+  return first === undefined || isMoreSevere ? second : first;
 }
 
 export const closedError = (what: string) => new ClosedError('closed', `${what} is closed`);
 
 export const invalidArgument = (message: string) => new InvalidArgumentError('invalid-argument', message);
 
-/** What was thrown, whatever that is. */
+/** Converts any thrown value to a `MillraceError`. */
 export function knownError(thrown: unknown): MillraceError {
   return thrown instanceof MillraceError ? thrown : new MillraceError('unknown-error', String(thrown));
 }

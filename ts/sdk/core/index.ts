@@ -1,4 +1,4 @@
-// What the package shows, whatever it runs on.
+// The public API of the package, common to all runtimes.
 
 export type { ErrorName } from '../../model/errors.js';
 export type { AckedDurability, Acks } from '../../wire/proto/enums.js';

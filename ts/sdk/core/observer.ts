@@ -1,4 +1,7 @@
-/** What happens inside, for tracing and metrics: names are stable, details may gain fields. Called synchronously. */
+/**
+ * Instrumentation events for tracing and metrics. Event names are stable, but payloads may gain fields. Observers are
+ * called synchronously.
+ */
 export interface Observed {
   readonly 'connection.dial': { readonly url: string };
   readonly 'connection.open': { readonly url: string; readonly nodeId: number; readonly clusterId: string };

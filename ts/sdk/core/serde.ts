@@ -1,7 +1,7 @@
 import { CorruptDataError, invalidArgument } from './errors.js';
 
-// Values of an application to the bytes of a record and back. Both directions are plain functions: a schema registry or another
-// encoding is one function of the application's own.
+// Serializers and deserializers for record keys and values. Both are plain functions, so an application can plug in a schema
+// registry or any other encoding.
 
 export type Serializer<T> = (value: T, topic: string) => Uint8Array | null;
 export type Deserializer<T> = (bytes: Uint8Array | null, topic: string) => T;
@@ -11,45 +11,48 @@ const decoder = new TextDecoder('utf-8', { fatal: true });
 
 export type Bytes = Uint8Array | string | null | undefined;
 
-/** What producers begin with: bytes as they are, strings as UTF-8, null and undefined as none. */
+/** The default serializer: passes bytes through, encodes strings as UTF-8, and maps null and undefined to null. */
 export const plain: Serializer<Bytes> = (value) => {
   if (typeof value === 'string') return encoder.encode(value);
   if (value instanceof Uint8Array) return value;
   if (value === null || value === undefined) return null;
-  throw invalidArgument(`keys and values are strings or bytes unless there is a serializer: this is a ${typeof value}`);
+  throw invalidArgument(`without a serializer, keys and values must be strings or bytes, but got ${typeof value}`);
 };
 
-/** What consumers begin with: a view over the batch. Copy what is kept for long, as it keeps its whole batch in memory. */
+/**
+ * The default deserializer: returns a view into the batch. Copy values that you keep for long, because a view keeps the
+ * whole batch in memory.
+ */
 export const bytes: Deserializer<Uint8Array | null> = (value) => value;
 
-interface Both<T> {
+interface Serde<T> {
   readonly serialize: Serializer<T>;
   readonly deserialize: Deserializer<T>;
 }
 
-export const text: Both<string | null> = {
+export const text: Serde<string | null> = {
   serialize: (value) => (value === null ? null : encoder.encode(value)),
-  deserialize: (value) => (value === null ? null : decoded(value)),
+  deserialize: (value) => (value === null ? null : decodeUtf8(value)),
 };
 
-/** `undefined` is a record without value. */
-export const json: Both<unknown> = {
+/** JSON serializer and deserializer. `undefined` corresponds to a null key or value. */
+export const json: Serde<unknown> = {
   serialize: (value) => (value === undefined ? null : encoder.encode(JSON.stringify(value))),
-  deserialize: (value) => (value === null ? undefined : parsed(decoded(value))),
+  deserialize: (value) => (value === null ? undefined : parseJson(decodeUtf8(value))),
 };
 
-function decoded(value: Uint8Array): string {
+function decodeUtf8(value: Uint8Array): string {
   try {
     return decoder.decode(value);
   } catch {
-    throw new CorruptDataError('corrupt-data', 'a key or value is not UTF-8', false, 'read it as bytes');
+    throw new CorruptDataError('corrupt-data', 'key or value is not valid UTF-8', false, 'read it as bytes');
   }
 }
 
-function parsed(value: string): unknown {
+function parseJson(value: string): unknown {
   try {
     return JSON.parse(value);
   } catch {
-    throw new CorruptDataError('corrupt-data', 'a key or value is not JSON', false, 'read it as bytes');
+    throw new CorruptDataError('corrupt-data', 'key or value is not valid JSON', false, 'read it as bytes');
   }
 }

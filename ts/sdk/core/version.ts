@@ -1,2 +1,2 @@
-/** That of ts/sdk/package.json; a test holds both equal. */
+/** Must equal the version in ts/sdk/package.json. A test checks this. */
 export const version = '0.1.0';

@@ -1,3 +1,5 @@
+// Node entry point of the SDK: binds the portable core to `ws`, zlib and diagnostics channels.
+
 import { type Client, type ConnectOptions, connectWith, type Runtime } from '../core/client.js';
 import { systemClock } from '../core/clock.js';
 import { codecLoaders } from '../core/compression/loaders.js';
@@ -12,13 +14,13 @@ const runtime: Runtime = {
   name: `millrace-js/${version} node/${process.versions.node}`,
   dial,
   clock: systemClock,
-  chance: Math.random,
+  random: Math.random,
   codecs: { ...codecLoaders, gzip: async () => gzip },
   observe,
   onWake: () => () => undefined,
 };
 
-/** Connects to the gateway of any node of a cluster: `host:port`, or `ws://host:port`. */
+/** Connects to the gateway of any node in the cluster, given as `host:port` or `ws://host:port`. */
 export function connect(url = '127.0.0.1:9080', options: ConnectOptions = {}): Promise<Client> {
   return connectWith(url, options, runtime);
 }

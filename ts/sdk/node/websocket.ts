@@ -1,11 +1,14 @@
 import { WebSocket } from 'ws';
 import { type Dial, subprotocol } from '../core/connection/transport.js';
 
-/** A frame beyond it would be no push of a server that keeps its own limits. */
+/** Larger than any push from a server that respects its own limits. */
 const messageSizeMax = 256 * 1024 * 1024;
 const handshakeTimeoutMs = 10_000;
 
-/** Node 20 has no WebSocket of its own. Batches are compressed, if at all, by their producers: not again on the way. */
+/**
+ * Uses the `ws` package because Node 20 has no built-in WebSocket. Per-message compression is off, since producers already
+ * compress batches if they want to.
+ */
 export const dial: Dial = (url, events) => {
   const socket = new WebSocket(url, subprotocol, {
     perMessageDeflate: false,
@@ -14,7 +17,7 @@ export const dial: Dial = (url, events) => {
   });
   let failure = '';
   socket.on('open', () => events.onOpen());
-  // Not as a Buffer: views over one cost more, and values look the same in every runtime.
+  // Pass a plain Uint8Array. Views over a Buffer cost more, and values should have the same type in every runtime.
   socket.on('message', (bytes: Buffer) => events.onMessage(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)));
   socket.on('error', (error: NodeJS.ErrnoException) => {
     failure = error.message || (error.code ?? error.name);
@@ -24,12 +27,12 @@ export const dial: Dial = (url, events) => {
     send: (bytes) => socket.send(bytes, { binary: true }),
     close: (code, reason) => {
       socket.removeAllListeners();
-      // One that is still dialing fails with an error that nobody waits for.
+      // Closing a socket that is still connecting emits an error, which must not go unhandled.
       socket.on('error', () => undefined);
       socket.close(code, reason);
-      const end = setTimeout(() => socket.terminate(), closeTimeoutMs);
-      end.unref();
-      socket.on('close', () => clearTimeout(end));
+      const terminateTimer = setTimeout(() => socket.terminate(), closeTimeoutMs);
+      terminateTimer.unref();
+      socket.on('close', () => clearTimeout(terminateTimer));
     },
   };
 };

@@ -5,8 +5,8 @@ import { buildBundle, isBundleFresh } from './bundle.mjs';
 import { buildConsole, consoleOutput, isConsoleFresh } from './console.mjs';
 import { filesUnder, fingerprint, readStamp, writeStamp } from './fingerprint.mjs';
 import { addon, cliMain, dist, nativeManifest, nodeModules, packageLock, root } from './paths.mjs';
-import { Problem } from './problem.mjs';
-import { buildProgram, isProgramWhole, programFolder, programSources } from './program.mjs';
+import { UserError } from './problem.mjs';
+import { buildProgram, isProgramComplete, programFolder, programSources } from './program.mjs';
 import { removeStale } from './stale.mjs';
 import { step } from './step.mjs';
 
@@ -17,7 +17,10 @@ import { step } from './step.mjs';
  * @property {(lock: import('./lock.mjs').Lock) => Promise<void>} make
  */
 
-/** Packages that test/conformance installs, and the one that tools/client-package.ts lays out. */
+/**
+ * Package folders that the compiler does not manage: those that test/conformance installs, and the output of
+ * tools/client-package.ts.
+ */
 const packages = [join(dist, 'conformance', '/'), join(dist, 'client', '/')];
 
 const typescriptStamp = join(dist, '.typescript-stamp');
@@ -33,14 +36,14 @@ export const products = [
   { name: 'command', isFresh: () => existsSync(commandLink), make: linkCommand },
 ];
 
-/** Compiled for a page, by a product of its own. */
+/** The console is compiled for the browser by a separate build product. */
 const consoleSources = join(root, 'ts', 'console', '/');
 
-/** What is compiled, each folder by a configuration of its own. */
+/** The TypeScript projects to compile, each with its own configuration. */
 const projects = [
   { name: 'TypeScript', folder: 'ts', output: dist, configuration: 'tsconfig.build.json', record: 'build.tsbuildinfo' },
   {
-    name: 'the bench',
+    name: 'the benchmarks',
     folder: 'bench',
     output: join(dist, 'bench'),
     configuration: 'tsconfig.bench.json',
@@ -57,7 +60,7 @@ function typescriptSources(folder) {
 }
 
 /**
- * Code that a generator wrote, which the compiler takes by its declarations only.
+ * Returns generated JavaScript and its declarations. The compiler reads only the declarations.
  * @param {string} folder
  */
 function generatedSources(folder) {
@@ -91,18 +94,20 @@ function outputsOf(project) {
 }
 
 function isTypescriptFresh() {
-  return readStamp(typescriptStamp) === typescriptInputs() && projects.flatMap(outputsOf).every(existsSync) && isProgramWhole();
+  return (
+    readStamp(typescriptStamp) === typescriptInputs() && projects.flatMap(outputsOf).every(existsSync) && isProgramComplete()
+  );
 }
 
 /** @param {import('./lock.mjs').Lock} lock */
 async function buildTypescript(lock) {
   const inputs = typescriptInputs();
   const outputs = projects.flatMap(outputsOf);
-  const isWhole = outputs.every(existsSync);
+  const hasAllOutputs = outputs.every(existsSync);
   const tsc = join(nodeModules, 'typescript', 'bin', 'tsc');
   for (const { name, configuration, record } of projects) {
-    // The compiler's own record believes in outputs that someone deleted.
-    if (!isWhole) rmSync(join(dist, record), { force: true });
+    // The incremental build info does not notice deleted outputs.
+    if (!hasAllOutputs) rmSync(join(dist, record), { force: true });
     await step(`compiling ${name}`, process.execPath, [tsc, '-p', configuration], lock);
   }
   for (const { source, output } of projects.flatMap(copiesOf)) {
@@ -125,14 +130,14 @@ function isNativeFresh() {
   return readStamp(nativeStamp) === nativeInputs() && existsSync(addon);
 }
 
-/** Where the server library does not load, minutes of compiling would end in a node that does not start. */
+/** Fails early if the server library does not load. Otherwise minutes of compiling would produce a node that cannot start. */
 async function requireServerLibrary() {
   try {
     await import('uWebSockets.js');
   } catch (error) {
-    // What to do stands where `millrace doctor` has it from, which is compiled by now.
+    // Reuse the advice of `millrace doctor`, whose module is compiled by now.
     const { serverProblem } = await import(pathToFileURL(join(dist, 'native', 'server-library.js')).href);
-    throw new Problem(serverProblem(String(error)) ?? String(error));
+    throw new UserError(serverProblem(String(error)) ?? String(error));
   }
 }
 
@@ -143,13 +148,13 @@ async function buildNative(lock) {
   const args = ['build', '--release', '--locked', '--lib', '--manifest-path', nativeManifest];
   const output = await step('compiling the native addon', 'cargo', [...args, '--message-format=json-render-diagnostics'], lock);
   mkdirSync(dist, { recursive: true });
-  // A process that has the old addon mapped keeps its file: rename replaces the name, never the bytes.
+  // Replace the addon by renaming, so that a process that has the old one mapped is unaffected.
   copyFileSync(libraryIn(output), `${addon}.draft`);
   renameSync(`${addon}.draft`, addon);
   writeStamp(nativeStamp, inputs);
 }
 
-// Asked of cargo rather than guessed: CARGO_TARGET_DIR and a configured target both move it.
+// Takes the path from cargo's output, because CARGO_TARGET_DIR or a configured target can change it.
 /** @param {string} output cargo's messages, one JSON object per line @returns {string} */
 function libraryIn(output) {
   for (const line of output.split('\n').filter((text) => text.startsWith('{'))) {
@@ -159,7 +164,7 @@ function libraryIn(output) {
     const library = message.filenames?.find((name) => name.endsWith('.so'));
     if (library !== undefined) return library;
   }
-  throw new Problem('cargo reported no shared library for millrace_native');
+  throw new UserError('cargo reported no shared library for millrace_native');
 }
 
 async function linkCommand() {

@@ -22,10 +22,10 @@ export function isBundleFresh() {
 const codecs = ['gzip', 'snappy', 'lz4', 'zstd'];
 
 /**
- * Codecs are files of their own, under names that stay: the main file asks for them when they are needed.
+ * Keeps each codec in a separate file with a fixed name, which the main bundle loads on demand.
  * @type {import('esbuild').Plugin}
  */
-const codecsApart = {
+const externalCodecs = {
   name: 'codecs-apart',
   setup(build) {
     build.onResolve({ filter: /^\.\/(gzip|snappy|lz4|zstd)\.js$/ }, ({ kind, path }) =>
@@ -35,8 +35,8 @@ const codecsApart = {
 };
 
 /**
- * What the library for messages brings and nobody uses: its class for 64-bit integers, as messages have numbers or are refused, and its
- * remote calls.
+ * Drops unused parts of protobufjs: its RPC support, and its 64-bit integer class, since integer fields are plain numbers
+ * or are rejected.
  * @type {import('esbuild').Plugin}
  */
 const withoutUnused = {
@@ -47,7 +47,7 @@ const withoutUnused = {
   },
 };
 
-/** The SDK for browsers: `sdk.js`, beside it a file for each codec, and what zstd's codec fetches. */
+/** Builds the browser SDK: `sdk.js`, one file per codec, and the WebAssembly module that the zstd codec fetches. */
 export async function buildBundle() {
   const stamp = inputs();
   const esbuild = await import('esbuild');
@@ -65,13 +65,13 @@ export async function buildBundle() {
   await esbuild.build({
     ...options,
     entryPoints: { sdk: join(root, 'ts', 'sdk', 'browser', 'index.ts') },
-    plugins: [codecsApart, withoutUnused],
+    plugins: [externalCodecs, withoutUnused],
   });
   await esbuild.build({
     ...options,
     entryPoints: Object.fromEntries(codecs.map((name) => [`sdk-${name}`, join(compression, `${name}.ts`)])),
   });
-  // Fetched by the codec from beside the file it is in.
+  // The codec fetches this from its own directory.
   copyFileSync(join(nodeModules, '@bokuweb', 'zstd-wasm', 'dist', 'web', 'zstd.wasm'), join(output, 'zstd.wasm'));
   writeStamp(stampFile, stamp);
 }

@@ -15,17 +15,17 @@ function inputs() {
 }
 
 export function isConsoleFresh() {
-  return readStamp(stampFile) === inputs() && isWhole();
+  return readStamp(stampFile) === inputs() && hasAllOutputs();
 }
 
-/** The page, and what it names: the names change with the contents. */
-function isWhole() {
+/** Checks that the page and every asset that it references exist. Asset names contain content hashes. */
+function hasAllOutputs() {
   if (!existsSync(page)) return false;
   const assets = readFileSync(page, 'utf8').match(/\/assets\/[\w.-]+/g) ?? [];
   return assets.length > 0 && assets.every((asset) => existsSync(join(consoleOutput, asset)));
 }
 
-/** The page that the gateway serves at /. */
+/** Builds the web console, which the gateway serves at /. */
 export async function buildConsole() {
   const stamp = inputs();
   const { build } = await import('vite');

@@ -3,9 +3,11 @@ import { readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 
 /**
- * All files under a folder, sorted. Contents rather than times decide what is fresh: a checkout or a copy changes times.
- * What cargo makes is left out: it is no source, and much.
- * @param {string} folder @param {(path: string) => boolean} [isWanted] @returns {string[]}
+ * Returns all files under a folder, sorted. Cargo's large `target` folders are skipped, because they are not sources.
+ * Freshness is decided by content and not by modification time, which a checkout or copy changes.
+ * @param {string} folder
+ * @param {(path: string) => boolean} [isWanted]
+ * @returns {string[]}
  */
 export function filesUnder(folder, isWanted = () => true) {
   return readdirSync(folder, { withFileTypes: true })
@@ -17,7 +19,11 @@ export function filesUnder(folder, isWanted = () => true) {
     .sort();
 }
 
-/** @param {string} root names are taken relative to it @param {readonly string[]} files */
+/**
+ * Hashes the names and contents of the files.
+ * @param {string} root file names are hashed relative to this folder
+ * @param {readonly string[]} files
+ */
 export function fingerprint(root, files) {
   const hash = createHash('sha256');
   for (const file of files) {
@@ -37,8 +43,9 @@ export function readStamp(file) {
 }
 
 /**
- * Written last, after the work it vouches for: what was interrupted has no stamp and is done again.
- * @param {string} file @param {string} stamp
+ * Call this after the work that the stamp records, so that interrupted work has no stamp and is redone.
+ * @param {string} file
+ * @param {string} stamp
  */
 export function writeStamp(file, stamp) {
   const draft = `${file}.${process.pid}`;

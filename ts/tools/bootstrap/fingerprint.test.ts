@@ -19,7 +19,7 @@ afterEach(() => {
 
 const now = () => fingerprint(folder, filesUnder(folder));
 
-test('contents and names count, times do not', () => {
+test('the fingerprint depends on contents and names but not on modification times', () => {
   const before = now();
   utimesSync(join(folder, 'a.ts'), 1, 1);
   expect(now()).toBe(before);
@@ -30,7 +30,7 @@ test('contents and names count, times do not', () => {
   expect(now()).not.toBe(changed);
 });
 
-test('bytes that move from one file to its neighbour are a change', () => {
+test('moving bytes from one file to the next changes the fingerprint', () => {
   writeFileSync(join(folder, 'a.ts'), 'xy');
   writeFileSync(join(folder, 'deep', 'b.ts'), 'z');
   const before = now();
@@ -39,7 +39,7 @@ test('bytes that move from one file to its neighbour are a change', () => {
   expect(now()).not.toBe(before);
 });
 
-test('a stamp reads back, and is unknown before it is written', () => {
+test('a stamp is undefined until written, and then reads back', () => {
   const file = join(folder, 'stamp');
   expect(readStamp(file)).toBeUndefined();
   writeStamp(file, 'one');

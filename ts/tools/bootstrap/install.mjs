@@ -2,10 +2,10 @@ import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fingerprint, readStamp, writeStamp } from './fingerprint.mjs';
 import { nodeModules, packageLock, root } from './paths.mjs';
-import { Problem } from './problem.mjs';
+import { UserError } from './problem.mjs';
 import { step } from './step.mjs';
 
-// Inside, so that it vanishes with the folder it vouches for.
+// The stamp is inside node_modules so that it is deleted along with it.
 const stampFile = join(nodeModules, '.millrace-stamp');
 
 export function isInstalled() {
@@ -14,9 +14,9 @@ export function isInstalled() {
 
 /** @param {import('./lock.mjs').Lock} lock */
 export async function install(lock) {
-  // Not "npm ci": it refuses a lock file that lacks the optional binaries of other platforms, and a registry that mirrors
-  // one platform cannot name them. A removed folder and --no-save give the same: locked versions by their hashes, the lock
-  // file untouched. NODE_ENV=production would leave the compiler out.
+  // `npm ci` rejects a lock file that lacks the optional binaries of other platforms, and a registry that mirrors one
+  // platform cannot supply them. Deleting the folder and using --no-save has the same effect: locked versions are verified
+  // by hash and the lock file is untouched. --include=dev is needed because NODE_ENV=production would omit the compiler.
   requireLockedManifest();
   rmSync(nodeModules, { recursive: true, force: true });
   await step('installing dependencies', 'npm', ['install', '--no-save', '--include=dev', '--no-audit', '--no-fund'], lock);
@@ -24,7 +24,7 @@ export async function install(lock) {
   writeStamp(stampFile, wantedStamp());
 }
 
-// The server library brings a binary for every platform and version of Node, a quarter of a gigabyte; one of them loads here.
+// uWebSockets.js ships binaries for every platform and Node version, about 250 MB. Only one of them can load here.
 function dropForeignBinaries() {
   const folder = join(nodeModules, 'uWebSockets.js');
   const own = `uws_${process.platform}_${process.arch}_${process.versions.modules}.node`;
@@ -32,13 +32,13 @@ function dropForeignBinaries() {
   for (const name of readdirSync(folder)) if (name.endsWith('.node') && name !== own) rmSync(join(folder, name));
 }
 
-// What npm ci would have refused for a good reason: package.json was edited and the lock file was not brought along.
+// Repeats a useful check of `npm ci`: package.json must not be edited without updating the lock file.
 function requireLockedManifest() {
   const kinds = ['dependencies', 'devDependencies', 'optionalDependencies'];
   const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const locked = JSON.parse(readFileSync(packageLock, 'utf8')).packages[''];
   const differs = kinds.some((kind) => JSON.stringify(sorted(manifest[kind])) !== JSON.stringify(sorted(locked[kind])));
-  if (differs) throw new Problem('package.json and package-lock.json disagree: run "npm install" and commit both');
+  if (differs) throw new UserError('package.json and package-lock.json disagree: run "npm install" and commit both');
 }
 
 /** @param {Record<string, string>} [dependencies] */
@@ -47,11 +47,11 @@ function sorted(dependencies = {}) {
 }
 
 function wantedStamp() {
-  // Packages with native parts are chosen by platform and Node's module version.
+  // Packages with native code depend on the architecture and on Node's module version.
   return `${fingerprint(root, [packageLock])} ${process.arch} ${process.versions.modules}`;
 }
 
-// Someone removed a package by hand, or a disk ran full: seen before it shows as a strange error somewhere else.
+// Detects packages lost to manual deletion or a full disk, before they cause an obscure error elsewhere.
 function missingPackages() {
   /** @type {{ packages: Record<string, { optional?: boolean }> }} */
   const lock = JSON.parse(readFileSync(packageLock, 'utf8'));

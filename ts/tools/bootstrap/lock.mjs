@@ -2,19 +2,22 @@ import { linkSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, wri
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-// Node has no flock, and a lock file that its finder deletes when the holder looks dead can be deleted twice: the
-// second time it is the new holder's. So the lock is a series of files 1, 2, 3 …, and the highest number never goes down:
+// A cross-process lock. Node has no flock, and deleting a lock file whose holder looks dead is racy, because a second
+// deletion would remove the new holder's file. The lock is therefore a series of files 1, 2, 3, ... whose highest number
+// never decreases:
 //
-//   take     highest is n and nobody in it is alive → link(2) our own file to n+1: fails if another was faster
-//   check    still the highest? (we may have slept since we read n, and n+1, n+2 have come and gone) else drop ours
-//   release  file n+1 is replaced by an empty one: nobody alive; it stays as the highest
-//   tidy     the holder of n+1 removes the files below
+// ```
+// take     if no process in the highest file n is alive, link(2) our own file to n+1, which fails if another process was faster
+// check    drop our file unless it is still the highest (n+1 and n+2 may have come and gone since we read n)
+// release  replace file n+1 with an empty one, which names no live process and stays the highest
+// tidy     the holder of n+1 removes the lower files
+// ```
 //
-// A holder that was killed may leave a child behind (npm, cargo, tsc) that still writes: the child counts as holder too.
+// A killed holder may leave a child (npm, cargo, tsc) that is still writing, so the child also counts as a holder.
 
 const retryMs = 100;
 
-/** Lives on: one process. Ends when: release, or the death of the process and of its recorded child. */
+/** A lock held by this process until `release`, or until both the process and its recorded child have exited. */
 export class Lock {
   /** @param {string} file @param {string} draft */
   constructor(file, draft) {
@@ -103,19 +106,20 @@ function isHeld(file) {
   try {
     content = readFileSync(file, 'utf8');
   } catch {
-    return true; // Gone since we listed it: someone is at work, look again.
+    return true; // The file was removed after we listed it, so another process is active. Try again.
   }
   return content.split('\n').some((line) => line !== '' && identityOf(Number(line.split(' ')[0])) === line);
 }
 
 /**
- * A pid alone would be mistaken for its successor: pids are reused, after a reboot at once. '' for a dead process.
+ * Identifies a process by pid, start time and boot ID, because pids are reused, especially after a reboot. Returns '' for a
+ * dead process.
  * @param {number} pid
  */
 function identityOf(pid) {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    // The command may hold spaces and brackets; what follows its last bracket is numbered from field 3 (state).
+    // The command name may contain spaces and parentheses. The text after its last parenthesis starts at field 3 (state).
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     if (fields[0] === 'Z' || fields[0] === 'X') return '';
     const boot = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();

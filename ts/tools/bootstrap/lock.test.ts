@@ -34,7 +34,7 @@ async function firstLine(child: ChildProcess): Promise<string> {
   return String(line);
 }
 
-test('one holder at a time, however often they take and release', async () => {
+test('only one process holds the lock at a time under contention', async () => {
   const log = join(folder, '..', `${folder.split('/').at(-1)}.log`);
   const body = `
     import { appendFileSync } from 'node:fs';
@@ -65,7 +65,7 @@ test('kill -9 of the holder frees the lock', async () => {
   expect(tryLock(folder)).toBeDefined();
 });
 
-test('a child that outlives a killed holder still holds', async () => {
+test('a child that outlives a killed holder keeps the lock', async () => {
   const holder = startScript(`
     import { spawn } from 'node:child_process';
     const lock = await takeLock(folder);
@@ -78,17 +78,17 @@ test('a child that outlives a killed holder still holds', async () => {
   await once(holder, 'exit');
   expect(tryLock(folder)).toBeUndefined();
   process.kill(childPid, 'SIGKILL');
-  // Whoever inherited the child reaps it, or leaves a zombie: both count as dead.
+  // The child's new parent either reaps it or leaves a zombie, and both count as dead.
   const lock = await takeLock(folder);
   lock.release();
 });
 
-test('a pid that now names another process does not hold', () => {
+test('a reused pid does not hold the lock', () => {
   appendFileSync(join(folder, '7'), `${process.pid} 1 another-boot`);
   expect(tryLock(folder)).toBeDefined();
 });
 
-test('the numbers only rise, and only the last file stays', async () => {
+test('lock numbers only increase, and only the last file remains', async () => {
   for (let i = 0; i < 3; i++) (await takeLock(folder)).release();
   expect(readdirSync(folder)).toEqual(['3']);
 });

@@ -1,5 +1,5 @@
-/** Something the person at the keyboard can mend: shown as its message alone, without a stack. */
-export class Problem extends Error {
+/** An error that the user can fix. Only its message is shown, without a stack trace. */
+export class UserError extends Error {
   /** @param {string} message */
   constructor(message) {
     super(message);

@@ -2,24 +2,28 @@ import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { cliMain, dist, root } from './paths.mjs';
 
-// What runs and ships: each thread loads a file or a few, where a file for each module took longer than all the rest of a start
-// (docs/decisions/0033-a-program-of-few-files.md). The modules that the compiler writes beside it are for tests and tools.
+// Bundles the program that runs and ships, so that each thread loads only a few files. Loading one file per module took
+// longer than the rest of startup (docs/decisions/0033-a-program-of-few-files.md). The compiler's per-module output is used
+// only by tests and tools.
 
 export const programFolder = join(dist, 'program', '/');
 
-/** Threads and processes that the command starts; the compiler leaves them out (tsconfig.build.json), so that there is one of each. */
-const started = {
-  'data-worker': 'ts/broker/data-worker.ts',
+/**
+ * Entry points of the threads and processes that the command starts. tsconfig.build.json excludes them, so that only the
+ * bundled copy exists.
+ */
+const entryPoints = {
+  'data-worker': 'ts/broker/threads/data-worker.ts',
   'record-worker': 'ts/broker/record-worker.ts',
   sink: 'ts/cli/tune/sink.ts',
   'end-with-parent': 'ts/cli/tune/end-with-parent.ts',
 };
 const command = 'ts/cli/main.ts';
 
-export const programSources = [command, ...Object.values(started)].map((source) => join(root, source));
-const outputs = [cliMain, ...Object.keys(started).map((name) => join(programFolder, `${name}.js`))];
+export const programSources = [command, ...Object.values(entryPoints)].map((source) => join(root, source));
+const outputs = [cliMain, ...Object.keys(entryPoints).map((name) => join(programFolder, `${name}.js`))];
 
-export function isProgramWhole() {
+export function isProgramComplete() {
   return outputs.every(existsSync);
 }
 
@@ -36,13 +40,13 @@ export async function buildProgram() {
     target: 'node20',
     sourcemap: true,
     sourcesContent: false,
-    // They look for other files beside their own: binaries, WebAssembly, the program of a thread.
+    // These packages load files relative to their own location: binaries, WebAssembly or a worker script.
     external: ['uWebSockets.js', '@bokuweb/zstd-wasm', 'piscina'],
-    // Packages in the older form of modules ask for Node's own.
+    // Bundled CommonJS packages need `require` for Node's built-in modules.
     banner: { js: "import { createRequire as requireFrom } from 'node:module';\nconst require = requireFrom(import.meta.url);" },
   };
-  // All files are two folders below the root, as most sources are: what they name by its place is there for both.
-  const inFolder = Object.entries(started).map(([name, source]) => [`program/${name}`, source]);
+  // All outputs are two folders below the root, like most sources, so relative paths work from both.
+  const inFolder = Object.entries(entryPoints).map(([name, source]) => [`program/${name}`, source]);
   await Promise.all([
     esbuild.build({
       ...options,

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
-import { Problem } from './problem.mjs';
+import { UserError } from './problem.mjs';
 
 const run = promisify(execFile);
 
@@ -26,25 +26,25 @@ const required = [
 ];
 
 /**
- * What costs nothing to know; looked at on every start.
+ * Checks the platform and the Node version. This is cheap and runs on every start.
  * @param {{ platform: string, nodeVersion: string }} host
  */
 export function requireHost({ platform, nodeVersion }) {
-  if (platform !== 'linux') throw new Problem(`Millrace runs on Linux only; this is ${platform}.`);
+  if (platform !== 'linux') throw new UserError(`Millrace runs on Linux only; this is ${platform}.`);
   if (!isAtLeast(nodeVersion, [20, 19])) {
-    throw new Problem(`Node ${nodeVersion} is too old: install Node 20.19 or newer: https://nodejs.org`);
+    throw new UserError(`Node ${nodeVersion} is too old: install Node 20.19 or newer: https://nodejs.org`);
   }
 }
 
-/** What only a build needs. Every missing tool gets its line, not just the first. */
+/** Checks the tools that a build needs, and reports all missing ones at once. */
 export async function requireTools() {
   addCargoHome();
-  const complaints = await Promise.all(required.map(complaintAbout));
-  const lines = complaints.filter((line) => line !== undefined);
-  if (lines.length > 0) throw new Problem(lines.join('\n'));
+  const problems = await Promise.all(required.map(checkRequirement));
+  const lines = problems.filter((line) => line !== undefined);
+  if (lines.length > 0) throw new UserError(lines.join('\n'));
 }
 
-// A fresh rustup writes the shell's start file, which the shell that is already open has not read.
+// A new rustup installation updates the shell profile, which an already open shell has not read.
 function addCargoHome() {
   const bin = join(process.env['CARGO_HOME'] ?? join(homedir(), '.cargo'), 'bin');
   const path = process.env['PATH'] ?? '';
@@ -52,7 +52,7 @@ function addCargoHome() {
 }
 
 /** @param {Requirement} requirement @returns {Promise<string | undefined>} */
-async function complaintAbout({ command, atLeast, install }) {
+async function checkRequirement({ command, atLeast, install }) {
   /** @type {string} */
   let output;
   try {

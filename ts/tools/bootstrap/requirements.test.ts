@@ -12,7 +12,7 @@ test.each([
   expect(isAtLeast(text, [20, 19])).toBe(expected);
 });
 
-test('another system and an old Node each get one line', () => {
+test('reports an unsupported platform and an old Node version', () => {
   expect(() => requireHost({ platform: 'darwin', nodeVersion: '22.0.0' })).toThrow('Linux only');
   expect(() => requireHost({ platform: 'linux', nodeVersion: '18.0.0' })).toThrow('install Node 20.19');
   expect(() => requireHost({ platform: 'linux', nodeVersion: '20.19.0' })).not.toThrow();

@@ -2,9 +2,10 @@ import { rmSync } from 'node:fs';
 import { filesUnder } from './fingerprint.mjs';
 
 /**
- * A deleted source must not live on as a module that can still be imported.
- * @param {string} folder @param {ReadonlySet<string>} outputs what is compiled now
- * @param {readonly string[]} others folders in it, each with a slash behind it, that something else fills
+ * Removes compiled modules whose source was deleted, so that they can no longer be imported.
+ * @param {string} folder
+ * @param {ReadonlySet<string>} outputs the current compiler outputs
+ * @param {readonly string[]} others subfolders managed by other tools, each with a trailing slash
  */
 export function removeStale(folder, outputs, others) {
   const isOurs = (/** @type {string} */ path) => /\.js(\.map)?$/.test(path) && !others.some((other) => path.startsWith(other));

@@ -7,7 +7,7 @@ import { removeStale } from './stale.mjs';
 const folder = mkdtempSync(join(tmpdir(), 'stale-'));
 afterEach(() => rmSync(folder, { recursive: true }));
 
-test('what was compiled of a source that is gone goes, and nothing else', () => {
+test('removes only the compiled output of deleted sources', () => {
   const names = ['kept.js', 'kept.js.map', 'gone.js', 'gone.js.map', 'deep/gone.js', 'data.json', 'others/node_modules/index.js'];
   const paths = names.map((name) => join(folder, name));
   for (const path of paths) {

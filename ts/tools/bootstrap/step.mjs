@@ -1,14 +1,17 @@
 import { spawn } from 'node:child_process';
 import { root } from './paths.mjs';
-import { Problem } from './problem.mjs';
+import { UserError } from './problem.mjs';
 
 const lineEveryMs = 15_000;
 const redrawEveryMs = 1_000;
 
 /**
- * Runs one long command: shows its name and the seconds so far on stderr (stdout belongs to what runs afterwards), and
- * its output only if it fails. Returns its stdout.
- * @param {string} name @param {string} command @param {readonly string[]} args @param {import('./lock.mjs').Lock} lock
+ * Runs a long command and returns its stdout. Shows its name and elapsed seconds on stderr, because stdout belongs to the
+ * tool that runs afterwards. Its output is shown only if it fails.
+ * @param {string} name
+ * @param {string} command
+ * @param {readonly string[]} args
+ * @param {import('./lock.mjs').Lock} lock
  * @returns {Promise<string>}
  */
 export async function step(name, command, args, lock) {
@@ -36,25 +39,26 @@ async function collect(name, command, args, lock) {
   /** @type {string | undefined} */
   const failure = await new Promise((resolve) => {
     child.on('error', (error) => resolve(error.message));
-    child.on('close', (code, signal) => resolve(code === 0 ? undefined : `it ended with ${signal ?? code}`));
+    child.on('close', (code, signal) => resolve(code === 0 ? undefined : `it exited with ${signal ?? code}`));
   });
-  if (failure !== undefined) throw new Problem(`${forPeople(Buffer.concat(both).toString())}\n${name} failed: ${failure}`);
+  if (failure !== undefined)
+    throw new UserError(`${withoutJsonLines(Buffer.concat(both).toString())}\n${name} failed: ${failure}`);
   return Buffer.concat(stdout).toString();
 }
 
-// What cargo says to programs stands between what it says to us.
+// Removes cargo's JSON messages, which are interleaved with its human-readable output.
 /** @param {string} output */
-function forPeople(output) {
+function withoutJsonLines(output) {
   const lines = output.trimEnd().split('\n');
   return lines.filter((line) => !line.startsWith('{"reason":')).join('\n');
 }
 
 /** @param {string} name */
 function showProgress(name) {
-  const begin = performance.now();
+  const startedMs = performance.now();
   const isTerminal = process.stderr.isTTY === true;
   const show = () => {
-    const line = `${name} … ${Math.round((performance.now() - begin) / 1000)} s`;
+    const line = `${name} … ${Math.round((performance.now() - startedMs) / 1000)} s`;
     process.stderr.write(isTerminal ? `\r${line}` : `${line}\n`);
   };
   show();

@@ -1,37 +1,37 @@
-// What `--help` prints for the scripts that are tools, before anything is installed or built. start and bench know their own.
+// The `--help` text of the tool scripts, available before anything is installed or built. start and bench print their own.
 
-const stages = `  --only STAGE     only this stage; may be given several times
-  --filter PATTERN only tests whose names match`;
+const stages = `  --only STAGE     run only this stage (may be repeated)
+  --filter PATTERN run only tests whose names match`;
 
-const campaign = `  --seed S         where chance begins (default: another one each time, and printed)
-  --seconds N      how long it takes (default: 60)
-  --target NAME    only this one; may be given several times`;
+const campaign = `  --seed S         random seed (default: a new one each time, which is printed)
+  --seconds N      how long to run (default: 60)
+  --target NAME    run only this target (may be repeated)`;
 
 /** @type {Readonly<Record<string, { readonly text: string, readonly example: string }>>} */
 export const usages = {
-  build: { text: 'Brings dependencies and the build up to date, and nothing else.', example: 'npm run build' },
+  build: { text: 'Installs dependencies and builds whatever is out of date.', example: 'npm run build' },
   check: {
-    text: `What is known without running the product: format, types, imports, dead exports, rules of the tree, clippy.\n\n${stages}`,
+    text: `Runs the static checks: formatting, types, import rules, unused exports, repository rules and clippy.\n\n${stages}`,
     example: 'npm run check -- --only types --only tidy',
   },
   test: {
-    text: `All checks, all tests and a slice of each campaign, in about twelve minutes on two cores.\n\n${stages}`,
+    text: `Runs all checks, all tests and a short slice of each campaign. Takes about twelve minutes on two cores.\n\n${stages}`,
     example: 'npm test -- --only typescript --filter "resume"',
   },
-  conformance: { text: `Clients that are not ours against a real node.\n\n${stages}`, example: 'npm run conformance' },
+  conformance: { text: `Runs third-party clients against a real node.\n\n${stages}`, example: 'npm run conformance' },
   sim: {
-    text: `Crashes: simulated disks, images of real ones, killed processes.\n\n${campaign}`,
+    text: `Runs crash tests with simulated disks, crash images of real disks and killed processes.\n\n${campaign}`,
     example: 'npm run sim -- --target crashes --seconds 10',
   },
-  fuzz: { text: `Arbitrary bytes into every decoder.\n\n${campaign}`, example: 'npm run fuzz -- --seconds 20' },
+  fuzz: { text: `Fuzzes every decoder with arbitrary bytes.\n\n${campaign}`, example: 'npm run fuzz -- --seconds 20' },
   mutants: {
-    text: `Breaks a copy of the sources in one way after the other, and wants a test to notice.\n
-  --check          only whether the table fits the sources
+    text: `Runs mutation tests: applies one bug at a time to a copy of the sources and expects a test to fail.\n
+  --check          only verify that the mutant table matches the sources
 ${campaign}`,
     example: 'npm run mutants -- --seconds 60',
   },
-  sanitize: { text: 'The native binding under AddressSanitizer, worker threads included.', example: 'npm run sanitize' },
-  generate: { text: 'Makes docs/generated and the code of the protocol anew.', example: 'npm run generate' },
+  sanitize: { text: 'Tests the native binding under AddressSanitizer, including worker threads.', example: 'npm run sanitize' },
+  generate: { text: 'Regenerates docs/generated and the protocol code.', example: 'npm run generate' },
 };
 
 /** @param {string} script */

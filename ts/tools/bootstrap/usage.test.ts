@@ -9,16 +9,16 @@ import { usageOf, usages } from './usage.mjs';
 const root = join(import.meta.dirname, '../../..');
 const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { scripts: Record<string, string> };
 
-/** Those that are commands of the product say it themselves. */
+/** These scripts are product commands, which print their own help. */
 const ownHelp = new Set(['start', 'bench']);
 
-test.each(Object.keys(scripts).filter((name) => !ownHelp.has(name)))('%s --help has an example, and builds nothing', (name) => {
+test.each(Object.keys(scripts).filter((name) => !ownHelp.has(name)))('%s --help prints an example without building', (name) => {
   const printed = execFileSync(process.execPath, [join(root, 'ts/tools/bootstrap.mjs'), name, '--help'], { encoding: 'utf8' });
   expect(printed).toBe(usageOf(name));
   expect(printed).toContain('example: npm ');
 });
 
-test('the examples name what there is', () => {
+test('the examples name only existing stages and targets', () => {
   const known = new Set([
     ...allStages.map(({ name }) => name),
     ...campaigns.flatMap(({ targets }) => targets.map(({ name }) => name)),

@@ -5,7 +5,7 @@ import { kafkaRequests } from './kafka-requests.js';
 
 const inputsMax = 6000;
 
-test('whatever comes, a request of Kafka is refused with one kind of error, or is one: in every version', () => {
+test('every input either decodes or fails with a CodecError, and every API version is reached', () => {
   const target = kafkaRequests();
   const read = new Set<string>();
   const feed = (input: Uint8Array) => {
@@ -22,7 +22,7 @@ test('whatever comes, a request of Kafka is refused with one kind of error, or i
   expect(read.size).toBe(versions);
 });
 
-/** Fails where three things come together that no seed has. */
+/** A target with a planted bug, triggered by three conditions that no seed meets. */
 function planted(): FuzzTarget {
   const feed = (input: Uint8Array) => {
     const [first, , third = 0] = input;
@@ -33,7 +33,7 @@ function planted(): FuzzTarget {
   return { seeds: [new Uint8Array(8), new Uint8Array([1, 2, 3])], feed };
 }
 
-test('what no seed has is found step by step, and again from the same seed', () => {
+test('finds a planted bug step by step, and reproducibly for the same seed', () => {
   const limits = { seed: 7, inputsMax: 50_000 };
   const [one, other] = [fuzz(planted(), limits), fuzz(planted(), limits)];
   expect(one.finding?.reason).toEqual(new Error('found'));
@@ -41,11 +41,11 @@ test('what no seed has is found step by step, and again from the same seed', () 
   expect(other).toEqual(one);
 });
 
-test('it ends when it is told to', () => {
-  let looks = 0;
+test('stops when isOver returns true', () => {
+  let checks = 0;
   const isOver = () => {
-    looks += 1;
-    return looks > 2;
+    checks += 1;
+    return checks > 2;
   };
   const quiet = { seeds: [new Uint8Array(1)], feed: () => 'always' };
   expect(fuzz(quiet, { seed: 1, inputsMax: Number.MAX_SAFE_INTEGER, isOver })).toMatchObject({ run: 512, behaviours: 1 });

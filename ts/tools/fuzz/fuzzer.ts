@@ -1,20 +1,20 @@
-import { Chance, mutated } from './mutations.js';
+import { mutated, SeededRandom } from './mutations.js';
 
-// Inputs from inputs: each is one that was kept, changed a little, and is kept if the target behaves as it never did before. What a target
-// says of its behaviour stands for the coverage that a compiler would measure.
+// A mutation fuzzer. Each input is a small change to one in the corpus, and joins the corpus if the target shows a new
+// behaviour. The target's own description of its behaviour replaces compiler-measured coverage.
 
 export interface FuzzTarget {
   readonly seeds: readonly Uint8Array[];
-  /** In few words what it made of the input. Whatever it throws is a finding. */
+  /** Runs one input and returns a short description of the outcome. Any exception is a finding. */
   feed(input: Uint8Array): string;
-  /** A change that knows what the inputs mean; maybe none. */
-  changed?(input: Uint8Array, chance: Chance): Uint8Array;
+  /** An optional mutation that knows the input format. */
+  mutate?(input: Uint8Array, random: SeededRandom): Uint8Array;
 }
 
 export interface FuzzLimits {
   readonly seed: number;
   readonly inputsMax: number;
-  /** Looked at once in a while. */
+  /** Polled periodically to stop the run. */
   readonly isOver?: () => boolean;
 }
 
@@ -25,18 +25,18 @@ interface Finding {
 
 export interface FuzzOutcome {
   readonly run: number;
-  /** Ways in which the target behaved. */
+  /** The number of distinct behaviours seen. */
   readonly behaviours: number;
   readonly finding: Finding | undefined;
 }
 
-const keptMax = 20_000;
-const inputsBetweenLooks = 256;
+const corpusSizeMax = 20_000;
+const inputsBetweenChecks = 256;
 
-/** All seeds, then what comes of them, until a limit or the first finding. */
+/** Runs all seeds and then mutated inputs, until a limit or the first finding. */
 export function fuzz(target: FuzzTarget, { seed, inputsMax, isOver = () => false }: FuzzLimits): FuzzOutcome {
-  const chance = new Chance(seed);
-  const kept: Uint8Array[] = [];
+  const random = new SeededRandom(seed);
+  const corpus: Uint8Array[] = [];
   const seen = new Set<string>();
   let run = 0;
   const feed = (input: Uint8Array): Finding | undefined => {
@@ -45,7 +45,7 @@ export function fuzz(target: FuzzTarget, { seed, inputsMax, isOver = () => false
       const behaviour = target.feed(input);
       if (seen.has(behaviour) && run > target.seeds.length) return undefined;
       seen.add(behaviour);
-      if (kept.length < keptMax) kept.push(input);
+      if (corpus.length < corpusSizeMax) corpus.push(input);
       return undefined;
     } catch (reason) {
       return { input, reason };
@@ -54,11 +54,11 @@ export function fuzz(target: FuzzTarget, { seed, inputsMax, isOver = () => false
   const next = (): Uint8Array => {
     const seeded = target.seeds[run];
     if (seeded !== undefined) return seeded;
-    const input = chance.of(kept);
-    const changed = chance.below(4) === 0 ? target.changed?.(input, chance) : undefined;
-    return changed ?? mutated(input, chance.of(kept), chance);
+    const input = random.pick(corpus);
+    const mutation = random.below(4) === 0 ? target.mutate?.(input, random) : undefined;
+    return mutation ?? mutated(input, random.pick(corpus), random);
   };
   let finding: Finding | undefined;
-  while (finding === undefined && run < inputsMax && !(run % inputsBetweenLooks === 0 && isOver())) finding = feed(next());
+  while (finding === undefined && run < inputsMax && !(run % inputsBetweenChecks === 0 && isOver())) finding = feed(next());
   return { run, behaviours: seen.size, finding };
 }

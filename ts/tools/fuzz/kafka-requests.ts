@@ -10,27 +10,28 @@ import { Reader } from '../../wire/kafka/reader.js';
 import { Writer } from '../../wire/kafka/writer.js';
 import { root } from '../stages/spawn-stage.js';
 import type { FuzzTarget } from './fuzzer.js';
-import type { Chance } from './mutations.js';
+import type { SeededRandom } from './mutations.js';
 
-// Frames as clients send them, through every decoder of the Kafka door that a frame reaches. What is no request is refused with one kind of
-// error; what is one is never worth more memory than a multiple of its bytes, and is the same after it was written and read again.
+// Fuzz target that passes request frames through all the Kafka request decoders. Invalid input must fail with a
+// `CodecError`. A valid request must use memory at most proportional to its size, and must survive being encoded and decoded
+// again.
 
-/** Fields, elements and characters that may come of a byte: see test/kafka/hostile.test.ts. */
+/** Maximum fields, elements and characters decoded per input byte. See test/integration/kafka/codec/hostile.test.ts. */
 const partsOfByteMax = 24;
 const headSize = 4;
-const folder = join(root, 'test/golden/kafka');
+const folder = join(root, 'test/fixtures/kafka');
 
 export function kafkaRequests(): FuzzTarget {
-  return { seeds: [...recorded(), ...madeByKafka()], feed, changed: asAnother };
+  return { seeds: [...recorded(), ...kafkaGenerated()], feed, mutate: withOtherApiVersion };
 }
 
-/** What clients have sent: test/golden/kafka/README.md. */
+/** Frames recorded from real clients. See test/fixtures/kafka/README.md. */
 function recorded(): readonly Uint8Array[] {
   return linesOf<{ readonly frame: string }>('requests.jsonl').map(({ frame }) => fromHex(frame));
 }
 
-/** Every request in every version. */
-function madeByKafka(): readonly Uint8Array[] {
+/** Every request in every version, as encoded by Kafka's own classes. */
+function kafkaGenerated(): readonly Uint8Array[] {
   const files = readdirSync(folder).filter((name) => /^\d\d-.*\.jsonl$/.test(name));
   const lines = files.flatMap((name) =>
     linesOf<{ readonly request?: number; readonly header: string; readonly bytes: string }>(name),
@@ -50,43 +51,43 @@ function fromHex(digits: string): Uint8Array {
   return new Uint8Array(Buffer.from(digits, 'hex'));
 }
 
-/** The same bytes, said to be of another API or version. */
-function asAnother(input: Uint8Array, chance: Chance): Uint8Array {
+/** Changes the API key or version in the header and keeps the other bytes. */
+function withOtherApiVersion(input: Uint8Array, random: SeededRandom): Uint8Array {
   if (input.length < headSize) return input;
   const known = apiOf((input[0] as number) * 256 + (input[1] as number));
-  const { key, served } = known !== undefined && chance.below(4) > 0 ? known : chance.of<Api>(apis);
+  const { key, served } = known !== undefined && random.below(4) > 0 ? known : random.pick<Api>(apis);
   const [first, last] = served;
   const result = input.slice();
-  result.set([key >> 8, key & 0xff, 0, first + chance.below(last - first + 1)]);
+  result.set([key >> 8, key & 0xff, 0, first + random.below(last - first + 1)]);
   return result;
 }
 
 function feed(frame: Uint8Array): string {
   const reader = new Reader(frame);
   const header = decoded(frame, () => readRequestHeader(reader));
-  if ('refusal' in header) return `header: ${header.refusal}`;
+  if ('rejection' in header) return `header: ${header.rejection}`;
   const { key, version } = header.value;
   const api = apiOf(key);
   if (api === undefined) return 'no such API';
   if (!isWithin(api.served, version)) return `${api.name}: no such version`;
-  const of = `${api.name} request v${version}`;
-  const request = decoded(frame, () => api.request.decode(version, reader), of);
-  if ('refusal' in request) return `${of}: ${request.refusal}`;
+  const label = `${api.name} request v${version}`;
+  const request = decoded(frame, () => api.request.decode(version, reader), label);
+  if ('rejection' in request) return `${label}: ${request.rejection}`;
   const parts = partsOf(request.value);
-  assert(parts < partsOfByteMax * (frame.length + 10), () => `${of}: ${parts} parts of ${frame.length} bytes`);
-  checkAgain(api, version, request.value);
-  return `${of}: ${Math.ceil(Math.log2(parts))}`;
+  assert(parts < partsOfByteMax * (frame.length + 10), () => `${label}: decoded ${parts} parts from ${frame.length} bytes`);
+  checkRoundTrip(api, version, request.value);
+  return `${label}: ${Math.ceil(Math.log2(parts))}`;
 }
 
-/** A value, or why there is none, without the numbers in it. */
-function decoded<T>(frame: Uint8Array, decode: () => T, of = ''): { readonly value: T } | { readonly refusal: string } {
+/** Returns the decoded value, or the error message with its numbers masked. */
+function decoded<T>(frame: Uint8Array, decode: () => T, label = ''): { readonly value: T } | { readonly rejection: string } {
   try {
     return { value: decode() };
   } catch (error) {
     if (!(error instanceof CodecError)) throw error;
-    assert(error.position <= frame.length, () => `${error.message}: a position behind the frame`);
-    assert(error.message.startsWith(of), () => `"${error.message}" does not say that it is about ${of}`);
-    return { refusal: error.message.slice(of.length).replace(/-?\d+/g, 'N') };
+    assert(error.position <= frame.length, () => `${error.message}: the error position is past the end of the frame`);
+    assert(error.message.startsWith(label), () => `"${error.message}" does not start with ${label}`);
+    return { rejection: error.message.slice(label.length).replace(/-?\d+/g, 'N') };
   }
 }
 
@@ -98,18 +99,18 @@ function partsOf(value: unknown): number {
   return parts;
 }
 
-/** What was read is written, and read again, as it was. */
-function checkAgain({ name, request }: Api, version: number, value: Readonly<Record<string, unknown>>): void {
+/** Checks that a decoded request encodes and decodes back to the same value. */
+function checkRoundTrip({ name, request }: Api, version: number, value: Readonly<Record<string, unknown>>): void {
   const bytes = encoded(() => written(request, version, value));
-  // Each byte that is no text became three: more than an older version has room for.
+  // Each invalid UTF-8 byte became a three-byte replacement character, which can exceed an older version's string length limit.
   if (bytes === undefined) {
-    assert(hasReplaced(value), () => `${name} request v${version} reads what it cannot write`);
+    assert(hasReplaced(value), () => `${name} request v${version} decodes a value that it cannot encode`);
     return;
   }
   const again = new Reader(bytes);
   const same = request.decode(version, again);
-  assert(again.left === 0, () => `${name} request v${version} leaves ${again.left} bytes of its own`);
-  assert(isDeepStrictEqual(same, value), () => `${name} request v${version} reads its own bytes as something else`);
+  assert(again.remaining === 0, () => `${name} request v${version} leaves ${again.remaining} bytes of its own encoding unread`);
+  assert(isDeepStrictEqual(same, value), () => `${name} request v${version} does not round-trip`);
 }
 
 function written(request: Api['request'], version: number, value: Readonly<Record<string, unknown>>): Uint8Array {

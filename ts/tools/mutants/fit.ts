@@ -5,25 +5,28 @@ import type { Mutant } from './table.js';
 
 const sources = join(root, 'native', 'src');
 
-/** Why the table does not fit the present sources: a row that finds nothing to break proves nothing. */
+/** Returns the ways in which the table does not match the current sources. A mutant whose text is not found proves nothing. */
 export function problemsOf(table: readonly Mutant[]): readonly string[] {
   const names = table.map(({ name }) => name);
-  const doubles = names.filter((name, index) => names.indexOf(name) !== index);
-  return [...doubles.map((name) => `two mutants are called "${name}"`), ...table.flatMap(problemsOfMutant)];
+  const duplicates = names.filter((name, index) => names.indexOf(name) !== index);
+  return [...duplicates.map((name) => `two mutants are named "${name}"`), ...table.flatMap(problemsOfMutant)];
 }
 
 function problemsOfMutant({ name, file, find, replace, killedBy }: Mutant): readonly string[] {
   const path = join(sources, file);
   if (!existsSync(path)) return [`"${name}": native/src/${file} does not exist`];
   const count = readFileSync(path, 'utf8').split(find).length - 1;
-  const problems = killedBy.filter((test) => !hasTest(test)).map((test) => `"${name}": no test ${test}`);
-  if (count !== 1) problems.push(`"${name}": its text stands ${count} times in native/src/${file}, not once`);
+  const problems = killedBy.filter((test) => !hasTest(test)).map((test) => `"${name}": test ${test} does not exist`);
+  if (count !== 1) problems.push(`"${name}": its text occurs ${count} times in native/src/${file}, but must occur once`);
   if (find === replace) problems.push(`"${name}" changes nothing`);
-  if (killedBy.length === 0) problems.push(`"${name}": no test is named to kill it`);
+  if (killedBy.length === 0) problems.push(`"${name}": killedBy names no test`);
   return problems;
 }
 
-/** A test's modules are the folders and files that hold it; "tests" may also be a module at the end of its file. */
+/**
+ * Whether a Rust test exists. Its module path maps to folders and files, except that the last module may be inline in the
+ * file.
+ */
 function hasTest(test: string): boolean {
   const modules = test.split('::');
   const last = modules.pop();

@@ -3,16 +3,16 @@ import { chooseMutants } from './choose.js';
 import { problemsOf } from './fit.js';
 import { type Mutant, readTable } from './table.js';
 
-const mutant = (over: Partial<Mutant>): Mutant => ({
+const mutant = (overrides: Partial<Mutant>): Mutant => ({
   name: 'no lock',
   file: 'journal/space.rs',
   find: 'pub const JOURNAL_START: u64',
   replace: 'pub const JOURNAL_BEGIN: u64',
   killedBy: ['journal::space::tests::live_commits_never_overlap'],
-  ...over,
+  ...overrides,
 });
 
-test('a row fits when its text stands once in the sources and its tests exist', () => {
+test('a mutant is valid if its text occurs once and its tests exist', () => {
   expect(problemsOf([mutant({})])).toEqual([]);
 });
 
@@ -23,15 +23,15 @@ test.each([
   [{ killedBy: ['journal::space::tests::gone'] }, /no test/],
   [{ killedBy: [] }, /no test is named/],
   [{ replace: 'pub const JOURNAL_START: u64' }, /changes nothing/],
-])('a row that rotted is named: %j', (over, sentence) => {
-  expect(problemsOf([mutant(over)]).join('\n')).toMatch(sentence);
+])('reports a stale mutant: %j', (overrides, message) => {
+  expect(problemsOf([mutant(overrides)]).join('\n')).toMatch(message);
 });
 
-test('two rows of one name are noticed', () => {
+test('reports duplicate mutant names', () => {
   expect(problemsOf([mutant({}), mutant({})])).toEqual(['two mutants are called "no lock"']);
 });
 
-test('the seed decides the order, a target picks by part of a name', () => {
+test('the seed determines the order, and a target selects by substring', () => {
   const table = ['ack early', 'no sync', 'no lock', 'gap'].map((name) => mutant({ name }));
   const namesOf = (seed: string, targets: readonly string[]) => chooseMutants(table, { seed, targets }).map(({ name }) => name);
   expect(namesOf('1', [])).toEqual(namesOf('1', []));
@@ -39,7 +39,7 @@ test('the seed decides the order, a target picks by part of a name', () => {
   expect(namesOf('1', ['no ']).sort()).toEqual(['no lock', 'no sync']);
 });
 
-// DURABILITY.md's rules each have one that breaks them, and the foundation's list is in it.
-test('the table holds twenty rows and more', () => {
+// The table has a mutant for each rule in DURABILITY.md, plus the initial list from the project's foundation.
+test('the table has at least twenty mutants', () => {
   expect(readTable().length).toBeGreaterThanOrEqual(20);
 });

@@ -2,28 +2,28 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '../stages/spawn-stage.js';
 
-/** One way to break the native core, and the tests that must notice. */
+/** One deliberate bug in the native core, and the tests that must detect it. */
 export interface Mutant {
   readonly name: string;
-  /** Below native/src. */
+  /** Path relative to native/src. */
   readonly file: string;
-  /** Stands in the file exactly once. */
+  /** The text to replace, which must occur exactly once in the file. */
   readonly find: string;
   readonly replace: string;
-  /** Full names of Rust tests; one that fails is enough. */
+  /** Full names of Rust tests. One failure is enough to kill the mutant. */
   readonly killedBy: readonly string[];
 }
 
-const folder = join(root, 'test', 'mutants');
+const folder = join(root, 'test', 'fault', 'mutants');
 
-/** The rows of test/mutants/*.json, in the order of the files' names. */
+/** Reads the mutants from the JSON files in test/fault/mutants, in file name order. */
 export function readTable(): readonly Mutant[] {
   const names = readdirSync(folder).filter((name) => name.endsWith('.json'));
   return names.sort().flatMap((name) => mutantsOf(name, JSON.parse(readFileSync(join(folder, name), 'utf8'))));
 }
 
 function mutantsOf(name: string, rows: unknown): readonly Mutant[] {
-  if (!Array.isArray(rows)) throw new Error(`test/mutants/${name} is not a list`);
+  if (!Array.isArray(rows)) throw new Error(`test/fault/mutants/${name} must contain a JSON array`);
   return rows.map((row: Readonly<Record<string, unknown>>) => ({
     name: textOf(name, row['name']),
     file: textOf(name, row['file']),
@@ -33,7 +33,7 @@ function mutantsOf(name: string, rows: unknown): readonly Mutant[] {
   }));
 }
 
-/** A text of several lines is a list of them: JSON has no other way that can be read. */
+/** Multi-line text is written as an array of lines, which is the only readable way in JSON. */
 function textOf(name: string, value: unknown): string {
   return linesOf(name, value).join('\n');
 }
@@ -41,6 +41,6 @@ function textOf(name: string, value: unknown): string {
 function linesOf(name: string, value: unknown): readonly string[] {
   const lines: readonly unknown[] = Array.isArray(value) ? value : [value];
   if (!lines.every((line) => typeof line === 'string'))
-    throw new Error(`test/mutants/${name}: ${JSON.stringify(value)} is no text`);
+    throw new Error(`test/fault/mutants/${name}: ${JSON.stringify(value)} must be a string or an array of strings`);
   return lines;
 }

@@ -3,11 +3,11 @@ import { randomInt } from 'node:crypto';
 export interface CampaignArguments {
   readonly seed: string;
   readonly seconds: number;
-  /** Empty: all. */
+  /** An empty list selects all targets. */
   readonly targets: readonly string[];
-  /** Whether the core is built as the tests build it: a slice would be over before a better build is made. */
+  /** Whether to reuse the unoptimized test build. A short run would finish sooner than a release build. */
   readonly isUnoptimized: boolean;
-  /** Everything else, for the targets themselves. */
+  /** The remaining arguments, which are passed to the targets. */
   readonly rest: readonly string[];
 }
 
@@ -15,7 +15,10 @@ const secondsDefault = 60;
 
 const unoptimized = '--unoptimized';
 
-/** `--seed S --seconds N --target T` (repeatable), each also as `--name=value`, and `--unoptimized`. An error is a sentence. */
+/**
+ * Parses `--seed S`, `--seconds N` and `--target T` (repeatable), each also as `--name=value`, and `--unoptimized`. Returns
+ * an error message on failure.
+ */
 export function parseCampaignArguments(args: readonly string[]): CampaignArguments | string {
   const given = { seed: [] as string[], seconds: [] as string[], target: [] as string[] };
   const rest: string[] = [];
@@ -28,11 +31,11 @@ export function parseCampaignArguments(args: readonly string[]): CampaignArgumen
       continue;
     }
     const value = words.shift();
-    if (value === undefined) return `${word} wants a value`;
+    if (value === undefined) return `${word} requires a value`;
     given[name].push(value);
   }
   const seconds = Number(given.seconds.at(-1) ?? secondsDefault);
-  if (!(seconds > 0)) return `--seconds wants a number above zero, not "${given.seconds.at(-1)}"`;
+  if (!(seconds > 0)) return `--seconds must be a positive number, not "${given.seconds.at(-1)}"`;
   const seed = given.seed.at(-1) ?? String(randomInt(2 ** 32));
   return { seed, seconds, targets: given.target, isUnoptimized: valued.length < args.length, rest };
 }

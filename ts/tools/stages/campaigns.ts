@@ -1,26 +1,29 @@
-import { byRuns, type Count } from './tally.js';
+import { byRuns, type ResultParser } from './tally.js';
 
 export interface Target {
   readonly name: string;
-  /** Gets `--seed S --seconds N` added; its last line is "N run, N failed", or "N killed, N survived". */
+  /**
+   * The command to run, to which `--seed S --seconds N` is appended. Its last line must be "N run, N failed" or "N killed,
+   * N survived".
+   */
   command(isUnoptimized: boolean): Command;
 }
 
 type Command = readonly [string, ...string[]];
 
 export interface Campaign {
-  /** The npm script. */
+  /** The name of the npm script. */
   readonly name: string;
   readonly targets: readonly Target[];
-  readonly count: Count;
+  readonly count: ResultParser;
   readonly words: readonly [string, string];
-  /** How long it runs inside `npm test`; without it, not at all. */
+  /** How long the campaign runs in `npm test`. If absent, it does not run there. */
   readonly sliceSeconds?: number;
 }
 
 const runs = { count: byRuns, words: ['run', 'failed'] } as const;
 
-// The names are those of native/src/fuzzing/mod.rs, which tests that each has seeds and its libFuzzer file.
+// These names match native/src/testing/fuzz/mod.rs, which tests that each target has seeds and a libFuzzer file.
 const fuzzTargets = [
   ...[
     'batch_header',
@@ -41,9 +44,19 @@ function fuzzTarget(name: string): Target {
   return example(name, 'fuzz_slice', '--target', name);
 }
 
-/** A program of the core; its own options follow. */
+/** A target that runs a Cargo example of the native crate with the given arguments. */
 function example(name: string, program: string, ...args: readonly string[]): Target {
-  const options = ['--quiet', '--locked', '--no-default-features', '--manifest-path', 'native/Cargo.toml', '--example', program];
+  const options = [
+    '--quiet',
+    '--locked',
+    '--no-default-features',
+    '--features',
+    'testing',
+    '--manifest-path',
+    'native/Cargo.toml',
+    '--example',
+    program,
+  ];
   const release = (isUnoptimized: boolean) => (isUnoptimized ? [] : ['--release']);
   return { name, command: (isUnoptimized) => ['cargo', 'run', ...release(isUnoptimized), ...options, '--', ...args] };
 }
@@ -52,23 +65,23 @@ function script(name: string, path: string): Target {
   return { name, command: () => [process.execPath, path] };
 }
 
-/** Frames of Kafka clients through the door's decoders, which are TypeScript. */
+/** Fuzzes the TypeScript decoders of Kafka requests. */
 const kafkaRequests = script('kafka_requests', 'dist/tools/fuzz-kafka.js');
 
 const simTargets: readonly Target[] = [
-  // The shipped store over the simulated disk: power cuts at every kind of boundary, kills, crashes inside recovery.
+  // The real store on a simulated disk: power cuts at every kind of boundary, kills, and crashes during recovery.
   example('crashes', 'sim', '--target', 'crashes'),
-  // Real processes on the real disk, killed.
-  script('kill', 'test/crash/kill/campaign.mjs'),
-  // A whole node under load through the SDK.
-  script('node-kill', 'test/crash/node/campaign.mjs'),
-  // Real runs on the real disk, and what a power cut could have left of them.
+  // Kills real processes that use the real disk.
+  script('kill', 'test/fault/crash/kill/campaign.mjs'),
+  // Kills a whole node under load from the SDK.
+  script('node-kill', 'test/fault/crash/node/campaign.mjs'),
+  // Checks the crash images that a power cut could have left of real runs on the real disk.
   example('images', 'images'),
-  // The same, lived and opened by the installed command.
+  // The same, but the installed command produces and recovers the images.
   example('shipped-images', 'images', '--binary', 'node_modules/.bin/millrace'),
 ];
 
-/** A new target is one row here; `npm test` then runs a slice of it. */
+/** All campaigns. To add a target, add an entry here, and `npm test` will run a slice of it. */
 export const campaigns: readonly Campaign[] = [
   {
     name: 'sim',

@@ -1,4 +1,4 @@
-/** The browser that the tests of pages run in: where the distribution puts it, unless it is elsewhere. */
+/** Path of the browser for the browser tests: MILLRACE_CHROMIUM, or the distribution's default location. */
 export function chromiumPath(): string {
   return process.env['MILLRACE_CHROMIUM'] ?? '/usr/bin/chromium';
 }

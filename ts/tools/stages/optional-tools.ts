@@ -8,44 +8,45 @@ place=$(mktemp -d) && command -v fstrim resizepart >/dev/null && unshare --mount
   addpart "$device" 1 2048 4096 && mkfs.ext4 -q "\${device}p1" && mount "\${device}p1" disk' "$place"
 status=$?; rmdir "$place"; exit $status`;
 
-// The list that names what may be absent: a stage that needs one of these is skipped without it, and every other
-// absence is a failure. MILLRACE_NO_SKIP=1 (set in .ci/run) allows none, but what MILLRACE_MAY_SKIP names: a right that no package brings.
+// The tools that may be missing. A stage that needs one of them is skipped without it, while any other missing tool is a
+// failure. MILLRACE_NO_SKIP=1 (set in .ci/run) forbids skipping, except for the tools listed in MILLRACE_MAY_SKIP, which is
+// meant for privileges that no package can provide.
 export const optionalTools = {
   chromium: {
     probe: [chromiumPath(), '--version'],
     install: 'apt-get install chromium, or MILLRACE_CHROMIUM=/path/to/chromium',
   },
-  // Loop devices with partitions, in a mount namespace of one's own: what test/disk/small-disk.ts is made of.
+  // Partitioned loop devices in a private mount namespace, as test/fault/disk/small-disk.ts requires.
   disks: {
     probe: ['sh', '-c', diskProbe],
     install: 'root with loop devices; apt-get install e2fsprogs mount util-linux',
   },
-  // A token bucket on loopback, in a network namespace of one's own: test/network/line.ts.
+  // A token bucket filter on loopback in a private network namespace, as test/fault/network/link.ts requires.
   lines: {
     probe: ['unshare', '--net', 'tc', ...'qdisc add dev lo root tbf rate 1mbit burst 64k latency 1ms'.split(' ')],
     install: 'root and a kernel with sch_tbf; apt-get install iproute2 util-linux',
   },
-  // Sources are run as they are, and jars are fetched.
+  // Java sources are run directly, and jars are downloaded.
   jvm: {
     probe: ['sh', '-c', 'mvn --version && javac -version'],
     install: 'apt-get install maven default-jdk-headless, JDK 17 or later',
   },
-  // Modules are fetched, and say which version they want.
+  // Go modules are downloaded, and they declare the Go version that they need.
   go: {
     probe: ['sh', '-c', 'cd test/conformance/go && go list -m'],
     install: 'Go 1.26 or later, from go.dev or the distribution',
   },
-  // A client of Kafka over librdkafka.
+  // A Kafka client based on librdkafka.
   kcat: { probe: ['kcat', '-V'], install: 'apt-get install kcat' },
-  // The server and promtool.
+  // The Prometheus server and promtool.
   prometheus: { probe: ['promtool', '--version'], install: 'apt-get install prometheus' },
   clippy: { probe: ['cargo', 'clippy', '--version'], install: 'rustup component add clippy' },
-  // Distributions ship venv without the pip that it needs: only ensurepip tells.
+  // Some distributions ship venv without the pip that it needs, which only importing ensurepip reveals.
   python: {
     probe: ['python3', '-c', 'import sys, venv, ensurepip; sys.exit(sys.version_info < (3, 9))'],
     install: 'apt-get install python3-venv, Python 3.9 or later',
   },
-  // What wheels of clients there are for.
+  // The Python versions for which the clients publish wheels.
   python311: {
     probe: ['python3', '-c', 'import sys, venv, ensurepip; sys.exit(not (3, 11) <= sys.version_info < (3, 15))'],
     install: 'apt-get install python3-venv, Python 3.11 to 3.14',

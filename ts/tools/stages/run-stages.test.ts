@@ -20,7 +20,7 @@ async function run(stages: readonly Stage[], selection = everything): Promise<{ 
   return { lines, code };
 }
 
-test('the total is the last line, and a failure is shown and decides the exit code', async () => {
+test('prints the total last, shows the output of a failure and exits non-zero', async () => {
   const { lines, code } = await run([passing, failing, passing]);
   expect(lines.at(-1)).toBe('2 passed, 1 failed');
   expect(lines).toContain('the reason');
@@ -28,22 +28,22 @@ test('the total is the last line, and a failure is shown and decides the exit co
   expect((await run([passing])).code).toBe(0);
 });
 
-test('a command that does not exist is a failure, not an exception', async () => {
+test('counts a missing command as a failure without throwing', async () => {
   const { lines } = await run([{ name: 'gone', command: ['/nonexistent/tool'], count: byExitCode }]);
   expect(lines.at(-1)).toBe('0 passed, 1 failed');
 });
 
-test('a stage that hangs is ended with its children', async () => {
+test('kills a hung stage together with its children', async () => {
   const hanging = 'const c = require("child_process").spawn("sleep", ["600"], { stdio: "inherit" }); setInterval(() => {}, 1000)';
   const { lines } = await run([{ name: 'hanging', command: node(hanging), count: byExitCode, secondsMax: 1 }]);
   expect(lines.at(-1)).toBe('0 passed, 1 failed');
 });
 
-test('--only picks stages', async () => {
+test('--only selects stages', async () => {
   expect((await run([passing, failing], { only: ['passing'], filter: undefined })).lines.at(-1)).toBe('1 passed, 0 failed');
 });
 
-test('--filter reaches the stages that can filter; one that finds nothing is no failure, all of them are', async () => {
+test('--filter runs the stages that support it, and fails only if none of them matches a test', async () => {
   const result = (count: number) => `console.log('test result: ok. ${count} passed; 0 failed; 0 ignored')`;
   const filter = () => ['pattern'];
   const found: Stage = { name: 'found', command: node(result(2)), count: byCargo, filter };
@@ -53,7 +53,7 @@ test('--filter reaches the stages that can filter; one that finds nothing is no 
   expect(await run([failing, empty], selection)).toMatchObject({ code: 1 });
 });
 
-test('a missing optional tool is a skip, and a failure where nothing may be skipped', async () => {
+test('a missing optional tool skips the stage, or fails it if skipping is forbidden', async () => {
   const stage: Stage = { ...passing, needs: 'clippy' };
   vi.stubEnv('PATH', '/nonexistent');
   vi.stubEnv('MILLRACE_NO_SKIP', '');

@@ -1,20 +1,20 @@
 import { isPresent, optionalTools } from './optional-tools.js';
 import { spawnStage } from './spawn-stage.js';
 import type { Stage } from './stage.js';
-import { add, nothing, oneFailed, oneSkipped, type Tally, totalLine } from './tally.js';
+import { add, emptyTally, oneFailed, oneSkipped, type Tally, totalLine } from './tally.js';
 
 export interface Selection {
-  /** Names of stages; empty: all. */
+  /** Names of the stages to run. An empty list selects all. */
   readonly only: readonly string[];
   readonly filter: string | undefined;
 }
 
 const secondsMaxDefault = 1_200;
 
-/** Runs the rows one after the other and prints the contract's total as the last line. Answers the exit code. */
+/** Runs the stages in order and returns the exit code. The last line printed is the total, in its machine-readable format. */
 export async function runStages(stages: readonly Stage[], selection: Selection): Promise<number> {
   const rows = select(stages, selection);
-  let total = nothing;
+  let total = emptyTally;
   for (const stage of rows) {
     total = add(total, await runStage(stage, selection));
   }
@@ -34,14 +34,14 @@ function select(stages: readonly Stage[], { only, filter }: Selection): readonly
 
 async function runStage(stage: Stage, { filter }: Selection): Promise<Tally> {
   if (stage.needs !== undefined && !isPresent(stage.needs)) return withoutTool(stage, stage.needs);
-  const begin = performance.now();
+  const startedMs = performance.now();
   const { name, env, secondsMax = secondsMaxDefault } = stage;
   const ended = await spawnStage(commandOf(stage, filter), { name, env, secondsMax, isLive: false });
   const tally = stage.count(ended, filter !== undefined);
-  const seconds = ((performance.now() - begin) / 1000).toFixed(1);
-  // Under a filter most stages have nothing to do, and say so by failing to find a test.
+  const seconds = ((performance.now() - startedMs) / 1000).toFixed(1);
+  // With a filter, most stages match no test, which is not a failure.
   const isEmptyByFilter = filter !== undefined && ended.exitCode === 0 && tally.passed === 0;
-  const shown = isEmptyByFilter ? nothing : tally;
+  const shown = isEmptyByFilter ? emptyTally : tally;
   if (shown.failed > 0) console.log(`${ended.output.trimEnd()}\n`);
   console.log(`${name.padEnd(16)} ${seconds.padStart(6)} s  ${totalLine(shown)}`);
   return shown;

@@ -12,14 +12,14 @@ const stages: readonly Stage[] = ['types', 'tidy'].map((name) => ({
 }));
 
 async function run(...args: readonly string[]) {
-  const said: string[] = [];
-  for (const stream of ['log', 'error'] as const) vi.spyOn(console, stream).mockImplementation((line) => void said.push(line));
-  return { code: await runSelected(stages, args), said };
+  const output: string[] = [];
+  for (const stream of ['log', 'error'] as const) vi.spyOn(console, stream).mockImplementation((line) => void output.push(line));
+  return { code: await runSelected(stages, args), output };
 }
 
-test('what is asked for runs', async () => {
-  const { code, said } = await run('--only', 'tidy');
-  expect({ code, last: said.at(-1) }).toEqual({ code: 0, last: '1 passed, 0 failed' });
+test('runs the selected stage', async () => {
+  const { code, output } = await run('--only', 'tidy');
+  expect({ code, last: output.at(-1) }).toEqual({ code: 0, last: '1 passed, 0 failed' });
 });
 
 test.each([
@@ -27,7 +27,7 @@ test.each([
   [['--only'], /^Option '--only <value>' argument missing/],
   [['tidy'], /^Unexpected argument 'tidy'/],
   [['--only', 'tidi'], /^no stage tidi: one of types, tidy$/],
-])('%j is wrong usage: a sentence, and no stage runs', async (args, sentence) => {
-  const { code, said } = await run(...args);
-  expect({ code, said }).toEqual({ code: 2, said: [expect.stringMatching(sentence)] });
+])('%j is a usage error and runs no stage', async (args, message) => {
+  const { code, output } = await run(...args);
+  expect({ code, said: output }).toEqual({ code: 2, said: [expect.stringMatching(message)] });
 });

@@ -4,16 +4,16 @@ import type { Stage } from './stage.js';
 
 const wrongUsage = 2;
 
-/** Runs the stages that the words of a command line leave. Answers the exit code. */
+/** Runs the stages selected by the command-line arguments and returns the exit code. */
 export async function runSelected(stages: readonly Stage[], args: readonly string[]): Promise<number> {
   const selection = selectionFrom(args);
-  const complaint = typeof selection === 'string' ? selection : complaintAbout(selection, stages);
-  if (typeof selection !== 'string' && complaint === undefined) return runStages(stages, selection);
-  console.error(complaint);
+  const problem = typeof selection === 'string' ? selection : validateSelection(selection, stages);
+  if (typeof selection !== 'string' && problem === undefined) return runStages(stages, selection);
+  console.error(problem);
   return wrongUsage;
 }
 
-/** `--only STAGE` (repeatable) and `--filter PATTERN`, for check and test alike. An error is a sentence. */
+/** Parses `--only STAGE` (repeatable) and `--filter PATTERN`, for both check and test. Returns an error message on failure. */
 function selectionFrom(args: readonly string[]): Selection | string {
   try {
     const { values } = parseArgs({
@@ -26,7 +26,9 @@ function selectionFrom(args: readonly string[]): Selection | string {
   }
 }
 
-function complaintAbout({ only }: Selection, stages: readonly Stage[]): string | undefined {
+function validateSelection({ only }: Selection, stages: readonly Stage[]): string | undefined {
   const unknown = only.filter((name) => !stages.some((stage) => stage.name === name));
-  return unknown.length === 0 ? undefined : `no stage ${unknown.join(', ')}: one of ${stages.map(({ name }) => name).join(', ')}`;
+  return unknown.length === 0
+    ? undefined
+    : `unknown stage ${unknown.join(', ')}; expected one of ${stages.map(({ name }) => name).join(', ')}`;
 }

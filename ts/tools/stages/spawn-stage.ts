@@ -1,37 +1,37 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { stripVTControlCharacters } from 'node:util';
-import type { Ended } from './tally.js';
+import type { ProcessResult } from './tally.js';
 
 export const root = fileURLToPath(new URL('../../..', import.meta.url));
 
 const lineEveryMs = 15_000;
 const outputSizeMax = 4 << 20;
 
-// Colours would stand between the words that the tallies look for.
+// Disable colour, because escape codes would break the patterns that parse the output.
 const { FORCE_COLOR: _, ...environment } = process.env;
 const plain = { ...environment, NO_COLOR: '1', CARGO_TERM_COLOR: 'never' };
 
-interface Watch {
+interface SpawnOptions {
   readonly name: string;
   readonly secondsMax: number;
   readonly env?: Readonly<Record<string, string>> | undefined;
-  /** Shown as it comes, rather than kept for the case of a failure. */
+  /** Whether to stream the output instead of keeping it to show on failure. */
   readonly isLive: boolean;
 }
 
-/** Runs a command to its end, or to its time limit: a test that hangs must not hang the machine that runs it. */
-export async function spawnStage(command: readonly [string, ...string[]], watch: Watch): Promise<Ended> {
+/** Runs a command until it exits or reaches its time limit, so that a hung test cannot hang the run. */
+export async function spawnStage(command: readonly [string, ...string[]], options: SpawnOptions): Promise<ProcessResult> {
   const [file, ...args] = command;
-  // A process group of its own, so that ending it ends its children too.
+  // Use a separate process group, so that killing it also kills its children.
   const child = spawn(file, args, {
     cwd: root,
-    env: { ...plain, ...watch.env },
+    env: { ...plain, ...options.env },
     stdio: ['ignore', 'pipe', 'pipe'],
     detached: true,
   });
-  const output = collectOutput(child, watch.isLive);
-  const stopWatching = watchOver(child, watch);
+  const output = collectOutput(child, options.isLive);
+  const stopWatching = supervise(child, options);
   try {
     const exitCode = await exitCodeOf(child);
     return { exitCode, output: output() };
@@ -42,7 +42,7 @@ export async function spawnStage(command: readonly [string, ...string[]], watch:
   }
 }
 
-// The end of a long output says what failed; the beginning may go.
+// Keeps only the end of a long output, which is where failures are reported.
 function collectOutput(child: ChildProcess, isLive: boolean): () => string {
   let output = '';
   const take = (chunk: string) => {
@@ -61,17 +61,17 @@ function exitCodeOf(child: ChildProcess): Promise<number> {
   });
 }
 
-function watchOver(child: ChildProcess, { name, secondsMax, isLive }: Watch): () => void {
-  const begin = performance.now();
+function supervise(child: ChildProcess, { name, secondsMax, isLive }: SpawnOptions): () => void {
+  const startedMs = performance.now();
   const progress = setInterval(() => {
-    if (!isLive) console.log(`  … ${name}, ${Math.round((performance.now() - begin) / 1000)} s`);
+    if (!isLive) console.log(`  … ${name}, ${Math.round((performance.now() - startedMs) / 1000)} s`);
   }, lineEveryMs);
   const limit = setTimeout(() => {
-    console.log(`  ${name} took more than ${secondsMax} s: ended`);
-    endGroup(child);
+    console.log(`  ${name} exceeded ${secondsMax} s and was killed`);
+    killGroup(child);
   }, secondsMax * 1000);
   const interrupt = () => {
-    endGroup(child);
+    killGroup(child);
     process.exit(130);
   };
   process.on('SIGINT', interrupt);
@@ -84,7 +84,7 @@ function watchOver(child: ChildProcess, { name, secondsMax, isLive }: Watch): ()
   };
 }
 
-function endGroup(child: ChildProcess): void {
+function killGroup(child: ChildProcess): void {
   if (child.pid === undefined || child.exitCode !== null) return;
   process.kill(-child.pid, 'SIGKILL');
 }

@@ -1,13 +1,13 @@
 import type { OptionalTool } from './optional-tools.js';
-import type { Count } from './tally.js';
+import type { ResultParser } from './tally.js';
 
-/** One row of `npm run check` or `npm test`: a command, and how its outcome is read. */
+/** One stage of `npm run check` or `npm test`: a command and the parser for its result. */
 export interface Stage {
   readonly name: string;
   readonly command: readonly [string, ...string[]];
-  readonly count: Count;
+  readonly count: ResultParser;
   readonly env?: Readonly<Record<string, string>>;
-  /** Added to the command under `--filter PATTERN`; a stage without it does not run then. */
+  /** Returns the arguments to add for `--filter PATTERN`. A stage without this does not run when a filter is given. */
   readonly filter?: (pattern: string) => readonly string[];
   readonly needs?: OptionalTool;
   readonly secondsMax?: number;

@@ -9,28 +9,28 @@ import { byCargo, byExitCode, byMutants, byRuns, byVitest } from './tally.js';
 const sourceFolders = ['ts', 'test', 'bench'].filter((folder) => existsSync(join(root, folder)));
 
 const bin = (name: string) => `node_modules/.bin/${name}`;
-const cargo = (verb: string, ...args: string[]): readonly [string, ...string[]] => [
+const cargo = (subcommand: string, ...args: string[]): readonly [string, ...string[]] => [
   'cargo',
-  verb,
+  subcommand,
   '--manifest-path',
   'native/Cargo.toml',
   ...args,
 ];
 
-/** Without it the models' frames do not fit the small stacks that their threads have. */
-const shallow = ['--config', 'profile.dev.package.millrace-native.opt-level=1'];
+/** Without optimization, the stack frames of the loom models overflow their threads' small stacks. */
+const smallFrames = ['--config', 'profile.dev.package.millrace-native.opt-level=1'];
 
-/** `npm run check`, quickest first. */
+/** The stages of `npm run check`, fastest first. */
 export const checkStages: readonly Stage[] = [
   { name: 'format', command: [bin('biome'), 'ci', '--error-on-warnings', '.'], count: byExitCode },
   { name: 'types', command: [bin('tsc'), '-p', 'tsconfig.json'], count: byExitCode },
-  // A page has other names around it than a process has.
+  // The console is checked separately, because a browser has different globals from Node.
   { name: 'types-console', command: [bin('tsc'), '-p', 'tsconfig.console.json'], count: byExitCode },
   { name: 'imports', command: [bin('depcruise'), '--config', '.dependency-cruiser.mjs', ...sourceFolders], count: byExitCode },
   { name: 'dead-exports', command: [bin('knip')], count: byExitCode },
   { name: 'tidy', command: [process.execPath, 'dist/tools/tidy.js'], count: byExitCode },
   { name: 'mutant-table', command: [process.execPath, 'dist/tools/mutants.js', '--check'], count: byExitCode },
-  // The bench is a crate of its own, which nothing else here builds: its lock file has to follow the core's dependencies.
+  // The benchmark is a separate crate that no other stage builds. Its lock file must keep up with the core's dependencies.
   {
     name: 'bench-lock',
     command: ['cargo', 'tree', '--locked', '--quiet', '--manifest-path', 'bench/native/Cargo.toml'],
@@ -44,7 +44,17 @@ export const checkStages: readonly Stage[] = [
   { name: 'rustfmt', command: cargo('fmt', '--check'), count: byExitCode, needs: 'rustfmt' },
   {
     name: 'clippy-core',
-    command: cargo('clippy', '--locked', '--no-default-features', '--all-targets', '--', '-D', 'warnings'),
+    command: cargo(
+      'clippy',
+      '--locked',
+      '--no-default-features',
+      '--features',
+      'testing',
+      '--all-targets',
+      '--',
+      '-D',
+      'warnings',
+    ),
     count: byExitCode,
     needs: 'clippy',
   },
@@ -59,14 +69,14 @@ export const checkStages: readonly Stage[] = [
 const testStages: readonly Stage[] = [
   {
     name: 'rust',
-    command: cargo('test', '--locked', '--no-default-features'),
+    command: cargo('test', '--locked', '--no-default-features', '--features', 'testing'),
     count: byCargo,
     filter: (pattern) => [pattern],
     secondsMax: 900,
   },
   {
     name: 'loom',
-    command: cargo('test', '--locked', '--no-default-features', '--features', 'loom', '--lib', ...shallow, 'loom'),
+    command: cargo('test', '--locked', '--no-default-features', '--features', 'loom', '--lib', ...smallFrames, 'loom'),
     count: byCargo,
   },
   {
@@ -85,7 +95,7 @@ const testStages: readonly Stage[] = [
   },
   {
     name: 'disk',
-    // Whatever ends it, what it mounted is gone with it.
+    // A private mount namespace removes its mounts however the stage ends.
     command: ['unshare', '--mount', bin('vitest'), 'run', '--config', 'vitest.disk.config.ts'],
     count: byVitest,
     filter: (pattern) => ['--passWithNoTests', '-t', pattern],
@@ -103,7 +113,7 @@ const testStages: readonly Stage[] = [
 ];
 
 const vitestConformance = [bin('vitest'), 'run', '--config', 'vitest.conformance.config.ts'] as const;
-/** Clients that talk to the Kafka door, beside those of Java. */
+/** Tests of Kafka clients other than the Java client. */
 const kafkaClients = ['kcat', 'kafkajs', 'platformatic', 'both-doors', 'broken-input', 'anomalies'].map(testFile);
 const javaClients = ['kafka-codec', 'java', 'authentication'].map(testFile);
 const pythonClients = ['confluent-kafka', 'aiokafka', 'kafka-python'].map(testFile);
@@ -125,14 +135,14 @@ function conformanceStage(name: string, files: readonly string[], needs: Optiona
   };
 }
 
-/** Clients that are not ours, or that were written from the documents alone: those that every test run asks. */
+/** The conformance stages that every `npm test` runs: third-party clients, and clients written from the documentation alone. */
 const clientStages: readonly Stage[] = [
   conformanceStage('conformance', [testFile('python')], 'python'),
   conformanceStage('kafka-clients', kafkaClients, 'kcat'),
   conformanceStage('kafka-java', javaClients, 'jvm'),
 ];
 
-/** `npm run conformance`: all clients of others, and Kafka's own command line. */
+/** The stages of `npm run conformance`: all third-party clients and Kafka's command-line tools. */
 export const conformanceStages: readonly Stage[] = [
   ...clientStages,
   conformanceStage('kafka-python', pythonClients, 'python311'),
@@ -145,7 +155,7 @@ export const conformanceStages: readonly Stage[] = [
   conformanceStage('captures', [testFile('captures')], 'jvm'),
 ];
 
-/** What a node does for a given amount of work, counted: what grew since it was kept is a failure. */
+/** Counts the operations that a node performs for a fixed workload, and fails if any count exceeds its baseline. */
 const countStage: Stage = {
   name: 'counts',
   command: [process.execPath, 'dist/bench/counts/counts.js'],
@@ -153,7 +163,7 @@ const countStage: Stage = {
   secondsMax: 180,
 };
 
-/** `npm test`: the checks, all tests, and a short slice of every campaign. */
+/** The stages of `npm test`: the checks, all tests, and a short slice of every campaign. */
 export const allStages: readonly Stage[] = [
   ...checkStages,
   ...testStages,
@@ -163,7 +173,7 @@ export const allStages: readonly Stage[] = [
   mutantSlice(),
 ];
 
-// As many mutants as begin within the minute: two or three where the tests have been compiled before.
+// Runs as many mutants as can start within the time limit, which is two or three if the tests are already compiled.
 function mutantSlice(): Stage {
   const command = [process.execPath, 'dist/tools/mutants.js', '--seed', '1', '--seconds', '45'] as const;
   return { name: 'mutants', command, count: byMutants, secondsMax: 900 };

@@ -1,2 +1,3 @@
-// Files above the general limit, with the size they may not pass. A row wants a reason beside it: one thing that is long.
+// Files that may exceed the general line limit, each with its own limit. Every entry needs a comment on why the file cannot
+// be split.
 export const fileSizes: ReadonlyMap<string, number> = new Map<string, number>([]);

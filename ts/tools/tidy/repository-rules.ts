@@ -1,21 +1,24 @@
 import { posix } from 'node:path';
 import { fileSizes } from './file-sizes.js';
-import { type Finding, linesThat, type Rule, type Tree } from './tree.js';
+import { type Finding, matchingLines, type Rule, type Tree } from './tree.js';
 
 const architecture = 'docs/ARCHITECTURE.md';
 const code = /\.(tsx?|css|html|mjs|js|rs|c|sh|proto|toml|json)$|^\.ci\/run$/;
 
-/** The folder map of docs/ARCHITECTURE.md and the tree say the same, both ways. Of Rust the modules of the crate count. */
+/**
+ * Checks that the folder map in docs/ARCHITECTURE.md matches the tree, in both directions. For Rust, only the crate's
+ * top-level modules must be listed.
+ */
 export const folderMap: Rule = function* (tree) {
   const map = tree.get(architecture) ?? '';
   const folders = foldersOf(tree);
   for (const folder of folders) {
     if (/^native\/src\/.*\//.test(folder)) continue;
-    if (!map.includes(`\`${folder}/\``)) yield { path: architecture, text: `\`${folder}/\` is not on the folder map` };
+    if (!map.includes(`\`${folder}/\``)) yield { path: architecture, text: `\`${folder}/\` is missing from the folder map` };
   }
   for (const [, path = ''] of map.matchAll(/`((?:ts|native\/src)\/[\w./-]*)`/g)) {
-    const isThere = path.endsWith('/') ? folders.has(path.slice(0, -1)) : tree.has(path) || folders.has(path);
-    if (!isThere) yield { path: architecture, text: `\`${path}\` does not exist` };
+    const exists = path.endsWith('/') ? folders.has(path.slice(0, -1)) : tree.has(path) || folders.has(path);
+    if (!exists) yield { path: architecture, text: `\`${path}\` does not exist` };
   }
 };
 
@@ -27,73 +30,73 @@ function foldersOf(tree: Tree): ReadonlySet<string> {
   return folders;
 }
 
-// In two halves, or these lines would be findings themselves.
+// The markers are split in two so that this file does not match its own rule.
 const leftForLater = new RegExp(`\\b(${['TO', 'FIX', 'XX', 'HA'].map((a, i) => a + ['DO', 'ME', 'X', 'CK'][i]).join('|')})\\b`);
 const switchedOff = new RegExp(`\\b(it|test|describe)\\.(${['skip', 'todo', 'only'].join('|')})\\b|#\\[${'ignore'}`);
 
-/** Comments count here: they are where promises are made. */
+/** Forbids markers of unfinished work. Unlike most rules it also checks comments, where such markers are written. */
 export const nothingLeftForLater: Rule = function* (tree) {
   for (const [path, content] of tree) {
     if (!code.test(path)) continue;
     for (const [index, line] of content.split('\n').entries()) {
       if (leftForLater.test(line))
-        yield { path, line: index + 1, text: 'nothing is left for later: do it, or say it in docs/STATUS.md' };
+        yield { path, line: index + 1, text: 'unfinished work marker: do the work now, or record it in docs/STATUS.md' };
     }
   }
 };
 
 export const noTestSwitchedOff: Rule = (tree) =>
-  linesThat(tree, { in: code, pattern: switchedOff, text: 'a test that does not run proves nothing' });
+  matchingLines(tree, { in: code, pattern: switchedOff, text: 'tests must not be skipped, ignored or focused' });
 
 export const noMachinePaths: Rule = (tree) =>
-  linesThat(tree, {
+  matchingLines(tree, {
     in: code,
     notIn: /\.test\.ts$/,
     pattern: /(^|[^\w./-])\/(home|root|Users)\/\w/,
-    text: 'a path of one machine',
+    text: 'absolute path that is specific to one machine',
   });
 
-/** What a comment sends its reader to, by the name that our documents have. */
+/** Checks that every upper-case document name mentioned in code or docs exists. */
 export const documentsExist: Rule = function* (tree) {
   for (const [path, content] of tree) {
     if (!code.test(path) && !path.endsWith('.md')) continue;
     for (const [index, line] of content.split('\n').entries()) {
       for (const [name] of line.matchAll(/\b(?<![\w./-])[A-Z]+(?:-[A-Z]+)*\.md\b/g)) {
-        if (!tree.has(name) && !tree.has(`docs/${name}`)) yield { path, line: index + 1, text: `there is no ${name}` };
+        if (!tree.has(name) && !tree.has(`docs/${name}`)) yield { path, line: index + 1, text: `${name} does not exist` };
       }
     }
   }
 };
 
 export const lockNamesNoRegistry: Rule = (tree) =>
-  linesThat(tree, {
+  matchingLines(tree, {
     in: /^package-lock\.json$/,
     pattern: /^\s*"resolved":/,
-    text: 'the lock file pins by hash; which registry serves it is the machine’s business',
+    text: 'the lock file must not name a registry: packages are pinned by hash, and each machine chooses its registry',
   });
 
 const linesMax = 700;
 
-/** A file above the limit wants a second noun. Those that stand in the list may shrink, never grow. */
+/** Files above the line limit must be split. Files listed in file-sizes.ts may shrink but not grow. */
 export const fileSizeRatchet: Rule = function* (tree) {
   for (const [path, content] of tree) {
     if (!/^(ts|native\/src|test|bench)\/.*\.(tsx?|mjs|rs)$/.test(path) || /(generated|golden|\.test\.ts$)/.test(path)) continue;
     yield* sizeFinding(path, linesOf(content));
   }
   for (const path of fileSizes.keys()) {
-    if (!tree.has(path)) yield { path, text: 'is gone: take it out of ts/tools/tidy/file-sizes.ts' };
+    if (!tree.has(path)) yield { path, text: 'no longer exists: remove it from ts/tools/tidy/file-sizes.ts' };
   }
 };
 
 function* sizeFinding(path: string, lines: number): Generator<Finding> {
   const allowed = fileSizes.get(path);
   const limit = allowed ?? linesMax;
-  if (lines > limit) yield { path, text: `${lines} lines, limit ${limit}: which second noun hides in it?` };
+  if (lines > limit) yield { path, text: `${lines} lines exceed the limit of ${limit}: split the file` };
   else if (allowed !== undefined && lines <= linesMax)
-    yield { path, text: 'fits again: take it out of ts/tools/tidy/file-sizes.ts' };
+    yield { path, text: 'is within the limit again: remove it from ts/tools/tidy/file-sizes.ts' };
 }
 
-// Rust's unit tests stand at the end of the file they test.
+// Rust unit tests at the end of a file do not count.
 function linesOf(content: string): number {
   const tests = content.search(/^#\[cfg\((all\()?test\b/m);
   return (tests < 0 ? content : content.slice(0, tests)).split('\n').length;

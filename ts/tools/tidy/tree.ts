@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** The repository as the rules see it: path from the root → text. A test plants a breach by making one by hand. */
+/** The repository as a map from path to file content. Tests build one by hand to plant a violation. */
 export type Tree = ReadonlyMap<string, string>;
 
 export interface Finding {
@@ -15,7 +15,7 @@ export type Rule = (tree: Tree) => Iterable<Finding>;
 
 const isText = /\.(tsx?|css|html|mjs|js|json|rs|c|toml|md|sh|yml|yaml|proto|txt)$|(^|\/)(run|LICENSE)$/;
 
-/** What git would commit: tracked and new files, nothing ignored. */
+/** Reads the text files that git would commit: tracked and new files, but not ignored ones. */
 export function readTree(root: string): Tree {
   const options = { cwd: root, encoding: 'utf8', maxBuffer: 64 << 20 } as const;
   const names = execFileSync('git', ['ls-files', '--cached', '--others', '--exclude-standard', '-z'], options).split('\0');
@@ -30,8 +30,8 @@ export interface Search {
   readonly text: string;
 }
 
-/** The commonest rule: a pattern that stands on no line of some files. Whole-line comments may say what they like. */
-export function* linesThat(tree: Tree, search: Search): Generator<Finding> {
+/** Reports every line that matches a forbidden pattern in the selected files. Whole-line comments are exempt. */
+export function* matchingLines(tree: Tree, search: Search): Generator<Finding> {
   for (const [path, content] of tree) {
     if (!search.in.test(path) || search.notIn?.test(path) === true) continue;
     for (const [index, line] of content.split('\n').entries()) {

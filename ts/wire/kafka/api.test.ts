@@ -43,14 +43,14 @@ function decode<F extends Fields>(message: Message<F>, version: number, text: st
   return message.decode(version, new Reader(new Uint8Array(Buffer.from(text.replaceAll(' ', ''), 'hex'))));
 }
 
-function errorOf(act: () => unknown): CodecError {
+function errorOf(action: () => unknown): CodecError {
   try {
-    act();
+    action();
   } catch (error) {
     if (error instanceof CodecError) return error;
     throw error;
   }
-  throw new Error('nothing was thrown');
+  throw new Error('expected an error to be thrown');
 }
 
 describe('values', () => {
@@ -59,12 +59,12 @@ describe('values', () => {
   const value = { a: -1, b: -2, c: 65535, d: -3, e: 4294967295, f: -4, g: 0.5, h: true, i: 'né', j: Uint8Array.of(1, 2) };
   const text = 'ff fffe ffff fffffffd ffffffff fffffffffffffffc 3fe0000000000000 01 00036ec3a9 000000020102';
 
-  test('known bytes, both ways', () => {
+  test('encodes and decodes every scalar type to known bytes', () => {
     expect(hex(message, 0, value)).toBe(text.replaceAll(' ', ''));
     expect(decode(message, 0, text)).toEqual(value);
   });
 
-  test('types follow from the schema', () => {
+  test('infers decoded and encodable types from the schema', () => {
     expectTypeOf<Decoded<typeof fields>['i']>().toEqualTypeOf<string>();
     const nullable = { name: string.nullable().since(3), parts: rows({ records }) };
     expectTypeOf<Decoded<typeof nullable>['name']>().toEqualTypeOf<string | null>();
@@ -87,22 +87,22 @@ describe('values', () => {
     expect(decode(messageOf({ at: int64 }), 0, text)).toEqual({ at: expected });
   });
 
-  test('what is no UTF-8 is replaced, a byte order mark stays', () => {
+  test('replaces invalid UTF-8 and keeps a byte order mark', () => {
     expect(decode(messageOf({ text: string }), 0, '0003 61ff62')).toEqual({ text: 'a\ufffdb' });
     expect(decode(messageOf({ text: string }), 0, '0004 efbbbf61')).toEqual({ text: '\ufeffa' });
   });
 
-  test('a lone surrogate is written as what is read again', () => {
+  test('encodes a lone surrogate as U+FFFD', () => {
     expect(hex(messageOf({ text: string }), 0, { text: 'a\ud800' })).toBe('000461efbfbd');
   });
 
-  test('memory that threads share is read like any other', () => {
+  test('decodes strings from a SharedArrayBuffer', () => {
     const shared = new Uint8Array(new SharedArrayBuffer(5));
     shared.set([0, 3, 0x61, 0xc3, 0xa9]);
     expect(messageOf({ text: string }).decode(0, new Reader(shared))).toEqual({ text: 'aé' });
   });
 
-  test('bytes are views on the frame', () => {
+  test('decodes bytes as views on the frame', () => {
     const frame = Uint8Array.of(9, 0, 0, 0, 2, 5, 6);
     const { part } = messageOf({ part: records }).decode(0, new Reader(frame, 1));
     expect(part?.buffer).toBe(frame.buffer);
@@ -110,7 +110,7 @@ describe('values', () => {
     expect(part).toEqual(Uint8Array.of(5, 6));
   });
 
-  test('what lies behind a message is not looked at', () => {
+  test('ignores trailing bytes after a message', () => {
     expect(decode(messageOf({ a: int8 }), 0, '01 ff ff')).toEqual({ a: 1 });
   });
 });
@@ -125,36 +125,36 @@ describe('versions', () => {
     where: struct({ id: int8.default(-1) }).since(3),
   });
 
-  test('a field that a version lacks has its default', () => {
+  test('decodes a field that the version lacks as its default', () => {
     const expected = { old: 1, name: 'a', young: -1, easy: 0, names: [], where: { id: -1 } };
     expect(decode(message, 0, '01 000161')).toEqual(expected);
     expect(decode(message, 2, '000161 0007 0008 00000000')).toEqual({ ...expected, old: 0, young: 7, easy: 8 });
   });
 
-  test('a value that would be lost is refused, unless it may be, or is the default', () => {
+  test('rejects a non-default value for a field that the version lacks, unless it is ignorable', () => {
     expect(hex(message, 0, { old: 1, name: 'a', young: -1, easy: 8, names: [], where: { id: -1 } })).toBe('01000161');
     expect(errorOf(() => hex(message, 0, { name: 'a', young: 7 })).path).toBe('young');
     expect(errorOf(() => hex(message, 0, { name: 'a', names: ['b'] })).path).toBe('names');
     expect(errorOf(() => hex(message, 2, { name: 'a', where: { id: 3 } })).path).toBe('where');
     expect(errorOf(() => hex(message, 2, { name: 'a', old: 3 })).message).toMatch(
-      'Trial request v2 old: version 2 has no such field',
+      'Trial request v2 old: field is not supported in version 2',
     );
   });
 
-  test('null only where the version has it', () => {
+  test('accepts null only in versions where the field is nullable', () => {
     expect(errorOf(() => hex(message, 1, { name: null })).path).toBe('name');
     expect(errorOf(() => decode(message, 1, '01 ffff')).path).toBe('name');
     expect(decode(message, 2, 'ffff 0000 0000 00000000').name).toBeNull();
   });
 
-  test('one that does not exist is our own mistake', () => {
+  test('treats an unsupported version as a broken invariant', () => {
     expect(() => hex(message, 10, { name: '' })).toThrow(BrokenInvariant);
   });
 
-  test('served and advertised', () => {
-    const row = { key: 99, name: 'Trial', served: [3, 4], request: {}, response: {} } as const;
-    expect(api(row).advertised).toEqual([3, 4]);
-    const { served, advertised } = api({ ...row, advertised: [0, 4] });
+  test('advertises the served versions unless a wider range is given', () => {
+    const definition = { key: 99, name: 'Trial', served: [3, 4], request: {}, response: {} } as const;
+    expect(api(definition).advertised).toEqual([3, 4]);
+    const { served, advertised } = api({ ...definition, advertised: [0, 4] });
     expect([2, 3, 4, 5].map((version) => isWithin(served, version))).toEqual([false, true, true, false]);
     expect(isWithin(advertised, 0)).toBe(true);
   });
@@ -172,7 +172,7 @@ describe('flexible versions', () => {
     1,
   );
 
-  test('known bytes: compact sizes, tags in order, defaults left out', () => {
+  test('uses compact lengths, sorts tags and omits tagged defaults', () => {
     const value = { name: 'ab', ids: [1], node: { id: 2 }, note: 'n', far: 5 };
     const text = '036162 02 00000001 03 00 02 026e 01 02 02 00 ac02 02 0005';
     expect(hex(message, 2, value)).toBe(text.replaceAll(' ', ''));
@@ -180,23 +180,23 @@ describe('flexible versions', () => {
     expect(hex(message, 2, { name: null, ids: [], note: '', far: -1, node: { id: 0 } })).toBe('000100');
   });
 
-  test('tags that are not known are passed over', () => {
+  test('skips unknown tags', () => {
     const expected = { name: null, ids: [], node: { id: 0 }, note: '', far: -1 };
     expect(decode(message, 1, '00 01 02 07 03 010203 ac02 02 0005')).toEqual(expected);
   });
 
-  test('a large tagged field', () => {
+  test('round-trips a large tagged field', () => {
     const note = 'x'.repeat(20_000);
     expect(decode(message, 1, hex(message, 1, { name: '', ids: [], note })).note).toBe(note);
   });
 
-  test('one that is not as long as it says is refused', () => {
+  test('rejects a tagged field whose content does not match its size', () => {
     const tooShort = errorOf(() => decode(message, 1, '00 01 01 00 01 026e'));
     expect([tooShort.path, tooShort.position]).toEqual(['note', 6]);
-    expect(errorOf(() => decode(message, 1, '00 01 01 00 03 026e 00')).reason).toBe('1 bytes too many');
+    expect(errorOf(() => decode(message, 1, '00 01 01 00 03 026e 00')).reason).toBe('1 unexpected trailing bytes');
   });
 
-  test('a struct that may be null has a byte that says so', () => {
+  test('prefixes a nullable struct with a presence byte', () => {
     const cursor = messageOf({ cursor: struct({ id: int8 }).nullable() }, 0);
     expect(hex(cursor, 0, { cursor: null })).toBe('ff00');
     expect(hex(cursor, 0, { cursor: { id: 7 } })).toBe('01070000');
@@ -205,7 +205,7 @@ describe('flexible versions', () => {
   });
 });
 
-describe('what is refused tells where', () => {
+describe('errors report the field path and byte position', () => {
   const message = messageOf({ topics: rows({ name: string, ids: list(int32) }) });
 
   test.each([
@@ -222,17 +222,17 @@ describe('what is refused tells where', () => {
     expect(error.message).toBe(`Trial request v3 ${path}: ${error.reason}, at byte ${position}`);
   });
 
-  test('varints that do not end or do not fit', () => {
+  test('rejects unterminated and overflowing varints', () => {
     const flexible = messageOf({ ids: list(int8) }, 0);
-    expect(errorOf(() => decode(flexible, 0, 'ffffffffff01')).reason).toBe('a varint that does not end');
-    expect(errorOf(() => decode(flexible, 0, 'ffffffff7f')).reason).toBe('a varint of more than 32 bits');
+    expect(errorOf(() => decode(flexible, 0, 'ffffffffff01')).reason).toBe('varint is longer than 5 bytes');
+    expect(errorOf(() => decode(flexible, 0, 'ffffffff7f')).reason).toBe('varint exceeds 32 bits');
   });
 
-  test('more elements than any client has use for', () => {
+  test('rejects a message with more than a million array elements', () => {
     const bytes = new Uint8Array(4 + 1_000_001);
     new DataView(bytes.buffer).setInt32(0, 1_000_001);
     const error = errorOf(() => messageOf({ ids: list(int8) }).decode(0, new Reader(bytes)));
-    expect([error.path, error.reason]).toEqual(['ids', 'more than 1000000 elements']);
+    expect([error.path, error.reason]).toEqual(['ids', 'message has more than 1000000 array elements']);
   });
 
   test.each([
@@ -244,7 +244,7 @@ describe('what is refused tells where', () => {
     [{ at: int64 }, { at: 2 ** 53 }],
     [{ at: topicId }, { at: 'x' as typeof noTopicId }],
     [{ at: string }, { at: 'x'.repeat(32768) }],
-  ])('what does not fit is not written: %#', (fields, value) => {
+  ])('rejects encoding an out-of-range value: %#', (fields, value) => {
     expect(errorOf(() => hex(messageOf<Fields>(fields), 0, value)).path).toBe('at');
   });
 });
@@ -258,7 +258,7 @@ describe('gaps', () => {
     { index: 4, records: null },
   ];
 
-  test('a span leaves a gap of its size, bytes are copied', () => {
+  test('leaves a gap for a span and copies byte arrays', () => {
     const { bytes, gaps, size } = encode(message, 0, { parts });
     expect(Buffer.from(bytes).toString('hex')).toBe('00000004010000012c02000000010703000000000' + '4ffffffff');
     expect(gaps).toEqual([{ position: 9, span: parts[0]?.records }]);
@@ -266,18 +266,18 @@ describe('gaps', () => {
     expect(size).toBe(bytes.length + 300);
   });
 
-  test('with compact sizes too', () => {
+  test('leaves a gap after a compact length', () => {
     const { bytes, gaps } = encode(message, 1, { parts: parts.slice(0, 1) });
     expect(Buffer.from(bytes).toString('hex')).toBe('0201ad020000');
     expect(gaps.map(({ position }) => position)).toEqual([4]);
   });
 
-  test('never in a tagged field', () => {
+  test('rejects a span inside a tagged field', () => {
     const tagged = messageOf({ part: struct({ records }).tagged(0) }, 0);
     expect(() => encode(tagged, 0, { part: { records: { size: 3 } } })).toThrow(CodecError);
   });
 
-  test('memory that is given is used, and outgrown', () => {
+  test('writes into the given buffer and grows when it is too small', () => {
     const given = new Uint8Array(64);
     const small = encode(messageOf({ text: string }), 0, { text: 'abc' }, new Writer(given));
     expect(small.bytes.buffer).toBe(given.buffer);
@@ -287,6 +287,6 @@ describe('gaps', () => {
   });
 });
 
-test('no id', () => {
+test('encodes noTopicId as sixteen zero bytes', () => {
   expect(hex(messageOf({ id: topicId }), 0, { id: noTopicId })).toBe('00'.repeat(16));
 });

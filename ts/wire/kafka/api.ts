@@ -1,25 +1,25 @@
 import { assert } from '../../model/assert.js';
 import { CodecError } from './codec-error.js';
-import { type Place, structWire } from './compile.js';
+import { structCodec, type VersionContext } from './compile.js';
 import type { Decoded, Encodable, Fields } from './field.js';
 import type { Reader } from './reader.js';
-import type { Wire } from './scalars.js';
+import type { FieldCodec } from './scalars.js';
 import type { Writer } from './writer.js';
 
-/** First and last. */
+/** An inclusive range of versions. */
 export type Versions = readonly [number, number];
 
 export function isWithin([first, last]: Versions, version: number): boolean {
   return first <= version && version <= last;
 }
 
-/** One direction of an API in all its versions. Compiled when a version is first used. */
+/** The request or response of an API, in all its versions. Each version's codec is compiled on first use. */
 export class Message<F extends Fields> {
   readonly name: string;
   readonly fields: F;
   readonly #versions: Versions;
   readonly #flexibleFrom: number;
-  readonly #wires: (Wire | undefined)[] = [];
+  readonly #codecs: (FieldCodec | undefined)[] = [];
 
   constructor(name: string, fields: F, versions: Versions, flexibleFrom: number) {
     this.name = name;
@@ -29,71 +29,74 @@ export class Message<F extends Fields> {
   }
 
   /**
-   * Takes a message from where the reader stands. Bytes behind it are not looked at, as Kafka does not; bytes and records are views.
-   * Throws a `CodecError`.
+   * Decodes a message at the reader's position. Trailing bytes are ignored, as in Kafka. Bytes and records fields are views
+   * on the frame. Throws a `CodecError` for malformed input.
    */
   decode(version: number, reader: Reader): Decoded<F> {
-    const wire = this.#wireOf(version);
+    const codec = this.#codecFor(version);
     try {
-      return wire.read(reader) as Decoded<F>;
+      return codec.read(reader) as Decoded<F>;
     } catch (error) {
-      throw this.#named(error, version);
+      throw this.#withMessageName(error, version);
     }
   }
 
-  /** Throws a `CodecError` for a value that the version cannot hold; what was written until then stays. */
+  /** Throws a `CodecError` if the version cannot represent the value. Bytes written before the error remain in the writer. */
   encode(version: number, value: Encodable<F>, writer: Writer): void {
-    const wire = this.#wireOf(version);
+    const codec = this.#codecFor(version);
     try {
-      wire.write(writer, value as never);
+      codec.write(writer, value as never);
     } catch (error) {
-      throw this.#named(error, version);
+      throw this.#withMessageName(error, version);
     }
   }
 
-  #wireOf(version: number): Wire {
-    assert(isWithin(this.#versions, version), `${this.name} has no version ${version}`);
-    const place: Place = { version, isFlexible: version >= this.#flexibleFrom };
-    this.#wires[version] ??= structWire(this.fields, place);
-    return this.#wires[version];
+  #codecFor(version: number): FieldCodec {
+    assert(isWithin(this.#versions, version), `${this.name} does not support version ${version}`);
+    const context: VersionContext = { version, isFlexible: version >= this.#flexibleFrom };
+    this.#codecs[version] ??= structCodec(this.fields, context);
+    return this.#codecs[version];
   }
 
-  #named(error: unknown, version: number): unknown {
-    if (error instanceof CodecError) error.of(`${this.name} v${version}`);
+  #withMessageName(error: unknown, version: number): unknown {
+    if (error instanceof CodecError) error.setMessageName(`${this.name} v${version}`);
     return error;
   }
 }
 
-/** A row of Kafka's protocol: what a file of schema/ holds. */
+/** One Kafka API, as defined by a file in schema/. */
 export interface Api<Key extends number = number, Request extends Fields = Fields, Response extends Fields = Fields> {
   readonly key: Key;
   readonly name: string;
-  /** Those that are spoken. */
+  /** The versions that the broker supports. */
   readonly served: Versions;
-  /** Those that ApiVersions names: more than are served where a client asks for nothing but the number. */
+  /**
+   * The versions listed in ApiVersions. This can be wider than `served` when clients use the range only for feature
+   * detection.
+   */
   readonly advertised: Versions;
   readonly flexibleFrom: number;
   readonly request: Message<Request>;
   readonly response: Message<Response>;
 }
 
-interface ApiRow<Key extends number, Request extends Fields, Response extends Fields> {
+interface ApiDefinition<Key extends number, Request extends Fields, Response extends Fields> {
   readonly key: Key;
   readonly name: string;
   readonly served: Versions;
-  /** As served, where absent. */
+  /** Defaults to `served`. */
   readonly advertised?: Versions;
-  /** The first version with compact sizes and tagged fields; none has them where it is absent. */
+  /** The first version with compact lengths and tagged fields. Omit it if no version is flexible. */
   readonly flexibleFrom?: number;
   readonly request: Request;
   readonly response: Response;
 }
 
 export function api<const Key extends number, Request extends Fields, Response extends Fields>(
-  row: ApiRow<Key, Request, Response>,
+  definition: ApiDefinition<Key, Request, Response>,
 ): Api<Key, Request, Response> {
-  const { key, name, served, advertised = served, flexibleFrom = Number.POSITIVE_INFINITY } = row;
-  const request = new Message(`${name} request`, row.request, served, flexibleFrom);
-  const response = new Message(`${name} response`, row.response, served, flexibleFrom);
+  const { key, name, served, advertised = served, flexibleFrom = Number.POSITIVE_INFINITY } = definition;
+  const request = new Message(`${name} request`, definition.request, served, flexibleFrom);
+  const response = new Message(`${name} response`, definition.response, served, flexibleFrom);
   return { key, name, served, advertised, flexibleFrom, request, response };
 }

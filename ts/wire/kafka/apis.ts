@@ -35,7 +35,7 @@ import { describeProducers } from './schema/61-describe-producers.js';
 import { listConfigResources } from './schema/74-list-config-resources.js';
 import { describeTopicPartitions } from './schema/75-describe-topic-partitions.js';
 
-/** All of the protocol that has a schema, by key: the type knows each, for tables that have to name all of them. */
+/** Every API that has a schema, ordered by key. The tuple type lets dispatch tables be checked for completeness. */
 export const apis = [
   produce,
   fetch,

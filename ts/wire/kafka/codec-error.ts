@@ -1,14 +1,14 @@
 /**
- * Why bytes are no message, or a value none that can be written: the only thing that the codec throws. Of a request it is the
- * client's fault and ends its connection; of an answer it is ours.
+ * Malformed input, or a value that cannot be encoded. This is the only error that the codec throws. For a request it is the
+ * client's fault and closes the connection. For a response it is a broker bug.
  */
 export class CodecError extends Error {
   override readonly name = 'CodecError';
   readonly reason: string;
-  /** Of the byte at which it was noticed, in what is read or written. */
+  /** The byte position in the input or output at which the error was detected. */
   readonly position: number;
   #path = '';
-  #where = '';
+  #messageName = '';
 
   constructor(reason: string, position: number) {
     super();
@@ -16,30 +16,36 @@ export class CodecError extends Error {
     this.position = position;
   }
 
-  /** From the message down to the field, as in `topics[3].name`. */
+  /** The path from the message to the field, such as `topics[3].name`. */
   get path(): string {
     return this.#path;
   }
 
   override get message(): string {
     const at = this.#path === '' ? '' : ` ${this.#path}`;
-    return `${this.#where}${at}: ${this.reason}, at byte ${this.position}`;
+    return `${this.#messageName}${at}: ${this.reason}, at byte ${this.position}`;
   }
 
-  /** On its way out the error learns where it was, level by level: reading itself keeps no path. */
-  under(step: string | number): void {
-    const joint = this.#path === '' || this.#path.startsWith('[') ? '' : '.';
-    this.#path = `${typeof step === 'number' ? `[${step}]` : step}${joint}${this.#path}`;
+  /**
+   * Prepends a field name or array index to the path. The path is built while the error unwinds, so successful decoding
+   * does not track it.
+   */
+  prependPath(segment: string | number): void {
+    const separator = this.#path === '' || this.#path.startsWith('[') ? '' : '.';
+    this.#path = `${typeof segment === 'number' ? `[${segment}]` : segment}${separator}${this.#path}`;
   }
 
-  /** The message and its version, as in `Fetch request v12`. */
-  of(where: string): void {
-    this.#where = where;
+  /** Sets the message name and version, such as `Fetch request v12`. */
+  setMessageName(messageName: string): void {
+    this.#messageName = messageName;
   }
 }
 
-/** For the catch of one level: passes on what was thrown, with the level's own step. */
-export function under(error: unknown, step: string | number): unknown {
-  if (error instanceof CodecError) error.under(step);
+/**
+ * For use in a catch block: prepends this level's field name or index to a `CodecError` and returns the error for
+ * rethrowing.
+ */
+export function withPath(error: unknown, segment: string | number): unknown {
+  if (error instanceof CodecError) error.prependPath(segment);
   return error;
 }

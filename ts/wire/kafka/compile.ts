@@ -1,36 +1,37 @@
 import { assert } from '../../model/assert.js';
-import { under } from './codec-error.js';
+import { withPath } from './codec-error.js';
+import { generateReader, generateWriter, type Step, type Value } from './codegen.js';
 import type { Field, Fields, Type } from './field.js';
 import type { Reader } from './reader.js';
-import { longPrefix, type Prefix, readSize, scalars, type Wire, writeNull } from './scalars.js';
-import { type Step, straightRead, straightWrite, type Value } from './straight.js';
+import { type FieldCodec, type LengthPrefix, longPrefix, readSize, scalars, writeNull } from './scalars.js';
 import type { Writer } from './writer.js';
 
-// A schema and a version become closures that know neither: what a version decides (is the field there, may it be null, how is its
-// size told) is decided here once. Nesting is that of the schema, so no bytes make it deeper.
+// Compiles a schema and a version into encoder and decoder closures. All version-dependent decisions (whether a field
+// exists, whether it is nullable, how its length is encoded) are made once, here. Nesting depth is fixed by the schema, so
+// input cannot cause deep recursion.
 
-export interface Place {
+export interface VersionContext {
   readonly version: number;
   readonly isFlexible: boolean;
 }
 
-/** Fields of a struct in one version. */
-export function structWire(fields: Fields, place: Place): Wire {
+/** Compiles the codec for a struct's fields in one version. */
+export function structCodec(fields: Fields, context: VersionContext): FieldCodec {
   const all = Object.entries(fields);
-  const present = all.filter(([, { traits }]) => traits.from <= place.version && place.version <= traits.to);
-  const steps = present.filter(([, { traits }]) => traits.tag === undefined).map((entry) => stepOf(entry, place));
-  const refused = all.filter((entry) => !present.includes(entry) && !entry[1].traits.isIgnorable).map(checkOf);
-  const tags = place.isFlexible ? taggedWire(present, place) : undefined;
-  const readFields = straightRead(steps, fallbacks(fields));
-  const writeFields = straightWrite(steps);
+  const present = all.filter(([, { traits }]) => traits.from <= context.version && context.version <= traits.to);
+  const steps = present.filter(([, { traits }]) => traits.tag === undefined).map((entry) => stepOf(entry, context));
+  const unsupported = all.filter((entry) => !present.includes(entry) && !entry[1].traits.isIgnorable).map(checkOf);
+  const tags = context.isFlexible ? taggedFieldsCodec(present, context) : undefined;
+  const readFields = generateReader(steps, defaultsOf(fields));
+  const writeFields = generateWriter(steps);
   const read = (reader: Reader): unknown => {
     const value = readFields(reader);
     tags?.read(reader, value);
     return value;
   };
   const write = (writer: Writer, value: Value): void => {
-    for (const { name, isDefault } of refused) {
-      if (!isDefault(value[name])) throw under(writer.failure(`version ${place.version} has no such field`), name);
+    for (const { name, isDefault } of unsupported) {
+      if (!isDefault(value[name])) throw withPath(writer.failure(`field is not supported in version ${context.version}`), name);
     }
     writeFields(writer, value);
     tags?.write(writer, value);
@@ -39,44 +40,47 @@ export function structWire(fields: Fields, place: Place): Wire {
   return { sizeMin, read, write };
 }
 
-function stepOf([name, field]: readonly [string, Field], place: Place): Step {
-  return { name, fallback: fallbackOf(field), ...wireOf(field, place) };
+function stepOf([name, field]: readonly [string, Field], context: VersionContext): Step {
+  return { name, fallback: defaultOf(field), ...codecFor(field, context) };
 }
 
-function wireOf(field: Field, place: Place): Wire {
+function codecFor(field: Field, context: VersionContext): FieldCodec {
   const { type, traits } = field;
-  const isNullable = place.version >= traits.nullableFrom;
-  if (typeof type === 'string') return scalars[type].wire(place.isFlexible, isNullable);
-  if ('array' in type) return arrayWire(wireOf(type.array, place), place.isFlexible, isNullable);
-  const wire = structWire(type.struct, place);
-  return traits.nullableFrom === Number.POSITIVE_INFINITY ? wire : nullableWire(wire, isNullable);
+  const isNullable = context.version >= traits.nullableFrom;
+  if (typeof type === 'string') return scalars[type].codec(context.isFlexible, isNullable);
+  if ('array' in type) return arrayCodec(codecFor(type.array, context), context.isFlexible, isNullable);
+  const codec = structCodec(type.struct, context);
+  return traits.nullableFrom === Number.POSITIVE_INFINITY ? codec : nullableStructCodec(codec, isNullable);
 }
 
-/** A byte before the struct says whether it is there. */
-function nullableWire(wire: Wire, isNullable: boolean): Wire {
-  assert(isNullable, 'a struct that becomes nullable in a later version than its own');
+/** A nullable struct is preceded by a presence byte. */
+function nullableStructCodec(codec: FieldCodec, isNullable: boolean): FieldCodec {
+  assert(isNullable, 'a nullable struct must be nullable in every version in which it exists');
   return {
     sizeMin: 1,
-    read: (reader) => (reader.int8() < 0 ? null : wire.read(reader)),
+    read: (reader) => (reader.int8() < 0 ? null : codec.read(reader)),
     write: (writer: Writer, value: Value | null) => {
       writer.int8(value === null ? -1 : 1);
-      if (value !== null) wire.write(writer, value as never);
+      if (value !== null) codec.write(writer, value as never);
     },
   };
 }
 
-function arrayWire(element: Wire, isFlexible: boolean, isNullable: boolean): Wire {
+function arrayCodec(element: FieldCodec, isFlexible: boolean, isNullable: boolean): FieldCodec {
   const prefix = longPrefix(isFlexible);
-  assert(element.sizeMin > 0, 'elements without bytes: a count would say nothing about what is left');
+  assert(
+    element.sizeMin > 0,
+    'array elements must take at least one byte, or the count could not be checked against the remaining input',
+  );
   const read = (reader: Reader): unknown => {
     const count = readSize(prefix, reader, isNullable);
     if (count === null) return null;
-    reader.elements(count, element.sizeMin);
+    reader.checkElementCount(count, element.sizeMin);
     const values: unknown[] = [];
     try {
       while (values.length < count) values.push(element.read(reader));
     } catch (error) {
-      throw under(error, values.length);
+      throw withPath(error, values.length);
     }
     return values;
   };
@@ -87,34 +91,37 @@ function arrayWire(element: Wire, isFlexible: boolean, isNullable: boolean): Wir
   return { sizeMin: prefix.sizeMin, read, write };
 }
 
-function writeElements(element: Wire, prefix: Prefix, writer: Writer, values: readonly unknown[]): void {
+function writeElements(element: FieldCodec, prefix: LengthPrefix, writer: Writer, values: readonly unknown[]): void {
   prefix.write(writer, values.length);
   let index = 0;
   try {
     for (; index < values.length; index++) element.write(writer, values[index] as never);
   } catch (error) {
-    throw under(error, index);
+    throw withPath(error, index);
   }
 }
 
-interface TaggedWire {
+interface TaggedFieldsCodec {
   read(reader: Reader, value: Record<string, unknown>): void;
   write(writer: Writer, value: Value): void;
 }
 
-/** Behind the other fields of a flexible version: those with a tag, if they are not what they would be anyway. */
-function taggedWire(present: readonly (readonly [string, Field])[], place: Place): TaggedWire {
+/**
+ * Compiles the tagged fields that follow the other fields in a flexible version. Fields with default values are not
+ * written.
+ */
+function taggedFieldsCodec(present: readonly (readonly [string, Field])[], context: VersionContext): TaggedFieldsCodec {
   const known = present
     .flatMap(([name, field]) => {
       const { tag } = field.traits;
-      return tag === undefined ? [] : [{ tag, ...stepOf([name, field], place), isDefault: defaultTest(field) }];
+      return tag === undefined ? [] : [{ tag, ...stepOf([name, field], context), isDefault: defaultTest(field) }];
     })
     .sort((a, b) => a.tag - b.tag);
   const byTag = new Map(known.map((step) => [step.tag, step]));
   return {
     read(reader, value) {
-      // Each takes two bytes at least: the bytes end before a count that lies does.
-      for (let left = reader.varint(); left > 0; left--) {
+      // Each field takes at least two bytes, so an inflated count runs into the end of the input and cannot cause a long loop.
+      for (let remaining = reader.varint(); remaining > 0; remaining--) {
         const step = byTag.get(reader.varint());
         const size = reader.varint();
         if (step === undefined) reader.take(size);
@@ -132,55 +139,55 @@ function taggedWire(present: readonly (readonly [string, Field])[], place: Place
         try {
           writer.sized(() => step.write(writer, value[step.name] as never));
         } catch (error) {
-          throw under(error, step.name);
+          throw withPath(error, step.name);
         }
       }
     },
   };
 }
 
-/** It ends where its size says, or it is not what its tag says. */
+/** Reads a known tagged field, which must consume exactly its declared size. */
 function readTagged(step: Step, reader: Reader, size: number): unknown {
   const { end } = reader;
   try {
-    if (size > reader.left) reader.fail(`${size} bytes wanted, ${reader.left} left`);
+    if (size > reader.remaining) reader.fail(`expected ${size} bytes, but only ${reader.remaining} remain`);
     reader.end = reader.position + size;
     const value = step.read(reader);
-    if (reader.left > 0) reader.fail(`${reader.left} bytes too many`);
+    if (reader.remaining > 0) reader.fail(`${reader.remaining} unexpected trailing bytes`);
     reader.end = end;
     return value;
   } catch (error) {
-    throw under(error, step.name);
+    throw withPath(error, step.name);
   }
 }
 
-/** What all fields are where nothing is said: shared by all values, so nobody may change it. */
-function fallbacks(fields: Fields): Value {
-  return Object.freeze(Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, fallbackOf(field)])));
+/** The default value of every field. The object is frozen because all decoded values share it. */
+function defaultsOf(fields: Fields): Value {
+  return Object.freeze(Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, defaultOf(field)])));
 }
 
-function fallbackOf({ type, traits }: Field): unknown {
+function defaultOf({ type, traits }: Field): unknown {
   return traits.fallback === undefined ? zeroOf(type) : traits.fallback;
 }
 
 function zeroOf(type: Type): unknown {
   if (typeof type === 'string') return scalars[type].zero;
-  return 'array' in type ? Object.freeze([]) : fallbacks(type.struct);
+  return 'array' in type ? Object.freeze([]) : defaultsOf(type.struct);
 }
 
-interface Check {
+interface DefaultCheck {
   readonly name: string;
   readonly isDefault: (value: unknown) => boolean;
 }
 
-function checkOf([name, field]: readonly [string, Field]): Check {
+function checkOf([name, field]: readonly [string, Field]): DefaultCheck {
   return { name, isDefault: defaultTest(field) };
 }
 
-/** Whether a value, or its absence, is what the field has where nothing is said. */
+/** Returns a predicate for whether a value is absent or equal to the field's default. */
 function defaultTest(field: Field): (value: unknown) => boolean {
   const { type } = field;
-  const fallback = fallbackOf(field);
+  const fallback = defaultOf(field);
   if (fallback === null || (typeof type === 'string' && typeof fallback !== 'object'))
     return (value) => value === undefined || value === fallback;
   if (typeof type === 'string' || 'array' in type)

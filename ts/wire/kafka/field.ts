@@ -1,8 +1,8 @@
 import type { TopicId } from '../../model/ids.js';
 import type { Span } from './writer.js';
 
-// What a schema is made of. A field says in which versions it exists, from which on it may be null, under which tag it goes
-// and what it is where it is absent; the types of decoded and of encoded values follow from it.
+// The building blocks of a schema. A field declares the versions in which it exists, the version from which it is nullable,
+// its tag, and its default value. The TypeScript types of decoded and encodable values are inferred from it.
 
 export type Scalar =
   | 'boolean'
@@ -28,13 +28,16 @@ interface Traits {
   readonly to: number;
   readonly nullableFrom: number;
   readonly tag: number | undefined;
-  /** Undefined: the zero of the type, which is 0, false, "", no bytes, no elements or a struct of defaults. */
+  /**
+   * The default value. If undefined, the type's zero value is used: 0, false, "", empty bytes, an empty array or a struct
+   * of defaults.
+   */
   readonly fallback: unknown;
-  /** To a version without the field it may be lost, whatever its value. */
+  /** Whether the value may be silently dropped when encoding a version that lacks the field. */
   readonly isIgnorable: boolean;
 }
 
-const plain: Traits = {
+const defaultTraits: Traits = {
   from: 0,
   to: Number.POSITIVE_INFINITY,
   nullableFrom: Number.POSITIVE_INFINITY,
@@ -43,7 +46,10 @@ const plain: Traits = {
   isIgnorable: false,
 };
 
-/** `Out` is decoded, `In` is encoded; with `IsOptional` it may be left out there and has its default. Never changes: each method makes another. */
+/**
+ * An immutable field definition. Each method returns a modified copy. `Out` is the decoded type and `In` is the encodable
+ * type. If `IsOptional` is true, the field may be omitted when encoding and takes its default.
+ */
 export class Field<Out = unknown, In = unknown, IsOptional extends boolean = boolean> {
   declare readonly out: Out;
   declare readonly in: In;
@@ -51,7 +57,7 @@ export class Field<Out = unknown, In = unknown, IsOptional extends boolean = boo
   readonly type: Type;
   readonly traits: Traits;
 
-  constructor(type: Type, traits: Traits = plain) {
+  constructor(type: Type, traits: Traits = defaultTraits) {
     this.type = type;
     this.traits = traits;
   }
@@ -101,24 +107,24 @@ export const int16: Plain<number> = new Field('int16');
 export const uint16: Plain<number> = new Field('uint16');
 export const int32: Plain<number> = new Field('int32');
 export const uint32: Plain<number> = new Field('uint32');
-/** See `Reader.int64` for those that a number does not hold exactly. */
+/** See `Reader.int64` for values outside the safe integer range. */
 export const int64: Plain<number> = new Field('int64');
 export const float64: Plain<number> = new Field('float64');
 export const string: Plain<string> = new Field('string');
-/** Decoded, a view on the frame. */
+/** Decodes to a view on the frame. */
 export const bytes: Plain<Uint8Array> = new Field('bytes');
 /**
- * Record batches, which nothing here looks into. Decoded, a view on the frame, whose byteOffset says where; encoded, bytes to copy or a
- * span to leave a gap for.
+ * Record batches, which this codec treats as opaque. They decode to a view on the frame, whose byteOffset gives their
+ * position. When encoding, pass either bytes to copy or a span to leave a gap for.
  */
 export const records: Field<Uint8Array | null, Uint8Array | Span | null, false> = new Field<Uint8Array, Uint8Array | Span, false>(
   'records',
 ).nullable();
 export const topicId: Plain<TopicId> = new Field('uuid');
-/** Of anything else, as a log directory. */
+/** A UUID that is not a topic id, such as a log directory id. */
 export const uuid: Plain<string> = new Field('uuid');
 
-/** "None" on the wire. */
+/** The all-zero UUID, which means "none" on the wire. */
 export const noUuid = '0'.repeat(32);
 export const noTopicId = noUuid as TopicId;
 
@@ -129,12 +135,12 @@ export function struct<F extends Fields>(fields: F): Struct<F> {
   return new Field({ struct: fields });
 }
 
-/** Of scalars. */
+/** An array of scalars. */
 export function list<F extends Field>(element: F): List<F> {
   return new Field({ array: element });
 }
 
-/** Of structs. */
+/** An array of structs. */
 export function rows<F extends Fields>(fields: F): List<Struct<F>> {
   return list(struct(fields));
 }

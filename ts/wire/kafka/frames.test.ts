@@ -7,7 +7,7 @@ import {
   encodeRequest,
   encodeResponse,
   readRequestHeader,
-  refuseApiVersions,
+  rejectApiVersions,
   requestHeaderVersion,
   responseHeaderVersion,
 } from './frames.js';
@@ -22,33 +22,36 @@ const toHex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
 
 test.each([
   ['ControlledShutdown', 7, 0, 0, 0],
-  ['a key without schema', 999, 3, 1, 0],
+  ['an API key without a schema', 999, 3, 1, 0],
   ['ApiVersions before it was flexible', 18, 2, 1, 0],
   ['ApiVersions', 18, 3, 2, 0],
-  ['ApiVersions of the future', 18, 99, 2, 0],
+  ['a future ApiVersions version', 18, 99, 2, 0],
   ['Fetch', 1, 11, 1, 0],
   ['flexible Fetch', 1, 12, 2, 1],
   ['SaslHandshake, which is never flexible', 17, 1, 1, 0],
-])('headers of %s', (_, key, version, request, response) => {
+])('selects the header versions for %s', (_, key, version, request, response) => {
   expect([requestHeaderVersion(key, version), responseHeaderVersion(key, version)]).toEqual([request, response]);
 });
 
 test.each([
-  ['of a client without id', '0001 000b 00000007 ffff', { key: 1, version: 11, correlationId: 7, clientId: null }],
-  ['flexible, with a tag', '0001 000c 00000007 0002 6162 01 05 01 ff', { key: 1, version: 12, correlationId: 7, clientId: 'ab' }],
-  ['of an unknown API', '0400 0000 ffffffff 0000', { key: 1024, version: 0, correlationId: -1, clientId: '' }],
-  ['older than client ids', '0007 0000 00000001', { key: 7, version: 0, correlationId: 1, clientId: null }],
-])('a request header %s', (_, text, expected) => {
+  ['without a client id', '0001 000b 00000007 ffff', { key: 1, version: 11, correlationId: 7, clientId: null }],
+  ['with a tagged field', '0001 000c 00000007 0002 6162 01 05 01 ff', { key: 1, version: 12, correlationId: 7, clientId: 'ab' }],
+  ['for an unknown API', '0400 0000 ffffffff 0000', { key: 1024, version: 0, correlationId: -1, clientId: '' }],
+  ['in v0, which has no client id', '0007 0000 00000001', { key: 7, version: 0, correlationId: 1, clientId: null }],
+])('decodes a request header %s', (_, text, expected) => {
   const reader = new Reader(fromHex(text));
   expect(readRequestHeader(reader)).toEqual(expected);
-  expect(reader.left).toBe(0);
+  expect(reader.remaining).toBe(0);
 });
 
-test.each(['0001 000c 0000', '0001 000b 00000007 fffe', '0001 000c 00000007 0000 01 00 7f'])('no header: %s', (text) => {
-  expect(() => readRequestHeader(new Reader(fromHex(text)))).toThrow(CodecError);
-});
+test.each(['0001 000c 0000', '0001 000b 00000007 fffe', '0001 000c 00000007 0000 01 00 7f'])(
+  'rejects the malformed header %s',
+  (text) => {
+    expect(() => readRequestHeader(new Reader(fromHex(text)))).toThrow(CodecError);
+  },
+);
 
-test('a request is read as it was written', () => {
+test('round-trips a request frame', () => {
   const value = { groupId: 'g', generationId: 3, memberId: 'm' };
   const { bytes } = encodeRequest(heartbeat, 4, { correlationId: 9, clientId: null }, value);
   const reader = new Reader(bytes);
@@ -57,18 +60,18 @@ test('a request is read as it was written', () => {
   expect(heartbeat.request.decode(4, reader)).toEqual({ ...value, groupInstanceId: null });
 });
 
-test('the size of a frame counts what its gaps are for', () => {
+test('includes the size of spans in the frame size', () => {
   const partition = { partitionIndex: 0, errorCode: 0, highWatermark: 9, abortedTransactions: null, records: { size: 1000 } };
   const { bytes, size } = encodeResponse(fetch, 11, 5, { responses: [{ topic: 't', partitions: [partition] }] });
   expect(size).toBe(bytes.length + 1000);
   expect(new Reader(bytes).int32()).toBe(size - 4);
 });
 
-test('any client reads how its version of ApiVersions is refused', () => {
-  expect(toHex(refuseApiVersions(5).bytes)).toBe('00000010 00000005 0023 00000001 0012 0000 0004'.replaceAll(' ', ''));
+test('rejects an unsupported ApiVersions version with a v0 response', () => {
+  expect(toHex(rejectApiVersions(5).bytes)).toBe('00000010 00000005 0023 00000001 0012 0000 0004'.replaceAll(' ', ''));
 });
 
-test('the table is in order of keys, and asks for nothing that is not there', () => {
+test('lists APIs in key order, with advertised versions covering the served ones', () => {
   const keys = apis.map(({ key }) => key);
   expect(keys).toEqual([...new Set(keys)].sort((a, b) => a - b));
   for (const { served, advertised } of apis) {
@@ -78,12 +81,12 @@ test('the table is in order of keys, and asks for nothing that is not there', ()
   expect(apis).toContain(apiVersions);
 });
 
-test("each of our errors is one of Kafka's", () => {
+test('maps every Millrace error to a Kafka error code', () => {
   const codes = new Set<number>(Object.values(kafkaErrors).map(({ code }) => code));
   expect(Object.values(errors).filter(({ kafka }) => !codes.has(kafka))).toEqual([]);
 });
 
-test('an answer that is larger than any may be is refused before there is memory for it', () => {
+test('rejects an oversized response before allocating memory for it', () => {
   const value = { errorCode: 0, authBytes: new Uint8Array((256 << 20) + 1), errorMessage: null };
   expect(() => encodeResponse(saslAuthenticate, 0, 1, value)).toThrow(CodecError);
 });

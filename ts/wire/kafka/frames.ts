@@ -6,14 +6,16 @@ import type { Reader } from './reader.js';
 import { apiVersions } from './schema/18-api-versions.js';
 import { type Encoded, Writer } from './writer.js';
 
-// A frame is a size of four bytes, which does not count itself, a header and a message. Which header it has follows from key and version
-// of the message:
+// A frame consists of a four-byte size (excluding itself), a header and a message. The header version depends on the
+// message's API key and version:
 //
-//   request   v0  key, version, correlation id: only ControlledShutdown 0, which was older than client ids
-//             v1  … and client id, whose size is never compact
+// ```
+//   request   v0  key, version, correlation id: only ControlledShutdown v0, which predates client ids
+//             v1  … and client id, whose length is never compact
 //             v2  … and tagged fields, if the message is flexible
 //   response  v0  correlation id
 //             v1  … and tagged fields, if the message is flexible
+// ```
 
 const controlledShutdown = 7;
 
@@ -24,21 +26,22 @@ export interface RequestHeader {
   readonly clientId: string | null;
 }
 
-/** Of keys that have no schema too, as far as one can read those. */
+/** For API keys without a schema this returns 1, which covers the part of the header that can be read without one. */
 export function requestHeaderVersion(key: number, version: number): 0 | 1 | 2 {
   if (key === controlledShutdown && version === 0) return 0;
   const api = apiOf(key);
   return api !== undefined && version >= api.flexibleFrom ? 2 : 1;
 }
 
-/** Whoever asks for versions does not know yet which headers are understood: that answer has the oldest one. */
+/** ApiVersions responses always use header v0, because the client does not yet know which versions the broker supports. */
 export function responseHeaderVersion(key: number, version: number): 0 | 1 {
   return key !== apiVersions.key && requestHeaderVersion(key, version) === 2 ? 1 : 0;
 }
 
 /**
- * Takes the header of any request, of unknown keys and versions too, so that they can be answered; the message comes behind it.
- * The reader stands behind the frame's size. Throws a `CodecError`.
+ * Reads the header of any request, including unknown keys and versions, so that the broker can respond to them. The reader
+ * must be positioned after the size prefix and is left at the start of the message. Throws a `CodecError` for malformed
+ * input.
  */
 export function readRequestHeader(reader: Reader): RequestHeader {
   const key = reader.int16();
@@ -52,18 +55,18 @@ export function readRequestHeader(reader: Reader): RequestHeader {
 
 function readClientId(reader: Reader): string | null {
   const size = reader.int16();
-  if (size < -1) reader.fail(`a client id of ${size} bytes`);
+  if (size < -1) reader.fail(`invalid client id length ${size}`);
   return size === -1 ? null : reader.text(size);
 }
 
 function skipTagged(reader: Reader): void {
-  for (let left = reader.varint(); left > 0; left--) {
+  for (let remaining = reader.varint(); remaining > 0; remaining--) {
     reader.varint();
     reader.take(reader.varint());
   }
 }
 
-/** The whole frame of an answer. Its bytes are the writer's, which is not used again. */
+/** Encodes a complete response frame. The result uses the writer's buffer, so the writer must not be reused. */
 export function encodeResponse<Response extends Fields>(
   api: Api<number, Fields, Response>,
   version: number,
@@ -75,10 +78,10 @@ export function encodeResponse<Response extends Fields>(
   writer.int32(correlationId);
   if (responseHeaderVersion(api.key, version) === 1) writer.varint(0);
   api.response.encode(version, value, writer);
-  return sealed(writer, at);
+  return finishFrame(writer, at);
 }
 
-/** The whole frame of a request. */
+/** Encodes a complete request frame. */
 export function encodeRequest<Request extends Fields>(
   api: Api<number, Request>,
   version: number,
@@ -94,19 +97,19 @@ export function encodeRequest<Request extends Fields>(
   else writer.text(clientId, (to, size) => to.int16(size));
   if (requestHeaderVersion(api.key, version) === 2) writer.varint(0);
   api.request.encode(version, value, writer);
-  return sealed(writer, at);
+  return finishFrame(writer, at);
 }
 
-function sealed(writer: Writer, at: number): Encoded {
+function finishFrame(writer: Writer, at: number): Encoded {
   writer.patch(at, writer.size - at - 4);
   return writer.finish();
 }
 
 /**
- * To a client whose version of ApiVersions is not spoken here, whatever came behind its header: the one answer that any client can
- * read. It asks again, with a version out of it.
+ * Builds the response to an unsupported ApiVersions version, regardless of the request body. It is encoded as v0, which
+ * every client can read. The client then retries with a version from the advertised range.
  */
-export function refuseApiVersions(correlationId: number): Encoded {
+export function rejectApiVersions(correlationId: number): Encoded {
   const { key: apiKey, advertised } = apiVersions;
   const [minVersion, maxVersion] = advertised;
   const value = { errorCode: kafkaErrors.UNSUPPORTED_VERSION.code, apiKeys: [{ apiKey, minVersion, maxVersion }] };

@@ -1,23 +1,23 @@
 import { CodecError } from './codec-error.js';
-import { textOf } from './text.js';
+import { decodeUtf8 } from './text.js';
 
 /**
- * Of all arrays of one message together: an element of two bytes becomes an object of a hundred, so the size of a frame alone would
- * bound little. A request that names two hundred thousand partitions needs a fifth of it.
+ * Limit on the total number of array elements in one message. A two-byte element can decode to a hundred-byte object, so
+ * the frame size alone would be a weak bound on memory. A request for 200,000 partitions uses a fifth of the limit.
  */
 const elementsMax = 1_000_000;
-/** What an element takes as an object, about. */
+/** Approximate heap size of one decoded element. */
 const elementSize = 256;
-const half = 2 ** 32;
+const twoPow32 = 2 ** 32;
 const hex = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
 
-/** A place in a frame. Whatever a length or a count says is compared with what is left before anything is made of it. */
+/** A cursor over a frame. Lengths and counts are checked against the remaining bytes before they are used. */
 export class Reader {
   readonly bytes: Uint8Array;
   position: number;
-  /** Where the frame, or the tagged field that is being read, ends. */
+  /** The end of the frame, or of the tagged field being read. */
   end: number;
-  #elementsLeft = elementsMax;
+  #elementsRemaining = elementsMax;
   #textSize = 0;
 
   constructor(bytes: Uint8Array, position = 0, end = bytes.length) {
@@ -26,28 +26,28 @@ export class Reader {
     this.end = end;
   }
 
-  get left(): number {
+  get remaining(): number {
     return this.end - this.position;
   }
 
-  /** About what was made of the bytes so far takes of memory; views of them take none. */
-  get madeSize(): number {
-    return (elementsMax - this.#elementsLeft) * elementSize + this.#textSize * 2;
+  /** Approximate heap size of the values decoded so far. Views on the frame are not counted. */
+  get decodedSize(): number {
+    return (elementsMax - this.#elementsRemaining) * elementSize + this.#textSize * 2;
   }
 
   fail(reason: string): never {
     throw new CodecError(reason, this.position);
   }
 
-  /** Moves over `size` bytes and answers where they began. */
+  /** Advances by `size` bytes and returns their start position. */
   take(size: number): number {
     const from = this.position;
-    if (size > this.end - from) this.fail(`${size} bytes wanted, ${this.end - from} left`);
+    if (size > this.end - from) this.fail(`expected ${size} bytes, but only ${this.end - from} remain`);
     this.position = from + size;
     return from;
   }
 
-  /** The one place that reads a byte: `at` is within what `take` gave. */
+  /** Reads a byte without a bounds check. `at` must be within a range returned by `take`. */
   #byte(at: number): number {
     return this.bytes[at] as number;
   }
@@ -79,13 +79,13 @@ export class Reader {
   }
 
   /**
-   * A number, as offsets and times are everywhere else here; what one does not hold exactly becomes the nearest that it does.
-   * Clients send such values to say "beyond everything" (the largest time to ListOffsets, a fetch from the largest offset), and
-   * 2^53 - 1 says the same; refused, they would end connections that Kafka serves.
+   * Reads an int64 as a number, the type used for all offsets and timestamps, and clamps it to the safe integer range.
+   * Clients send larger values to mean "past the end" (the maximum timestamp in ListOffsets, or the maximum fetch offset),
+   * and 2^53 - 1 has the same meaning. Rejecting them would close connections that Kafka accepts.
    */
   int64(): number {
     const high = this.int32();
-    const value = high * half + this.uint32();
+    const value = high * twoPow32 + this.uint32();
     if (value > Number.MAX_SAFE_INTEGER) return Number.MAX_SAFE_INTEGER;
     return Math.max(value, Number.MIN_SAFE_INTEGER);
   }
@@ -95,19 +95,19 @@ export class Reader {
     return new DataView(buffer, byteOffset + this.take(8), 8).getFloat64(0);
   }
 
-  /** At most 32 bits, in at most five bytes. */
+  /** Reads an unsigned varint of at most 32 bits and five bytes. */
   varint(): number {
     let value = 0;
-    // By factors: a power that is not constant is a call of the library's pow.
+    // Use a running factor, because a non-constant exponent compiles to a call to pow.
     for (let factor = 1; factor <= 2 ** 28; factor *= 128) {
       const byte = this.uint8();
       value += (byte & 0x7f) * factor;
-      if (byte < 0x80) return value < half ? value : this.fail('a varint of more than 32 bits');
+      if (byte < 0x80) return value < twoPow32 ? value : this.fail('varint exceeds 32 bits');
     }
-    return this.fail('a varint that does not end');
+    return this.fail('varint is longer than 5 bytes');
   }
 
-  /** 32 hexadecimal digits, as in model/ids.ts. */
+  /** Reads a UUID as 32 hexadecimal digits, the format used in model/ids.ts. */
   uuid(): string {
     const from = this.take(16);
     let digits = '';
@@ -118,20 +118,23 @@ export class Reader {
   text(size: number): string {
     const from = this.take(size);
     this.#textSize += size;
-    return textOf(this.bytes, from, from + size);
+    return decodeUtf8(this.bytes, from, from + size);
   }
 
-  /** Not copied: as long as the frame's memory, no longer. */
+  /** Returns a view without copying. It is valid only as long as the frame's memory. */
   view(size: number): Uint8Array {
     const from = this.take(size);
     return this.bytes.subarray(from, from + size);
   }
 
-  /** Before anything is made for them: they can all be there, and they are not too many. */
-  elements(count: number, sizeMin: number): void {
-    if (count * sizeMin > this.left)
-      this.fail(`${count} elements of ${sizeMin} bytes or more announced, ${this.left} bytes left`);
-    this.#elementsLeft -= count;
-    if (this.#elementsLeft < 0) this.fail(`more than ${elementsMax} elements`);
+  /**
+   * Checks, before anything is allocated, that `count` elements can fit in the remaining bytes and stay within the element
+   * limit.
+   */
+  checkElementCount(count: number, sizeMin: number): void {
+    if (count * sizeMin > this.remaining)
+      this.fail(`array declares ${count} elements of at least ${sizeMin} bytes each, but only ${this.remaining} bytes remain`);
+    this.#elementsRemaining -= count;
+    if (this.#elementsRemaining < 0) this.fail(`message has more than ${elementsMax} array elements`);
   }
 }

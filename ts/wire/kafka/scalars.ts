@@ -3,67 +3,75 @@ import { noUuid } from './field.js';
 import type { Reader } from './reader.js';
 import type { Span, Writer } from './writer.js';
 
-/** How one field of one version goes to bytes and back. */
-export interface Wire {
-  /** No value takes fewer bytes. */
+/** The encoder and decoder for one field in one version. */
+export interface FieldCodec {
+  /** The minimum encoded size in bytes. */
   readonly sizeMin: number;
   readonly read: (reader: Reader) => unknown;
-  /** Only values of the field's own type come here, which is what `Encodable` is for. */
+  /** Receives only values of the field's own type, which `Encodable` guarantees. */
   readonly write: (writer: Writer, value: never) => void;
 }
 
-interface ScalarRow {
-  /** What the field is where it is absent and says nothing else. */
+interface ScalarDefinition {
+  /** The value of an absent field that has no explicit default. */
   readonly zero: unknown;
-  readonly wire: (isFlexible: boolean, isNullable: boolean) => Wire;
+  readonly codec: (isFlexible: boolean, isNullable: boolean) => FieldCodec;
 }
 
-function fixed<T>(sizeMin: number, zero: T, read: (reader: Reader) => T, write: (writer: Writer, value: T) => void): ScalarRow {
-  const wire: Wire = { sizeMin, read, write };
-  return { zero, wire: () => wire };
+function fixed<T>(
+  sizeMin: number,
+  zero: T,
+  read: (reader: Reader) => T,
+  write: (writer: Writer, value: T) => void,
+): ScalarDefinition {
+  const codec: FieldCodec = { sizeMin, read, write };
+  return { zero, codec: () => codec };
 }
 
-/** How a size or a count is told: by an integer in which -1 is null, or by a varint one higher, in which 0 is. */
-export interface Prefix {
+/**
+ * The encoding of a length or count: either an integer in which -1 is null, or a compact varint of the length + 1, in which
+ * 0 is null.
+ */
+export interface LengthPrefix {
   readonly sizeMin: number;
-  /** -1 for null. */
+  /** Returns -1 for null. */
   readonly read: (reader: Reader) => number;
   readonly write: (writer: Writer, size: number) => void;
 }
 
-const compact: Prefix = {
+const compact: LengthPrefix = {
   sizeMin: 1,
   read: (reader) => reader.varint() - 1,
   write: (writer, size) => writer.varint(size + 1),
 };
-const short: Prefix = { sizeMin: 2, read: (reader) => reader.int16(), write: (writer, size) => writer.int16(size) };
-const long: Prefix = { sizeMin: 4, read: (reader) => reader.int32(), write: (writer, size) => writer.int32(size) };
+const short: LengthPrefix = { sizeMin: 2, read: (reader) => reader.int16(), write: (writer, size) => writer.int16(size) };
+const long: LengthPrefix = { sizeMin: 4, read: (reader) => reader.int32(), write: (writer, size) => writer.int32(size) };
 
-/** The prefix of arrays and bytes. */
-export function longPrefix(isFlexible: boolean): Prefix {
+/** The length prefix used for arrays and bytes. */
+export function longPrefix(isFlexible: boolean): LengthPrefix {
   return isFlexible ? compact : long;
 }
 
-/** A size or count of zero and more, or null where that may be. */
-export function readSize(prefix: Prefix, reader: Reader, isNullable: boolean): number | null {
+/** Reads a non-negative length or count, or null if the field is nullable. */
+export function readSize(prefix: LengthPrefix, reader: Reader, isNullable: boolean): number | null {
   const size = prefix.read(reader);
   if (size >= 0) return size;
-  if (size === -1) return isNullable ? null : reader.fail('null, where this version has none');
-  return reader.fail(`a size of ${size}`);
+  if (size === -1) return isNullable ? null : reader.fail('field is not nullable in this version');
+  return reader.fail(`invalid length ${size}`);
 }
 
-export function writeNull(prefix: Prefix, writer: Writer, isNullable: boolean): void {
-  if (!isNullable) writer.fail('null, where this version has none');
+export function writeNull(prefix: LengthPrefix, writer: Writer, isNullable: boolean): void {
+  if (!isNullable) writer.fail('field is not nullable in this version');
   prefix.write(writer, -1);
 }
 
 function prefixed<T>(
   zero: T,
-  prefixOf: (isFlexible: boolean) => Prefix,
+  prefixOf: (isFlexible: boolean) => LengthPrefix,
   read: (reader: Reader, size: number) => T,
-  write: (writer: Writer, value: T, prefix: Prefix) => void,
-): ScalarRow {
-  const wire = (isFlexible: boolean, isNullable: boolean): Wire => {
+  write: (writer: Writer, value: T, prefix: LengthPrefix) => void,
+): ScalarDefinition {
+  const codec = (isFlexible: boolean, isNullable: boolean): FieldCodec => {
     const prefix = prefixOf(isFlexible);
     return {
       sizeMin: prefix.sizeMin,
@@ -77,19 +85,19 @@ function prefixed<T>(
       },
     };
   };
-  return { zero, wire };
+  return { zero, codec };
 }
 
 function readView(reader: Reader, size: number): Uint8Array {
   return reader.view(size);
 }
 
-function writeBytes(writer: Writer, value: Uint8Array, prefix: Prefix): void {
+function writeBytes(writer: Writer, value: Uint8Array, prefix: LengthPrefix): void {
   prefix.write(writer, value.length);
   writer.raw(value);
 }
 
-function writeRecords(writer: Writer, value: Uint8Array | Span, prefix: Prefix): void {
+function writeRecords(writer: Writer, value: Uint8Array | Span, prefix: LengthPrefix): void {
   if (value instanceof Uint8Array) {
     writeBytes(writer, value, prefix);
   } else {
@@ -101,7 +109,7 @@ function writeRecords(writer: Writer, value: Uint8Array | Span, prefix: Prefix):
 const empty = new Uint8Array(0);
 const shortPrefix = (isFlexible: boolean) => (isFlexible ? compact : short);
 
-export const scalars: Readonly<Record<Scalar, ScalarRow>> = {
+export const scalars: Readonly<Record<Scalar, ScalarDefinition>> = {
   boolean: fixed(
     1,
     false,

@@ -1,12 +1,12 @@
-// UTF-8, as Kafka reads it: what is no UTF-8 becomes U+FFFD, and a byte order mark is a character like others.
+// UTF-8 decoding that matches Kafka's: invalid sequences become U+FFFD, and a byte order mark is kept as an ordinary character.
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 const encoder = new TextEncoder();
 
-/** From here on the decoder's set-up costs less than a loop. */
+/** Above this length, calling TextDecoder is cheaper than a loop. */
 const shortMax = 48;
 
-export function textOf(bytes: Uint8Array, from: number, end: number): string {
+export function decodeUtf8(bytes: Uint8Array, from: number, end: number): string {
   if (end - from > shortMax) return decode(bytes, from, end);
   let text = '';
   for (let at = from; at < end; at++) {
@@ -17,17 +17,20 @@ export function textOf(bytes: Uint8Array, from: number, end: number): string {
   return text;
 }
 
-// A copy, because decoders may refuse memory that threads share.
+// Decode a copy, because TextDecoder may reject views on a SharedArrayBuffer.
 function decode(bytes: Uint8Array, from: number, end: number): string {
   return decoder.decode(bytes.slice(from, end));
 }
 
-/** In bytes, or undefined where the text is not ASCII and only encoding it tells. */
+/**
+ * Returns the encoded size of an ASCII string, or undefined if the string is not ASCII and must be encoded to find its
+ * size.
+ */
 export function asciiSize(text: string): number | undefined {
   for (let index = 0; index < text.length; index++) if (text.charCodeAt(index) >= 0x80) return undefined;
   return text.length;
 }
 
-export function utf8Of(text: string): Uint8Array {
+export function encodeUtf8(text: string): Uint8Array {
   return encoder.encode(text);
 }

@@ -1,53 +1,59 @@
 import { CodecError } from './codec-error.js';
-import { asciiSize, utf8Of } from './text.js';
+import { asciiSize, encodeUtf8 } from './text.js';
 
 /**
- * Bytes that are not here: a stretch of a ring under lease, a range of a segment file. The caller makes its own kinds of it, finds them
- * again in `Encoded`, and sends their bytes.
+ * A placeholder for bytes stored elsewhere, such as a leased range of a ring or a region of a segment file. The caller
+ * defines its own span types, finds them again in `Encoded`, and sends their bytes itself.
  */
 export interface Span {
   readonly size: number;
 }
 
 export interface Gap {
-  /** In `Encoded.bytes`: the span's bytes are sent before the byte at it. */
+  /** The position in `Encoded.bytes` at which the span's bytes must be inserted. */
   readonly position: number;
   readonly span: Span;
 }
 
-/** What was written: all bytes in one piece but those of spans. */
+/** An encoded message: one contiguous buffer, with gaps for the spans. */
 export interface Encoded {
   readonly bytes: Uint8Array;
-  /** In order of position; two may share one. */
+  /** Ordered by position. Several gaps may have the same position. */
   readonly gaps: readonly Gap[];
-  /** With the bytes of the spans. */
+  /** Total size, including the spans. */
   readonly size: number;
 }
 
-const startSize = 512;
-/** More is no message that anybody waits for. To find no memory for it would end the node, and not the connection alone. */
+const initialSize = 512;
+/**
+ * No legitimate message is larger. A failed allocation would crash the whole node, whereas this limit only closes the
+ * connection.
+ */
 const sizeMax = 256 << 20;
-const half = 2 ** 32;
+const twoPow32 = 2 ** 32;
 
-/** Negative for what is no hexadecimal digit. */
+/** Returns the value of a lowercase hexadecimal digit, or -1 for any other character. */
 function nibbleAt(text: string, index: number): number {
   const code = text.charCodeAt(index);
   if (code >= 0x30 && code <= 0x39) return code - 0x30;
   return code >= 0x61 && code <= 0x66 ? code - 0x57 : -1;
 }
 
-/** Writes into memory that grows, or into what it was given as long as that is enough. What `finish` answers is a view on it. */
+/**
+ * Encodes into a growable buffer, using the given buffer for as long as it is large enough. `finish` returns a view on that
+ * buffer.
+ */
 export class Writer {
   position = 0;
   #bytes: Uint8Array;
   #gaps: Gap[] = [];
   #gapsSize = 0;
 
-  constructor(bytes: Uint8Array = new Uint8Array(startSize)) {
+  constructor(bytes: Uint8Array = new Uint8Array(initialSize)) {
     this.#bytes = bytes;
   }
 
-  /** Written so far, with the bytes of spans. */
+  /** Bytes written so far, including spans. */
   get size(): number {
     return this.position + this.#gapsSize;
   }
@@ -64,12 +70,12 @@ export class Writer {
     throw this.failure(reason);
   }
 
-  /** Room for `size` more bytes; answers where they begin. */
+  /** Reserves `size` more bytes, growing the buffer if needed, and returns their start position. */
   #take(size: number): number {
     const from = this.position;
     this.position = from + size;
     if (this.position > this.#bytes.length) {
-      if (this.position > sizeMax) this.fail(`more than ${sizeMax} bytes`);
+      if (this.position > sizeMax) this.fail(`message exceeds the limit of ${sizeMax} bytes`);
       const grown = new Uint8Array(Math.max(this.#bytes.length * 2, this.position));
       grown.set(this.#bytes.subarray(0, from));
       this.#bytes = grown;
@@ -77,13 +83,13 @@ export class Writer {
     return from;
   }
 
-  /** An integer between the bounds of its type: any other would be written as another one. */
+  /** Rejects non-integers and out-of-range values, which would otherwise be silently encoded as a different value. */
   #check(value: number, min: number, max: number): void {
-    if (!Number.isInteger(value) || value < min || value > max) this.fail(`${value} is no integer from ${min} to ${max}`);
+    if (!Number.isInteger(value) || value < min || value > max) this.fail(`${value} is not an integer between ${min} and ${max}`);
   }
 
   uint8(value: number): void {
-    // First, since it may put other memory in the place of `#bytes`.
+    // Call `#take` first, because it may replace `#bytes`.
     const at = this.#take(1);
     this.#bytes[at] = value;
   }
@@ -124,7 +130,7 @@ export class Writer {
 
   int64(value: number): void {
     this.#check(value, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
-    this.#word(Math.floor(value / half));
+    this.#word(Math.floor(value / twoPow32));
     this.#word(value);
   }
 
@@ -147,14 +153,14 @@ export class Writer {
       bad |= byte;
       this.#bytes[at + index] = byte;
     }
-    if (bad < 0) this.fail(`"${digits}" is no id of 32 hexadecimal digits`);
+    if (bad < 0) this.fail(`"${digits}" is not a UUID of 32 hexadecimal digits`);
   }
 
-  /** `putSize` writes how many bytes come, before they do. */
+  /** Writes a UTF-8 string. `putSize` writes its length prefix. */
   text(text: string, putSize: (writer: Writer, size: number) => void): void {
     const size = asciiSize(text);
     if (size === undefined) {
-      const bytes = utf8Of(text);
+      const bytes = encodeUtf8(text);
       putSize(this, bytes.length);
       this.raw(bytes);
       return;
@@ -164,25 +170,25 @@ export class Writer {
     for (let index = 0; index < size; index++) this.#bytes[at + index] = text.charCodeAt(index);
   }
 
-  /** A copy of them. */
+  /** Copies the bytes into the buffer. */
   raw(bytes: Uint8Array): void {
     const at = this.#take(bytes.length);
     this.#bytes.set(bytes, at);
   }
 
-  /** Leaves a gap. */
+  /** Leaves a gap for the span's bytes. */
   span(span: Span): void {
     if (span.size === 0) return;
     this.#gaps.push({ position: this.position, span });
     this.#gapsSize += span.size;
   }
 
-  /** Writes `write`'s bytes behind their own size, which is a varint and known only afterwards. */
+  /** Runs `write`, then inserts the size of its output in front of it as a varint. */
   sized(write: () => void): void {
     const from = this.position;
     const gaps = this.#gaps.length;
     write();
-    if (this.#gaps.length !== gaps) this.fail('no span can lie in a tagged field');
+    if (this.#gaps.length !== gaps) this.fail('a tagged field cannot contain a span');
     const size = this.position - from;
     let prefix = 1;
     for (let bound = 0x80; size >= bound; bound *= 0x80) prefix++;
@@ -193,7 +199,7 @@ export class Writer {
     this.position += size;
   }
 
-  /** Four bytes for a size that is known in the end, see `patch`. */
+  /** Reserves four bytes for a size that `patch` fills in later. */
   reserve(): number {
     return this.#take(4);
   }

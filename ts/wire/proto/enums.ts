@@ -2,7 +2,7 @@ import type { ErrorName } from '../../model/errors.js';
 import { errors } from '../../model/errors.js';
 import { millrace } from './generated/messages.js';
 
-// Enums of the protocol and the names that the code has for them. Numbers that a newer peer sends have no name here.
+// Maps the protocol's enum values to the names used in the code. Unknown values from a newer peer have no name.
 
 const { v1 } = millrace;
 
@@ -32,14 +32,14 @@ export type ConfigSourceName = keyof typeof configSources;
 
 const errorCodes = Object.fromEntries(Object.entries(errors).map(([name, { code }]) => [name, code]));
 
-/** The name of an enum's number; undefined for one that this version does not know. */
-function nameIn<Name extends string>(table: Readonly<Record<Name, number>>): (value: number) => Name | undefined {
+/** Builds a lookup from an enum value to its name. The lookup returns undefined for values that this version does not know. */
+function nameLookup<Name extends string>(table: Readonly<Record<Name, number>>): (value: number) => Name | undefined {
   const names = new Map((Object.entries(table) as [Name, number][]).map(([name, value]) => [value, name]));
   return (value) => names.get(value);
 }
 
-export const acksNamed = nameIn(acks);
-export const durabilityNamed = nameIn(durabilities);
-export const retryNamed = nameIn(retries);
-export const configSourceNamed = nameIn(configSources);
-export const errorNamed = nameIn(errorCodes as Readonly<Record<ErrorName, number>>);
+export const acksNameOf = nameLookup(acks);
+export const durabilityNameOf = nameLookup(durabilities);
+export const retryNameOf = nameLookup(retries);
+export const configSourceNameOf = nameLookup(configSources);
+export const errorNameOf = nameLookup(errorCodes as Readonly<Record<ErrorName, number>>);

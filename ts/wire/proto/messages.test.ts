@@ -16,22 +16,22 @@ const uint32 = fc.oneof(fc.integer({ min: 0, max: 2 ** 32 - 1 }), fc.integer({ m
 const uint64 = fc.oneof(fc.maxSafeNat(), fc.integer({ min: 0, max: 300 }));
 const someBytes = fc.uint8Array({ maxLength: 300 });
 
-function client(bytes: Uint8Array) {
+function decodeClient(bytes: Uint8Array) {
   const decoded = decodeClientMessage(bytes);
   if (!decoded.ok) throw new Error(decoded.error);
   return decoded.value;
 }
 
-function server(bytes: Uint8Array) {
+function decodeServer(bytes: Uint8Array) {
   const decoded = decodeServerMessage(bytes);
   if (!decoded.ok) throw new Error(decoded.error);
   return decoded.value;
 }
 
-test('a produce request comes back as it went, its batches as views', () => {
+test('round-trips a produce request and decodes its batches as views', () => {
   const batch = Uint8Array.of(1, 2, 3);
   const bytes = encodeClientMessage({ requestId: 7, produce: { entries: [{ topic: 'täg', partition: 3, batch }] } });
-  const message = client(bytes);
+  const message = decodeClient(bytes);
   expect([message.requestId, message.body]).toEqual([7, 'produce']);
   if (message.body !== 'produce') throw new Error('body');
   const [entry] = message.produce.entries;
@@ -40,36 +40,36 @@ test('a produce request comes back as it went, its batches as views', () => {
   expect(entry?.batch.buffer).toBe(bytes.buffer);
 });
 
-test('what is absent is null where it can be absent, and a default elsewhere', () => {
-  const message = client(encodeClientMessage({ requestId: 1, fetch: { topic: 't' } }));
+test('decodes absent optional fields as null and other absent fields as defaults', () => {
+  const message = decodeClient(encodeClientMessage({ requestId: 1, fetch: { topic: 't' } }));
   if (message.body !== 'fetch') throw new Error('body');
   expect([message.fetch.leaderEpoch, message.fetch.offset, message.fetch.topicId.length]).toEqual([null, 0, 0]);
-  const zero = client(encodeClientMessage({ requestId: 1, fetch: { topic: 't', leaderEpoch: 0 } }));
+  const zero = decodeClient(encodeClientMessage({ requestId: 1, fetch: { topic: 't', leaderEpoch: 0 } }));
   if (zero.body !== 'fetch') throw new Error('body');
   expect(zero.fetch.leaderEpoch).toBe(0);
 });
 
-test('a member of a oneof is there with its default too', () => {
-  const message = client(encodeClientMessage({ requestId: 1, listOffsets: { at: { offset: 0 } } }));
+test('keeps a oneof member that has its default value', () => {
+  const message = decodeClient(encodeClientMessage({ requestId: 1, listOffsets: { at: { offset: 0 } } }));
   if (message.body !== 'listOffsets' || message.listOffsets.at === null) throw new Error('body');
   expect(message.listOffsets.at.where).toBe('offset');
 });
 
-test('the last of two bodies counts, and an unknown one is none', () => {
+test('uses the last of two bodies and leaves an unknown body undefined', () => {
   const two = [encodeClientMessage({ requestId: 1, ping: {} }), encodeClientMessage({ requestId: 2, describeNode: {} })];
-  expect(client(Buffer.concat(two)).body).toBe('describeNode');
+  expect(decodeClient(Buffer.concat(two)).body).toBe('describeNode');
   const unknown = new protobuf.Writer()
     .uint32(8)
     .uint32(5)
     .uint32((4000 << 3) | 2)
     .string('new')
     .finish();
-  expect([client(unknown).requestId, client(unknown).body]).toEqual([5, undefined]);
+  expect([decodeClient(unknown).requestId, decodeClient(unknown).body]).toEqual([5, undefined]);
 });
 
-test('64-bit numbers are exact or refused', () => {
+test('decodes 64-bit numbers exactly and rejects unsafe ones', () => {
   const property = fc.property(uint64, (offset) => {
-    const message = client(encodeClientMessage({ requestId: 1, fetch: { offset } }));
+    const message = decodeClient(encodeClientMessage({ requestId: 1, fetch: { offset } }));
     expect(message.body === 'fetch' && message.fetch.offset).toBe(offset);
   });
   fc.assert(property);
@@ -81,7 +81,7 @@ test('64-bit numbers are exact or refused', () => {
     }
     return Uint8Array.from([0xba, 0x01, inner.length, ...inner]);
   };
-  expect(client(fetchOf(2n ** 53n - 1n)).body).toBe('fetch');
+  expect(decodeClient(fetchOf(2n ** 53n - 1n)).body).toBe('fetch');
   for (const offset of [2n ** 53n, 2n ** 53n + 1n, 2n ** 63n, 2n ** 64n - 1n]) {
     expect(decodeClientMessage(fetchOf(offset))).toEqual({ ok: false, error: 'number-too-large' });
   }
@@ -91,21 +91,21 @@ test('64-bit numbers are exact or refused', () => {
   }
 });
 
-test('a map takes any names, and harms no prototype', () => {
+test('accepts any map key without prototype pollution', () => {
   const configs = JSON.parse('{"__proto__": "a", "constructor": "b", "retention.ms": "5"}') as Record<string, string>;
-  const message = client(encodeClientMessage({ requestId: 1, createTopic: { name: 't', configs } }));
+  const message = decodeClient(encodeClientMessage({ requestId: 1, createTopic: { name: 't', configs } }));
   if (message.body !== 'createTopic') throw new Error('body');
   expect(Object.entries(message.createTopic.configs).sort()).toEqual(Object.entries(configs).sort());
   expect(Object.getPrototypeOf({})).toBe(Object.prototype);
 });
 
-test('text that is not UTF-8 is malformed', () => {
+test('rejects a string that is not valid UTF-8', () => {
   const bytes = encodeClientMessage({ requestId: 1, deleteTopic: { name: 'ab' } });
   bytes[bytes.length - 1] = 0xff;
   expect(decodeClientMessage(bytes)).toEqual({ ok: false, error: 'malformed' });
 });
 
-test('a frame of a push and the batches behind it are one message', () => {
+test('a push prefix followed by its batches decodes as one message', () => {
   const property = fc.property(
     uint32,
     uint64,
@@ -118,7 +118,7 @@ test('a frame of a push and the batches behind it are one message', () => {
       const push = { topicId, partition, baseOffset, nextOffset, leaderEpoch, highWatermark };
       const bytes = Uint8Array.from([...pushFrame(push, batches.length), ...batches]);
       expect(bytes).toEqual(Uint8Array.from(encodeServerMessage({ push: { ...push, batches } })));
-      const message = server(bytes);
+      const message = decodeServer(bytes);
       expect(message.requestId).toBe(0);
       if (message.body !== 'push') throw new Error('body');
       expect([message.push.baseOffset, message.push.nextOffset, message.push.highWatermark]).toEqual([
@@ -132,18 +132,18 @@ test('a frame of a push and the batches behind it are one message', () => {
   fc.assert(property);
 });
 
-test('a frame of a fetch reply and the batches behind it are one message', () => {
+test('a fetch reply prefix followed by its batches decodes as one message', () => {
   const property = fc.property(uint32, uint64, someBytes, (requestId, nextOffset, batches) => {
     const reply = { topicId, nextOffset, leaderEpoch: 3 };
     const bytes = Uint8Array.from([...fetchReplyFrame(requestId, reply, batches.length), ...batches]);
-    const message = server(bytes);
+    const message = decodeServer(bytes);
     expect(message.requestId).toBe(requestId);
     if (message.body !== 'fetch') throw new Error('body');
     expect([message.fetch.nextOffset, message.fetch.leaderEpoch]).toEqual([nextOffset, 3]);
     expect(Uint8Array.from(message.fetch.batches)).toEqual(batches);
   });
   fc.assert(property);
-  const diverged = server(fetchReplyFrame(9, { historyLost: { wantedOffset: 1, offset: 5 } }, 0));
+  const diverged = decodeServer(fetchReplyFrame(9, { historyLost: { wantedOffset: 1, offset: 5 } }, 0));
   expect(diverged.body === 'fetch' && diverged.fetch.diverged).toBe('historyLost');
 });
 
@@ -157,7 +157,7 @@ const samples = [
   encodeServerMessage({ requestId: 8, metadata: { topics: [{ name: 't', partitions: [{ replicas: [1, 2, 300] }] }] } }),
 ];
 
-test('arbitrary and damaged bytes give a message or a problem, and never throw', () => {
+test('never throws on arbitrary or corrupted bytes', () => {
   const damaged = fc
     .tuple(
       fc.constantFrom(...samples),
@@ -178,10 +178,10 @@ test('arbitrary and damaged bytes give a message or a problem, and never throw',
   fc.assert(property, { numRuns: 3000 });
 });
 
-test('what was decoded, encoded again, decodes to the same', () => {
+test('round-trips any message that decodes', () => {
   const property = fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
     const first = decodeServerMessage(bytes);
-    if (first.ok) expect(server(encodeServerMessage(first.value))).toEqual(first.value);
+    if (first.ok) expect(decodeServer(encodeServerMessage(first.value))).toEqual(first.value);
   });
   fc.assert(property, { numRuns: 1000 });
 });

@@ -4,13 +4,13 @@ import { isOffset } from '../../model/offset.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { type ClientMessage, type FetchReply, millrace, type Push, type ServerMessage } from './generated/messages.js';
 
-// The one door to the generated code: bytes to messages that cannot throw, messages to bytes. Numbers of 64 bits are below 2^53
-// by the protocol; what is not is a problem of the message, never another number.
+// The only entry point to the generated protobuf code. Decoding never throws. The protocol requires 64-bit numbers to be
+// below 2^53, so a larger one is reported as an error and never rounded.
 
-/** `number-too-large`: a 64-bit number that is no safe integer. `malformed`: anything else that is no message. */
+/** `number-too-large` means that a 64-bit number is not a safe integer. `malformed` covers all other invalid input. */
 export type MessageProblem = 'malformed' | 'number-too-large';
 
-/** A message to encode: what is left out has the default, and of the members of a oneof the one that is there is sent. */
+/** A message to encode. Omitted fields take their defaults, and the oneof member that is present is the one sent. */
 export type Draft<T> = T extends Uint8Array
   ? Uint8Array
   : T extends readonly (infer Item)[]
@@ -23,32 +23,32 @@ const { v1 } = millrace;
 
 class NumberTooLarge extends Error {}
 
-const half = 2 ** 32;
+const twoPow32 = 2 ** 32;
 
 class ExactReader extends protobuf.Reader {}
 
-// The library reads two halves and then rounds, or makes a Long of them, as its declarations say: so this takes its place from
-// outside.
-Object.defineProperty(ExactReader.prototype, 'uint64', { value: takeExact });
+// protobufjs either rounds a uint64 or returns a Long, and its type declarations say Long. The method is therefore replaced
+// on the prototype instead of being overridden.
+Object.defineProperty(ExactReader.prototype, 'uint64', { value: readExactUint64 });
 
-function takeExact(this: protobuf.Reader): number {
+function readExactUint64(this: protobuf.Reader): number {
   let value = 0;
   for (let scale = 1, index = 0; index < 10; index++, scale *= 128) {
     if (this.pos >= this.len) throw new RangeError('cut');
     const byte = this.buf[this.pos++] ?? 0;
-    // Far above 2^53 the sum is rounded, and never back into the safe integers.
+    // Above 2^53 the sum is rounded, but never back into the safe range, so the check below is reliable.
     value += (byte & 0x7f) * scale;
     if (byte < 0x80) {
       if (!Number.isSafeInteger(value)) throw new NumberTooLarge();
       return value;
     }
   }
-  throw new RangeError('a varint that does not end');
+  throw new RangeError('varint is longer than 10 bytes');
 }
 
 class ExactWriter extends protobuf.Writer {
   override uint64(value: number): protobuf.Writer {
-    assert(isOffset(value), () => `${value} is no number of the protocol`);
+    assert(isOffset(value), () => `cannot encode ${value} as a uint64: it is not a non-negative safe integer`);
     return super.uint64(value);
   }
 }
@@ -61,12 +61,12 @@ function decode<T>(codec: { decode(reader: protobuf.Reader): T }, bytes: Uint8Ar
   }
 }
 
-/** Fields of type bytes are views over `bytes`. A body that this version does not know is none: `body` is undefined. */
+/** Bytes fields are views on `bytes`. If this version does not know the message's body type, `body` is undefined. */
 export function decodeClientMessage(bytes: Uint8Array): Result<ClientMessage, MessageProblem> {
   return decode(v1.ClientMessage, bytes);
 }
 
-/** Fields of type bytes are views over `bytes`. A body that this version does not know is none: `body` is undefined. */
+/** Bytes fields are views on `bytes`. If this version does not know the message's body type, `body` is undefined. */
 export function decodeServerMessage(bytes: Uint8Array): Result<ServerMessage, MessageProblem> {
   return decode(v1.ServerMessage, bytes);
 }
@@ -79,7 +79,10 @@ export function encodeServerMessage(message: Draft<ServerMessage>): Uint8Array {
   return v1.ServerMessage.encode(message, new ExactWriter()).finish();
 }
 
-/** The answer to a request: fields in any order make the same message, and a copy of the answer with its number would be one more. */
+/**
+ * Encodes the response to a request. Protobuf allows any field order, so the request id is written first, which avoids
+ * copying `reply` to add it.
+ */
 export function encodeReply(requestId: number, reply: Draft<ServerMessage>): Uint8Array {
   return v1.ServerMessage.encode(reply, replyHead(requestId)).finish();
 }
@@ -90,28 +93,31 @@ function replyHead(requestId: number): protobuf.Writer {
 
 const requestIdTag = 1 << 3;
 
-// Field numbers of the protocol with wire type 2, "bytes follow".
+// Tags of length-delimited fields (wire type 2).
 const pushTag = (25 << 3) | 2;
 const fetchTag = (23 << 3) | 2;
 const batchesTag = (15 << 3) | 2;
 
 /**
- * What comes before the batches' own bytes in the message that pushes them: `batches` is the last field, so these bytes, followed
- * by exactly `batchesSize` bytes of batches, are one ServerMessage. The push has no batches of its own.
+ * Encodes the part of a push message that precedes the batch bytes. `batches` is the last field, so this prefix followed by
+ * exactly `batchesSize` bytes of batches forms one ServerMessage. `push` must not contain batches itself.
  */
 export function pushFrame(push: Draft<Push>, batchesSize: number): Uint8Array {
   const fields = v1.Push.encode(push, new ExactWriter()).finish();
   return frame(new ExactWriter(), pushTag, fields, batchesSize);
 }
 
-/** As `pushFrame`, for the answer to a fetch. A reply without batches is whole as it is. */
+/** Like `pushFrame`, for a fetch response. If `batchesSize` is 0, the result is already a complete message. */
 export function fetchReplyFrame(requestId: number, reply: Draft<FetchReply>, batchesSize: number): Uint8Array {
   const fields = v1.FetchReply.encode(reply, new ExactWriter()).finish();
   return frame(replyHead(requestId), fetchTag, fields, batchesSize);
 }
 
 function frame(writer: protobuf.Writer, tag: number, fields: Uint8Array, batchesSize: number): Uint8Array {
-  assert(Number.isInteger(batchesSize) && batchesSize >= 0 && batchesSize < half, () => `batches of ${batchesSize} bytes`);
+  assert(
+    Number.isInteger(batchesSize) && batchesSize >= 0 && batchesSize < twoPow32,
+    () => `invalid batches size ${batchesSize}`,
+  );
   const prefix = batchesSize === 0 ? new Uint8Array(0) : new ExactWriter().uint32(batchesTag).uint32(batchesSize).finish();
   writer.uint32(tag).uint32(fields.length + prefix.length + batchesSize);
   const head = writer.finish();

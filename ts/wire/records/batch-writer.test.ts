@@ -15,7 +15,7 @@ const record: fc.Arbitrary<NewRecord> = fc.record({
   headers: fc.array(fc.record({ name: bytes, value: fc.option(bytes) }), { maxLength: 3 }),
 });
 
-test('record by record gives the bytes that a plan of all of them gives', () => {
+test('appending records one by one gives the same bytes as BatchPlan', () => {
   const property = fc.property(fc.array(record, { minLength: 1, maxLength: 40 }), (records) => {
     const writer = new BatchWriter();
     for (const { timestamp, key, value, headers } of records) {
@@ -34,7 +34,7 @@ test('record by record gives the bytes that a plan of all of them gives', () => 
   fc.assert(property, { numRuns: 100 });
 });
 
-test('stamped again, a batch is that of another producer and whole', () => {
+test('restamping a batch changes its producer and keeps the CRC valid', () => {
   const writer = new BatchWriter();
   writer.append(5, null, Uint8Array.of(1));
   const batch = writer.finish('zstd', Uint8Array.of(7, 7, 7));
@@ -52,7 +52,7 @@ test('stamped again, a batch is that of another producer and whole', () => {
   }
 });
 
-test('a batch of nothing, a broken timestamp and a control batch are our own mistakes', () => {
+test('treats an empty batch, an invalid timestamp or a control batch as a broken invariant', () => {
   expect(() => new BatchWriter().finish()).toThrow(BrokenInvariant);
   expect(() => new BatchWriter().append(0.5, null, null)).toThrow(BrokenInvariant);
   const plan = new BatchPlan([{ timestamp: 0, key: null, value: null }]);

@@ -5,8 +5,8 @@ import type { RecordHeader } from './iterate.js';
 import { layout, magic } from './layout.js';
 import { type Cursor, putVarint, varintSize } from './varint.js';
 
-/** Who wrote a batch: what a broker tells duplicates by. */
-export interface Sequenced {
+/** The idempotent producer fields, which the broker uses to detect duplicates. */
+export interface ProducerSequence {
   readonly producerId: number;
   readonly producerEpoch: number;
   readonly baseSequence: number;
@@ -14,11 +14,11 @@ export interface Sequenced {
 
 const compressionIds: Readonly<Record<CompressionName, number>> = { none: 0, gzip: 1, snappy: 2, lz4: 3, zstd: 4 };
 const noHeaders: readonly RecordHeader[] = [];
-const startSize = 4096;
+const initialSize = 4096;
 
 /**
- * A batch that grows record by record, in memory of its own: nothing is kept of a record but its bytes. Unlike BatchPlan, its size
- * is known only in the end.
+ * Builds a batch one record at a time in its own growable buffer, keeping only the encoded bytes of each record. Unlike
+ * with BatchPlan, the final size is not known in advance.
  */
 export class BatchWriter {
   #cursor: Cursor;
@@ -27,14 +27,14 @@ export class BatchWriter {
   #maxTimestamp = noTimestamp;
 
   constructor() {
-    this.#cursor = { bytes: new Uint8Array(startSize), position: layout.headerSize, end: startSize };
+    this.#cursor = { bytes: new Uint8Array(initialSize), position: layout.headerSize, end: initialSize };
   }
 
   get count(): number {
     return this.#count;
   }
 
-  /** In bytes, uncompressed. */
+  /** The uncompressed size in bytes. */
   get size(): number {
     return this.#cursor.position;
   }
@@ -49,13 +49,13 @@ export class BatchWriter {
     value: Uint8Array | null,
     headers: readonly RecordHeader[] = noHeaders,
   ): void {
-    const cursor = this.#begin(timestamp, key, value === null ? -1 : value.length, headers);
+    const cursor = this.#beginRecord(timestamp, key, value === null ? -1 : value.length, headers);
     putNullable(cursor, key);
     putNullable(cursor, value);
-    this.#end(cursor, headers);
+    this.#endRecord(cursor, headers);
   }
 
-  /** As `append`, with a part of larger bytes as value: no object is made for the record. */
+  /** Like `append`, but the value is the range `from` to `end` of `source`. This avoids allocating a view for each record. */
   appendPart(
     timestamp: number,
     key: Uint8Array | null,
@@ -64,16 +64,19 @@ export class BatchWriter {
     end: number,
     headers: readonly RecordHeader[] = noHeaders,
   ): void {
-    const cursor = this.#begin(timestamp, key, end - from, headers);
+    const cursor = this.#beginRecord(timestamp, key, end - from, headers);
     putNullable(cursor, key);
     putVarint(cursor, end - from);
     copyPart(cursor, source, from, end);
-    this.#end(cursor, headers);
+    this.#endRecord(cursor, headers);
   }
 
-  /** Up to where the key comes. */
-  #begin(timestamp: number, key: Uint8Array | null, valueSize: number, headers: readonly RecordHeader[]): Cursor {
-    assert(Number.isSafeInteger(timestamp) && timestamp >= noTimestamp, 'a timestamp that is neither milliseconds nor -1');
+  /** Writes the record's fields that precede the key. */
+  #beginRecord(timestamp: number, key: Uint8Array | null, valueSize: number, headers: readonly RecordHeader[]): Cursor {
+    assert(
+      Number.isSafeInteger(timestamp) && timestamp >= noTimestamp,
+      'a timestamp must be a non-negative integer in milliseconds, or -1',
+    );
     if (this.#count === 0) this.#firstTimestamp = timestamp;
     if (timestamp > this.#maxTimestamp) this.#maxTimestamp = timestamp;
     const delta = timestamp - this.#firstTimestamp;
@@ -87,7 +90,7 @@ export class BatchWriter {
     return cursor;
   }
 
-  #end(cursor: Cursor, headers: readonly RecordHeader[]): void {
+  #endRecord(cursor: Cursor, headers: readonly RecordHeader[]): void {
     putVarint(cursor, headers.length);
     for (const header of headers) {
       putNullable(cursor, header.name);
@@ -104,15 +107,18 @@ export class BatchWriter {
     this.#cursor = { bytes: grown, position, end: grown.length };
   }
 
-  /** The records alone, as compression takes them. */
+  /** The encoded records without the batch header, which is the input to compression. */
   records(): Uint8Array {
     return this.#cursor.bytes.subarray(layout.headerSize, this.#cursor.position);
   }
 
-  /** The whole batch but for its CRC, which `stampBatch` puts. Without compressed records it is this writer's own memory. */
+  /**
+   * Returns the batch without its producer fields and CRC, which `stampBatch` fills in. Unless `compressed` is given, the
+   * result is a view on this writer's buffer.
+   */
   finish(compression: CompressionName = 'none', compressed?: Uint8Array): Uint8Array {
-    assert(this.#count > 0, 'a batch of no records');
-    const batch = compressed === undefined ? this.#cursor.bytes.subarray(0, this.size) : around(compressed);
+    assert(this.#count > 0, 'a batch must contain at least one record');
+    const batch = compressed === undefined ? this.#cursor.bytes.subarray(0, this.size) : withHeaderSpace(compressed);
     const view = new DataView(batch.buffer, batch.byteOffset, batch.byteLength);
     view.setBigInt64(layout.baseOffset, 0n);
     view.setInt32(layout.length, batch.length - layout.prefixSize);
@@ -127,17 +133,17 @@ export class BatchWriter {
   }
 }
 
-/** Puts who wrote it, or that nobody says so, and then the CRC. The attributes must not be those of a control batch. */
-export function stampBatch(batch: Uint8Array, crc32c: Crc32c, sequenced?: Sequenced): void {
+/** Writes the producer fields (-1 if `producer` is omitted) and then the CRC. The batch must not be a control batch. */
+export function stampBatch(batch: Uint8Array, crc32c: Crc32c, producer?: ProducerSequence): void {
   const view = new DataView(batch.buffer, batch.byteOffset, batch.byteLength);
-  assert((view.getInt16(layout.attributes) & attributeBits.control) === 0, 'a control batch of a producer');
-  view.setBigInt64(layout.producerId, BigInt(sequenced?.producerId ?? -1));
-  view.setInt16(layout.producerEpoch, sequenced?.producerEpoch ?? -1);
-  view.setInt32(layout.baseSequence, sequenced?.baseSequence ?? -1);
+  assert((view.getInt16(layout.attributes) & attributeBits.control) === 0, 'a producer cannot stamp a control batch');
+  view.setBigInt64(layout.producerId, BigInt(producer?.producerId ?? -1));
+  view.setInt16(layout.producerEpoch, producer?.producerEpoch ?? -1);
+  view.setInt32(layout.baseSequence, producer?.baseSequence ?? -1);
   view.setUint32(layout.crc, crc32c(batch.subarray(layout.attributes)));
 }
 
-/** An upper bound of what a record adds to a batch. */
+/** An upper bound on the bytes that a record adds to a batch. */
 export function recordSizeMax(
   key: Uint8Array | null,
   value: Uint8Array | null,
@@ -166,13 +172,13 @@ function nullableSize(bytes: Uint8Array | null): number {
   return bytes === null ? 1 : varintSize(bytes.length) + bytes.length;
 }
 
-function around(compressed: Uint8Array): Uint8Array {
+function withHeaderSpace(compressed: Uint8Array): Uint8Array {
   const batch = new Uint8Array(layout.headerSize + compressed.length);
   batch.set(compressed, layout.headerSize);
   return batch;
 }
 
-/** Below this, a loop beats the call that copies, and the view that a part takes. */
+/** Below these sizes, a byte loop is faster than calling `set`, or than creating a subarray and calling `set`. */
 const copySizeMin = 24;
 const partSizeMin = 96;
 

@@ -13,23 +13,23 @@ export interface NewRecord {
   readonly headers?: readonly RecordHeader[];
 }
 
-/** What an ordinary producer leaves out. */
+/** Optional header fields, which a non-idempotent producer leaves unset. */
 export interface BatchOptions {
   readonly baseOffset?: Offset;
   readonly leaderEpoch?: number;
   readonly producerId?: bigint;
   readonly producerEpoch?: number;
   readonly baseSequence?: number;
-  /** Of `attributeBits`. */
+  /** A combination of `attributeBits`. */
   readonly attributes?: number;
 }
 
-/** Clients and brokers count a batch's bytes in an int32. */
+/** The batch length field is an int32. */
 const batchSizeMax = 2 ** 31 - 1;
 
 /**
- * An uncompressed batch whose size is known before a byte of it exists: claim that much of a ring, then write into the
- * claim. Holds the records until then.
+ * An uncompressed batch whose size is computed before it is encoded, so that the caller can claim exactly that much ring
+ * space and encode into it. Holds references to the records until then.
  */
 export class BatchPlan {
   readonly size: number;
@@ -38,18 +38,18 @@ export class BatchPlan {
   readonly #firstTimestamp: number;
 
   constructor(records: readonly NewRecord[]) {
-    assert(records.length > 0, 'a batch of no records');
-    assert(records.every(hasTimestamp), 'a timestamp that is neither a count of milliseconds nor -1');
+    assert(records.length > 0, 'a batch must contain at least one record');
+    assert(records.every(hasTimestamp), 'a timestamp must be a non-negative integer in milliseconds, or -1');
     this.#records = records;
     this.#firstTimestamp = records[0]?.timestamp ?? noTimestamp;
     this.#recordSizes = records.map((record, index) => bodySize(record, index, this.#firstTimestamp));
     this.size = this.#recordSizes.reduce((sum, size) => sum + varintSize(size) + size, layout.headerSize);
-    assert(this.size <= batchSizeMax, `a batch of ${this.size} bytes`);
+    assert(this.size <= batchSizeMax, `batch of ${this.size} bytes exceeds the maximum batch size`);
   }
 
-  /** Fills the target, which is exactly as large as the batch. */
+  /** Encodes the batch into `target`, which must be exactly `size` bytes long. */
   write(target: Uint8Array, crc32c: Crc32c, options: BatchOptions = {}): void {
-    assert(target.length === this.size, `a batch of ${this.size} bytes into ${target.length}`);
+    assert(target.length === this.size, `cannot write a batch of ${this.size} bytes into a buffer of ${target.length} bytes`);
     this.#writeRecords(target);
     const view = new DataView(target.buffer, target.byteOffset, target.byteLength);
     this.#writeHeader(view, options);
@@ -79,7 +79,7 @@ export class BatchPlan {
       putVarint(cursor, this.#recordSizes[index] ?? 0);
       putBody(cursor, record, index, this.#firstTimestamp);
     }
-    assert(cursor.position === target.length, 'the sizes of records and what was written differ');
+    assert(cursor.position === target.length, 'the encoded records do not match their computed size');
   }
 }
 

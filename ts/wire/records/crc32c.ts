@@ -1,7 +1,7 @@
-// CRC32C for where native code is not: browsers. Node's threads inject the native one, which is many times as fast.
-// Eight tables in a row, so that a step takes eight bytes: table k holds the checksum of a byte that k more bytes follow.
+// Pure JavaScript CRC32C for browsers. On Node, callers inject the native implementation, which is many times faster.
+// Uses slicing-by-8: table k holds the checksum of a byte followed by k zero bytes, so each step consumes eight bytes.
 
-/** What the builder and the checks of record batches are given. */
+/** A CRC32C function, as passed to the batch builders and checks. */
 export type Crc32c = (bytes: Uint8Array) => number;
 
 const polynomial = 0x82f63b78;
@@ -9,21 +9,21 @@ const stride = 8;
 const tables = makeTables();
 
 function makeTables(): Uint32Array {
-  const made = new Uint32Array(stride * 256);
+  const result = new Uint32Array(stride * 256);
   for (let byte = 0; byte < 256; byte++) {
     let crc = byte;
     for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? polynomial : 0);
-    made[byte] = crc;
+    result[byte] = crc;
   }
-  for (let index = 256; index < made.length; index++) {
-    const crc = made[index - 256] ?? 0;
-    made[index] = (crc >>> 8) ^ (made[crc & 0xff] ?? 0);
+  for (let index = 256; index < result.length; index++) {
+    const crc = result[index - 256] ?? 0;
+    result[index] = (crc >>> 8) ^ (result[crc & 0xff] ?? 0);
   }
-  return made;
+  return result;
 }
 
 function entry(table: number, byte: number): number {
-  // Always there: eight tables, and an index of eight bits.
+  // The index is always in range: there are eight tables of 256 entries.
   return tables[(table << 8) | (byte & 0xff)] as number;
 }
 

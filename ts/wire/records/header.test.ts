@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { BatchPlan } from './build.js';
 import { crc32c } from './crc32c.js';
-import { BatchHeader, hasRightCrc } from './header.js';
+import { BatchHeader, hasValidCrc } from './header.js';
 import { layout } from './layout.js';
 
 function aBatch(): Uint8Array {
@@ -22,18 +22,18 @@ const problemOf = (bytes: Uint8Array) => {
   return parsed.ok ? undefined : parsed.error;
 };
 
-test('what is no batch says why', () => {
+test('reports why bytes are not a valid batch header', () => {
   expect(problemOf(aBatch())).toBeUndefined();
   expect(problemOf(aBatch().subarray(0, layout.headerSize))).toBeUndefined();
   expect(problemOf(aBatch().subarray(0, layout.headerSize - 1))).toBe('too-short');
   expect(problemOf(new Uint8Array(0))).toBe('too-short');
-  // A message of the oldest format may be shorter than our header.
+  // A magic 0 message can be shorter than a v2 header.
   expect(problemOf(new Uint8Array(26))).toBe('unsupported-magic');
   for (const length of [-1, 0, 48])
     expect(problemOf(patched((view) => view.setInt32(layout.length, length)))).toBe('invalid-length');
 });
 
-test('offsets and timestamps that a number does not hold exactly are no offsets and timestamps', () => {
+test('rejects offsets and timestamps outside the safe integer range', () => {
   const at = (field: number, value: bigint) => problemOf(patched((view) => view.setBigInt64(field, value)));
   expect(at(layout.baseOffset, 2n ** 53n - 1n)).toBeUndefined();
   for (const value of [2n ** 53n, 2n ** 53n + 1n, 2n ** 63n - 1n, -1n])
@@ -50,17 +50,17 @@ test('offsets and timestamps that a number does not hold exactly are no offsets 
   expect(at(layout.maxTimestamp, 2n ** 53n)).toBe('impossible-timestamps');
 });
 
-test('every flipped bit from the CRC on is found, and a cut batch has no right CRC', () => {
+test('detects every bit flip from the CRC onwards, and a truncated batch', () => {
   const batch = aBatch();
   const parsed = BatchHeader.parse(batch);
   if (!parsed.ok) throw new Error(parsed.error);
-  expect(hasRightCrc(batch, parsed.value, crc32c)).toBe(true);
-  expect(hasRightCrc(batch.subarray(0, batch.length - 1), parsed.value, crc32c)).toBe(false);
-  // The header is a view: it reads the flipped bits of its own fields too.
+  expect(hasValidCrc(batch, parsed.value, crc32c)).toBe(true);
+  expect(hasValidCrc(batch.subarray(0, batch.length - 1), parsed.value, crc32c)).toBe(false);
+  // The header is a view, so it also sees the flipped bits in its own fields.
   for (let bit = layout.crc * 8; bit < batch.length * 8; bit++) {
     const byte = bit >>> 3;
     batch[byte] = (batch[byte] ?? 0) ^ (1 << (bit & 7));
-    expect(hasRightCrc(batch, parsed.value, crc32c)).toBe(false);
+    expect(hasValidCrc(batch, parsed.value, crc32c)).toBe(false);
     batch[byte] = (batch[byte] ?? 0) ^ (1 << (bit & 7));
   }
 });

@@ -3,23 +3,23 @@ import { failed, ok, type Result } from '../../model/result.js';
 import type { Crc32c } from './crc32c.js';
 import { layout, magic } from './layout.js';
 
-/** Why bytes are not a batch that can be read. Finer reasons are given where batches are accepted: in native code. */
+/** The reason why bytes cannot be read as a batch. The native code that validates appends gives more detailed reasons. */
 export type BatchProblem = 'too-short' | 'unsupported-magic' | 'invalid-length' | 'impossible-offsets' | 'impossible-timestamps';
 
 export const noTimestamp = -1;
 export const noProducerId = -1n;
 
-/** Bits of the attributes besides the compression. */
+/** Attribute bits other than the compression type. */
 export const attributeBits = { logAppendTime: 1 << 3, transactional: 1 << 4, control: 1 << 5, deleteHorizon: 1 << 6 } as const;
 
 const compressions = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const;
 export type CompressionName = (typeof compressions)[number];
 
-const half = 2 ** 32;
+const twoPow32 = 2 ** 32;
 
 /**
- * The header of one batch, read where it lies, field by field when asked. Valid as long as the bytes under it; over ring
- * memory, as long as the lease.
+ * A view on a batch header that decodes each field on access. It is valid as long as the underlying bytes are, which for
+ * ring memory means as long as the lease is held.
  */
 export class BatchHeader {
   readonly #view: DataView;
@@ -28,7 +28,7 @@ export class BatchHeader {
     this.#view = view;
   }
 
-  /** Reads the header at the start of the bytes; the rest of the batch need not be there. */
+  /** Parses the header at the start of `bytes`. The rest of the batch need not be present. */
   static parse(bytes: Uint8Array): Result<BatchHeader, BatchProblem> {
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
     if (bytes.length > layout.magic && view.getInt8(layout.magic) !== magic) return failed('unsupported-magic');
@@ -36,15 +36,15 @@ export class BatchHeader {
     const header = new BatchHeader(view);
     if (header.size < layout.headerSize) return failed('invalid-length');
     const lastOffset = header.#int64(layout.baseOffset) + header.lastOffsetDelta;
-    const offsetsExist = isOffset(header.#int64(layout.baseOffset)) && isOffset(lastOffset) && header.lastOffsetDelta >= 0;
-    if (!offsetsExist || header.recordsCount < 0) return failed('impossible-offsets');
-    const timestampsExist = Number.isSafeInteger(header.firstTimestamp) && Number.isSafeInteger(header.maxTimestamp);
-    return timestampsExist ? ok(header) : failed('impossible-timestamps');
+    const areOffsetsValid = isOffset(header.#int64(layout.baseOffset)) && isOffset(lastOffset) && header.lastOffsetDelta >= 0;
+    if (!areOffsetsValid || header.recordsCount < 0) return failed('impossible-offsets');
+    const areTimestampsValid = Number.isSafeInteger(header.firstTimestamp) && Number.isSafeInteger(header.maxTimestamp);
+    return areTimestampsValid ? ok(header) : failed('impossible-timestamps');
   }
 
-  // Beyond 2^53 the sum is rounded, and never back into the safe integers: whoever reads asks for those.
+  // Above 2^53 the sum is rounded, but never back into the safe range, so `parse` can reliably reject such values.
   #int64(at: number): number {
-    return this.#view.getInt32(at) * half + this.#view.getUint32(at + 4);
+    return this.#view.getInt32(at) * twoPow32 + this.#view.getUint32(at + 4);
   }
 
   get baseOffset(): Offset {
@@ -55,7 +55,7 @@ export class BatchHeader {
     return (this.baseOffset + this.lastOffsetDelta) as Offset;
   }
 
-  /** Of the whole batch in bytes. */
+  /** Size of the whole batch in bytes. */
   get size(): number {
     return this.#view.getInt32(layout.length) + layout.prefixSize;
   }
@@ -100,7 +100,7 @@ export class BatchHeader {
     return this.#view.getInt32(layout.recordsCount);
   }
 
-  /** Undefined for the three numbers that no version defines. */
+  /** Undefined for ids 5 to 7, which no Kafka version defines. */
   get compression(): CompressionName | undefined {
     return compressions[this.attributes & 7];
   }
@@ -122,17 +122,17 @@ export class BatchHeader {
   }
 }
 
-/** Of bytes that may be no batch; undefined for none that any version defines. */
+/** Reads the compression type from unvalidated bytes. Returns undefined if it is unknown or the bytes are too short. */
 export function compressionOf(batch: Uint8Array): CompressionName | undefined {
   return compressions[(batch[layout.attributes + 1] ?? 7) & 7];
 }
 
-/** The part of a whole batch that its compression covers. */
+/** The records section of a complete batch, which is the part that is compressed. */
 export function recordsOf(batch: Uint8Array, header: BatchHeader): Uint8Array {
   return batch.subarray(layout.headerSize, header.size);
 }
 
-/** Whether the bytes from the attributes to the end are those that the producer summed. False for a cut batch. */
-export function hasRightCrc(batch: Uint8Array, header: BatchHeader, crc32c: Crc32c): boolean {
+/** Whether the stored CRC matches the bytes from the attributes to the end. False for a truncated batch. */
+export function hasValidCrc(batch: Uint8Array, header: BatchHeader, crc32c: Crc32c): boolean {
   return batch.length >= header.size && crc32c(batch.subarray(layout.attributes, header.size)) === header.crc;
 }

@@ -4,7 +4,7 @@ import type { BatchHeader } from './header.js';
 import { absent, type RecordProblem, RecordScan } from './scan.js';
 import { type Cursor, takeVarint } from './varint.js';
 
-/** One record. Its bytes are views over the batch: copy what outlives it. */
+/** A decoded record. Its key, value and headers are views on the batch, so copy anything that must outlive it. */
 export interface BatchRecord {
   readonly offset: Offset;
   readonly timestamp: number;
@@ -14,42 +14,42 @@ export interface BatchRecord {
 }
 
 export interface RecordHeader {
-  /** UTF-8 by agreement; nobody enforces it. */
+  /** UTF-8 by convention, but not validated. */
   readonly name: Uint8Array;
   readonly value: Uint8Array | null;
 }
 
 /**
- * The records of a batch, out of its uncompressed bytes. Ends after the first problem. A generator, so that a consumer
- * that stops early pays for no more than it read.
+ * Iterates over the records in a batch's uncompressed bytes, stopping after the first error. It is lazy, so a consumer that
+ * stops early decodes only what it read.
  */
 export function* iterateRecords(header: BatchHeader, records: Uint8Array): Generator<Result<BatchRecord, RecordProblem>, void> {
   const reader = new RecordReader(header, records);
-  for (let taken = reader.next(); taken !== undefined; taken = reader.next()) {
-    yield typeof taken === 'string' ? failed(taken) : ok(taken);
+  for (let result = reader.next(); result !== undefined; result = reader.next()) {
+    yield typeof result === 'string' ? failed(result) : ok(result);
   }
 }
 
-/** The records of a batch one by one, each as an object. */
+/** Reads a batch's records one at a time as objects. */
 export class RecordReader {
   readonly #scan: RecordScan;
-  #isOver = false;
+  #isDone = false;
 
   constructor(header: BatchHeader, records: Uint8Array) {
     this.#scan = new RecordScan(header, records);
   }
 
-  /** Undefined after the last record, and after a problem, which is told once. */
+  /** Returns the next record, or an error once. After the last record or an error, it returns undefined. */
   next(): BatchRecord | RecordProblem | undefined {
     const scan = this.#scan;
-    if (this.#isOver) return undefined;
+    if (this.#isDone) return undefined;
     if (scan.next()) return recordAt(scan);
-    this.#isOver = true;
+    this.#isDone = true;
     return scan.problem;
   }
 }
 
-/** The record that a scan stands on. */
+/** Creates an object for the scan's current record. */
 export function recordAt(scan: RecordScan): BatchRecord {
   const { bytes, timestamp } = scan;
   const key = scan.keyEnd === absent ? null : bytes.subarray(scan.keyFrom, scan.keyEnd);
@@ -59,7 +59,7 @@ export function recordAt(scan: RecordScan): BatchRecord {
 
 const noHeaders: readonly RecordHeader[] = [];
 
-/** The headers of the record that a scan stands on. */
+/** Decodes the headers of the scan's current record. */
 export function headersAt({ bytes, headersFrom, headersCount }: RecordScan): readonly RecordHeader[] {
   if (headersCount === 0) return noHeaders;
   const cursor: Cursor = { bytes, position: headersFrom, end: bytes.length };
@@ -71,7 +71,7 @@ export function headersAt({ bytes, headersFrom, headersCount }: RecordScan): rea
   return headers;
 }
 
-/** Of a field that the scan has been over: it is whole. */
+/** Reads a field that the scan has already validated. */
 function takeNullable(cursor: Cursor): Uint8Array | null {
   const size = takeVarint(cursor) ?? absent;
   if (size < 0) return null;

@@ -1,11 +1,12 @@
-// Record batch v2; native/src/codec/batch/mod.rs draws it. Big-endian. The CRC covers everything from the attributes on.
+// The layout of record batch v2, illustrated in native/src/protocol/records/batch/mod.rs. Integers are big-endian. The CRC covers
+// everything from the attributes onwards.
 
 export const magic = 2;
 
-/** Where each field begins. */
+/** The byte offset of each field. */
 export const layout = {
   baseOffset: 0,
-  /** Counts the bytes from 12 on. */
+  /** The batch length, which counts the bytes from offset 12 onwards. */
   length: 8,
   leaderEpoch: 12,
   magic: 16,

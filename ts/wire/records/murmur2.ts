@@ -1,9 +1,9 @@
-// Kafka's own variant, with its seed: keys go to the partitions to which every Kafka client sends them.
+// Kafka's variant of murmur2, with Kafka's seed, so that keys map to the same partitions as with other Kafka clients.
 
 const m = 0x5bd1e995;
 const seed = 0x9747b28c;
 
-/** As Java has it: a signed 32-bit integer. */
+/** Returns a signed 32-bit integer, as in Java. */
 export function murmur2(bytes: Uint8Array): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const wholeEnd = bytes.length & ~3;

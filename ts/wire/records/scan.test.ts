@@ -20,7 +20,7 @@ function headerOf(batch: Uint8Array): BatchHeader {
   return parsed.value;
 }
 
-test('parts of larger bytes give the batch that values of their own give, and a scan finds them', () => {
+test('appendPart gives the same batch as append, and a scan reads it back', () => {
   const property = fc.property(fc.array(record, { minLength: 1, maxLength: 30 }), (records) => {
     const whole = Buffer.concat(records.map(({ value }) => value));
     const parts = new BatchWriter();
@@ -47,7 +47,7 @@ test('parts of larger bytes give the batch that values of their own give, and a 
   fc.assert(property, { numRuns: 100 });
 });
 
-test('whatever bytes stand for records, a scan ends, and a reader tells the same problem once', () => {
+test('a scan of corrupted records terminates, and a reader reports the same error once', () => {
   const writer = new BatchWriter();
   for (let count = 0; count < 5; count++)
     writer.append(count, null, Uint8Array.of(1, 2, 3), [{ name: Uint8Array.of(4), value: null }]);

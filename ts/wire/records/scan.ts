@@ -2,38 +2,41 @@ import { isOffset } from '../../model/offset.js';
 import type { BatchHeader } from './header.js';
 import { type Cursor, takeVarint, takeVarlong } from './varint.js';
 
-/** A record that ends inside a field, sizes that cannot be, offsets that do not ascend, bytes behind the last record. */
+/**
+ * The ways in which records can be malformed: truncated inside a field, an invalid length, trailing bytes, offsets that do
+ * not increase, or an out-of-range timestamp.
+ */
 export type RecordProblem = 'cut' | 'negative-size' | 'trailing-bytes' | 'offset-delta' | 'timestamp';
 
-/** What stands for a key or value that is null, in place of where it ends. */
+/** The end position of a null key or value. */
 export const absent = -1;
 
 /**
- * Goes through the records of a batch without making an object of any: after each `next`, where its parts lie in `bytes`. What all
- * records share is taken out of the header once.
+ * Scans a batch's records without allocating. After each `next`, the fields give the positions of the current record's
+ * parts in `bytes`. Values shared by all records are read from the header once.
  */
 export class RecordScan {
   readonly bytes: Uint8Array;
   offset = -1;
   timestamp = -1;
   keyFrom = 0;
-  /** `absent` where the key is null. */
+  /** `absent` if the key is null. */
   keyEnd = absent;
   valueFrom = 0;
-  /** `absent` where the value is null. */
+  /** `absent` if the value is null. */
   valueEnd = absent;
   headersFrom = 0;
   headersCount = 0;
-  /** Why `next` said that there is no more, though there is. */
+  /** Set if `next` returned false because of malformed data. */
   problem: RecordProblem | undefined;
   readonly #cursor: Cursor;
   readonly #end: number;
   readonly #baseOffset: number;
   readonly #lastOffsetDelta: number;
   readonly #firstTimestamp: number;
-  /** Of all records, where the broker stamped them. */
+  /** The timestamp of every record, if the batch uses LogAppendTime. */
   readonly #appendTime: number | undefined;
-  #left: number;
+  #remaining: number;
   #lastDelta = -1;
 
   constructor(header: BatchHeader, records: Uint8Array) {
@@ -44,24 +47,24 @@ export class RecordScan {
     this.#lastOffsetDelta = header.lastOffsetDelta;
     this.#firstTimestamp = header.firstTimestamp;
     this.#appendTime = header.isLogAppendTime ? header.maxTimestamp : undefined;
-    this.#left = header.recordsCount;
+    this.#remaining = header.recordsCount;
   }
 
-  /** False after the last record, and after a problem. */
+  /** Advances to the next record. Returns false after the last record or an error. */
   next(): boolean {
-    if (this.#left <= 0) return this.#ended();
-    this.#left--;
+    if (this.#remaining <= 0) return this.#checkEnd();
+    this.#remaining--;
     const problem = this.#take();
     return problem === undefined || this.#stop(problem);
   }
 
-  #ended(): boolean {
+  #checkEnd(): boolean {
     return this.#cursor.position < this.#end && this.#stop('trailing-bytes');
   }
 
   #stop(problem: RecordProblem): boolean {
     this.problem ??= problem;
-    this.#left = 0;
+    this.#remaining = 0;
     this.#cursor.position = this.#end;
     return false;
   }
@@ -74,7 +77,7 @@ export class RecordScan {
     if (size < 0) return 'negative-size';
     if (size > cursor.end - cursor.position || size < 1) return 'cut';
     cursor.end = cursor.position + size;
-    // The first byte of a record is attributes that mean nothing.
+    // Skip the record's attributes byte, which is unused.
     cursor.position++;
     const problem = this.#takeBody(cursor);
     return problem === undefined && cursor.position < cursor.end ? 'trailing-bytes' : problem;
@@ -84,7 +87,7 @@ export class RecordScan {
     const timestampDelta = takeVarlong(body);
     const offsetDelta = takeVarint(body);
     if (timestampDelta === undefined || offsetDelta === undefined) return 'cut';
-    const problem = this.#takeKey(body) ?? this.#takeValue(body) ?? this.#passHeaders(body);
+    const problem = this.#takeKey(body) ?? this.#takeValue(body) ?? this.#skipHeaders(body);
     if (problem !== undefined) return problem;
     const offset = this.#baseOffset + offsetDelta;
     if (offsetDelta <= this.#lastDelta || offsetDelta > this.#lastOffsetDelta || !isOffset(offset)) return 'offset-delta';
@@ -97,46 +100,46 @@ export class RecordScan {
   }
 
   #takeKey(body: Cursor): RecordProblem | undefined {
-    const problem = passNullable(body);
-    this.keyFrom = passedFrom;
-    this.keyEnd = passedEnd;
+    const problem = skipNullable(body);
+    this.keyFrom = skippedFrom;
+    this.keyEnd = skippedEnd;
     return problem;
   }
 
   #takeValue(body: Cursor): RecordProblem | undefined {
-    const problem = passNullable(body);
-    this.valueFrom = passedFrom;
-    this.valueEnd = passedEnd;
+    const problem = skipNullable(body);
+    this.valueFrom = skippedFrom;
+    this.valueEnd = skippedEnd;
     return problem;
   }
 
-  #passHeaders(body: Cursor): RecordProblem | undefined {
+  #skipHeaders(body: Cursor): RecordProblem | undefined {
     const count = takeVarint(body);
     if (count === undefined) return 'cut';
     if (count < 0) return 'negative-size';
     this.headersFrom = body.position;
     this.headersCount = count;
     for (let index = 0; index < count; index++) {
-      const problem = passNullable(body) ?? (passedEnd === absent ? 'negative-size' : undefined) ?? passNullable(body);
+      const problem = skipNullable(body) ?? (skippedEnd === absent ? 'negative-size' : undefined) ?? skipNullable(body);
       if (problem !== undefined) return problem;
     }
     return undefined;
   }
 }
 
-// Where the last field that was passed lies: beside the function, as a pair to return would be an object per field.
-let passedFrom = 0;
-let passedEnd = absent;
+// The range of the last skipped field. These are module variables because returning a pair would allocate an object per field.
+let skippedFrom = 0;
+let skippedEnd = absent;
 
-function passNullable(cursor: Cursor): RecordProblem | undefined {
+function skipNullable(cursor: Cursor): RecordProblem | undefined {
   const size = takeVarint(cursor);
   if (size === undefined) return 'cut';
-  passedFrom = cursor.position;
-  passedEnd = absent;
+  skippedFrom = cursor.position;
+  skippedEnd = absent;
   if (size === -1) return undefined;
   if (size < 0) return 'negative-size';
   if (size > cursor.end - cursor.position) return 'cut';
   cursor.position += size;
-  passedEnd = cursor.position;
+  skippedEnd = cursor.position;
   return undefined;
 }

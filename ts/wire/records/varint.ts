@@ -1,32 +1,32 @@
-// Integers of variable size as records hold them: seven bits a byte, lowest first, the sign folded into bit 0 (0, -1, 1,
-// -2 … become 0, 1, 2, 3 …). Worked on as two halves of 32 bits: no BigInt is made per field. Rust's twin is
-// native/src/codec/varint.rs; test/golden/record-batch holds both to the same bytes.
+// Zigzag varints as used in records: seven bits per byte, least significant group first, with the sign in bit 0 (0, -1, 1,
+// -2 … become 0, 1, 2, 3 …). Values are processed as two 32-bit halves to avoid allocating a BigInt per field. The Rust
+// implementation is native/src/protocol/records/varint.rs, and both are checked against test/fixtures/record-batch.
 
-const half = 2 ** 32;
+const twoPow32 = 2 ** 32;
 const varlongSizeMax = 10;
 const varintSizeMax = 5;
 
-/** A place in bytes that moves as fields are taken or put. */
+/** A position in a buffer that advances as fields are read or written. */
 export interface Cursor {
   readonly bytes: Uint8Array;
   position: number;
-  /** Where the record, or the bytes, end. */
+  /** The end of the current record or of the buffer. */
   end: number;
 }
 
-/** The size of any integer that a number holds exactly. */
+/** The encoded size of a safe integer. */
 export function varintSize(value: number): number {
-  // Folded, an integer of |v| < 2^k takes k + 1 bits.
-  const folded = value < 0 ? -(value + 1) * 2 + 1 : value * 2;
+  // After zigzag encoding, an integer with |v| < 2^k takes k + 1 bits.
+  const zigzag = value < 0 ? -(value + 1) * 2 + 1 : value * 2;
   let size = 1;
-  for (let bound = 128; folded >= bound; bound *= 128) size++;
+  for (let bound = 128; zigzag >= bound; bound *= 128) size++;
   return size;
 }
 
-/** Puts a varint and moves on. The caller has made room for `varintSize`. */
+/** Writes a varint and advances the cursor. The caller must ensure that `varintSize` bytes are available. */
 export function putVarint(cursor: Cursor, value: number): void {
   const sign = value < 0 ? -1 : 0;
-  const high = Math.floor(value / half);
+  const high = Math.floor(value / twoPow32);
   let low = (value << 1) ^ sign;
   let rest = ((high << 1) | (value >>> 31)) ^ sign;
   const { bytes } = cursor;
@@ -38,7 +38,7 @@ export function putVarint(cursor: Cursor, value: number): void {
   bytes[cursor.position++] = low & 0x7f;
 }
 
-/** Takes a 64-bit varint and moves on; undefined for one that does not end or that a number does not hold exactly. */
+/** Reads a 64-bit varint and advances the cursor. Returns undefined if it is unterminated or not a safe integer. */
 export function takeVarlong(cursor: Cursor): number | undefined {
   const sizeMax = Math.min(varlongSizeMax, cursor.end - cursor.position);
   let low = 0;
@@ -50,9 +50,9 @@ export function takeVarlong(cursor: Cursor): number | undefined {
     if (index === 4) high = bits >>> 4;
     if (index > 4) high |= bits << (7 * index - 32);
     if (byte < 0x80) {
-      // The tenth byte has room for one bit.
+      // The tenth byte may contribute only one bit.
       if (index === 9 && byte > 1) return undefined;
-      const value = unfold(low, high);
+      const value = decodeZigzag(low, high);
       if (value !== undefined) cursor.position += index + 1;
       return value;
     }
@@ -60,15 +60,18 @@ export function takeVarlong(cursor: Cursor): number | undefined {
   return undefined;
 }
 
-function unfold(low: number, high: number): number | undefined {
+function decodeZigzag(low: number, high: number): number | undefined {
   const sign = -(low & 1);
   const valueLow = ((low >>> 1) | (high << 31)) ^ sign;
   const valueHigh = (high >>> 1) ^ sign;
-  const value = valueHigh * half + (valueLow >>> 0);
+  const value = valueHigh * twoPow32 + (valueLow >>> 0);
   return Number.isSafeInteger(value) ? value : undefined;
 }
 
-/** Takes a 32-bit varint and moves on; undefined for one that does not end, does not fit, or takes more than five bytes. */
+/**
+ * Reads a 32-bit varint and advances the cursor. Returns undefined if it is unterminated, out of range or longer than five
+ * bytes.
+ */
 export function takeVarint(cursor: Cursor): number | undefined {
   const from = cursor.position;
   const value = takeVarlong(cursor);

@@ -1,41 +1,42 @@
-//! The bytes of a journaled log without the log: the same commits into one file (gathered, O_DIRECT, fdatasync linked),
-//! the same batches into a file per partition (buffered), the same checkpoints (every dirty file synced, then a small
-//! record), the same number of each in flight. One thread; nothing is checked, indexed or answered.
+//! The I/O of a journaled log without the log's logic. It makes the same journal writes to one file (vectored, `O_DIRECT`,
+//! with a linked fdatasync), the same buffered writes to one file per partition, and the same checkpoints (sync every dirty
+//! file, then write a small record), with the same number of each in flight. It uses one thread and does no validation,
+//! indexing or responses.
 //!
 //! ```text
-//!   feed ──► committed by the journal ──► freed by a checkpoint
+//!   feed ──► written to the journal ──► freed by a checkpoint
 //!       └──► written to its partition's file ──► synced
 //! ```
 #![allow(unsafe_code)]
 
 use super::ring::Ring;
-use crate::cpu::Mark;
-use crate::lap::{AckLatencies, Lap};
-use crate::system::{open_direct, raw, write_gathered};
+use crate::cpu::UsageSnapshot;
+use crate::runs::{AckLatencies, Run};
+use crate::system::{open_direct, raw, write_vectored};
 use millrace_native::io::{AlignedBuffer, BLOCK_SIZE};
 use std::collections::VecDeque;
 use std::fs::{File, OpenOptions};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// What both sides do.
+/// Workload parameters shared by the store and the bare loop.
 #[derive(Clone, Copy, Debug)]
 pub struct Shape {
     pub partitions: usize,
     pub batch_size: usize,
-    /// Bytes offered and not acknowledged.
+    /// Maximum bytes submitted but not yet acknowledged.
     pub window: usize,
     pub memory: usize,
     pub journal_size: u64,
     pub depth: usize,
-    pub commit_size_max: usize,
-    /// Unwritten bytes worth a write to a partition's file, and of all partitions together at most.
+    pub journal_write_size_max: usize,
+    /// Unwritten bytes per partition that trigger a write to its file, and the limit for all partitions together.
     pub write_size: usize,
     pub unwritten_size_max: usize,
     pub syncs_max: usize,
 }
 
-/// What the store wrote besides the batches, taken from its own counters.
+/// What the store wrote in addition to the batches, taken from its own counters.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Overhead {
     /// Journal bytes per batch byte.
@@ -43,18 +44,18 @@ pub struct Overhead {
     pub record_size: usize,
 }
 
-struct Commit {
-    first: u64,
+struct JournalWrite {
+    token: u64,
     count: usize,
     position: u64,
     size: u64,
-    pieces: Box<[libc::iovec]>,
+    iovecs: Box<[libc::iovec]>,
     is_complete: bool,
 }
 
 enum Checkpoint {
     Idle,
-    /// The files still to be synced; the batches whose commits it frees.
+    /// Holds the files that still need a sync. The checkpoint will free the journal space of the batches below `boundary`.
     Syncing {
         files: Vec<usize>,
         in_flight: usize,
@@ -68,7 +69,7 @@ enum Checkpoint {
 const SYNC: u64 = 1 << 62;
 const RECORD: u64 = 1 << 61;
 
-pub struct Bare {
+pub struct BareJournaledLog {
     shape: Shape,
     overhead: Overhead,
     ring: Ring,
@@ -79,18 +80,18 @@ pub struct Bare {
     records: [File; 2],
     files: Vec<File>,
     sizes: Vec<u64>,
-    /// Per partition: batches fed and not written.
+    /// For each partition, the batches that were fed but not yet written to its file.
     pending: Vec<VecDeque<u64>>,
     is_dirty: Vec<bool>,
-    /// Batches are numbered; batch n belongs to partition n modulo their count.
+    /// Batches are numbered consecutively. Batch n belongs to partition n modulo the partition count.
     fed: u64,
-    committed: u64,
+    journaled: u64,
     acknowledged: u64,
     written: u64,
     offered_at: VecDeque<Instant>,
-    commits: VecDeque<Commit>,
-    commit_next: u64,
-    /// Where the next commit goes, and the space of those not yet freed: end batch and size.
+    journal_writes: VecDeque<JournalWrite>,
+    next_token: u64,
+    /// The position of the next journal write, and the writes not yet freed as (end batch number, size).
     head: u64,
     live: VecDeque<(u64, u64)>,
     live_size: u64,
@@ -99,17 +100,22 @@ pub struct Bare {
     pub latencies: AckLatencies,
 }
 
-impl Bare {
+impl BareJournaledLog {
     /// # Panics
-    /// If a file can't be made.
+    /// If a file cannot be created.
     #[must_use]
     pub fn new(directory: &Path, shape: Shape, overhead: Overhead) -> Self {
         let open = |path: &Path| {
-            OpenOptions::new().create(true).truncate(false).write(true).open(path).expect("a file of the bare loop")
+            OpenOptions::new()
+                .create(true)
+                .truncate(false)
+                .write(true)
+                .open(path)
+                .expect("failed to create a file for the bare loop")
         };
         let files = (0..shape.partitions)
             .map(|index| {
-                // As the store has it: a directory per partition.
+                // One directory per partition, as in the store.
                 let partition = directory.join(format!("{index}"));
                 std::fs::create_dir(&partition).expect("a partition's directory");
                 open(&partition.join("0.log"))
@@ -132,12 +138,12 @@ impl Bare {
             pending: vec![VecDeque::new(); shape.partitions],
             is_dirty: vec![false; shape.partitions],
             fed: 0,
-            committed: 0,
+            journaled: 0,
             acknowledged: 0,
             written: 0,
             offered_at: VecDeque::new(),
-            commits: VecDeque::new(),
-            commit_next: 0,
+            journal_writes: VecDeque::new(),
+            next_token: 0,
             head: 0,
             live: VecDeque::new(),
             live_size: 0,
@@ -153,27 +159,27 @@ impl Bare {
         self.shape.journal_size
     }
 
-    /// Acknowledges at least so many bytes, unless the time is over first, and comes to rest.
-    pub fn lap(&mut self, batch: &[u8], size: u64, time_max: Duration) -> Lap {
-        let mark = Mark::now();
+    /// Runs until `size` bytes are acknowledged or the time limit is reached, then waits for all I/O to finish.
+    pub fn run(&mut self, batch: &[u8], size: u64, time_max: Duration) -> Run {
+        let snapshot = UsageSnapshot::now();
         let (before, checkpoints) = (self.acknowledged, self.checkpoints);
         let wanted = before + size / self.shape.batch_size as u64;
-        let begin = Instant::now();
-        while self.acknowledged < wanted && begin.elapsed() < time_max {
+        let start = Instant::now();
+        while self.acknowledged < wanted && start.elapsed() < time_max {
             self.feed(batch);
-            let has_progress = self.commit();
+            let has_progress = self.write_journal();
             self.advance_checkpoint();
             self.enter(!has_progress);
         }
-        self.rest();
+        self.drain();
         let acknowledged = (self.acknowledged - before) * self.shape.batch_size as u64;
-        Lap { acknowledged, spent: mark.spent(), checkpoints: self.checkpoints - checkpoints }
+        Run { acknowledged, usage: snapshot.usage_since(), checkpoints: self.checkpoints - checkpoints }
     }
 
-    fn rest(&mut self) {
+    fn drain(&mut self) {
         self.write_segments(true);
-        while self.committed < self.fed || self.ring.in_flight() > 0 || !matches!(self.checkpoint, Checkpoint::Idle) {
-            self.commit();
+        while self.journaled < self.fed || self.ring.in_flight() > 0 || !matches!(self.checkpoint, Checkpoint::Idle) {
+            self.write_journal();
             self.advance_checkpoint();
             self.enter(true);
         }
@@ -201,11 +207,12 @@ impl Bare {
         self.write_segments(false);
     }
 
-    /// Everything at once, when that makes writes as large as the store's.
+    /// Writes the pending batches of all partitions, once the writes would be as large as the store's (or at once, if `all`
+    /// is set).
     fn write_segments(&mut self, all: bool) {
         let unwritten = (self.fed - self.written) as usize * self.shape.batch_size;
-        let worth = (self.shape.write_size * self.shape.partitions).min(self.shape.unwritten_size_max);
-        if !all && unwritten < worth {
+        let threshold = (self.shape.write_size * self.shape.partitions).min(self.shape.unwritten_size_max);
+        if !all && unwritten < threshold {
             return;
         }
         for partition in 0..self.shape.partitions {
@@ -218,69 +225,69 @@ impl Bare {
 
     fn write_partition(&mut self, partition: usize) {
         let numbers = std::mem::take(&mut self.pending[partition]);
-        let pieces: Vec<libc::iovec> = numbers.iter().map(|number| self.piece(*number, 1)).collect();
-        for group in pieces.chunks(1024) {
-            write_gathered(&self.files[partition], group, self.sizes[partition]);
+        let iovecs: Vec<libc::iovec> = numbers.iter().map(|number| self.slice(*number, 1)).collect();
+        for group in iovecs.chunks(1024) {
+            write_vectored(&self.files[partition], group, self.sizes[partition]);
             self.sizes[partition] += (group.len() * self.shape.batch_size) as u64;
         }
         self.is_dirty[partition] = true;
     }
 
-    fn piece(&self, number: u64, count: usize) -> libc::iovec {
+    fn slice(&self, number: u64, count: usize) -> libc::iovec {
         let at = (number % self.slots) as usize * self.shape.batch_size;
-        let piece = self.memory.piece(at, count * self.shape.batch_size);
-        libc::iovec { iov_base: piece.pointer().cast(), iov_len: piece.size() }
+        let slice = self.memory.io_slice(at, count * self.shape.batch_size);
+        libc::iovec { iov_base: slice.pointer().cast(), iov_len: slice.size() }
     }
 
-    /// True if a commit went out.
-    fn commit(&mut self) -> bool {
+    /// Submits journal writes. Returns true if at least one was submitted.
+    fn write_journal(&mut self) -> bool {
         let mut has_progress = false;
-        while self.commits.len() < self.shape.depth && self.committed < self.fed {
-            let round = self.shape.partitions.min(self.shape.commit_size_max / self.shape.batch_size).max(1) as u64;
-            // A round at a time, whole: what a commit of the store gathers from one round of the producer.
-            let waits_for_more = self.fed - self.committed < round && !self.commits.is_empty();
-            let count = (self.fed - self.committed).min(round);
-            let Some((position, size)) = self.room_for(count).filter(|_| !waits_for_more) else { break };
+        while self.journal_writes.len() < self.shape.depth && self.journaled < self.fed {
+            let round = self.shape.partitions.min(self.shape.journal_write_size_max / self.shape.batch_size).max(1) as u64;
+            // Write one whole round at a time, as the store's group commit collects one round of the producer.
+            let waits_for_more = self.fed - self.journaled < round && !self.journal_writes.is_empty();
+            let count = (self.fed - self.journaled).min(round);
+            let Some((position, size)) = self.journal_space_for(count).filter(|_| !waits_for_more) else { break };
             self.submit(position, size, count);
             has_progress = true;
         }
         has_progress
     }
 
-    fn room_for(&self, count: u64) -> Option<(u64, u64)> {
+    fn journal_space_for(&self, count: u64) -> Option<(u64, u64)> {
         let payload = count as f64 * self.shape.batch_size as f64;
         let size = ((payload * self.overhead.journal.max(1.0)) as u64).next_multiple_of(BLOCK_SIZE as u64);
         let position = if self.head + size > self.shape.journal_size { 0 } else { self.head };
-        // What a wrap leaves unused at the end is less than a commit.
+        // Wrapping around wastes less than one write's size at the end of the journal.
         (self.live_size + 2 * size <= self.shape.journal_size).then_some((position, size))
     }
 
     fn submit(&mut self, position: u64, size: u64, count: u64) {
-        let mut pieces = Vec::new();
+        let mut iovecs = Vec::new();
         let payload = count as usize * self.shape.batch_size;
-        let header = self.headers.piece(0, size as usize - payload);
+        let header = self.headers.io_slice(0, size as usize - payload);
         if header.size() > 0 {
-            pieces.push(libc::iovec { iov_base: header.pointer().cast(), iov_len: header.size() });
+            iovecs.push(libc::iovec { iov_base: header.pointer().cast(), iov_len: header.size() });
         }
-        let to_end = (self.slots - self.committed % self.slots).min(count);
-        pieces.push(self.piece(self.committed, to_end as usize));
+        let to_end = (self.slots - self.journaled % self.slots).min(count);
+        iovecs.push(self.slice(self.journaled, to_end as usize));
         if count > to_end {
-            pieces.push(self.piece(self.committed + to_end, (count - to_end) as usize));
+            iovecs.push(self.slice(self.journaled + to_end, (count - to_end) as usize));
         }
-        let pieces = pieces.into_boxed_slice();
-        self.ring.write_synced(raw(&self.journal), &pieces, position, self.commit_next);
-        self.commits.push_back(Commit {
-            first: self.commit_next,
+        let iovecs = iovecs.into_boxed_slice();
+        self.ring.write_synced(raw(&self.journal), &iovecs, position, self.next_token);
+        self.journal_writes.push_back(JournalWrite {
+            token: self.next_token,
             count: count as usize,
             position,
             size,
-            pieces,
+            iovecs,
             is_complete: false,
         });
-        self.commit_next += 1;
-        self.committed += count;
+        self.next_token += 1;
+        self.journaled += count;
         self.head = position + size;
-        self.live.push_back((self.committed, size));
+        self.live.push_back((self.journaled, size));
         self.live_size += size;
     }
 
@@ -291,22 +298,26 @@ impl Bare {
                 let boundary = *boundary;
                 self.checkpoint_done(boundary);
             }
-            _ => self.committed_one(token),
+            _ => self.complete_journal_write(token),
         }
     }
 
-    fn committed_one(&mut self, token: u64) {
-        let commit = self.commits.iter_mut().find(|commit| commit.first == token).expect("a commit in flight");
-        commit.is_complete = true;
-        while self.commits.front().is_some_and(|commit| commit.is_complete) {
-            let commit = self.commits.pop_front().expect("just seen");
-            debug_assert!(commit.position + commit.size <= self.shape.journal_size && !commit.pieces.is_empty());
+    fn complete_journal_write(&mut self, token: u64) {
+        let write = self
+            .journal_writes
+            .iter_mut()
+            .find(|write| write.token == token)
+            .expect("the token belongs to no journal write in flight");
+        write.is_complete = true;
+        while self.journal_writes.front().is_some_and(|write| write.is_complete) {
+            let write = self.journal_writes.pop_front().expect("the front was just checked");
+            debug_assert!(write.position + write.size <= self.shape.journal_size && !write.iovecs.is_empty());
             let is_checkpointing = !matches!(self.checkpoint, Checkpoint::Idle);
-            for _ in 0..commit.count {
+            for _ in 0..write.count {
                 let latency = self.offered_at.pop_front().expect("fed").elapsed();
-                self.latencies.note(latency, is_checkpointing);
+                self.latencies.record(latency, is_checkpointing);
             }
-            self.acknowledged += commit.count as u64;
+            self.acknowledged += write.count as u64;
         }
     }
 
@@ -328,15 +339,15 @@ impl Bare {
         }
         let boundary = *boundary;
         let record = &self.records[(self.checkpoints % 2) as usize];
-        let piece = self.headers.piece(0, self.overhead.record_size.clamp(1, self.headers.size()));
-        write_gathered(record, &[libc::iovec { iov_base: piece.pointer().cast(), iov_len: piece.size() }], 0);
+        let slice = self.headers.io_slice(0, self.overhead.record_size.clamp(1, self.headers.size()));
+        write_vectored(record, &[libc::iovec { iov_base: slice.pointer().cast(), iov_len: slice.size() }], 0);
         self.ring.sync(raw(record), RECORD);
         self.checkpoint = Checkpoint::Recording { boundary };
     }
 
     fn checkpoint_done(&mut self, boundary: u64) {
         while self.live.front().is_some_and(|(end, _)| *end <= boundary) {
-            let (_, size) = self.live.pop_front().expect("just seen");
+            let (_, size) = self.live.pop_front().expect("the front was just checked");
             self.live_size -= size;
         }
         self.checkpoints += 1;
@@ -344,13 +355,13 @@ impl Bare {
     }
 }
 
-/// Blocks that were never written cost more the first time.
+/// Fills the journal with zeroes, because the first write to a block is more expensive.
 fn prewrite(journal: &File, size: u64, zeros: &AlignedBuffer) {
-    let piece = zeros.piece(0, zeros.size());
+    let slice = zeros.io_slice(0, zeros.size());
     let mut position = 0;
     while position < size {
-        write_gathered(journal, &[libc::iovec { iov_base: piece.pointer().cast(), iov_len: piece.size() }], position);
-        position += piece.size() as u64;
+        write_vectored(journal, &[libc::iovec { iov_base: slice.pointer().cast(), iov_len: slice.size() }], position);
+        position += slice.size() as u64;
     }
-    journal.sync_all().expect("the journal is pre-written");
+    journal.sync_all().expect("failed to sync the pre-written journal");
 }

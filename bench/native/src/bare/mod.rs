@@ -1,4 +1,4 @@
-//! What the store is compared with: loops that do only the system calls for the same bytes.
+//! The baselines for the store: loops that make only the system calls needed for the same bytes.
 
 pub mod journaled;
 pub mod open_loop;

@@ -1,10 +1,10 @@
-//! A write call per batch, or per few of them, into one file per partition, one after the other: what an unsynced log could
-//! cost at least.
+//! The lower bound for the cost of an unsynced log: one write call per batch (or per few batches), round-robin over one file
+//! per partition.
 #![allow(unsafe_code)]
 
-use crate::cpu::Mark;
-use crate::lap::Lap;
-use crate::system::write_gathered;
+use crate::cpu::UsageSnapshot;
+use crate::runs::Run;
+use crate::system::write_vectored;
 use millrace_native::io::AlignedBuffer;
 use std::fs::File;
 use std::path::Path;
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 pub struct PageCacheWriter {
     files: Vec<File>,
     sizes: Vec<u64>,
-    /// The batches pass through memory as large as the store's ring.
+    /// Batches pass through a buffer as large as the store's ring.
     memory: AlignedBuffer,
     at: usize,
     next: usize,
@@ -22,11 +22,11 @@ pub struct PageCacheWriter {
 
 impl PageCacheWriter {
     /// # Panics
-    /// If a file can't be made.
+    /// If a file cannot be created.
     #[must_use]
     pub fn new(directory: &Path, partitions: usize, memory: usize, batches_per_write: usize) -> Self {
-        let files =
-            (0..partitions).map(|index| File::create(directory.join(index.to_string())).expect("a file of the bare loop"));
+        let files = (0..partitions)
+            .map(|index| File::create(directory.join(index.to_string())).expect("failed to create a file for the bare loop"));
         Self {
             files: files.collect(),
             sizes: vec![0; partitions],
@@ -37,14 +37,14 @@ impl PageCacheWriter {
         }
     }
 
-    pub fn lap(&mut self, batch: &[u8], size: u64, time_max: Duration) -> Lap {
-        let mark = Mark::now();
-        let begin = Instant::now();
+    pub fn run(&mut self, batch: &[u8], size: u64, time_max: Duration) -> Run {
+        let snapshot = UsageSnapshot::now();
+        let start = Instant::now();
         let mut acknowledged = 0;
-        while acknowledged < size && begin.elapsed() < time_max {
+        while acknowledged < size && start.elapsed() < time_max {
             acknowledged += self.write(batch);
         }
-        Lap { acknowledged, spent: mark.spent(), checkpoints: 0 }
+        Run { acknowledged, usage: snapshot.usage_since(), checkpoints: 0 }
     }
 
     fn write(&mut self, batch: &[u8]) -> u64 {
@@ -53,9 +53,9 @@ impl PageCacheWriter {
             self.at = 0;
         }
         self.memory.bytes_mut()[self.at..self.at + size].chunks_mut(batch.len()).for_each(|slot| slot.copy_from_slice(batch));
-        let piece = self.memory.piece(self.at, size);
-        let vector = libc::iovec { iov_base: piece.pointer().cast(), iov_len: piece.size() };
-        write_gathered(&self.files[self.next], &[vector], self.sizes[self.next]);
+        let slice = self.memory.io_slice(self.at, size);
+        let vector = libc::iovec { iov_base: slice.pointer().cast(), iov_len: slice.size() };
+        write_vectored(&self.files[self.next], &[vector], self.sizes[self.next]);
         self.sizes[self.next] += size as u64;
         self.next = (self.next + 1) % self.files.len();
         self.at += size;

@@ -4,12 +4,12 @@ use std::sync::mpsc::{channel, Receiver, RecvTimeoutError, TryRecvError};
 use std::thread;
 use std::time::Duration;
 
-/// When records are published.
+/// The publishing schedule: rate and duration.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Pace {
     pub rate: f64,
     pub seconds: f64,
-    /// 0: evenly spaced. The same seed gives the same times to every side.
+    /// Seed for random gaps, or 0 for even spacing. The same seed gives every variant the same times.
     pub seed: u64,
 }
 
@@ -36,12 +36,12 @@ pub enum Command {
         count: u64,
         window: u64,
     },
-    /// So many bytes of batches.
+    /// Read this many bytes of batches.
     Read(u64),
     End,
 }
 
-/// Lines of standard input, read by a thread: whoever has sockets to serve must not wait for them.
+/// Commands from stdin. A separate thread reads them, so that the thread serving the sockets never blocks on input.
 pub struct Commands(Receiver<Command>);
 
 impl Commands {
@@ -59,7 +59,7 @@ impl Commands {
         Self(receiver)
     }
 
-    /// None: there is none yet. The end of the input is one.
+    /// Returns the next command, or `None` if there is none yet. The end of the input yields `Command::End`.
     #[must_use]
     pub fn next(&self) -> Option<Command> {
         match self.0.try_recv() {
@@ -86,8 +86,8 @@ impl Commands {
 }
 
 fn parse(line: &str) -> Option<Command> {
-    let words: Vec<&str> = line.split_whitespace().collect();
-    match words.as_slice() {
+    let fields: Vec<&str> = line.split_whitespace().collect();
+    match fields.as_slice() {
         ["deliver", rate, seconds, seed] => {
             let pace = Pace { rate: rate.parse().ok()?, seconds: seconds.parse().ok()?, seed: seed.parse().ok()? };
             (pace.rate > 0.0 && pace.count() > 0).then_some(Command::Deliver(pace))
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_are_words() {
+    fn parses_valid_commands_and_rejects_invalid_ones() {
         let pace = Pace { rate: 50.0, seconds: 2.0, seed: 0 };
         assert_eq!(parse("deliver 50 2 0"), Some(Command::Deliver(pace)));
         assert_eq!(pace.count(), 100);

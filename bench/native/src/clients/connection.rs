@@ -7,32 +7,32 @@ use super::redis;
 use super::socket::Socket;
 use super::websocket::{self, put_header, BINARY, PONG};
 
-/// What came, in the words of all protocols.
+/// A received message, independent of the protocol.
 pub enum Incoming<'bytes> {
-    /// One record behind the other, each with its time at a place that the publication knows.
+    /// Consecutive records, each with its timestamp at an offset known from the publication.
     Records(&'bytes [u8]),
-    Answer,
+    Response,
 }
 
-/// The subscription by which a NATS publisher gets its acknowledgements.
+/// The subscription id on which a NATS publisher receives its acknowledgements.
 const ACKNOWLEDGEMENTS: u32 = 2;
 
 pub struct Connection {
     pub socket: Socket,
     protocol: Protocol,
     is_upgraded: bool,
-    pub answers: u64,
-    /// Bytes of batches since credit was given back.
-    pub taken: u64,
+    pub responses: u64,
+    /// Batch bytes received since credit was last returned.
+    pub consumed: u64,
 }
 
 impl Connection {
     /// # Errors
-    /// A sentence.
+    /// Returns a message if connecting or sending the upgrade request fails.
     pub fn open(options: &Options, protocol: Protocol) -> Result<Self, String> {
         let is_upgraded = !is_websocket(protocol);
         let socket = Socket::open(options.port, options.is_stalled)?;
-        let mut connection = Self { socket, protocol, is_upgraded, answers: 0, taken: 0 };
+        let mut connection = Self { socket, protocol, is_upgraded, responses: 0, consumed: 0 };
         if !is_upgraded {
             connection.socket.send(&websocket::upgrade(options.port, &options.path, options.subprotocol.as_deref()), &[])?;
         }
@@ -45,7 +45,7 @@ impl Connection {
     }
 
     /// # Errors
-    /// A sentence.
+    /// Returns a message if the write fails.
     pub fn send_message(&mut self, message: &[u8]) -> Result<(), String> {
         let mut head = Vec::new();
         if is_websocket(self.protocol) {
@@ -54,105 +54,122 @@ impl Connection {
         self.socket.send(&head, message)
     }
 
-    /// Reads once, into memory that all connections share, and tells what came whole.
+    /// Reads once into the buffer that all connections share, and passes each complete message to the callback.
     ///
     /// # Errors
-    /// A sentence: the connection has ended, or the server says something that no measurement goes on behind.
-    pub fn receive(&mut self, scratch: &mut Vec<u8>, record_size: usize, told: &mut impl FnMut(Incoming)) -> Result<(), String> {
+    /// Returns a message if the connection closed or the server sent something that aborts the measurement.
+    pub fn receive(
+        &mut self,
+        scratch: &mut Vec<u8>,
+        record_size: usize,
+        on_incoming: &mut impl FnMut(Incoming),
+    ) -> Result<(), String> {
         let count = self.socket.receive(scratch)?;
         let input = &scratch[..count];
         let mut at = 0;
-        while let Some(used) = self.take(&input[at..], record_size, told)? {
+        while let Some(used) = self.parse_next(&input[at..], record_size, on_incoming)? {
             at += used;
         }
-        self.socket.keep(&input[at..]);
+        self.socket.keep_partial(&input[at..]);
         Ok(())
     }
 
-    fn take(&mut self, input: &[u8], record_size: usize, told: &mut impl FnMut(Incoming)) -> Result<Option<usize>, String> {
+    fn parse_next(
+        &mut self,
+        input: &[u8],
+        record_size: usize,
+        on_incoming: &mut impl FnMut(Incoming),
+    ) -> Result<Option<usize>, String> {
         if !self.is_upgraded {
             let size = websocket::upgraded(input)?;
             self.is_upgraded = size.is_some();
             return Ok(size);
         }
         match self.protocol {
-            Protocol::Nats => self.take_nats(input, told),
-            Protocol::Kafka => self.take_kafka(input, told, frames::read_produced),
-            Protocol::KafkaVisit => self.take_kafka(input, told, |_| Ok(())),
-            Protocol::Redis => Ok(self.take_answer(redis::split(input)?, told)),
-            Protocol::CentrifugoApi => Ok(self.take_answer(centrifugo::split_answer(input)?, told)),
-            Protocol::Raw | Protocol::Millrace | Protocol::Centrifugo => self.take_frame(input, record_size, told),
+            Protocol::Nats => self.parse_nats(input, on_incoming),
+            Protocol::Kafka => self.parse_kafka(input, on_incoming, frames::read_produced),
+            Protocol::KafkaBootstrap => self.parse_kafka(input, on_incoming, |_| Ok(())),
+            Protocol::Redis => Ok(self.complete_response(redis::split(input)?, on_incoming)),
+            Protocol::CentrifugoApi => Ok(self.complete_response(centrifugo::split_response(input)?, on_incoming)),
+            Protocol::Raw | Protocol::Millrace | Protocol::Centrifugo => self.parse_frame(input, record_size, on_incoming),
         }
     }
 
-    fn take_frame(&mut self, input: &[u8], record_size: usize, told: &mut impl FnMut(Incoming)) -> Result<Option<usize>, String> {
-        let Some((piece, used)) = websocket::split(input)? else { return Ok(None) };
-        match piece {
-            websocket::Piece::Message(message) if self.protocol == Protocol::Millrace => self.take_millrace(message, told)?,
-            websocket::Piece::Message(message) if self.protocol == Protocol::Centrifugo => {
+    fn parse_frame(
+        &mut self,
+        input: &[u8],
+        record_size: usize,
+        on_incoming: &mut impl FnMut(Incoming),
+    ) -> Result<Option<usize>, String> {
+        let Some((frame, used)) = websocket::split(input)? else { return Ok(None) };
+        match frame {
+            websocket::Frame::Message(message) if self.protocol == Protocol::Millrace => {
+                self.parse_millrace(message, on_incoming)?
+            }
+            websocket::Frame::Message(message) if self.protocol == Protocol::Centrifugo => {
                 centrifugo::read(message, |reply| match reply {
-                    centrifugo::Reply::Record(record) => told(Incoming::Records(record)),
-                    centrifugo::Reply::Answer => self.answer(told),
+                    centrifugo::Reply::Record(record) => on_incoming(Incoming::Records(record)),
+                    centrifugo::Reply::Response => self.count_response(on_incoming),
                 })?;
             }
-            websocket::Piece::Message(record) if record.len() == record_size => told(Incoming::Records(record)),
-            websocket::Piece::Message(_) => self.answer(told),
-            websocket::Piece::Ping(payload) => {
+            websocket::Frame::Message(record) if record.len() == record_size => on_incoming(Incoming::Records(record)),
+            websocket::Frame::Message(_) => self.count_response(on_incoming),
+            websocket::Frame::Ping(payload) => {
                 let mut head = Vec::new();
                 put_header(PONG, payload.len(), &mut head);
                 self.socket.send(&head, payload)?;
             }
-            websocket::Piece::Pong => {}
-            websocket::Piece::Close(code) => return Err(format!("the server closed with {code}")),
+            websocket::Frame::Pong => {}
+            websocket::Frame::Close(code) => return Err(format!("the server closed the connection with code {code}")),
         }
         Ok(Some(used))
     }
 
-    fn take_millrace(&mut self, message: &[u8], told: &mut impl FnMut(Incoming)) -> Result<(), String> {
+    fn parse_millrace(&mut self, message: &[u8], on_incoming: &mut impl FnMut(Incoming)) -> Result<(), String> {
         match millrace::read(message)? {
             millrace::Message::Push(batches) => {
-                self.taken += batches.len() as u64;
-                told(Incoming::Records(batches));
+                self.consumed += batches.len() as u64;
+                on_incoming(Incoming::Records(batches));
             }
-            millrace::Message::Answer => self.answer(told),
+            millrace::Message::Response => self.count_response(on_incoming),
         }
         Ok(())
     }
 
-    fn take_nats(&mut self, input: &[u8], told: &mut impl FnMut(Incoming)) -> Result<Option<usize>, String> {
-        let Some((piece, used)) = nats::split(input)? else { return Ok(None) };
-        match piece {
-            nats::Piece::Message(ACKNOWLEDGEMENTS, _) | nats::Piece::Pong => self.answer(told),
-            nats::Piece::Message(_, record) => told(Incoming::Records(record)),
-            nats::Piece::Ping => self.socket.send(b"PONG\r\n", &[])?,
-            nats::Piece::Other => {}
+    fn parse_nats(&mut self, input: &[u8], on_incoming: &mut impl FnMut(Incoming)) -> Result<Option<usize>, String> {
+        let Some((frame, used)) = nats::split(input)? else { return Ok(None) };
+        match frame {
+            nats::Frame::Message(ACKNOWLEDGEMENTS, _) | nats::Frame::Pong => self.count_response(on_incoming),
+            nats::Frame::Message(_, record) => on_incoming(Incoming::Records(record)),
+            nats::Frame::Ping => self.socket.send(b"PONG\r\n", &[])?,
+            nats::Frame::Other => {}
         }
         Ok(Some(used))
     }
 
-    fn take_kafka(
+    fn parse_kafka(
         &mut self,
         input: &[u8],
-        told: &mut impl FnMut(Incoming),
+        on_incoming: &mut impl FnMut(Incoming),
         read: impl Fn(&[u8]) -> Result<(), String>,
     ) -> Result<Option<usize>, String> {
         let Some((frame, used)) = frames::split(input) else { return Ok(None) };
         read(frame)?;
-        self.answer(told);
+        self.count_response(on_incoming);
         Ok(Some(used))
     }
 
-    /// Of so many bytes, if it has come whole.
-    fn take_answer(&mut self, size: Option<usize>, told: &mut impl FnMut(Incoming)) -> Option<usize> {
+    /// Counts a response if `size` shows that it is complete, and returns `size`.
+    fn complete_response(&mut self, size: Option<usize>, on_incoming: &mut impl FnMut(Incoming)) -> Option<usize> {
         if size.is_some() {
-            self.answer(told);
+            self.count_response(on_incoming);
         }
         size
     }
 
-    fn answer(&mut self, told: &mut impl FnMut(Incoming)) {
-        self.answers += 1;
-        told(Incoming::Answer);
+    fn count_response(&mut self, on_incoming: &mut impl FnMut(Incoming)) {
+        self.responses += 1;
+        on_incoming(Incoming::Response);
     }
 }
 

@@ -1,22 +1,23 @@
 use super::commands::Pace;
-use super::kafka::batches::stamps_in;
-use crate::figure::Figure;
+use super::kafka::batches::read_timestamps;
 use crate::latencies::Latencies;
+use crate::measurement::Measurement;
 use std::time::{Duration, Instant};
 
-/// What a lap of deliveries, or of requests, came to.
+/// The result of one run of deliveries or requests.
 pub struct Delivery {
     pub published: u64,
     pub expected: u64,
     pub delivered: u64,
     pub latencies: Latencies,
-    /// How far publishing was behind its schedule: what is late because of the client.
-    pub behind: Latencies,
+    /// How far publishing lagged behind its schedule, which is the part of the latency caused by the client.
+    pub send_delay: Latencies,
     pub wall: Duration,
     pub drained: Drained,
 }
 
-/// Behind a lap in which something was missing: too late to count as delivered, but it cost both ends what the rest did.
+/// Deliveries received after the deadline of an incomplete run. They do not count as delivered, but they cost both ends as
+/// much as the others.
 #[derive(Default)]
 pub struct Drained {
     pub count: u64,
@@ -25,15 +26,15 @@ pub struct Drained {
 
 impl Delivery {
     pub fn print(self) {
-        Figure::new("clients", "lap")
+        Measurement::new("clients", "lap")
             .number("published", self.published as f64)
             .number("expected", self.expected as f64)
             .number("delivered", self.delivered as f64)
             .number("p50_ms", self.latencies.percentile(50.0))
             .number("p99_ms", self.latencies.percentile(99.0))
             .number("max_ms", self.latencies.percentile(100.0))
-            .number("behind_ms", self.behind.percentile(100.0))
-            .number("behind_p99_ms", self.behind.percentile(99.0))
+            .number("behind_ms", self.send_delay.percentile(100.0))
+            .number("behind_p99_ms", self.send_delay.percentile(99.0))
             .number("wall_s", self.wall.as_secs_f64())
             .number("drained", self.drained.count as f64)
             .number("drained_s", self.drained.wall.as_secs_f64())
@@ -41,41 +42,42 @@ impl Delivery {
             .print();
     }
 
-    /// Of bytes; the latencies are the times from one push or answer to the next.
+    /// Builds the result of a read run. The counts are bytes, and the latencies are the gaps between consecutive pushes or
+    /// responses.
     #[must_use]
     pub fn of_reading(expected: u64, delivered: u64, latencies: Latencies, wall: Duration) -> Self {
-        Self { published: 0, expected, delivered, latencies, behind: Latencies::default(), wall, drained: Drained::default() }
+        Self { published: 0, expected, delivered, latencies, send_delay: Latencies::default(), wall, drained: Drained::default() }
     }
 
     #[must_use]
-    pub fn begin(pace: Pace, subscribers: u64) -> Self {
+    pub fn start(pace: Pace, subscribers: u64) -> Self {
         let count = u64::from(pace.count());
         Self {
             published: 0,
             expected: count * subscribers,
             delivered: 0,
             latencies: Latencies::default(),
-            behind: Latencies::default(),
+            send_delay: Latencies::default(),
             wall: Duration::ZERO,
             drained: Drained::default(),
         }
     }
 
-    /// A record was due then, and its turn is now.
+    /// Records that a record scheduled for `due` is being published now.
     pub fn publish(&mut self, due: Instant) {
         let now = Instant::now();
-        self.behind.note(now, now.saturating_duration_since(due));
+        self.send_delay.record(now, now.saturating_duration_since(due));
         self.published += 1;
     }
 }
 
-/// Times as they stand in records: nanoseconds since the program began, on the one clock of publisher and subscribers.
+/// The clock for the timestamps in records: nanoseconds since the program started, shared by publishers and subscribers.
 #[derive(Clone)]
-pub struct Stamps(Instant);
+pub struct TimestampClock(Instant);
 
-impl Stamps {
+impl TimestampClock {
     #[must_use]
-    pub fn begin() -> Self {
+    pub fn start() -> Self {
         Self(Instant::now())
     }
 
@@ -85,45 +87,45 @@ impl Stamps {
     }
 }
 
-/// Where the times lie in what came: in records, or in batches, of `size` bytes.
+/// Locates the timestamps in received data, which consists of records or batches of `size` bytes.
 #[derive(Clone, Copy)]
 pub struct RecordLayout {
     pub size: usize,
-    pub stamp_at: usize,
-    pub pieces: Pieces,
+    pub timestamp_at: usize,
+    pub framing: Framing,
 }
 
-/// What lies one behind the other.
+/// How received data is divided into units.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Pieces {
+pub enum Framing {
     Records,
-    /// Of one record, each behind its own size; those of another size are not of this load.
+    /// Length-prefixed batches of one record each. Batches of any other size do not belong to this workload.
     Batches,
-    /// Of as many records as there were: they have to be read.
+    /// Batches with any number of records, which must be decoded.
     FullBatches,
 }
 
 impl RecordLayout {
-    /// Tells the time of each record.
-    pub fn read(self, bytes: &[u8], told: impl FnMut(u64)) {
-        if self.pieces != Pieces::FullBatches {
-            return self.stamps(bytes).for_each(told);
+    /// Passes the timestamp of each record to the callback.
+    pub fn read(self, bytes: &[u8], on_timestamp: impl FnMut(u64)) {
+        if self.framing != Framing::FullBatches {
+            return self.timestamps(bytes).for_each(on_timestamp);
         }
-        // What cannot be read is missing in the end.
-        let _ = stamps_in(bytes, 0, told);
+        // Records that cannot be decoded show up as missing deliveries in the result.
+        let _ = read_timestamps(bytes, 0, on_timestamp);
     }
 
-    fn stamps(self, bytes: &[u8]) -> impl Iterator<Item = u64> + '_ {
+    fn timestamps(self, bytes: &[u8]) -> impl Iterator<Item = u64> + '_ {
         let mut rest = bytes;
         std::iter::from_fn(move || {
-            let size = if self.pieces == Pieces::Batches { 12 + length_of(rest)? } else { self.size };
-            let (record, behind) = rest.split_at_checked(size)?;
-            rest = behind;
+            let size = if self.framing == Framing::Batches { 12 + length_of(rest)? } else { self.size };
+            let (record, remainder) = rest.split_at_checked(size)?;
+            rest = remainder;
             Some(record)
         })
         .filter(move |record| record.len() == self.size)
         .filter_map(move |record| {
-            record.get(self.stamp_at..self.stamp_at + 8)?.first_chunk().map(|bytes| u64::from_le_bytes(*bytes))
+            record.get(self.timestamp_at..self.timestamp_at + 8)?.first_chunk().map(|bytes| u64::from_le_bytes(*bytes))
         })
     }
 }
@@ -137,9 +139,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_record_has_its_time() {
+    fn finds_the_timestamp_of_every_record() {
         let mut bytes = vec![0; 30];
         (bytes[2], bytes[17]) = (5, 6);
-        assert_eq!(RecordLayout { size: 15, stamp_at: 2, pieces: Pieces::Records }.stamps(&bytes).collect::<Vec<_>>(), [5, 6]);
+        assert_eq!(
+            RecordLayout { size: 15, timestamp_at: 2, framing: Framing::Records }.timestamps(&bytes).collect::<Vec<_>>(),
+            [5, 6]
+        );
     }
 }

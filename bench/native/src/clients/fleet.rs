@@ -1,60 +1,60 @@
-//! All connections of a load, served by one thread.
+//! All connections of the load generator, served by one thread.
 
+use super::batcher::Batcher;
 use super::commands::Pace;
 use super::connection::{Connection, Incoming};
-use super::delivery::{Delivery, Drained, Pieces, RecordLayout, Stamps};
-use super::gathering::Gathering;
+use super::delivery::{Delivery, Drained, Framing, RecordLayout, TimestampClock};
 use super::kafka::wake_up_gap;
 use super::millrace::credit;
-use super::options::{Opening, Options, Protocol};
+use super::options::{Handshake, Options, Protocol};
 use super::poll::Poll;
 use super::publication::Publication;
-use super::socket::words;
+use super::socket::error_message;
 use crate::latencies::Latencies;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// As many at once as a server's backlog takes easily.
-const OPENING_AT_ONCE: usize = 128;
+/// Connections opened at a time: few enough for any server's listen backlog.
+const CONNECT_BATCH_SIZE: usize = 128;
 const OPEN_SECONDS_MAX: u64 = 60;
-/// What is late by more is not waited for.
+/// How long to wait for deliveries after the schedule ends.
 const LATE_MAX: Duration = Duration::from_secs(2);
-const DRAINED_AFTER: Duration = Duration::from_millis(500);
+const DRAIN_QUIET_TIME: Duration = Duration::from_millis(500);
 const DRAIN_MAX: Duration = Duration::from_secs(20);
 const PRODUCE_MAX: Duration = Duration::from_secs(60);
-/// Of a window of credit: one of them is given back when it was read.
+/// The credit window is divided into this many parts, and each is returned once it has been read.
 const CREDIT_PARTS: u64 = 4;
-/// Servers close HTTP connections on which nothing was asked for half a minute.
-const SILENT_MAX: Duration = Duration::from_secs(10);
+/// Interval between keep-alive requests. Servers close HTTP connections that are idle for 30 seconds.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const SCRATCH_SIZE: usize = 512 << 10;
 
-pub struct Fleet {
+pub struct ClientPool {
     connections: Vec<Connection>,
     subscribers: usize,
-    /// They lie behind the subscribers, and take turns.
+    /// Number of publishers. They follow the subscribers in `connections` and are used round-robin.
     publishers: usize,
-    /// Of the publishers.
+    /// The protocol that publishers use.
     protocol: Protocol,
-    publisher_opening: Opening,
-    /// When publishers said it for the last time.
-    opened_at: Instant,
+    publisher_handshake: Handshake,
+    /// When the publishers last sent their handshake.
+    last_handshake_at: Instant,
     credit_size: u64,
-    is_unanswered: bool,
+    is_unacknowledged: bool,
     publication: Option<Publication>,
-    gathering: Option<Gathering>,
+    batcher: Option<Batcher>,
     layout: RecordLayout,
-    stamps: Stamps,
+    clock: TimestampClock,
     request_id: u32,
     poll: Poll,
     ready: Vec<usize>,
     scratch: Vec<u8>,
 }
 
-impl Fleet {
-    /// All subscribers, and behind them the publishers, if there are any.
+impl ClientPool {
+    /// Connects all subscribers, then the publishers, if any.
     ///
     /// # Errors
-    /// A sentence.
+    /// Returns a message if a connection or handshake fails or times out.
     pub fn open(options: &Options) -> Result<Self, String> {
         let publication = options.publication.clone();
         let batch = publication.as_ref().and_then(Publication::batch_layout);
@@ -62,65 +62,65 @@ impl Fleet {
             Protocol::Millrace => batch.unwrap_or((usize::MAX, 0)),
             _ => (options.record_size, 0),
         };
-        let gathering = options.gathered.clone().map(|topic| Gathering::new(topic, options.record_size));
-        let pieces = match options.protocol {
-            Protocol::Millrace if gathering.is_some() => Pieces::FullBatches,
-            Protocol::Millrace => Pieces::Batches,
-            _ => Pieces::Records,
+        let batcher = options.batched_topic.clone().map(|topic| Batcher::new(topic, options.record_size));
+        let framing = match options.protocol {
+            Protocol::Millrace if batcher.is_some() => Framing::FullBatches,
+            Protocol::Millrace => Framing::Batches,
+            _ => Framing::Records,
         };
-        let mut fleet = Self {
+        let mut pool = Self {
             connections: Vec::new(),
             subscribers: options.subscribers,
             publishers: options.publishers,
-            protocol: options.protocol.of_publishers(),
-            publisher_opening: options.publisher.clone(),
-            opened_at: Instant::now(),
+            protocol: options.protocol.publisher_protocol(),
+            publisher_handshake: options.publisher.clone(),
+            last_handshake_at: Instant::now(),
             credit_size: options.credit_size,
-            is_unanswered: options.is_unanswered,
+            is_unacknowledged: options.is_unacknowledged,
             publication,
-            gathering,
-            layout: RecordLayout { size, stamp_at, pieces },
-            stamps: Stamps::begin(),
+            batcher,
+            layout: RecordLayout { size, timestamp_at: stamp_at, framing },
+            clock: TimestampClock::start(),
             request_id: 0,
-            poll: Poll::new().map_err(words)?,
+            poll: Poll::new().map_err(error_message)?,
             ready: Vec::new(),
             scratch: vec![0; SCRATCH_SIZE],
         };
-        let mut left = options.subscribers;
-        while left > 0 {
-            let count = left.min(OPENING_AT_ONCE);
-            fleet.open_some(count, options, options.protocol, &options.subscriber)?;
-            left -= count;
+        let mut remaining = options.subscribers;
+        while remaining > 0 {
+            let count = remaining.min(CONNECT_BATCH_SIZE);
+            pool.open_some(count, options, options.protocol, &options.subscriber)?;
+            remaining -= count;
         }
-        if fleet.publication.is_some() {
-            fleet.open_some(options.publishers, options, fleet.protocol, &options.publisher)?;
+        if pool.publication.is_some() {
+            pool.open_some(options.publishers, options, pool.protocol, &options.publisher)?;
         }
-        if let Some(gathering) = &mut fleet.gathering {
-            gathering.begin(options.publisher.answers);
+        if let Some(batcher) = &mut pool.batcher {
+            batcher.start(options.publisher.responses);
         }
-        Ok(fleet)
+        Ok(pool)
     }
 
-    fn open_some(&mut self, count: usize, options: &Options, protocol: Protocol, opening: &Opening) -> Result<(), String> {
+    fn open_some(&mut self, count: usize, options: &Options, protocol: Protocol, handshake: &Handshake) -> Result<(), String> {
         let first = self.connections.len();
         for token in first..first + count {
             let connection = Connection::open(options, protocol)?;
-            self.poll.add(connection.socket.descriptor(), token).map_err(words)?;
+            self.poll.add(connection.socket.descriptor(), token).map_err(error_message)?;
             self.connections.push(connection);
         }
         let deadline = Instant::now() + Duration::from_secs(OPEN_SECONDS_MAX);
-        self.serve_until(deadline, |fleet| fleet.connections[first..].iter().all(Connection::is_upgraded))?;
-        self.say(first, opening)?;
-        self.serve_until(deadline, |fleet| fleet.connections[first..].iter().all(|one| one.answers >= opening.answers))
+        self.serve_until(deadline, |pool| pool.connections[first..].iter().all(Connection::is_upgraded))?;
+        self.send_handshake(first, handshake)?;
+        self.serve_until(deadline, |pool| pool.connections[first..].iter().all(|one| one.responses >= handshake.responses))
     }
 
-    /// On all connections from there on.
-    fn say(&mut self, first: usize, opening: &Opening) -> Result<(), String> {
+    /// Sends the handshake on all connections from index `first` on.
+    fn send_handshake(&mut self, first: usize, handshake: &Handshake) -> Result<(), String> {
         for token in first..self.connections.len() {
-            for message in &opening.messages {
+            for message in &handshake.messages {
                 self.connections[token].send_message(message)?;
             }
-            self.watch_room(token)?;
+            self.watch_writable(token)?;
         }
         Ok(())
     }
@@ -128,47 +128,47 @@ impl Fleet {
     fn serve_until(&mut self, deadline: Instant, is_done: impl Fn(&Self) -> bool) -> Result<(), String> {
         while !is_done(self) {
             if Instant::now() > deadline {
-                return Err("the server did not answer in time".to_owned());
+                return Err("the server did not respond in time".to_owned());
             }
             self.serve(Duration::from_millis(10), &mut |_, _, _| ())?;
         }
         Ok(())
     }
 
-    /// Between laps: pings, and what is still on its way.
+    /// Serves the sockets between runs: handles pings and late deliveries.
     ///
     /// # Errors
-    /// A sentence.
+    /// Returns a message if a connection fails.
     pub fn idle(&mut self) -> Result<(), String> {
-        if self.protocol == Protocol::CentrifugoApi && self.opened_at.elapsed() > SILENT_MAX {
-            self.opened_at = Instant::now();
-            self.say(self.subscribers, &self.publisher_opening.clone())?;
+        if self.protocol == Protocol::CentrifugoApi && self.last_handshake_at.elapsed() > KEEP_ALIVE_INTERVAL {
+            self.last_handshake_at = Instant::now();
+            self.send_handshake(self.subscribers, &self.publisher_handshake.clone())?;
         }
         self.serve(Duration::from_millis(10), &mut |_, _, _| ())
     }
 
-    /// Tells when something came, and by which connection.
-    fn serve(&mut self, time_max: Duration, told: &mut impl FnMut(Instant, usize, Incoming)) -> Result<(), String> {
+    /// Polls the sockets once and reports each message with its arrival time and connection.
+    fn serve(&mut self, time_max: Duration, on_incoming: &mut impl FnMut(Instant, usize, Incoming)) -> Result<(), String> {
         let mut ready = std::mem::take(&mut self.ready);
         self.poll.wait(time_max, &mut ready);
         for token in &ready {
             let connection = &mut self.connections[*token];
             connection.socket.flush()?;
             let now = Instant::now();
-            connection.receive(&mut self.scratch, self.layout.size, &mut |incoming| told(now, *token, incoming))?;
-            if connection.taken >= self.credit_size {
-                let message = credit(connection.taken);
-                connection.taken = 0;
+            connection.receive(&mut self.scratch, self.layout.size, &mut |incoming| on_incoming(now, *token, incoming))?;
+            if connection.consumed >= self.credit_size {
+                let message = credit(connection.consumed);
+                connection.consumed = 0;
                 connection.send_message(&message)?;
             }
-            self.watch_room(*token)?;
+            self.watch_writable(*token)?;
         }
         self.ready = ready;
         Ok(())
     }
 
-    fn watch_room(&mut self, token: usize) -> Result<(), String> {
-        self.poll.watch_room(&mut self.connections[token].socket, token).map_err(words)
+    fn watch_writable(&mut self, token: usize) -> Result<(), String> {
+        self.poll.watch_writable(&mut self.connections[token].socket, token).map_err(error_message)
     }
 
     fn next_publisher(&self) -> usize {
@@ -177,88 +177,88 @@ impl Fleet {
 
     fn publish(&mut self, stamp: u64, is_last: bool) -> Result<(), String> {
         let token = self.next_publisher();
-        let publication = self.publication.as_mut().ok_or("nothing to publish was given")?;
+        let publication = self.publication.as_mut().ok_or("no publication was given")?;
         self.request_id = self.request_id.wrapping_add(1).max(1);
         publication.stamp(self.protocol, stamp);
         let mut head = Vec::with_capacity(32);
-        publication.put_head(self.protocol, self.request_id, is_last, &mut head);
+        publication.put_prefix(self.protocol, self.request_id, is_last, &mut head);
         self.connections[token].socket.send(&head, publication.body())?;
-        self.watch_room(token)
+        self.watch_writable(token)
     }
 
-    /// So many requests in one write.
+    /// Sends `count` requests in one write.
     fn publish_together(&mut self, count: u64) -> Result<(), String> {
-        let publication = self.publication.as_ref().ok_or("nothing to publish was given")?;
+        let publication = self.publication.as_ref().ok_or("no publication was given")?;
         let mut head = Vec::new();
-        publication.put_head(self.protocol, 0, false, &mut head);
+        publication.put_prefix(self.protocol, 0, false, &mut head);
         let token = self.subscribers;
         for _ in 0..count {
-            self.connections[token].socket.hold(&head, publication.body());
+            self.connections[token].socket.enqueue(&head, publication.body());
         }
         self.connections[token].socket.flush()?;
-        self.watch_room(token)
+        self.watch_writable(token)
     }
 
-    /// What is due, as far as the protocol allows at one time.
-    fn publish_gathered(&mut self) -> Result<(), String> {
-        let (Some(gathering), Some(publication)) = (&mut self.gathering, &mut self.publication) else { return Ok(()) };
+    /// Publishes the records that are due, as far as the protocol's in-flight limit allows.
+    fn publish_batched(&mut self) -> Result<(), String> {
+        let (Some(batcher), Some(publication)) = (&mut self.batcher, &mut self.publication) else { return Ok(()) };
         let token = self.subscribers;
-        while let Some(bytes) = gathering.take(self.protocol, self.connections[token].answers, publication) {
+        while let Some(bytes) = batcher.take(self.protocol, self.connections[token].responses, publication) {
             self.connections[token].socket.send(&bytes, &[])?;
         }
-        self.watch_room(token)
+        self.watch_writable(token)
     }
 
-    /// Publishes in an open loop and waits until every subscriber has everything, or it is too late.
+    /// Publishes in an open loop, then waits until every subscriber has received everything or the deadline passes.
     ///
     /// # Errors
-    /// A sentence.
+    /// Returns a message if a connection fails or the server rejects a request.
     pub fn deliver(&mut self, pace: Pace) -> Result<Delivery, String> {
-        let mut delivery = Delivery::begin(pace, self.subscribers as u64);
-        let begin = Instant::now();
-        let first_stamp = self.stamps.of(begin);
-        let deadline = begin + Duration::from_secs_f64(pace.seconds) + LATE_MAX;
+        let mut delivery = Delivery::start(pace, self.subscribers as u64);
+        let start = Instant::now();
+        let first_stamp = self.clock.of(start);
+        let deadline = start + Duration::from_secs_f64(pace.seconds) + LATE_MAX;
         let mut arrivals = pace.arrivals();
         let layout = self.layout;
-        let gap_min = if self.gathering.is_some() { wake_up_gap(pace) } else { Duration::ZERO };
+        let gap_min = if self.batcher.is_some() { wake_up_gap(pace) } else { Duration::ZERO };
         while delivery.delivered < delivery.expected && Instant::now() < deadline {
             while let Some(due) = arrivals.take_due() {
                 delivery.publish(due);
-                let stamp = self.stamps.of(due);
-                match &mut self.gathering {
-                    Some(gathering) => gathering.add(stamp),
+                let stamp = self.clock.of(due);
+                match &mut self.batcher {
+                    Some(batcher) => batcher.add(stamp),
                     None => self.publish(stamp, false)?,
                 }
             }
-            self.publish_gathered()?;
+            self.publish_batched()?;
             let sleep = arrivals.until_next().map_or(Duration::from_millis(10), |gap| gap.max(gap_min));
-            let clock = Stamps::clone(&self.stamps);
+            let clock = TimestampClock::clone(&self.clock);
             self.serve(sleep, &mut |now, _, incoming| {
                 let Incoming::Records(bytes) = incoming else { return };
-                // What is left of an earlier lap counts for none.
+                // Ignore leftovers from an earlier run.
                 layout.read(bytes, |stamp| {
                     if stamp >= first_stamp {
                         delivery.delivered += 1;
-                        delivery.latencies.note(now, Duration::from_nanos(clock.of(now).saturating_sub(stamp)));
+                        delivery.latencies.record(now, Duration::from_nanos(clock.of(now).saturating_sub(stamp)));
                     }
                 });
             })?;
         }
-        delivery.wall = begin.elapsed();
+        delivery.wall = start.elapsed();
         if delivery.delivered < delivery.expected {
             delivery.drained = self.drain(first_stamp)?;
         }
         Ok(delivery)
     }
 
-    /// What comes too late must not be in the way of the next lap.
+    /// Receives late deliveries, so that they do not disturb the next run.
     fn drain(&mut self, first_stamp: u64) -> Result<Drained, String> {
-        if let Some(gathering) = &mut self.gathering {
-            gathering.clear();
+        if let Some(batcher) = &mut self.batcher {
+            batcher.clear();
         }
-        let begin = Instant::now();
-        let (mut last, mut count, layout) = (begin, 0, self.layout);
-        while last.elapsed() < DRAINED_AFTER && begin.elapsed() < DRAIN_MAX {
+        let start = Instant::now();
+        let (mut last, mut count, layout) = (start, 0, self.layout);
+        while last.elapsed() < DRAIN_QUIET_TIME && start.elapsed() < DRAIN_MAX {
             self.serve(Duration::from_millis(10), &mut |now, _, incoming| {
                 last = now;
                 if let Incoming::Records(bytes) = incoming {
@@ -266,76 +266,76 @@ impl Fleet {
                 }
             })?;
         }
-        Ok(Drained { count, wall: begin.elapsed() })
+        Ok(Drained { count, wall: start.elapsed() })
     }
 
-    /// Sends the publication so often in a closed loop, with so many unanswered at most; where there are no answers, as quickly as the
-    /// sockets take it.
+    /// Sends the publication `count` times in a closed loop, with at most `window` requests in flight. Without
+    /// acknowledgements, it sends as fast as the sockets allow.
     ///
     /// # Errors
-    /// A sentence.
+    /// Returns a message if a connection fails or the server rejects a request.
     pub fn produce(&mut self, count: u64, window: u64) -> Result<Delivery, String> {
-        let begin = Instant::now();
+        let start = Instant::now();
         let mut sent_at: Vec<VecDeque<Instant>> = vec![VecDeque::new(); self.publishers];
         let (mut sent, mut latencies) = (0, Latencies::default());
-        let (mut answered, subscribers) = (0, self.subscribers);
+        let (mut responses, subscribers) = (0, self.subscribers);
         let publishers = self.publishers as u64;
-        let (answers, window) = if self.is_unanswered { (publishers.min(count), count) } else { (count, window) };
-        while answered < answers && begin.elapsed() < PRODUCE_MAX {
-            if self.protocol.is_written_together() {
-                let room = (count - sent).min(window - (sent - answered));
-                sent_at[0].extend(std::iter::repeat_n(Instant::now(), room as usize));
-                self.publish_together(room)?;
-                sent += room;
+        let (expected_responses, window) = if self.is_unacknowledged { (publishers.min(count), count) } else { (count, window) };
+        while responses < expected_responses && start.elapsed() < PRODUCE_MAX {
+            if self.protocol.is_pipelined() {
+                let sendable = (count - sent).min(window - (sent - responses));
+                sent_at[0].extend(std::iter::repeat_n(Instant::now(), sendable as usize));
+                self.publish_together(sendable)?;
+                sent += sendable;
             }
-            while sent < count && sent - answered < window && !self.connections[self.next_publisher()].socket.has_unsent() {
-                if count - sent <= answers {
+            while sent < count && sent - responses < window && !self.connections[self.next_publisher()].socket.has_unsent() {
+                if count - sent <= expected_responses {
                     sent_at[self.next_publisher() - self.subscribers].push_back(Instant::now());
                 }
                 self.publish(0, count - sent <= publishers)?;
                 sent += 1;
             }
             self.serve(Duration::from_millis(100), &mut |now, token, incoming| {
-                if let Incoming::Answer = incoming {
-                    answered += 1;
-                    // One shard at most: on each connection answers come in the order of its requests.
+                if let Incoming::Response = incoming {
+                    responses += 1;
+                    // The server has at most one shard, so responses on each connection arrive in request order.
                     let sent = sent_at[token - subscribers].pop_front();
-                    latencies.note(now, sent.map_or(Duration::ZERO, |at| now.saturating_duration_since(at)));
+                    latencies.record(now, sent.map_or(Duration::ZERO, |at| now.saturating_duration_since(at)));
                 }
             })?;
         }
-        let wall = begin.elapsed();
-        let delivered = if answered == answers { count } else { answered };
+        let wall = start.elapsed();
+        let delivered = if responses == expected_responses { count } else { responses };
         Ok(Delivery {
             published: sent,
             expected: count,
             delivered,
             latencies,
-            behind: Latencies::default(),
+            send_delay: Latencies::default(),
             wall,
             drained: Drained::default(),
         })
     }
 
-    /// Gives credit to subscribers that had none, until each was pushed so many bytes of batches.
+    /// Grants credit to the subscribers, which start with none, until each has received `size` bytes of batches.
     ///
     /// # Errors
-    /// A sentence.
+    /// Returns a message if a connection fails.
     pub fn read(&mut self, size: u64) -> Result<Delivery, String> {
-        let begin = Instant::now();
+        let start = Instant::now();
         for token in 0..self.subscribers {
             self.connections[token].send_message(&credit(CREDIT_PARTS * self.credit_size))?;
         }
         let expected = size * self.subscribers as u64;
-        let (mut got, mut last, mut latencies) = (0, begin, Latencies::default());
-        while got < expected && begin.elapsed() < PRODUCE_MAX {
+        let (mut received, mut last, mut latencies) = (0, start, Latencies::default());
+        while received < expected && start.elapsed() < PRODUCE_MAX {
             self.serve(Duration::from_millis(100), &mut |now, _, incoming| {
                 let Incoming::Records(batches) = incoming else { return };
-                got += batches.len() as u64;
-                latencies.note(now, now.saturating_duration_since(last));
+                received += batches.len() as u64;
+                latencies.record(now, now.saturating_duration_since(last));
                 last = now;
             })?;
         }
-        Ok(Delivery::of_reading(expected, got, latencies, begin.elapsed()))
+        Ok(Delivery::of_reading(expected, received, latencies, start.elapsed()))
     }
 }

@@ -1,55 +1,59 @@
-//! Of the protocol of docs/PROTOCOL.md what a subscriber and a publisher have to see, read where it lies.
+//! The subset of the WebSocket protocol (docs/PROTOCOL.md) that a subscriber and a publisher need, parsed in place.
 
 use super::protobuf::{bytes_of, Fields, Value};
 
 pub enum Message<'bytes> {
-    /// Batches, as stored.
+    /// Record batches in their stored form.
     Push(&'bytes [u8]),
-    Answer,
+    Response,
 }
 
 const ERROR: u64 = 2;
 const PRODUCE: u64 = 10;
 const PUSH: u64 = 25;
-const UNASKED: [u64; 2] = [5, 26];
+const EVENT_FIELDS: [u64; 2] = [5, 26];
 const BATCHES: u64 = 15;
 
 /// # Errors
-/// An error, an event or a goodbye: nothing that a measurement goes on behind.
+/// Returns a message for an error, an event or a goodbye, any of which aborts the measurement.
 pub fn read(message: &[u8]) -> Result<Message<'_>, String> {
     for field in Fields(message) {
         match field {
             (PUSH, Value::Bytes(push)) => return Ok(Message::Push(batches_of(push)?)),
-            (ERROR, Value::Bytes(error)) => return Err(format!("the server answers: {}", String::from_utf8_lossy(error))),
-            (PRODUCE, Value::Bytes(reply)) => refusal_of(reply)?,
-            (number, _) if UNASKED.contains(&number) => return Err(format!("the server sends an event, field {number}")),
+            (ERROR, Value::Bytes(error)) => {
+                return Err(format!("the server returned an error: {}", String::from_utf8_lossy(error)))
+            }
+            (PRODUCE, Value::Bytes(reply)) => check_produce_reply(reply)?,
+            (number, _) if EVENT_FIELDS.contains(&number) => {
+                return Err(format!("the server sent an unexpected event, field {number}"))
+            }
             _ => {}
         }
     }
-    Ok(Message::Answer)
+    Ok(Message::Response)
 }
 
 fn batches_of(push: &[u8]) -> Result<&[u8], String> {
     bytes_of(push, BATCHES).ok_or_else(|| "a push without batches".to_owned())
 }
 
-fn refusal_of(reply: &[u8]) -> Result<(), String> {
+fn check_produce_reply(reply: &[u8]) -> Result<(), String> {
     for field in Fields(reply) {
         let (1, Value::Bytes(result)) = field else { continue };
         if let Some((1, Value::Bytes(error))) = Fields(result).next() {
-            return Err(format!("a batch was refused: {}", String::from_utf8_lossy(error)));
+            return Err(format!("a batch was rejected: {}", String::from_utf8_lossy(error)));
         }
     }
     Ok(())
 }
 
-/// A produce request with a batch for partition 0, which is answered when it is stored as the topic wants it.
+/// Encodes a produce request with one batch for partition 0. It is acknowledged once it is stored at the topic's durability.
 #[must_use]
 pub fn produce(request_id: u32, topic: &str, batch: &[u8]) -> Vec<u8> {
     let mut entry = Vec::with_capacity(topic.len() + batch.len() + 16);
     put_bytes(0x0a, topic.as_bytes(), &mut entry);
     put_bytes(0x1a, batch, &mut entry);
-    // Acks of all is what is meant without a word of it.
+    // The acks field is omitted, because it defaults to `all`.
     let mut request = Vec::with_capacity(entry.len() + 8);
     put_bytes(0x22, &entry, &mut request);
     let mut message = Vec::with_capacity(request.len() + 16);
@@ -64,7 +68,7 @@ fn put_bytes(tag: u8, bytes: &[u8], output: &mut Vec<u8>) {
     output.extend(bytes);
 }
 
-/// A credit message for subscription 1.
+/// Encodes a credit message for subscription 1.
 #[must_use]
 pub fn credit(size: u64) -> Vec<u8> {
     let mut body = vec![0x08, 1, 0x10];
@@ -74,7 +78,7 @@ pub fn credit(size: u64) -> Vec<u8> {
     message
 }
 
-/// The request's id as a field of its own: it may stand before the rest of a message that was encoded without it.
+/// Encodes the request id as a separate field, which can be prepended to a message that was encoded without one.
 pub fn put_request_id(id: u32, output: &mut Vec<u8>) {
     output.push(0x08);
     put_varint(u64::from(id), output);
@@ -93,11 +97,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pushes_answers_and_refusals() {
+    fn parses_pushes_and_responses_and_rejects_errors() {
         // push { partition 0, base_offset 300, batches "ab" }
         let push = [0xca, 0x01, 7, 0x18, 0xac, 0x02, 0x7a, 2, b'a', b'b'];
         assert!(matches!(read(&push), Ok(Message::Push(b"ab"))));
-        assert!(matches!(read(&[0x08, 1, 0x1a, 0]), Ok(Message::Answer)));
+        assert!(matches!(read(&[0x08, 1, 0x1a, 0]), Ok(Message::Response)));
         assert!(read(&[0x08, 1, 0x12, 0]).is_err());
         // produce { results { base_offset 5 } }, then { results { error {} } }
         assert!(read(&[0x08, 1, 0x52, 4, 0x0a, 2, 0x10, 5]).is_ok());
@@ -105,12 +109,12 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_is_produced() {
+    fn encodes_a_produce_request() {
         assert_eq!(produce(7, "t", b"batch"), *b"\x08\x07\x52\x0c\x22\x0a\x0a\x01t\x1a\x05batch");
     }
 
     #[test]
-    fn credit_is_a_message() {
+    fn encodes_a_credit_message() {
         assert_eq!(credit(300), [0xb2, 0x01, 5, 0x08, 1, 0x10, 0xac, 0x02]);
     }
 }

@@ -1,12 +1,12 @@
-//! Load over sockets: many subscribers and one publisher in one process, so that both ends of a delivery are on one clock.
-//! bench/load.ts starts it and gives it its commands, a line each; the answers are lines of JSON.
+//! The socket load generator. Many subscribers and the publishers share one process, so that both ends of a delivery use one
+//! clock. bench/load.ts starts it and sends one command per line, and it responds with lines of JSON.
 
+mod batcher;
 mod centrifugo;
 mod commands;
 mod connection;
 mod delivery;
 mod fleet;
-mod gathering;
 mod kafka;
 mod millrace;
 mod nats;
@@ -20,7 +20,7 @@ mod websocket;
 mod writer;
 
 use commands::{Command, Commands};
-use fleet::Fleet;
+use fleet::ClientPool;
 use options::Options;
 
 pub const COMMAND: &str = "clients";
@@ -28,11 +28,13 @@ pub const KAFKA_COMMAND: &str = "kafka-clients";
 pub const KAFKA_READER_COMMAND: &str = "kafka-reader";
 pub const WRITER_COMMAND: &str = "open-loop-writer";
 
+/// Runs the load generator until its input ends.
+///
 /// # Errors
-/// A sentence: what the options lack, or what a server did that it should not.
-pub fn run(words: &[String]) -> Result<(), String> {
-    let options = Options::parse(words)?;
-    let mut fleet = Fleet::open(&options)?;
+/// Returns a message if the options are invalid or the server misbehaves.
+pub fn run(args: &[String]) -> Result<(), String> {
+    let options = Options::parse(args)?;
+    let mut fleet = ClientPool::open(&options)?;
     println!("{{\"ready\":true}}");
     let commands = Commands::listen();
     if options.is_stalled {
@@ -50,26 +52,26 @@ pub fn run(words: &[String]) -> Result<(), String> {
     }
 }
 
-/// A producer and a consumer of one partition, by Kafka's protocol.
+/// Runs a Kafka producer and consumer on one partition.
 ///
 /// # Errors
-/// A sentence.
-pub fn run_kafka(words: &[String]) -> Result<(), String> {
-    kafka::run(words)
+/// Returns a message if the arguments are invalid or a request fails.
+pub fn run_kafka(args: &[String]) -> Result<(), String> {
+    kafka::run(args)
 }
 
-/// A consumer of one partition that does nothing but read it.
+/// Runs a Kafka consumer that only reads and does no processing.
 ///
 /// # Errors
-/// A sentence.
-pub fn run_kafka_reader(words: &[String]) -> Result<(), String> {
-    kafka::reader::run(words)
+/// Returns a message if the arguments are invalid or a fetch fails.
+pub fn run_kafka_reader(args: &[String]) -> Result<(), String> {
+    kafka::reader::run(args)
 }
 
-/// The bare side of synced deliveries: a writer that gets the same arrivals.
+/// Runs the baseline for synced deliveries: a bare writer that gets the same arrival schedule.
 ///
 /// # Errors
-/// A sentence.
-pub fn run_writer(words: &[String]) -> Result<(), String> {
-    writer::run(words)
+/// Returns a message if the arguments are invalid.
+pub fn run_writer(args: &[String]) -> Result<(), String> {
+    writer::run(args)
 }

@@ -1,35 +1,35 @@
-//! NATS' text protocol, as a client reads it.
+//! Client-side parser for the NATS text protocol.
 
-pub enum Piece<'bytes> {
-    /// The number of the subscription and the payload.
+pub enum Frame<'bytes> {
+    /// The subscription id and the payload.
     Message(u32, &'bytes [u8]),
     Ping,
     Pong,
     Other,
 }
 
-/// The first whole piece and its size; None: more bytes are needed.
+/// Returns the first complete frame and its size, or `None` if more bytes are needed.
 ///
 /// # Errors
-/// What the server complains about.
-pub fn split(input: &[u8]) -> Result<Option<(Piece<'_>, usize)>, String> {
+/// Returns the server's error line, or a message if the line is malformed.
+pub fn split(input: &[u8]) -> Result<Option<(Frame<'_>, usize)>, String> {
     let Some(at) = input.iter().position(|byte| *byte == b'\n') else { return Ok(None) };
     let line = std::str::from_utf8(&input[..at]).map_err(|error| error.to_string())?.trim_end();
     let size = at + 1;
-    let mut words = line.split_ascii_whitespace();
-    match words.next() {
+    let mut fields = line.split_ascii_whitespace();
+    match fields.next() {
         Some("MSG") => {
-            let words: Vec<&str> = words.collect();
+            let fields: Vec<&str> = fields.collect();
             let numbers =
-                words.get(1).zip(words.last()).and_then(|(id, size)| Some((id.parse().ok()?, size.parse::<usize>().ok()?)));
-            let Some((id, payload_size)) = numbers else { return Err(format!("not understood: {line}")) };
-            let whole = size + payload_size + 2;
-            Ok(input.get(size..whole).map(|rest| (Piece::Message(id, &rest[..payload_size]), whole)))
+                fields.get(1).zip(fields.last()).and_then(|(id, size)| Some((id.parse().ok()?, size.parse::<usize>().ok()?)));
+            let Some((id, payload_size)) = numbers else { return Err(format!("cannot parse the line: {line}")) };
+            let total_size = size + payload_size + 2;
+            Ok(input.get(size..total_size).map(|rest| (Frame::Message(id, &rest[..payload_size]), total_size)))
         }
-        Some("PING") => Ok(Some((Piece::Ping, size))),
-        Some("PONG") => Ok(Some((Piece::Pong, size))),
+        Some("PING") => Ok(Some((Frame::Ping, size))),
+        Some("PONG") => Ok(Some((Frame::Pong, size))),
         Some("-ERR") => Err(line.to_owned()),
-        _ => Ok(Some((Piece::Other, size))),
+        _ => Ok(Some((Frame::Other, size))),
     }
 }
 
@@ -38,11 +38,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_comes_whole_or_not_at_all() {
+    fn a_message_is_returned_only_when_complete() {
         let bytes = b"MSG bench 1 reply.to 3\r\nabc\r\nPONG\r\n";
         assert!(split(&bytes[..28]).unwrap().is_none());
-        let Some((Piece::Message(1, b"abc"), used)) = split(bytes).unwrap() else { panic!() };
-        assert!(matches!(split(&bytes[used..]).unwrap(), Some((Piece::Pong, 6))));
+        let Some((Frame::Message(1, b"abc"), used)) = split(bytes).unwrap() else { panic!() };
+        assert!(matches!(split(&bytes[used..]).unwrap(), Some((Frame::Pong, 6))));
         assert!(split(b"-ERR 'no'\r\n").is_err());
     }
 }

@@ -1,36 +1,36 @@
-use super::publication::{Heads, Publication};
+use super::publication::{Prefixes, Publication};
 use std::fs;
 
-/// What lies on the wire around records.
+/// The wire protocol that carries the records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
-    /// A WebSocket whose messages are records: bare uWebSockets.js.
+    /// WebSocket with one record per message, for bare uWebSockets.js.
     Raw,
     Millrace,
     Nats,
-    /// Whole frames, which only publish; those of Redis, too.
+    /// Pre-encoded frames, for publishing only. The same applies to Redis.
     Kafka,
-    /// The same of who only opens connections: answers are counted.
-    KafkaVisit,
+    /// Kafka clients that only connect and send their first requests. Responses are only counted.
+    KafkaBootstrap,
     Redis,
     Centrifugo,
-    /// HTTP requests, which only publish.
+    /// Centrifugo's HTTP API, for publishing only.
     CentrifugoApi,
 }
 
 impl Protocol {
-    /// To most servers whoever publishes speaks as a subscriber does.
+    /// Returns the protocol that publishers use, which for most servers is that of the subscribers.
     #[must_use]
-    pub fn of_publishers(self) -> Self {
+    pub fn publisher_protocol(self) -> Self {
         match self {
             Self::Centrifugo => Self::CentrifugoApi,
             other => other,
         }
     }
 
-    /// Their clients have no batches: they gather requests in a buffer, and write them together.
+    /// Clients of these protocols have no batches. They buffer requests and write them together.
     #[must_use]
-    pub fn is_written_together(self) -> bool {
+    pub fn is_pipelined(self) -> bool {
         matches!(self, Self::Nats | Self::Redis)
     }
 }
@@ -42,33 +42,33 @@ pub struct Options {
     pub subprotocol: Option<String>,
     pub subscribers: usize,
     pub publishers: usize,
-    /// They never read once they are subscribed.
+    /// Subscribers stop reading once they have subscribed.
     pub is_stalled: bool,
-    /// Given back when that many bytes of batches were read.
+    /// Credit is returned after this many bytes of batches have been read.
     pub credit_size: u64,
-    /// Where records are messages: what has another size is an answer.
+    /// For protocols with one record per message: a message of any other size is a response.
     pub record_size: usize,
-    pub subscriber: Opening,
-    pub publisher: Opening,
-    /// Of requests only the last of each publisher is answered, which vouches for those before it.
-    pub is_unanswered: bool,
-    /// None: nothing is published.
+    pub subscriber: Handshake,
+    pub publisher: Handshake,
+    /// Only the last request of each publisher is acknowledged, which confirms all earlier ones.
+    pub is_unacknowledged: bool,
+    /// The request to publish, or `None` to only subscribe.
     pub publication: Option<Publication>,
-    /// Records of this topic that are due at one time go together.
-    pub gathered: Option<String>,
+    /// If set, records that are due at the same time are sent to this topic together.
+    pub batched_topic: Option<String>,
 }
 
-/// What a connection sends first, and how many answers it waits for.
+/// The messages that a new connection sends, and the number of responses that it waits for.
 #[derive(Clone, Default)]
-pub struct Opening {
+pub struct Handshake {
     pub messages: Vec<Vec<u8>>,
-    pub answers: u64,
+    pub responses: u64,
 }
 
 impl Options {
     /// # Errors
-    /// A sentence.
-    pub fn parse(words: &[String]) -> Result<Self, String> {
+    /// Returns a message if an option is invalid or a file cannot be read.
+    pub fn parse(args: &[String]) -> Result<Self, String> {
         let mut options = Self {
             port: 0,
             protocol: Protocol::Raw,
@@ -79,18 +79,18 @@ impl Options {
             is_stalled: false,
             credit_size: u64::MAX,
             record_size: usize::MAX,
-            subscriber: Opening::default(),
-            publisher: Opening::default(),
-            is_unanswered: false,
+            subscriber: Handshake::default(),
+            publisher: Handshake::default(),
+            is_unacknowledged: false,
             publication: None,
-            gathered: None,
+            batched_topic: None,
         };
-        let (mut publication, mut heads, mut last_heads) = (None, Vec::new(), Vec::new());
+        let (mut publication, mut prefixes, mut last_prefixes) = (None, Vec::new(), Vec::new());
         let (mut stamp_at, mut batch_at) = (None, None);
-        let mut words = words.iter();
-        while let Some(word) = words.next() {
-            let mut value = || words.next().map(String::as_str).ok_or_else(|| format!("{word} wants a value"));
-            match word.as_str() {
+        let mut args = args.iter();
+        while let Some(arg) = args.next() {
+            let mut value = || args.next().map(String::as_str).ok_or_else(|| format!("{arg} requires a value"));
+            match arg.as_str() {
                 "--port" => options.port = number(value()?)?,
                 "--protocol" => options.protocol = protocol(value()?)?,
                 "--path" => options.path = value()?.to_owned(),
@@ -101,24 +101,24 @@ impl Options {
                 "--credit-size" => options.credit_size = number(value()?)?,
                 "--record-size" => options.record_size = number(value()?)?,
                 "--subscriber-opening" => options.subscriber.messages = messages(&read(value()?)?)?,
-                "--subscriber-answers" => options.subscriber.answers = number(value()?)?,
+                "--subscriber-answers" => options.subscriber.responses = number(value()?)?,
                 "--publisher-opening" => options.publisher.messages = messages(&read(value()?)?)?,
-                "--publisher-answers" => options.publisher.answers = number(value()?)?,
+                "--publisher-answers" => options.publisher.responses = number(value()?)?,
                 "--publication" => publication = Some(read(value()?)?),
-                "--heads" => heads = messages(&read(value()?)?)?,
-                "--last-heads" => last_heads = messages(&read(value()?)?)?,
-                "--gathered" => options.gathered = Some(value()?.to_owned()),
-                "--unanswered" => options.is_unanswered = true,
+                "--heads" => prefixes = messages(&read(value()?)?)?,
+                "--last-heads" => last_prefixes = messages(&read(value()?)?)?,
+                "--gathered" => options.batched_topic = Some(value()?.to_owned()),
+                "--unanswered" => options.is_unacknowledged = true,
                 "--stamp-at" => stamp_at = Some(number(value()?)?),
                 "--batch-at" => batch_at = Some(number(value()?)?),
-                _ => return Err(format!("unknown option {word}")),
+                _ => return Err(format!("unknown option {arg}")),
             }
         }
         if options.publishers == 0 {
-            return Err("without a publisher there is no publication".to_owned());
+            return Err("--publishers must be at least 1".to_owned());
         }
-        let heads = Heads::new(heads, last_heads);
-        options.publication = publication.map(|bytes| Publication::new(heads, bytes, stamp_at, batch_at)).transpose()?;
+        let prefixes = Prefixes::new(prefixes, last_prefixes);
+        options.publication = publication.map(|bytes| Publication::new(prefixes, bytes, stamp_at, batch_at)).transpose()?;
         Ok(options)
     }
 }
@@ -128,7 +128,7 @@ fn read(path: &str) -> Result<Vec<u8>, String> {
 }
 
 fn number<T: std::str::FromStr>(text: &str) -> Result<T, String> {
-    text.parse().map_err(|_| format!("{text} is no number that fits"))
+    text.parse().map_err(|_| format!("{text} is not a valid number"))
 }
 
 fn protocol(name: &str) -> Result<Protocol, String> {
@@ -137,23 +137,23 @@ fn protocol(name: &str) -> Result<Protocol, String> {
         "millrace" => Ok(Protocol::Millrace),
         "nats" => Ok(Protocol::Nats),
         "kafka" => Ok(Protocol::Kafka),
-        "kafka-visit" => Ok(Protocol::KafkaVisit),
+        "kafka-visit" => Ok(Protocol::KafkaBootstrap),
         "redis" => Ok(Protocol::Redis),
         "centrifugo" => Ok(Protocol::Centrifugo),
-        _ => Err(format!("no protocol {name}: raw, millrace, nats, kafka, kafka-visit, redis or centrifugo")),
+        _ => Err(format!("unknown protocol {name}: expected raw, millrace, nats, kafka, kafka-visit, redis or centrifugo")),
     }
 }
 
-/// Each behind its size in four bytes, little-endian.
+/// Splits a file into messages, each prefixed with its size as a little-endian `u32`.
 fn messages(bytes: &[u8]) -> Result<Vec<Vec<u8>>, String> {
     let mut rest = bytes;
     let mut messages = Vec::new();
-    while let Some((size, behind)) = rest.split_first_chunk::<4>() {
-        let Some((message, behind)) = behind.split_at_checked(u32::from_le_bytes(*size) as usize) else {
-            return Err("an opening that is cut".to_owned());
+    while let Some((size, remainder)) = rest.split_first_chunk::<4>() {
+        let Some((message, remainder)) = remainder.split_at_checked(u32::from_le_bytes(*size) as usize) else {
+            return Err("truncated message file".to_owned());
         };
         messages.push(message.to_vec());
-        rest = behind;
+        rest = remainder;
     }
     Ok(messages)
 }
@@ -163,17 +163,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_behind_their_sizes() {
+    fn splits_length_prefixed_messages() {
         assert_eq!(messages(&[1, 0, 0, 0, 7, 2, 0, 0, 0, 8, 9]), Ok(vec![vec![7], vec![8, 9]]));
         assert!(messages(&[2, 0, 0, 0, 7]).is_err());
     }
 
     #[test]
-    fn what_is_unknown_is_refused() {
-        let words = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
-        assert!(Options::parse(&words("--port 9080 --protocol nats")).is_ok());
+    fn rejects_unknown_options_and_invalid_values() {
+        let args = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
+        assert!(Options::parse(&args("--port 9080 --protocol nats")).is_ok());
         for text in ["--port x", "--port", "--protocol mqtt", "--fast"] {
-            assert!(Options::parse(&words(text)).is_err(), "{text}");
+            assert!(Options::parse(&args(text)).is_err(), "{text}");
         }
     }
 }

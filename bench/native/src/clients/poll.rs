@@ -1,4 +1,4 @@
-//! Readiness of sockets, and a socket with a small receive buffer: what the standard library does not have.
+//! What the standard library lacks: epoll, and connecting with a small receive buffer.
 #![allow(unsafe_code)]
 
 use super::socket::Socket;
@@ -16,12 +16,12 @@ pub struct Poll {
 
 impl Poll {
     /// # Errors
-    /// The kernel's.
+    /// Returns the error of `epoll_create1`.
     pub fn new() -> Result<Self> {
-        // Timers as exact as they can be: a late wake-up would be taken for a late delivery.
-        // SAFETY: concerns only this thread.
+        // Minimize timer slack, because a late wake-up would be measured as a late delivery.
+        // SAFETY: the call takes no pointers and affects only this thread.
         unsafe { libc::prctl(libc::PR_SET_TIMERSLACK, 1) };
-        // SAFETY: a new descriptor, owned from here on.
+        // SAFETY: the descriptor is new, so nothing else owns it.
         let descriptor = unsafe {
             let raw = libc::epoll_create1(libc::EPOLL_CLOEXEC);
             if raw < 0 {
@@ -33,27 +33,27 @@ impl Poll {
     }
 
     /// # Errors
-    /// The kernel's.
+    /// Returns the error of `epoll_ctl`.
     pub fn add(&self, socket: RawFd, token: usize) -> Result<()> {
         self.control(libc::EPOLL_CTL_ADD, socket, token, libc::EPOLLIN)
     }
 
-    /// Asks to be told of room to write as long as the socket did not take everything.
+    /// Watches the socket for writability for as long as it has unsent bytes.
     ///
     /// # Errors
-    /// The kernel's.
-    pub fn watch_room(&self, socket: &mut Socket, token: usize) -> Result<()> {
-        if socket.has_unsent() == socket.waits_for_room {
+    /// Returns the error of `epoll_ctl`.
+    pub fn watch_writable(&self, socket: &mut Socket, token: usize) -> Result<()> {
+        if socket.has_unsent() == socket.awaits_writable {
             return Ok(());
         }
-        socket.waits_for_room = socket.has_unsent();
-        let also = if socket.waits_for_room { libc::EPOLLOUT } else { 0 };
+        socket.awaits_writable = socket.has_unsent();
+        let also = if socket.awaits_writable { libc::EPOLLOUT } else { 0 };
         self.control(libc::EPOLL_CTL_MOD, socket.descriptor(), token, libc::EPOLLIN | also)
     }
 
     fn control(&self, operation: i32, socket: RawFd, token: usize, events: i32) -> Result<()> {
         let mut event = libc::epoll_event { events: events as u32, u64: token as u64 };
-        // SAFETY: the event lives during the call, the descriptors belong to the callers.
+        // SAFETY: the event outlives the call, and the callers keep the descriptors open.
         let outcome = unsafe { libc::epoll_ctl(self.descriptor.as_raw_fd(), operation, socket, &raw mut event) };
         if outcome == 0 {
             Ok(())
@@ -62,11 +62,11 @@ impl Poll {
         }
     }
 
-    /// Tokens that have something to read, or room to write where that was wanted. At most some hundred: whoever has a
-    /// schedule to keep comes back to it soon.
+    /// Fills `ready` with the tokens that are readable, or writable if that was requested. It returns at most `EVENTS_MAX`,
+    /// so that a caller with a schedule gets back to it quickly.
     pub fn wait(&mut self, time_max: Duration, ready: &mut Vec<usize>) {
         let timeout = libc::timespec { tv_sec: time_max.as_secs() as i64, tv_nsec: i64::from(time_max.subsec_nanos()) };
-        // SAFETY: the array and the timeout live during the call.
+        // SAFETY: the event array and the timeout outlive the call.
         let count = unsafe {
             let events = self.events.as_mut_ptr();
             libc::epoll_pwait2(self.descriptor.as_raw_fd(), events, EVENTS_MAX as i32, &raw const timeout, std::ptr::null())
@@ -76,17 +76,18 @@ impl Poll {
     }
 }
 
-/// Of the receive buffer of a connection that will stop reading, and of the segments that it takes: by their size the sender's
-/// kernel sizes its own buffer, which on the loopback interface would swallow megabytes before the server noticed anything.
+/// Receive buffer size and TCP segment size of a connection that will stop reading. The sender's kernel sizes its send
+/// buffer by the segment size, and on loopback that buffer would otherwise absorb megabytes before the server noticed the
+/// stall.
 const STALLED_RECEIVE_SIZE: i32 = 4096;
 const STALLED_SEGMENT_SIZE: i32 = 536;
 
-/// A connection to a port of this machine.
+/// Connects to a local port.
 ///
 /// # Errors
-/// The kernel's.
-pub fn connect(port: u16, is_to_stall: bool) -> Result<TcpStream> {
-    if !is_to_stall {
+/// Returns the operating system's error.
+pub fn connect(port: u16, will_stall: bool) -> Result<TcpStream> {
+    if !will_stall {
         return TcpStream::connect(("127.0.0.1", port));
     }
     let address = libc::sockaddr_in {
@@ -95,14 +96,14 @@ pub fn connect(port: u16, is_to_stall: bool) -> Result<TcpStream> {
         sin_addr: libc::in_addr { s_addr: u32::from_ne_bytes([127, 0, 0, 1]) },
         sin_zero: [0; 8],
     };
-    // SAFETY: a new descriptor, owned by the stream at once; the address lives during the call.
+    // SAFETY: the stream takes ownership of the new descriptor immediately, and the address outlives the call.
     unsafe {
         let raw = libc::socket(libc::AF_INET, libc::SOCK_STREAM | libc::SOCK_CLOEXEC, 0);
         if raw < 0 {
             return Err(Error::last_os_error());
         }
         let stream = TcpStream::from_raw_fd(raw);
-        // Both are announced in the handshake.
+        // Set both before connecting, because they are announced in the TCP handshake.
         set_option(raw, libc::SOL_SOCKET, libc::SO_RCVBUF, STALLED_RECEIVE_SIZE)?;
         set_option(raw, libc::IPPROTO_TCP, libc::TCP_MAXSEG, STALLED_SEGMENT_SIZE)?;
         if libc::connect(raw, (&raw const address).cast(), size_of::<libc::sockaddr_in>() as u32) != 0 {
@@ -113,7 +114,7 @@ pub fn connect(port: u16, is_to_stall: bool) -> Result<TcpStream> {
 }
 
 fn set_option(socket: RawFd, level: i32, name: i32, value: i32) -> Result<()> {
-    // SAFETY: the value lives during the call.
+    // SAFETY: the value outlives the call.
     let outcome = unsafe { libc::setsockopt(socket, level, name, (&raw const value).cast(), size_of::<i32>() as u32) };
     if outcome == 0 {
         Ok(())

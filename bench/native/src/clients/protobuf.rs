@@ -1,14 +1,14 @@
-//! Protobuf messages as far as clients read them, where they lie.
+//! A minimal in-place protobuf parser for the load generator.
 
 pub enum Value<'bytes> {
     Number,
     Bytes(&'bytes [u8]),
 }
 
-/// The fields of a message; ends at what it does not understand.
+/// Iterates over the fields of a message, and stops at anything that it cannot parse.
 pub struct Fields<'bytes>(pub &'bytes [u8]);
 
-/// The first field of that number, if it has bytes.
+/// Returns the first length-delimited field with the given number.
 #[must_use]
 pub fn bytes_of(message: &[u8], wanted: u64) -> Option<&[u8]> {
     Fields(message).find_map(|field| match field {
@@ -25,8 +25,8 @@ impl<'bytes> Fields<'bytes> {
         Some(value)
     }
 
-    /// What lies behind its size: the contents of a field, or one of several messages.
-    pub fn sized(&mut self) -> Option<&'bytes [u8]> {
+    /// Reads a length-prefixed value: the contents of a field, or one message of a sequence.
+    pub fn length_delimited(&mut self) -> Option<&'bytes [u8]> {
         let size = usize::try_from(self.varint()?).ok()?;
         let (bytes, rest) = self.0.split_at_checked(size)?;
         self.0 = rest;
@@ -41,7 +41,7 @@ impl<'bytes> Iterator for Fields<'bytes> {
         let tag = self.varint()?;
         let value = match tag & 7 {
             0 => self.varint().map(|_| Value::Number)?,
-            2 => Value::Bytes(self.sized()?),
+            2 => Value::Bytes(self.length_delimited()?),
             _ => return None,
         };
         Some((tag >> 3, value))

@@ -3,24 +3,24 @@ use std::io::{ErrorKind, IoSlice, Read, Write};
 use std::net::TcpStream;
 use std::os::fd::{AsRawFd, RawFd};
 
-/// A socket that never blocks: what it does not take waits here, and so does the beginning of what has not come whole.
+/// A non-blocking socket that buffers unsent bytes and the start of an incomplete message.
 pub struct Socket {
     stream: TcpStream,
     partial: Vec<u8>,
     unsent: Vec<u8>,
-    pub waits_for_room: bool,
+    pub awaits_writable: bool,
 }
 
 impl Socket {
-    /// To a port of this machine; one that is to stall takes little.
+    /// Connects to a local port. A socket that will stall gets a small receive buffer.
     ///
     /// # Errors
-    /// A sentence.
-    pub fn open(port: u16, is_to_stall: bool) -> Result<Self, String> {
-        let stream = poll::connect(port, is_to_stall).map_err(words)?;
-        stream.set_nodelay(true).map_err(words)?;
-        stream.set_nonblocking(true).map_err(words)?;
-        Ok(Self { stream, partial: Vec::new(), unsent: Vec::new(), waits_for_room: false })
+    /// Returns a message if connecting fails.
+    pub fn open(port: u16, will_stall: bool) -> Result<Self, String> {
+        let stream = poll::connect(port, will_stall).map_err(error_message)?;
+        stream.set_nodelay(true).map_err(error_message)?;
+        stream.set_nonblocking(true).map_err(error_message)?;
+        Ok(Self { stream, partial: Vec::new(), unsent: Vec::new(), awaits_writable: false })
     }
 
     #[must_use]
@@ -28,27 +28,27 @@ impl Socket {
         self.stream.as_raw_fd()
     }
 
-    /// Copies only what the socket does not take.
+    /// Sends `head` and `body`, copying only the part that the socket does not accept.
     ///
     /// # Errors
-    /// A sentence.
+    /// Returns a message if the write fails.
     pub fn send(&mut self, head: &[u8], body: &[u8]) -> Result<(), String> {
         let mut sent = 0;
         if self.unsent.is_empty() {
             sent = match self.stream.write_vectored(&[IoSlice::new(head), IoSlice::new(body)]) {
                 Ok(count) => count,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => 0,
-                Err(error) => return Err(words(error)),
+                Err(error) => return Err(error_message(error)),
             };
         }
-        let of_head = sent.min(head.len());
-        self.unsent.extend(&head[of_head..]);
-        self.unsent.extend(&body[sent - of_head..]);
+        let head_sent = sent.min(head.len());
+        self.unsent.extend(&head[head_sent..]);
+        self.unsent.extend(&body[sent - head_sent..]);
         Ok(())
     }
 
-    /// Leaves it for the next flush: small requests go in one write then.
-    pub fn hold(&mut self, head: &[u8], body: &[u8]) {
+    /// Buffers the bytes until the next flush, so that small requests share one write.
+    pub fn enqueue(&mut self, head: &[u8], body: &[u8]) {
         self.unsent.extend(head);
         self.unsent.extend(body);
     }
@@ -59,7 +59,7 @@ impl Socket {
     }
 
     /// # Errors
-    /// A sentence.
+    /// Returns a message if the write fails.
     pub fn flush(&mut self) -> Result<(), String> {
         if self.unsent.is_empty() {
             return Ok(());
@@ -67,15 +67,16 @@ impl Socket {
         match self.stream.write(&self.unsent) {
             Ok(count) => drop(self.unsent.drain(..count)),
             Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-            Err(error) => return Err(words(error)),
+            Err(error) => return Err(error_message(error)),
         }
         Ok(())
     }
 
-    /// Reads once, into memory that all sockets share: so many bytes lie there now, those that were kept before them.
+    /// Reads once into the buffer that all sockets share, after any bytes kept from the previous read. Returns the total
+    /// number of bytes in the buffer.
     ///
     /// # Errors
-    /// A sentence: the connection has ended.
+    /// Returns a message if the connection was closed or failed.
     pub fn receive(&mut self, scratch: &mut Vec<u8>) -> Result<usize, String> {
         let kept = self.partial.len();
         if scratch.len() < kept * 2 {
@@ -86,18 +87,18 @@ impl Socket {
             Ok(0) => return Err("the server closed a connection".to_owned()),
             Ok(count) => count,
             Err(error) if error.kind() == ErrorKind::WouldBlock => 0,
-            Err(error) => return Err(words(error)),
+            Err(error) => return Err(error_message(error)),
         };
         Ok(kept + count)
     }
 
-    /// What of it did not come whole.
-    pub fn keep(&mut self, rest: &[u8]) {
+    /// Keeps the bytes of an incomplete message for the next read.
+    pub fn keep_partial(&mut self, rest: &[u8]) {
         self.partial.clear();
         self.partial.extend(rest);
     }
 }
 
-pub fn words(error: std::io::Error) -> String {
+pub fn error_message(error: std::io::Error) -> String {
     error.to_string()
 }

@@ -1,41 +1,41 @@
-//! As much of RFC 6455 as a client needs that trusts its server. Frames are masked with zero, which changes no byte: the
-//! client's work would only stand in the way of what is measured. The server unmasks all the same.
+//! The part of RFC 6455 that a client needs if it trusts its server. Frames use a zero mask, which leaves the bytes
+//! unchanged, so that masking does not add client work to the measurement. The server still does the unmasking.
 
-pub enum Piece<'bytes> {
+pub enum Frame<'bytes> {
     Message(&'bytes [u8]),
     Ping(&'bytes [u8]),
     Pong,
     Close(u16),
 }
 
-/// The first whole frame and its size; None: more bytes are needed.
+/// Returns the first complete frame and its size, or `None` if more bytes are needed.
 ///
 /// # Errors
-/// A sentence: what this client does not read.
-pub fn split(input: &[u8]) -> Result<Option<(Piece<'_>, usize)>, String> {
+/// Returns a message for a frame that this client does not support.
+pub fn split(input: &[u8]) -> Result<Option<(Frame<'_>, usize)>, String> {
     let [first, second, ..] = *input else { return Ok(None) };
     let (at, size) = match second {
         126 if input.len() >= 4 => (4, usize::from(u16::from_be_bytes([input[2], input[3]]))),
         127 if input.len() >= 10 => (10, u64::from_be_bytes(input[2..10].try_into().expect("eight bytes")) as usize),
         126 | 127 => return Ok(None),
         small if small < 126 => (2, usize::from(small)),
-        _ => return Err("a masked frame from a server".to_owned()),
+        _ => return Err("the server sent a masked frame".to_owned()),
     };
     let Some(payload) = input.get(at..at + size) else { return Ok(None) };
-    let piece = match first {
-        0x81 | 0x82 => Piece::Message(payload),
-        0x89 => Piece::Ping(payload),
-        0x8a => Piece::Pong,
-        0x88 => Piece::Close(payload.first_chunk().map_or(1005, |code| u16::from_be_bytes(*code))),
-        other => return Err(format!("a frame that begins with {other:#x}")),
+    let parsed = match first {
+        0x81 | 0x82 => Frame::Message(payload),
+        0x89 => Frame::Ping(payload),
+        0x8a => Frame::Pong,
+        0x88 => Frame::Close(payload.first_chunk().map_or(1005, |code| u16::from_be_bytes(*code))),
+        other => return Err(format!("unsupported frame with first byte {other:#x}")),
     };
-    Ok(Some((piece, at + size)))
+    Ok(Some((parsed, at + size)))
 }
 
 pub const BINARY: u8 = 0x82;
 pub const PONG: u8 = 0x8a;
 
-/// What stands before a payload of that size.
+/// Appends the frame header for a payload of `size` bytes.
 pub fn put_header(kind: u8, size: usize, output: &mut Vec<u8>) {
     output.push(kind);
     match size {
@@ -62,21 +62,21 @@ pub fn upgrade(port: u16, path: &str, protocol: Option<&str>) -> Vec<u8> {
     .into_bytes()
 }
 
-/// The size of the answer to an upgrade; None: more bytes are needed.
+/// Returns the size of the upgrade response, or `None` if more bytes are needed.
 ///
 /// # Errors
-/// The answer, if it is a refusal.
+/// Returns the response if the upgrade was rejected.
 pub fn upgraded(input: &[u8]) -> Result<Option<usize>, String> {
-    let Some(size) = head_of(input) else { return Ok(None) };
+    let Some(size) = http_head_size(input) else { return Ok(None) };
     if input.starts_with(b"HTTP/1.1 101") {
         return Ok(Some(size));
     }
     Err(format!("the upgrade failed: {}", String::from_utf8_lossy(&input[..size])))
 }
 
-/// How much of an HTTP answer stands before its body.
+/// Returns the size of an HTTP response's head, or `None` if it is incomplete.
 #[must_use]
-pub fn head_of(input: &[u8]) -> Option<usize> {
+pub fn http_head_size(input: &[u8]) -> Option<usize> {
     input.windows(4).position(|bytes| bytes == b"\r\n\r\n").map(|at| at + 4)
 }
 
@@ -85,22 +85,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_frame_comes_whole_or_not_at_all() {
+    fn a_frame_is_returned_only_when_complete() {
         for size in [0, 125, 126, 65535, 65536] {
             let mut frame = Vec::new();
             put_header(BINARY, size, &mut frame);
-            // A server's: without the mask.
+            // Remove the mask to get a server frame.
             frame.truncate(frame.len() - 4);
             frame[1] &= 0x7f;
             frame.resize(frame.len() + size, 7);
             assert!(split(&frame[..frame.len() - 1]).unwrap().is_none(), "{size}");
-            let Some((Piece::Message(payload), used)) = split(&frame).unwrap() else { panic!("{size}") };
+            let Some((Frame::Message(payload), used)) = split(&frame).unwrap() else { panic!("{size}") };
             assert_eq!((payload.len(), used), (size, frame.len()));
         }
     }
 
     #[test]
-    fn a_refused_upgrade_is_told() {
+    fn a_rejected_upgrade_is_an_error() {
         assert_eq!(upgraded(b"HTTP/1.1 101 S").unwrap(), None);
         assert_eq!(upgraded(b"HTTP/1.1 101 S\r\n\r\nrest").unwrap(), Some(18));
         assert!(upgraded(b"HTTP/1.1 403 F\r\n\r\n").unwrap_err().contains("403"));

@@ -1,21 +1,21 @@
-//! What it costs the server to send what lies in segment files to a client over loopback, by each way of fetching it
-//! (DURABILITY.md rule 18): read into a buffer that is used again, with or without the check of each batch; as the store reads it,
-//! its checks and the copy for another thread included; sendfile; splice on a ring. From the page cache, and from the device.
+//! The server's cost of sending segment file data to a client over loopback, for each method (DURABILITY.md rule 18): read
+//! into a reused buffer, with and without checksumming each batch; the store's read path, including its checks and the copy
+//! for another thread; sendfile; and splice on io_uring. Data comes from the page cache or from the device.
 
 use crate::bare::sending::{self, Reader, Splice};
 use crate::batches::batch_of;
-use crate::bed::Bed;
-use crate::cpu::{self, Mark, Spent};
-use crate::figure::Figure;
-use crate::lap::take_turns;
-use crate::load::Load;
+use crate::cpu::{self, Usage, UsageSnapshot};
+use crate::load::ClosedLoopProducer;
+use crate::measurement::Measurement;
 use crate::node::{log_config, partition_ids, store_config, Node};
 use crate::plan::Plan;
+use crate::runs::interleave;
+use crate::scratch_dir::ScratchDir;
 use crate::system;
-use millrace_native::codec::crc32c::crc32c;
-use millrace_native::journal::entry::Durability;
-use millrace_native::log::segment::DataPaths;
-use millrace_native::store::{Catalog, Event, ReadOutcome};
+use millrace_native::protocol::records::crc32c::crc32c;
+use millrace_native::storage::journal::entry::Durability;
+use millrace_native::storage::log::segment::DataPaths;
+use millrace_native::storage::{Catalog, Event, ReadOutcome};
 use std::fs::File;
 use std::hint::black_box;
 use std::net::{Shutdown, TcpStream};
@@ -24,16 +24,16 @@ use std::time::Duration;
 
 const BATCH_SIZE: usize = 64 << 10;
 const SIZE: u64 = 1000 << 20;
-const LAPS: usize = 7;
-const SIDES: [(&str, Side); 5] = [
-    ("buffer", |bed, piece| bed.send_buffered(piece, false)),
-    ("checked", |bed, piece| bed.send_buffered(piece, true)),
+const RUNS: usize = 7;
+const VARIANTS: [(&str, Variant); 5] = [
+    ("buffer", |sender, chunk_size| sender.send_buffered(chunk_size, false)),
+    ("checked", |sender, chunk_size| sender.send_buffered(chunk_size, true)),
     ("store", Sender::send_as_stored),
     ("sendfile", Sender::send_files),
     ("splice", Sender::send_spliced),
 ];
 
-type Side = fn(&mut Sender, usize);
+type Variant = fn(&mut Sender, usize);
 
 struct Sender {
     node: Node,
@@ -46,8 +46,8 @@ struct Sender {
 }
 
 pub fn run(plan: &Plan) {
-    let bed = Bed::new(&plan.directory, "store");
-    let mut sender = Sender::open(&bed, if plan.is_quick { SIZE / 8 } else { SIZE });
+    let dir = ScratchDir::new(&plan.directory, "store");
+    let mut sender = Sender::open(&dir, if plan.is_quick { SIZE / 8 } else { SIZE });
     let cases = [("64 KiB", 64, false), ("256 KiB", 256, false), ("1 MiB", 1024, false), ("1 MiB from the device", 1024, true)];
     for (name, kib, is_cold) in cases {
         if plan.wants_case(name) {
@@ -56,90 +56,92 @@ pub fn run(plan: &Plan) {
     }
 }
 
-fn measure(plan: &Plan, sender: &mut Sender, case: &str, piece: usize, is_cold: bool) {
-    let count = if plan.is_quick { 2 } else { LAPS };
-    let laps = take_turns(SIDES.len(), count, |side| sender.lap(SIDES[side].1, piece, is_cold));
+fn measure(plan: &Plan, sender: &mut Sender, case: &str, chunk_size: usize, is_cold: bool) {
+    let count = if plan.is_quick { 2 } else { RUNS };
+    let runs = interleave(VARIANTS.len(), count, |variant| sender.run_once(VARIANTS[variant].1, chunk_size, is_cold));
     let gigabytes = sender.size as f64 / 1e9;
-    let mut figure = Figure::new("cold-send", case).number("load", cpu::load()).number("laps", count as f64);
-    for ((name, _), own) in SIDES.iter().zip(&laps) {
+    let mut measurement = Measurement::new("cold-send", case).number("load", cpu::load()).number("laps", count as f64);
+    for ((name, _), own) in VARIANTS.iter().zip(&runs) {
         let ratios =
-            |value: fn(&Spent) -> f64| own.iter().zip(&laps[1]).map(move |((own, _), (checked, _))| value(own) / value(checked));
-        figure = figure
-            .laps(&format!("{name}_mb_per_s"), own.iter().map(|(spent, _)| gigabytes * 1e3 / spent.wall))
-            .laps(&format!("{name}_cpu_per_gb"), own.iter().map(|(spent, _)| spent.cpu() / gigabytes))
-            .laps(&format!("{name}_user_per_gb"), own.iter().map(|(spent, _)| spent.user / gigabytes))
-            .laps(&format!("{name}_reader_cpu_per_gb"), own.iter().map(|(_, reader)| reader / gigabytes))
-            .laps(&format!("{name}_cpu_ratio"), ratios(Spent::cpu))
-            .laps(&format!("{name}_wall_ratio"), ratios(|spent| spent.wall));
+            |value: fn(&Usage) -> f64| own.iter().zip(&runs[1]).map(move |((own, _), (checked, _))| value(own) / value(checked));
+        measurement = measurement
+            .runs(&format!("{name}_mb_per_s"), own.iter().map(|(spent, _)| gigabytes * 1e3 / spent.wall))
+            .runs(&format!("{name}_cpu_per_gb"), own.iter().map(|(spent, _)| spent.cpu() / gigabytes))
+            .runs(&format!("{name}_user_per_gb"), own.iter().map(|(spent, _)| spent.user / gigabytes))
+            .runs(&format!("{name}_reader_cpu_per_gb"), own.iter().map(|(_, reader)| reader / gigabytes))
+            .runs(&format!("{name}_cpu_ratio"), ratios(Usage::cpu))
+            .runs(&format!("{name}_wall_ratio"), ratios(|spent| spent.wall));
     }
-    figure.print();
+    measurement.print();
 }
 
 impl Sender {
-    fn open(bed: &Bed, size: u64) -> Self {
+    fn open(dir: &ScratchDir, size: u64) -> Self {
         let batch: &'static [u8] = Vec::leak(batch_of(BATCH_SIZE));
-        let mut node = Node::open(bed.path(), store_config(64 << 20), 4 << 20, &Catalog::default());
+        let mut node = Node::open(dir.path(), store_config(64 << 20), 4 << 20, &Catalog::default());
         let ids = partition_ids(1);
-        let handles = node.create(&ids, log_config(Durability::Replicated));
+        let handles = node.create(&ids, log_config(Durability::Buffered));
         let handle = handles[0];
-        let mut load = Load::new(node, handles, batch, 1 << 20);
-        load.lap(size, Duration::from_secs(60));
-        let file = File::open(DataPaths::new(bed.path()).log(&ids[0], 0)).expect("the segment");
-        file.sync_data().expect("dirty pages cannot be dropped");
-        // The last megabytes are still in the ring.
-        let size = (load_size(&file) - (8 << 20)) >> 20 << 20;
+        let mut load = ClosedLoopProducer::new(node, handles, batch, 1 << 20);
+        load.run(size, Duration::from_secs(60));
+        let file = File::open(DataPaths::new(dir.path()).log(&ids[0], 0)).expect("failed to open the segment");
+        file.sync_data().expect("failed to sync the segment, so its pages cannot be dropped");
+        // Leave out the last megabytes, which are still in the ring.
+        let size = (file_size(&file) - (8 << 20)) >> 20 << 20;
         Self { node: load.node, handle, file, size, splice: Splice::new(), buffer: vec![0; 1 << 20], socket: None }
     }
 
-    /// What it cost, and what it cost the reader.
-    fn lap(&mut self, side: Side, piece: usize, is_cold: bool) -> (Spent, f64) {
+    /// Performs one run. Returns the sender's usage and the reader's CPU seconds.
+    fn run_once(&mut self, variant: Variant, chunk_size: usize, is_cold: bool) -> (Usage, f64) {
         if is_cold {
-            system::forget_pages(&self.file);
+            system::drop_cached_pages(&self.file);
         } else {
-            self.touch();
+            self.load_into_cache();
         }
         let (reader, socket) = Reader::discarding();
         self.socket = Some(socket);
-        let mark = Mark::now();
-        side(self, piece);
-        let spent = mark.spent();
-        self.socket.take().expect("just used").shutdown(Shutdown::Write).expect("an open socket");
+        let snapshot = UsageSnapshot::now();
+        variant(self, chunk_size);
+        let spent = snapshot.usage_since();
+        self.socket.take().expect("the socket was just used").shutdown(Shutdown::Write).expect("failed to shut down the socket");
         (spent, reader.finish())
     }
 
-    fn touch(&mut self) {
+    fn load_into_cache(&mut self) {
         let mut position = 0;
         while position < self.size {
-            position += self.file.read_at(&mut self.buffer, position).expect("a readable file") as u64;
+            position += self.file.read_at(&mut self.buffer, position).expect("failed to read the segment") as u64;
         }
     }
 
-    fn pieces(&self, piece: usize) -> impl Iterator<Item = u64> {
-        (0..self.size).step_by(piece)
+    fn chunk_positions(&self, chunk_size: usize) -> impl Iterator<Item = u64> {
+        (0..self.size).step_by(chunk_size)
     }
 
     fn socket(&self) -> &TcpStream {
-        self.socket.as_ref().expect("in a lap")
+        self.socket.as_ref().expect("a run is in progress")
     }
 
-    fn send_buffered(&mut self, piece: usize, is_checked: bool) {
-        for position in self.pieces(piece) {
-            self.file.read_exact_at(&mut self.buffer[..piece], position).expect("a readable file");
+    fn send_buffered(&mut self, chunk_size: usize, is_checked: bool) {
+        for position in self.chunk_positions(chunk_size) {
+            self.file.read_exact_at(&mut self.buffer[..chunk_size], position).expect("failed to read the segment");
             if is_checked {
-                for batch in self.buffer[..piece].chunks(BATCH_SIZE) {
+                for batch in self.buffer[..chunk_size].chunks(BATCH_SIZE) {
                     black_box(crc32c(&batch[21..]));
                 }
             }
-            sending::send(self.socket(), &self.buffer[..piece]);
+            sending::send(self.socket(), &self.buffer[..chunk_size]);
         }
     }
 
-    /// As a shard reads for a gateway: checked, then copied into memory of the answer's own.
-    fn send_as_stored(&mut self, piece: usize) {
-        let end = self.node.store.partition(self.handle).expect("a live partition").stable_end();
+    /// Reads as a shard does for a gateway: verify, then copy into a buffer owned by the response.
+    fn send_as_stored(&mut self, chunk_size: usize) {
+        let end = self.node.store.partition(self.handle).expect("the partition exists").local_durable_offset();
         let (mut sent, mut offset) = (0, 0);
         while sent < self.size {
-            let ReadOutcome::Pending = self.node.store.read(self.handle, 0, offset, end, piece) else { panic!("in memory") };
+            let ReadOutcome::Pending = self.node.store.read(self.handle, 0, offset, end, chunk_size) else {
+                panic!("expected a read from the segment, not from memory")
+            };
             let bytes = loop {
                 match self.node.step().pop() {
                     Some(Event::Read { result: Ok(bytes), .. }) => break bytes,
@@ -147,25 +149,25 @@ impl Sender {
                     None => {}
                 }
             };
-            let answer = bytes.bytes().to_vec();
-            sending::send(self.socket(), &answer);
-            (sent, offset) = (sent + answer.len() as u64, bytes.next);
+            let response = bytes.bytes().to_vec();
+            sending::send(self.socket(), &response);
+            (sent, offset) = (sent + response.len() as u64, bytes.next);
         }
     }
 
-    fn send_files(&mut self, piece: usize) {
-        for position in self.pieces(piece) {
-            sending::sendfile(self.socket(), &self.file, position, piece);
+    fn send_files(&mut self, chunk_size: usize) {
+        for position in self.chunk_positions(chunk_size) {
+            sending::sendfile(self.socket(), &self.file, position, chunk_size);
         }
     }
 
-    fn send_spliced(&mut self, piece: usize) {
-        for position in self.pieces(piece) {
-            self.splice.send(self.socket.as_ref().expect("in a lap"), &self.file, position, piece);
+    fn send_spliced(&mut self, chunk_size: usize) {
+        for position in self.chunk_positions(chunk_size) {
+            self.splice.send(self.socket.as_ref().expect("a run is in progress"), &self.file, position, chunk_size);
         }
     }
 }
 
-fn load_size(file: &File) -> u64 {
-    file.metadata().expect("an open file").len()
+fn file_size(file: &File) -> u64 {
+    file.metadata().expect("failed to stat the segment").len()
 }

@@ -1,16 +1,16 @@
-//! What a partition costs that nobody uses: time to create it, memory, descriptors. The bare loop makes the same
-//! directories and files and syncs the filesystem once.
+//! The cost of idle partitions: creation time, memory and file descriptors. The bare loop creates the same directories and
+//! files and syncs the filesystem once.
 
 use crate::batches::batch_of;
-use crate::bed::Bed;
-use crate::cpu::{self, Mark};
-use crate::figure::Figure;
-use crate::load::Load;
+use crate::cpu::{self, UsageSnapshot};
+use crate::load::ClosedLoopProducer;
+use crate::measurement::Measurement;
 use crate::node::{log_config, partition_ids, store_config, Node};
 use crate::plan::Plan;
+use crate::scratch_dir::ScratchDir;
 use crate::system;
-use millrace_native::journal::entry::Durability;
-use millrace_native::store::Catalog;
+use millrace_native::storage::journal::entry::Durability;
+use millrace_native::storage::Catalog;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
@@ -24,25 +24,25 @@ pub fn run(plan: &Plan) {
 }
 
 fn measure(plan: &Plan, count: u32) {
-    let bed = Bed::new(&plan.directory, "store");
-    let mut node = Node::open(bed.path(), store_config(64 << 20), 64 << 20, &Catalog::default());
+    let dir = ScratchDir::new(&plan.directory, "store");
+    let mut node = Node::open(dir.path(), store_config(64 << 20), 64 << 20, &Catalog::default());
     let ids = partition_ids(count);
     let before = resident_size();
     let calls = node.store.io().system_calls();
-    let mark = Mark::now();
+    let snapshot = UsageSnapshot::now();
     let handles = node.create(&ids, log_config(Durability::Fsync));
-    let spent = mark.spent();
+    let spent = snapshot.usage_since();
     let calls = node.store.io().system_calls() - calls;
     let created = resident_size();
     let batch = batch_of(200);
-    // Each has been used once: producer state, index, epochs, a segment.
-    let mut load = Load::new(node, handles, &batch, 256 << 10);
-    load.lap(u64::from(count) * batch.len() as u64, Duration::from_secs(60));
-    load.lap(1 << 20, Duration::from_secs(20));
+    // Use each partition once, so that it has producer state, an index, epochs and a segment.
+    let mut load = ClosedLoopProducer::new(node, handles, &batch, 256 << 10);
+    load.run(u64::from(count) * batch.len() as u64, Duration::from_secs(60));
+    load.run(1 << 20, Duration::from_secs(20));
     let used = resident_size();
     let per_partition = |size: u64| size.saturating_sub(before) as f64 / 1024.0 / f64::from(count);
-    let bare = make_directories(&plan.directory, count);
-    Figure::new("idle-partitions", &count.to_string())
+    let bare = create_directories(&plan.directory, count);
+    Measurement::new("idle-partitions", &count.to_string())
         .number("load", cpu::load())
         .number("create_s", spent.wall)
         .number("create_cpu_s", spent.cpu())
@@ -63,16 +63,16 @@ fn resident_size() -> u64 {
     line.and_then(|line| line.trim().trim_end_matches(" kB").parse::<u64>().ok()).unwrap_or(0) * 1024
 }
 
-fn make_directories(parent: &Path, count: u32) -> (f64, f64) {
-    let bed = Bed::new(parent, "bare");
-    system::settle(bed.path());
-    let mark = Mark::now();
+fn create_directories(parent: &Path, count: u32) -> (f64, f64) {
+    let dir = ScratchDir::new(parent, "bare");
+    system::sync_filesystem(dir.path());
+    let snapshot = UsageSnapshot::now();
     for index in 0..count {
-        let partition = bed.path().join(index.to_string());
+        let partition = dir.path().join(index.to_string());
         fs::create_dir(&partition).expect("a directory");
-        fs::write(partition.join("identity"), [0x5a; 64]).expect("an identity file");
+        fs::write(partition.join("identity"), [0x5a; 64]).expect("failed to write an identity file");
     }
-    system::settle(bed.path());
-    let spent = mark.spent();
+    system::sync_filesystem(dir.path());
+    let spent = snapshot.usage_since();
     (spent.wall, spent.cpu())
 }

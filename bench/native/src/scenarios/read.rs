@@ -1,18 +1,18 @@
-//! Reads of what was appended: from ring memory, from segments in the page cache, from segments on the device; beside
-//! a copy of the same memory, or a read call for the same bytes.
+//! Reads appended data from ring memory, from segments in the page cache and from segments on the device. The baselines are
+//! a memory copy and a read call for the same bytes.
 
 use crate::batches::batch_of;
-use crate::bed::Bed;
-use crate::cpu::{self, Mark};
-use crate::figure::Figure;
-use crate::lap::{write_pairs, Lap, Pair};
-use crate::load::Load;
+use crate::cpu::{self, UsageSnapshot};
+use crate::load::ClosedLoopProducer;
+use crate::measurement::Measurement;
 use crate::node::{log_config, partition_ids, store_config, Node};
 use crate::plan::Plan;
+use crate::runs::{write_pairs, Pair, Run};
+use crate::scratch_dir::ScratchDir;
 use crate::system;
-use millrace_native::journal::entry::Durability;
-use millrace_native::log::segment::DataPaths;
-use millrace_native::store::{Catalog, Event, ReadOutcome};
+use millrace_native::storage::journal::entry::Durability;
+use millrace_native::storage::log::segment::DataPaths;
+use millrace_native::storage::{Catalog, Event, ReadOutcome};
 use std::fs::File;
 use std::hint::black_box;
 use std::os::unix::fs::FileExt;
@@ -20,15 +20,15 @@ use std::time::Duration;
 
 const BATCH_SIZE: usize = 64 << 10;
 const READ_SIZE: usize = 1 << 20;
-const LAPS: usize = 9;
+const RUNS: usize = 9;
 
 pub fn run_hot(plan: &Plan) {
     let size = 16 << 20;
-    let (_bed, mut ours, _) = written(plan, size, 64 << 20);
+    let (_dir, mut ours, _) = write_partition(plan, size, 64 << 20);
     let mut target = vec![0; READ_SIZE];
     let source = vec![0x5a_u8; size as usize];
-    let pairs: Vec<Pair> = (0..laps(plan))
-        .map(|_| (hot_lap(&mut ours.node, ours.handles[0], &mut target, 32), memory_lap(&source, &mut target, 32)))
+    let pairs: Vec<Pair> = (0..run_count(plan))
+        .map(|_| (hot_run(&mut ours.node, ours.handles[0], &mut target, 32), memory_run(&source, &mut target, 32)))
         .collect();
     print("read-hot", "ring memory", &pairs);
 }
@@ -39,40 +39,40 @@ pub fn run_warm(plan: &Plan) {
 
 pub fn run_cold(plan: &Plan) {
     from_segments(plan, "read-cold", "device", |file| {
-        file.sync_data().expect("dirty pages cannot be dropped");
-        system::forget_pages(file);
+        file.sync_data().expect("failed to sync the segment, so its pages cannot be dropped");
+        system::drop_cached_pages(file);
     });
 }
 
-fn laps(plan: &Plan) -> usize {
+fn run_count(plan: &Plan) -> usize {
     if plan.is_quick {
         3
     } else {
-        LAPS
+        RUNS
     }
 }
 
 fn print(scenario: &str, from: &str, pairs: &[Pair]) {
-    let figure = Figure::new(scenario, "64 KiB batches, 1 MiB reads").text("from", from).number("load", cpu::load());
-    write_pairs(pairs, figure).print();
+    let measurement = Measurement::new(scenario, "64 KiB batches, 1 MiB reads").text("from", from).number("load", cpu::load());
+    write_pairs(pairs, measurement).print();
 }
 
-/// A partition with so many bytes in its segment, and the segment's file.
-fn written(plan: &Plan, size: u64, ring: usize) -> (Bed, Load<'static>, File) {
+/// Creates a partition with `size` bytes in its segment, and opens the segment file.
+fn write_partition(plan: &Plan, size: u64, ring: usize) -> (ScratchDir, ClosedLoopProducer<'static>, File) {
     let batch: &'static [u8] = Vec::leak(batch_of(BATCH_SIZE));
-    let bed = Bed::new(&plan.directory, "store");
-    let mut node = Node::open(bed.path(), store_config(64 << 20), ring, &Catalog::default());
+    let dir = ScratchDir::new(&plan.directory, "store");
+    let mut node = Node::open(dir.path(), store_config(64 << 20), ring, &Catalog::default());
     let ids = partition_ids(1);
-    let handles = node.create(&ids, log_config(Durability::Replicated));
-    let mut load = Load::new(node, handles, batch, 1 << 20);
-    load.lap(size, Duration::from_secs(60));
-    let file = File::open(DataPaths::new(bed.path()).log(&ids[0], 0)).expect("the segment");
-    (bed, load, file)
+    let handles = node.create(&ids, log_config(Durability::Buffered));
+    let mut load = ClosedLoopProducer::new(node, handles, batch, 1 << 20);
+    load.run(size, Duration::from_secs(60));
+    let file = File::open(DataPaths::new(dir.path()).log(&ids[0], 0)).expect("failed to open the segment");
+    (dir, load, file)
 }
 
-fn hot_lap(node: &mut Node, handle: u32, target: &mut [u8], rounds: usize) -> Lap {
-    let end = node.store.partition(handle).expect("a live partition").stable_end();
-    let mark = Mark::now();
+fn hot_run(node: &mut Node, handle: u32, target: &mut [u8], rounds: usize) -> Run {
+    let end = node.store.partition(handle).expect("the partition exists").local_durable_offset();
+    let snapshot = UsageSnapshot::now();
     let mut size = 0;
     for _ in 0..rounds {
         let mut offset = 0;
@@ -81,55 +81,55 @@ fn hot_lap(node: &mut Node, handle: u32, target: &mut [u8], rounds: usize) -> La
                 panic!("not in ring memory")
             };
             for slice in slices {
-                target[..slice.piece.size()].copy_from_slice(slice.piece.bytes());
-                size += slice.piece.size() as u64;
+                target[..slice.slice.size()].copy_from_slice(slice.slice.bytes());
+                size += slice.slice.size() as u64;
                 offset = slice.next;
             }
             black_box(&mut *target);
         }
     }
-    Lap { acknowledged: size, spent: mark.spent(), checkpoints: 0 }
+    Run { acknowledged: size, usage: snapshot.usage_since(), checkpoints: 0 }
 }
 
-fn memory_lap(source: &[u8], target: &mut [u8], rounds: usize) -> Lap {
-    let mark = Mark::now();
+fn memory_run(source: &[u8], target: &mut [u8], rounds: usize) -> Run {
+    let snapshot = UsageSnapshot::now();
     for _ in 0..rounds {
         for batch in source.chunks(BATCH_SIZE) {
             target[..batch.len()].copy_from_slice(batch);
             black_box(&mut *target);
         }
     }
-    Lap { acknowledged: (source.len() * rounds) as u64, spent: mark.spent(), checkpoints: 0 }
+    Run { acknowledged: (source.len() * rounds) as u64, usage: snapshot.usage_since(), checkpoints: 0 }
 }
 
 fn from_segments(plan: &Plan, scenario: &str, from: &str, prepare: impl Fn(&File)) {
     let size = 256 << 20;
-    let (_bed, mut ours, file) = written(plan, size, 4 << 20);
-    let pairs: Vec<Pair> = (0..laps(plan))
+    let (_dir, mut ours, file) = write_partition(plan, size, 4 << 20);
+    let pairs: Vec<Pair> = (0..run_count(plan))
         .map(|_| {
             prepare(&file);
-            let first = segment_lap(&mut ours.node, ours.handles[0]);
+            let first = segment_run(&mut ours.node, ours.handles[0]);
             prepare(&file);
-            (first, file_lap(&file, first.acknowledged))
+            (first, file_run(&file, first.acknowledged))
         })
         .collect();
     print(scenario, from, &pairs);
 }
 
-/// Up to the part that is still in the ring.
-fn segment_lap(node: &mut Node, handle: u32) -> Lap {
-    let end = node.store.partition(handle).expect("a live partition").stable_end();
-    let mark = Mark::now();
+/// Reads from the segment until it reaches the part that is still in the ring.
+fn segment_run(node: &mut Node, handle: u32) -> Run {
+    let end = node.store.partition(handle).expect("the partition exists").local_durable_offset();
+    let snapshot = UsageSnapshot::now();
     let mut offset = 0;
     let mut size = 0;
     while let ReadOutcome::Pending = node.store.read(handle, 0, offset, end, READ_SIZE) {
         let bytes = await_read(node);
         (size, offset) = (size + bytes.0, bytes.1);
     }
-    Lap { acknowledged: size, spent: mark.spent(), checkpoints: 0 }
+    Run { acknowledged: size, usage: snapshot.usage_since(), checkpoints: 0 }
 }
 
-/// How many bytes, and the offset behind them.
+/// Waits for the pending read. Returns its size in bytes and the next offset.
 fn await_read(node: &mut Node) -> (u64, u64) {
     loop {
         match node.step().pop() {
@@ -140,15 +140,15 @@ fn await_read(node: &mut Node) -> (u64, u64) {
     }
 }
 
-fn file_lap(file: &File, size: u64) -> Lap {
+fn file_run(file: &File, size: u64) -> Run {
     let mut target = vec![0; READ_SIZE];
-    let mark = Mark::now();
+    let snapshot = UsageSnapshot::now();
     let mut position = 0;
     while position < size {
-        let count = file.read_at(&mut target, position).expect("the segment is readable");
+        let count = file.read_at(&mut target, position).expect("failed to read the segment");
         assert!(count > 0, "the segment ends before {size}");
         black_box(&mut target);
         position += count as u64;
     }
-    Lap { acknowledged: position, spent: mark.spent(), checkpoints: 0 }
+    Run { acknowledged: position, usage: snapshot.usage_since(), checkpoints: 0 }
 }

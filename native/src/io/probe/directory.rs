@@ -9,16 +9,17 @@ use std::process;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DirectoryProbe {
-    /// Bytes an unprivileged process may still take.
+    /// Bytes available to an unprivileged process.
     pub free_size: u64,
     pub total_size: u64,
-    /// Did a block written with O_DIRECT arrive?
+    /// The result of writing one block with O_DIRECT.
     pub direct: IoResult<()>,
-    /// What statx says O_DIRECT asks of memory and positions; None where the kernel (before 6.1) or filesystem is silent.
+    /// The O_DIRECT alignment that statx reports for memory and positions. `None` if the kernel (before 6.1) or file system
+    /// does not report it.
     pub direct_alignment: Option<DirectAlignment>,
-    /// Does the kernel say what is in the page cache (since 6.5)?
-    pub tells_residency: bool,
-    /// What becomes of large writes when nobody says otherwise.
+    /// Whether the kernel reports page cache residency (cachestat, since Linux 6.5).
+    pub reports_residency: bool,
+    /// The default page cache mode for large writes in this directory.
     pub page_cache: PageCache,
 }
 
@@ -28,7 +29,7 @@ pub struct DirectAlignment {
     pub position: u32,
 }
 
-/// The error means that no file could be made here.
+/// Probes the directory's file system. Fails if no file can be created there.
 pub fn probe_directory(directory: &Path) -> IoResult<DirectoryProbe> {
     let scratch = ScratchFile::create(directory)?;
     let (free_size, total_size) = space(directory)?;
@@ -37,17 +38,17 @@ pub fn probe_directory(directory: &Path) -> IoResult<DirectoryProbe> {
         total_size,
         direct: write_direct(scratch.path()),
         direct_alignment: direct_alignment(&scratch.file),
-        tells_residency: tells_residency(&scratch),
+        reports_residency: reports_residency(&scratch),
         page_cache: PageCache::best_in(directory),
     })
 }
 
-fn tells_residency(scratch: &ScratchFile) -> bool {
+fn reports_residency(scratch: &ScratchFile) -> bool {
     let is_written = scratch.file.write_all_at(&[0; BLOCK_SIZE], 0).is_ok();
     is_written && SharedFile::open(scratch.path()).is_ok_and(|file| file.is_resident(0, BLOCK_SIZE))
 }
 
-/// A file of ours in a directory that may hold data: named so that nobody takes it for any, gone when this ends.
+/// A temporary file in a directory that may hold data. Its name cannot be mistaken for a data file, and it is removed on drop.
 pub(super) struct ScratchFile {
     path: PathBuf,
     file: File,
@@ -71,16 +72,16 @@ impl Drop for ScratchFile {
     }
 }
 
-/// Bytes of a file system: those that an unprivileged process may still take, and all.
+/// The file system's available bytes (for an unprivileged process) and total bytes.
 pub fn space(directory: &Path) -> IoResult<(u64, u64)> {
     let path = CString::new(directory.as_os_str().as_bytes()).map_err(|_| IoError::INVALID)?;
-    // SAFETY: statvfs is plain numbers, for which zero is a value.
-    let mut answer: libc::statvfs = unsafe { std::mem::zeroed() };
-    // SAFETY: a terminated string and a struct of the right type, both alive during the call.
-    if unsafe { libc::statvfs(path.as_ptr(), &raw mut answer) } != 0 {
+    // SAFETY: statvfs contains only integers, so all zeroes is a valid value.
+    let mut stats: libc::statvfs = unsafe { std::mem::zeroed() };
+    // SAFETY: the NUL-terminated path and the statvfs struct both outlive the call.
+    if unsafe { libc::statvfs(path.as_ptr(), &raw mut stats) } != 0 {
         return Err(std::io::Error::last_os_error().into());
     }
-    Ok((answer.f_bavail * answer.f_frsize, answer.f_blocks * answer.f_frsize))
+    Ok((stats.f_bavail * stats.f_frsize, stats.f_blocks * stats.f_frsize))
 }
 
 fn write_direct(path: &Path) -> IoResult<()> {
@@ -90,13 +91,14 @@ fn write_direct(path: &Path) -> IoResult<()> {
 }
 
 fn direct_alignment(file: &File) -> Option<DirectAlignment> {
-    // SAFETY: statx is plain numbers, for which zero is a value.
-    let mut answer: libc::statx = unsafe { std::mem::zeroed() };
-    // SAFETY: an open descriptor, an empty terminated path with AT_EMPTY_PATH, and a struct of the right type.
+    // SAFETY: statx contains only integers, so all zeroes is a valid value.
+    let mut stats: libc::statx = unsafe { std::mem::zeroed() };
+    // SAFETY: the descriptor is open, the empty NUL-terminated path is allowed by AT_EMPTY_PATH, and the struct has the
+    // right type.
     let status =
-        unsafe { libc::statx(file.as_raw_fd(), c"".as_ptr(), libc::AT_EMPTY_PATH, libc::STATX_DIOALIGN, &raw mut answer) };
-    let is_told = status == 0 && answer.stx_mask & libc::STATX_DIOALIGN != 0 && answer.stx_dio_offset_align > 0;
-    is_told.then_some(DirectAlignment { memory: answer.stx_dio_mem_align, position: answer.stx_dio_offset_align })
+        unsafe { libc::statx(file.as_raw_fd(), c"".as_ptr(), libc::AT_EMPTY_PATH, libc::STATX_DIOALIGN, &raw mut stats) };
+    let is_reported = status == 0 && stats.stx_mask & libc::STATX_DIOALIGN != 0 && stats.stx_dio_offset_align > 0;
+    is_reported.then_some(DirectAlignment { memory: stats.stx_dio_mem_align, position: stats.stx_dio_offset_align })
 }
 
 #[cfg(test)]
@@ -110,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_writable_directory_is_measured_and_left_as_it_was() {
+    fn probing_a_writable_directory_leaves_no_files() {
         let directory = temporary_directory("writable");
         let probe = probe_directory(&directory).unwrap();
         assert!(probe.total_size >= probe.free_size && probe.total_size > 0, "{probe:?}");
@@ -119,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn told_alignment_is_one_that_our_block_size_meets() {
+    fn the_block_size_satisfies_the_reported_alignment() {
         let directory = temporary_directory("alignment");
         let probe = probe_directory(&directory).unwrap();
         if let (Ok(()), Some(alignment)) = (probe.direct, probe.direct_alignment) {
@@ -130,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn no_directory_is_an_error_not_a_panic() {
+    fn a_missing_directory_returns_an_error() {
         assert_eq!(probe_directory(Path::new("/proc/self/nothing")), Err(IoError::NOT_FOUND));
         assert!(probe_directory(Path::new("has\0zero")).is_err());
     }

@@ -1,8 +1,8 @@
-//! What this machine's own network interface costs: a round trip, and what lies in the page cache on its way to a reader.
+//! Loopback network benchmarks: round-trip latency, and the cost of sending cached file data to a reader.
 
 use super::directory::ScratchFile;
 use super::quantiles;
-use crate::io::shared_file::send_span;
+use crate::io::disk::shared_file::send_span;
 use crate::io::{FileSpan, IoError, IoResult, SharedFile};
 use std::fs::File;
 use std::io::{Read, Write};
@@ -13,56 +13,57 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How what lies in files gets to a client (docs/decisions/0018-lent-segments.md).
+/// How file data is sent to a client (docs/decisions/0018-lent-segments.md).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SendWay {
+pub enum SendMethod {
     Sendfile,
-    /// Read into memory that is used again, and sent from there.
+    /// Read into a reused buffer and sent from there.
     Buffer,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SendPace {
+pub struct SendMeasurement {
     pub size: u64,
     pub elapsed: Duration,
-    /// Of the sender's thread.
+    /// CPU time of the sending thread.
     pub cpu: Duration,
 }
 
 const FILE_SIZE: usize = 16 << 20;
-const PIECE_SIZE: usize = 1 << 20;
+const CHUNK_SIZE: usize = 1 << 20;
 
-/// Sends a file of its own again and again to a thread that reads and forgets.
+/// Repeatedly sends a temporary file to a thread that discards the data.
 ///
 /// # Errors
-/// No file or no socket, or the kernel does not tell what is in the page cache and sendfile was asked for.
-pub fn measure_send(directory: &Path, way: SendWay, budget: Duration) -> IoResult<SendPace> {
+/// Fails if the file or socket cannot be created, or if sendfile is requested and the kernel does not report page cache
+/// residency.
+pub fn measure_send(directory: &Path, method: SendMethod, budget: Duration) -> IoResult<SendMeasurement> {
     let scratch = ScratchFile::create(directory)?;
     File::options().write(true).open(scratch.path())?.write_all_at(&vec![7; FILE_SIZE], 0)?;
     let (mut sender, receiver) = connection()?;
-    let reader = thread::spawn(move || forget(receiver));
+    let reader = thread::spawn(move || discard(receiver));
     let shared = SharedFile::open(scratch.path())?;
     let file = File::open(scratch.path())?;
-    // From here on it has no name: whoever kills this process leaves nothing behind.
+    // Unlink the file, so nothing is left behind if the process is killed.
     drop(scratch);
-    let mut memory = vec![0; PIECE_SIZE];
+    let mut memory = vec![0; CHUNK_SIZE];
     let (begin, cpu_before) = (Instant::now(), thread_cpu());
     let mut size = 0;
     while size == 0 || begin.elapsed() < budget {
         let position = size % FILE_SIZE as u64;
-        match way {
-            SendWay::Sendfile => send_whole(&sender, FileSpan { file: shared.number(), position, size: PIECE_SIZE })?,
-            SendWay::Buffer => {
+        match method {
+            SendMethod::Sendfile => send_whole(&sender, FileSpan { file: shared.number(), position, size: CHUNK_SIZE })?,
+            SendMethod::Buffer => {
                 file.read_exact_at(&mut memory, position)?;
                 sender.write_all(&memory)?;
             }
         }
-        size += PIECE_SIZE as u64;
+        size += CHUNK_SIZE as u64;
     }
     let (elapsed, cpu) = (begin.elapsed(), thread_cpu().saturating_sub(cpu_before));
     drop(sender);
     let _ = reader.join();
-    Ok(SendPace { size, elapsed, cpu })
+    Ok(SendMeasurement { size, elapsed, cpu })
 }
 
 fn connection() -> IoResult<(TcpStream, TcpStream)> {
@@ -74,8 +75,8 @@ fn connection() -> IoResult<(TcpStream, TcpStream)> {
     Ok((one, other))
 }
 
-fn forget(mut receiver: TcpStream) {
-    let mut memory = vec![0; PIECE_SIZE];
+fn discard(mut receiver: TcpStream) {
+    let mut memory = vec![0; CHUNK_SIZE];
     while receiver.read(&mut memory).is_ok_and(|size| size > 0) {}
 }
 
@@ -94,38 +95,39 @@ fn send_whole(socket: &TcpStream, span: FileSpan) -> IoResult<()> {
 
 fn thread_cpu() -> Duration {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-    // SAFETY: a writable timespec.
+    // SAFETY: `time` is a writable timespec.
     unsafe { libc::clock_gettime(libc::CLOCK_THREAD_CPUTIME_ID, &raw mut time) };
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
-/// In which a small message goes to another thread and comes back.
+/// Round-trip latency of a small message between two threads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RoundTrip {
     pub p50: Duration,
     pub p99: Duration,
 }
 
-/// Between two of them everybody sleeps, as beside clients that ask now and then: what is measured are wake-ups more than sockets.
+/// Pause between round trips. Both threads go to sleep, as they do with occasional requests, so the result mostly measures
+/// wake-up latency.
 const PAUSE: Duration = Duration::from_millis(1);
 
 /// # Errors
-/// No socket.
+/// Fails if the sockets cannot be created.
 pub fn measure_round_trip(budget: Duration) -> IoResult<RoundTrip> {
-    let (mut asker, mut answerer) = connection()?;
+    let (mut client, mut server) = connection()?;
     let echo = thread::spawn(move || {
         let mut message = [0; 64];
-        while answerer.read_exact(&mut message).is_ok() && answerer.write_all(&message).is_ok() {}
+        while server.read_exact(&mut message).is_ok() && server.write_all(&message).is_ok() {}
     });
     let (begin, mut samples) = (Instant::now(), Vec::new());
     while samples.is_empty() || begin.elapsed() < budget {
         thread::sleep(PAUSE);
         let before = Instant::now();
-        asker.write_all(&[1; 64])?;
-        asker.read_exact(&mut [0; 64])?;
+        client.write_all(&[1; 64])?;
+        client.read_exact(&mut [0; 64])?;
         samples.push(before.elapsed());
     }
-    drop(asker);
+    drop(client);
     let _ = echo.join();
     let (p50, p99) = quantiles(&mut samples);
     Ok(RoundTrip { p50, p99 })
@@ -136,11 +138,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_ways_send_and_end() {
+    fn both_send_methods_transfer_data_and_terminate() {
         let directory = std::env::temp_dir();
-        for way in [SendWay::Sendfile, SendWay::Buffer] {
-            let pace = measure_send(&directory, way, Duration::from_millis(20)).unwrap();
-            assert!(pace.size >= PIECE_SIZE as u64 && pace.cpu > Duration::ZERO, "{way:?}: {pace:?}");
+        for method in [SendMethod::Sendfile, SendMethod::Buffer] {
+            let measurement = measure_send(&directory, method, Duration::from_millis(20)).unwrap();
+            assert!(measurement.size >= CHUNK_SIZE as u64 && measurement.cpu > Duration::ZERO, "{method:?}: {measurement:?}");
         }
         let RoundTrip { p50, p99 } = measure_round_trip(Duration::from_millis(5)).unwrap();
         assert!(Duration::ZERO < p50 && p50 <= p99);

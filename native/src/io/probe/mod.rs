@@ -1,30 +1,30 @@
-//! What this machine offers: read by `millrace doctor`, `millrace tune` and, at start, by the choice of the io implementation.
-//! Everything here may block, and answers "no, because" rather than fail.
+//! Probes of the machine's capabilities, used by `millrace doctor`, `millrace tune` and the choice of I/O implementation at
+//! startup. Any probe may block. A missing capability is reported with its reason instead of as a failure.
 
 mod directory;
-mod disk_pace;
+mod disk_benchmark;
 mod loopback;
 mod spinners;
 mod uring;
 
 pub use directory::{probe_directory, space, DirectoryProbe};
-pub use disk_pace::{measure_disk, DiskAsk, DiskPace, DiskWork};
-pub use loopback::{measure_round_trip, measure_send, RoundTrip, SendPace, SendWay};
+pub use disk_benchmark::{measure_disk, DiskBenchmark, DiskMeasurement, DiskWorkload};
+pub use loopback::{measure_round_trip, measure_send, RoundTrip, SendMeasurement, SendMethod};
 pub use spinners::Spinners;
 pub use uring::{probe_uring, UringProbe};
 
 use std::time::Duration;
 
-/// p50 and p99 of at least one sample, which are in order afterwards.
+/// Sorts the samples and returns p50 and p99. There must be at least one sample.
 pub fn quantiles(samples: &mut [Duration]) -> (Duration, Duration) {
     samples.sort_unstable();
     let at = |share: usize| samples[(samples.len() - 1) * share / 100];
     (at(50), at(99))
 }
 
-/// The middles of a hundred equal parts of at least one sample in order: what they look like together.
+/// Summarises a distribution as the midpoints of 100 equal-sized groups. The samples must be sorted and not empty.
 #[must_use]
-pub fn spread(sorted: &[Duration]) -> [Duration; 100] {
+pub fn percentiles(sorted: &[Duration]) -> [Duration; 100] {
     std::array::from_fn(|part| sorted[(2 * part + 1) * sorted.len() / 200])
 }
 
@@ -33,13 +33,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantiles_are_samples_in_order() {
+    fn quantiles_are_taken_from_the_sorted_samples() {
         let us = Duration::from_micros;
         let mut samples: Vec<Duration> = (1..=101).rev().map(us).collect();
         assert_eq!(quantiles(&mut samples), (us(51), us(100)));
         assert_eq!(quantiles(&mut [us(7)]), (us(7), us(7)));
-        assert_eq!(spread(&[us(7)]), [us(7); 100]);
+        assert_eq!(percentiles(&[us(7)]), [us(7); 100]);
         let many: Vec<Duration> = (0..1000).map(us).collect();
-        assert_eq!((spread(&many)[0], spread(&many)[99]), (us(5), us(995)));
+        assert_eq!((percentiles(&many)[0], percentiles(&many)[99]), (us(5), us(995)));
     }
 }

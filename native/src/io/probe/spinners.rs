@@ -1,11 +1,11 @@
-use crate::io::stay_on_core;
+use crate::io::pin_thread_to_core;
 use std::mem;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
-/// Keeps every core from sleeping while it lives: one thread per core, at a priority (SCHED_IDLE) that any other work
-/// displaces. A device's interrupt then never waits for a core to wake, nor for the next scheduler tick.
+/// Keeps all cores out of sleep states until it is dropped. It runs one spinning thread per core at SCHED_IDLE priority,
+/// which any other work preempts. A device interrupt then never waits for a core to wake up or for the next scheduler tick.
 pub struct Spinners {
     stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
@@ -37,21 +37,21 @@ impl Drop for Spinners {
 
 fn spawn_spinner(core: usize, stop: Arc<AtomicBool>) -> std::io::Result<JoinHandle<()>> {
     thread::Builder::new().name(format!("spinner-{core}")).spawn(move || {
-        // At normal priority it would take time from what it is meant to help.
-        if !yield_to_all_others() {
+        // At normal priority, the spinner would take CPU time from the work that it is meant to help.
+        if !set_idle_priority() {
             return;
         }
-        // A refusal (the core is outside of our cpuset) only means that the scheduler places this thread itself.
-        let _ = stay_on_core(core);
+        // If pinning fails (the core is outside our cpuset), the scheduler places the thread instead.
+        let _ = pin_thread_to_core(core);
         while !stop.load(Ordering::Relaxed) {
             std::hint::spin_loop();
         }
     })
 }
 
-fn yield_to_all_others() -> bool {
+fn set_idle_priority() -> bool {
     let priority = libc::sched_param { sched_priority: 0 };
-    // SAFETY: concerns this thread (0) alone; the parameter lives during the call.
+    // SAFETY: affects only this thread (0), and `priority` outlives the call.
     unsafe { libc::sched_setscheduler(0, libc::SCHED_IDLE, &raw const priority) == 0 }
 }
 
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_per_core_and_all_end_with_it() {
+    fn starts_one_thread_per_core_and_stops_all_on_drop() {
         let spinners = Spinners::start();
         assert_eq!(spinners.count(), thread::available_parallelism().unwrap().get());
         let stop = Arc::clone(&spinners.stop);

@@ -7,14 +7,16 @@ pub struct UringProbe {
     pub has_single_issuer: bool,
     /// IORING_SETUP_DEFER_TASKRUN, kernel 6.1.
     pub has_defer_taskrun: bool,
-    /// The largest of a few sizes that could be registered as fixed buffers; 0 if none: the memlock limit counts them.
+    /// The largest of several trial sizes that could be registered as fixed buffers, or 0 if none could. The memlock limit
+    /// applies.
     pub registered_size_max: u64,
 }
 
 const ENTRIES: u32 = 8;
 const REGISTERED_SIZES: [usize; 4] = [64 << 20, 16 << 20, 4 << 20, 1 << 20];
 
-/// Asks by doing. The error is what the kernel answered: EPERM by sysctl or seccomp, ENOSYS by seccomp or an old kernel.
+/// Probes io_uring by creating rings. The error is the kernel's: EPERM from sysctl or seccomp, ENOSYS from seccomp or an old
+/// kernel.
 pub fn probe_uring() -> IoResult<UringProbe> {
     builder().build(ENTRIES)?;
     let has_single_issuer = builder().setup_single_issuer().build(ENTRIES).is_ok();
@@ -30,8 +32,8 @@ fn builder() -> Builder<squeue::Entry, cqueue::Entry> {
 fn can_register(size: usize) -> IoResult<()> {
     let ring = builder().build(ENTRIES)?;
     let buffer = AlignedBuffer::new(size);
-    let range = libc::iovec { iov_base: buffer.piece(0, size).pointer().cast(), iov_len: size };
-    // SAFETY: no operation uses the range, and the ring ends before the buffer does.
+    let range = libc::iovec { iov_base: buffer.io_slice(0, size).pointer().cast(), iov_len: size };
+    // SAFETY: no operation uses the range, and the ring is dropped before the buffer.
     unsafe { ring.submitter().register_buffers(&[range]) }.map_err(IoError::from)?;
     drop(ring);
     Ok(())
@@ -42,10 +44,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_with_facts_that_fit_together() {
+    fn reported_features_are_consistent() {
         match probe_uring() {
             Ok(probe) => assert!(probe.has_single_issuer || !probe.has_defer_taskrun, "{probe:?}"),
-            // A container may forbid it: these are the kernel's two ways to say so.
+            // A container may forbid io_uring, which the kernel reports with one of these two errors.
             Err(error) => assert!(error.0 == libc::EPERM || error.0 == libc::ENOSYS, "{error:?}"),
         }
     }

@@ -1,42 +1,42 @@
-//! Where frames begin and end in what a connection sends. Pure.
+//! Finds frame boundaries in a connection's input. Pure functions.
 
 mod kafka;
 pub mod websocket;
 
 pub use kafka::FRAME_SIZE_LIMIT;
 
-/// What the connections of a net speak.
+/// The framing protocol of a `Net`'s connections.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Framing {
     #[default]
     Kafka,
-    /// The head of an HTTP request, then frames of RFC 6455.
+    /// An HTTP request head, followed by RFC 6455 frames.
     WebSocket,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Look {
-    /// Not all of it is there.
-    Partial(Total),
-    /// `total` bytes, of which the first `prefix` say what the rest is.
-    Whole {
+pub enum FrameScan {
+    /// The frame is incomplete.
+    Partial(FrameSize),
+    /// A complete frame of `total` bytes, of which the first `prefix` are its header.
+    Complete {
         prefix: usize,
         total: usize,
     },
-    Broken(Broken),
+    Invalid(FrameError),
 }
 
-/// Bytes of a frame that has not come whole, prefix included.
+/// The size of an incomplete frame, including its prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Total {
-    /// More than are there: what they are is needed to know the rest.
+pub enum FrameSize {
+    /// A lower bound: this many bytes are needed before the size is known.
     AtLeast(usize),
     Exactly(usize),
 }
 
-impl Total {
+impl FrameSize {
     #[must_use]
-    pub fn least(self) -> usize {
+    pub fn lower_bound(self) -> usize {
         match self {
             Self::AtLeast(size) | Self::Exactly(size) => size,
         }
@@ -52,23 +52,23 @@ impl Total {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Broken {
+pub enum FrameError {
     NegativeSize,
     TooLarge,
     Http,
     Tls,
-    /// No frame that a client of RFC 6455 may send.
-    Breach,
+    /// The bytes are not a valid RFC 6455 client frame.
+    ProtocolViolation,
 }
 
 impl Framing {
-    /// What lies at the start of the bytes. `is_first`: nothing came before them on the connection.
+    /// Scans for a frame at the start of `bytes`. `is_first` means that this is the connection's first frame.
     #[must_use]
-    pub fn look(self, bytes: &[u8], frame_size_max: u32, is_first: bool) -> Look {
+    pub fn scan(self, bytes: &[u8], frame_size_max: u32, is_first: bool) -> FrameScan {
         match self {
-            Self::Kafka => kafka::look(bytes, frame_size_max, is_first),
-            Self::WebSocket if is_first => websocket::look_greeting(bytes),
-            Self::WebSocket => websocket::look(bytes, frame_size_max),
+            Self::Kafka => kafka::scan(bytes, frame_size_max, is_first),
+            Self::WebSocket if is_first => websocket::scan_handshake(bytes),
+            Self::WebSocket => websocket::scan(bytes, frame_size_max),
         }
     }
 }

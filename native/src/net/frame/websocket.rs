@@ -1,18 +1,18 @@
-//! Frames as clients of RFC 6455 send them, and the head of the request that comes before all of them.
+//! WebSocket framing: RFC 6455 client frames, and the HTTP request head that precedes them.
 //!
 //! ```text
-//!   fin, 3 bits that mean nothing here, opcode | masked, size | size of 2 or 8 bytes, if 126 or 127 stood there | key of 4 bytes | content
+//!   fin, 3 reserved bits, opcode | mask bit, size | 2- or 8-byte size if size is 126 or 127 | 4-byte masking key | payload
 //! ```
-//! What can be said of one frame alone is held to here; in which order they may come is TypeScript's (ts/wire/websocket).
+//! This module validates each frame on its own. TypeScript validates their order (ts/wire/websocket).
 
-use super::{Broken, Look, Total};
+use super::{FrameError, FrameScan, FrameSize};
 
-/// Of a request's head.
-pub const GREETING_SIZE_MAX: usize = 8 << 10;
-/// Told as a frame's first byte: no frame has more than eight bits there.
-pub const GREETING: u16 = 0x100;
+/// Maximum size of the HTTP request head.
+pub const HANDSHAKE_SIZE_MAX: usize = 8 << 10;
+/// The `head` value reported for the handshake. It cannot collide with a frame's first byte, which has only eight bits.
+pub const HANDSHAKE: u16 = 0x100;
 
-/// Told as the first byte of a frame that is a whole message.
+/// The `head` value of an unfragmented binary message.
 pub const WHOLE_MESSAGE: u16 = (FINAL | BINARY) as u16;
 
 const FINAL: u8 = 0x80;
@@ -21,14 +21,14 @@ const RESERVED: u8 = 0x70;
 const OPCODE: u8 = 0x0f;
 const IS_CONTROL: u8 = 0x08;
 const MASKED: u8 = 0x80;
-/// Of the content of a control frame.
+/// Maximum payload size of a control frame.
 const CONTROL_SIZE_MAX: u64 = 125;
 const KEY_SIZE: usize = 4;
 
-pub(super) fn look(bytes: &[u8], size_max: u32) -> Look {
-    let [first, second, sized @ ..] = bytes else { return Look::Partial(Total::AtLeast(2)) };
+pub(super) fn scan(bytes: &[u8], size_max: u32) -> FrameScan {
+    let [first, second, sized @ ..] = bytes else { return FrameScan::Partial(FrameSize::AtLeast(2)) };
     let short = second & !MASKED;
-    let (wide, least) = match short {
+    let (size_width, least) = match short {
         126 => (2, 126),
         127 => (8, 1 << 16),
         _ => (0, 0),
@@ -37,26 +37,26 @@ pub(super) fn look(bytes: &[u8], size_max: u32) -> Look {
     let is_known = matches!(first & OPCODE, 0..=2 | 8..=10);
     let is_whole_control = first & FINAL != 0 && u64::from(short) <= CONTROL_SIZE_MAX;
     if first & RESERVED != 0 || !is_known || second & MASKED == 0 || is_control && !is_whole_control {
-        return Look::Broken(Broken::Breach);
+        return FrameScan::Invalid(FrameError::ProtocolViolation);
     }
-    let prefix = 2 + wide + KEY_SIZE;
-    let Some(sized) = sized.get(..wide) else { return Look::Partial(Total::AtLeast(prefix)) };
-    let size = sized.iter().fold(if wide == 0 { u64::from(short) } else { 0 }, |size, byte| size << 8 | u64::from(*byte));
+    let prefix = 2 + size_width + KEY_SIZE;
+    let Some(sized) = sized.get(..size_width) else { return FrameScan::Partial(FrameSize::AtLeast(prefix)) };
+    let size = sized.iter().fold(if size_width == 0 { u64::from(short) } else { 0 }, |size, byte| size << 8 | u64::from(*byte));
     if size < least || size >> 63 != 0 {
-        return Look::Broken(Broken::Breach);
+        return FrameScan::Invalid(FrameError::ProtocolViolation);
     }
     if size > u64::from(size_max) {
-        return Look::Broken(Broken::TooLarge);
+        return FrameScan::Invalid(FrameError::TooLarge);
     }
     let total = prefix + size as usize;
     if bytes.len() < total {
-        Look::Partial(Total::Exactly(total))
+        FrameScan::Partial(FrameSize::Exactly(total))
     } else {
-        Look::Whole { prefix, total }
+        FrameScan::Complete { prefix, total }
     }
 }
 
-/// Appends what comes before the content of a frame that is a whole message, as a server sends it: ts/wire/websocket writes the same.
+/// Appends the server-side header of an unfragmented binary message. Must match ts/wire/websocket.
 pub fn write_header(size: usize, frame: &mut Vec<u8>) {
     frame.push(FINAL | BINARY);
     let sized = (size as u64).to_be_bytes();
@@ -73,29 +73,29 @@ pub fn write_header(size: usize, frame: &mut Vec<u8>) {
     }
 }
 
-/// By which a whole frame's content was masked: the end of its prefix.
+/// The masking key of a complete frame: the last four bytes of its prefix.
 #[must_use]
 pub fn key_of(prefix: &[u8]) -> [u8; KEY_SIZE] {
-    *prefix.last_chunk().expect("a frame of a client")
+    *prefix.last_chunk().expect("a client frame has a masking key")
 }
 
-/// An HTTP request up to the empty line: what comes behind it belongs to whoever takes the connection.
-pub(super) fn look_greeting(bytes: &[u8]) -> Look {
+/// Scans for an HTTP request head, which ends with an empty line. The bytes after it are left for the connection's next handler.
+pub(super) fn scan_handshake(bytes: &[u8]) -> FrameScan {
     const END: &[u8] = b"\r\n\r\n";
     match bytes.first() {
-        Some(0x16) => return Look::Broken(Broken::Tls),
-        Some(first) if !first.is_ascii_uppercase() => return Look::Broken(Broken::Breach),
+        Some(0x16) => return FrameScan::Invalid(FrameError::Tls),
+        Some(first) if !first.is_ascii_uppercase() => return FrameScan::Invalid(FrameError::ProtocolViolation),
         _ => {}
     }
-    let head = &bytes[..bytes.len().min(GREETING_SIZE_MAX)];
+    let head = &bytes[..bytes.len().min(HANDSHAKE_SIZE_MAX)];
     if let Some(at) = head.windows(END.len()).position(|four| four == END) {
-        return Look::Whole { prefix: 0, total: at + END.len() };
+        return FrameScan::Complete { prefix: 0, total: at + END.len() };
     }
-    if head.len() == GREETING_SIZE_MAX {
-        return Look::Broken(Broken::TooLarge);
+    if head.len() == HANDSHAKE_SIZE_MAX {
+        return FrameScan::Invalid(FrameError::TooLarge);
     }
-    let begun = (1..END.len()).rev().find(|&count| head.ends_with(&END[..count])).unwrap_or(0);
-    Look::Partial(Total::AtLeast(head.len() + END.len() - begun))
+    let matched = (1..END.len()).rev().find(|&count| head.ends_with(&END[..count])).unwrap_or(0);
+    FrameScan::Partial(FrameSize::AtLeast(head.len() + END.len() - matched))
 }
 
 #[cfg(test)]
@@ -106,18 +106,18 @@ mod tests {
     const MAX: u32 = 1 << 20;
     const KEY: [u8; 4] = [1, 2, 3, 4];
 
-    /// As a client would write it, with a size as wide as it says.
-    fn frame(first: u8, size: usize, wide: usize) -> Vec<u8> {
-        let short = match wide {
+    /// Builds a client frame whose extended size field has `size_width` bytes.
+    fn frame(first: u8, size: usize, size_width: usize) -> Vec<u8> {
+        let short = match size_width {
             0 => size as u8,
             2 => 126,
             _ => 127,
         };
         let sized = (size as u64).to_be_bytes();
-        [&[first, MASKED | short], &sized[8 - wide..], &KEY, &vec![7; size]].concat()
+        [&[first, MASKED | short], &sized[8 - size_width..], &KEY, &vec![7; size]].concat()
     }
 
-    fn wide_of(size: usize) -> usize {
+    fn size_width_of(size: usize) -> usize {
         match size {
             0..126 => 0,
             126..0x1_0000 => 2,
@@ -125,10 +125,10 @@ mod tests {
         }
     }
 
-    /// RFC 6455 section 5.2 and 5.5, frame by frame.
+    /// Covers the per-frame rules of RFC 6455 sections 5.2 and 5.5.
     #[test]
-    fn what_no_client_may_send_is_a_breach_at_its_first_bytes() {
-        let breaches: [(&str, Vec<u8>); 12] = [
+    fn invalid_client_frames_are_detected_from_their_header() {
+        let violations: [(&str, Vec<u8>); 12] = [
             ("first reserved bit", frame(0xc2, 1, 0)),
             ("second reserved bit", frame(0xa2, 1, 0)),
             ("third reserved bit", frame(0x92, 1, 0)),
@@ -137,72 +137,76 @@ mod tests {
             ("opcode 11", frame(0x8b, 1, 0)),
             ("opcode 15", frame(0x8f, 1, 0)),
             ("not masked", vec![0x82, 1, 7]),
-            ("a ping in parts", frame(0x09, 1, 0)),
+            ("a fragmented ping", frame(0x09, 1, 0)),
             ("a ping of 126 bytes", frame(0x89, 126, 2)),
-            ("a size of two bytes that one would hold", frame(0x82, 125, 2)),
-            ("a size of eight bytes that two would hold", frame(0x82, 0xffff, 8)),
+            ("a two-byte size that is not minimal", frame(0x82, 125, 2)),
+            ("an eight-byte size that is not minimal", frame(0x82, 0xffff, 8)),
         ];
-        for (name, bytes) in breaches {
-            assert_eq!(look(&bytes, MAX), Look::Broken(Broken::Breach), "{name}");
-            assert_eq!(look(&bytes[..bytes.len().min(10)], MAX), Look::Broken(Broken::Breach), "{name}, not whole");
+        for (name, bytes) in violations {
+            assert_eq!(scan(&bytes, MAX), FrameScan::Invalid(FrameError::ProtocolViolation), "{name}");
+            assert_eq!(
+                scan(&bytes[..bytes.len().min(10)], MAX),
+                FrameScan::Invalid(FrameError::ProtocolViolation),
+                "{name}, incomplete"
+            );
         }
         let endless = [0x82, 0xff, 0x80, 0, 0, 0, 0, 0, 0, 0];
-        assert_eq!(look(&endless, MAX), Look::Broken(Broken::Breach), "a size with its first bit set");
+        assert_eq!(scan(&endless, MAX), FrameScan::Invalid(FrameError::ProtocolViolation), "a size with its top bit set");
     }
 
     #[test]
-    fn opcodes_of_the_protocol_pass() {
+    fn valid_opcodes_are_accepted() {
         for first in [0x00, 0x01, 0x02, 0x80, 0x81, 0x82, 0x88, 0x89, 0x8a] {
-            assert_eq!(look(&frame(first, 125, 0), MAX), Look::Whole { prefix: 6, total: 131 }, "{first:#x}");
+            assert_eq!(scan(&frame(first, 125, 0), MAX), FrameScan::Complete { prefix: 6, total: 131 }, "{first:#x}");
         }
     }
 
     #[test]
-    fn too_large_a_frame_is_known_by_its_size_alone() {
+    fn an_oversize_frame_is_detected_from_its_header() {
         let bytes = frame(0x82, MAX as usize + 1, 8);
-        assert_eq!(look(&bytes[..10], MAX), Look::Broken(Broken::TooLarge));
-        assert_eq!(look(&frame(0x82, MAX as usize, 8)[..10], MAX), Look::Partial(Total::Exactly(MAX as usize + 14)));
+        assert_eq!(scan(&bytes[..10], MAX), FrameScan::Invalid(FrameError::TooLarge));
+        assert_eq!(scan(&frame(0x82, MAX as usize, 8)[..10], MAX), FrameScan::Partial(FrameSize::Exactly(MAX as usize + 14)));
     }
 
     proptest! {
         #[test]
-        fn a_frame_is_found_however_much_of_it_is_there(size in prop_oneof![0usize..200, 65_000usize..66_000], cut in 0usize..66_100) {
-            let bytes = frame(0x82, size, wide_of(size));
+        fn every_prefix_of_a_frame_is_scanned_correctly(size in prop_oneof![0usize..200, 65_000usize..66_000], cut in 0usize..66_100) {
+            let bytes = frame(0x82, size, size_width_of(size));
             let prefix = bytes.len() - size;
             let cut = cut.min(bytes.len() + 2);
             let stream = [&bytes[..], &[0x82, 0x80]].concat();
-            match look(&stream[..cut], MAX) {
-                Look::Whole { prefix: found, total } => {
+            match scan(&stream[..cut], MAX) {
+                FrameScan::Complete { prefix: found, total } => {
                     prop_assert!(cut >= bytes.len());
                     prop_assert_eq!((found, total), (prefix, bytes.len()));
                     prop_assert_eq!(key_of(&stream[..found]), KEY);
                 }
-                Look::Partial(Total::Exactly(total)) => prop_assert!(cut < bytes.len() && total == bytes.len()),
-                Look::Partial(Total::AtLeast(least)) => prop_assert!(cut < least && least <= prefix),
-                Look::Broken(broken) => prop_assert!(false, "{broken:?}"),
+                FrameScan::Partial(FrameSize::Exactly(total)) => prop_assert!(cut < bytes.len() && total == bytes.len()),
+                FrameScan::Partial(FrameSize::AtLeast(least)) => prop_assert!(cut < least && least <= prefix),
+                FrameScan::Invalid(broken) => prop_assert!(false, "{broken:?}"),
             }
         }
 
         #[test]
-        fn a_greeting_ends_with_its_empty_line(lines in prop::collection::vec("[ -~]{0,40}", 1..8), cut in 0usize..400) {
+        fn the_handshake_ends_at_the_empty_line(lines in prop::collection::vec("[ -~]{0,40}", 1..8), cut in 0usize..400) {
             let head = format!("GET / HTTP/1.1\r\n{}", lines.iter().filter(|line| !line.is_empty()).map(|line| format!("{line}\r\n")).collect::<String>());
             let whole = format!("{head}\r\n");
             let stream = format!("{whole}behind it");
             let cut = cut.min(stream.len());
-            match look_greeting(&stream.as_bytes()[..cut]) {
-                Look::Whole { prefix: 0, total } => prop_assert!(total == whole.len() && cut >= total),
-                Look::Partial(Total::AtLeast(least)) => prop_assert!(cut < whole.len() && cut < least && least <= whole.len()),
+            match scan_handshake(&stream.as_bytes()[..cut]) {
+                FrameScan::Complete { prefix: 0, total } => prop_assert!(total == whole.len() && cut >= total),
+                FrameScan::Partial(FrameSize::AtLeast(least)) => prop_assert!(cut < whole.len() && cut < least && least <= whole.len()),
                 other => prop_assert!(false, "{other:?}"),
             }
         }
     }
 
     #[test]
-    fn a_greeting_is_text_and_bounded() {
-        assert_eq!(look_greeting(&[0x16, 3, 1]), Look::Broken(Broken::Tls));
-        assert_eq!(look_greeting(b"\0\0\0\x12"), Look::Broken(Broken::Breach));
-        let endless = [b"GET /".to_vec(), vec![b'a'; GREETING_SIZE_MAX]].concat();
-        assert_eq!(look_greeting(&endless), Look::Broken(Broken::TooLarge));
-        assert!(matches!(look_greeting(&endless[..GREETING_SIZE_MAX - 1]), Look::Partial(_)));
+    fn a_binary_or_oversize_handshake_is_rejected() {
+        assert_eq!(scan_handshake(&[0x16, 3, 1]), FrameScan::Invalid(FrameError::Tls));
+        assert_eq!(scan_handshake(b"\0\0\0\x12"), FrameScan::Invalid(FrameError::ProtocolViolation));
+        let endless = [b"GET /".to_vec(), vec![b'a'; HANDSHAKE_SIZE_MAX]].concat();
+        assert_eq!(scan_handshake(&endless), FrameScan::Invalid(FrameError::TooLarge));
+        assert!(matches!(scan_handshake(&endless[..HANDSHAKE_SIZE_MAX - 1]), FrameScan::Partial(_)));
     }
 }

@@ -1,84 +1,84 @@
-//! Whoever has parts for one connection: flushes what nobody has taken, and learns what became of it.
+//! Test stand-in for the JavaScript side of one connection: flushes its unsent chunks and tracks their progress.
 
-use super::world::World;
-use crate::net::{ConnectionNumber, NetEvent, Part, Source, Unfinished};
+use super::harness::Harness;
+use crate::net::{ConnectionNumber, NetEvent, SendChunk, Source, Unfinished};
 
 pub struct Caller {
     number: ConnectionNumber,
-    parts: Vec<Part>,
-    /// Of the parts, what is not taken: from this byte of this part on.
+    chunks: Vec<SendChunk>,
+    /// The first unsent position: byte `at` of chunk `next`.
     pub next: usize,
     pub at: usize,
     pub is_blocked: bool,
-    /// Events of the world that were looked at.
-    known: usize,
+    /// How many of the harness's events have been processed.
+    events_seen: usize,
 }
 
 impl Caller {
-    pub fn new(world: &World, number: ConnectionNumber, parts: Vec<Part>) -> Self {
-        Self { number, parts, next: 0, at: 0, is_blocked: false, known: world.events.len() }
+    pub fn new(harness: &Harness, number: ConnectionNumber, chunks: Vec<SendChunk>) -> Self {
+        Self { number, chunks, next: 0, at: 0, is_blocked: false, events_seen: harness.events.len() }
     }
 
     pub fn is_done(&self) -> bool {
-        self.next == self.parts.len()
+        self.next == self.chunks.len()
     }
 
-    fn took(&mut self, parts: usize, size: usize) {
-        self.at = if parts == 0 { self.at + size } else { size };
-        self.next += parts;
-        assert!(self.next < self.parts.len() || (self.is_done() && self.at == 0), "more was taken than there is");
+    fn advance(&mut self, chunks: usize, size: usize) {
+        self.at = if chunks == 0 { self.at + size } else { size };
+        self.next += chunks;
+        assert!(self.next < self.chunks.len() || (self.is_done() && self.at == 0), "more bytes were reported as sent than exist");
     }
 
-    /// Of all that is left, if it may.
-    pub fn flush(&mut self, world: &mut World) -> Option<Unfinished> {
+    /// Flushes all remaining chunks, unless the connection is blocked.
+    pub fn flush(&mut self, harness: &mut Harness) -> Option<Unfinished> {
         if self.is_blocked || self.is_done() {
             return None;
         }
-        let mut parts = self.parts[self.next..].to_vec();
-        parts[0].source = match parts[0].source {
-            Source::Memory(piece) => piece.cut(self.at, piece.size() - self.at).into(),
+        let mut chunks = self.chunks[self.next..].to_vec();
+        chunks[0].source = match chunks[0].source {
+            Source::Memory(slice) => slice.sub_slice(self.at, slice.size() - self.at).into(),
             Source::File(span) => Source::File(span.from(self.at)),
         };
         let mut unfinished = Vec::new();
-        world.net.flush(&parts, &mut unfinished);
-        let told = unfinished.first().copied();
-        match told {
+        harness.net.flush(&chunks, &mut unfinished);
+        let result = unfinished.first().copied();
+        match result {
             Some(one) => {
-                self.took(one.parts_taken, one.part_size_taken);
+                self.advance(one.chunks_sent, one.chunk_bytes_sent);
                 self.is_blocked = !self.is_done() && !one.is_unreadable;
             }
-            None => (self.next, self.at) = (self.parts.len(), 0),
+            None => (self.next, self.at) = (self.chunks.len(), 0),
         }
-        told
+        result
     }
 
-    /// What the turns since the last time told. True: the next part cannot be had from its file.
-    pub fn learn(&mut self, world: &World) -> bool {
+    /// Processes the events since the last call. Returns true if the next chunk cannot be sent from its file.
+    pub fn process_events(&mut self, harness: &Harness) -> bool {
         let mut is_lost = false;
-        for event in &world.events[self.known..] {
+        for event in &harness.events[self.events_seen..] {
             match *event {
-                NetEvent::Progress { connection, parts_taken, part_size_taken } if connection == self.number => {
-                    assert!(self.is_blocked, "nobody is told of what it did not leave");
-                    self.took(parts_taken, part_size_taken);
+                NetEvent::Progress { connection, chunks_sent, chunk_bytes_sent } if connection == self.number => {
+                    assert!(self.is_blocked, "progress was reported for a connection that is not blocked");
+                    self.advance(chunks_sent, chunk_bytes_sent);
                 }
                 NetEvent::Writable { connection, is_unreadable } if connection == self.number => {
-                    assert!(std::mem::take(&mut self.is_blocked), "it is told once");
+                    assert!(std::mem::take(&mut self.is_blocked), "Writable was reported for a connection that is not blocked");
                     is_lost |= is_unreadable;
                 }
                 _ => {}
             }
         }
-        self.known = world.events.len();
+        self.events_seen = harness.events.len();
         is_lost
     }
 
-    /// What is left comes from elsewhere.
-    pub fn replace(&mut self, parts: Vec<Part>) {
-        (self.parts, self.next, self.at) = (parts, 0, 0);
+    /// Replaces the remaining chunks with ones from another source.
+    pub fn replace(&mut self, chunks: Vec<SendChunk>) {
+        (self.chunks, self.next, self.at) = (chunks, 0, 0);
     }
 
-    /// The same bytes, of which some lie elsewhere.
-    pub fn renew(&mut self, parts: Vec<Part>) {
-        self.parts = parts;
+    /// Replaces the chunks with equivalent ones and keeps the position.
+    pub fn renew(&mut self, chunks: Vec<SendChunk>) {
+        self.chunks = chunks;
     }
 }

@@ -1,10 +1,10 @@
 mod caller;
-mod ends;
+mod closing;
 mod frames;
+mod harness;
 mod loopback;
 mod memory;
-mod onward;
+mod resume_send;
+mod scenarios;
 mod sending;
-mod stories;
 mod websocket;
-mod world;

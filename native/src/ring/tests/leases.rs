@@ -1,16 +1,16 @@
 use super::{free_all, put, take, CAPACITY};
 use crate::io::Doorbell;
-use crate::ring::{ClaimError, LeaseHolder, OwnedRing, Passed, RingError, RingReader, RingWriter};
+use crate::ring::{BelowFloor, ClaimError, LeaseHolder, OwnedRing, RingError, RingReader, RingWriter};
 use std::sync::Arc;
 
 fn ring(leases: usize) -> (RingWriter, RingReader, Vec<LeaseHolder>) {
     OwnedRing::new(CAPACITY, leases).unwrap().split_with_leases()
 }
 
-/// Four slots of a quarter of the ring each, all read: the ring is full.
+/// Fills the ring with four quarter-ring slots and reads them without freeing them.
 fn fill_ring(writer: &mut RingWriter, reader: &mut RingReader) {
-    for ticket in 0..4 {
-        put(writer, CAPACITY / 4 - 32, ticket);
+    for request_id in 0..4 {
+        put(writer, CAPACITY / 4 - 32, request_id);
         take(reader);
     }
 }
@@ -33,11 +33,11 @@ fn head_stops_at_the_oldest_lease() {
 }
 
 #[test]
-fn a_lease_below_the_floor_is_refused_and_holds_nothing() {
+fn lease_below_the_floor_is_denied_and_holds_nothing() {
     let (mut writer, mut reader, mut leases) = ring(1);
     fill_ring(&mut writer, &mut reader);
     reader.advance_floor(CAPACITY as u64 / 4);
-    assert_eq!(leases[0].acquire(0), Err(Passed));
+    assert_eq!(leases[0].acquire(0), Err(BelowFloor));
     assert_eq!(leases[0].held(), None);
     leases[0].acquire(CAPACITY as u64 / 4).unwrap();
     leases[0].release();
@@ -53,13 +53,14 @@ fn the_floor_never_moves_back() {
     free_all(&mut reader);
     reader.advance_floor(0);
     assert_eq!((reader.floor(), reader.head()), (CAPACITY as u64, CAPACITY as u64));
-    assert_eq!(leases[0].acquire(CAPACITY as u64 - 32), Err(Passed));
+    assert_eq!(leases[0].acquire(CAPACITY as u64 - 32), Err(BelowFloor));
 }
 
-// 1. the owner frees the first half  2. a late reader stores a position in it  3. the owner reclaims again  4. the reader sees
-// the floor and lets go. In step 3 head must stay: the producer may already write there.
+// The owner frees the first half. A late reader then stores a lease position in that half, and the owner reclaims again
+// before the reader sees the floor and releases the lease. The head must not move back, because the producer may already be
+// writing there.
 #[test]
-fn head_does_not_follow_a_late_reader_back() {
+fn late_lease_does_not_move_the_head_back() {
     let (mut writer, mut reader, _leases) = ring(1);
     fill_ring(&mut writer, &mut reader);
     reader.advance_floor(CAPACITY as u64 / 2);
@@ -69,7 +70,7 @@ fn head_does_not_follow_a_late_reader_back() {
 }
 
 #[test]
-fn a_dropped_holder_lets_go() {
+fn dropping_a_holder_releases_its_lease() {
     let (mut writer, mut reader, mut leases) = ring(1);
     fill_ring(&mut writer, &mut reader);
     leases[0].acquire(0).unwrap();
@@ -81,7 +82,7 @@ fn a_dropped_holder_lets_go() {
 }
 
 #[test]
-fn a_dead_readers_lease_is_dropped_by_the_supervisor() {
+fn supervisor_releases_the_lease_of_a_dead_reader() {
     let (mut writer, mut reader, mut leases) = ring(1);
     fill_ring(&mut writer, &mut reader);
     leases[0].acquire(0).unwrap();
@@ -92,7 +93,7 @@ fn a_dead_readers_lease_is_dropped_by_the_supervisor() {
 }
 
 #[test]
-fn a_release_wakes_the_sleeping_owner_only_for_a_waiting_producer() {
+fn release_wakes_the_sleeping_owner_only_if_the_producer_is_waiting() {
     let owner = Arc::new(Doorbell::new().unwrap());
     let producer = Arc::new(Doorbell::new().unwrap());
     let (writer, reader, mut leases) = ring(1);
@@ -104,22 +105,22 @@ fn a_release_wakes_the_sleeping_owner_only_for_a_waiting_producer() {
     free_all(&mut reader);
     assert!(reader.before_sleep());
     lease.release();
-    assert!(!owner.answer(), "nobody waits for the space");
+    assert!(!owner.acknowledge(), "the producer is not waiting for space");
     lease.acquire(CAPACITY as u64).unwrap();
     assert_eq!(reader.head(), 0);
     assert_eq!(writer.claim(10).unwrap_err(), ClaimError::WouldBlock);
-    assert!(owner.answer(), "the owner looks whether leases are gone");
+    assert!(owner.acknowledge(), "the owner is woken to check for released leases");
     lease.release();
-    assert!(owner.answer());
-    reader.awake();
-    assert!(!producer.answer());
+    assert!(owner.acknowledge());
+    reader.after_wake();
+    assert!(!producer.acknowledge());
     free_all(&mut reader);
-    assert!(producer.answer());
+    assert!(producer.acknowledge());
     put(&mut writer, 10, 4);
 }
 
 #[test]
-fn going_to_sleep_frees_what_leases_let_go() {
+fn before_sleep_frees_memory_released_by_leases() {
     let (mut writer, mut reader, mut leases) = ring(1);
     fill_ring(&mut writer, &mut reader);
     leases[0].acquire(0).unwrap();
@@ -136,17 +137,17 @@ fn leased_bytes_are_readable_and_others_are_not() {
     put(&mut writer, 64, 1);
     let slot = reader.next().unwrap();
     leases[0].acquire(slot.position).unwrap();
-    assert_eq!(leases[0].piece_at(slot.position + 32, 64).address(), slot.payload.address());
+    assert_eq!(leases[0].slice_at(slot.position + 32, 64).address(), slot.payload.address());
     leases[0].move_to(slot.end);
     let holder = leases.remove(0);
-    let outside = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| holder.piece_at(slot.position, 64)));
+    let outside = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| holder.slice_at(slot.position, 64)));
     assert!(outside.is_err());
 }
 
 #[test]
-fn a_ring_has_the_leases_it_was_made_with() {
+fn rejects_a_lease_index_beyond_the_lease_count() {
     let memory = ring(2).0.memory().clone();
-    // SAFETY: the holders of `ring` are gone.
+    // SAFETY: the holders created by `ring` have been dropped.
     unsafe {
         assert!(LeaseHolder::new(memory.clone(), 1).is_ok());
         assert_eq!(LeaseHolder::new(memory, 2).err(), Some(RingError::BadLease));

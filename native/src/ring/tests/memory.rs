@@ -4,7 +4,7 @@ use crate::ring::layout::{allocation_size, HEADER_SIZE, LEASES_MAX};
 use crate::ring::{OwnedRing, RingError, RingMemory};
 
 fn initialise(memory: &mut [u8], capacity: usize, leases: usize) -> Result<(), RingError> {
-    // SAFETY: exclusive by the borrow.
+    // SAFETY: the mutable borrow guarantees exclusive access.
     unsafe { RingMemory::initialise(memory.as_mut_ptr(), memory.len(), capacity, leases, 0) }
 }
 
@@ -14,7 +14,7 @@ fn attach(memory: &mut [u8]) -> Result<u64, RingError> {
 }
 
 #[test]
-fn an_over_allocated_buffer_holds_a_ring_wherever_it_begins() {
+fn over_allocated_buffer_fits_a_ring_at_any_alignment() {
     let size = allocation_size(CAPACITY);
     let mut buffer = AlignedBuffer::new(size + 4096);
     for start in [0, 1, 8, 4095] {
@@ -26,7 +26,7 @@ fn an_over_allocated_buffer_holds_a_ring_wherever_it_begins() {
 }
 
 #[test]
-fn memory_that_is_no_ring_is_refused() {
+fn attach_rejects_memory_that_is_not_a_valid_ring() {
     let mut buffer = AlignedBuffer::new(HEADER_SIZE + CAPACITY);
     assert_eq!(attach(buffer.bytes_mut()), Err(RingError::BadMagic));
     initialise(buffer.bytes_mut(), CAPACITY, 0).unwrap();
@@ -41,7 +41,7 @@ fn memory_that_is_no_ring_is_refused() {
 }
 
 #[test]
-fn impossible_rings_are_not_made() {
+fn initialise_rejects_invalid_parameters() {
     let mut buffer = AlignedBuffer::new(HEADER_SIZE + CAPACITY);
     assert_eq!(initialise(buffer.bytes_mut(), CAPACITY + 4096, 0), Err(RingError::BadCapacity));
     assert_eq!(initialise(buffer.bytes_mut(), 0, 0), Err(RingError::BadCapacity));

@@ -1,8 +1,8 @@
-//! Random operations against a plain model: a queue of slots and a few positions.
+//! Compares the ring with a simple model (a queue of slots and a few positions) under random operations.
 
 use super::{fill, pattern, CAPACITY};
 use crate::ring::layout::{slot_size, LEASE_NONE};
-use crate::ring::{Claim, ClaimError, LeaseHolder, OwnedRing, Passed, RingReader, RingWriter};
+use crate::ring::{BelowFloor, Claim, ClaimError, LeaseHolder, OwnedRing, RingReader, RingWriter};
 use proptest::prelude::*;
 use std::collections::VecDeque;
 
@@ -11,12 +11,12 @@ const LEASES: usize = 2;
 #[derive(Clone, Debug)]
 enum Step {
     Claim(usize),
-    /// Settles one of the open claims: published or aborted.
-    Settle(prop::sample::Index, bool),
+    /// Publishes or aborts one of the open claims.
+    Finish(prop::sample::Index, bool),
     Read,
-    /// Moves the floor to the end of one of the slots read.
+    /// Moves the floor to the end of a slot that has been read.
     Free(prop::sample::Index),
-    /// Takes or moves a lease to a position ever seen, or lets it go.
+    /// These three steps acquire a lease at a previously read position, move it to one, or release it.
     Acquire(usize, prop::sample::Index),
     Move(usize, prop::sample::Index),
     Release(usize),
@@ -26,7 +26,7 @@ fn step() -> impl Strategy<Value = Step> {
     let index = any::<prop::sample::Index>;
     prop_oneof![
         6 => prop_oneof![0usize..200, 0..CAPACITY / 8, CAPACITY / 8..=CAPACITY / 4 + 1].prop_map(Step::Claim),
-        6 => (index(), prop::bool::weighted(0.8)).prop_map(|(index, published)| Step::Settle(index, published)),
+        6 => (index(), prop::bool::weighted(0.8)).prop_map(|(index, published)| Step::Finish(index, published)),
         5 => Just(Step::Read),
         3 => index().prop_map(Step::Free),
         1 => (0..LEASES, index()).prop_map(|(lease, index)| Step::Acquire(lease, index)),
@@ -45,7 +45,7 @@ enum State {
 struct ModelSlot {
     position: u64,
     size: usize,
-    ticket: u64,
+    request_id: u64,
     state: State,
 }
 
@@ -56,21 +56,21 @@ impl ModelSlot {
 }
 
 struct Model {
-    /// Claimed and not yet read, in ring order.
+    /// Slots that are claimed but not yet read, in ring order.
     slots: VecDeque<ModelSlot>,
     claimed: u64,
-    /// Positions and ends of slots that were read: what may be leased and freed.
+    /// Start and end positions of the slots read so far, which are the candidates for leasing and freeing.
     seen: Vec<(u64, u64)>,
     floor: u64,
     head: u64,
     leases: [u64; LEASES],
-    next_ticket: u64,
+    next_request_id: u64,
 }
 
 impl Model {
     fn new(start: u64) -> Self {
         let (slots, seen, leases) = (VecDeque::new(), vec![(start, start)], [LEASE_NONE; LEASES]);
-        Self { slots, claimed: start, seen, floor: start, head: start, leases, next_ticket: 0 }
+        Self { slots, claimed: start, seen, floor: start, head: start, leases, next_request_id: 0 }
     }
 
     fn claim(&mut self, size: usize) -> Result<u64, ClaimError> {
@@ -84,8 +84,8 @@ impl Model {
             return Err(ClaimError::WouldBlock);
         }
         self.claimed = end;
-        self.next_ticket += 1;
-        self.slots.push_back(ModelSlot { position, size, ticket: self.next_ticket, state: State::Open });
+        self.next_request_id += 1;
+        self.slots.push_back(ModelSlot { position, size, request_id: self.next_request_id, state: State::Open });
         Ok(position)
     }
 
@@ -113,7 +113,7 @@ struct Run {
     reader: RingReader,
     leases: Vec<LeaseHolder>,
     claims: Vec<(u64, Claim)>,
-    /// What each lease must still find, byte for byte, until it lets go: position, size and ticket.
+    /// Position, size and request id of each slot read, used to check that leased bytes stay unchanged.
     read_slots: Vec<(u64, usize, u64)>,
 }
 
@@ -126,7 +126,7 @@ impl Run {
     fn apply(&mut self, step: &Step) {
         match step {
             Step::Claim(size) => self.claim(*size),
-            Step::Settle(index, published) => self.settle(index, *published),
+            Step::Finish(index, published) => self.finish(index, *published),
             Step::Read => self.read(),
             Step::Free(index) => {
                 let (_, end) = *index.get(&self.model.seen);
@@ -149,22 +149,22 @@ impl Run {
         match self.writer.claim(size) {
             Ok(claim) => {
                 assert_eq!(expected, Ok(claim.position()));
-                fill(&claim, self.model.next_ticket);
-                self.claims.push((self.model.next_ticket, claim));
+                fill(&claim, self.model.next_request_id);
+                self.claims.push((self.model.next_request_id, claim));
             }
             Err(error) => assert_eq!(expected, Err(error)),
         }
     }
 
-    fn settle(&mut self, index: &prop::sample::Index, published: bool) {
+    fn finish(&mut self, index: &prop::sample::Index, published: bool) {
         if self.claims.is_empty() {
             return;
         }
-        let (ticket, claim) = self.claims.swap_remove(index.index(self.claims.len()));
-        let slot = self.model.slots.iter_mut().find(|slot| slot.ticket == ticket).unwrap();
+        let (request_id, claim) = self.claims.swap_remove(index.index(self.claims.len()));
+        let slot = self.model.slots.iter_mut().find(|slot| slot.request_id == request_id).unwrap();
         slot.state = if published { State::Published } else { State::Hole };
         if published {
-            self.writer.publish(claim, ticket as u32, !ticket as u32, ticket);
+            self.writer.publish(claim, request_id as u32, !request_id as u32, request_id);
         } else {
             self.writer.abort(claim);
         }
@@ -174,10 +174,10 @@ impl Run {
         let (expected, found) = (self.model.read(), self.reader.next());
         assert_eq!(found.is_some(), expected.is_some());
         if let (Some(slot), Some(expected)) = (found, expected) {
-            assert_eq!((slot.position, slot.end, slot.ticket), (expected.position, expected.end(), expected.ticket));
-            assert_eq!((slot.target, slot.flags), (slot.ticket as u32, !slot.ticket as u32));
-            assert_eq!(slot.payload.bytes(), pattern(expected.size, expected.ticket));
-            self.read_slots.push((slot.position, expected.size, expected.ticket));
+            assert_eq!((slot.position, slot.end, slot.request_id), (expected.position, expected.end(), expected.request_id));
+            assert_eq!((slot.target, slot.flags), (slot.request_id as u32, !slot.request_id as u32));
+            assert_eq!(slot.payload.bytes(), pattern(expected.size, expected.request_id));
+            self.read_slots.push((slot.position, expected.size, expected.request_id));
         }
     }
 
@@ -186,7 +186,7 @@ impl Run {
         if self.model.leases[lease] != LEASE_NONE {
             return;
         }
-        let expected = if self.model.floor > position { Err(Passed) } else { Ok(()) };
+        let expected = if self.model.floor > position { Err(BelowFloor) } else { Ok(()) };
         assert_eq!(self.leases[lease].acquire(position), expected);
         if expected.is_ok() {
             self.model.leases[lease] = position;
@@ -203,8 +203,8 @@ impl Run {
 
     fn check_leased_bytes(&self) {
         let oldest = self.model.leases.iter().copied().min().unwrap_or(LEASE_NONE);
-        for &(position, size, ticket) in self.read_slots.iter().rev().take_while(|slot| slot.0 >= oldest) {
-            assert_eq!(self.reader.piece_at(position + 32, size).bytes(), pattern(size, ticket));
+        for &(position, size, request_id) in self.read_slots.iter().rev().take_while(|slot| slot.0 >= oldest) {
+            assert_eq!(self.reader.slice_at(position + 32, size).bytes(), pattern(size, request_id));
         }
     }
 }
@@ -213,7 +213,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_ring_does_what_the_model_does(
+    fn ring_matches_the_model(
         laps in prop_oneof![Just(0u64), Just((1 << 53) / CAPACITY as u64 - 1)],
         steps in prop::collection::vec(step(), 1..400),
     ) {

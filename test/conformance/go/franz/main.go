@@ -1,4 +1,4 @@
-// Command franz is franz-go, as test/conformance/client-suite.ts asks it. The argument is the broker's address.
+// Command franz is the franz-go driver for test/conformance/client-suite.ts. Its argument is the broker address.
 package main
 
 import (
@@ -159,13 +159,13 @@ func endsOf(args lines.Args) (lines.Offsets, error) {
 	return lines.Offsets{Beginning: first.Offset, End: end.Offset, Found: found.Offset}, err
 }
 
-// epoch of the leader of the first partition.
+// epoch returns the leader epoch of the first partition.
 func epoch(args lines.Args) (any, error) {
 	listed, err := topicsNow(args.Topic)
 	return listed[args.Topic].Partitions[0].LeaderEpoch, err
 }
 
-// endOfEpoch is where an epoch of leadership ended; Time is the epoch.
+// endOfEpoch returns the end offset of a leader epoch, which is passed in Time.
 func endOfEpoch(args lines.Args) (any, error) {
 	var asked kadm.OffsetForLeaderEpochRequest
 	asked.Add(args.Topic, args.Partition, int32(args.Time))
@@ -182,7 +182,7 @@ func nodes(lines.Args) (any, error) {
 	return len(brokers), err
 }
 
-// A client answers out of what it was told a moment ago: a new one.
+// topicsNow uses a new client, because an existing one would return cached metadata.
 func topicsNow(names ...string) (kadm.TopicDetails, error) {
 	fresh := kadm.NewClient(client())
 	defer fresh.Close()
@@ -200,7 +200,7 @@ func createTopic(args lines.Args) (any, error) {
 		create = admin.ValidateCreateTopics
 	}
 	made, err := create(ctx, args.Partitions, 1, args.Configs, args.Topic)
-	// What it says beside the code is in a field of its own.
+	// The broker's error message is in a separate field from the error code.
 	refusal := errors.New(made[args.Topic].ErrMessage)
 	if made[args.Topic].Err == nil {
 		refusal = nil
@@ -311,7 +311,7 @@ func join(args lines.Args) (any, error) {
 	return nil, nil
 }
 
-// What a failed commit leaves out, the next one covers, or another member reads again.
+// commit ignores failures: the next commit covers these records, or another member reads them again.
 func commit(consumer *kgo.Client, member *lines.Member, records []*kgo.Record) {
 	_ = consumer.CommitRecords(ctx, records...)
 	for _, record := range records {

@@ -1,4 +1,4 @@
-// Command kafkago is segmentio's kafka-go, as test/conformance/client-suite.ts asks it. The argument is the broker's address.
+// Command kafkago is the driver of Segment's kafka-go for test/conformance/client-suite.ts. Its argument is the broker address.
 package main
 
 import (
@@ -45,12 +45,12 @@ func main() {
 	}, members, &numbers)
 }
 
-// A client answers out of what it was told a moment ago: a new one.
+// client returns a new client each time, because an existing one would return cached metadata.
 func client() *kafka.Client {
 	return &kafka.Client{Addr: kafka.TCP(address), Timeout: 20 * time.Second, Transport: &kafka.Transport{}}
 }
 
-// A writer to one partition.
+// writer returns a writer for one partition.
 func writer(args lines.Args) *kafka.Writer {
 	return &kafka.Writer{
 		Addr:         kafka.TCP(address),
@@ -316,7 +316,7 @@ func join(args lines.Args) (any, error) {
 			if errors.Is(err, kafka.ErrGroupClosed) {
 				return
 			}
-			// Whatever else it is, the next generation may do without.
+			// Ignore any other error, since the next generation may succeed.
 			if err == nil {
 				live(generation, member, args.Topic)
 			}
@@ -331,7 +331,7 @@ func join(args lines.Args) (any, error) {
 	return nil, nil
 }
 
-// live reads the partitions of a generation, each until that is over.
+// live consumes each assigned partition until the generation ends.
 func live(generation *kafka.Generation, member *lines.Member, topic string) {
 	for _, each := range generation.Assignments[topic] {
 		generation.Start(func(ctx context.Context) {
@@ -348,7 +348,7 @@ func live(generation *kafka.Generation, member *lines.Member, topic string) {
 				if err != nil {
 					return
 				}
-				// What a failed commit leaves out, the next one covers, or another member reads again.
+				// Ignore a failed commit: the next one covers this record, or another member reads it again.
 				_ = generation.CommitOffsets(map[string]map[int]int64{topic: {each.ID: message.Offset + 1}})
 				member.Read(string(message.Value))
 			}

@@ -1,4 +1,5 @@
-// Package lines is how test/conformance/driver.ts speaks to a program: a line of JSON comes, a name and what it needs, and a line goes.
+// Package lines implements the driver side of the protocol of test/conformance/driver.ts: it reads one JSON line with a
+// command name and arguments, and writes one line in response.
 package lines
 
 import (
@@ -12,7 +13,7 @@ import (
 	"time"
 )
 
-// Record is what client-suite.ts sends and wants to see again.
+// Record is a record as client-suite.ts sends it and expects it back.
 type Record struct {
 	Offset    int64        `json:"offset"`
 	Timestamp int64        `json:"timestamp"`
@@ -21,7 +22,7 @@ type Record struct {
 	Headers   [][2]*string `json:"headers"`
 }
 
-// Args are what any ask may need.
+// Args holds the arguments of all commands.
 type Args struct {
 	Topic        string
 	Partition    int32
@@ -43,14 +44,14 @@ type Args struct {
 	SessionMs    int
 }
 
-// Offsets of a partition, and of the first record at or behind a time.
+// Offsets holds a partition's start and end offsets, and the offset of the first record at or after a given time.
 type Offsets struct {
 	Beginning int64 `json:"beginning"`
 	End       int64 `json:"end"`
 	Found     int64 `json:"found"`
 }
 
-// Group as it is described.
+// Group is the result of describeGroup.
 type Group struct {
 	State   string `json:"state"`
 	Members int    `json:"members"`
@@ -58,7 +59,8 @@ type Group struct {
 
 type Asks map[string]func(Args) (any, error)
 
-// AnswerAll ends with the lines. Members and numbers are asked the same of every client, once it has made them.
+// AnswerAll serves commands until stdin ends. It adds the commands that are the same for every client: those on the members
+// and numbers that the client has started.
 func AnswerAll(asks Asks, members Members, numbers **Numbers) {
 	asks["member"] = members.Told
 	asks["leave"] = members.Leave
@@ -95,7 +97,7 @@ func answer(asks Asks, line []byte) map[string]any {
 	return map[string]any{"answer": value}
 }
 
-// Text of bytes that may be absent.
+// Text converts nullable bytes to a nullable string.
 func Text(data []byte) *string {
 	if data == nil {
 		return nil
@@ -104,7 +106,7 @@ func Text(data []byte) *string {
 	return &text
 }
 
-// Data of a text that may be absent.
+// Data converts a nullable string to nullable bytes.
 func Data(text *string) []byte {
 	if text == nil {
 		return nil
@@ -112,19 +114,19 @@ func Data(text *string) []byte {
 	return []byte(*text)
 }
 
-// Member of a group, as it tells of itself.
+// Member is the observable state of a group member.
 type Member struct {
 	mutex    sync.Mutex
 	assigned map[int32]bool
 	values   []string
-	// Leave returns when it has left.
+	// Leave blocks until the member has left its group.
 	Leave func() error
 }
 
-// Members by name.
+// Members holds the group members by name.
 type Members map[string]*Member
 
-// Told is what is asked of a member again and again.
+// Told returns a member's assignment and consumed values, which the tests poll.
 func (members Members) Told(args Args) (any, error) {
 	member := members[args.Member]
 	member.mutex.Lock()
@@ -152,7 +154,7 @@ func (member *Member) Assign(partitions []int32) {
 	}
 }
 
-// Revoke takes partitions away.
+// Revoke removes partitions.
 func (member *Member) Revoke(partitions []int32) {
 	member.mutex.Lock()
 	defer member.mutex.Unlock()
@@ -168,7 +170,7 @@ func (member *Member) Read(values ...string) {
 	member.values = append(member.values, values...)
 }
 
-// Numbers go to one partition, one in two milliseconds at most, until they are told to end.
+// Numbers produces consecutive numbers to one partition, at most one every 2 ms, until End is called.
 type Numbers struct {
 	mutex   sync.Mutex
 	acks    [][2]int64
@@ -177,7 +179,7 @@ type Numbers struct {
 	ended   chan struct{}
 }
 
-// Begin sends each number by `send`, which need not wait, and at last calls `flush`, which does.
+// Begin starts sending each number with `send`, which may be asynchronous. At the end it calls `flush`, which must block.
 func Begin(send func(number int64), flush func()) *Numbers {
 	numbers := &Numbers{ending: make(chan struct{}), ended: make(chan struct{})}
 	go func() {
@@ -195,7 +197,7 @@ func Begin(send func(number int64), flush func()) *Numbers {
 	return numbers
 }
 
-// Ack may come from anywhere.
+// Ack records an acknowledgement or a failure. It may be called from any goroutine.
 func (numbers *Numbers) Ack(number, offset int64, failure error) {
 	numbers.mutex.Lock()
 	defer numbers.mutex.Unlock()

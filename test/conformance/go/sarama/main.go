@@ -1,4 +1,4 @@
-// Command sarama is IBM's sarama, as test/conformance/client-suite.ts asks it. The argument is the broker's address.
+// Command sarama is the driver of IBM's Sarama for test/conformance/client-suite.ts. Its argument is the broker address.
 package main
 
 import (
@@ -78,7 +78,7 @@ func settings() *sarama.Config {
 	return config
 }
 
-// Its producers of this kind may have one request under way, and repeat it.
+// idempotent enables idempotence, for which Sarama requires retries and a single request in flight.
 func idempotent(config *sarama.Config) {
 	config.Producer.Idempotent = true
 	config.Net.MaxOpenRequests = 1
@@ -263,7 +263,7 @@ func committed(args lines.Args) (any, error) {
 	return block.Offset, nil
 }
 
-// Claims is what a member does with the partitions of a generation.
+// claims handles the partitions assigned to a member for one generation.
 type claims struct {
 	member *lines.Member
 	topic  string
@@ -315,7 +315,7 @@ func join(args lines.Args) (any, error) {
 	go func() {
 		defer close(ended)
 		for !errors.Is(group.Consume(context.Background(), []string{args.Topic}, claims{member, args.Topic}), sarama.ErrClosedConsumerGroup) {
-			// Each return is the end of a generation, or of the connection.
+			// Consume returns whenever a generation or the connection ends.
 			time.Sleep(10 * time.Millisecond)
 		}
 	}()

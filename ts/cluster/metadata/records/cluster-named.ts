@@ -1,6 +1,6 @@
 import type { Kind } from './kind.js';
 
-/** The cluster's id, once and for all. Bytes: u32 + UTF-8. */
+/** Sets the cluster ID, which never changes. Layout: length u32 + UTF-8. */
 export interface ClusterNamed {
   readonly type: 'cluster-named';
   readonly clusterId: string;

@@ -1,4 +1,4 @@
-// Little-endian fields one after the other, as native/src/journal/fields.rs writes and reads them.
+// Writer and reader for consecutive little-endian fields. The encoding matches native/src/storage/journal/fields.rs.
 
 const encoder = new TextEncoder();
 const u32Max = 2 ** 32 - 1;
@@ -42,7 +42,7 @@ export class FieldWriter {
     return this;
   }
 
-  /** A size, then the bytes. */
+  /** Writes a u32 length followed by the bytes. */
   sized(bytes: Uint8Array): this {
     return this.u32(bytes.length).raw(bytes);
   }
@@ -51,7 +51,7 @@ export class FieldWriter {
     return this.sized(encoder.encode(value));
   }
 
-  /** Before anything of `this` is read: it may replace the bytes and their view. */
+  /** Reserves space and returns its position. Call it before reading `#bytes` or `#view`, because it may replace them. */
   #claim(size: number): number {
     const at = this.#size;
     this.#size += size;
@@ -65,7 +65,10 @@ export class FieldWriter {
   }
 }
 
-/** Reading went beyond the end, or met what cannot be. Caught where a record is decoded; never leaves this folder. */
+/**
+ * Thrown when a read passes the end or finds an invalid value. The record decoder catches it, so it never leaves this
+ * folder.
+ */
 export class BadField extends Error {
   override readonly name = 'BadField';
 }
@@ -80,7 +83,7 @@ export class FieldReader {
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 
-  get left(): number {
+  get remaining(): number {
     return this.#bytes.length - this.#at;
   }
 
@@ -100,10 +103,10 @@ export class FieldReader {
     return this.#view.getBigUint64(this.#take(8), true);
   }
 
-  /** A u64 that a number holds exactly. */
-  exact(): number {
+  /** Reads a u64 that must be a safe integer. */
+  safeU64(): number {
     const value = this.u64();
-    if (value > BigInt(Number.MAX_SAFE_INTEGER)) throw new BadField(`${value} is beyond what is counted here`);
+    if (value > BigInt(Number.MAX_SAFE_INTEGER)) throw new BadField(`${value} exceeds the safe integer range`);
     return Number(value);
   }
 
@@ -121,19 +124,23 @@ export class FieldReader {
       return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(this.sized());
     } catch (error) {
       if (error instanceof BadField) throw error;
-      throw new BadField('text that is no UTF-8');
+      throw new BadField('a string is not valid UTF-8');
     }
   }
 
-  /** As many as say they come: each takes at least a byte, so a count that lies costs nothing. */
+  /**
+   * Reads a count-prefixed list. Each item takes at least one byte, so a bogus count is rejected before anything is
+   * allocated.
+   */
   list<T>(read: (index: number) => T): readonly T[] {
     const count = this.u32();
-    if (count > u32Max || count > this.left) throw new BadField(`${count} items in ${this.left} bytes`);
+    if (count > u32Max || count > this.remaining)
+      throw new BadField(`a list of ${count} items cannot fit in ${this.remaining} bytes`);
     return Array.from({ length: count }, (_, index) => read(index));
   }
 
   #take(size: number): number {
-    if (size > this.left) throw new BadField('the bytes end too early');
+    if (size > this.remaining) throw new BadField('unexpected end of data');
     const at = this.#at;
     this.#at += size;
     return at;

@@ -1,6 +1,9 @@
 import type { Kind } from './kind.js';
 
-/** In snapshots: a node and how often it has started. Unlike a start it changes no leader epoch. Bytes: node u32 · start count u64. */
+/**
+ * Records a node's start count in a snapshot. Unlike `NodeStarted`, it changes no leader epoch. Layout: node u32 · start
+ * count u64.
+ */
 export interface NodeKnown {
   readonly type: 'node-known';
   readonly nodeId: number;
@@ -13,6 +16,6 @@ export const nodeKnown: Kind<NodeKnown> = {
     fields.u32(nodeId).u64(startCount);
   },
   decode(fields) {
-    return { type: 'node-known', nodeId: fields.u32(), startCount: fields.exact() };
+    return { type: 'node-known', nodeId: fields.u32(), startCount: fields.safeU64() };
   },
 };

@@ -1,9 +1,9 @@
 import type { Kind } from './kind.js';
 
 /**
- * A node has started for the `startCount`th time, as its superblock counts. Every partition that it leads, and every one that
- * nobody leads, gets a new leader epoch from it (DURABILITY.md rule 15): the larger of the start count and one more than before.
- * Bytes: node u32 · start count u64.
+ * A node has started, with the start count from its superblock. Every partition that it leads, and every partition without
+ * a leader, gets a new leader epoch (DURABILITY.md rule 15): the larger of the start count and the old epoch plus one.
+ * Layout: node u32 · start count u64.
  */
 export interface NodeStarted {
   readonly type: 'node-started';
@@ -17,6 +17,6 @@ export const nodeStarted: Kind<NodeStarted> = {
     fields.u32(nodeId).u64(startCount);
   },
   decode(fields) {
-    return { type: 'node-started', nodeId: fields.u32(), startCount: fields.exact() };
+    return { type: 'node-started', nodeId: fields.u32(), startCount: fields.safeU64() };
   },
 };

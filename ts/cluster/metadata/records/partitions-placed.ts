@@ -2,14 +2,17 @@ import type { TopicId } from '../../../model/ids.js';
 import type { Kind } from './kind.js';
 import { decodeTopicId, encodeTopicId } from './topic-id.js';
 
-/** Who leads a partition, and since which leader epoch. */
+/** A partition's leader and leader epoch. */
 export interface Placement {
-  /** 0: nobody, as the topic was made without a broker. */
+  /** 0 if the partition has no leader because the topic was created offline. */
   readonly leader: number;
   readonly leaderEpoch: number;
 }
 
-/** Partitions of a topic from `first` on. Bytes: id 16 · first u32 · u32, leader u32 and leader epoch u32 each. */
+/**
+ * Sets the placements of a topic's partitions, starting at `first`. Layout: topic ID (16 bytes) · first u32 · count u32 ·
+ * leader u32 and leader epoch u32 per partition.
+ */
 export interface PartitionsPlaced {
   readonly type: 'partitions-placed';
   readonly topicId: TopicId;

@@ -1,6 +1,6 @@
 import type { Kind } from './kind.js';
 
-/** Producer ids below `end` belong to some node, which may have given them out. Bytes: node u32 · end u64. */
+/** Producer IDs below `end` are allocated to a node and may be in use. Layout: node u32 · end u64. */
 export interface ProducerIdsTaken {
   readonly type: 'producer-ids-taken';
   readonly nodeId: number;
@@ -13,6 +13,6 @@ export const producerIdsTaken: Kind<ProducerIdsTaken> = {
     fields.u32(nodeId).u64(end);
   },
   decode(fields) {
-    return { type: 'producer-ids-taken', nodeId: fields.u32(), end: fields.exact() };
+    return { type: 'producer-ids-taken', nodeId: fields.u32(), end: fields.safeU64() };
   },
 };

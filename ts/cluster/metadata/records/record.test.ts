@@ -49,25 +49,26 @@ function hex(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex');
 }
 
-/** What a record reads back as: maps have no order. */
+/** Encodes and decodes the records. The order of map entries is not preserved. */
 function decoded(records: readonly MetadataRecord[]): readonly MetadataRecord[] {
   const result = decodeRecords(encodeRecords(records));
   expect(result).toMatchObject({ ok: true });
   return result.ok ? result.value : [];
 }
 
-// Bytes on somebody's disk: a difference is a change that has to give way. Rust reads the same file.
-test('every kind has the bytes that it always had', async () => {
+// These bytes exist on users' disks, so if this test fails, fix the code and not the golden file. The Rust tests read the
+// same file.
+test('the encoding of every record kind matches the golden file', async () => {
   const lines = Object.entries(examples).map(([name, record]) => `${name} ${hex(encodeRecords([record]))}\n`);
-  await expect(lines.join('')).toMatchFileSnapshot('../../../../test/golden/metadata-records.txt');
+  await expect(lines.join('')).toMatchFileSnapshot('../../../../test/fixtures/metadata-records.txt');
 });
 
-test('records read back as they were, one behind the other', () => {
+test('a sequence of records round-trips', () => {
   expect(decoded(Object.values(examples))).toEqual(Object.values(examples));
   expect(decoded([])).toEqual([]);
 });
 
-test('a kind that is not known is of a newer version; less or more bytes than a record has are damage', () => {
+test('reports an unknown kind as a newer version, and a wrong record length as corruption', () => {
   const whole = encodeRecords(Object.values(examples));
   const unknown = Uint8Array.from([77, 0, 0, 0, 0, 0]);
   expect(decodeRecords(unknown)).toMatchObject({
@@ -79,12 +80,12 @@ test('a kind that is not known is of a newer version; less or more bytes than a 
   expect(decodeRecords(whole.subarray(0, -1))).toMatchObject({ ok: false, error: { reason: 'corrupt' } });
 });
 
-test('a list that says it is longer than its bytes costs nothing', () => {
+test('rejects a list count that exceeds the remaining bytes without allocating', () => {
   const fields = new FieldReader(Uint8Array.from([255, 255, 255, 255, 1]));
   expect(() => fields.list(() => fields.u8())).toThrow('4294967295 items in 1 bytes');
 });
 
-test('any bytes are records or a reason', () => {
+test('arbitrary bytes decode to records or an error, and never throw', () => {
   const seeds = Object.values(examples).map((record) => encodeRecords([record]));
   const mutated = fc
     .tuple(fc.constantFrom(...seeds), fc.array(fc.tuple(fc.nat(200), fc.nat(255)), { maxLength: 4 }))

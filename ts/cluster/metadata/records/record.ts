@@ -1,7 +1,9 @@
-// All records, and how they stand one behind the other in an entry of the metadata log or in a snapshot of it:
-//   per record: kind u16 · size u32 · bytes
-// native/src/journal/metadata/records.rs is the twin. Kinds 1 to 4 are read by recovery too (native/src/store/topics/record.rs);
-// from 256 on they are the consensus engine's. test/golden/metadata-records.txt holds the bytes of each kind.
+// Encodes and decodes the records in an entry or snapshot of the metadata log. Records are concatenated, each as kind u16 ·
+// size u32 · bytes.
+//
+// native/src/storage/journal/metadata/records.rs implements the same framing. Recovery also reads kinds 1 to 4
+// (native/src/storage/topics/record.rs), and kinds from 256 belong to the consensus engine. test/fixtures/metadata-records.txt
+// holds the encoding of each kind.
 
 import { failed, ok, type Result } from '../../../model/result.js';
 import { type ClusterNamed, clusterNamed } from './cluster-named.js';
@@ -49,7 +51,7 @@ const byKind: ReadonlyMap<number, Kind<MetadataRecord>> = new Map(
 );
 
 export interface UnreadableRecord {
-  /** "newer": a later version wrote it. */
+  /** "newer" means that a later version of Millrace wrote the record. */
   readonly reason: 'newer' | 'corrupt';
   readonly message: string;
 }
@@ -69,18 +71,18 @@ export function decodeRecords(bytes: Uint8Array): Result<readonly MetadataRecord
   const framed = new FieldReader(bytes);
   const records: MetadataRecord[] = [];
   try {
-    while (framed.left > 0) {
+    while (framed.remaining > 0) {
       const number = framed.u16();
       const fields = new FieldReader(framed.sized());
       const kind = byKind.get(number);
       if (kind === undefined)
-        return failed({ reason: 'newer', message: `metadata records of kind ${number} are of a newer version` });
+        return failed({ reason: 'newer', message: `unknown metadata record kind ${number}; it was written by a newer version` });
       records.push(kind.decode(fields));
-      if (fields.left > 0) throw new BadField(`a record of kind ${number} is longer than it should be`);
+      if (fields.remaining > 0) throw new BadField(`a record of kind ${number} has trailing bytes`);
     }
   } catch (error) {
     if (!(error instanceof BadField)) throw error;
-    return failed({ reason: 'corrupt', message: `the metadata log: ${error.message}` });
+    return failed({ reason: 'corrupt', message: `the metadata log is corrupt: ${error.message}` });
   }
   return ok(records);
 }

@@ -3,7 +3,10 @@ import type { TopicConfigs } from '../../../model/topic-config.js';
 import type { Kind } from './kind.js';
 import { decodeTopicId, encodeTopicId } from './topic-id.js';
 
-/** All that was set for a topic, by Kafka's names: it replaces what was set before. Bytes: id 16 · u32, key and value each sized. */
+/**
+ * Replaces all of a topic's explicit configs. Layout: topic ID (16 bytes) · count u32 · length-prefixed key and value per
+ * config.
+ */
 export interface TopicConfigsSet {
   readonly type: 'topic-configs-set';
   readonly topicId: TopicId;

@@ -5,8 +5,9 @@ import { decodeSettings, encodeSettings } from './settings.js';
 import { decodeTopicId, encodeTopicId } from './topic-id.js';
 
 /**
- * What a topic's configs come to for its log. Recovery reads it too. A broker writes the configs right behind it; where they are
- * missing, `log append` made the change, and the configs follow from the settings. Bytes: id 16 · settings.
+ * Sets a topic's log settings. Recovery also reads this record. A broker writes the configs right after it. If they are
+ * missing, `log append` made the change and the configs are derived from the settings. Layout: topic ID (16 bytes) ·
+ * settings.
  */
 export interface TopicConfigured {
   readonly type: 'topic-configured';

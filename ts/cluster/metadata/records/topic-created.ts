@@ -4,7 +4,10 @@ import type { Kind } from './kind.js';
 import { decodeSettings, encodeSettings } from './settings.js';
 import { decodeTopicId, encodeTopicId } from './topic-id.js';
 
-/** A topic is there. Recovery reads it too. Bytes: id 16 · partitions u32 · settings · name u32 + UTF-8. */
+/**
+ * Creates a topic. Recovery also reads this record. Layout: topic ID (16 bytes) · partitions u32 · settings · name length
+ * u32 + UTF-8.
+ */
 export interface TopicCreated {
   readonly type: 'topic-created';
   readonly topicId: TopicId;

@@ -2,7 +2,7 @@ import type { TopicId } from '../../../model/ids.js';
 import type { Kind } from './kind.js';
 import { decodeTopicId, encodeTopicId } from './topic-id.js';
 
-/** A topic is gone; its id never comes back. Recovery reads it too. Bytes: id 16. */
+/** Deletes a topic. Its ID is never reused. Recovery also reads this record. Layout: topic ID (16 bytes). */
 export interface TopicDeleted {
   readonly type: 'topic-deleted';
   readonly topicId: TopicId;

@@ -2,7 +2,10 @@ import type { TopicId } from '../../../model/ids.js';
 import type { Kind } from './kind.js';
 import { decodeTopicId, encodeTopicId } from './topic-id.js';
 
-/** A topic has at least so many partitions. Recovery reads it too. Bytes: id 16 · partitions u32. */
+/**
+ * Raises a topic's partition count to at least this value. Recovery also reads this record. Layout: topic ID (16 bytes) ·
+ * partitions u32.
+ */
 export interface TopicGrown {
   readonly type: 'topic-grown';
   readonly topicId: TopicId;

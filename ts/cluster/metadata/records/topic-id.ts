@@ -9,6 +9,6 @@ export function encodeTopicId(id: TopicId, fields: FieldWriter): void {
 
 export function decodeTopicId(fields: FieldReader): TopicId {
   const id = topicIdOf(fields.raw(topicIdSize));
-  if (id === undefined) throw new BadField('a topic id has 16 bytes');
+  if (id === undefined) throw new BadField('a topic ID must be 16 bytes long');
   return id;
 }

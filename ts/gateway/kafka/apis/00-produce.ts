@@ -5,9 +5,9 @@ import type { Decoded, Encodable } from '../../../wire/kafka/field.js';
 import { produce } from '../../../wire/kafka/schema/00-produce.js';
 import { compressionOf } from '../../../wire/records/header.js';
 import { layout, magic } from '../../../wire/records/layout.js';
-import type { Acks, ProduceEntry, ProduceResult, Stored } from '../../verbs/produce.js';
-import { codeOf, type Exchange, messageOf, row } from './row.js';
-import { topicIn } from './topics.js';
+import type { Acks, ProduceEntry, ProduceResult, StoredBatch } from '../../operations/produce.js';
+import { apiHandler, codeOf, messageOf, type RequestContext } from './handler.js';
+import { resolveTopicName } from './topics.js';
 
 const acksByNumber: ReadonlyMap<number, Acks> = new Map([
   [-1, 'all'],
@@ -15,111 +15,123 @@ const acksByNumber: ReadonlyMap<number, Acks> = new Map([
   [1, 'leader'],
 ]);
 
-/** Kafka waits so long for other replicas alone, however slow its own disk is: some clients send 0, and would store all twice. */
+/**
+ * Lower bound for the produce timeout. Kafka applies the timeout only to replication, never to its own disk, so some
+ * clients send 0. Honoring that would make them retry and store every batch twice.
+ */
 export const produceTimeoutMsMin = 30_000;
 
 type Request = Decoded<typeof produce.request.fields>;
 type Response = Encodable<typeof produce.response.fields>;
 type PartitionResponse = Response['responses'][number]['partitionResponses'][number];
 
-export const produceRow = row(produce, (exchange, request, answer, version) => {
+export const produceHandler = apiHandler(produce, (context, request, respond, version) => {
   const acks = acksByNumber.get(request.acks);
-  const tell = (response: Response) => {
-    if (acks === 'none') tellByEnd(exchange, response, () => answer(undefined));
-    else answer(response);
+  const finish = (response: Response) => {
+    if (acks === 'none') closeOnError(context, response, () => respond(undefined));
+    else respond(response);
   };
-  const refusal = refusalOf(request, acks);
-  if (refusal !== undefined) {
-    tell(responseOf(request, (_, index) => ({ index, errorCode: refusal, baseOffset: -1 })));
+  const rejection = requestErrorCode(request, acks);
+  if (rejection !== undefined) {
+    finish(responseOf(request, (_, index) => ({ index, errorCode: rejection, baseOffset: -1 })));
     return;
   }
-  const plan = planOf(exchange, request, version);
-  const asked = {
-    // Who asked for no answer is told of a refusal all the same.
+  const plan = planOf(context, request, version);
+  const produceRequest = {
+    // acks=0 runs as acks=1, so that a rejection can still be reported by closing the connection.
     acks: acks === 'all' ? 'all' : 'leader',
     timeoutMs: Math.max(request.timeoutMs, produceTimeoutMsMin),
     durabilityMin: undefined,
-    // Clients that want one ask for its metadata; others must not bring back what was deleted.
-    makesTopics: false,
+    // Clients trigger auto-creation through Metadata. A produce must not recreate a deleted topic.
+    createsTopics: false,
     entries: plan.entries,
   } as const;
-  exchange.verbs.produce.begin(asked, (results) => tell(responseOf(request, plan.tell(results))));
+  context.operations.produce.start(produceRequest, (results) => finish(responseOf(request, plan.tell(results))));
 });
 
-/** An answer would be taken for that of the next request: of a refusal it is the end of the connection that tells. */
-export function tellByEnd(
-  { clientId, end }: Pick<Exchange, 'clientId' | 'end'>,
+/**
+ * Reports a rejected acks=0 produce by closing the connection, because the client would mistake a response for that of its
+ * next request. Calls `done` if nothing was rejected.
+ */
+export function closeOnError(
+  { clientId, close }: Pick<RequestContext, 'clientId' | 'close'>,
   { responses }: Response,
   done: () => void,
 ): void {
-  const refused = responses.flatMap(({ partitionResponses }) => partitionResponses).find(isRefused);
-  if (refused === undefined) {
+  const rejected = responses.flatMap(({ partitionResponses }) => partitionResponses).find(isRejected);
+  if (rejected === undefined) {
     done();
     return;
   }
-  const client = clientId === null ? 'a producer' : `producer ${clientId.slice(0, shownMax)}`;
-  const { index, errorCode, errorMessage } = refused;
-  end(`${client} wants no answers, and its batch for partition ${index} was refused (${errorCode}): ${errorMessage ?? ''}`);
+  const client = clientId === null ? 'a producer' : `producer ${clientId.slice(0, clientIdLengthMax)}`;
+  const { index, errorCode, errorMessage } = rejected;
+  close(
+    `${client} uses acks=0 and its batch for partition ${index} was rejected (error code ${errorCode}): ${errorMessage ?? ''}`,
+  );
 }
 
-/** A batch that may have been stored is none that was refused. */
-function isRefused({ errorCode }: PartitionResponse): boolean {
+/** A timed-out batch may have been stored, so it does not count as rejected. */
+function isRejected({ errorCode }: PartitionResponse): boolean {
   return errorCode !== 0 && errorCode !== kafkaErrors.REQUEST_TIMED_OUT.code;
 }
 
-const shownMax = 100;
+const clientIdLengthMax = 100;
 
-function refusalOf({ transactionalId }: Request, acks: Acks | undefined): number | undefined {
+function requestErrorCode({ transactionalId }: Request, acks: Acks | undefined): number | undefined {
   if (acks === undefined) return kafkaErrors.INVALID_REQUIRED_ACKS.code;
-  // Nobody can have begun one: InitProducerId gives none out.
+  // No transaction can be open, because InitProducerId rejects transactional ids.
   return transactionalId === null ? undefined : kafkaErrors.INVALID_TXN_STATE.code;
 }
 
-const repeated: Failure = { error: 'invalid-request', message: 'this request names the partition twice' };
+const duplicatePartition: Failure = { error: 'invalid-request', message: 'Duplicate partition in the produce request.' };
 
-/** Its consumers may be as old as the producer says it is, and not know the codec. */
+/** The first Produce version that allows zstd. An older producer's consumers may be just as old and unable to decompress it. */
 const zstdSince = 7;
-const zstdTooEarly: Failure = { error: 'unsupported-compression', message: 'zstd needs version 7 of Produce: update the client' };
+const zstdUnsupported: Failure = {
+  error: 'unsupported-compression',
+  message: 'zstd compression requires Produce version 7 or later. Upgrade the client.',
+};
 
 function isZstd(batch: Uint8Array | null): boolean {
   return batch?.[layout.magic] === magic && compressionOf(batch) === 'zstd';
 }
 
-/** What goes to the verb, and how its results find their places again. */
-function planOf({ verbs, series }: Exchange, { topicData }: Request, version: number) {
+/** Builds the entries for the produce operation, and a function that maps its results back to the request's partitions. */
+function planOf({ operations, sequenceGuard }: RequestContext, { topicData }: Request, version: number) {
   const entries: ProduceEntry[] = [];
-  const isFirst = firstTimes();
-  const refused = (failure: Failure) => {
-    verbs.produce.count.refused(failure.error);
+  const isFirst = firstOccurrenceTracker();
+  const reject = (failure: Failure) => {
+    operations.produce.count.rejected(failure.error);
     return failure;
   };
-  const places = topicData.map(({ name, topicId, partitionData }) => {
+  const slots = topicData.map(({ name, topicId, partitionData }) => {
     const isById = version >= 13;
-    const topic = topicIn(verbs.routing, { name, topicId, isById });
-    const inSeries = (index: number, batch: Uint8Array) => series.of(`${isById ? topicId : name} ${index}`, batch);
+    const topic = resolveTopicName(operations.routing, { name, topicId, isById });
+    const sequenceCheck = (index: number, batch: Uint8Array) =>
+      sequenceGuard.checkFor(`${isById ? topicId : name} ${index}`, batch);
     if (!topic.ok) {
       return partitionData.map(({ index, records }) => {
-        inSeries(index, records ?? none)?.refused(topic.error);
-        return refused(topic.error);
+        sequenceCheck(index, records ?? none)?.onRejected(topic.error);
+        return reject(topic.error);
       });
     }
     return partitionData.map(({ index, records }) => {
-      if (!isFirst(topic.value, index)) return refused(repeated);
-      if (version < zstdSince && isZstd(records)) return refused(zstdTooEarly);
-      // An empty batch has the verb's own refusal.
+      if (!isFirst(topic.value, index)) return reject(duplicatePartition);
+      if (version < zstdSince && isZstd(records)) return reject(zstdUnsupported);
+      // Null records become an empty batch, which the produce operation rejects.
       const batch = records ?? none;
-      return entries.push({ topic: topic.value, partition: index, batch, inSeries: inSeries(index, batch) }) - 1;
+      return entries.push({ topic: topic.value, partition: index, batch, sequenceCheck: sequenceCheck(index, batch) }) - 1;
     });
   });
-  const tell = (results: readonly ProduceResult[]) => (topic: number, index: number, at: number) => {
-    const place = places[topic]?.[at];
-    return typeof place === 'number' ? partitionResponse(index, results[place]) : failure(index, place);
+  const mapResults = (results: readonly ProduceResult[]) => (topic: number, index: number, at: number) => {
+    const slot = slots[topic]?.[at];
+    return typeof slot === 'number' ? partitionResponse(index, results[slot]) : failure(index, slot);
   };
-  return { entries, tell };
+  return { entries, tell: mapResults };
 }
 
-/** Whether a partition is named for the first time: what one request may have under way is one batch of each. */
-function firstTimes(): (topic: string, partition: number) => boolean {
+/** Returns a predicate that is true the first time it sees a partition. A request may carry only one batch per partition. */
+function firstOccurrenceTracker(): (topic: string, partition: number) => boolean {
   const seen = new Map<string, Set<number>>();
   return (topic, partition) => {
     const partitions = seen.get(topic);
@@ -132,26 +144,32 @@ function firstTimes(): (topic: string, partition: number) => boolean {
 
 const none = new Uint8Array(0);
 
-function responseOf({ topicData }: Request, tell: (topic: number, partition: number, at: number) => PartitionResponse): Response {
+function responseOf(
+  { topicData }: Request,
+  responseFor: (topic: number, partition: number, at: number) => PartitionResponse,
+): Response {
   const responses = topicData.map(({ name, topicId, partitionData }, topic) => ({
     name,
     topicId,
-    partitionResponses: partitionData.map(({ index }, at) => tell(topic, index, at)),
+    partitionResponses: partitionData.map(({ index }, at) => responseFor(topic, index, at)),
   }));
   return { responses };
 }
 
-/** Of what is stored, what its producer is told. */
-type Told = Pick<Stored, 'base' | 'logStart' | 'timestampMs' | 'isLogAppendTime'>;
-export type ToldResult = Result<Told | undefined, Failure>;
+/** The fields of a stored batch that a Produce response reports. */
+type AppendInfo = Pick<StoredBatch, 'base' | 'logStart' | 'timestampMs' | 'isLogAppendTime'>;
+export type AppendResult = Result<AppendInfo | undefined, Failure>;
 
-/** To a request whose batches were all given to the log: results in the order of its partitions. */
-export function producedResponse(request: Request, results: readonly ToldResult[]): Response {
+/**
+ * Builds the response to a request whose batches were all submitted to the log. `results` are in the order of the request's
+ * partitions.
+ */
+export function producedResponse(request: Request, results: readonly AppendResult[]): Response {
   let next = 0;
   return responseOf(request, (_, index) => partitionResponse(index, results[next++]));
 }
 
-function partitionResponse(index: number, result: ToldResult | undefined): PartitionResponse {
+function partitionResponse(index: number, result: AppendResult | undefined): PartitionResponse {
   if (result === undefined || !result.ok) return failure(index, result?.error);
   const stored = result.value;
   if (stored === undefined) return { index, errorCode: 0, baseOffset: -1 };
@@ -164,14 +182,14 @@ function partitionResponse(index: number, result: ToldResult | undefined): Parti
   };
 }
 
-/** What was not stored and may be later: by codes for which every client sends the batch again. */
-const codesOfPassing: Readonly<Partial<Record<Failure['error'], number>>> = {
+/** Maps transient failures, where nothing was stored, to error codes that every client retries. */
+const transientErrorCodes: Readonly<Partial<Record<Failure['error'], number>>> = {
   overloaded: kafkaErrors.NOT_ENOUGH_REPLICAS.code,
   'shutting-down': kafkaErrors.NOT_LEADER_OR_FOLLOWER.code,
 };
 
 function produceCodeOf(failure: Failure): number {
-  return codesOfPassing[failure.error] ?? codeOf(failure);
+  return transientErrorCodes[failure.error] ?? codeOf(failure);
 }
 
 function failure(index: number, error: Failure = { error: 'internal' }): PartitionResponse {

@@ -3,109 +3,118 @@ import type { ClusterView } from '../../../model/ports.js';
 import { effectiveConfig } from '../../../model/topic-config.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { fetch } from '../../../wire/kafka/schema/01-fetch.js';
-import type { Gather } from '../../verbs/gather.js';
-import { type AgreeingResults, gatherAgreeing, type ReaderEntry } from '../../verbs/gather-agreeing.js';
+import { type EpochFetchEntry, type EpochFetchResults, fetchWithEpochCheck } from '../../operations/epoch-checked-fetch.js';
+import type { MultiFetch } from '../../operations/multi-fetch.js';
 import type { PartitionRequest, PartitionResponse, TopicRequest, TopicResponse } from '../fetch-session.js';
 import { spanOf } from '../outbox.js';
-import { type EpochCheck, epochRefusal } from './epochs.js';
-import { codeOf, type Exchange, readerCodeOf, row } from './row.js';
-import { topicIn } from './topics.js';
+import { type EpochCheck, epochErrorCode } from './epochs.js';
+import { apiHandler, codeOf, consumerCodeOf, type RequestContext } from './handler.js';
+import { resolveTopicName } from './topics.js';
 
-/** Whoever wants to wait longer asks again. */
+/** Cap on the fetch wait time. A client that wants to wait longer fetches again. */
 const waitMsMax = 300_000;
 
-export const fetchRow = row(fetch, (exchange, request, answer, version) => {
-  exchange.inTurn(() => {
-    const { clock, gather } = exchange.verbs;
-    const turn = exchange.sessions.take(request, version >= 13, clock.monotonicMs());
-    if (!turn.ok) {
-      answer({ errorCode: turn.error, sessionId: 0, responses: [] });
-      return nothing;
+export const fetchHandler = apiHandler(fetch, (context, request, respond, version) => {
+  context.runInOrder(() => {
+    const { clock, multiFetch } = context.operations;
+    const fetchContext = context.sessions.resolve(request, version >= 13, clock.monotonicMs());
+    if (!fetchContext.ok) {
+      respond({ errorCode: fetchContext.error, sessionId: 0, responses: [] });
+      return noop;
     }
-    const plan = planOf(exchange, turn.value.topics, version);
-    const isRefused = plan.hasRefusals;
-    const wanted = {
+    const plan = planOf(context, fetchContext.value.topics, version);
+    const hasErrors = plan.hasRejections;
+    const fetchRequest = {
       entries: plan.entries,
       sizeMax: Math.max(request.maxBytes, 1),
-      sizeMin: isRefused || plan.entries.length === 0 ? 0 : request.minBytes,
-      waitMs: plan.entries.length === 0 || isRefused ? 0 : Math.min(request.maxWaitMs, waitMsMax),
+      sizeMin: hasErrors || plan.entries.length === 0 ? 0 : request.minBytes,
+      waitMs: plan.entries.length === 0 || hasErrors ? 0 : Math.min(request.maxWaitMs, waitMsMax),
     };
-    return gatherAgreeing(gather, wanted, (results, letGo) => {
-      answer(turn.value.tell(plan.tell(results), clock.monotonicMs()), letGo);
+    return fetchWithEpochCheck(multiFetch, fetchRequest, (results, release) => {
+      respond(fetchContext.value.buildResponse(plan.mapResults(results), clock.monotonicMs()), release);
     });
   });
 });
 
-const nothing = () => undefined;
+const noop = () => undefined;
 
-/** Readers by older versions do not know the codec. What single batches have in them is not looked at, as in Kafka. */
+/**
+ * The first Fetch version that supports zstd. As in Kafka, only the topic's compression.type is checked, not individual
+ * batches.
+ */
 const zstdSince = 10;
-const zstdTooEarly = kafkaErrors.UNSUPPORTED_COMPRESSION_TYPE.code;
+const zstdUnsupported = kafkaErrors.UNSUPPORTED_COMPRESSION_TYPE.code;
 
 function isZstd(view: ClusterView, name: string): boolean {
   return effectiveConfig(view.configsOf(name) ?? {}, 'compression.type', view.topicDefaults) === 'zstd';
 }
 
-/** Where a partition's answer comes from: an entry of the gathering, or a code that was known before. */
-type Place = { readonly entry: number } | { readonly code: number };
+/** The source of a partition's response: the index of a fetch entry, or an error code determined before reading. */
+type ResponseSource = { readonly entry: number } | { readonly code: number };
 
-function planOf({ verbs: { routing, gather } }: Exchange, topics: readonly TopicRequest[], version: number) {
-  const entries: ReaderEntry[] = [];
-  let hasRefusals = false;
-  /** 0: it is read. */
-  const add = (name: string, wanted: PartitionRequest): number => {
-    const { partition, fetchOffset, partitionMaxBytes, currentLeaderEpoch, lastFetchedEpoch } = wanted;
+function planOf({ operations: { routing, multiFetch } }: RequestContext, topics: readonly TopicRequest[], version: number) {
+  const entries: EpochFetchEntry[] = [];
+  let hasRejections = false;
+  /** Adds a fetch entry and returns 0, or returns an error code. */
+  const add = (name: string, partitionRequest: PartitionRequest): number => {
+    const { partition, fetchOffset, partitionMaxBytes, currentLeaderEpoch, lastFetchedEpoch } = partitionRequest;
     const found = routing.find(name, partition);
     if (!found.ok) return codeOf(found.error);
-    if (version < zstdSince && isZstd(routing.view, name)) return zstdTooEarly;
-    const check: EpochCheck = { asked: currentLeaderEpoch, known: found.value.route.leaderEpoch };
-    const refusal = epochRefusal(check);
-    if (refusal !== 0) return refusal;
+    if (version < zstdSince && isZstd(routing.view, name)) return zstdUnsupported;
+    const check: EpochCheck = { requested: currentLeaderEpoch, current: found.value.route.leaderEpoch };
+    const epochError = epochErrorCode(check);
+    if (epochError !== 0) return epochError;
     if (fetchOffset < 0) return kafkaErrors.OFFSET_OUT_OF_RANGE.code;
     const sizeMax = Math.max(partitionMaxBytes, 1);
-    entries.push({ served: found.value, offset: fetchOffset as Offset, sizeMax, lastEpoch: lastFetchedEpoch });
+    entries.push({ routed: found.value, offset: fetchOffset as Offset, sizeMax, lastEpoch: lastFetchedEpoch });
     return 0;
   };
-  const places = topics.map(({ topic: name, topicId, partitions }) => {
-    const topic = topicIn(routing, { name, topicId, isById: version >= 13 });
-    return partitions.map((partition): Place => {
+  const sources = topics.map(({ topic: name, topicId, partitions }) => {
+    const topic = resolveTopicName(routing, { name, topicId, isById: version >= 13 });
+    return partitions.map((partition): ResponseSource => {
       const code = topic.ok ? add(topic.value, partition) : codeOf(topic.error);
       if (code === 0) return { entry: entries.length - 1 };
-      hasRefusals = true;
+      hasRejections = true;
       return { code };
     });
   });
-  const tell = (results: AgreeingResults): readonly TopicResponse[] =>
+  const mapResults = (results: EpochFetchResults): readonly TopicResponse[] =>
     topics.map(({ topic, topicId, partitions }, at) => ({
       topic,
       topicId,
-      partitions: partitions.map(({ partition }, index) => told({ gather, entries, results }, partition, places[at]?.[index])),
+      partitions: partitions.map(({ partition }, index) =>
+        partitionResponse({ multiFetch, entries, results }, partition, sources[at]?.[index]),
+      ),
     }));
-  return { entries, hasRefusals, tell };
+  return { entries, hasRejections, mapResults };
 }
 
 interface Outcome {
-  readonly gather: Gather;
-  readonly entries: readonly ReaderEntry[];
-  readonly results: AgreeingResults;
+  readonly multiFetch: MultiFetch;
+  readonly entries: readonly EpochFetchEntry[];
+  readonly results: EpochFetchResults;
 }
 
-function told({ gather, entries, results }: Outcome, partitionIndex: number, place: Place | undefined): PartitionResponse {
-  if (place === undefined || 'code' in place) return empty(partitionIndex, place?.code ?? -1);
-  const result = results[place.entry];
-  if (result === undefined || !result.ok) return empty(partitionIndex, result === undefined ? -1 : readerCodeOf(result.error));
-  const { logStart, highWatermark, batches, parting } = result.value;
-  const served = entries[place.entry]?.served;
+function partitionResponse(
+  { multiFetch, entries, results }: Outcome,
+  partitionIndex: number,
+  source: ResponseSource | undefined,
+): PartitionResponse {
+  if (source === undefined || 'code' in source) return empty(partitionIndex, source?.code ?? -1);
+  const result = results[source.entry];
+  if (result === undefined || !result.ok) return empty(partitionIndex, result === undefined ? -1 : consumerCodeOf(result.error));
+  const { logStart, highWatermark, batches, divergence } = result.value;
+  const routed = entries[source.entry]?.routed;
   return {
     partitionIndex,
     errorCode: 0,
     highWatermark,
-    // Without transactions everything below it is decided.
+    // Without transactions, the last stable offset equals the high watermark.
     lastStableOffset: highWatermark,
     logStartOffset: logStart,
-    divergingEpoch: parting && { epoch: parting.leaderEpoch, endOffset: parting.end },
+    divergingEpoch: divergence && { epoch: divergence.leaderEpoch, endOffset: divergence.end },
     abortedTransactions: null,
-    records: batches === undefined || served === undefined ? none : spanOf(gather, served, batches),
+    records: batches === undefined || routed === undefined ? none : spanOf(multiFetch, routed, batches),
   };
 }
 

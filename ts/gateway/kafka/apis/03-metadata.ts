@@ -1,106 +1,109 @@
 import type { TopicId } from '../../../model/ids.js';
 import { isInternalTopic } from '../../../model/internal-topics.js';
 import type { Failure, TopicRoute } from '../../../model/ports.js';
-import { nameFault } from '../../../model/topic-name.js';
+import { topicNameError } from '../../../model/topic-name.js';
 import { noTopicId } from '../../../wire/kafka/field.js';
 import { metadata } from '../../../wire/kafka/schema/03-metadata.js';
-import { onCluster, onTopic } from './authorized.js';
+import { allClusterOperations, allTopicOperations } from './authorized.js';
 import { distinct } from './distinct.js';
-import { partitionRow } from './partitions.js';
-import { codeOf, type Exchange, row } from './row.js';
+import { apiHandler, codeOf, type RequestContext } from './handler.js';
+import { partitionMetadata } from './partitions.js';
 
-/** A topic that is there, or why it is not. */
-interface Wanted {
+/** The result of looking up one requested topic. */
+interface TopicLookup {
   readonly name: string | null;
   readonly topicId: TopicId;
   readonly found: TopicRoute | Failure;
 }
 
-export const metadataRow = row(metadata, (exchange, request, answer, version) => {
-  const { routing } = exchange.verbs;
+export const metadataHandler = apiHandler(metadata, (context, request, respond, version) => {
+  const { routing } = context.operations;
   const { nodeId, clusterId } = routing.view;
-  const { host, port } = exchange.advertised;
-  const operations = request.includeTopicAuthorizedOperations ? onTopic : undefined;
-  const tell = (wanted: readonly Wanted[]) =>
-    answer({
+  const { host, port } = context.advertised;
+  const authorizedOperations = request.includeTopicAuthorizedOperations ? allTopicOperations : undefined;
+  const respondWith = (lookups: readonly TopicLookup[]) =>
+    respond({
       brokers: [{ nodeId, host, port }],
       clusterId,
       controllerId: nodeId,
-      topics: wanted.map((each) => ({ ...topicRow(each, nodeId, version), topicAuthorizedOperations: operations })),
-      clusterAuthorizedOperations: request.includeClusterAuthorizedOperations ? onCluster : undefined,
+      topics: lookups.map((each) => ({
+        ...topicMetadata(each, nodeId, version),
+        topicAuthorizedOperations: authorizedOperations,
+      })),
+      clusterAuthorizedOperations: request.includeClusterAuthorizedOperations ? allClusterOperations : undefined,
     });
-  // Version 0 has no null, and asks with an empty list for all.
+  // Version 0 has no null list, so an empty list means all topics.
   if (request.topics === null || (version === 0 && request.topics.length === 0)) {
-    tell([...routing.view.topics()].map((topic) => ({ name: topic.name, topicId: topic.topicId, found: topic })));
+    respondWith([...routing.view.topics()].map((topic) => ({ name: topic.name, topicId: topic.topicId, found: topic })));
     return;
   }
-  const asked = distinct(request.topics, ({ name, topicId }) => `${topicId} ${name}`);
-  find(exchange, asked, request.allowAutoTopicCreation, tell);
+  const requested = distinct(request.topics, ({ name, topicId }) => `${topicId} ${name}`);
+  find(context, requested, request.allowAutoTopicCreation, respondWith);
 });
 
-interface Asked {
+interface RequestedTopic {
   readonly topicId: TopicId;
   readonly name: string | null;
 }
 
-/** Each on its own: one that cannot be had hides no other. */
+/** Looks up, and possibly auto-creates, each topic independently, so that one failure does not affect the others. */
 function find(
-  { verbs: { routing, missing } }: Exchange,
-  asked: readonly Asked[],
+  { operations: { routing, missing } }: RequestContext,
+  requested: readonly RequestedTopic[],
   createsMissing: boolean,
-  done: (wanted: readonly Wanted[]) => void,
+  done: (lookups: readonly TopicLookup[]) => void,
 ): void {
-  const wanted: Wanted[] = [];
+  const lookups: TopicLookup[] = [];
   let waiting = 1;
-  const arrived = () => {
+  const completeOne = () => {
     waiting -= 1;
-    if (waiting === 0) done(wanted);
+    if (waiting === 0) done(lookups);
   };
-  for (const [index, { name, topicId }] of asked.entries()) {
-    // Clients leave the name empty rather than null where they ask by id.
+  for (const [index, { name, topicId }] of requested.entries()) {
+    // Clients that look up a topic by id send an empty name instead of null.
     if (name === null || topicId !== noTopicId) {
       const topic = routing.view.topicById(topicId);
-      wanted[index] = { name: topic?.name ?? null, topicId, found: topic ?? noTopicOf(topicId) };
+      lookups[index] = { name: topic?.name ?? null, topicId, found: topic ?? noTopicOf(topicId) };
       continue;
     }
-    const look = (failure?: Failure) => {
+    const recordResult = (failure?: Failure) => {
       const topic = routing.topic(name);
-      wanted[index] = { name, topicId: noTopicId, found: topic ?? failure ?? noTopicNamed(name) };
+      lookups[index] = { name, topicId: noTopicId, found: topic ?? failure ?? noTopicNamed(name) };
     };
     if (!createsMissing || isInternalTopic(name) || !missing.isMissing(name)) {
-      look();
+      recordResult();
       continue;
     }
     waiting += 1;
-    const refusal = missing.ensure(name, (failure) => {
-      look(failure);
-      arrived();
+    const rejection = missing.ensure(name, (failure) => {
+      recordResult(failure);
+      completeOne();
     });
-    if (refusal === undefined) continue;
-    look(refusal.error === 'unknown-topic' ? undefined : refusal);
+    if (rejection === undefined) continue;
+    recordResult(rejection.error === 'unknown-topic' ? undefined : rejection);
     waiting -= 1;
   }
-  arrived();
+  completeOne();
 }
 
 function noTopicOf(topicId: TopicId): Failure {
   return topicId === noTopicId ? { error: 'invalid-request' } : { error: 'stale-topic-id' };
 }
 
-/** A client that waits for a topic to come does not wait for one that never can. */
+/** Reports an illegal name as invalid, so that the client does not wait for a topic that can never exist. */
 function noTopicNamed(name: string): Failure {
-  const isPossible = isInternalTopic(name) || nameFault(name) === undefined;
-  return { error: isPossible ? 'unknown-topic' : 'invalid-topic' };
+  const isValidName = isInternalTopic(name) || topicNameError(name) === undefined;
+  return { error: isValidName ? 'unknown-topic' : 'invalid-topic' };
 }
 
-/** The first version in which a topic may have no name. */
+/** The first version in which a topic's name may be null. */
 const namelessFrom = 12;
 
-function topicRow({ name, topicId, found }: Wanted, nodeId: number, version: number) {
+function topicMetadata({ name, topicId, found }: TopicLookup, nodeId: number, version: number) {
   if ('error' in found) {
-    const known = name ?? (version < namelessFrom ? '' : null);
-    return { errorCode: codeOf(found), name: known, topicId, isInternal: isInternalTopic(name ?? ''), partitions: [] };
+    const responseName = name ?? (version < namelessFrom ? '' : null);
+    return { errorCode: codeOf(found), name: responseName, topicId, isInternal: isInternalTopic(name ?? ''), partitions: [] };
   }
-  const partitions = found.partitions.map((route) => partitionRow(route, nodeId));
+  const partitions = found.partitions.map((route) => partitionMetadata(route, nodeId));
   return { errorCode: 0, name: found.name, topicId: found.topicId, isInternal: isInternalTopic(found.name), partitions };
 }

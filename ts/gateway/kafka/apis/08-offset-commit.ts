@@ -1,16 +1,16 @@
 import { offsetCommit } from '../../../wire/kafka/schema/08-offset-commit.js';
-import { commitOffsets } from '../../verbs/commit-offsets.js';
-import { groupCode, namedIn, nameOut, orUndefined } from './group-codes.js';
-import { row } from './row.js';
+import { commitOffsets } from '../../operations/commit-offsets.js';
+import { groupCode, orUndefined, topicForResponse, topicFromRequest } from './group-codes.js';
+import { apiHandler } from './handler.js';
 
-/** The oldest versions may set a time for which offsets are kept; from 9 on a client understands that there is no such group. */
+/** The last version with a retention time. From version 9, clients understand the error for a group that does not exist. */
 const retentionUpTo = 4;
 const knowsMissingGroupsFrom = 9;
 const topicIdsFrom = 10;
 
-export const offsetCommitRow = row(offsetCommit, ({ verbs }, request, answer, version) => {
+export const offsetCommitHandler = apiHandler(offsetCommit, ({ operations }, request, respond, version) => {
   const topics = request.topics.map((topic) => ({
-    ...namedIn(topic, version, topicIdsFrom),
+    ...topicFromRequest(topic, version, topicIdsFrom),
     partitions: topic.partitions.map(({ partitionIndex, committedOffset, committedLeaderEpoch, committedMetadata }) => ({
       partition: partitionIndex,
       offset: committedOffset,
@@ -18,20 +18,20 @@ export const offsetCommitRow = row(offsetCommit, ({ verbs }, request, answer, ve
       metadata: committedMetadata ?? '',
     })),
   }));
-  const isTimed = version <= retentionUpTo && request.retentionTimeMs >= 0;
+  const hasRetention = version <= retentionUpTo && request.retentionTimeMs >= 0;
   const commit = {
     groupId: request.groupId,
     memberId: request.memberId,
     instanceId: orUndefined(request.groupInstanceId),
     generationId: request.generationIdOrMemberEpoch,
-    retentionMs: isTimed ? request.retentionTimeMs : undefined,
-    knowsMissingGroups: version >= knowsMissingGroupsFrom,
+    retentionMs: hasRetention ? request.retentionTimeMs : undefined,
+    supportsGroupIdNotFound: version >= knowsMissingGroupsFrom,
     topics,
   };
-  commitOffsets(verbs, commit, (outcomes) =>
-    answer({
+  commitOffsets(operations, commit, (outcomes) =>
+    respond({
       topics: topics.map((topic, at) => ({
-        ...nameOut(topic),
+        ...topicForResponse(topic),
         partitions: topic.partitions.map(({ partition }, index) => {
           return { partitionIndex: partition, errorCode: groupCode(outcomes[at]?.[index]) };
         }),

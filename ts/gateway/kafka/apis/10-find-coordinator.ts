@@ -1,9 +1,9 @@
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { findCoordinator } from '../../../wire/kafka/schema/10-find-coordinator.js';
-import { type Exchange, messageOf, row } from './row.js';
+import { apiHandler, messageOf, type RequestContext } from './handler.js';
 
 const keyTypes = { group: 0, transaction: 1 } as const;
-const severalFrom = 4;
+const batchedFrom = 4;
 
 interface Found {
   readonly nodeId: number;
@@ -13,38 +13,38 @@ interface Found {
   readonly errorMessage: string | null;
 }
 
-export const findCoordinatorRow = row(findCoordinator, (exchange, { keyType, coordinatorKeys }, answer, version) => {
-  // One node keeps all groups, whatever they are called.
-  find(exchange, keyType, (found) => {
-    if (version < severalFrom) answer(found);
-    else answer({ coordinators: coordinatorKeys.map((each) => ({ key: each, ...found })) });
+export const findCoordinatorHandler = apiHandler(findCoordinator, (context, { keyType, coordinatorKeys }, respond, version) => {
+  // This node coordinates every group, so the key does not matter.
+  find(context, keyType, (found) => {
+    if (version < batchedFrom) respond(found);
+    else respond({ coordinators: coordinatorKeys.map((each) => ({ key: each, ...found })) });
   });
 });
 
-function find({ verbs, advertised }: Exchange, keyType: number, done: (found: Found) => void): void {
+function find({ operations, advertised }: RequestContext, keyType: number, done: (found: Found) => void): void {
   if (keyType !== keyTypes.group) {
     done(keyType === keyTypes.transaction ? noTransactions : unknownType(keyType));
     return;
   }
-  verbs.groups.prepare((failure) => {
-    const here = { nodeId: verbs.routing.view.nodeId, ...advertised, errorCode: 0, errorMessage: null };
-    done(failure === undefined ? here : refusal(kafkaErrors.COORDINATOR_NOT_AVAILABLE.code, messageOf(failure)));
+  operations.groups.prepare((failure) => {
+    const thisNode = { nodeId: operations.routing.view.nodeId, ...advertised, errorCode: 0, errorMessage: null };
+    done(failure === undefined ? thisNode : errorResult(kafkaErrors.COORDINATOR_NOT_AVAILABLE.code, messageOf(failure)));
   });
 }
 
-function refusal(errorCode: number, errorMessage: string): Found {
+function errorResult(errorCode: number, errorMessage: string): Found {
   return { nodeId: -1, host: '', port: -1, errorCode, errorMessage };
 }
 
 /**
- * Of all codes this and its like for the whole cluster alone end initTransactions at once, with an error, in every client: librdkafka
- * asks again twice a second after any other, for ever, and the rest take what is not retriable for final too.
+ * Only this error code and CLUSTER_AUTHORIZATION_FAILED make initTransactions fail immediately in every client. After any
+ * other code, librdkafka retries twice a second forever. The other clients treat any non-retriable code as final.
  */
-const noTransactions = refusal(
+const noTransactions = errorResult(
   kafkaErrors.TRANSACTIONAL_ID_AUTHORIZATION_FAILED.code,
-  'this node coordinates no transactions: leave transactional.id out',
+  'Transactions are not supported. Remove transactional.id from the producer configuration.',
 );
 
 function unknownType(keyType: number): Found {
-  return refusal(kafkaErrors.INVALID_REQUEST.code, `nothing of key type ${keyType} is coordinated here`);
+  return errorResult(kafkaErrors.INVALID_REQUEST.code, `Unsupported coordinator key type ${keyType}.`);
 }

@@ -1,38 +1,38 @@
 import { joinGroup } from '../../../wire/kafka/schema/11-join-group.js';
-import { groupCode, orUndefined, shownHost } from './group-codes.js';
-import { row } from './row.js';
+import { formatClientHost, groupCode, orUndefined } from './group-codes.js';
+import { apiHandler } from './handler.js';
 
 const rebalanceTimeoutFrom = 1;
-const comesAgainFrom = 4;
+const memberIdRequiredFrom = 4;
 const nullNameFrom = 7;
-const skipFrom = 9;
+const skipAssignmentFrom = 9;
 
-export const joinGroupRow = row(joinGroup, ({ verbs, clientId, clientHost }, request, answer, version) => {
+export const joinGroupHandler = apiHandler(joinGroup, ({ operations, clientId, clientHost }, request, respond, version) => {
   const { memberId, protocolType, protocols } = request;
   const join = {
     groupId: request.groupId,
     memberId,
     instanceId: orUndefined(request.groupInstanceId),
     clientId: clientId ?? '',
-    clientHost: shownHost(clientHost),
+    clientHost: formatClientHost(clientHost),
     sessionTimeoutMs: request.sessionTimeoutMs,
     rebalanceTimeoutMs: version < rebalanceTimeoutFrom ? undefined : request.rebalanceTimeoutMs,
     protocolType,
-    // It outlives the frame.
+    // Copy the metadata, because it outlives the request frame.
     protocols: protocols.map(({ name, metadata }) => ({ name, metadata: metadata.slice() })),
-    comesAgainWithId: version >= comesAgainFrom,
-    canSkipAssignment: version >= skipFrom,
+    requiresKnownMemberId: version >= memberIdRequiredFrom,
+    canSkipAssignment: version >= skipAssignmentFrom,
     reason: orUndefined(request.reason),
   };
-  verbs.groups.ask('join', join, (joined) => {
+  operations.groups.send('join', join, (joined) => {
     if (!joined.ok) {
-      const { error, memberId: given = memberId } = joined.error;
+      const { error, memberId: assignedId = memberId } = joined.error;
       const protocolName = version < nullNameFrom ? '' : null;
-      answer({ errorCode: groupCode(error), protocolName, leader: '', memberId: given, members: [] });
+      respond({ errorCode: groupCode(error), protocolName, leader: '', memberId: assignedId, members: [] });
       return;
     }
     const { leaderId, members, ...rest } = joined.value;
-    const listed = members.map(({ instanceId = null, ...member }) => ({ ...member, groupInstanceId: instanceId }));
-    answer({ ...rest, errorCode: 0, leader: leaderId, members: listed });
+    const responseMembers = members.map(({ instanceId = null, ...member }) => ({ ...member, groupInstanceId: instanceId }));
+    respond({ ...rest, errorCode: 0, leader: leaderId, members: responseMembers });
   });
 });

@@ -1,9 +1,9 @@
 import { heartbeat } from '../../../wire/kafka/schema/12-heartbeat.js';
 import { groupCode, orUndefined } from './group-codes.js';
-import { row } from './row.js';
+import { apiHandler } from './handler.js';
 
-export const heartbeatRow = row(heartbeat, ({ verbs }, { groupInstanceId, ...claim }, answer) => {
-  verbs.groups.ask('heartbeat', { ...claim, instanceId: orUndefined(groupInstanceId) }, (alive) => {
-    answer({ errorCode: alive.ok ? 0 : groupCode(alive.error.error) });
+export const heartbeatHandler = apiHandler(heartbeat, ({ operations }, { groupInstanceId, ...member }, respond) => {
+  operations.groups.send('heartbeat', { ...member, instanceId: orUndefined(groupInstanceId) }, (result) => {
+    respond({ errorCode: result.ok ? 0 : groupCode(result.error.error) });
   });
 });

@@ -1,10 +1,10 @@
 import { syncGroup } from '../../../wire/kafka/schema/14-sync-group.js';
 import { groupCode, orUndefined } from './group-codes.js';
-import { row } from './row.js';
+import { apiHandler } from './handler.js';
 
-const nothing = new Uint8Array(0);
+const noAssignment = new Uint8Array(0);
 
-export const syncGroupRow = row(syncGroup, ({ verbs }, request, answer) => {
+export const syncGroupHandler = apiHandler(syncGroup, ({ operations }, request, respond) => {
   const { groupId, generationId, memberId, assignments } = request;
   const sync = {
     groupId,
@@ -13,11 +13,11 @@ export const syncGroupRow = row(syncGroup, ({ verbs }, request, answer) => {
     instanceId: orUndefined(request.groupInstanceId),
     protocolType: orUndefined(request.protocolType),
     protocolName: orUndefined(request.protocolName),
-    // It outlives the frame.
+    // Copy the assignments, because they outlive the request frame.
     assignments: assignments.map((each) => ({ memberId: each.memberId, assignment: each.assignment.slice() })),
   };
-  verbs.groups.ask('sync', sync, (synced) => {
-    if (synced.ok) answer({ errorCode: 0, ...synced.value });
-    else answer({ errorCode: groupCode(synced.error.error), assignment: nothing });
+  operations.groups.send('sync', sync, (synced) => {
+    if (synced.ok) respond({ errorCode: 0, ...synced.value });
+    else respond({ errorCode: groupCode(synced.error.error), assignment: noAssignment });
   });
 });

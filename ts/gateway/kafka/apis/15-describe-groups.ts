@@ -1,38 +1,38 @@
-import type { GroupAnswer } from '../../../model/group-requests.js';
+import type { GroupResponse } from '../../../model/group-requests.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { describeGroups } from '../../../wire/kafka/schema/15-describe-groups.js';
-import { askEach } from '../../verbs/ask-each.js';
+import { mapBounded } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
 import { groupCode } from './group-codes.js';
-import { row } from './row.js';
+import { apiHandler } from './handler.js';
 
 const missingIsErrorFrom = 6;
-/** Kafka's bits of what may be done: read, delete, describe. Nobody is kept from anything yet. */
+/** Kafka's authorized-operations bits for READ, DELETE and DESCRIBE. There is no access control yet. */
 const allOperations = (1 << 3) | (1 << 6) | (1 << 8);
 
-export const describeGroupsRow = row(describeGroups, ({ verbs }, request, answer, version) => {
+export const describeGroupsHandler = apiHandler(describeGroups, ({ operations }, request, respond, version) => {
   const { includeAuthorizedOperations } = request;
   const groups = distinct(request.groups, (groupId) => groupId);
   const authorized = includeAuthorizedOperations ? { authorizedOperations: allOperations } : {};
-  askEach<string, GroupAnswer<'describe'>>(
+  mapBounded<string, GroupResponse<'describe'>>(
     groups,
-    (groupId, done) => verbs.groups.ask('describe', { groupId }, done),
+    (groupId, done) => operations.groups.send('describe', { groupId }, done),
     (described) =>
-      answer({
-        groups: described.map((each, index) => ({ ...groupOut(groups[index] ?? '', each, version), ...authorized })),
+      respond({
+        groups: described.map((each, index) => ({ ...groupResponse(groups[index] ?? '', each, version), ...authorized })),
       }),
   );
 });
 
 const unknown = { groupState: '', protocolType: '', protocolData: '', members: [] } as const;
 
-function groupOut(groupId: string, described: GroupAnswer<'describe'>, version: number) {
+function groupResponse(groupId: string, described: GroupResponse<'describe'>, version: number) {
   if (!described.ok) return { errorCode: groupCode(described.error.error), groupId, ...unknown };
   const { state, protocolType, protocolName, members } = described.value;
   const isMissing = state === 'Dead' && version >= missingIsErrorFrom;
   return {
     errorCode: isMissing ? kafkaErrors.GROUP_ID_NOT_FOUND.code : 0,
-    errorMessage: isMissing ? `there is no group ${groupId}` : null,
+    errorMessage: isMissing ? `Group ${groupId} not found.` : null,
     groupId,
     groupState: state,
     protocolType,

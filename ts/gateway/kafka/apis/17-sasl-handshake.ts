@@ -1,11 +1,11 @@
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { saslHandshake } from '../../../wire/kafka/schema/17-sasl-handshake.js';
-import { row } from './row.js';
+import { apiHandler } from './handler.js';
 
-/** What a listener makes of it is its authentication's to say. */
-export const saslHandshakeRow = row(saslHandshake, ({ identity, end }, { mechanism }, answer, version) => {
-  // Bare tokens would follow, which are no requests.
+/** Delegates the handshake to the listener's `Authentication`. */
+export const saslHandshakeHandler = apiHandler(saslHandshake, ({ identity, close }, { mechanism }, respond, version) => {
+  // Version 0 is followed by raw SASL tokens instead of Kafka requests, which is not supported.
   if (version === 0 && identity.principal === undefined)
-    answer({ errorCode: kafkaErrors.UNSUPPORTED_VERSION.code, mechanisms: [] });
-  else identity.take((authentication) => authentication.handshake(mechanism), answer, end);
+    respond({ errorCode: kafkaErrors.UNSUPPORTED_VERSION.code, mechanisms: [] });
+  else identity.applyStep((authentication) => authentication.handshake(mechanism), respond, close);
 });

@@ -1,9 +1,9 @@
 import { apiVersions } from '../../../wire/kafka/schema/18-api-versions.js';
-import { type Row, row } from './row.js';
+import { type ApiHandler, apiHandler } from './handler.js';
 
-/** What can be asked for: the rows that are served, and this one. */
-export function apiVersionsRow(others: readonly Row[]): Row {
-  const own: Row = row(apiVersions, (_exchange, _request, answer) => answer({ errorCode: 0, apiKeys }));
+/** Creates the ApiVersions handler, which advertises the given APIs and itself. */
+export function apiVersionsHandler(others: readonly ApiHandler[]): ApiHandler {
+  const own: ApiHandler = apiHandler(apiVersions, (_context, _request, respond) => respond({ errorCode: 0, apiKeys }));
   const apiKeys = [...others, own]
     .map(
       ({

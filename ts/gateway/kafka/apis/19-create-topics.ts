@@ -4,38 +4,38 @@ import { checkTopicConfigs } from '../../../model/topic-config.js';
 import type { Decoded } from '../../../wire/kafka/field.js';
 import { noTopicId } from '../../../wire/kafka/field.js';
 import { createTopics } from '../../../wire/kafka/schema/19-create-topics.js';
-import { commandEach } from '../../verbs/ask-each.js';
+import { mapBoundedAsync } from '../../operations/map-bounded.js';
 import { topicEntries } from './config-entries.js';
 import { distinct } from './distinct.js';
-import { done, type Outcome, outcomeOf, refused, repeated } from './refusal.js';
-import { type Exchange, row } from './row.js';
+import { apiHandler, type RequestContext } from './handler.js';
+import { findDuplicates, type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';
 
 type Request = Decoded<typeof createTopics.request.fields>;
-type Wanted = Request['topics'][number];
+type RequestedTopic = Request['topics'][number];
 
-export const createTopicsRow = row(createTopics, ({ verbs }, { topics, validateOnly }, answer) => {
-  const twice = repeated(topics.map(({ name }) => name));
-  const asked = distinct(topics, ({ name }) => name);
-  const created = commandEach(asked, async (wanted) => {
-    const { name } = wanted;
-    if (twice.has(name)) return { name, ...refused('INVALID_REQUEST', 'the request names this topic twice') };
-    const topic = newTopicOf(wanted);
+export const createTopicsHandler = apiHandler(createTopics, ({ operations }, { topics, validateOnly }, respond) => {
+  const duplicates = findDuplicates(topics.map(({ name }) => name));
+  const distinctTopics = distinct(topics, ({ name }) => name);
+  const created = mapBoundedAsync(distinctTopics, async (requested) => {
+    const { name } = requested;
+    if (duplicates.has(name)) return { name, ...rejected('INVALID_REQUEST', 'Duplicate topic name.') };
+    const topic = newTopicOf(requested);
     if (!topic.ok) return { name, ...topic.error };
-    const result = await verbs.commands.createTopic(topic.value, validateOnly);
+    const result = await operations.commands.createTopic(topic.value, validateOnly);
     if (!result.ok) return { name, ...outcomeOf(result.error) };
-    return { name, ...done, ...descriptionOf(verbs, result.value, topic.value, validateOnly) };
+    return { name, ...succeeded, ...descriptionOf(operations, result.value, topic.value, validateOnly) };
   });
-  void created.then((results) => answer({ topics: results.map(withoutConfigs) }));
+  void created.then((results) => respond({ topics: results.map(withDefaultConfigs) }));
 });
 
-/** What is not told is null, not an empty list: nothing is known of it. */
-function withoutConfigs<T extends { readonly name: string } & Outcome>(result: T) {
+/** Defaults `configs` to null, meaning unknown, instead of an empty list. */
+function withDefaultConfigs<T extends { readonly name: string } & Outcome>(result: T) {
   return { configs: null, ...result };
 }
 
-/** A topic that was only thought of has no id. */
+/** Describes the new topic. A topic that was only validated has no id. */
 function descriptionOf(
-  { routing }: Exchange['verbs'],
+  { routing }: RequestContext['operations'],
   { topicId, partitions }: TopicRoute,
   { assignments, configs }: NewTopic,
   validateOnly: boolean,
@@ -49,11 +49,11 @@ function descriptionOf(
   };
 }
 
-function newTopicOf(wanted: Wanted): Result<NewTopic, Outcome> {
-  const { name, numPartitions, replicationFactor } = wanted;
-  const configs = configsOf(wanted);
+function newTopicOf(requested: RequestedTopic): Result<NewTopic, Outcome> {
+  const { name, numPartitions, replicationFactor } = requested;
+  const configs = configsOf(requested);
   if (!configs.ok) return configs;
-  if (wanted.assignments.length === 0) {
+  if (requested.assignments.length === 0) {
     return ok({
       name,
       configs: configs.value,
@@ -62,24 +62,29 @@ function newTopicOf(wanted: Wanted): Result<NewTopic, Outcome> {
     });
   }
   if (numPartitions !== -1 || replicationFactor !== -1) {
-    return failed(refused('INVALID_REQUEST', 'with assignments, the counts of partitions and replicas are -1'));
+    return failed(
+      rejected(
+        'INVALID_REQUEST',
+        'Both numPartitions or replicationFactor and replicasAssignments were set. Both cannot be used at the same time.',
+      ),
+    );
   }
-  const assignments = assignmentsOf(wanted);
+  const assignments = assignmentsOf(requested);
   return assignments.ok ? ok({ name, configs: configs.value, assignments: assignments.value }) : assignments;
 }
 
-function configsOf({ configs }: Wanted): Result<Readonly<Record<string, string>>, Outcome> {
+function configsOf({ configs }: RequestedTopic): Result<Readonly<Record<string, string>>, Outcome> {
   const empty = configs.find(({ value }) => value === null);
-  if (empty !== undefined) return failed(refused('INVALID_CONFIG', `${empty.name} has no value`));
+  if (empty !== undefined) return failed(rejected('INVALID_CONFIG', `Null value not supported for topic configs: ${empty.name}`));
   return ok(Object.fromEntries(configs.map(({ name, value }) => [name, value ?? ''])));
 }
 
-/** In the order of partitions, which all have to be there. */
-function assignmentsOf({ assignments }: Wanted): Result<Assignments, Outcome> {
+/** Returns the replica assignments in partition order. They must cover every partition from 0, with no gaps. */
+function assignmentsOf({ assignments }: RequestedTopic): Result<Assignments, Outcome> {
   const byPartition: (readonly number[])[] = [];
   for (const { partitionIndex, brokerIds } of [...assignments].sort((one, other) => one.partitionIndex - other.partitionIndex)) {
     if (partitionIndex !== byPartition.length) {
-      return failed(refused('INVALID_REPLICA_ASSIGNMENT', 'assignments are for partitions 0, 1, 2 and so on, each once'));
+      return failed(rejected('INVALID_REPLICA_ASSIGNMENT', 'Partitions should be a consecutive 0-based integer sequence.'));
     }
     byPartition.push(brokerIds);
   }

@@ -2,44 +2,49 @@ import type { TopicId } from '../../../model/ids.js';
 import type { Decoded } from '../../../wire/kafka/field.js';
 import { noTopicId } from '../../../wire/kafka/field.js';
 import { deleteTopics } from '../../../wire/kafka/schema/20-delete-topics.js';
-import { commandEach } from '../../verbs/ask-each.js';
+import { mapBoundedAsync } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
-import { done, type Outcome, outcomeOf, refused, repeated } from './refusal.js';
-import { type Exchange, row } from './row.js';
+import { apiHandler, type RequestContext } from './handler.js';
+import { findDuplicates, type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';
 
-interface Wanted {
+interface RequestedTopic {
   readonly name: string | null;
   readonly topicId: TopicId;
 }
 
-export const deleteTopicsRow = row(deleteTopics, ({ verbs }, request, answer) => {
-  const wanted = wantedIn(request);
-  const twice = repeated(wanted.map(keyOf));
-  const deleted = commandEach(distinct(wanted, keyOf), async (each) => {
-    const { routing } = verbs;
-    const named = each.name ?? routing.view.topicById(each.topicId)?.name ?? null;
+export const deleteTopicsHandler = apiHandler(deleteTopics, ({ operations }, request, respond) => {
+  const requested = requestedTopics(request);
+  const duplicates = findDuplicates(requested.map(keyOf));
+  const deleted = mapBoundedAsync(distinct(requested, keyOf), async (each) => {
+    const { routing } = operations;
+    const resolvedName = each.name ?? routing.view.topicById(each.topicId)?.name ?? null;
     const topicId = each.name === null ? each.topicId : (routing.topic(each.name)?.topicId ?? noTopicId);
-    const outcome = twice.has(keyOf(each))
-      ? refused('INVALID_REQUEST', 'the request names this topic twice')
-      : await deleteOne(verbs, each, named);
-    return { name: named, topicId, ...outcome };
+    const outcome = duplicates.has(keyOf(each))
+      ? rejected('INVALID_REQUEST', 'Duplicate topic name or id.')
+      : await deleteOne(operations, each, resolvedName);
+    return { name: resolvedName, topicId, ...outcome };
   });
-  void deleted.then((responses) => answer({ responses }));
+  void deleted.then((responses) => respond({ responses }));
 });
 
-/** Names in older versions, names or ids in the last. */
-function wantedIn({ topics, topicNames }: Decoded<typeof deleteTopics.request.fields>): readonly Wanted[] {
+/** Older versions list topic names. The latest version lists names or ids. */
+function requestedTopics({ topics, topicNames }: Decoded<typeof deleteTopics.request.fields>): readonly RequestedTopic[] {
   return [...topicNames.map((name) => ({ name, topicId: noTopicId })), ...topics];
 }
 
-function keyOf({ name, topicId }: Wanted): string {
+function keyOf({ name, topicId }: RequestedTopic): string {
   return name === null ? `id ${topicId}` : `name ${name}`;
 }
 
-async function deleteOne({ commands }: Exchange['verbs'], { name, topicId }: Wanted, named: string | null): Promise<Outcome> {
-  if (name !== null && topicId !== noTopicId) return refused('INVALID_REQUEST', 'a topic is named or has an id, not both');
-  if (name === null && topicId === noTopicId) return refused('INVALID_REQUEST', 'neither name nor id of a topic');
-  if (named === null) return outcomeOf({ error: 'stale-topic-id' });
-  const result = await (name === null ? commands.deleteTopic(named, topicId) : commands.deleteTopic(named));
-  return result.ok ? done : outcomeOf(result.error);
+async function deleteOne(
+  { commands }: RequestContext['operations'],
+  { name, topicId }: RequestedTopic,
+  resolvedName: string | null,
+): Promise<Outcome> {
+  if (name !== null && topicId !== noTopicId)
+    return rejected('INVALID_REQUEST', 'You may not specify both topic name and topic id.');
+  if (name === null && topicId === noTopicId) return rejected('INVALID_REQUEST', 'Neither topic name nor id were specified.');
+  if (resolvedName === null) return outcomeOf({ error: 'stale-topic-id' });
+  const result = await (name === null ? commands.deleteTopic(resolvedName, topicId) : commands.deleteTopic(resolvedName));
+  return result.ok ? succeeded : outcomeOf(result.error);
 }

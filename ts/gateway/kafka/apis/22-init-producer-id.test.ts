@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import type { ErrorName } from '../../../model/errors.js';
 import { failed } from '../../../model/result.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
-import { initProducerIdRow } from './22-init-producer-id.js';
-import type { Exchange } from './row.js';
+import { initProducerIdHandler } from './22-init-producer-id.js';
+import type { RequestContext } from './handler.js';
 
 const request = { transactionalId: null, transactionTimeoutMs: 0, producerId: -1, producerEpoch: -1 };
 
@@ -12,10 +12,10 @@ test.each<readonly [ErrorName, keyof typeof kafkaErrors]>([
   ['timed-out', 'COORDINATOR_LOAD_IN_PROGRESS'],
   ['shutting-down', 'COORDINATOR_LOAD_IN_PROGRESS'],
   ['storage-failed', 'KAFKA_STORAGE_ERROR'],
-])('a producer that gets no id because of %s is told %s', async (error, name) => {
+])('a producer id allocation that fails with %s returns %s', async (error, name) => {
   const commands = { allocateProducer: () => Promise.resolve(failed({ error })) };
-  const answer = await new Promise((resolve) => {
-    initProducerIdRow.begin({ verbs: { commands } } as unknown as Exchange, request, resolve, 4);
+  const response = await new Promise((resolve) => {
+    initProducerIdHandler.handle({ operations: { commands } } as unknown as RequestContext, request, resolve, 4);
   });
-  expect(answer).toEqual({ errorCode: kafkaErrors[name].code, producerId: -1, producerEpoch: -1 });
+  expect(response).toEqual({ errorCode: kafkaErrors[name].code, producerId: -1, producerEpoch: -1 });
 });

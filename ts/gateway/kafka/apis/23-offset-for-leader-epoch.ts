@@ -2,32 +2,32 @@ import type { Failure } from '../../../model/ports.js';
 import { ok, type Result } from '../../../model/result.js';
 import type { Encodable } from '../../../wire/kafka/field.js';
 import { offsetForLeaderEpoch } from '../../../wire/kafka/schema/23-offset-for-leader-epoch.js';
-import { type EpochEnd, endOfEpoch } from '../../verbs/end-of-epoch.js';
+import { type EpochEnd, endOfEpoch } from '../../operations/end-of-epoch.js';
 import { eachPartition } from './each-partition.js';
-import { epochRefusal } from './epochs.js';
-import { codeOf, readerCodeOf, row } from './row.js';
+import { epochErrorCode } from './epochs.js';
+import { apiHandler, codeOf, consumerCodeOf } from './handler.js';
 
-export const offsetForLeaderEpochRow = row(offsetForLeaderEpoch, ({ verbs }, { topics }, answer) => {
+export const offsetForLeaderEpochHandler = apiHandler(offsetForLeaderEpoch, ({ operations }, { topics }, respond) => {
   eachPartition(
     topics,
-    ({ topic }, { partition, currentLeaderEpoch, leaderEpoch }, tell: (response: Response) => void) => {
-      const found = verbs.routing.find(topic, partition);
-      if (!found.ok) return tell({ partition, errorCode: codeOf(found.error) });
-      const refusal = epochRefusal({ asked: currentLeaderEpoch, known: found.value.route.leaderEpoch });
-      if (refusal !== 0) return tell({ partition, errorCode: refusal });
-      // Who knows no epoch would take the beginning of the log for the end of what it has read.
-      if (leaderEpoch < 0) return tell(responseOf(partition, ok(undefined)));
-      endOfEpoch(found.value, leaderEpoch, (result) => tell(responseOf(partition, result)));
+    ({ topic }, { partition, currentLeaderEpoch, leaderEpoch }, report: (response: Response) => void) => {
+      const found = operations.routing.find(topic, partition);
+      if (!found.ok) return report({ partition, errorCode: codeOf(found.error) });
+      const epochError = epochErrorCode({ requested: currentLeaderEpoch, current: found.value.route.leaderEpoch });
+      if (epochError !== 0) return report({ partition, errorCode: epochError });
+      // The client knows no epoch. Looking one up would return the log start, which it would mistake for the truncation point.
+      if (leaderEpoch < 0) return report(responseOf(partition, ok(undefined)));
+      endOfEpoch(found.value, leaderEpoch, (result) => report(responseOf(partition, result)));
     },
-    (answers) => answer({ topics: topics.map(({ topic }, index) => ({ topic, partitions: answers[index] ?? [] })) }),
+    (responses) => respond({ topics: topics.map(({ topic }, index) => ({ topic, partitions: responses[index] ?? [] })) }),
   );
 });
 
 type Response = Encodable<typeof offsetForLeaderEpoch.response.fields>['topics'][number]['partitions'][number];
 
 function responseOf(partition: number, result: Result<EpochEnd | undefined, Failure>): Response {
-  if (!result.ok) return { partition, errorCode: readerCodeOf(result.error) };
-  // Without an epoch and an end: nothing is known of the one asked for.
+  if (!result.ok) return { partition, errorCode: consumerCodeOf(result.error) };
+  // Omitting the epoch and end offset means that the requested epoch is unknown.
   if (result.value === undefined) return { partition, errorCode: 0 };
   return { partition, errorCode: 0, leaderEpoch: result.value.leaderEpoch, endOffset: result.value.end };
 }

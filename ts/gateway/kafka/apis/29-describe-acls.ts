@@ -1,10 +1,13 @@
 import { describeAcls } from '../../../wire/kafka/schema/29-describe-acls.js';
-import { refused } from './refusal.js';
-import { row } from './row.js';
+import { apiHandler } from './handler.js';
+import { rejected } from './outcome.js';
 
-/** As a Kafka without an authorizer: tools take it for "there are none", where they would fail at a request that nobody knows. */
-export const noAcls = refused('SECURITY_DISABLED', 'this node has no access control');
+/**
+ * The response of a Kafka broker without an authorizer. Tools treat it as "no ACLs", whereas an unsupported API would make
+ * them fail.
+ */
+export const noAcls = rejected('SECURITY_DISABLED', 'No Authorizer is configured on the broker.');
 
-export const describeAclsRow = row(describeAcls, (_exchange, _request, answer) => {
-  answer({ ...noAcls, resources: [] });
+export const describeAclsHandler = apiHandler(describeAcls, (_context, _request, respond) => {
+  respond({ ...noAcls, resources: [] });
 });

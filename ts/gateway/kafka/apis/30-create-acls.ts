@@ -1,7 +1,7 @@
 import { createAcls } from '../../../wire/kafka/schema/30-create-acls.js';
 import { noAcls } from './29-describe-acls.js';
-import { row } from './row.js';
+import { apiHandler } from './handler.js';
 
-export const createAclsRow = row(createAcls, (_exchange, { creations }, answer) => {
-  answer({ results: creations.map(() => noAcls) });
+export const createAclsHandler = apiHandler(createAcls, (_context, { creations }, respond) => {
+  respond({ results: creations.map(() => noAcls) });
 });

@@ -1,7 +1,7 @@
 import { deleteAcls } from '../../../wire/kafka/schema/31-delete-acls.js';
 import { noAcls } from './29-describe-acls.js';
-import { row } from './row.js';
+import { apiHandler } from './handler.js';
 
-export const deleteAclsRow = row(deleteAcls, (_exchange, { filters }, answer) => {
-  answer({ filterResults: filters.map(() => ({ ...noAcls, matchingAcls: [] })) });
+export const deleteAclsHandler = apiHandler(deleteAcls, (_context, { filters }, respond) => {
+  respond({ filterResults: filters.map(() => ({ ...noAcls, matchingAcls: [] })) });
 });

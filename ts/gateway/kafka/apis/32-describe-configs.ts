@@ -1,28 +1,32 @@
 import { isInternalTopic } from '../../../model/internal-topics.js';
-import { nameFault } from '../../../model/topic-name.js';
+import { topicNameError } from '../../../model/topic-name.js';
 import type { Decoded } from '../../../wire/kafka/field.js';
 import { describeConfigs } from '../../../wire/kafka/schema/32-describe-configs.js';
 import { type ConfigEntry, nodeEntries, resourceType, topicEntries } from './config-entries.js';
 import { distinct } from './distinct.js';
-import { done, type Outcome, outcomeOf, refused } from './refusal.js';
-import { type Exchange, row } from './row.js';
+import { apiHandler, type RequestContext } from './handler.js';
+import { type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';
 
 type Request = Decoded<typeof describeConfigs.request.fields>;
 type Resource = Request['resources'][number];
-type Found = Outcome & { readonly configs: readonly ConfigEntry[] };
+type ConfigLookup = Outcome & { readonly configs: readonly ConfigEntry[] };
 
-export const describeConfigsRow = row(describeConfigs, ({ verbs }, request, answer) => {
+export const describeConfigsHandler = apiHandler(describeConfigs, ({ operations }, request, respond) => {
   const keyOf = ({ resourceType, resourceName }: Resource) => `${resourceType} ${resourceName}`;
   const results = distinct(request.resources, keyOf).map((resource) => {
-    const { configs, ...outcome } = found(verbs, resource);
+    const { configs, ...outcome } = lookUpConfigs(operations, resource);
     const { resourceType, resourceName } = resource;
-    return { ...outcome, resourceType, resourceName, configs: shown(configs, resource, request) };
+    return { ...outcome, resourceType, resourceName, configs: selectConfigs(configs, resource, request) };
   });
-  answer({ results });
+  respond({ results });
 });
 
-/** No names, or none at all: all of them. */
-function shown(configs: readonly ConfigEntry[], { configurationKeys }: Resource, request: Request): readonly ConfigEntry[] {
+/** Selects the requested configs. A null or empty key list selects all of them. */
+function selectConfigs(
+  configs: readonly ConfigEntry[],
+  { configurationKeys }: Resource,
+  request: Request,
+): readonly ConfigEntry[] {
   const names = configurationKeys === null || configurationKeys.length === 0 ? undefined : new Set(configurationKeys);
   return configs
     .filter(({ name }) => names?.has(name) ?? true)
@@ -33,38 +37,44 @@ function shown(configs: readonly ConfigEntry[], { configurationKeys }: Resource,
     }));
 }
 
-function found(verbs: Exchange['verbs'], { resourceType: type, resourceName, configurationKeys }: Resource): Found {
+function lookUpConfigs(
+  operations: RequestContext['operations'],
+  { resourceType: type, resourceName, configurationKeys }: Resource,
+): ConfigLookup {
   switch (type) {
     case resourceType.topic:
-      return topicConfigs(verbs, resourceName, configurationKeys ?? []);
+      return topicConfigs(operations, resourceName, configurationKeys ?? []);
     case resourceType.broker:
-      return brokerConfigs(verbs, resourceName);
+      return brokerConfigs(operations, resourceName);
     case resourceType.brokerLogger:
-      return { ...refused('INVALID_REQUEST', loggersAdvice), configs: [] };
-    // They have none of their own: what holds for all stands among the node's.
+      return { ...rejected('INVALID_REQUEST', brokerLoggerMessage), configs: [] };
+    // Groups have no configs of their own. The settings that apply to all groups are among the broker's.
     case resourceType.group:
-      return { ...done, configs: [] };
+      return { ...succeeded, configs: [] };
     default:
-      return { ...refused('INVALID_REQUEST', `resources of type ${type} have no configs here`), configs: [] };
+      return { ...rejected('INVALID_REQUEST', `Unsupported config resource type ${type}.`), configs: [] };
   }
 }
 
-export const loggersAdvice = 'a node has one level of logging: millrace cluster log-level shows and changes it';
+export const brokerLoggerMessage =
+  'Broker loggers are not supported. A node has a single log level; use millrace cluster log-level to show or change it.';
 
-function topicConfigs({ routing }: Exchange['verbs'], name: string, asked: readonly string[]): Found {
+function topicConfigs({ routing }: RequestContext['operations'], name: string, requested: readonly string[]): ConfigLookup {
   const configs = routing.view.configsOf(name);
-  if (configs !== undefined) return { ...done, configs: topicEntries(configs, routing.view.topicDefaults, asked) };
-  const fault = isInternalTopic(name) ? undefined : nameFault(name);
+  if (configs !== undefined) return { ...succeeded, configs: topicEntries(configs, routing.view.topicDefaults, requested) };
+  const fault = isInternalTopic(name) ? undefined : topicNameError(name);
   return { ...outcomeOf({ error: fault === undefined ? 'unknown-topic' : 'invalid-topic' }), configs: [] };
 }
 
-/** No name: what holds for all brokers and was changed while they run, of which there is nothing. */
-function brokerConfigs({ routing, node }: Exchange['verbs'], name: string): Found {
-  if (name === '') return { ...done, configs: [] };
-  const refusal = brokerRefusal(name, routing.view.nodeId);
-  return refusal === undefined ? { ...done, configs: nodeEntries(node.settings) } : { ...refusal, configs: [] };
+/** An empty name requests the cluster-wide dynamic broker defaults, of which there are none. */
+function brokerConfigs({ routing, node }: RequestContext['operations'], name: string): ConfigLookup {
+  if (name === '') return { ...succeeded, configs: [] };
+  const rejection = checkBrokerId(name, routing.view.nodeId);
+  return rejection === undefined ? { ...succeeded, configs: nodeEntries(node.settings) } : { ...rejection, configs: [] };
 }
 
-export function brokerRefusal(name: string, nodeId: number): Outcome | undefined {
-  return name === String(nodeId) ? undefined : refused('INVALID_REQUEST', `this is broker ${nodeId}, not ${name}`);
+export function checkBrokerId(name: string, nodeId: number): Outcome | undefined {
+  return name === String(nodeId)
+    ? undefined
+    : rejected('INVALID_REQUEST', `Unexpected broker id, expected ${nodeId}, but received ${name}.`);
 }

@@ -1,7 +1,7 @@
 import { saslAuthenticate } from '../../../wire/kafka/schema/36-sasl-authenticate.js';
-import { row } from './row.js';
+import { apiHandler } from './handler.js';
 
-/** As SaslHandshake. */
-export const saslAuthenticateRow = row(saslAuthenticate, ({ identity, end }, { authBytes }, answer) => {
-  identity.take((authentication) => authentication.token(authBytes), answer, end);
+/** Delegates the token to the listener's `Authentication`. */
+export const saslAuthenticateHandler = apiHandler(saslAuthenticate, ({ identity, close }, { authBytes }, respond) => {
+  identity.applyStep((authentication) => authentication.token(authBytes), respond, close);
 });

@@ -1,17 +1,17 @@
 import { createPartitions } from '../../../wire/kafka/schema/37-create-partitions.js';
-import { commandEach } from '../../verbs/ask-each.js';
+import { mapBoundedAsync } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
-import { done, outcomeOf, refused, repeated } from './refusal.js';
-import { row } from './row.js';
+import { apiHandler } from './handler.js';
+import { findDuplicates, outcomeOf, rejected, succeeded } from './outcome.js';
 
-export const createPartitionsRow = row(createPartitions, ({ verbs }, { topics, validateOnly }, answer) => {
-  const twice = repeated(topics.map(({ name }) => name));
-  const asked = distinct(topics, ({ name }) => name);
-  const grown = commandEach(asked, async ({ name, count, assignments }) => {
-    if (twice.has(name)) return { name, ...refused('INVALID_REQUEST', 'the request names this topic twice') };
-    const places = assignments?.map(({ brokerIds }) => brokerIds);
-    const result = await verbs.commands.addPartitions(name, count, validateOnly, places);
-    return { name, ...(result.ok ? done : outcomeOf(result.error)) };
+export const createPartitionsHandler = apiHandler(createPartitions, ({ operations }, { topics, validateOnly }, respond) => {
+  const duplicates = findDuplicates(topics.map(({ name }) => name));
+  const distinctTopics = distinct(topics, ({ name }) => name);
+  const grown = mapBoundedAsync(distinctTopics, async ({ name, count, assignments }) => {
+    if (duplicates.has(name)) return { name, ...rejected('INVALID_REQUEST', 'Duplicate topic name.') };
+    const replicas = assignments?.map(({ brokerIds }) => brokerIds);
+    const result = await operations.commands.addPartitions(name, count, validateOnly, replicas);
+    return { name, ...(result.ok ? succeeded : outcomeOf(result.error)) };
   });
-  void grown.then((results) => answer({ results }));
+  void grown.then((results) => respond({ results }));
 });

@@ -1,18 +1,18 @@
-import type { GroupAnswer } from '../../../model/group-requests.js';
+import type { GroupResponse } from '../../../model/group-requests.js';
 import { deleteGroups } from '../../../wire/kafka/schema/42-delete-groups.js';
-import { askEach } from '../../verbs/ask-each.js';
+import { mapBounded } from '../../operations/map-bounded.js';
 import { groupCode } from './group-codes.js';
-import { row } from './row.js';
+import { apiHandler } from './handler.js';
 
-export const deleteGroupsRow = row(deleteGroups, ({ verbs }, { groupsNames }, answer) => {
-  askEach<string, GroupAnswer<'deleteGroup'>>(
+export const deleteGroupsHandler = apiHandler(deleteGroups, ({ operations }, { groupsNames }, respond) => {
+  mapBounded<string, GroupResponse<'deleteGroup'>>(
     groupsNames,
-    (groupId, done) => verbs.groups.ask('deleteGroup', { groupId }, done),
+    (groupId, done) => operations.groups.send('deleteGroup', { groupId }, done),
     (deleted) => {
       const results = deleted.map((each, index) => {
         return { groupId: groupsNames[index] ?? '', errorCode: each.ok ? 0 : groupCode(each.error.error) };
       });
-      answer({ results });
+      respond({ results });
     },
   );
 });

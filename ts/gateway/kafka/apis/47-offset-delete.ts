@@ -1,25 +1,25 @@
 import { offsetDelete } from '../../../wire/kafka/schema/47-offset-delete.js';
-import { deleteOffsets } from '../../verbs/delete-offsets.js';
+import { deleteOffsets } from '../../operations/delete-offsets.js';
 import { groupCode } from './group-codes.js';
-import { row } from './row.js';
+import { apiHandler } from './handler.js';
 
-export const offsetDeleteRow = row(offsetDelete, ({ verbs }, { groupId, topics }, answer) => {
-  const asked = topics.map(({ name, partitions }) => ({
+export const offsetDeleteHandler = apiHandler(offsetDelete, ({ operations }, { groupId, topics }, respond) => {
+  const requested = topics.map(({ name, partitions }) => ({
     name,
     topicId: undefined,
     partitions: partitions.map(({ partitionIndex }) => ({ partition: partitionIndex })),
   }));
-  deleteOffsets(verbs, { groupId, topics: asked }, (deleted) => {
+  deleteOffsets(operations, { groupId, topics: requested }, (deleted) => {
     if (!deleted.ok) {
-      answer({ errorCode: groupCode(deleted.error.error), topics: [] });
+      respond({ errorCode: groupCode(deleted.error.error), topics: [] });
       return;
     }
-    const outcomes = asked.map(({ name, partitions }, at) => ({
+    const outcomes = requested.map(({ name, partitions }, at) => ({
       name,
       partitions: partitions.map(({ partition }, index) => {
         return { partitionIndex: partition, errorCode: groupCode(deleted.value[at]?.[index]) };
       }),
     }));
-    answer({ errorCode: 0, topics: outcomes });
+    respond({ errorCode: 0, topics: outcomes });
   });
 });

@@ -1,27 +1,30 @@
 import { describeCluster } from '../../../wire/kafka/schema/60-describe-cluster.js';
-import { onCluster } from './authorized.js';
-import { done, refused } from './refusal.js';
-import { row } from './row.js';
+import { allClusterOperations } from './authorized.js';
+import { apiHandler } from './handler.js';
+import { rejected, succeeded } from './outcome.js';
 
-/** What may be asked for. */
+/** Kafka's endpoint types. */
 const endpoint = { brokers: 1, controllers: 2 } as const;
 
-export const describeClusterRow = row(describeCluster, ({ verbs, advertised }, request, answer) => {
-  const { clusterId, nodeId: brokerId } = verbs.routing.view;
+export const describeClusterHandler = apiHandler(describeCluster, ({ operations, advertised }, request, respond) => {
+  const { clusterId, nodeId: brokerId } = operations.routing.view;
   const { endpointType } = request;
   if (endpointType === endpoint.brokers) {
-    answer({
-      ...done,
+    respond({
+      ...succeeded,
       clusterId,
       controllerId: brokerId,
       brokers: [{ brokerId, ...advertised }],
-      clusterAuthorizedOperations: request.includeClusterAuthorizedOperations ? onCluster : undefined,
+      clusterAuthorizedOperations: request.includeClusterAuthorizedOperations ? allClusterOperations : undefined,
     });
     return;
   }
-  const refusal =
+  const rejection =
     endpointType === endpoint.controllers
-      ? refused('MISMATCHED_ENDPOINT_TYPE', 'this is the endpoint of a broker, not of a controller')
-      : refused('UNSUPPORTED_ENDPOINT_TYPE', `there are no endpoints of type ${endpointType}`);
-  answer({ ...refusal, clusterId, brokers: [] });
+      ? rejected(
+          'MISMATCHED_ENDPOINT_TYPE',
+          'The request was sent to an endpoint of type BROKER, but asked for an endpoint of type CONTROLLER.',
+        )
+      : rejected('UNSUPPORTED_ENDPOINT_TYPE', `Unsupported endpoint type ${endpointType}.`);
+  respond({ ...rejection, clusterId, brokers: [] });
 });

@@ -1,30 +1,30 @@
 import { isInternalTopic } from '../../../model/internal-topics.js';
 import type { TopicRoute } from '../../../model/ports.js';
-import { nameFault } from '../../../model/topic-name.js';
+import { topicNameError } from '../../../model/topic-name.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { type Decoded, type Encodable, noTopicId } from '../../../wire/kafka/field.js';
 import { describeTopicPartitions } from '../../../wire/kafka/schema/75-describe-topic-partitions.js';
 import type { Routing } from '../../routing.js';
-import { onTopic } from './authorized.js';
-import { partitionRow } from './partitions.js';
-import { codeOf, row } from './row.js';
+import { allTopicOperations } from './authorized.js';
+import { apiHandler, codeOf } from './handler.js';
+import { partitionMetadata } from './partitions.js';
 
 type Request = Decoded<typeof describeTopicPartitions.request.fields>;
 type Response = Encodable<typeof describeTopicPartitions.response.fields>;
 type Topic = Response['topics'][number];
 
-/** Of one answer, whatever was asked for. */
+/** Maximum partitions per response, regardless of the request's limit. */
 const partitionsMax = 2000;
 
-export const describeTopicPartitionsRow = row(describeTopicPartitions, ({ verbs }, request, answer) => {
-  answer(pageOf(verbs.routing, request));
+export const describeTopicPartitionsHandler = apiHandler(describeTopicPartitions, ({ operations }, request, respond) => {
+  respond(pageOf(operations.routing, request));
 });
 
-/** Topics by name from the cursor on, until the answer has as many partitions as it may. */
-function pageOf(routing: Routing, { topics: asked, cursor, responsePartitionLimit }: Request): Response {
-  const all = asked.length === 0 ? [...routing.view.topics()] : asked;
+/** Returns one page of topics in name order, from the cursor up to the partition limit. */
+function pageOf(routing: Routing, { topics: requested, cursor, responsePartitionLimit }: Request): Response {
+  const all = requested.length === 0 ? [...routing.view.topics()] : requested;
   const names = [...new Set(all.map(({ name }) => name))].sort();
-  if (cursor !== null && (cursor.partitionIndex < 0 || (asked.length > 0 && !names.includes(cursor.topicName)))) {
+  if (cursor !== null && (cursor.partitionIndex < 0 || (requested.length > 0 && !names.includes(cursor.topicName)))) {
     return { topics: names.map((name) => withoutPartitions(name, kafkaErrors.INVALID_REQUEST.code)) };
   }
   const topics: Topic[] = [];
@@ -34,7 +34,7 @@ function pageOf(routing: Routing, { topics: asked, cursor, responsePartitionLimi
     if (left === 0) return { topics, nextCursor: { topicName: name, partitionIndex: first } };
     const topic = routing.topic(name);
     if (topic === undefined) {
-      topics.push(withoutPartitions(name, absenceCode(name)));
+      topics.push(withoutPartitions(name, missingTopicCode(name)));
       continue;
     }
     const partitions = topic.partitions.slice(first, first + left);
@@ -46,9 +46,9 @@ function pageOf(routing: Routing, { topics: asked, cursor, responsePartitionLimi
   return { topics };
 }
 
-function absenceCode(name: string): number {
-  const isPossible = isInternalTopic(name) || nameFault(name) === undefined;
-  return codeOf({ error: isPossible ? 'unknown-topic' : 'invalid-topic' });
+function missingTopicCode(name: string): number {
+  const isValidName = isInternalTopic(name) || topicNameError(name) === undefined;
+  return codeOf({ error: isValidName ? 'unknown-topic' : 'invalid-topic' });
 }
 
 function withPartitions({ name, topicId, partitions }: TopicRoute, nodeId: number): Topic {
@@ -57,8 +57,12 @@ function withPartitions({ name, topicId, partitions }: TopicRoute, nodeId: numbe
     name,
     topicId,
     isInternal: isInternalTopic(name),
-    partitions: partitions.map((route) => ({ ...partitionRow(route, nodeId), eligibleLeaderReplicas: [], lastKnownElr: [] })),
-    topicAuthorizedOperations: onTopic,
+    partitions: partitions.map((route) => ({
+      ...partitionMetadata(route, nodeId),
+      eligibleLeaderReplicas: [],
+      lastKnownElr: [],
+    })),
+    topicAuthorizedOperations: allTopicOperations,
   };
 }
 

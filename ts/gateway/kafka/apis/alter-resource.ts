@@ -1,10 +1,10 @@
 import type { ConfigChange } from '../../../model/ports.js';
 import type { Result } from '../../../model/result.js';
-import { commandEach } from '../../verbs/ask-each.js';
-import { brokerRefusal, loggersAdvice } from './32-describe-configs.js';
+import { mapBoundedAsync } from '../../operations/map-bounded.js';
+import { brokerLoggerMessage, checkBrokerId } from './32-describe-configs.js';
 import { resourceType } from './config-entries.js';
-import { done, type Outcome, outcomeOf, refused, repeated } from './refusal.js';
-import type { Exchange } from './row.js';
+import type { RequestContext } from './handler.js';
+import { findDuplicates, type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';
 
 export interface Resource {
   readonly resourceType: number;
@@ -12,54 +12,62 @@ export interface Resource {
   readonly configs: readonly { readonly name: string }[];
 }
 
-/** Resources one by one, each with what became of it. Both ways to change configs differ in nothing but what a change is. */
+/**
+ * Alters each resource and returns its outcome. Shared by AlterConfigs and IncrementalAlterConfigs, which differ only in
+ * `changeOf`.
+ */
 export function alterResources<R extends Resource>(
-  verbs: Exchange['verbs'],
+  operations: RequestContext['operations'],
   { resources, validateOnly }: { readonly resources: readonly R[]; readonly validateOnly: boolean },
   changeOf: (resource: R) => Result<ConfigChange, Outcome>,
 ) {
   const keyOf = ({ resourceType, resourceName }: R) => `${resourceType} ${resourceName}`;
-  const twice = repeated(resources.map(keyOf));
-  return commandEach(resources, async (resource) => {
+  const duplicates = findDuplicates(resources.map(keyOf));
+  return mapBoundedAsync(resources, async (resource) => {
     const { resourceType, resourceName } = resource;
-    const outcome = twice.has(keyOf(resource))
-      ? refused('INVALID_REQUEST', 'the request names this resource twice')
-      : await alter(verbs, resource, changeOf, validateOnly);
+    const outcome = duplicates.has(keyOf(resource))
+      ? rejected('INVALID_REQUEST', 'Each resource must appear at most once.')
+      : await alter(operations, resource, changeOf, validateOnly);
     return { ...outcome, resourceType, resourceName };
   });
 }
 
 async function alter<R extends Resource>(
-  verbs: Exchange['verbs'],
+  operations: RequestContext['operations'],
   resource: R,
   changeOf: (resource: R) => Result<ConfigChange, Outcome>,
   validateOnly: boolean,
 ): Promise<Outcome> {
-  const refusal = refusalOf(verbs, resource);
-  if (refusal !== undefined) return refusal;
+  const rejection = validateResource(operations, resource);
+  if (rejection !== undefined) return rejection;
   const change = changeOf(resource);
   if (!change.ok) return change.error;
-  const result = await verbs.commands.alterTopic(resource.resourceName, change.value, validateOnly);
-  return result.ok ? done : outcomeOf(result.error);
+  const result = await operations.commands.alterTopic(resource.resourceName, change.value, validateOnly);
+  return result.ok ? succeeded : outcomeOf(result.error);
 }
 
-/** Configs of topics can be changed, others cannot. */
-function refusalOf({ routing }: Exchange['verbs'], { resourceType: type, resourceName, configs }: Resource): Outcome | undefined {
-  const [twice] = repeated(configs.map(({ name }) => name));
-  if (twice !== undefined) return refused('INVALID_REQUEST', `${twice.slice(0, 250)} stands there twice`);
+/** Validates a resource. Only topic configs can be altered. */
+function validateResource(
+  { routing }: RequestContext['operations'],
+  { resourceType: type, resourceName, configs }: Resource,
+): Outcome | undefined {
+  const [duplicate] = findDuplicates(configs.map(({ name }) => name));
+  if (duplicate !== undefined) return rejected('INVALID_REQUEST', `Duplicate config key: ${duplicate.slice(0, 250)}`);
   switch (type) {
     case resourceType.topic:
-      return resourceName === '' ? refused('INVALID_REQUEST', 'a topic has a name') : undefined;
+      return resourceName === ''
+        ? rejected('INVALID_REQUEST', 'Default configs are not supported for topic entities. Specify a topic name.')
+        : undefined;
     case resourceType.broker:
-      return (resourceName === '' ? undefined : brokerRefusal(resourceName, routing.view.nodeId)) ?? brokersAreFixed;
+      return (resourceName === '' ? undefined : checkBrokerId(resourceName, routing.view.nodeId)) ?? brokerConfigsReadOnly;
     case resourceType.brokerLogger:
-      return refused('INVALID_REQUEST', loggersAdvice);
+      return rejected('INVALID_REQUEST', brokerLoggerMessage);
     default:
-      return refused('INVALID_REQUEST', `resources of type ${type} have no configs here`);
+      return rejected('INVALID_REQUEST', `Unsupported config resource type ${type}.`);
   }
 }
 
-const brokersAreFixed = refused(
+const brokerConfigsReadOnly = rejected(
   'INVALID_REQUEST',
-  'settings of a node are read when it starts: change millrace.config.json and start it again',
+  'Cannot update broker configs dynamically. Edit millrace.config.json and restart the node.',
 );

@@ -1,4 +1,5 @@
-// What a client may do, as bits by the numbers of Kafka's operations. Nobody is kept from anything here.
+// Authorized-operations bit fields, with one bit per Kafka ACL operation code. There is no access control, so everything is
+// allowed.
 
 const operation = {
   read: 3,
@@ -17,9 +18,18 @@ function all(...names: readonly (keyof typeof operation)[]): number {
   return names.reduce((bits, name) => bits | (1 << operation[name]), 0);
 }
 
-export const onTopic = all('read', 'write', 'create', 'delete', 'alter', 'describe', 'describeConfigs', 'alterConfigs');
+export const allTopicOperations = all(
+  'read',
+  'write',
+  'create',
+  'delete',
+  'alter',
+  'describe',
+  'describeConfigs',
+  'alterConfigs',
+);
 
-export const onCluster = all(
+export const allClusterOperations = all(
   'create',
   'alter',
   'describe',

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import { type ErrorName, errors } from '../../../model/errors.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
-import { outcomeOf } from './refusal.js';
-import { codeOf, messageOf } from './row.js';
+import { codeOf, messageOf } from './handler.js';
+import { outcomeOf } from './outcome.js';
 
-/** What Kafka's tools expect to be told for each of our errors. */
+/** The Kafka error that tools expect for each Millrace error. */
 const expected: Readonly<Record<ErrorName, keyof typeof kafkaErrors>> = {
   malformed: 'INVALID_REQUEST',
   'unsupported-version': 'UNSUPPORTED_VERSION',
@@ -47,12 +47,12 @@ const expected: Readonly<Record<ErrorName, keyof typeof kafkaErrors>> = {
   unconfirmed: 'KAFKA_STORAGE_ERROR',
 };
 
-test.each(Object.entries(expected))('%s is told as %s', (error, name) => {
+test.each(Object.entries(expected))('%s maps to %s', (error, name) => {
   expect(codeOf({ error: error as ErrorName })).toBe(kafkaErrors[name].code);
   expect(messageOf({ error: error as ErrorName })).toBe(errors[error as ErrorName].text);
 });
 
-test('a command that finds no leader is told that there is no controller', () => {
+test('a controller command that fails with not-leader maps to NOT_CONTROLLER', () => {
   const message = 'node 2 is asked';
   expect(outcomeOf({ error: 'not-leader', message })).toEqual({
     errorCode: kafkaErrors.NOT_CONTROLLER.code,

@@ -2,7 +2,7 @@ import { assert } from '../../../model/assert.js';
 import type { NodeSetting } from '../../../model/node-settings.js';
 import {
   describeConfigs,
-  isView,
+  isAlias,
   storedKey,
   type TopicConfigKey,
   type TopicConfigRow,
@@ -11,9 +11,9 @@ import {
   topicConfigs,
 } from '../../../model/topic-config.js';
 
-// Settings as Kafka's answers have them. None hides its value, and none of a topic can only be read.
+// Converts settings to the config entries of Kafka responses. No config is sensitive, and no topic config is read-only.
 
-/** Kafka's numbers. */
+/** Kafka's numeric codes. */
 export const resourceType = { topic: 2, broker: 4, brokerLogger: 8, clientMetrics: 16, group: 32 } as const;
 const source = { topic: 1, node: 4, default: 5 } as const;
 const configType = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7 } as const;
@@ -30,40 +30,40 @@ export interface ConfigEntry {
   readonly readOnly: boolean;
   readonly configSource: number;
   readonly isSensitive: boolean;
-  /** Where the value would come from, and what it would be, were it not set here; the one that holds is the first. */
+  /** The config's values and their sources in order of precedence. The first is the one in effect. */
   readonly synonyms: readonly Synonym[];
   readonly configType: number;
   readonly documentation: string | null;
 }
 
 /**
- * All configs of a topic. Not among them is what only looks at another one, as `durability`: tools that write back all that they have
- * read would say one thing twice. Whoever asks for it by name is told.
+ * Returns all configs of a topic. Aliases of other configs, such as `durability`, are included only if requested by name.
+ * Otherwise, tools that write back everything they read would set the same value twice.
  */
 export function topicEntries(
   configs: TopicConfigs,
   defaults: TopicDefaults,
-  asked: readonly string[] = [],
+  requested: readonly string[] = [],
 ): readonly ConfigEntry[] {
   return describeConfigs(configs, defaults)
-    .filter(({ name }) => !isView(name) || asked.includes(name))
+    .filter(({ name }) => !isAlias(name) || requested.includes(name))
     .map(({ name, value, source: from, doc }) => {
       const key = keyOf(name);
-      const row: TopicConfigRow = topicConfigs[key];
-      const isPlain = !isView(name);
-      const { default: fallback, synonym } = row;
-      const ofTopic = from === 'topic' ? [{ name, value, source: source.topic }] : [];
+      const definition: TopicConfigRow = topicConfigs[key];
+      const isStored = !isAlias(name);
+      const { default: fallback, synonym } = definition;
+      const topicSynonyms = from === 'topic' ? [{ name, value, source: source.topic }] : [];
       const given = (defaults[key]?.given ?? []).map((setting) => ({ ...setting, source: source.node }));
-      const beyondTopic =
-        isPlain && synonym !== undefined ? [...given, { name: synonym, value: fallback, source: source.default }] : [];
+      const inheritedSynonyms =
+        isStored && synonym !== undefined ? [...given, { name: synonym, value: fallback, source: source.default }] : [];
       return {
         name,
         value,
         readOnly: false,
         configSource: source[from],
         isSensitive: false,
-        synonyms: [...ofTopic, ...beyondTopic],
-        configType: configType[isPlain && row.type !== 'choice' ? row.type : 'string'],
+        synonyms: [...topicSynonyms, ...inheritedSynonyms],
+        configType: configType[isStored && definition.type !== 'choice' ? definition.type : 'string'],
         documentation: doc,
       };
     });
@@ -71,11 +71,11 @@ export function topicEntries(
 
 function keyOf(name: string): TopicConfigKey {
   const key = storedKey(name);
-  assert(key !== undefined, 'what is described has a row');
+  assert(key !== undefined, 'every described config has a definition');
   return key;
 }
 
-/** Settings of a node are read when it starts. */
+/** Returns the node's settings. They are read-only, because they are loaded at startup. */
 export function nodeEntries(settings: readonly NodeSetting[]): readonly ConfigEntry[] {
   return settings.map(({ name, value, isDefault, type, documentation }) => {
     const configSource = isDefault ? source.default : source.node;

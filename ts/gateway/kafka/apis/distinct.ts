@@ -1,21 +1,22 @@
 import type { TopicId } from '../../../model/ids.js';
 
-// Who asks for the same a million times gets it once: what is small to ask may be large to answer.
+// Removes duplicates from requests. Otherwise, a small request that repeats one item a million times could produce a huge
+// response.
 
 export function distinct<T>(items: readonly T[], keyOf: (item: T) => string): readonly T[] {
   return [...new Map(items.map((item) => [keyOf(item), item])).values()];
 }
 
-export interface AskedPartitions {
+export interface RequestedPartitions {
   readonly name: string;
   readonly topicId?: TopicId | undefined;
   readonly partitions: readonly number[];
 }
 
-/** Each topic and each of its partitions once, in their order. */
-export function distinctPartitions<T extends AskedPartitions>(asked: readonly T[]): readonly T[] {
+/** Merges duplicate topics and removes duplicate partitions, preserving their order. */
+export function distinctPartitions<T extends RequestedPartitions>(requested: readonly T[]): readonly T[] {
   const known = new Map<string, { readonly topic: T; readonly partitions: Set<number> }>();
-  for (const topic of asked) {
+  for (const topic of requested) {
     const key = `${topic.topicId} ${topic.name}`;
     const { partitions } = known.get(key) ?? { partitions: new Set() };
     for (const partition of topic.partitions) partitions.add(partition);

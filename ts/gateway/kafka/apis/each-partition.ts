@@ -1,26 +1,24 @@
-import { askEach } from '../../verbs/ask-each.js';
+import { mapBounded } from '../../operations/map-bounded.js';
 
 /**
- * Asks about every partition of every topic of a request, and tells when all have been answered: for each topic what its partitions
- * came to, in their order.
+ * Calls `handle` for every partition of every topic in a request. When all calls have completed, passes the results to
+ * `done`, grouped by topic and in request order.
  */
 export function eachPartition<T extends { readonly partitions: readonly unknown[] }, R>(
   topics: readonly T[],
-  ask: (topic: T, partition: T['partitions'][number], tell: (response: R) => void) => void,
+  handle: (topic: T, partition: T['partitions'][number], report: (response: R) => void) => void,
   done: (responses: readonly (readonly R[])[]) => void,
 ): void {
-  const questions = topics.flatMap((topic) =>
-    topic.partitions.map((partition: T['partitions'][number]) => ({ topic, partition })),
-  );
-  askEach<(typeof questions)[number], R>(
-    questions,
-    ({ topic, partition }, tell) => ask(topic, partition, tell),
-    (answers) => {
+  const items = topics.flatMap((topic) => topic.partitions.map((partition: T['partitions'][number]) => ({ topic, partition })));
+  mapBounded<(typeof items)[number], R>(
+    items,
+    ({ topic, partition }, report) => handle(topic, partition, report),
+    (results) => {
       let at = 0;
       done(
         topics.map(({ partitions }) => {
           at += partitions.length;
-          return answers.slice(at - partitions.length, at);
+          return results.slice(at - partitions.length, at);
         }),
       );
     },

@@ -1,13 +1,16 @@
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 
 export interface EpochCheck {
-  /** What the client believes; negative: it does not say. */
-  readonly asked: number;
-  readonly known: number;
+  /** The leader epoch that the client sent. Negative if it sent none. */
+  readonly requested: number;
+  readonly current: number;
 }
 
-/** A client whose metadata is older than ours asks again for metadata; one that knows more than we do tries again. 0: they agree. */
-export function epochRefusal({ asked, known }: EpochCheck): number {
-  if (asked < 0 || asked === known) return 0;
-  return asked < known ? kafkaErrors.FENCED_LEADER_EPOCH.code : kafkaErrors.UNKNOWN_LEADER_EPOCH.code;
+/**
+ * Returns the error code for a leader epoch mismatch, or 0 if there is none. A client with an older epoch must refresh its
+ * metadata. A client with a newer one must retry.
+ */
+export function epochErrorCode({ requested, current }: EpochCheck): number {
+  if (requested < 0 || requested === current) return 0;
+  return requested < current ? kafkaErrors.FENCED_LEADER_EPOCH.code : kafkaErrors.UNKNOWN_LEADER_EPOCH.code;
 }

@@ -2,10 +2,10 @@ import { errors } from '../../../model/errors.js';
 import { groupErrors } from '../../../model/group-errors.js';
 import type { TopicId } from '../../../model/ids.js';
 import { noTopicId } from '../../../wire/kafka/field.js';
-import type { NamedTopic } from '../../verbs/named-topic.js';
-import type { PartitionError } from '../../verbs/partition-requests.js';
+import type { NamedTopic } from '../../operations/named-topic.js';
+import type { PartitionError } from '../../operations/partition-requests.js';
 
-/** Kafka's code for what a coordinator, or whoever asked it, refuses. */
+/** Returns the Kafka error code for an error from a group coordinator or from the operation that called it. */
 export function groupCode(error: PartitionError): number {
   if (error === undefined) return 0;
   return error in groupErrors
@@ -13,8 +13,8 @@ export function groupCode(error: PartitionError): number {
     : errors[error as Exclude<typeof error, keyof typeof groupErrors>].kafka;
 }
 
-/** Versions from `idsFrom` on name topics by their ids. */
-export function namedIn(
+/** Reads a topic reference from a request. Versions from `idsFrom` on identify topics by id. */
+export function topicFromRequest(
   { name, topicId }: { readonly name: string; readonly topicId: TopicId },
   version: number,
   idsFrom: number,
@@ -22,17 +22,19 @@ export function namedIn(
   return { name, topicId: version < idsFrom ? undefined : topicId };
 }
 
-/** For versions that have no ids it is left out again. */
-export function nameOut({ name, topicId = noTopicId }: NamedTopic): { readonly name: string; readonly topicId: TopicId } {
+/** Converts a topic reference for a response. The encoder omits the id in versions that have none. */
+export function topicForResponse({ name, topicId = noTopicId }: NamedTopic): {
+  readonly name: string;
+  readonly topicId: TopicId;
+} {
   return { name, topicId };
 }
 
-/** As Kafka shows it: Java writes an address behind a slash. */
-export function shownHost(clientHost: string): string {
+/** Formats a client host as Kafka does, with the leading slash of Java's `InetAddress`. */
+export function formatClientHost(clientHost: string): string {
   return `/${clientHost}`;
 }
 
-/** Of one that has none, nothing. */
 export function orUndefined<T>(value: T | null): T | undefined {
   return value ?? undefined;
 }

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { apis } from '../../../wire/kafka/apis.js';
-import { rows } from './index.js';
+import { handlers } from './index.js';
 
-test('each schema has a handler, and each handler its schema', () => {
-  expect([...rows.keys()].toSorted((a, b) => a - b)).toEqual(apis.map(({ key }) => key).toSorted((a, b) => a - b));
-  for (const api of apis) expect(rows.get(api.key)?.api).toBe(api);
+test('every API schema has a handler, and every handler uses its schema', () => {
+  expect([...handlers.keys()].toSorted((a, b) => a - b)).toEqual(apis.map(({ key }) => key).toSorted((a, b) => a - b));
+  for (const api of apis) expect(handlers.get(api.key)?.api).toBe(api);
 });

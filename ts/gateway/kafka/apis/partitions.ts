@@ -1,16 +1,19 @@
 import type { PartitionRoute } from '../../../model/ports.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 
-/** A partition as clients are told of it. One whose files could not be opened is led by nobody until they can. */
-export function partitionRow({ partition, leaderEpoch, handle }: PartitionRoute, nodeId: number) {
-  const isServed = handle >= 0;
+/**
+ * Builds a partition's metadata for clients. A partition whose files could not be opened is reported as having no leader
+ * until they can be.
+ */
+export function partitionMetadata({ partition, leaderEpoch, handle }: PartitionRoute, nodeId: number) {
+  const isOnline = handle >= 0;
   return {
-    errorCode: isServed ? 0 : kafkaErrors.LEADER_NOT_AVAILABLE.code,
+    errorCode: isOnline ? 0 : kafkaErrors.LEADER_NOT_AVAILABLE.code,
     partitionIndex: partition,
-    leaderId: isServed ? nodeId : -1,
+    leaderId: isOnline ? nodeId : -1,
     leaderEpoch,
     replicaNodes: [nodeId],
-    isrNodes: isServed ? [nodeId] : [],
-    offlineReplicas: isServed ? [] : [nodeId],
+    isrNodes: isOnline ? [nodeId] : [],
+    offlineReplicas: isOnline ? [] : [nodeId],
   };
 }

@@ -1,9 +1,9 @@
-import type { MessageOf } from './exchange.js';
+import type { MessageHandler } from './handler.js';
 import { wireTopic } from './topics.js';
 
-export const addPartitions: MessageOf<'addPartitions'> = async (exchange, requestId, { name, partitions, validateOnly }) => {
-  const { commands, routing } = exchange.verbs;
+export const addPartitions: MessageHandler<'addPartitions'> = async (context, requestId, { name, partitions, validateOnly }) => {
+  const { commands, routing } = context.operations;
   const result = await commands.addPartitions(name, partitions, validateOnly);
-  if (result.ok) exchange.answer(requestId, { addPartitions: { topic: wireTopic(result.value, routing.view.nodeId) } });
-  else exchange.fail(requestId, result.error);
+  if (result.ok) context.respond(requestId, { addPartitions: { topic: wireTopic(result.value, routing.view.nodeId) } });
+  else context.fail(requestId, result.error);
 };

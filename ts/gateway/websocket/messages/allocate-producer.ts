@@ -1,7 +1,7 @@
-import type { MessageOf } from './exchange.js';
+import type { MessageHandler } from './handler.js';
 
-export const allocateProducer: MessageOf<'allocateProducer'> = async (exchange, requestId) => {
-  const result = await exchange.verbs.commands.allocateProducer();
-  if (result.ok) exchange.answer(requestId, { allocateProducer: result.value });
-  else exchange.fail(requestId, result.error);
+export const allocateProducer: MessageHandler<'allocateProducer'> = async (context, requestId) => {
+  const result = await context.operations.commands.allocateProducer();
+  if (result.ok) context.respond(requestId, { allocateProducer: result.value });
+  else context.fail(requestId, result.error);
 };

@@ -1,7 +1,7 @@
-import type { MessageOf } from './exchange.js';
+import type { MessageHandler } from './handler.js';
 
-export const alterTopic: MessageOf<'alterTopic'> = async (exchange, requestId, { name, set, reset, validateOnly }) => {
-  const result = await exchange.verbs.commands.alterTopic(name, { set, reset }, validateOnly);
-  if (result.ok) exchange.answer(requestId, { alterTopic: {} });
-  else exchange.fail(requestId, result.error);
+export const alterTopic: MessageHandler<'alterTopic'> = async (context, requestId, { name, set, reset, validateOnly }) => {
+  const result = await context.operations.commands.alterTopic(name, { set, reset }, validateOnly);
+  if (result.ok) context.respond(requestId, { alterTopic: {} });
+  else context.fail(requestId, result.error);
 };

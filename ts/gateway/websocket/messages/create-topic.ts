@@ -1,8 +1,8 @@
-import type { MessageOf } from './exchange.js';
+import type { MessageHandler } from './handler.js';
 import { wireTopic } from './topics.js';
 
-export const createTopic: MessageOf<'createTopic'> = async (exchange, requestId, body) => {
-  const { commands, routing } = exchange.verbs;
+export const createTopic: MessageHandler<'createTopic'> = async (context, requestId, body) => {
+  const { commands, routing } = context.operations;
   const topic = {
     name: body.name,
     configs: body.configs,
@@ -10,6 +10,6 @@ export const createTopic: MessageOf<'createTopic'> = async (exchange, requestId,
     ...(body.replicationFactor > 0 ? { replicationFactor: body.replicationFactor } : {}),
   };
   const result = await commands.createTopic(topic, body.validateOnly);
-  if (result.ok) exchange.answer(requestId, { createTopic: { topic: wireTopic(result.value, routing.view.nodeId) } });
-  else exchange.fail(requestId, result.error);
+  if (result.ok) context.respond(requestId, { createTopic: { topic: wireTopic(result.value, routing.view.nodeId) } });
+  else context.fail(requestId, result.error);
 };

@@ -1,5 +1,5 @@
-import type { MessageOf } from './exchange.js';
+import type { MessageHandler } from './handler.js';
 
-export const credit: MessageOf<'credit'> = (exchange, _requestId, { subscriptionId, size }) => {
-  exchange.subscriptions.addCredit(subscriptionId, size);
+export const credit: MessageHandler<'credit'> = (context, _requestId, { subscriptionId, size }) => {
+  context.subscriptions.addCredit(subscriptionId, size);
 };

@@ -1,8 +1,8 @@
 import { topicIdBytes } from '../../../model/ids.js';
-import type { MessageOf } from './exchange.js';
+import type { MessageHandler } from './handler.js';
 
-export const deleteTopic: MessageOf<'deleteTopic'> = async (exchange, requestId, { name }) => {
-  const result = await exchange.verbs.commands.deleteTopic(name);
-  if (result.ok) exchange.answer(requestId, { deleteTopic: { topicId: topicIdBytes(result.value) } });
-  else exchange.fail(requestId, result.error);
+export const deleteTopic: MessageHandler<'deleteTopic'> = async (context, requestId, { name }) => {
+  const result = await context.operations.commands.deleteTopic(name);
+  if (result.ok) context.respond(requestId, { deleteTopic: { topicId: topicIdBytes(result.value) } });
+  else context.fail(requestId, result.error);
 };

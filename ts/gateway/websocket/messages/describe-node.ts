@@ -1,9 +1,9 @@
-import type { MessageOf } from './exchange.js';
+import type { MessageHandler } from './handler.js';
 
-export const describeNode: MessageOf<'describeNode'> = (exchange, requestId) => {
-  const { node, routing, counts } = exchange.verbs;
-  const reasons = node.reasons();
-  exchange.answer(requestId, {
+export const describeNode: MessageHandler<'describeNode'> = (context, requestId) => {
+  const { node, routing, counts } = context.operations;
+  const reasons = node.notReadyReasons();
+  context.respond(requestId, {
     describeNode: {
       nodeId: routing.view.nodeId,
       version: node.version,

@@ -1,12 +1,12 @@
 import { configSources } from '../../../wire/proto/enums.js';
-import { describeTopic as describeTopicVerb } from '../../verbs/describe-topic.js';
-import type { MessageOf } from './exchange.js';
+import { describeTopic as describeTopicOperation } from '../../operations/describe-topic.js';
+import type { MessageHandler } from './handler.js';
 import { wireTopic } from './topics.js';
 
-export const describeTopic: MessageOf<'describeTopic'> = (exchange, requestId, { name }) => {
-  const { routing, node } = exchange.verbs;
-  describeTopicVerb(routing, name, (result) => {
-    if (!result.ok) return exchange.fail(requestId, result.error);
+export const describeTopic: MessageHandler<'describeTopic'> = (context, requestId, { name }) => {
+  const { routing, node } = context.operations;
+  describeTopicOperation(routing, name, (result) => {
+    if (!result.ok) return context.fail(requestId, result.error);
     const usage = result.value.partitions.map(({ partition, logStart, highWatermark, size, segmentsCount }) => ({
       partition,
       logStartOffset: logStart,
@@ -16,6 +16,6 @@ export const describeTopic: MessageOf<'describeTopic'> = (exchange, requestId, {
     }));
     const configs = node.configsOf(name).map((config) => ({ ...config, source: configSources[config.source] }));
     const topic = wireTopic(result.value.topic, routing.view.nodeId);
-    exchange.answer(requestId, { describeTopic: { topic, configs, usage } });
+    context.respond(requestId, { describeTopic: { topic, configs, usage } });
   });
 };

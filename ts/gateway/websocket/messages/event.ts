@@ -4,28 +4,28 @@ import type { Draft } from '../../../wire/proto/messages.js';
 import type { SubscriberEvent } from '../../subscriptions/ports.js';
 import { wireError } from './failure.js';
 
-type What = Draft<SubscriptionEvent>;
+type EventDetail = Draft<SubscriptionEvent>;
 
-export function wireEvent({ subscriptionId, topicId, partition, what }: SubscriberEvent, currentId = topicId) {
-  return { subscriptionId, topicId: topicIdBytes(topicId), partition, ...wireWhat(what, topicIdBytes(currentId)) };
+export function wireEvent({ subscriptionId, topicId, partition, detail }: SubscriberEvent, currentId = topicId) {
+  return { subscriptionId, topicId: topicIdBytes(topicId), partition, ...wireDetail(detail, topicIdBytes(currentId)) };
 }
 
-function wireWhat(what: SubscriberEvent['what'], currentId: Uint8Array): What {
-  switch (what.kind) {
+function wireDetail(detail: SubscriberEvent['detail'], currentId: Uint8Array): EventDetail {
+  switch (detail.kind) {
     case 'history-lost':
-      return { historyLost: { wantedOffset: what.wanted, offset: what.offset } };
+      return { historyLost: { wantedOffset: detail.wanted, offset: detail.offset } };
     case 'truncated':
-      return { truncated: { wantedOffset: what.wanted, offset: what.offset } };
-    // A reader that came with another topic's position: the subscription is to the topic that there is.
+      return { truncated: { wantedOffset: detail.wanted, offset: detail.offset } };
+    // The client subscribed with a position in an earlier topic of this name. The subscription is to the current topic.
     case 'recreated':
-      return { recreated: { newTopicId: currentId, offset: what.offset } };
+      return { recreated: { newTopicId: currentId, offset: detail.offset } };
     case 'renewed':
-      return { recreated: { newTopicId: topicIdBytes(what.topicId), offset: what.offset } };
+      return { recreated: { newTopicId: topicIdBytes(detail.topicId), offset: detail.offset } };
     case 'added':
-      return { added: { offset: what.offset } };
+      return { added: { offset: detail.offset } };
     case 'deleted':
       return { deleted: {} };
     case 'failed':
-      return { failed: { error: wireError(what.failure) } };
+      return { failed: { error: wireError(detail.failure) } };
   }
 }

@@ -6,9 +6,9 @@ import type { Draft } from '../../../wire/proto/messages.js';
 
 const retryAfterMs = 200;
 
-export function wireError({ error, message, retry: here }: Failure): Draft<WireError> {
-  const { code, retry: usual, text } = errorRow(error);
-  const retry = here ?? usual;
+export function wireError({ error, message, retry: retryOverride }: Failure): Draft<WireError> {
+  const { code, retry: defaultRetry, text } = errorRow(error);
+  const retry = retryOverride ?? defaultRetry;
   const wait = retry === 'later' ? { retryAfterMs } : {};
   return { code, text: message ?? text, retry: retries[retry], ...wait };
 }

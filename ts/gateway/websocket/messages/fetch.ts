@@ -2,41 +2,41 @@ import { topicIdBytes, topicIdOf } from '../../../model/ids.js';
 import type { Offset } from '../../../model/offset.js';
 import type { FetchReply, FetchRequest } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
-import type { Fetched } from '../../verbs/fetch.js';
-import type { MessageOf } from './exchange.js';
+import type { Fetched } from '../../operations/fetch.js';
+import type { MessageHandler } from './handler.js';
 
 const waitMsMax = 60_000;
 
-export const fetch: MessageOf<'fetch'> = (exchange, requestId, body) => {
-  const { verbs } = exchange;
+export const fetch: MessageHandler<'fetch'> = (context, requestId, body) => {
+  const { operations } = context;
   const topicId = topicIdOf(body.topicId);
   if (body.topicId.length > 0 && topicId === undefined) {
-    return exchange.fail(requestId, { error: 'invalid-request', message: 'a topic id has 16 bytes' });
+    return context.fail(requestId, { error: 'invalid-request', message: 'a topic id must be 16 bytes long' });
   }
   const request = {
     topic: body.topic,
     partition: body.partition,
     offset: body.offset as Offset,
-    sizeMax: Math.min(body.sizeMax || verbs.limits.fetchSizeMax, verbs.limits.fetchSizeMax),
+    sizeMax: Math.min(body.sizeMax || operations.limits.fetchSizeMax, operations.limits.fetchSizeMax),
     sizeMin: body.sizeMin,
     waitMs: Math.min(body.waitMs, waitMsMax),
     topicId,
     leaderEpoch: body.leaderEpoch ?? undefined,
   };
-  verbs.fetch.begin(request, (result) => {
-    if (result.ok) exchange.answerFetch(requestId, replyTo(body, result.value), result.value.batches);
-    else exchange.fail(requestId, result.error);
+  operations.fetch.start(request, (result) => {
+    if (result.ok) context.respondWithBatches(requestId, replyTo(body, result.value), result.value.batches);
+    else context.fail(requestId, result.error);
   });
 };
 
-function replyTo({ offset }: FetchRequest, { served, logStart, highWatermark, batches, divergence }: Fetched): Draft<FetchReply> {
-  const topicId = topicIdBytes(served.topic.topicId);
+function replyTo({ offset }: FetchRequest, { routed, logStart, highWatermark, batches, divergence }: Fetched): Draft<FetchReply> {
+  const topicId = topicIdBytes(routed.topic.topicId);
   const reply = {
     topicId,
     logStartOffset: logStart,
     highWatermark,
     nextOffset: batches?.next ?? divergence?.offset ?? offset,
-    leaderEpoch: batches?.leaderEpoch ?? served.route.leaderEpoch,
+    leaderEpoch: batches?.leaderEpoch ?? routed.route.leaderEpoch,
   };
   if (divergence === undefined) return reply;
   const lost = { wantedOffset: divergence.wanted, offset: divergence.offset };

@@ -1,6 +1,6 @@
 import type { BodyName } from '../session.js';
 
-/** Every request of the protocol but hello, which makes the connection. */
+/** Every request type except Hello, which the session handles. */
 export type RequestName = Exclude<BodyName, 'hello'>;
 
 const names: { readonly [Name in RequestName]: Name } = {
@@ -21,5 +21,5 @@ const names: { readonly [Name in RequestName]: Name } = {
   describeNode: 'describeNode',
 };
 
-/** Apart from what requests do: the cluster thread, which makes room for their counters, need not load that. */
+/** Kept separate from the handlers, so that the cluster thread can allocate the request counters without loading them. */
 export const requestNames: readonly RequestName[] = Object.values(names);

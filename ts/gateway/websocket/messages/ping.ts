@@ -1,5 +1,5 @@
-import type { MessageOf } from './exchange.js';
+import type { MessageHandler } from './handler.js';
 
-export const ping: MessageOf<'ping'> = (exchange, requestId) => {
-  exchange.answer(requestId, { pong: { nowMs: exchange.verbs.clock.wallMs() } });
+export const ping: MessageHandler<'ping'> = (context, requestId) => {
+  context.respond(requestId, { pong: { nowMs: context.operations.clock.wallMs() } });
 };

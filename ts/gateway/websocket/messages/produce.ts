@@ -1,38 +1,38 @@
 import type { Failure } from '../../../model/ports.js';
 import type { Result } from '../../../model/result.js';
-import { acksNamed, durabilities, durabilityNamed } from '../../../wire/proto/enums.js';
+import { acksNameOf, durabilities, durabilityNameOf } from '../../../wire/proto/enums.js';
 import type { ProduceResult as WireResult } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
-import type { Stored } from '../../verbs/produce.js';
-import type { MessageOf } from './exchange.js';
+import type { StoredBatch } from '../../operations/produce.js';
 import { wireError } from './failure.js';
+import type { MessageHandler } from './handler.js';
 
 const timeoutMsDefault = 30_000;
 const timeoutMsMax = 300_000;
 
-/** Of one request: each is looked up, sent and answered on its own, and a turn of the loop has to do them all. */
+/** Maximum entries per request. Each is routed and sent separately, all within one event loop tick. */
 const entriesMax = 10_000;
 
-export const produce: MessageOf<'produce'> = (exchange, requestId, body) => {
-  const acks = acksNamed(body.acks);
-  const durability = durabilityNamed(body.durabilityMin);
+export const produce: MessageHandler<'produce'> = (context, requestId, body) => {
+  const acks = acksNameOf(body.acks);
+  const durability = durabilityNameOf(body.durabilityMin);
   if (acks === undefined || durability === undefined) {
-    return exchange.fail(requestId, { error: 'invalid-request', message: 'acks or durability_min that are unknown here' });
+    return context.fail(requestId, { error: 'invalid-request', message: 'unknown value for acks or durability_min' });
   }
   if (body.entries.length > entriesMax) {
-    return exchange.fail(requestId, { error: 'limit-exceeded', message: `at most ${entriesMax} batches in one request` });
+    return context.fail(requestId, { error: 'limit-exceeded', message: `a request may contain at most ${entriesMax} batches` });
   }
   const timeoutMs = Math.min(body.timeoutMs || timeoutMsDefault, timeoutMsMax);
   const durabilityMin = durability === 'none' ? undefined : durability;
-  exchange.verbs.produce.begin({ acks, timeoutMs, durabilityMin, makesTopics: true, entries: body.entries }, (results) => {
-    exchange.answer(requestId, { produce: { results: results.map(wireResult) } });
+  context.operations.produce.start({ acks, timeoutMs, durabilityMin, createsTopics: true, entries: body.entries }, (results) => {
+    context.respond(requestId, { produce: { results: results.map(wireResult) } });
   });
 };
 
-/** Of a batch that is stored it tells all but the offset behind it. */
-export type ToldResult = Result<Omit<Stored, 'next'> | undefined, Failure>;
+/** The result for one batch as reported to the client, which omits the next offset. */
+export type AppendResult = Result<Omit<StoredBatch, 'next'> | undefined, Failure>;
 
-export function wireResult(result: ToldResult): Draft<WireResult> {
+export function wireResult(result: AppendResult): Draft<WireResult> {
   if (!result.ok) return { error: wireError(result.error) };
   if (result.value === undefined) return {};
   const { base, leaderEpoch, logStart, timestampMs, durability, isDuplicate, isLogAppendTime } = result.value;

@@ -3,9 +3,9 @@ import type { Offset } from '../../../model/offset.js';
 import type { Failure } from '../../../model/ports.js';
 import { failed, ok, type Result } from '../../../model/result.js';
 import type { StartAt } from '../../../wire/proto/generated/messages.js';
-import type { Start } from '../../verbs/start.js';
+import type { Start } from '../../operations/start.js';
 
-/** Undefined: nothing was said. */
+/** Converts a `StartAt` from the wire. The value is `undefined` if the field is absent. */
 export function startOf(wire: StartAt | null): Result<Start | undefined, Failure> {
   if (wire === null) return ok(undefined);
   switch (wire.where) {
@@ -19,10 +19,11 @@ export function startOf(wire: StartAt | null): Result<Start | undefined, Failure
     case 'position': {
       const { topicId, offset, leaderEpoch } = wire.position;
       const id = topicIdOf(topicId);
-      if (topicId.length > 0 && id === undefined) return failed({ error: 'invalid-request', message: 'a topic id has 16 bytes' });
+      if (topicId.length > 0 && id === undefined)
+        return failed({ error: 'invalid-request', message: 'a topic id must be 16 bytes long' });
       return ok({ at: 'position', position: { topicId: id, offset: offset as Offset, leaderEpoch: leaderEpoch ?? undefined } });
     }
     default:
-      return failed({ error: 'invalid-request', message: 'a start that is unknown here' });
+      return failed({ error: 'invalid-request', message: 'unknown kind of start position' });
   }
 }

@@ -4,15 +4,15 @@ import { ok, type Result } from '../../../model/result.js';
 import type { SubscribeReply, SubscribeRequest as WireRequest } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
 import type { Subscribed, SubscribeRequest } from '../../subscriptions/subscription.js';
-import type { MessageOf } from './exchange.js';
+import type { MessageHandler } from './handler.js';
 import { startOf } from './starts.js';
 
-export const subscribe: MessageOf<'subscribe'> = (exchange, requestId, body) => {
+export const subscribe: MessageHandler<'subscribe'> = (context, requestId, body) => {
   const request = requestOf(body);
-  if (!request.ok) return exchange.fail(requestId, request.error);
-  exchange.subscriptions.subscribe(request.value, (result) => {
-    if (result.ok) exchange.answerAtOnce(requestId, { subscribe: wireReply(body.subscriptionId, result.value) });
-    else exchange.fail(requestId, result.error);
+  if (!request.ok) return context.fail(requestId, request.error);
+  context.subscriptions.subscribe(request.value, (result) => {
+    if (result.ok) context.respondImmediately(requestId, { subscribe: wireReply(body.subscriptionId, result.value) });
+    else context.fail(requestId, result.error);
   });
 };
 
@@ -21,9 +21,9 @@ function requestOf(body: WireRequest): Result<SubscribeRequest, Failure> {
   if (!start.ok) return start;
   const partitions: { partition: number; start: SubscribeRequest['start'] | undefined }[] = [];
   for (const named of body.partitions) {
-    const own = startOf(named.start);
-    if (!own.ok) return own;
-    partitions.push({ partition: named.partition, start: own.value });
+    const partitionStart = startOf(named.start);
+    if (!partitionStart.ok) return partitionStart;
+    partitions.push({ partition: named.partition, start: partitionStart.value });
   }
   return ok({
     id: body.subscriptionId,

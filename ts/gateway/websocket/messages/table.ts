@@ -7,8 +7,8 @@ import { credit } from './credit.js';
 import { deleteTopic } from './delete-topic.js';
 import { describeNode } from './describe-node.js';
 import { describeTopic } from './describe-topic.js';
-import type { Exchange, MessageOf } from './exchange.js';
 import { fetch } from './fetch.js';
+import type { MessageContext, MessageHandler } from './handler.js';
 import { listOffsets } from './list-offsets.js';
 import { metadata } from './metadata.js';
 import type { RequestName } from './names.js';
@@ -17,7 +17,7 @@ import { produce } from './produce.js';
 import { subscribe } from './subscribe.js';
 import { unsubscribe } from './unsubscribe.js';
 
-const table: { readonly [Name in RequestName]: MessageOf<Name> } = {
+const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   ping,
   produce,
   allocateProducer,
@@ -35,7 +35,7 @@ const table: { readonly [Name in RequestName]: MessageOf<Name> } = {
   describeNode,
 };
 
-export function beginRequest(exchange: Exchange, message: ClientMessage & { readonly body: RequestName }): void {
-  const begin = table[message.body] as (exchange: Exchange, requestId: number, body: unknown) => void;
-  begin(exchange, message.requestId, (message as unknown as Readonly<Record<RequestName, unknown>>)[message.body]);
+export function dispatchRequest(context: MessageContext, message: ClientMessage & { readonly body: RequestName }): void {
+  const handler = handlers[message.body] as (context: MessageContext, requestId: number, body: unknown) => void;
+  handler(context, message.requestId, (message as unknown as Readonly<Record<RequestName, unknown>>)[message.body]);
 }

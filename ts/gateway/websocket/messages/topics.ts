@@ -4,7 +4,7 @@ import { durabilities } from '../../../wire/proto/enums.js';
 import type { TopicDescription } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
 
-/** The routes are those of this node, so it leads what they name. */
+/** Describes a topic for clients. All routes are local, so this node is the leader of every partition. */
 export function wireTopic({ name, topicId, durability, partitions }: TopicRoute, nodeId: number): Draft<TopicDescription> {
   return {
     name,

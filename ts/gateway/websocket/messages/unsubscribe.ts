@@ -1,7 +1,7 @@
-import type { MessageOf } from './exchange.js';
+import type { MessageHandler } from './handler.js';
 
-export const unsubscribe: MessageOf<'unsubscribe'> = (exchange, requestId, { subscriptionId }) => {
-  // One that has just ended by itself is over all the same.
-  exchange.subscriptions.unsubscribe(subscriptionId);
-  exchange.answer(requestId, { unsubscribe: {} });
+export const unsubscribe: MessageHandler<'unsubscribe'> = (context, requestId, { subscriptionId }) => {
+  // An unknown id is not an error, because the subscription may have just ended on its own.
+  context.subscriptions.unsubscribe(subscriptionId);
+  context.respond(requestId, { unsubscribe: {} });
 };

@@ -1,7 +1,7 @@
 import { frameHeader, opcodes } from '../../../wire/websocket/frames.js';
 import type { Frame } from '../../frame.js';
 
-/** One message, in one frame. */
+/** Prepends the WebSocket frame header for an unfragmented binary message. */
 export function withHeader({ parts, size }: Frame): readonly Uint8Array[] {
   return [frameHeader(opcodes.binary, size), ...parts];
 }

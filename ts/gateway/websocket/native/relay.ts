@@ -1,45 +1,45 @@
 import { closeSync, openSync, rmSync } from 'node:fs';
 import { connect, Socket } from 'node:net';
-import type { Clock, Guests } from '../../../model/ports.js';
-import type { GivenAway } from '../../../native/net-binding.js';
-import type { Refused } from '../entrance.js';
-import { crowded } from './greeting.js';
+import type { Clock, ConnectionLimiter } from '../../../model/ports.js';
+import type { DetachedSocket } from '../../../native/net-binding.js';
+import type { Rejection } from '../listener.js';
+import { tooManyHttpConnections } from './handshake.js';
 
-/** O_PATH of Linux, which Node does not name: a way to a file, and no more. */
+/** Linux's O_PATH, which Node does not export. It opens a file only as a reference, without read or write access. */
 const pathOnly = 0o10000000;
 
-/** In each of them some 100 KiB may lie that one side has sent and the other does not take. */
+/** Maximum number of relayed connections. Each can buffer about 100 KiB that one side has sent and the other has not read. */
 const pairsMax = 1024;
-/** The client's, ours, and that of the server behind. */
+/** Sockets per relayed connection: the client's, and both ends of the connection to the HTTP server. */
 const pairSockets = 3;
 
 interface Pair {
   readonly client: Socket;
   readonly server: Socket;
-  /** Bytes that had passed when it was last looked at, and since when no more have. */
-  moved: number;
+  /** Bytes transferred as of the last sweep. `sinceMs` is when that count last changed. */
+  transferred: number;
   sinceMs: number | undefined;
 }
 
 export interface RelayPorts {
   readonly clock: Clock;
-  readonly guests: Guests;
-  refused(refusal: Refused): void;
-  /** Without a byte either way. */
+  readonly connectionLimiter: ConnectionLimiter;
+  rejected(rejection: Rejection): void;
+  /** How long a connection may go without traffic in either direction. */
   readonly idleMsMax: number;
-  /** What clients may take to read the last answer. */
-  readonly leftMsMax: number;
+  /** How long a client gets to read the final response. */
+  readonly lingerMsMax: number;
 }
 
 /**
- * Connections that began with something else than a WebSocket, joined to the HTTP server behind this door: bytes pass both ways as they
- * come, and each side's end ends the other's.
+ * Relays connections that do not start with a WebSocket upgrade to the backend HTTP server. Bytes are piped in both
+ * directions, and closing either side closes the other.
  */
 export class Relay {
   readonly #socketPath: string;
   readonly #ports: RelayPorts;
-  /** The server's, without a name. */
-  #socket = -1;
+  /** An O_PATH descriptor for the server's Unix socket, which has been unlinked. */
+  #socketFd = -1;
   readonly #pairs = new Set<Pair>();
   #onEmpty: (() => void) | undefined;
 
@@ -48,35 +48,38 @@ export class Relay {
     this.#ports = ports;
   }
 
-  /** The server listens. Its socket loses its name, which would outlive a node that is killed and be in the way of who copies the directory. */
+  /**
+   * Call once the server is listening. Opens its Unix socket and unlinks the path, which would otherwise outlive a killed
+   * node and get in the way of copying the directory.
+   */
   open(): void {
-    this.#socket = openSync(this.#socketPath, pathOnly);
+    this.#socketFd = openSync(this.#socketPath, pathOnly);
     rmSync(this.#socketPath);
   }
 
-  /** `head`: what was read of it before. */
-  join(head: Uint8Array, { descriptor, rest }: GivenAway): void {
+  /** Starts relaying a connection. `head` is the request head already read from it. */
+  add(head: Uint8Array, { descriptor, rest }: DetachedSocket): void {
     const client = new Socket({ fd: descriptor, allowHalfOpen: true });
-    if (this.#pairs.size >= pairsMax || !this.#ports.guests.takeSockets(pairSockets)) {
-      this.#refuse(client);
+    if (this.#pairs.size >= pairsMax || !this.#ports.connectionLimiter.takeSockets(pairSockets)) {
+      this.#reject(client);
       return;
     }
-    const server = connect({ path: `/proc/self/fd/${this.#socket}`, allowHalfOpen: true });
-    const pair: Pair = { client, server, moved: 0, sinceMs: undefined };
+    const server = connect({ path: `/proc/self/fd/${this.#socketFd}`, allowHalfOpen: true });
+    const pair: Pair = { client, server, transferred: 0, sinceMs: undefined };
     this.#pairs.add(pair);
-    const end = () => {
+    const destroyBoth = () => {
       client.destroy();
       server.destroy();
     };
     client.once('close', () => {
       server.destroy();
       this.#pairs.delete(pair);
-      this.#ports.guests.returnSockets(pairSockets);
+      this.#ports.connectionLimiter.returnSockets(pairSockets);
       if (this.#pairs.size === 0) this.#onEmpty?.();
     });
-    // Whoever has gone hears of nothing; the other one shall not wait for it.
-    client.on('error', end);
-    server.on('error', end);
+    // An error on either side closes both, so that the other side does not keep waiting.
+    client.on('error', destroyBoth);
+    server.on('error', destroyBoth);
     server.once('close', () => client.destroySoon());
     server.write(head);
     if (rest.length > 0) server.write(rest);
@@ -84,37 +87,40 @@ export class Relay {
     server.pipe(client);
   }
 
-  #refuse(client: Socket): void {
-    this.#ports.refused({ ...crowded.refused, address: client.remoteAddress });
+  #reject(client: Socket): void {
+    this.#ports.rejected({ ...tooManyHttpConnections.rejection, address: client.remoteAddress });
     client.on('error', () => client.destroy());
-    client.end(crowded.answer, () => client.destroy());
+    client.end(tooManyHttpConnections.response, () => client.destroy());
   }
 
-  /** Once in a while: neither who says nothing more nor who reads nothing stays, and once the server is done only for a moment. */
+  /** Called periodically. Closes connections without traffic, using the shorter timeout once the server has closed its side. */
   sweep(nowMs: number): void {
-    const { idleMsMax, leftMsMax } = this.#ports;
+    const { idleMsMax, lingerMsMax } = this.#ports;
     for (const pair of this.#pairs) {
-      const { client, server, moved, sinceMs = nowMs } = pair;
+      const { client, server, transferred, sinceMs = nowMs } = pair;
       const now = client.bytesRead + client.bytesWritten;
-      pair.moved = now;
-      pair.sinceMs = now === moved ? sinceMs : nowMs;
-      if (nowMs - pair.sinceMs > (server.readableEnded ? leftMsMax : idleMsMax)) client.destroy();
+      pair.transferred = now;
+      pair.sinceMs = now === transferred ? sinceMs : nowMs;
+      if (nowMs - pair.sinceMs > (server.readableEnded ? lingerMsMax : idleMsMax)) client.destroy();
     }
   }
 
-  /** The server has closed its side: until clients have read what it had sent, at most so long. */
-  async left(waitMs: number): Promise<void> {
-    if (this.#pairs.size > 0) await this.#emptied(waitMs);
+  /**
+   * Call after the server has closed. Waits up to `waitMs` for clients to read the remaining data, then closes their
+   * connections.
+   */
+  async waitUntilClosed(waitMs: number): Promise<void> {
+    if (this.#pairs.size > 0) await this.#waitUntilEmpty(waitMs);
     for (const { client } of this.#pairs) client.destroy();
-    if (this.#socket >= 0) closeSync(this.#socket);
-    this.#socket = -1;
+    if (this.#socketFd >= 0) closeSync(this.#socketFd);
+    this.#socketFd = -1;
   }
 
-  #emptied(waitMs: number): Promise<void> {
+  #waitUntilEmpty(waitMs: number): Promise<void> {
     return new Promise<void>((resolve) => {
-      const forget = this.#ports.clock.after(waitMs, resolve);
+      const cancelTimer = this.#ports.clock.after(waitMs, resolve);
       this.#onEmpty = () => {
-        forget();
+        cancelTimer();
         resolve();
       };
     });

@@ -1,26 +1,26 @@
-import type { FilePlace } from '../../../model/ports.js';
+import type { FileLocation } from '../../../model/ports.js';
 import type { Net } from '../../../native/net.js';
-import type { Rest } from '../../../native/net-words.js';
+import type { SlowPathState } from '../../../native/net-abi.js';
 import type { Frame } from '../../frame.js';
 import { withHeader } from './messages.js';
 
 export interface SenderPorts {
   readonly net: Net;
-  /** Bytes of this connection lie here, as its socket did not take them. */
-  onKept(connection: number, keptSize: number): void;
-  /** The sockets have something to do that nothing else tells of. */
-  goOn(): void;
+  /** Reports the number of bytes buffered for a connection because its socket did not accept them. */
+  onBuffered(connection: number, bufferedSize: number): void;
+  /** Schedules a tick, for socket work that no event would otherwise trigger. */
+  scheduleTick(): void;
   onFault(error: unknown): void;
 }
 
 /**
- * What leaves by sockets of our own: messages at once, in one call with all that was noted before; what only concerns us, when everything
- * that runs now is done.
+ * Writes to native sockets. A message is sent immediately, in one native call together with any commands queued before it.
+ * Bookkeeping commands are otherwise flushed in a microtask.
  */
 export class Sender {
   readonly #ports: SenderPorts;
   readonly #net: Net;
-  #isDue = false;
+  #isFlushScheduled = false;
   #isClosed = false;
 
   constructor(ports: SenderPorts) {
@@ -33,17 +33,17 @@ export class Sender {
     this.flush();
   }
 
-  /** Then a part of a file, which is lent until all of it has left. */
-  sendFile(connection: number, parts: readonly Uint8Array[], place: FilePlace, size: number): void {
+  /** Sends `parts` followed by a file region, which must stay leased until all of it has been sent. */
+  sendFile(connection: number, parts: readonly Uint8Array[], place: FileLocation, size: number): void {
     this.#net.posts.send(connection, parts);
     this.#net.posts.sendFile(connection, place, size);
     this.flush();
   }
 
-  /** What the file did not bring. */
-  mend(connection: number, bytes: Uint8Array): void {
-    this.#net.mend(connection, bytes);
-    this.#ports.goOn();
+  /** Resumes an interrupted sendfile with the remaining bytes. */
+  resumeInterruptedSend(connection: number, bytes: Uint8Array): void {
+    this.#net.resumeInterruptedSend(connection, bytes);
+    this.#ports.scheduleTick();
   }
 
   publish(channel: number, frame: Frame): void {
@@ -53,47 +53,47 @@ export class Sender {
 
   follow(connection: number, channel: number): void {
     this.#net.posts.follow(connection, channel);
-    this.#noted();
+    this.#scheduleFlush();
   }
 
   unfollow(connection: number, channel: number): void {
     this.#net.posts.unfollow(connection, channel);
-    this.#noted();
+    this.#scheduleFlush();
   }
 
-  /** What was sent goes first. */
-  end(connection: number): void {
+  /** Closes the connection after the data already sent. */
+  closeConnection(connection: number): void {
     this.#net.close(connection);
-    this.#noted();
+    this.#scheduleFlush();
   }
 
   abort(connection: number): void {
     this.#net.abort(connection);
-    this.#noted();
+    this.#scheduleFlush();
   }
 
-  rest(connection: number, rest: Rest): void {
-    this.#net.rest(connection, rest);
-    this.#noted();
+  setSlowPathState(connection: number, setSlowPathState: SlowPathState): void {
+    this.#net.setSlowPathState(connection, setSlowPathState);
+    this.#scheduleFlush();
   }
 
-  /** The memory of a frame is free, and the next may come. */
-  done(connection: number, place?: number): void {
-    if (place !== undefined) this.#net.release(place);
-    this.#net.answered(connection);
-    this.#noted();
+  /** Releases a frame's receive buffer and allows the connection's next frame. */
+  frameDone(connection: number, bufferId?: number): void {
+    if (bufferId !== undefined) this.#net.release(bufferId);
+    this.#net.responded(connection);
+    this.#scheduleFlush();
   }
 
   stopListening(): void {
     this.#net.stopListening();
-    this.#noted();
+    this.#scheduleFlush();
   }
 
-  #noted(): void {
-    if (this.#isDue) return;
-    this.#isDue = true;
+  #scheduleFlush(): void {
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     queueMicrotask(() => {
-      this.#isDue = false;
+      this.#isFlushScheduled = false;
       this.flush();
     });
   }
@@ -101,13 +101,14 @@ export class Sender {
   flush(): void {
     if (this.#isClosed) return;
     try {
-      if (this.#net.post((connection, keptSize) => this.#ports.onKept(connection, keptSize))) this.#ports.goOn();
+      if (this.#net.sendBuffered((connection, bufferedSize) => this.#ports.onBuffered(connection, bufferedSize)))
+        this.#ports.scheduleTick();
     } catch (error) {
       this.#ports.onFault(error);
     }
   }
 
-  /** Before the sockets are shut. */
+  /** Call before the sockets are shut down. */
   close(): void {
     this.flush();
     this.#isClosed = true;

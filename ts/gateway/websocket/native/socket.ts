@@ -1,111 +1,117 @@
 import { assert } from '../../../model/assert.js';
 import { smallInteger } from '../../../model/small-integer.js';
-import type { Rest } from '../../../native/net-words.js';
-import { closeContent, frameHeader, opcodes } from '../../../wire/websocket/frames.js';
+import type { SlowPathState } from '../../../native/net-abi.js';
+import { closePayload, frameHeader, opcodes } from '../../../wire/websocket/frames.js';
 import { type FilePart, type Frame, frameOf } from '../../frame.js';
-import type { Elsewhere, Socket } from '../connection.js';
-import type { SocketEvents } from '../entrance.js';
-import type { Budget, Hearing } from '../hearing.js';
+import type { ConnectionFastPath, Socket } from '../connection.js';
+import type { SocketEvents } from '../listener.js';
+import type { Budget, MessageAssembler } from '../message-assembler.js';
 import type { Incoming } from '../session.js';
 import { withHeader } from './messages.js';
 import type { Sender } from './sender.js';
 
-/** What all of them share. */
+/** Dependencies shared by all native sockets. */
 export interface SocketPorts {
   readonly sender: Sender;
-  /** Memory for what connections that are over have not taken yet. */
-  readonly lastWords: Budget;
-  /** Batches may go from files to sockets without being read. */
-  readonly mayLend: boolean;
-  /** Some messages are answered without JavaScript. */
-  readonly elsewhere: ElsewherePorts | undefined;
+  /** Memory budget for data still buffered for closing connections. */
+  readonly closingBudget: Budget;
+  /** Allows batches to be sent zero-copy from files. */
+  readonly allowsZeroCopy: boolean;
+  /** Set if the fast path handles some messages without JavaScript. */
+  readonly fastPath: SocketFastPathPorts | undefined;
   addressOf(connection: number): string | undefined;
-  heardMs(connection: number): number;
+  lastReceivedMs(connection: number): number;
 }
 
-export interface ElsewherePorts {
-  underWay(connection: number, requestId: number): Incoming['elsewhere'];
+export interface SocketFastPathPorts {
+  inFlight(connection: number, requestId: number): Incoming['fastPath'];
 }
 
-/** One WebSocket on sockets of our own. */
-export class NativeSocket implements Socket, Elsewhere {
+/** One WebSocket connection on a native socket. */
+export class NativeSocket implements Socket, ConnectionFastPath {
   readonly number: number;
-  readonly hearing: Hearing;
+  readonly assembler: MessageAssembler;
   readonly #sender: Sender;
-  /** Undefined: it is over, whoever ended it. */
+  /** `undefined` once either side has closed the connection. */
   events: SocketEvents | undefined;
-  readonly #mayLend: boolean;
-  #keptSize = 0;
-  /** On its way, under a lease. */
+  readonly #allowsZeroCopy: boolean;
+  #bufferedSize = 0;
+  /** The file region being sent, under a lease. */
   #file: FilePart | undefined;
 
-  /** The newest that has no answer: RFC 6455 (5.5.3) wants none for those before it. */
+  /** The latest unanswered ping. RFC 6455 (section 5.5.3) allows earlier ones to be skipped. */
   #ping: Uint8Array | undefined;
 
-  /** Of what is kept for those who are over. */
-  readonly #lastWords: Budget;
-  #lastSize = 0;
-  /** Sweeps of the door since it was over. */
+  /** The budget that buffered data is charged to once the connection is closing. */
+  readonly #closingBudget: Budget;
+  #closingSize = 0;
+  /** The number of server sweeps since the connection started closing. */
   sweeps = 0;
-  /** The turn of the door in which it was last told what is kept: what that turn has noted of it before is older. */
-  keptTurn = -1;
+  /**
+   * The server tick in which a send last reported the buffered size. Drain events from that same tick are older and are
+   * ignored.
+   */
+  bufferedTick = -1;
 
-  readonly #elsewhere: ElsewherePorts | undefined;
-  /** As the session has it, and as native code was told. */
-  #rest: Rest = 'busy';
-  #toldRest: Rest = 'busy';
+  readonly #fastPath: SocketFastPathPorts | undefined;
+  /** The slow path's state as the session reported it, and as last sent to native code. */
+  #slowPathState: SlowPathState = 'busy';
+  #reportedState: SlowPathState = 'busy';
 
   readonly #ports: SocketPorts;
 
-  constructor(number: number, hearing: Hearing, ports: SocketPorts) {
-    const { sender, lastWords, mayLend, elsewhere } = ports;
+  constructor(number: number, assembler: MessageAssembler, ports: SocketPorts) {
+    const { sender, closingBudget, allowsZeroCopy, fastPath } = ports;
     this.#ports = ports;
-    this.#elsewhere = elsewhere;
+    this.#fastPath = fastPath;
     this.number = number;
-    this.#mayLend = mayLend;
-    this.#lastWords = lastWords;
-    this.hearing = hearing;
+    this.#allowsZeroCopy = allowsZeroCopy;
+    this.#closingBudget = closingBudget;
+    this.assembler = assembler;
     this.#sender = sender;
   }
 
-  /** One at a time: what is torn is then known without a name. */
-  get takesFile(): boolean {
-    return this.#mayLend && this.#file === undefined;
+  /** Only one file region may be in flight, so that an interrupted sendfile needs no identifier. */
+  get canSendFile(): boolean {
+    return this.#allowsZeroCopy && this.#file === undefined;
   }
 
-  get elsewhere(): Elsewhere | undefined {
-    return this.#elsewhere && this;
+  get fastPath(): ConnectionFastPath | undefined {
+    return this.#fastPath && this;
   }
 
   get address(): string | undefined {
     return this.#ports.addressOf(this.number);
   }
 
-  underWay(requestId: number): Incoming['elsewhere'] {
-    return this.#elsewhere?.underWay(this.number, requestId);
+  inFlight(requestId: number): Incoming['fastPath'] {
+    return this.#fastPath?.inFlight(this.number, requestId);
   }
 
-  heardMs(): number {
-    return this.#ports.heardMs(this.number);
+  lastReceivedMs(): number {
+    return this.#ports.lastReceivedMs(this.number);
   }
 
-  rest(rest: Rest): void {
-    this.#rest = rest;
-    this.tellRest();
+  setSlowPathState(rest: SlowPathState): void {
+    this.#slowPathState = rest;
+    this.reportSlowPathState();
   }
 
-  /** Between the parts of a message nothing else may begin. */
-  tellRest(): void {
-    const rest = this.hearing.isWithin ? 'busy' : this.#rest;
-    if (this.#elsewhere === undefined || rest === this.#toldRest) return;
-    this.#toldRest = rest;
-    this.#sender.rest(this.number, rest);
+  /**
+   * Reports the slow path's state to native code if it has changed. It is `busy` during a fragmented message, so that the
+   * fast path starts nothing between the fragments.
+   */
+  reportSlowPathState(): void {
+    const state = this.assembler.isMidMessage ? 'busy' : this.#slowPathState;
+    if (this.#fastPath === undefined || state === this.#reportedState) return;
+    this.#reportedState = state;
+    this.#sender.setSlowPathState(this.number, state);
   }
 
   send(frame: Frame): void {
     const { file } = frame;
     if (this.events === undefined) {
-      file?.piece.letGo?.();
+      file?.piece.release?.();
       return;
     }
     if (file === undefined) this.#sender.send(this.number, withHeader(frame));
@@ -113,46 +119,49 @@ export class NativeSocket implements Socket, Elsewhere {
   }
 
   #sendFile(frame: Frame, file: FilePart): void {
-    const { place, size } = file.piece;
-    assert(place !== undefined && this.#file === undefined, 'a part that was just lent, and the only one');
+    const { location, size } = file.piece;
+    assert(location !== undefined && this.#file === undefined, 'the file region must be leased and the only one in flight');
     this.#file = file;
-    this.#sender.sendFile(this.number, withHeader(frame), place, size);
-    if (this.#keptSize === 0) this.#letGo();
+    this.#sender.sendFile(this.number, withHeader(frame), location, size);
+    if (this.#bufferedSize === 0) this.#releaseFile();
   }
 
-  #letGo(): void {
+  #releaseFile(): void {
     const file = this.#file;
     this.#file = undefined;
-    file?.piece.letGo?.();
+    file?.piece.release?.();
   }
 
-  /** The file cannot be sent from any more: the last bytes of its part come from elsewhere. */
-  onTorn(leftSize: number): void {
+  /** Handles an interrupted sendfile by re-reading the batches and sending the last `remainingSize` bytes from memory. */
+  onSendInterrupted(remainingSize: number): void {
     const file = this.#file;
     if (file === undefined) this.terminate();
-    file?.again((bytes) => {
+    file?.reread((bytes) => {
       if (this.#file !== file) return;
-      this.#letGo();
+      this.#releaseFile();
       if (bytes === undefined) this.terminate();
-      else this.#sender.mend(this.number, bytes.subarray(bytes.length - leftSize));
+      else this.#sender.resumeInterruptedSend(this.number, bytes.subarray(bytes.length - remainingSize));
     });
   }
 
-  /** So many bytes the kernel has not taken. */
-  onKept(size: number): void {
-    const hasTaken = size < this.#keptSize;
-    this.#keptSize = smallInteger(size);
-    if (size === 0) this.#letGo();
-    if (hasTaken && this.#ping !== undefined && this.events !== undefined) this.#pong(this.#ping);
+  /** Updates the number of buffered bytes that the kernel has not accepted. */
+  onBuffered(size: number): void {
+    const hasDrained = size < this.#bufferedSize;
+    this.#bufferedSize = smallInteger(size);
+    if (size === 0) this.#releaseFile();
+    if (hasDrained && this.#ping !== undefined && this.events !== undefined) this.#pong(this.#ping);
   }
 
   sendAll(messages: readonly Uint8Array[]): void {
     if (this.events !== undefined) this.#sender.send(this.number, ...messages.map((message) => withHeader(frameOf(message))));
   }
 
-  /** One answer each time that the client has read something: who asks without end and reads nothing costs no more memory. */
+  /**
+   * While data is buffered, sends at most one pong each time the client reads something. A client that pings endlessly
+   * without reading therefore uses no extra memory.
+   */
   onPing(content: Uint8Array): void {
-    if (this.#keptSize === 0) this.#pong(content);
+    if (this.#bufferedSize === 0) this.#pong(content);
     else this.#ping = content.slice();
   }
 
@@ -162,7 +171,7 @@ export class NativeSocket implements Socket, Elsewhere {
   }
 
   bufferedSize(): number {
-    return this.#keptSize;
+    return this.#bufferedSize;
   }
 
   follow(channel: number): void {
@@ -178,41 +187,41 @@ export class NativeSocket implements Socket, Elsewhere {
     this.onClosed();
   }
 
-  /** For what its client has sent, before anybody could read it. */
-  cutOff(code: number, reason: string): void {
-    this.events?.onCutOff?.(code);
+  /** Closes the connection because of a frame-level error, before any message could be decoded. */
+  closeWithError(code: number, reason: string): void {
+    this.events?.onTransportClose?.(code);
     this.close(code, reason);
   }
 
   close(code: number, reason: string): void {
     if (this.events === undefined) return;
-    // Nobody else is charged for it from here on.
-    if (!this.#lastWords.take(this.#keptSize)) {
+    // From now on, buffered data is charged to the closing budget instead of the send budget.
+    if (!this.#closingBudget.tryReserve(this.#bufferedSize)) {
       this.terminate();
       return;
     }
-    this.#lastSize = this.#keptSize;
-    const content = closeContent(code, reason);
+    this.#closingSize = this.#bufferedSize;
+    const content = closePayload(code, reason);
     this.#sender.send(this.number, [frameHeader(opcodes.close, content.length), content]);
-    this.#sender.end(this.number);
-    // Nothing may follow a Close, whoever answers.
+    this.#sender.closeConnection(this.number);
+    // Flush now, because nothing may follow a Close frame, not even a fast-path response.
     this.#sender.flush();
     this.onClosed();
   }
 
-  /** The connection is no more. */
-  onGone(): void {
-    this.#letGo();
-    this.#lastWords.giveBack(this.#lastSize);
-    this.#lastSize = 0;
+  /** Called when the underlying socket has closed. */
+  onSocketClosed(): void {
+    this.#releaseFile();
+    this.#closingBudget.release(this.#closingSize);
+    this.#closingSize = 0;
     this.onClosed();
   }
 
-  /** It is over for everybody here, though its last words may be on their way. */
+  /** Marks the connection as closed for the gateway. Its final messages may still be unsent. */
   onClosed(): void {
     const { events } = this;
     this.events = undefined;
-    this.hearing.end();
+    this.assembler.reset();
     events?.onClosed();
   }
 }

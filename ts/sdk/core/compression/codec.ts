@@ -3,30 +3,30 @@ import { CorruptDataError, type MillraceError } from '../errors.js';
 
 export interface Codec {
   compress(bytes: Uint8Array): Uint8Array | Promise<Uint8Array>;
-  /** Fails rather than give more than `sizeMax` bytes. */
+  /** Throws if the output would exceed `sizeMax` bytes. */
   decompress(bytes: Uint8Array, sizeMax: number): Uint8Array | Promise<Uint8Array>;
 }
 
-export type Compressed = Exclude<CompressionName, 'none'>;
-export type CodecLoaders = Readonly<Record<Compressed, () => Promise<Codec>>>;
+export type CodecName = Exclude<CompressionName, 'none'>;
+export type CodecLoaders = Readonly<Record<CodecName, () => Promise<Codec>>>;
 
-/** What a batch may grow to when decompressed: a small one that claims more is an attack or damage. */
+/** Maximum decompressed size of a batch. A batch that expands beyond it is corrupt or a decompression bomb. */
 const decompressedSizeMax = 256 * 1024 * 1024;
 
-/** Codecs, each loaded when it is first needed. */
+/** Compression codecs, each loaded on first use. */
 export class Codecs {
   readonly #loaders: CodecLoaders;
-  readonly #loaded = new Map<Compressed, Promise<Codec>>();
+  readonly #loaded = new Map<CodecName, Promise<Codec>>();
 
   constructor(loaders: CodecLoaders) {
     this.#loaders = loaders;
   }
 
-  async compress(name: Compressed, bytes: Uint8Array): Promise<Uint8Array> {
+  async compress(name: CodecName, bytes: Uint8Array): Promise<Uint8Array> {
     return (await this.#codec(name)).compress(bytes);
   }
 
-  async decompress(name: Compressed, bytes: Uint8Array): Promise<Uint8Array> {
+  async decompress(name: CodecName, bytes: Uint8Array): Promise<Uint8Array> {
     const codec = await this.#codec(name);
     try {
       return await codec.decompress(bytes, decompressedSizeMax);
@@ -35,25 +35,25 @@ export class Codecs {
     }
   }
 
-  #codec(name: Compressed): Promise<Codec> {
-    const known = this.#loaded.get(name);
-    if (known !== undefined) return known;
+  #codec(name: CodecName): Promise<Codec> {
+    const cached = this.#loaded.get(name);
+    if (cached !== undefined) return cached;
     const loading = this.#loaders[name]();
     this.#loaded.set(name, loading);
-    // A chunk that did not load (offline) is asked for again.
+    // If the module fails to load (for example while offline), try again on the next use.
     loading.catch(() => this.#loaded.delete(name));
     return loading;
   }
 }
 
-function corruptCompression(name: Compressed, error: unknown): MillraceError {
+function corruptCompression(name: CodecName, error: unknown): MillraceError {
   const reason = error instanceof Error ? error.message : String(error);
-  return new CorruptDataError('corrupt-data', `${name} data cannot be decompressed: ${reason}`);
+  return new CorruptDataError('corrupt-data', `failed to decompress ${name} data: ${reason}`);
 }
 
-/** What grows while its final size is unknown. */
-export class Collected {
-  readonly #parts: Uint8Array[] = [];
+/** Accumulates chunks of output whose final size is not known in advance, up to a limit. */
+export class ChunkBuffer {
+  readonly #chunks: Uint8Array[] = [];
   readonly #sizeMax: number;
   #size = 0;
 
@@ -61,21 +61,21 @@ export class Collected {
     this.#sizeMax = sizeMax;
   }
 
-  add(part: Uint8Array): void {
-    this.#size += part.length;
-    if (this.#size > this.#sizeMax) throw new Error(`more than ${this.#sizeMax} bytes`);
-    this.#parts.push(part);
+  add(chunk: Uint8Array): void {
+    this.#size += chunk.length;
+    if (this.#size > this.#sizeMax) throw new Error(`output exceeds the limit of ${this.#sizeMax} bytes`);
+    this.#chunks.push(chunk);
   }
 
   get(): Uint8Array {
-    const [only] = this.#parts;
-    if (this.#parts.length === 1 && only !== undefined) return only;
-    const whole = new Uint8Array(this.#size);
+    const [only] = this.#chunks;
+    if (this.#chunks.length === 1 && only !== undefined) return only;
+    const joined = new Uint8Array(this.#size);
     let at = 0;
-    for (const part of this.#parts) {
-      whole.set(part, at);
-      at += part.length;
+    for (const chunk of this.#chunks) {
+      joined.set(chunk, at);
+      at += chunk.length;
     }
-    return whole;
+    return joined;
   }
 }

@@ -1,25 +1,25 @@
-import { type Codec, Collected } from './codec.js';
+import { ChunkBuffer, type Codec } from './codec.js';
 
-/** By what browsers and Node have built in. */
+/** Gzip through the compression streams built into browsers and Node. */
 export const gzip: Codec = {
-  compress: (bytes) => through(new CompressionStream('gzip'), bytes, Number.MAX_SAFE_INTEGER),
-  decompress: (bytes, sizeMax) => through(new DecompressionStream('gzip'), bytes, sizeMax),
+  compress: (bytes) => transform(new CompressionStream('gzip'), bytes, Number.MAX_SAFE_INTEGER),
+  decompress: (bytes, sizeMax) => transform(new DecompressionStream('gzip'), bytes, sizeMax),
 };
 
-interface BytesThrough {
+interface ByteTransformStream {
   readonly readable: {
     getReader(): { read(): Promise<{ readonly done: boolean; readonly value?: Uint8Array }>; cancel(): Promise<void> };
   };
   readonly writable: { getWriter(): { write(bytes: Uint8Array): Promise<void>; close(): Promise<void> } };
 }
 
-async function through(stream: unknown, bytes: Uint8Array, sizeMax: number): Promise<Uint8Array> {
-  const { readable, writable } = stream as BytesThrough;
+async function transform(stream: unknown, bytes: Uint8Array, sizeMax: number): Promise<Uint8Array> {
+  const { readable, writable } = stream as ByteTransformStream;
   const writer = writable.getWriter();
-  // Failures of the writing side come out of the reading side too.
+  // Errors on the writable side also surface on the readable side, so they can be ignored here.
   const written = writer.write(bytes).then(() => writer.close());
   written.catch(() => undefined);
-  const collected = new Collected(sizeMax);
+  const collected = new ChunkBuffer(sizeMax);
   const reader = readable.getReader();
   try {
     for (;;) {

@@ -1,6 +1,6 @@
 import type { CodecLoaders } from './codec.js';
 
-/** For every runtime; one with a faster gzip of its own puts it in the place of this one. */
+/** Portable codec loaders. A runtime with a faster gzip overrides that entry. */
 export const codecLoaders: CodecLoaders = {
   gzip: async () => (await import('./gzip.js')).gzip,
   snappy: async () => (await import('./snappy.js')).snappy,

@@ -1,36 +1,40 @@
-// One LZ4 block. A sequence is: a token (literals' length, match length - 4, four bits each; 15 goes on in bytes of up to 255),
-// the literals, and two bytes that say how far back the match lies. The last sequence has literals only.
+// The LZ4 block format. Each sequence consists of a token, the literals and a two-byte match distance. The token holds the
+// literal length and the match length minus 4, in four bits each. A value of 15 continues in extra bytes of up to 255. The
+// last sequence contains only literals.
 
 const matchSizeMin = 4;
-/** The format wants the last five bytes as literals, and no match to begin within the last twelve. */
+/** The format requires the last 5 bytes to be literals, and forbids a match from starting in the last 12 bytes. */
 const lastLiterals = 5;
 const matchStartMargin = 12;
 const distanceMax = 65_535;
 const hashBits = 14;
 
-/** The block into `target`, which is as large as the source; its size, or 0 if it would not be smaller. */
+/**
+ * Compresses `source` into `target`, which has the same length. Returns the compressed size, or 0 if the block would not
+ * shrink.
+ */
 export function compressBlock(source: Uint8Array, target: Uint8Array): number {
   const view = new DataView(source.buffer, source.byteOffset, source.byteLength);
-  const places = new Int32Array(1 << hashBits).fill(-distanceMax - 1);
+  const hashTable = new Int32Array(1 << hashBits).fill(-distanceMax - 1);
   let written = 0;
   let anchor = 0;
   let at = 0;
   for (const searchEnd = source.length - matchStartMargin; at < searchEnd; ) {
-    const four = view.getInt32(at, true);
-    const hash = Math.imul(four, 0x9e3779b1) >>> (32 - hashBits);
-    const candidate = places[hash] as number;
-    places[hash] = at;
-    if (at - candidate > distanceMax || candidate < 0 || view.getInt32(candidate, true) !== four) {
+    const prefix = view.getInt32(at, true);
+    const hash = Math.imul(prefix, 0x9e3779b1) >>> (32 - hashBits);
+    const candidate = hashTable[hash] as number;
+    hashTable[hash] = at;
+    if (at - candidate > distanceMax || candidate < 0 || view.getInt32(candidate, true) !== prefix) {
       at += 1 + ((at - anchor) >> 6);
       continue;
     }
     const size = matchSize(source, candidate, at);
-    written = putSequence(target, written, source, anchor, at, at - candidate, size);
+    written = writeSequence(target, written, source, anchor, at, at - candidate, size);
     if (written === 0) return 0;
     at += size;
     anchor = at;
   }
-  return putLast(target, written, source, anchor);
+  return writeLastLiterals(target, written, source, anchor);
 }
 
 function matchSize(source: Uint8Array, from: number, at: number): number {
@@ -40,7 +44,7 @@ function matchSize(source: Uint8Array, from: number, at: number): number {
   return size;
 }
 
-function putSequence(
+function writeSequence(
   target: Uint8Array,
   from: number,
   source: Uint8Array,
@@ -54,24 +58,24 @@ function putSequence(
   if (from + 8 + literals + Math.ceil(literals / 255) + Math.ceil(extra / 255) > target.length) return 0;
   let to = from + 1;
   target[from] = (Math.min(literals, 15) << 4) | Math.min(extra, 15);
-  to = putSize(target, to, literals);
+  to = writeLength(target, to, literals);
   target.set(source.subarray(anchor, at), to);
   to += literals;
   target[to++] = distance & 0xff;
   target[to++] = distance >>> 8;
-  return putSize(target, to, extra);
+  return writeLength(target, to, extra);
 }
 
-function putLast(target: Uint8Array, from: number, source: Uint8Array, anchor: number): number {
+function writeLastLiterals(target: Uint8Array, from: number, source: Uint8Array, anchor: number): number {
   const literals = source.length - anchor;
   if (from + 2 + literals + Math.ceil(literals / 255) > target.length) return 0;
   target[from] = Math.min(literals, 15) << 4;
-  const to = putSize(target, from + 1, literals);
+  const to = writeLength(target, from + 1, literals);
   target.set(source.subarray(anchor), to);
   return to + literals;
 }
 
-function putSize(target: Uint8Array, from: number, size: number): number {
+function writeLength(target: Uint8Array, from: number, size: number): number {
   if (size < 15) return from;
   let to = from;
   let rest = size - 15;
@@ -80,35 +84,36 @@ function putSize(target: Uint8Array, from: number, size: number): number {
   return to;
 }
 
-/** Fills `target` from `at` on; matches may reach back before it. Answers where it ended. */
+/** Decompresses into `target` starting at `at`, and returns the end position. Matches may refer to data before `at`. */
 export function decompressBlock(source: Uint8Array, target: Uint8Array, at: number): number {
   const cursor = { at: 0 };
   let to = at;
   while (cursor.at < source.length) {
     const token = source[cursor.at++] as number;
-    const literals = takeSize(source, cursor, token >>> 4);
-    if (cursor.at + literals > source.length || to + literals > target.length) throw new Error('literals beyond the end');
+    const literals = readLength(source, cursor, token >>> 4);
+    if (cursor.at + literals > source.length || to + literals > target.length)
+      throw new Error('literals extend past the end of the buffer');
     target.set(source.subarray(cursor.at, cursor.at + literals), to);
     cursor.at += literals;
     to += literals;
     if (cursor.at === source.length) return to;
-    if (cursor.at + 2 > source.length) throw new Error('a block is cut');
+    if (cursor.at + 2 > source.length) throw new Error('truncated block');
     const distance = (source[cursor.at] as number) | ((source[cursor.at + 1] as number) << 8);
     cursor.at += 2;
-    const size = takeSize(source, cursor, token & 15) + matchSizeMin;
-    if (distance === 0 || distance > to || to + size > target.length) throw new Error('a match beyond the ends');
-    // Byte by byte: a match may overlap what it makes.
+    const size = readLength(source, cursor, token & 15) + matchSizeMin;
+    if (distance === 0 || distance > to || to + size > target.length) throw new Error('match is out of bounds');
+    // Copy byte by byte, because a match may overlap its own output.
     for (const end = to + size; to < end; to++) target[to] = target[to - distance] as number;
   }
-  throw new Error('a block is cut');
+  throw new Error('truncated block');
 }
 
-function takeSize(source: Uint8Array, cursor: { at: number }, bits: number): number {
+function readLength(source: Uint8Array, cursor: { at: number }, bits: number): number {
   if (bits < 15) return bits;
   let size = 15;
   for (;;) {
     const byte = source[cursor.at++];
-    if (byte === undefined) throw new Error('a size is cut');
+    if (byte === undefined) throw new Error('truncated length field');
     size += byte;
     if (byte < 255) return size;
   }

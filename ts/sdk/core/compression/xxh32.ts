@@ -1,4 +1,4 @@
-// xxHash, 32 bits: the checksum inside LZ4 frames.
+// 32-bit xxHash, the checksum used in LZ4 frames.
 
 const prime1 = 0x9e3779b1;
 const prime2 = 0x85ebca77;

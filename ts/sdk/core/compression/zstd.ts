@@ -1,34 +1,37 @@
 import { compress, init } from '@bokuweb/zstd-wasm';
 import { Decompress } from 'fzstd';
-import { type Codec, Collected } from './codec.js';
+import { ChunkBuffer, type Codec } from './codec.js';
 
-/** Decompressed in JavaScript, piece by piece, so that no size that a frame claims is believed; compressed by WebAssembly. */
+/**
+ * Zstandard. Compression uses WebAssembly. Decompression is streamed in JavaScript, so the content size declared by a frame
+ * is never trusted.
+ */
 export const zstd: Codec = {
   async compress(bytes) {
-    await started();
+    await ensureInitialized();
     return compress(bytes as Uint8Array<ArrayBuffer>);
   },
 
   decompress(bytes, sizeMax) {
-    const whole = new Collected(sizeMax);
-    let isWhole = false;
+    const output = new ChunkBuffer(sizeMax);
+    let isComplete = false;
     const stream = new Decompress((part, isLast) => {
-      // The library uses the memory of a part again.
-      whole.add(part.slice());
-      isWhole ||= isLast === true;
+      // Copy the chunk, because the library reuses its memory.
+      output.add(part.slice());
+      isComplete ||= isLast === true;
     });
     stream.push(bytes, true);
-    if (!isWhole) throw new Error('the end is missing');
-    return whole.get();
+    if (!isComplete) throw new Error('truncated frame');
+    return output.get();
   },
 };
 
-let starting: Promise<void> | undefined;
+let initPromise: Promise<void> | undefined;
 
-function started(): Promise<void> {
-  starting ??= init().catch((error: unknown) => {
-    starting = undefined;
+function ensureInitialized(): Promise<void> {
+  initPromise ??= init().catch((error: unknown) => {
+    initPromise = undefined;
     throw error;
   });
-  return starting;
+  return initPromise;
 }

@@ -8,13 +8,13 @@ import type {
   Welcome,
 } from '../../../wire/proto/generated/messages.js';
 import { type Draft, decodeServerMessage, encodeClientMessage } from '../../../wire/proto/messages.js';
-import type { Chance } from '../clock.js';
+import type { Random } from '../clock.js';
 import { ClusterChangedError, closedError, connectionLost, errorOf, LimitError, ProtocolError, timedOut } from '../errors.js';
 import type { Observer } from '../observer.js';
 import {
-  begin,
   type Decision,
   decide,
+  initialDecision,
   type LifecycleAction,
   type LifecycleEvent,
   type LifecycleSettings,
@@ -22,34 +22,37 @@ import {
   tickAt,
 } from './lifecycle.js';
 import { PendingRequests } from './pending.js';
-import { type Closed, closeCodeBase, closedNormally, type Dial, type Transport } from './transport.js';
+import { type CloseInfo, closeCodeBase, closedNormally, type Dial, type Transport } from './transport.js';
 
 export interface ConnectionSettings extends LifecycleSettings {
   readonly url: string;
-  /** Name and version of the client, for the server's log. */
+  /** Client name and version, shown in the server's log. */
   readonly client: string;
   readonly requestTimeoutMs: number;
 }
 
-export interface Surroundings {
+export interface ConnectionRuntime {
   readonly dial: Dial;
   readonly clock: Clock;
-  readonly chance: Chance;
+  readonly random: Random;
   readonly observe: Observer;
 }
 
-/** The cluster that a client has met: another one behind the same address would make nonsense of all it knows. */
-export interface MetCluster {
+/**
+ * The id of the first cluster that the client connected to. If a different cluster appears at the same address, all client
+ * state is invalid.
+ */
+export interface KnownCluster {
   id: string | undefined;
 }
 
-/** Who is told what nobody asked for. */
+/** Receives connection state changes and server-initiated messages. */
 export interface Listener {
   onOpen?(welcome: Welcome): void;
   onLost?(): void;
   onPush?(push: Push): void;
   onEvent?(event: SubscriptionEvent): void;
-  /** The connection will not come back. */
+  /** The connection is closed permanently and will not reconnect. */
   onEnd?(error: Error): void;
 }
 
@@ -64,16 +67,16 @@ type Reply<Name extends Body> =
 const protocolVersion = 1;
 const waitersMax = 10_000;
 
-/** Codes that a new connection would only meet again. */
-const hopeless: ReadonlySet<string> = new Set(['unsupported-version', 'out-of-order', 'malformed']);
+/** Error codes that reconnecting cannot fix. */
+const fatalCodes: ReadonlySet<string> = new Set(['unsupported-version', 'out-of-order', 'malformed']);
 
 /**
- * One connection to a node that comes back by itself. Requests get answers, a typed error, or `connection-lost`; who may repeat
- * them knows that best, so nothing is sent twice here.
+ * A connection to one node that reconnects automatically. Each request ends with a response, a typed error or
+ * `connection-lost`. This class never resends a request, because only the caller knows whether a retry is safe.
  */
 export class Connection {
   readonly #settings: ConnectionSettings;
-  readonly #around: Surroundings;
+  readonly #runtime: ConnectionRuntime;
   readonly #pending = new PendingRequests();
   readonly #listeners = new Set<Listener>();
   readonly #waiters = new Set<{ resolve(): void; reject(error: Error): void }>();
@@ -81,157 +84,169 @@ export class Connection {
   #transport: Transport | undefined;
   #welcome: Welcome | undefined;
   #limits: Limits | undefined;
-  readonly #cluster: MetCluster;
+  readonly #cluster: KnownCluster;
   #session = 0;
-  #ended: Error | undefined;
+  #closeError: Error | undefined;
   #lastFailure = 'not connected yet';
   #cancelTick: () => void = () => undefined;
 
-  constructor(settings: ConnectionSettings, around: Surroundings, cluster: MetCluster = { id: undefined }) {
+  constructor(settings: ConnectionSettings, runtime: ConnectionRuntime, cluster: KnownCluster = { id: undefined }) {
     this.#settings = settings;
-    this.#around = around;
+    this.#runtime = runtime;
     this.#cluster = cluster;
-    const first = begin(this.#now(), settings);
+    const first = initialDecision(this.#now(), settings);
     this.#phase = first.phase;
     this.#apply(first);
   }
 
-  /** Of the server, where the connection is open. */
+  /** The server's handshake response. Undefined unless the connection is open. */
   get welcome(): Welcome | undefined {
     return this.#phase.name === 'open' ? this.#welcome : undefined;
   }
 
-  /** Of the server that was last met. */
+  /** The limits announced in the most recent handshake. */
   get limits(): Limits | undefined {
     return this.#limits;
   }
 
-  /** Counts the times it was open: what belongs to an earlier one is over. */
+  /** Incremented each time the connection opens. State from an earlier session is no longer valid. */
   get session(): number {
     return this.#session;
   }
 
-  /** It will not come back. */
-  get isEnded(): boolean {
-    return this.#ended !== undefined;
+  /** Whether the connection is closed permanently. */
+  get isClosed(): boolean {
+    return this.#closeError !== undefined;
   }
 
-  get requestsCount(): number {
+  get pendingRequestCount(): number {
     return this.#pending.count;
   }
 
-  /** Why the last attempt failed, for people. */
+  /** Human-readable reason for the most recent failure. */
   get lastFailure(): string {
     return this.#lastFailure;
   }
 
-  /** Who comes after the end is told of it too, once the caller has gone on. */
+  /**
+   * Adds a listener and returns a function that removes it. If the connection is already closed permanently, `onEnd` is
+   * called in a microtask.
+   */
   listen(listener: Listener): () => void {
     this.#listeners.add(listener);
-    const ended = this.#ended;
-    if (ended !== undefined) queueMicrotask(() => this.#listeners.has(listener) && listener.onEnd?.(ended));
+    const closeError = this.#closeError;
+    if (closeError !== undefined) queueMicrotask(() => this.#listeners.has(listener) && listener.onEnd?.(closeError));
     return () => this.#listeners.delete(listener);
   }
 
-  /** Resolves when it is open; rejects at the timeout, or when it never will be. */
+  /** Resolves when the connection is open. Rejects on timeout or when the connection is closed permanently. */
   opened(timeoutMs: number): Promise<void> {
-    if (this.#ended !== undefined) return Promise.reject(this.#ended);
+    if (this.#closeError !== undefined) return Promise.reject(this.#closeError);
     if (this.welcome !== undefined) return Promise.resolve();
     if (this.#waiters.size >= waitersMax) {
-      return Promise.reject(new LimitError('buffer-full', `${waitersMax} calls wait for the connection`, true));
+      return Promise.reject(
+        new LimitError('buffer-full', `too many calls are waiting for the connection (limit: ${waitersMax})`, true),
+      );
     }
     return new Promise((resolve, reject) => {
-      const settled = (act: () => void) => () => {
+      const settled = (action: () => void) => () => {
         cancel();
         this.#waiters.delete(waiter);
-        act();
+        action();
       };
-      const late = () => reject(connectionLost(`none within ${timeoutMs} ms: ${this.#lastFailure}`));
-      const cancel = this.#around.clock.after(timeoutMs, () => settled(late)());
+      const rejectWithTimeout = () => reject(connectionLost(`could not reconnect within ${timeoutMs} ms: ${this.#lastFailure}`));
+      const cancel = this.#runtime.clock.after(timeoutMs, () => settled(rejectWithTimeout)());
       const waiter = { resolve: settled(resolve), reject: (error: Error) => settled(() => reject(error))() };
       this.#waiters.add(waiter);
     });
   }
 
-  /** Waits for the connection if need be, then asks. */
+  /** Waits until the connection is open, then sends a request. */
   async call<Name extends Body>(
     body: Draft<ClientMessage>,
-    expects: Name,
+    responseType: Name,
     timeoutMs = this.#settings.requestTimeoutMs,
   ): Promise<Reply<Name>> {
-    const until = this.#now() + timeoutMs;
+    const deadline = this.#now() + timeoutMs;
     await this.opened(timeoutMs);
-    return this.ask(body, expects, Math.max(1, until - this.#now()));
+    return this.request(body, responseType, Math.max(1, deadline - this.#now()));
   }
 
   /**
-   * Asks now: fails with `connection-lost` where the connection is not open. `onReply` is called before anything that comes
-   * behind the answer is read; a promise is told later.
+   * Sends a request immediately, or fails with `connection-lost` if the connection is not open. `onReply` runs
+   * synchronously, before any later message is processed. The promise resolves afterwards.
    */
-  ask<Name extends Body>(
+  request<Name extends Body>(
     body: Draft<ClientMessage>,
-    expects: Name,
+    responseType: Name,
     timeoutMs = this.#settings.requestTimeoutMs,
     onReply?: (reply: Reply<Name>) => void,
   ): Promise<Reply<Name>> {
-    if (this.#ended !== undefined) return Promise.reject(this.#ended);
+    if (this.#closeError !== undefined) return Promise.reject(this.#closeError);
     if (this.welcome === undefined) return Promise.reject(connectionLost(this.#lastFailure));
-    return this.#ask(body, expects, timeoutMs, onReply as ((reply: unknown) => void) | undefined) as Promise<Reply<Name>>;
+    return this.#sendRequest(body, responseType, timeoutMs, onReply as ((reply: unknown) => void) | undefined) as Promise<
+      Reply<Name>
+    >;
   }
 
-  /** Sends what has no answer; false where the connection is not open. */
+  /** Sends a message that has no response. Returns false if the connection is not open. */
   post(body: Draft<ClientMessage>): boolean {
     if (this.welcome === undefined) return false;
     this.#send(encodeClientMessage(body));
     return true;
   }
 
-  /** The network is said to be back. */
+  /** Signals that the network may be available again. */
   wake(): void {
-    this.#happened({ type: 'wake' });
+    this.#handleEvent({ type: 'wake' });
   }
 
-  /** What was understood of the session is wrong: it begins anew. */
-  reset(why: string): void {
+  /** Drops the connection and reconnects. Used when the session state can no longer be trusted. */
+  reset(cause: string): void {
     const transport = this.#transport;
     if (transport === undefined) return;
-    this.#drop(closedNormally, why);
-    this.#lose({ code: closedNormally, reason: why });
+    this.#drop(closedNormally, cause);
+    this.#handleTransportClosed({ code: closedNormally, reason: cause });
   }
 
   close(error: Error = closedError('the client')): void {
-    if (this.#ended !== undefined) return;
-    this.#ended = error;
-    this.#happened({ type: 'close' });
+    if (this.#closeError !== undefined) return;
+    this.#closeError = error;
+    this.#handleEvent({ type: 'close' });
     this.#cancelTick();
     this.#pending.failAll(error);
     for (const waiter of [...this.#waiters]) waiter.reject(error);
     for (const listener of [...this.#listeners]) listener.onEnd?.(error);
   }
 
-  #ask(body: Draft<ClientMessage>, expects: Body, timeoutMs: number, onReply?: (reply: unknown) => void): Promise<unknown> {
-    const { observe, clock } = this.#around;
+  #sendRequest(
+    body: Draft<ClientMessage>,
+    responseType: Body,
+    timeoutMs: number,
+    onReply?: (reply: unknown) => void,
+  ): Promise<unknown> {
+    const { observe, clock } = this.#runtime;
     const startedAt = this.#now();
     return new Promise((resolve, reject) => {
       const end = (error?: Error & { readonly code?: string }) => {
         cancel();
         const failure = error === undefined ? {} : { error: error.code ?? error.name };
-        observe('request.end', { body: expects, durationMs: this.#now() - startedAt, ...failure });
+        observe('request.end', { body: responseType, durationMs: this.#now() - startedAt, ...failure });
         if (error !== undefined) reject(error);
       };
       const id = this.#pending.add({
         settle: (outcome) => {
           if ('error' in outcome) return end(outcome.error);
-          const answer = answerIn(outcome.message, expects);
-          if (answer instanceof Error) return end(answer);
+          const response = extractResponse(outcome.message, responseType);
+          if (response instanceof Error) return end(response);
           end();
-          onReply?.(answer);
-          resolve(answer);
+          onReply?.(response);
+          resolve(response);
         },
       });
       const cancel = clock.after(timeoutMs, () => {
         this.#pending.abandon(id);
-        end(timedOut(expects, timeoutMs));
+        end(timedOut(responseType, timeoutMs));
       });
       this.#send(encodeClientMessage({ ...body, requestId: id }));
     });
@@ -242,69 +257,69 @@ export class Connection {
   }
 
   #now(): number {
-    return this.#around.clock.monotonicMs();
+    return this.#runtime.clock.monotonicMs();
   }
 
-  #happened(event: LifecycleEvent): void {
+  #handleEvent(event: LifecycleEvent): void {
     this.#apply(this.#decide(event));
   }
 
   #decide(event: LifecycleEvent): Decision {
-    return decide(this.#phase, event, this.#now(), this.#settings, this.#around.chance);
+    return decide(this.#phase, event, this.#now(), this.#settings, this.#runtime.random);
   }
 
   #apply({ phase, actions }: Decision): void {
     this.#phase = phase;
-    for (const action of actions) this.#act(action);
+    for (const action of actions) this.#runAction(action);
     this.#cancelTick();
     const due = tickAt(this.#phase);
     if (due === undefined) return;
-    this.#cancelTick = this.#around.clock.after(Math.max(0, due - this.#now()), () => this.#happened({ type: 'tick' }));
+    this.#cancelTick = this.#runtime.clock.after(Math.max(0, due - this.#now()), () => this.#handleEvent({ type: 'tick' }));
   }
 
-  #act(action: LifecycleAction): void {
+  #runAction(action: LifecycleAction): void {
     switch (action) {
       case 'dial':
         this.#dial();
         return;
       case 'greet':
-        this.#greet();
+        this.#sendHello();
         return;
       case 'ping':
-        this.#ask({ ping: {} }, 'pong', this.#settings.silenceMsMax).catch(() => undefined);
+        this.#sendRequest({ ping: {} }, 'pong', this.#settings.pingTimeoutMs).catch(() => undefined);
         return;
       case 'drop':
         if (this.#transport === undefined) return;
         this.#drop(closedNormally, 'closed by the client');
-        this.#lost({ code: closedNormally, reason: 'no answer, or closed by the client' });
+        this.#notifyLost({ code: closedNormally, reason: 'timed out, or closed by the client' });
         return;
     }
   }
 
   #dial(): void {
     const { url } = this.#settings;
-    this.#around.observe('connection.dial', { url });
-    // What an earlier transport still says is not listened to.
+    this.#runtime.observe('connection.dial', { url });
+    // Ignore events from transports that have been replaced.
     const isCurrent = () => this.#transport === transport;
-    const transport = this.#around.dial(url, {
-      onOpen: () => isCurrent() && this.#happened({ type: 'opened' }),
-      onMessage: (bytes) => isCurrent() && this.#hear(bytes),
+    const transport = this.#runtime.dial(url, {
+      onOpen: () => isCurrent() && this.#handleEvent({ type: 'opened' }),
+      onMessage: (bytes) => isCurrent() && this.#handleMessage(bytes),
       onClose: (closed) => {
         if (!isCurrent()) return;
         this.#transport = undefined;
-        this.#lose(closed);
+        this.#handleTransportClosed(closed);
       },
     });
     this.#transport = transport;
   }
 
-  #greet(): void {
+  #sendHello(): void {
     const hello = { version: protocolVersion, client: this.#settings.client };
-    this.#ask({ hello }, 'welcome', this.#settings.connectTimeoutMs).then(
+    this.#sendRequest({ hello }, 'welcome', this.#settings.connectTimeoutMs).then(
       (welcome) => this.#open(welcome as Welcome),
       (error: Error & { readonly code?: string }) => {
         this.#lastFailure = error.message;
-        if (hopeless.has(error.code ?? '')) this.close(error);
+        if (fatalCodes.has(error.code ?? '')) this.close(error);
       },
     );
   }
@@ -312,49 +327,49 @@ export class Connection {
   #open(welcome: Welcome): void {
     if (this.#phase.name !== 'greeting') return;
     if (welcome.version !== protocolVersion) {
-      this.close(new ProtocolError('unsupported-version', `the server speaks version ${welcome.version} of the protocol`));
+      this.close(new ProtocolError('unsupported-version', `the server uses unsupported protocol version ${welcome.version}`));
       return;
     }
     const { id } = this.#cluster;
     if (id !== undefined && id !== welcome.clusterId) {
-      const message = `cluster ${welcome.clusterId} answers where ${id} was`;
-      this.close(new ClusterChangedError('cluster-changed', message, false, 'connect anew, and begin without old positions'));
+      const message = `the cluster at this address changed from ${id} to ${welcome.clusterId}`;
+      this.close(new ClusterChangedError('cluster-changed', message, false, 'create a new client and discard saved positions'));
       return;
     }
     this.#cluster.id = welcome.clusterId;
     this.#welcome = welcome;
     this.#limits = welcome.limits ?? undefined;
     this.#session++;
-    this.#happened({ type: 'welcomed', idleMsMax: welcome.limits?.idleMsMax ?? 0 });
+    this.#handleEvent({ type: 'welcomed', idleMsMax: welcome.limits?.idleMsMax ?? 0 });
     const { url } = this.#settings;
-    this.#around.observe('connection.open', { url, nodeId: welcome.nodeId, clusterId: welcome.clusterId });
+    this.#runtime.observe('connection.open', { url, nodeId: welcome.nodeId, clusterId: welcome.clusterId });
     for (const waiter of [...this.#waiters]) waiter.resolve();
     for (const listener of [...this.#listeners]) listener.onOpen?.(welcome);
   }
 
-  #hear(bytes: Uint8Array): void {
-    // Noted without a new timer for each message: the tick that comes looks again.
+  #handleMessage(bytes: Uint8Array): void {
+    // Update the state without rescheduling the timer for every message. The next tick re-evaluates the deadline.
     this.#phase = this.#decide({ type: 'heard' }).phase;
     const decoded = decodeServerMessage(bytes);
-    if (!decoded.ok) this.reset(`a message of the server is ${decoded.error}`);
-    else if (decoded.value.requestId === 0) this.#told(decoded.value);
-    else this.#answered(decoded.value);
+    if (!decoded.ok) this.reset(`invalid message from the server: ${decoded.error}`);
+    else if (decoded.value.requestId === 0) this.#handleNotification(decoded.value);
+    else this.#handleResponse(decoded.value);
   }
 
-  #answered(message: ServerMessage): void {
-    if (!this.#pending.answer(message)) this.reset(`an answer to request ${message.requestId}, which was not asked`);
-    if (this.#pending.count === 0) this.#happenedIfDraining();
+  #handleResponse(message: ServerMessage): void {
+    if (!this.#pending.complete(message)) this.reset(`received a response to unknown request ${message.requestId}`);
+    if (this.#pending.count === 0) this.#finishDraining();
   }
 
-  // Not before who waits for the last answer has it: the drop tells them that all is lost.
-  #happenedIfDraining(): void {
+  // Deferred to a microtask so that the caller receives the last response before the drop reports a lost connection.
+  #finishDraining(): void {
     if (this.#phase.name !== 'draining') return;
     queueMicrotask(() => {
-      if (this.#pending.count === 0) this.#happened({ type: 'drained' });
+      if (this.#pending.count === 0) this.#handleEvent({ type: 'drained' });
     });
   }
 
-  #told(message: ServerMessage): void {
+  #handleNotification(message: ServerMessage): void {
     switch (message.body) {
       case 'push':
         for (const listener of this.#listeners) listener.onPush?.(message.push);
@@ -364,18 +379,18 @@ export class Connection {
         return;
       case 'goodbye':
         this.#lastFailure = message.goodbye.reason;
-        this.#happened({ type: 'goodbye', reconnectAfterMs: message.goodbye.reconnectAfterMs });
-        if (this.#pending.count === 0) this.#happenedIfDraining();
+        this.#handleEvent({ type: 'goodbye', reconnectAfterMs: message.goodbye.reconnectAfterMs });
+        if (this.#pending.count === 0) this.#finishDraining();
         return;
       case 'error': {
         const error = errorOf(message.error);
         this.#lastFailure = error.message;
-        // The close follows; the next attempt waits, unless it would only meet the same.
-        if (hopeless.has(error.code)) this.close(error);
+        // The server closes the connection next. The client reconnects after a backoff unless the error is fatal.
+        if (fatalCodes.has(error.code)) this.close(error);
         return;
       }
       default:
-        // Of a newer server: nothing that version 1 must understand.
+        // A message type from a newer server. Version 1 clients may ignore it.
         return;
     }
   }
@@ -386,30 +401,30 @@ export class Connection {
     transport?.close(code, reason);
   }
 
-  #lose(closed: Closed): void {
-    this.#happened({ type: 'lost' });
-    this.#lost(closed);
+  #handleTransportClosed(closed: CloseInfo): void {
+    this.#handleEvent({ type: 'lost' });
+    this.#notifyLost(closed);
   }
 
-  #lost({ code, reason }: Closed): void {
-    const why = reason || (code >= closeCodeBase ? `closed with ${code}` : this.#failureOf(code));
-    if (reason !== '' || code !== closedNormally) this.#lastFailure = why;
+  #notifyLost({ code, reason }: CloseInfo): void {
+    const cause = reason || (code >= closeCodeBase ? `closed with code ${code}` : this.#describeCloseCode(code));
+    if (reason !== '' || code !== closedNormally) this.#lastFailure = cause;
     this.#welcome = undefined;
-    this.#around.observe('connection.lost', { url: this.#settings.url, code, reason: why });
-    this.#pending.failAll(this.#ended ?? connectionLost(why));
+    this.#runtime.observe('connection.lost', { url: this.#settings.url, code, reason: cause });
+    this.#pending.failAll(this.#closeError ?? connectionLost(cause));
     for (const listener of [...this.#listeners]) listener.onLost?.();
   }
 
-  #failureOf(code: number): string {
-    return code === 1006 ? `no connection to ${this.#settings.url}` : `closed with ${code}`;
+  #describeCloseCode(code: number): string {
+    return code === 1006 ? `cannot reach ${this.#settings.url}` : `closed with code ${code}`;
   }
 }
 
-function answerIn(message: ServerMessage, expects: Body): unknown {
+function extractResponse(message: ServerMessage, responseType: Body): unknown {
   if (message.body === 'error') return errorOf(message.error);
-  if (message.body === expects) return (message as unknown as Record<string, unknown>)[expects];
+  if (message.body === responseType) return (message as unknown as Record<string, unknown>)[responseType];
   return new ProtocolError(
     'unexpected-reply',
-    `asked for ${expects}, the server answered with ${message.body ?? 'nothing known'}`,
+    `expected a ${responseType} response, but got ${message.body ?? 'an unknown message'}`,
   );
 }

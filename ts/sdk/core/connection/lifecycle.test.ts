@@ -1,12 +1,12 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { begin, decide, type LifecycleEvent, type LifecycleSettings, type Phase, tickAt } from './lifecycle.js';
+import { decide, initialDecision, type LifecycleEvent, type LifecycleSettings, type Phase, tickAt } from './lifecycle.js';
 
-const settings: LifecycleSettings = { backoff: { firstMs: 100, mostMs: 5000 }, connectTimeoutMs: 1000, silenceMsMax: 30_000 };
+const settings: LifecycleSettings = { backoff: { initialMs: 100, maxMs: 5000 }, connectTimeoutMs: 1000, pingTimeoutMs: 30_000 };
 const half = () => 0.5;
 
-/** Plays events, each after some milliseconds; answers the phase and all actions. */
-function play(events: readonly (readonly [number, LifecycleEvent])[], from = begin(0, settings)) {
+/** Applies each event after its delay in milliseconds. Returns the final phase and all actions. */
+function runEvents(events: readonly (readonly [number, LifecycleEvent])[], from = initialDecision(0, settings)) {
   let now = 0;
   let { phase } = from;
   const actions = [...from.actions];
@@ -23,60 +23,60 @@ const opened = [0, { type: 'opened' }] as const;
 const welcomed = [0, { type: 'welcomed', idleMsMax: 30_000 }] as const;
 const lost = [0, { type: 'lost' }] as const;
 
-test('a connection is dialed, greeted and open', () => {
-  const { phase, actions } = play([opened, welcomed]);
+test('opens after dialing and completing the handshake', () => {
+  const { phase, actions } = runEvents([opened, welcomed]);
   expect([phase.name, actions]).toEqual(['open', ['dial', 'greet']]);
 });
 
-test('attempts wait longer and longer, and a success begins anew', () => {
+test('backs off exponentially and resets the backoff after a successful connection', () => {
   const waits = [];
-  let { phase } = begin(0, settings);
+  let { phase } = initialDecision(0, settings);
   for (let index = 0; index < 8; index++) {
     phase = decide(phase, { type: 'lost' }, 0, settings, half).phase;
     waits.push(tickAt(phase));
     phase = decide(phase, { type: 'tick' }, 100_000, settings, half).phase;
   }
   expect(waits).toEqual([150, 300, 600, 1200, 2400, 3750, 3750, 3750]);
-  expect(tickAt(play([opened, welcomed, lost]).phase)).toBe(75);
+  expect(tickAt(runEvents([opened, welcomed, lost]).phase)).toBe(75);
 });
 
-test('no answer to dialing or greeting drops it', () => {
-  expect(play([[1000, { type: 'tick' }]]).actions).toEqual(['dial', 'drop']);
-  expect(play([opened, [1000, { type: 'tick' }]]).actions).toEqual(['dial', 'greet', 'drop']);
-  expect(play([opened, [999, { type: 'tick' }]]).actions).toEqual(['dial', 'greet']);
+test('drops the connection when dialing or the handshake times out', () => {
+  expect(runEvents([[1000, { type: 'tick' }]]).actions).toEqual(['dial', 'drop']);
+  expect(runEvents([opened, [1000, { type: 'tick' }]]).actions).toEqual(['dial', 'greet', 'drop']);
+  expect(runEvents([opened, [999, { type: 'tick' }]]).actions).toEqual(['dial', 'greet']);
 });
 
-test('a quiet connection is pinged, a silent server given up', () => {
+test('pings an idle connection and drops it if the server does not respond', () => {
   const tick: LifecycleEvent = { type: 'tick' };
-  expect(play([opened, welcomed, [10_000, tick]]).actions).toEqual(['dial', 'greet', 'ping']);
-  expect(play([opened, welcomed, [10_000, tick], [20_000, tick], [10_000, tick]]).actions.at(-1)).toBe('drop');
+  expect(runEvents([opened, welcomed, [10_000, tick]]).actions).toEqual(['dial', 'greet', 'ping']);
+  expect(runEvents([opened, welcomed, [10_000, tick], [20_000, tick], [10_000, tick]]).actions.at(-1)).toBe('drop');
   const heard: LifecycleEvent = { type: 'heard' };
-  expect(play([opened, welcomed, [10_000, tick], [0, heard], [30_000, tick]]).actions.at(-1)).toBe('ping');
+  expect(runEvents([opened, welcomed, [10_000, tick], [0, heard], [30_000, tick]]).actions.at(-1)).toBe('ping');
 });
 
-test('a connection is not given up for a silence in which nobody asked', () => {
+test('does not drop a silent connection when no ping is outstanding', () => {
   const tick: LifecycleEvent = { type: 'tick' };
   const heard: LifecycleEvent = { type: 'heard' };
-  // A hidden page has a timer a minute, one that slept had none at all.
+  // A hidden page gets one timer per minute, and a suspended page gets none.
   for (const late of [60_000, 10 * 3_600_000]) {
-    const { phase, actions, now } = play([opened, welcomed, [late, tick], [10, heard], [late, tick], [10, heard]]);
+    const { phase, actions, now } = runEvents([opened, welcomed, [late, tick], [10, heard], [late, tick], [10, heard]]);
     expect(actions).toEqual(['dial', 'greet', 'ping', 'ping']);
     expect(tickAt(phase)).toBeGreaterThan(now);
   }
-  const woken = play([opened, welcomed, [60_000, { type: 'wake' }], [10, tick], [10, heard], [10_000, tick]]);
+  const woken = runEvents([opened, welcomed, [60_000, { type: 'wake' }], [10, tick], [10, heard], [10_000, tick]]);
   expect(woken.actions).toEqual(['dial', 'greet', 'ping', 'ping']);
 });
 
-test('after a goodbye it is dropped when drained, and comes back when told', () => {
+test('after a goodbye, drops the connection once drained and reconnects after the requested delay', () => {
   const goodbye: LifecycleEvent = { type: 'goodbye', reconnectAfterMs: 2000 };
-  const { phase, actions } = play([opened, welcomed, [0, goodbye], [0, { type: 'drained' }]]);
+  const { phase, actions } = runEvents([opened, welcomed, [0, goodbye], [0, { type: 'drained' }]]);
   expect([phase.name, actions.at(-1), tickAt(phase)]).toEqual(['waiting', 'drop', 2075]);
-  expect(play([opened, welcomed, [0, goodbye], [10_000, { type: 'tick' }]]).actions.at(-1)).toBe('drop');
+  expect(runEvents([opened, welcomed, [0, goodbye], [10_000, { type: 'tick' }]]).actions.at(-1)).toBe('drop');
 });
 
-test('a network that is back ends the wait, and tries what seems open', () => {
-  expect(play([lost, [0, { type: 'wake' }]]).actions).toEqual(['dial', 'dial']);
-  const { phase, actions } = play([opened, welcomed, [0, { type: 'wake' }]]);
+test('a wake event skips the backoff, or pings a connection that appears open', () => {
+  expect(runEvents([lost, [0, { type: 'wake' }]]).actions).toEqual(['dial', 'dial']);
+  const { phase, actions } = runEvents([opened, welcomed, [0, { type: 'wake' }]]);
   expect([actions.at(-1), tickAt(phase)]).toEqual(['ping', 1000]);
 });
 
@@ -88,13 +88,13 @@ const anyEvent: fc.Arbitrary<LifecycleEvent> = fc.oneof(
   ),
 );
 
-test('whatever happens, one transport at a time, always a next step, and closed is for good', () => {
+test('for any event sequence, has at most one transport, always has a next tick, and stays closed once closed', () => {
   const property = fc.property(fc.array(fc.tuple(fc.integer({ min: 0, max: 40_000 }), anyEvent)), (events) => {
     let hasTransport = true;
     let now = 0;
-    let phase: Phase = begin(0, settings).phase;
+    let phase: Phase = initialDecision(0, settings).phase;
     for (const [afterMs, event] of events) {
-      // A transport says nothing once it is gone.
+      // A closed transport emits no events.
       if (!hasTransport && ['opened', 'welcomed', 'goodbye', 'lost', 'heard', 'drained'].includes(event.type)) continue;
       now += afterMs;
       const decision = decide(phase, event, now, settings, half);

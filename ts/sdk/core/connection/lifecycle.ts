@@ -1,26 +1,28 @@
 import { type Backoff, backoffMs } from '../backoff.js';
-import type { Chance } from '../clock.js';
+import type { Random } from '../clock.js';
 
-// When to dial, greet, ping, give up on and drop a connection: decided here, done in connection.ts.
+// Pure state machine that decides when to dial, handshake, ping and drop a connection. connection.ts performs the actions.
 //
-//   dialing ─opened─► greeting ─welcomed─► open ─goodbye─► draining
-//      ▲                  │                 │                 │
-//      └──── waiting ◄────┴───── lost ──────┴─────────────────┘        closed: for good
+// ```
+// dialing ─opened─► greeting ─welcomed─► open ─goodbye─► draining
+//    ▲                  │                 │                 │
+//    └──── waiting ◄────┴───── lost ──────┴─────────────────┘        closed: terminal
+// ```
 
 export interface LifecycleSettings {
   readonly backoff: Backoff;
-  /** For dialing and greeting, each. */
+  /** Applies separately to dialing and to the handshake. */
   readonly connectTimeoutMs: number;
-  /** A server that says nothing for so long after a ping is taken for gone. */
-  readonly silenceMsMax: number;
+  /** The server is considered dead if it sends nothing for this long after a ping. */
+  readonly pingTimeoutMs: number;
 }
 
 interface Open {
   readonly name: 'open';
   readonly pingEveryMs: number;
   readonly pingAt: number;
-  /** Until then something must be heard; infinite: it was, since the last ping. */
-  readonly answerBy: number;
+  /** Deadline for receiving any message. Infinite if a message has arrived since the last ping. */
+  readonly responseDeadline: number;
 }
 
 export type Phase =
@@ -32,13 +34,13 @@ export type Phase =
 
 export type LifecycleEvent =
   | { readonly type: 'opened' | 'drained' | 'tick' | 'heard' | 'close' }
-  /** The network is said to be back: what waits stops waiting, what seems open is tried. */
+  /** The network may be available again: skip the backoff, or ping a connection that appears open. */
   | { readonly type: 'wake' }
   | { readonly type: 'welcomed'; readonly idleMsMax: number }
   | { readonly type: 'goodbye'; readonly reconnectAfterMs: number }
   | { readonly type: 'lost' };
 
-/** Done by connection.ts, in this order. `drop` ends the transport without asking it for a `lost`. */
+/** Actions that connection.ts performs in order. `drop` closes the transport without producing a `lost` event. */
 export type LifecycleAction = 'dial' | 'greet' | 'ping' | 'drop';
 
 export interface Decision {
@@ -46,45 +48,51 @@ export interface Decision {
   readonly actions: readonly LifecycleAction[];
 }
 
-const nothing: readonly LifecycleAction[] = [];
-/** How long the requests under way may hold off the end that a server has announced. */
+const noActions: readonly LifecycleAction[] = [];
+/** How long in-flight requests may delay the disconnect after the server's goodbye. */
 const drainMsMax = 10_000;
 
-export function begin(now: number, settings: LifecycleSettings): Decision {
+export function initialDecision(now: number, settings: LifecycleSettings): Decision {
   return dial(0, now, settings);
 }
 
-export function decide(phase: Phase, event: LifecycleEvent, now: number, settings: LifecycleSettings, chance: Chance): Decision {
-  if (phase.name === 'closed') return { phase, actions: nothing };
+export function decide(phase: Phase, event: LifecycleEvent, now: number, settings: LifecycleSettings, random: Random): Decision {
+  if (phase.name === 'closed') return { phase, actions: noActions };
   switch (event.type) {
     case 'close':
       return { phase: { name: 'closed' }, actions: ['drop'] };
     case 'lost':
-      return wait(phase, now, settings, chance);
+      return wait(phase, now, settings, random);
     case 'opened':
-      if (phase.name !== 'dialing') return { phase, actions: nothing };
+      if (phase.name !== 'dialing') return { phase, actions: noActions };
       return { phase: { ...phase, name: 'greeting', until: now + settings.connectTimeoutMs }, actions: ['greet'] };
     case 'welcomed':
       return welcome(phase, event.idleMsMax, now);
     case 'goodbye':
-      if (phase.name !== 'open') return { phase, actions: nothing };
-      return { phase: { name: 'draining', reconnectAfterMs: event.reconnectAfterMs, until: now + drainMsMax }, actions: nothing };
+      if (phase.name !== 'open') return { phase, actions: noActions };
+      return {
+        phase: { name: 'draining', reconnectAfterMs: event.reconnectAfterMs, until: now + drainMsMax },
+        actions: noActions,
+      };
     case 'drained':
-      return phase.name === 'draining' ? dropAndWait(phase, now, settings, chance) : { phase, actions: nothing };
+      return phase.name === 'draining' ? dropAndWait(phase, now, settings, random) : { phase, actions: noActions };
     case 'heard':
-      return { phase: phase.name === 'open' ? { ...phase, answerBy: Number.POSITIVE_INFINITY } : phase, actions: nothing };
+      return {
+        phase: phase.name === 'open' ? { ...phase, responseDeadline: Number.POSITIVE_INFINITY } : phase,
+        actions: noActions,
+      };
     case 'wake':
       return wake(phase, now, settings);
     case 'tick':
-      return tick(phase, now, settings, chance);
+      return tick(phase, now, settings, random);
   }
 }
 
-/** When `tick` is due; undefined: never. */
+/** When the next `tick` event is due, or undefined if none is needed. */
 export function tickAt(phase: Phase): number | undefined {
   if (phase.name === 'closed') return undefined;
   if (phase.name !== 'open') return phase.until;
-  return Math.min(phase.pingAt, phase.answerBy);
+  return Math.min(phase.pingAt, phase.responseDeadline);
 }
 
 function dial(attempt: number, now: number, { connectTimeoutMs }: LifecycleSettings): Decision {
@@ -92,40 +100,41 @@ function dial(attempt: number, now: number, { connectTimeoutMs }: LifecycleSetti
 }
 
 function welcome(phase: Phase, idleMsMax: number, now: number): Decision {
-  if (phase.name !== 'greeting') return { phase, actions: nothing };
-  // Three chances before the server's own limit; without one, often enough to notice a dead network.
+  if (phase.name !== 'greeting') return { phase, actions: noActions };
+  // Ping three times within the server's idle timeout, and at least every 10 s to detect a dead network.
   const pingEveryMs = Math.min(idleMsMax > 0 ? idleMsMax / 3 : Number.POSITIVE_INFINITY, 10_000);
-  const answerBy = Number.POSITIVE_INFINITY;
-  return { phase: { name: 'open', pingEveryMs, pingAt: now + pingEveryMs, answerBy }, actions: nothing };
+  const responseDeadline = Number.POSITIVE_INFINITY;
+  return { phase: { name: 'open', pingEveryMs, pingAt: now + pingEveryMs, responseDeadline }, actions: noActions };
 }
 
-function ping(phase: Open, now: number, answerBy: number): Decision {
-  return { phase: { ...phase, pingAt: now + phase.pingEveryMs, answerBy }, actions: ['ping'] };
+function ping(phase: Open, now: number, responseDeadline: number): Decision {
+  return { phase: { ...phase, pingAt: now + phase.pingEveryMs, responseDeadline }, actions: ['ping'] };
 }
 
-function wait(phase: Phase, now: number, settings: LifecycleSettings, chance: Chance): Decision {
-  if (phase.name === 'waiting') return { phase, actions: nothing };
+function wait(phase: Phase, now: number, settings: LifecycleSettings, random: Random): Decision {
+  if (phase.name === 'waiting') return { phase, actions: noActions };
   const attempt = 'attempt' in phase ? phase.attempt + 1 : 0;
   const delay = phase.name === 'draining' ? phase.reconnectAfterMs : 0;
-  const until = now + delay + backoffMs(settings.backoff, attempt, chance);
-  return { phase: { name: 'waiting', attempt, until }, actions: nothing };
+  const until = now + delay + backoffMs(settings.backoff, attempt, random);
+  return { phase: { name: 'waiting', attempt, until }, actions: noActions };
 }
 
-function dropAndWait(phase: Phase, now: number, settings: LifecycleSettings, chance: Chance): Decision {
-  return { phase: wait(phase, now, settings, chance).phase, actions: ['drop'] };
+function dropAndWait(phase: Phase, now: number, settings: LifecycleSettings, random: Random): Decision {
+  return { phase: wait(phase, now, settings, random).phase, actions: ['drop'] };
 }
 
 function wake(phase: Phase, now: number, settings: LifecycleSettings): Decision {
   if (phase.name === 'waiting') return dial(phase.attempt, now, settings);
-  // A socket that slept may be dead without knowing: an answer to this ping must come soon.
-  return phase.name === 'open' ? ping(phase, now, now + settings.connectTimeoutMs) : { phase, actions: nothing };
+  // After a suspend the socket may be dead without having been closed, so this ping gets the shorter connect timeout.
+  return phase.name === 'open' ? ping(phase, now, now + settings.connectTimeoutMs) : { phase, actions: noActions };
 }
 
-function tick(phase: Phase, now: number, settings: LifecycleSettings, chance: Chance): Decision {
+function tick(phase: Phase, now: number, settings: LifecycleSettings, random: Random): Decision {
   const due = tickAt(phase);
-  if (due === undefined || now < due) return { phase, actions: nothing };
+  if (due === undefined || now < due) return { phase, actions: noActions };
   if (phase.name === 'waiting') return dial(phase.attempt, now, settings);
-  // Silence alone proves nothing: timers of a hidden page come late, and nobody may have asked.
-  if (phase.name !== 'open' || now >= phase.answerBy) return dropAndWait(phase, now, settings, chance);
-  return ping(phase, now, Math.min(phase.answerBy, now + settings.silenceMsMax));
+  // An open connection is dropped only if a ping went unanswered. Silence alone proves nothing: timers in a hidden page fire
+  // late, so no ping may have been sent.
+  if (phase.name !== 'open' || now >= phase.responseDeadline) return dropAndWait(phase, now, settings, random);
+  return ping(phase, now, Math.min(phase.responseDeadline, now + settings.pingTimeoutMs));
 }

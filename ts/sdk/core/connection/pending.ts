@@ -1,23 +1,23 @@
 import type { ServerMessage } from '../../../wire/proto/generated/messages.js';
 
-/** A request that waits for its answer. */
-export interface Pending {
+/** A request that is waiting for its response. */
+export interface PendingRequest {
   settle(outcome: { readonly message: ServerMessage } | { readonly error: Error }): void;
 }
 
 const idMax = 2 ** 32 - 1;
 
-/** Requests by id. An id is free again when the server has answered, also where nobody waits for the answer any more. */
+/** In-flight requests by id. An id stays reserved until the server responds, even if the caller has stopped waiting. */
 export class PendingRequests {
-  readonly #pending = new Map<number, Pending | undefined>();
+  readonly #pending = new Map<number, PendingRequest | undefined>();
   #lastId = 0;
 
-  /** Those that the server has not answered. */
+  /** Number of requests that the server has not responded to. */
   get count(): number {
     return this.#pending.size;
   }
 
-  add(pending: Pending): number {
+  add(pending: PendingRequest): number {
     do {
       this.#lastId = this.#lastId === idMax ? 1 : this.#lastId + 1;
     } while (this.#pending.has(this.#lastId));
@@ -25,13 +25,13 @@ export class PendingRequests {
     return this.#lastId;
   }
 
-  /** Nobody waits any more, but the server still owes the answer. */
+  /** Stops waiting for a request. Its id stays reserved because the response may still arrive. */
   abandon(id: number): void {
     if (this.#pending.has(id)) this.#pending.set(id, undefined);
   }
 
-  /** False: this was no request's id. */
-  answer(message: ServerMessage): boolean {
+  /** Completes the request that `message` responds to. Returns false if the id is unknown. */
+  complete(message: ServerMessage): boolean {
     if (!this.#pending.has(message.requestId)) return false;
     const pending = this.#pending.get(message.requestId);
     this.#pending.delete(message.requestId);

@@ -1,21 +1,21 @@
-// What a runtime brings: a WebSocket, reduced to what the protocol needs. Each callback comes after `dial` has returned, and
-// `onClose` comes once, last, whoever closed.
+// The minimal WebSocket interface that each runtime implements. No callback is called before `dial` returns. `onClose` is
+// called exactly once and last, whichever side closed the socket.
 
-export interface Closed {
-  /** Of the WebSocket; 1006 where there was no closing handshake. */
+export interface CloseInfo {
+  /** The WebSocket close code. 1006 if there was no closing handshake. */
   readonly code: number;
   readonly reason: string;
 }
 
 export interface TransportEvents {
   onOpen(): void;
-  /** The bytes belong to the callee. */
+  /** The callee takes ownership of the bytes. */
   onMessage(bytes: Uint8Array): void;
-  onClose(closed: Closed): void;
+  onClose(closed: CloseInfo): void;
 }
 
 export interface Transport {
-  /** The bytes are not changed afterwards. */
+  /** The caller must not modify the bytes afterwards. */
   send(bytes: Uint8Array): void;
   close(code: number, reason: string): void;
 }
@@ -24,6 +24,6 @@ export type Dial = (url: string, events: TransportEvents) => Transport;
 
 export const subprotocol = 'millrace.v1';
 
-/** Where a connection error adds this to an ErrorCode, it is the WebSocket's close code. */
+/** A connection-level error closes the WebSocket with this base plus its ErrorCode. */
 export const closeCodeBase = 4000;
 export const closedNormally = 1000;

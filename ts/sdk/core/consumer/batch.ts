@@ -1,11 +1,11 @@
-import { BatchHeader, hasRightCrc, recordsOf } from '../../../wire/records/header.js';
+import { BatchHeader, hasValidCrc, recordsOf } from '../../../wire/records/header.js';
 import { type BatchRecord, type RecordHeader, RecordReader } from '../../../wire/records/iterate.js';
 import { RecordScan } from '../../../wire/records/scan.js';
 import type { Context } from '../context.js';
 import { CorruptDataError } from '../errors.js';
 import type { ConsumerSettings } from './options.js';
 
-/** How records are made of bytes. */
+/** The key and value deserializers. */
 type Deserializers = Pick<ConsumerSettings, 'key' | 'value'>;
 
 export interface ConsumedHeader {
@@ -17,38 +17,41 @@ export interface ConsumedRecord<Key = Uint8Array | null, Value = Uint8Array | nu
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
-  /** Milliseconds since 1970; -1 where there is none. */
+  /** Milliseconds since the Unix epoch, or -1 if the record has no timestamp. */
   readonly timestamp: number;
   readonly key: Key;
   readonly value: Value;
   readonly headers: readonly ConsumedHeader[];
 }
 
-/** One stored batch. */
+/** A record batch as it is stored in the log. */
 export interface ConsumedBatch<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly topic: string;
   readonly partition: number;
-  /** Where this partition goes on. */
+  /** The next offset to read in this partition. */
   readonly nextOffset: number;
   readonly leaderEpoch: number;
-  /** Of the partition, when this batch was pushed. */
+  /** The partition's high watermark when this batch was pushed. */
   readonly highWatermark: number;
-  /** Those that were wanted, made as they are asked for: a loop over them keeps none, and may be repeated. */
+  /**
+   * The batch's records within the requested range. They are decoded lazily and not cached, and can be iterated more than
+   * once.
+   */
   readonly records: Iterable<ConsumedRecord<Key, Value>>;
 }
 
-/** One batch as it was stored, its records where they lie: no object is made of any. */
+/** A stored batch whose records are read in place, without allocating an object per record. */
 export class StoredBatch {
   readonly topic: string;
   readonly partition: number;
-  /** Where this partition goes on. */
+  /** The next offset to read in this partition. */
   readonly nextOffset: number;
-  /** Of the partition, when this batch was pushed. */
+  /** The partition's high watermark when this batch was pushed. */
   readonly highWatermark: number;
   readonly #scan: () => RecordScan | undefined;
 
-  /** Use `storedBatches` of a consumer. */
-  constructor({ topic, partition }: Place, records: StoredRecords, nextOffset: number, highWatermark: number) {
+  /** Internal. Use `Consumer.storedBatches`. */
+  constructor({ topic, partition }: TopicPartition, records: StoredRecords, nextOffset: number, highWatermark: number) {
     this.topic = topic;
     this.partition = partition;
     this.nextOffset = nextOffset;
@@ -56,14 +59,14 @@ export class StoredBatch {
     this.#scan = records.scan();
   }
 
-  /** The next record; undefined behind the last one. It is the same scan each time, one record further. */
+  /** Advances to the next record, or returns undefined after the last one. Every call returns the same cursor object. */
   next(): RecordScan | undefined {
     return this.#scan();
   }
 }
 
-/** Where a batch was found, for the texts of errors. */
-interface Place {
+/** The partition that a batch belongs to. */
+interface TopicPartition {
   readonly topic: string;
   readonly partition: number;
 }
@@ -71,45 +74,46 @@ interface Place {
 const nameDecoder = new TextDecoder();
 const noHeaders: readonly ConsumedHeader[] = [];
 
-/** The next whole batch of pushed bytes. */
-export function headerIn(bytes: Uint8Array, place: Place): BatchHeader {
+/** Parses the header of the first batch in `bytes` and checks that the batch is complete. */
+export function parseBatchHeader(bytes: Uint8Array, topicPartition: TopicPartition): BatchHeader {
   const parsed = BatchHeader.parse(bytes);
-  if (!parsed.ok) throw corrupt(place, undefined, parsed.error);
-  if (parsed.value.size > bytes.length) throw corrupt(place, parsed.value.baseOffset, 'it is cut');
+  if (!parsed.ok) throw corruptBatchError(topicPartition, undefined, parsed.error);
+  if (parsed.value.size > bytes.length)
+    throw corruptBatchError(topicPartition, parsed.value.baseOffset, 'the batch is truncated');
   return parsed.value;
 }
 
-export function checkCrc(batch: Uint8Array, header: BatchHeader, place: Place, context: Context): void {
-  if (!hasRightCrc(batch, header, context.crc32c)) throw corrupt(place, header.baseOffset, 'its checksum is wrong');
+export function checkCrc(batch: Uint8Array, header: BatchHeader, topicPartition: TopicPartition, context: Context): void {
+  if (!hasValidCrc(batch, header, context.crc32c)) throw corruptBatchError(topicPartition, header.baseOffset, 'CRC mismatch');
 }
 
-/** Compressed records need a moment; others are there at once. */
-export function plainRecords(
+/** Returns the batch's uncompressed record bytes: directly if it is not compressed, otherwise as a promise. */
+export function decompressRecords(
   batch: Uint8Array,
   header: BatchHeader,
-  place: Place,
+  topicPartition: TopicPartition,
   context: Context,
 ): Uint8Array | Promise<Uint8Array> {
   const { compression } = header;
   if (compression === 'none') return recordsOf(batch, header);
-  if (compression === undefined) throw corrupt(place, header.baseOffset, 'its compression is unknown');
+  if (compression === undefined) throw corruptBatchError(topicPartition, header.baseOffset, 'unknown compression codec');
   return context.codecs.decompress(compression, recordsOf(batch, header));
 }
 
-/** The records of a stored batch from an offset on and below another one, decompressed. */
+/** The decompressed records of a stored batch, restricted to offsets from `from` (inclusive) to `limit` (exclusive). */
 export class StoredRecords {
   readonly #header: BatchHeader;
-  readonly #plain: Uint8Array;
+  readonly #recordBytes: Uint8Array;
   readonly #from: number;
   readonly #limit: number;
-  readonly #place: Place;
+  readonly #topicPartition: TopicPartition;
 
-  constructor(header: BatchHeader, plain: Uint8Array, from: number, limit: number, place: Place) {
+  constructor(header: BatchHeader, recordBytes: Uint8Array, from: number, limit: number, topicPartition: TopicPartition) {
     this.#header = header;
-    this.#plain = plain;
+    this.#recordBytes = recordBytes;
     this.#from = from;
     this.#limit = limit;
-    this.#place = place;
+    this.#topicPartition = topicPartition;
   }
 
   get isEmpty(): boolean {
@@ -117,37 +121,37 @@ export class StoredRecords {
   }
 
   startingAt(offset: number): StoredRecords {
-    return new StoredRecords(this.#header, this.#plain, offset, this.#limit, this.#place);
+    return new StoredRecords(this.#header, this.#recordBytes, offset, this.#limit, this.#topicPartition);
   }
 
-  /** Gives one record a call, undefined behind the last. */
+  /** Returns a function that yields one record per call, and undefined after the last one. */
   reader(): () => BatchRecord | undefined {
-    const reader = new RecordReader(this.#header, this.#plain);
+    const reader = new RecordReader(this.#header, this.#recordBytes);
     return () => {
-      for (let taken = reader.next(); taken !== undefined; taken = reader.next()) {
-        if (typeof taken === 'string') throw corrupt(this.#place, this.#header.baseOffset, taken);
-        if (taken.offset >= this.#limit) return undefined;
-        if (taken.offset >= this.#from) return taken;
+      for (let record = reader.next(); record !== undefined; record = reader.next()) {
+        if (typeof record === 'string') throw corruptBatchError(this.#topicPartition, this.#header.baseOffset, record);
+        if (record.offset >= this.#limit) return undefined;
+        if (record.offset >= this.#from) return record;
       }
       return undefined;
     };
   }
 
-  /** Goes one record further a call, without an object of any; undefined behind the last. */
+  /** Like `reader`, but advances a single cursor instead of allocating an object per record. */
   scan(): () => RecordScan | undefined {
-    const scan = new RecordScan(this.#header, this.#plain);
+    const scan = new RecordScan(this.#header, this.#recordBytes);
     return () => {
       while (scan.next()) {
         if (scan.offset >= this.#limit) return undefined;
         if (scan.offset >= this.#from) return scan;
       }
-      if (scan.problem !== undefined) throw corrupt(this.#place, this.#header.baseOffset, scan.problem);
+      if (scan.problem !== undefined) throw corruptBatchError(this.#topicPartition, this.#header.baseOffset, scan.problem);
       return undefined;
     };
   }
 
-  /** As the application sees them. */
-  consumed(settings: Deserializers): Iterable<ConsumedRecord<unknown, unknown>> {
+  /** Returns the records deserialized for the application. */
+  deserialized(settings: Deserializers): Iterable<ConsumedRecord<unknown, unknown>> {
     return { [Symbol.iterator]: () => this.#iterator(settings) };
   }
 
@@ -157,16 +161,16 @@ export class StoredRecords {
       next: () => {
         const record = read();
         if (record === undefined) return { done: true, value: undefined };
-        return { done: false, value: consumedRecord(record, this.#place, settings) };
+        return { done: false, value: deserializeRecord(record, this.#topicPartition, settings) };
       },
     };
   }
 }
 
-/** As the application sees it. Throws what a deserializer throws. */
-export function consumedRecord(
+/** Deserializes a record for the application. Errors thrown by a deserializer propagate. */
+export function deserializeRecord(
   record: BatchRecord,
-  { topic, partition }: Place,
+  { topic, partition }: TopicPartition,
   { key, value }: Deserializers,
 ): ConsumedRecord<unknown, unknown> {
   const { offset, timestamp } = record;
@@ -179,12 +183,7 @@ function headersOf({ headers }: BatchRecord): readonly ConsumedHeader[] {
   return headers.map(({ name, value }: RecordHeader) => ({ name: nameDecoder.decode(name), value }));
 }
 
-function corrupt({ topic, partition }: Place, offset: number | undefined, why: string): CorruptDataError {
+function corruptBatchError({ topic, partition }: TopicPartition, offset: number | undefined, reason: string): CorruptDataError {
   const at = offset === undefined ? '' : ` at offset ${offset}`;
-  return new CorruptDataError(
-    'corrupt-data',
-    `a batch of ${topic}-${partition}${at} cannot be read: ${why}`,
-    false,
-    'seek past it',
-  );
+  return new CorruptDataError('corrupt-data', `corrupt batch in ${topic}-${partition}${at}: ${reason}`, false, 'seek past it');
 }

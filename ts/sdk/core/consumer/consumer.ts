@@ -3,10 +3,9 @@ import type { Push, SubscriptionEvent } from '../../../wire/proto/generated/mess
 import type { BatchRecord } from '../../../wire/records/iterate.js';
 import type { Context } from '../context.js';
 import { closedError, invalidArgument, type MillraceError } from '../errors.js';
-import { type ConsumedBatch, type ConsumedRecord, consumedRecord, StoredBatch } from './batch.js';
-import { Frame, type TakenBatch } from './frame.js';
+import { type ConsumedBatch, type ConsumedRecord, deserializeRecord, StoredBatch } from './batch.js';
+import type { ConnectionLease, ConnectionPool } from './connection-pool.js';
 import { Inbox } from './inbox.js';
-import type { Lane, Lanes } from './lanes.js';
 import {
   type ConsumerOptions,
   type ConsumerSettings,
@@ -16,111 +15,131 @@ import {
   type TopicSelection,
 } from './options.js';
 import type { PartitionReader } from './partition-reader.js';
-import { type Position, type PositionVector, tokenOf } from './positions.js';
+import { encodeToken, type Position, type PositionVector } from './positions.js';
+import { type DecodedBatch, PushReader } from './push-reader.js';
 import type { From } from './start.js';
 import { TopicReader } from './topic-reader.js';
 
 const windowMin = 64 * 1024;
 
 /**
- * Reads topics: `for await` over its records, or over `batches()`. The position of a partition moves when a record is handed out, so
- * `token()` taken after a record was dealt with resumes behind it, on any node and in another process.
+ * Consumes topics. Use `for await` on the consumer to read records, or on `batches()` to read batches.
+ *
+ * A partition's position advances when a record is returned. A `token()` taken after processing a record therefore resumes
+ * after that record, on any node and in any process.
  */
 export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
-  readonly #shared: Context;
-  readonly #lanes: Lanes;
-  #lane: Lane;
+  readonly #context: Context;
+  readonly #connectionPool: ConnectionPool;
+  #lease: ConnectionLease;
   readonly #settings: ConsumerSettings;
   readonly #onClosed: () => void;
   readonly #inbox = new Inbox();
   #stopListening: () => void;
   #readers: TopicReader[] = [];
-  /** Until nothing is subscribed any more of what was read before. */
-  #leaving: Promise<void> = Promise.resolve();
-  #frame: Frame | undefined;
-  #forgetSignal: () => void = () => undefined;
+  /** Resolves once the subscriptions of the previous assignment have ended. */
+  #previousUnsubscribed: Promise<void> = Promise.resolve();
+  #pushReader: PushReader | undefined;
+  #removeAbortListener: () => void = () => undefined;
   #isClosed = false;
   #isStarted = false;
-  #ended: Error | undefined;
-  /** The batch that is being handed out record by record, and where its next record comes from. */
-  #taken: TakenBatch | undefined;
+  #connectionError: Error | undefined;
+  /** The batch currently being returned record by record, and the function that reads its next record. */
+  #current: DecodedBatch | undefined;
   #read: () => BatchRecord | undefined = () => undefined;
 
-  constructor(context: Context, lanes: Lanes, options: ConsumerOptions<Key, Value>, onClosed: () => void) {
-    this.#shared = context;
-    this.#lanes = lanes;
+  constructor(context: Context, connectionPool: ConnectionPool, options: ConsumerOptions<Key, Value>, onClosed: () => void) {
+    this.#context = context;
+    this.#connectionPool = connectionPool;
     this.#onClosed = onClosed;
     this.#settings = consumerSettings(options);
     const selections = selectionsOf(options.topics, options.from, options.token);
-    this.#lane = lanes.take(topicsOf(selections));
-    this.#use(selections);
+    this.#lease = connectionPool.acquire(topicsOf(selections));
+    this.#createReaders(selections);
     this.#stopListening = this.#listen();
     const { signal } = options;
     if (signal !== undefined) {
       signal.addEventListener('abort', this.#stop, { once: true });
-      this.#forgetSignal = () => signal.removeEventListener('abort', this.#stop);
-      // Who makes a consumer has to have it before it hears of its end.
+      this.#removeAbortListener = () => signal.removeEventListener('abort', this.#stop);
+      // Defer the close so that the caller has the consumer before the close callback runs.
       if (signal.aborted) queueMicrotask(this.#stop);
     }
-    for (const reader of this.#readers) reader.begin();
+    for (const reader of this.#readers) reader.start();
   }
 
-  /** Resolves when every topic is subscribed for the first time: from then on `end` is where it was. */
+  /**
+   * Resolves once every topic has been subscribed for the first time. From then on, a start position of `end` refers to a
+   * fixed offset.
+   */
   async ready(): Promise<void> {
     await Promise.all(this.#readers.map(({ ready }) => ready));
   }
 
-  /** Reads other topics from now on; partitions that were read begin as the arguments say. What waits unread is dropped. */
+  /**
+   * Replaces the assigned topics. All partitions, including those already being read, start at the position given by the
+   * arguments. Buffered records are discarded.
+   */
   assign(
     topics: readonly (string | TopicSelection)[],
     { from, token }: { readonly from?: From; readonly token?: string } = {},
   ): void {
     const selections = selectionsOf(topics, from, token);
     if (this.#isClosed) throw closedError('the consumer');
-    const before = this.#lane;
-    this.#lane = this.#lanes.take(topicsOf(selections), before);
-    if (this.#lane.connection !== before.connection) {
+    const previousLease = this.#lease;
+    this.#lease = this.#connectionPool.acquire(topicsOf(selections), previousLease);
+    if (this.#lease.connection !== previousLease.connection) {
       this.#stopListening();
       this.#stopListening = this.#listen();
     }
-    this.#leaving = Promise.all([this.#leaving, this.#closeReaders(before)]).then(() => undefined);
-    this.#forget();
-    this.#use(selections);
+    this.#previousUnsubscribed = Promise.all([this.#previousUnsubscribed, this.#closeReaders(previousLease)]).then(
+      () => undefined,
+    );
+    this.#discardBuffered();
+    this.#createReaders(selections);
     const readers = this.#readers;
-    this.#leaving.then(() => {
-      for (const reader of readers) reader.begin();
+    this.#previousUnsubscribed.then(() => {
+      for (const reader of readers) reader.start();
     });
   }
 
-  /** Goes on elsewhere. What waits unread of this partition is dropped. */
+  /** Moves a partition to a new position and discards its buffered records. */
   seek(topic: string, partition: number, from: From | Position): void {
-    this.#readerOf(topic).seek(partition, from);
+    this.#getReader(topic).seek(partition, from);
   }
 
-  /** Stops the server from pushing these partitions, or all, those added later included; what has come is still handed out. */
+  /**
+   * Stops the server from pushing the given partitions. Without `partitions`, pauses the whole topic, including partitions
+   * added later. Records already buffered are still returned.
+   */
   pause(topic: string, partitions?: readonly number[]): void {
-    this.#readerOf(topic).setPaused(partitions, true);
+    this.#getReader(topic).setPaused(partitions, true);
   }
 
   resume(topic: string, partitions?: readonly number[]): void {
-    this.#readerOf(topic).setPaused(partitions, false);
+    this.#getReader(topic).setPaused(partitions, false);
   }
 
-  /** Behind the last record that was handed out; undefined before the partition is subscribed, and until a seek is answered. */
+  /**
+   * The position after the last returned record. Undefined until the partition is subscribed, and while a seek is being
+   * resolved.
+   */
   position(topic: string, partition: number): Position | undefined {
     return this.#readers.find(({ selection }) => selection.topic === topic)?.partitions.get(partition)?.delivered;
   }
 
   positions(): PositionVector {
-    return this.#ofPartitions(({ delivered }) => delivered);
+    return this.#mapPartitions(({ delivered }) => delivered);
   }
 
-  /** All positions as text: `token` of a later consumer goes on from here, also where a seek has not been answered yet. */
+  /**
+   * Encodes all positions as a resume token, including seeks that are not yet resolved. Pass it as the `token` option of a
+   * later consumer.
+   */
   token(): string {
-    return tokenOf(this.#ofPartitions(({ delivered, from }) => delivered ?? from));
+    return encodeToken(this.#mapPartitions(({ delivered, from }) => delivered ?? from));
   }
 
-  #ofPartitions<T>(read: (partition: PartitionReader) => T | undefined): ReadonlyMap<string, ReadonlyMap<number, T>> {
+  #mapPartitions<T>(read: (partition: PartitionReader) => T | undefined): ReadonlyMap<string, ReadonlyMap<number, T>> {
     const rows = this.#readers.map(({ selection, partitions }) => {
       const values = [...partitions.values()].flatMap((partition) => {
         const value = read(partition);
@@ -131,29 +150,35 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     return new Map(rows);
   }
 
-  /** Ends reading: loops over this consumer end. */
+  /** Closes the consumer. Loops iterating over it finish. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#onClosed();
-    this.#forgetSignal();
+    this.#removeAbortListener();
     this.#stopListening();
-    this.#forget();
-    this.#inbox.tell();
-    await this.#closeReaders(this.#lane);
+    this.#discardBuffered();
+    this.#inbox.notify();
+    await this.#closeReaders(this.#lease);
   }
 
-  /** Batches as they were stored: for many small records the quicker way to read. Those without records are left out. */
+  /**
+   * Iterates over batches as they are stored, skipping empty ones. This is faster than per-record iteration when records
+   * are small.
+   */
   batches(): AsyncIterableIterator<ConsumedBatch<Key, Value>> {
     return this.#batchesAs(({ partition: { topic, partition }, end, highWatermark, records: stored }) => {
       const { offset: nextOffset, leaderEpoch = -1 } = end;
-      const records = stored.consumed(this.#settings);
+      const records = stored.deserialized(this.#settings);
       const batch = { topic, partition, nextOffset, leaderEpoch, highWatermark, records };
       return batch as ConsumedBatch<Key, Value>;
     });
   }
 
-  /** Batches whose records are read where they lie: for those who read very many records and need no object of each. */
+  /**
+   * Iterates over batches whose records are read in place. Use it at very high record rates to avoid allocating an object
+   * per record.
+   */
   storedBatches(): AsyncIterableIterator<StoredBatch> {
     return this.#batchesAs(
       ({ partition, records, end, highWatermark }) => new StoredBatch(partition, records, end.offset, highWatermark),
@@ -164,19 +189,19 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     return this.#iterator(() => this.#next());
   }
 
-  #batchesAs<T>(read: (taken: TakenBatch) => T): AsyncIterableIterator<T> {
+  #batchesAs<T>(read: (current: DecodedBatch) => T): AsyncIterableIterator<T> {
     return this.#iterator(async () => {
-      const taken = this.#restOfTaken() ?? (await this.#nextBatch());
-      if (taken === undefined) return { done: true, value: undefined };
-      taken.partition.delivered = taken.end;
-      return { done: false, value: read(taken) };
+      const current = this.#takeRemainder() ?? (await this.#nextBatch());
+      if (current === undefined) return { done: true, value: undefined };
+      current.partition.delivered = current.end;
+      return { done: false, value: read(current) };
     });
   }
 
   #iterator<T>(next: () => Promise<IteratorResult<T, undefined>>): AsyncIterableIterator<T> {
     const iterator: AsyncIterableIterator<T> = {
       next,
-      // A loop that is left keeps its place: the next one goes on behind what this one had.
+      // Breaking out of a loop keeps the position, so the next loop continues with the following record.
       return: () => Promise.resolve({ done: true, value: undefined }),
       [Symbol.asyncIterator]: () => iterator,
     };
@@ -185,79 +210,85 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
 
   #next(): Promise<IteratorResult<ConsumedRecord<Key, Value>, undefined>> {
     try {
-      const record = this.#nextOfTaken();
-      return record === undefined ? this.#nextOfNewBatch() : Promise.resolve({ done: false, value: record });
+      const record = this.#nextFromCurrentBatch();
+      return record === undefined ? this.#nextFromNewBatch() : Promise.resolve({ done: false, value: record });
     } catch (error) {
       return Promise.reject(error);
     }
   }
 
-  async #nextOfNewBatch(): Promise<IteratorResult<ConsumedRecord<Key, Value>, undefined>> {
+  async #nextFromNewBatch(): Promise<IteratorResult<ConsumedRecord<Key, Value>, undefined>> {
     for (;;) {
-      const taken = await this.#nextBatch();
-      if (taken === undefined) return { done: true, value: undefined };
-      this.#taken = taken;
-      this.#read = taken.records.reader();
-      const record = this.#nextOfTaken();
+      const current = await this.#nextBatch();
+      if (current === undefined) return { done: true, value: undefined };
+      this.#current = current;
+      this.#read = current.records.reader();
+      const record = this.#nextFromCurrentBatch();
       if (record !== undefined) return { done: false, value: record };
     }
   }
 
-  /** The position moves before a record is made: one that a deserializer refuses is passed by the next call. */
-  #nextOfTaken(): ConsumedRecord<Key, Value> | undefined {
-    const taken = this.#taken;
-    if (taken === undefined) return undefined;
-    const { partition, end, generation } = taken;
+  /**
+   * Returns the next record of the current batch. The position advances before deserialization, so if a deserializer
+   * throws, the next call skips that record.
+   */
+  #nextFromCurrentBatch(): ConsumedRecord<Key, Value> | undefined {
+    const current = this.#current;
+    if (current === undefined) return undefined;
+    const { partition, end, generation } = current;
     const record = partition.generation === generation ? this.#read() : undefined;
     if (record === undefined) {
-      this.#taken = undefined;
+      this.#current = undefined;
       if (partition.generation === generation) partition.delivered = end;
       return undefined;
     }
     partition.delivered = { topicId: end.topicId, offset: record.offset + 1, leaderEpoch: end.leaderEpoch };
-    return consumedRecord(record, partition, this.#settings) as ConsumedRecord<Key, Value>;
+    return deserializeRecord(record, partition, this.#settings) as ConsumedRecord<Key, Value>;
   }
 
-  /** What a loop over records left of its batch, which is given up here: what cannot be read is told once. */
-  #restOfTaken(): TakenBatch | undefined {
-    const taken = this.#taken;
-    this.#taken = undefined;
-    if (taken === undefined || taken.partition.generation !== taken.generation) return undefined;
-    const records = taken.records.startingAt(taken.partition.delivered?.offset ?? 0);
-    return records.isEmpty ? undefined : { ...taken, records };
+  /**
+   * Takes the unread remainder of a batch that was being iterated record by record. The batch is cleared first, so a
+   * decoding error is thrown only once.
+   */
+  #takeRemainder(): DecodedBatch | undefined {
+    const current = this.#current;
+    this.#current = undefined;
+    if (current === undefined || current.partition.generation !== current.generation) return undefined;
+    const records = current.records.startingAt(current.partition.delivered?.offset ?? 0);
+    return records.isEmpty ? undefined : { ...current, records };
   }
 
-  /** The next batch with records; undefined: reading is over. */
-  async #nextBatch(): Promise<TakenBatch | undefined> {
+  /** Returns the next non-empty batch, or undefined when consumption has ended. */
+  async #nextBatch(): Promise<DecodedBatch | undefined> {
     for (;;) {
       if (this.#isClosed) return undefined;
-      const frame = this.#frame;
-      // Before the first record, so that positions taken after it speak of all partitions.
+      const pushReader = this.#pushReader;
+      // Wait for all subscriptions before the first record, so that positions taken after it cover all partitions.
       if (!this.#isStarted) {
         await this.ready();
         this.#isStarted = true;
-      } else if (frame === undefined) {
+      } else if (pushReader === undefined) {
         if (!(await this.#advance())) return undefined;
-      } else if (frame.isOver) {
-        this.#frame = undefined;
-        frame.release();
+      } else if (pushReader.isExhausted) {
+        this.#pushReader = undefined;
+        pushReader.release();
       } else {
-        const taken = await frame.next();
-        // An end, or another assignment, may have come while it was decompressed.
-        if (taken !== undefined && this.#frame === frame) return taken;
+        const current = await pushReader.next();
+        // The consumer may have been closed or reassigned during decompression.
+        if (current !== undefined && this.#pushReader === pushReader) return current;
       }
     }
   }
 
-  /** Takes what has come next, or waits for it; false: nothing comes any more. */
+  /** Processes the next inbox item, or waits for one. Returns false if nothing more will arrive. */
   async #advance(): Promise<boolean> {
-    for (const reader of this.#readers) reader.goOn();
+    for (const reader of this.#readers) reader.resumeAfterError();
     const item = this.#inbox.take();
     if (item === undefined) {
-      if (this.#ended !== undefined) throw this.#ended;
-      if (this.#readers.every(({ isOver }) => isOver)) return false;
-      await this.#inbox.more();
-    } else if (item.kind === 'push') this.#frame = new Frame(item, this.#shared);
+      if (this.#connectionError !== undefined) throw this.#connectionError;
+      if (this.#readers.every(({ isFinished }) => isFinished)) return false;
+      await this.#inbox.waitForItem();
+    } else if (item.kind === 'push') this.#pushReader = new PushReader(item, this.#context);
     else if (item.onReached()) {
       if (item.kind === 'failure') throw item.error;
       this.#settings.onEvent(item.event);
@@ -265,9 +296,9 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     return true;
   }
 
-  #use(selections: readonly Selection[]): void {
-    const { connection } = this.#lane;
-    const context = { ...this.#shared, connection };
+  #createReaders(selections: readonly Selection[]): void {
+    const { connection } = this.#lease;
+    const context = { ...this.#context, connection };
     const window = Math.max(windowMin, Math.floor(this.#settings.bufferSizeMax / selections.length));
     const newId = () => nextSubscriptionId(connection);
     this.#readers = selections.map((selection) => new TopicReader(selection, window, context, this.#inbox, newId));
@@ -275,33 +306,36 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   #listen(): () => void {
-    return this.#lane.connection.listen({
+    return this.#lease.connection.listen({
       onOpen: () => this.#sync(),
       onLost: () => {
-        for (const reader of this.#readers) reader.lost();
+        for (const reader of this.#readers) reader.handleConnectionLost();
       },
-      onPush: (push) => this.#pushed(push),
-      onEvent: (event) => this.#happened(event),
+      onPush: (push) => this.#handlePush(push),
+      onEvent: (event) => this.#handleEvent(event),
       onEnd: (error) => {
-        this.#ended = error;
+        this.#connectionError = error;
         for (const reader of this.#readers) reader.close();
-        this.#inbox.tell();
+        this.#inbox.notify();
       },
     });
   }
 
-  /** Others may read these topics over the same connection when the server has ended the subscriptions. */
-  async #closeReaders(lane: Lane): Promise<void> {
+  /**
+   * Closes the topic readers. The connection is released for other consumers of these topics only after the server has
+   * ended the subscriptions.
+   */
+  async #closeReaders(lease: ConnectionLease): Promise<void> {
     try {
       await Promise.all(this.#readers.map((reader) => reader.close()));
     } finally {
-      this.#lanes.release(lane);
+      this.#connectionPool.release(lease);
     }
   }
 
-  #readerOf(topic: string): TopicReader {
+  #getReader(topic: string): TopicReader {
     const reader = this.#readers.find(({ selection }) => selection.topic === topic);
-    if (reader === undefined) throw invalidArgument(`this consumer does not read topic ${topic}`);
+    if (reader === undefined) throw invalidArgument(`topic '${topic}' is not assigned to this consumer`);
     if (this.#isClosed) throw closedError('the consumer');
     return reader;
   }
@@ -310,25 +344,25 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     for (const reader of this.#readers) reader.sync();
   }
 
-  #pushed(push: Push): void {
+  #handlePush(push: Push): void {
     const topicId = topicIdOf(push.topicId);
     if (topicId === undefined) return;
-    for (const reader of this.#readers) if (reader.topicIds.has(topicId)) reader.pushed(push);
+    for (const reader of this.#readers) if (reader.topicIds.has(topicId)) reader.handlePush(push);
   }
 
-  #happened(event: SubscriptionEvent): void {
-    for (const reader of this.#readers) if (reader.subscriptionId === event.subscriptionId) reader.happened(event);
-    this.#inbox.tell();
+  #handleEvent(event: SubscriptionEvent): void {
+    for (const reader of this.#readers) if (reader.subscriptionId === event.subscriptionId) reader.handleEvent(event);
+    this.#inbox.notify();
   }
 
-  #forget(): void {
-    this.#taken = undefined;
-    this.#frame = undefined;
+  #discardBuffered(): void {
+    this.#current = undefined;
+    this.#pushReader = undefined;
   }
 
   readonly #stop = (): void => {
     this.close().catch((error: MillraceError) => {
-      this.#ended = error;
+      this.#connectionError = error;
     });
   };
 }
@@ -338,7 +372,7 @@ const topicsOf = (selections: readonly Selection[]) => selections.map(({ topic }
 const subscriptionIds = new WeakMap<object, number>();
 const subscriptionIdMax = 2 ** 31;
 
-/** A connection's subscriptions share one space of ids. */
+/** Allocates a subscription id. All subscriptions on a connection share one id space. */
 function nextSubscriptionId(connection: object): number {
   const id = ((subscriptionIds.get(connection) ?? 0) % subscriptionIdMax) + 1;
   subscriptionIds.set(connection, id);

@@ -1,44 +1,50 @@
 import { topicIdBytes, topicIdOf } from '../../../model/ids.js';
 import { isOffset } from '../../../model/offset.js';
 import type { FetchReply } from '../../../wire/proto/generated/messages.js';
-import { type Context, retrying } from '../context.js';
+import { type Context, withRetries } from '../context.js';
 import { CorruptDataError, invalidArgument, ProtocolError } from '../errors.js';
-import { bounded } from '../producer/options.js';
+import { checkRange } from '../producer/options.js';
 import { bytes, type Deserializer } from '../serde.js';
-import { type ConsumedRecord, checkCrc, headerIn, plainRecords, StoredRecords } from './batch.js';
+import { type ConsumedRecord, checkCrc, decompressRecords, parseBatchHeader, StoredRecords } from './batch.js';
 import type { ConsumerEvent } from './events.js';
 import type { Position } from './positions.js';
 
 export interface FetchOptions<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly topic: string;
   readonly partition: number;
-  /** A position, `next` of the fetch before, also notices a log that was cut and a topic that was created anew. */
+  /**
+   * The offset or position to fetch from. Passing the previous fetch's `next` position also detects log truncation and
+   * topic recreation.
+   */
   readonly at: number | Position;
-  /** Bytes of batches as they are stored; one is always answered, however large. Default 1 MiB, cut to the server's limit. */
+  /**
+   * Maximum size of the stored batches to return, in bytes. The first batch is returned even if it is larger. Default: 1
+   * MiB, capped at the server's limit.
+   */
   readonly sizeMax?: number;
-  /** Waits until there are so many bytes, `waitMs` at most. Default 0: no wait. */
+  /** Waits until this many bytes are available, for at most `waitMs`. Default: 0 (no wait). */
   readonly sizeMin?: number;
   readonly waitMs?: number;
   readonly key?: Deserializer<Key>;
   readonly value?: Deserializer<Value>;
-  /** Rejects with its reason. */
+  /** Aborting rejects the fetch with the signal's reason. */
   readonly signal?: AbortSignal;
 }
 
 export interface Fetched<Key = Uint8Array | null, Value = Uint8Array | null> {
-  /** Made as they are asked for, from bytes that are here. */
+  /** The fetched records, decoded lazily from the response. */
   readonly records: Iterable<ConsumedRecord<Key, Value>>;
-  /** Where to fetch next. */
+  /** The position to pass to the next fetch. */
   readonly next: Position;
   readonly logStartOffset: number;
   readonly highWatermark: number;
-  /** The log does not hold what was asked for: there are no records, and `next` is where it goes on. */
+  /** Set if the requested position is not in the log. `records` is then empty, and `next` is the position to resume from. */
   readonly event: Extract<ConsumerEvent, { readonly type: 'history-lost' | 'truncated' | 'topic-recreated' }> | undefined;
 }
 
 const waitMsMax = 60_000;
 
-/** One request for what lies behind an offset. Asked again where it gets no answer. */
+/** Fetches records from one offset with a single request, retrying on retriable errors. */
 export async function fetchOnce<Key, Value>(
   context: Context,
   timeoutMs: number,
@@ -46,40 +52,40 @@ export async function fetchOnce<Key, Value>(
 ): Promise<Fetched<Key, Value>> {
   const { topic, partition, at, signal } = options;
   const position: Partial<Position> & { readonly offset: number } = typeof at === 'number' ? { offset: at } : at;
-  if (!isOffset(position.offset)) throw invalidArgument(`${position.offset} is no offset`);
-  const waitMs = bounded('waitMs', options.waitMs ?? 0, 0, waitMsMax);
+  if (!isOffset(position.offset)) throw invalidArgument(`invalid offset: ${position.offset}`);
+  const waitMs = checkRange('waitMs', options.waitMs ?? 0, 0, waitMsMax);
   const fetch = {
     topic,
     partition,
     offset: position.offset,
-    sizeMax: bounded('sizeMax', options.sizeMax ?? 1024 * 1024, 1, 2 ** 31),
-    sizeMin: bounded('sizeMin', options.sizeMin ?? 0, 0, 2 ** 31),
+    sizeMax: checkRange('sizeMax', options.sizeMax ?? 1024 * 1024, 1, 2 ** 31),
+    sizeMin: checkRange('sizeMin', options.sizeMin ?? 0, 0, 2 ** 31),
     waitMs,
     leaderEpoch: position.leaderEpoch,
     topicId: position.topicId === undefined ? new Uint8Array(0) : topicIdBytes(position.topicId),
   };
   signal?.throwIfAborted();
-  const asking = retrying(context, timeoutMs + waitMs, (ms) => {
+  const promise = withRetries(context, timeoutMs + waitMs, (ms) => {
     signal?.throwIfAborted();
-    return context.fresh.ask(topic, () => context.connection.call({ fetch }, 'fetch', ms));
+    return context.recentTopics.request(topic, () => context.connection.call({ fetch }, 'fetch', ms));
   });
-  const reply = await unlessAborted(asking, signal);
-  return new Reading(context, options, position.offset, reply).fetched();
+  const reply = await unlessAborted(promise, signal);
+  return new FetchDecoder(context, options, position.offset, reply).decode();
 }
 
-/** Rejects at once when nobody is interested any more. */
-export function unlessAborted<T>(asking: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  if (signal === undefined) return asking;
+/** Settles like `promise`, but rejects immediately if `signal` is aborted. */
+export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  if (signal === undefined) return promise;
   return new Promise((resolve, reject) => {
     const onAbort = () => reject(signal.reason);
     if (signal.aborted) onAbort();
     signal.addEventListener('abort', onAbort, { once: true });
-    asking.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort));
+    promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort));
   });
 }
 
-/** An answer, made into what the application asked for. */
-class Reading<Key, Value> {
+/** Converts a fetch response to the result returned to the application. */
+class FetchDecoder<Key, Value> {
   readonly #context: Context;
   readonly #options: FetchOptions<Key, Value>;
   readonly #from: number;
@@ -88,7 +94,7 @@ class Reading<Key, Value> {
 
   constructor(context: Context, options: FetchOptions<Key, Value>, from: number, reply: FetchReply) {
     const topicId = topicIdOf(reply.topicId);
-    if (topicId === undefined) throw new ProtocolError('unexpected-reply', 'an answer to a fetch without the id of its topic');
+    if (topicId === undefined) throw new ProtocolError('unexpected-reply', 'the fetch response has no topic id');
     this.#context = context;
     this.#options = options;
     this.#from = from;
@@ -96,12 +102,13 @@ class Reading<Key, Value> {
     this.#topicId = topicId;
   }
 
-  async fetched(): Promise<Fetched<Key, Value>> {
+  async decode(): Promise<Fetched<Key, Value>> {
     const { logStartOffset, highWatermark, nextOffset: offset, leaderEpoch } = this.#reply;
     const topicId = this.#topicId;
     const event = this.#event();
     if (event !== undefined || this.#reply.batches.length === 0) {
-      // An epoch is that of a batch that was read: here none was.
+      // A position's epoch comes from the last batch read. None was read here, so keep the previous epoch unless the log has
+      // diverged.
       const at = this.#options.at;
       const epoch = event === undefined && typeof at === 'object' ? at.leaderEpoch : undefined;
       return { records: [], next: { topicId, offset, leaderEpoch: epoch }, logStartOffset, highWatermark, event };
@@ -113,21 +120,21 @@ class Reading<Key, Value> {
     return { records, next, logStartOffset, highWatermark, event };
   }
 
-  /** Those that can be read: where one cannot, it is thrown when it is the first. */
-  async #batches(): Promise<readonly ReadBatch[]> {
+  /** Decodes batches up to the first corrupt one. The corruption is thrown only if it is in the first batch. */
+  async #batches(): Promise<readonly DecodedBatch[]> {
     const { topic, partition } = this.#options;
-    const place = { topic, partition };
-    const batches: ReadBatch[] = [];
+    const topicPartition = { topic, partition };
+    const batches: DecodedBatch[] = [];
     try {
       for (let rest = this.#reply.batches; rest.length > 0; ) {
-        const header = headerIn(rest, place);
+        const header = parseBatchHeader(rest, topicPartition);
         const batch = rest.subarray(0, header.size);
         rest = rest.subarray(header.size);
-        checkCrc(batch, header, place, this.#context);
+        checkCrc(batch, header, topicPartition, this.#context);
         const end = { offset: header.lastOffset + 1, leaderEpoch: header.leaderEpoch };
-        const plain = header.isControl ? undefined : await plainRecords(batch, header, place, this.#context);
+        const recordBytes = header.isControl ? undefined : await decompressRecords(batch, header, topicPartition, this.#context);
         const from = this.#from;
-        const records = plain && new StoredRecords(header, plain, from, Number.POSITIVE_INFINITY, place);
+        const records = recordBytes && new StoredRecords(header, recordBytes, from, Number.POSITIVE_INFINITY, topicPartition);
         batches.push({ end, records });
       }
     } catch (error) {
@@ -136,10 +143,10 @@ class Reading<Key, Value> {
     return batches;
   }
 
-  *#recordsOf(batches: readonly ReadBatch[]): Generator<ConsumedRecord<Key, Value>, void> {
+  *#recordsOf(batches: readonly DecodedBatch[]): Generator<ConsumedRecord<Key, Value>, void> {
     const { key = bytes, value = bytes } = this.#options;
     for (const { records } of batches) {
-      if (records !== undefined) yield* records.consumed({ key, value }) as Iterable<ConsumedRecord<Key, Value>>;
+      if (records !== undefined) yield* records.deserialized({ key, value }) as Iterable<ConsumedRecord<Key, Value>>;
     }
   }
 
@@ -163,7 +170,7 @@ class Reading<Key, Value> {
   }
 }
 
-interface ReadBatch {
+interface DecodedBatch {
   readonly end: { readonly offset: number; readonly leaderEpoch: number };
   readonly records: StoredRecords | undefined;
 }

@@ -3,7 +3,7 @@ import type { MillraceError } from '../errors.js';
 import type { ConsumerEvent } from './events.js';
 import type { PartitionReader } from './partition-reader.js';
 
-/** Whose items these are: told when they were read. */
+/** The reader that queued an item. It is notified when pushed bytes have been consumed. */
 export interface ItemOwner {
   consumed(size: number): void;
 }
@@ -13,23 +13,23 @@ export type InboxItem =
       readonly kind: 'push';
       readonly owner: ItemOwner;
       readonly partition: PartitionReader;
-      /** Of the partition when it came: a seek since then makes it stale. */
+      /** The partition's generation when the push arrived. A later seek makes the item stale. */
       readonly generation: number;
       readonly push: Push;
-      /** Records from here on were cut from the log after they came. */
+      /** Records at or after this offset were truncated from the log after the push arrived. */
       limit: number;
     }
   | { readonly kind: 'event'; readonly owner: ItemOwner; readonly event: ConsumerEvent; readonly onReached: () => boolean }
   | { readonly kind: 'failure'; readonly owner: ItemOwner; readonly error: MillraceError; readonly onReached: () => boolean };
 
-/** What has come and was not read, in the order in which it came. Bounded by the credit that the server was given. */
+/** A consumer's FIFO queue of unread pushes, events and failures. Its size is bounded by the credit granted to the server. */
 export class Inbox {
   #items: InboxItem[] = [];
-  #at = 0;
+  #head = 0;
   #size = 0;
   #wake: (() => void) | undefined;
 
-  /** Of the pushed batches in it, in bytes. */
+  /** Total size of the queued batches, in bytes. */
   get size(): number {
     return this.#size;
   }
@@ -37,47 +37,47 @@ export class Inbox {
   put(item: InboxItem): void {
     this.#items.push(item);
     if (item.kind === 'push') this.#size += item.push.batches.length;
-    this.tell();
+    this.notify();
   }
 
   take(): InboxItem | undefined {
-    const item = this.#items[this.#at];
+    const item = this.#items[this.#head];
     if (item === undefined) return undefined;
-    this.#at++;
-    if (this.#at === this.#items.length) {
+    this.#head++;
+    if (this.#head === this.#items.length) {
       this.#items = [];
-      this.#at = 0;
-    } else if (this.#at >= 1024) {
-      this.#items = this.#items.slice(this.#at);
-      this.#at = 0;
+      this.#head = 0;
+    } else if (this.#head >= 1024) {
+      this.#items = this.#items.slice(this.#head);
+      this.#head = 0;
     }
     if (item.kind === 'push') this.#size -= item.push.batches.length;
     return item;
   }
 
-  /** Those that wait, oldest first. */
-  *waiting(): Generator<InboxItem, void> {
-    for (let index = this.#at; index < this.#items.length; index++) yield this.#items[index] as InboxItem;
+  /** Iterates over the queued items, oldest first. */
+  *queued(): Generator<InboxItem, void> {
+    for (let index = this.#head; index < this.#items.length; index++) yield this.#items[index] as InboxItem;
   }
 
-  dropOf(owner: ItemOwner): void {
-    this.#items = this.#items.slice(this.#at).filter((item) => item.owner !== owner);
-    this.#at = 0;
+  removeOwnedBy(owner: ItemOwner): void {
+    this.#items = this.#items.slice(this.#head).filter((item) => item.owner !== owner);
+    this.#head = 0;
     this.#size = this.#items.reduce((sum, item) => sum + (item.kind === 'push' ? item.push.batches.length : 0), 0);
   }
 
-  /** Resolves when something comes, or at `tell`. */
-  more(): Promise<void> {
+  /** Resolves when an item is added or `notify` is called. */
+  waitForItem(): Promise<void> {
     return new Promise((resolve) => {
-      const before = this.#wake;
+      const previous = this.#wake;
       this.#wake = () => {
-        before?.();
+        previous?.();
         resolve();
       };
     });
   }
 
-  tell(): void {
+  notify(): void {
     const wake = this.#wake;
     this.#wake = undefined;
     wake?.();

@@ -1,40 +1,40 @@
 import { invalidArgument } from '../errors.js';
-import { bounded } from '../producer/options.js';
+import { checkRange } from '../producer/options.js';
 import { bytes, type Deserializer } from '../serde.js';
 import type { ConsumerEvent } from './events.js';
-import { type Position, vectorOf } from './positions.js';
+import { decodeToken, type Position } from './positions.js';
 import { type From, startAt } from './start.js';
 
 export interface TopicSelection {
   readonly topic: string;
-  /** All partitions, also those that the topic gets later, where absent. */
+  /** The partitions to read. Defaults to all, including partitions added later. */
   readonly partitions?: readonly (number | { readonly partition: number; readonly from: From })[];
-  /** For partitions without one of their own. */
+  /** Start position for partitions that do not set their own. */
   readonly from?: From;
 }
 
 export interface ConsumerOptions<Key, Value> {
   readonly topics: readonly (string | TopicSelection)[];
-  /** For topics without one of their own. Default `end`: what comes from now on. */
+  /** Start position for topics that do not set their own. Default: `end` (new records only). */
   readonly from?: From;
-  /** Of an earlier consumer: where it says nothing of a topic, `from` counts. */
+  /** A resume token from an earlier consumer. Topics that it does not cover start at `from`. */
   readonly token?: string;
   readonly key?: Deserializer<Key>;
   readonly value?: Deserializer<Value>;
-  /** Bytes that may wait here to be read; then the server waits. Default 4 MiB. */
+  /** Maximum bytes of unread records to buffer before the server stops pushing. Default: 4 MiB. */
   readonly bufferSizeMax?: number;
   readonly onEvent?: (event: ConsumerEvent) => void;
-  /** Ends reading, without an error. */
+  /** Aborting closes the consumer without an error. */
   readonly signal?: AbortSignal;
 }
 
-/** What one topic is read from. */
+/** The partitions to read from one topic and their start positions, with defaults applied. */
 export interface Selection {
   readonly topic: string;
-  /** Where each of them begins; undefined: all partitions. */
+  /** The start position of each selected partition. Undefined selects all partitions. */
   readonly partitions: ReadonlyMap<number, From> | undefined;
   readonly from: From;
-  /** Where a reader was before, or was to go. */
+  /** Positions and unresolved seeks restored from the resume token. */
   readonly positions: ReadonlyMap<number, Position | From>;
 }
 
@@ -49,7 +49,7 @@ export function consumerSettings<Key, Value>(options: ConsumerOptions<Key, Value
   return {
     key: options.key ?? bytes,
     value: options.value ?? bytes,
-    bufferSizeMax: bounded('bufferSizeMax', options.bufferSizeMax ?? 4 * 1024 * 1024, 1, 2 ** 31),
+    bufferSizeMax: checkRange('bufferSizeMax', options.bufferSizeMax ?? 4 * 1024 * 1024, 1, 2 ** 31),
     onEvent: options.onEvent ?? (() => undefined),
   };
 }
@@ -59,25 +59,25 @@ export function selectionsOf(
   from: From = 'end',
   token?: string,
 ): readonly Selection[] {
-  const vector = token === undefined ? undefined : vectorOf(token);
-  if (topics.length === 0) throw invalidArgument('a consumer without topics');
+  const vector = token === undefined ? undefined : decodeToken(token);
+  if (topics.length === 0) throw invalidArgument('a consumer needs at least one topic');
   const names = new Set<string>();
-  return topics.map((given) => {
-    const asked = typeof given === 'string' ? { topic: given } : given;
-    if (names.has(asked.topic)) throw invalidArgument(`topic ${asked.topic} is named twice`);
-    names.add(asked.topic);
-    const fallback = asked.from ?? from;
+  return topics.map((entry) => {
+    const requested = typeof entry === 'string' ? { topic: entry } : entry;
+    if (names.has(requested.topic)) throw invalidArgument(`topic '${requested.topic}' is listed more than once`);
+    names.add(requested.topic);
+    const fallback = requested.from ?? from;
     startAt(fallback);
-    const partitions = asked.partitions?.map((one) => {
-      const row = typeof one === 'number' ? { partition: one, from: fallback } : one;
+    const partitions = requested.partitions?.map((item) => {
+      const row = typeof item === 'number' ? { partition: item, from: fallback } : item;
       startAt(row.from);
       return [row.partition, row.from] as const;
     });
     return {
-      topic: asked.topic,
+      topic: requested.topic,
       partitions: partitions === undefined ? undefined : new Map(partitions),
       from: fallback,
-      positions: vector?.get(asked.topic) ?? new Map<number, Position | From>(),
+      positions: vector?.get(requested.topic) ?? new Map<number, Position | From>(),
     };
   });
 }

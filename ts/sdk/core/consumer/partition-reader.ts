@@ -1,35 +1,35 @@
 import { isPosition, type Position } from './positions.js';
 import type { From } from './start.js';
 
-/** One partition that is read: what has come, and how far the application is. */
+/** A consumer's state for one partition: how far records have been received, and how far they have been delivered. */
 export class PartitionReader {
   readonly topic: string;
   readonly partition: number;
-  /** Where it begins while nothing has come. */
+  /** The start position, used until it has been resolved to an offset. */
   from: From = 'beginning';
-  /** Behind what has come: where a new subscription goes on. */
+  /** The position after the last received batch. A new subscription resumes here. */
   received: Position | undefined;
-  /** Behind what the application has. */
+  /** The position after the last record returned to the application. */
   delivered: Position | undefined;
-  /** Counts the seeks. */
+  /** Incremented by every seek. */
   generation = 0;
-  /** The generation that the present subscription was asked for. */
+  /** The generation for which the current subscription was requested. */
   subscribedGeneration = 0;
 
   constructor(topic: string, partition: number, at: From | Position) {
     this.topic = topic;
     this.partition = partition;
-    this.goTo(at);
+    this.moveTo(at);
   }
 
-  goTo(at: From | Position): void {
+  moveTo(at: From | Position): void {
     const position = isPosition(at) ? at : undefined;
     this.received = position;
     this.delivered = position;
     if (!isPosition(at)) this.from = at;
   }
 
-  /** Pushes of the present subscription are of no use: it is about to be replaced. */
+  /** Whether a seek has invalidated the current subscription. Its pushes are ignored until it is replaced. */
   get isStale(): boolean {
     return this.subscribedGeneration !== this.generation;
   }

@@ -1,18 +1,18 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Pauses } from './pauses.js';
+import { PausedPartitions } from './pauses.js';
 
 const change = fc.tuple(fc.option(fc.array(fc.nat(3)), { nil: undefined }), fc.boolean());
 
-test('a partition is as it was said last, of itself or of all', () => {
+test('a partition follows the last pause or resume that named it or the whole topic', () => {
   const property = fc.property(fc.array(change), (changes) => {
-    const pauses = new Pauses();
+    const pauses = new PausedPartitions();
     for (const [partitions, isPaused] of changes) pauses.set(partitions, isPaused);
     const last = (partition: number) => changes.findLast(([partitions]) => partitions?.includes(partition) ?? true)?.[1] ?? false;
-    // The fifth is never named.
+    // Partition 4 is never named explicitly.
     const expected = [0, 1, 2, 3, 4].map(last);
     expect([0, 1, 2, 3, 4].map((partition) => pauses.has(partition))).toEqual(expected);
-    expect(pauses.isNone).toBe(!expected.includes(true));
+    expect(pauses.isEmpty).toBe(!expected.includes(true));
   });
   fc.assert(property);
 });

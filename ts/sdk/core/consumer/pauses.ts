@@ -1,28 +1,28 @@
-/** Which partitions of a topic are paused: also of those that nobody has met yet. */
-export class Pauses {
-  #areAll = false;
-  /** Those that are not as all others. */
-  readonly #others = new Set<number>();
+/** The paused partitions of a topic. Pausing the whole topic also covers partitions that are not known yet. */
+export class PausedPartitions {
+  #isPausedByDefault = false;
+  /** Partitions whose state differs from the topic-wide default. */
+  readonly #exceptions = new Set<number>();
 
-  /** Whether nothing is, and nothing would be. */
-  get isNone(): boolean {
-    return !this.#areAll && this.#others.size === 0;
+  /** Whether no partition is paused, including future ones. */
+  get isEmpty(): boolean {
+    return !this.#isPausedByDefault && this.#exceptions.size === 0;
   }
 
   has(partition: number): boolean {
-    return this.#areAll !== this.#others.has(partition);
+    return this.#isPausedByDefault !== this.#exceptions.has(partition);
   }
 
-  /** Of these partitions, or of all. */
+  /** Pauses or resumes the given partitions, or the whole topic if `partitions` is undefined. */
   set(partitions: readonly number[] | undefined, isPaused: boolean): void {
     if (partitions === undefined) {
-      this.#areAll = isPaused;
-      this.#others.clear();
+      this.#isPausedByDefault = isPaused;
+      this.#exceptions.clear();
       return;
     }
     for (const partition of partitions) {
-      if (isPaused === this.#areAll) this.#others.delete(partition);
-      else this.#others.add(partition);
+      if (isPaused === this.#isPausedByDefault) this.#exceptions.delete(partition);
+      else this.#exceptions.add(partition);
     }
   }
 }

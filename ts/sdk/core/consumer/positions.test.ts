@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { TopicId } from '../../../model/ids.js';
-import { type Position, tokenOf, vectorOf } from './positions.js';
+import { decodeToken, encodeToken, type Position } from './positions.js';
 import type { From } from './start.js';
 
 const topicId = '0123456789abcdef0123456789abcdef' as TopicId;
@@ -17,19 +17,19 @@ const from: fc.Arbitrary<From> = fc.oneof(
   fc.record({ time: fc.maxSafeNat() }),
 );
 
-test('a token gives back the places that made it, and passes URLs as it is', () => {
-  const places = fc.array(fc.tuple(fc.nat(), fc.oneof(position, from)), { minLength: 1 });
-  const vectors = fc.array(fc.tuple(fc.string({ unit: 'grapheme' }), places));
+test('a resume token round-trips its positions and is URL-safe', () => {
+  const positions = fc.array(fc.tuple(fc.nat(), fc.oneof(position, from)), { minLength: 1 });
+  const vectors = fc.array(fc.tuple(fc.string({ unit: 'grapheme' }), positions));
   const property = fc.property(vectors, (rows) => {
     const vector = new Map(rows.map(([topic, partitions]) => [topic, new Map(partitions)]));
-    const token = tokenOf(vector);
+    const token = encodeToken(vector);
     expect(encodeURIComponent(token)).toBe(token);
-    expect(vectorOf(token)).toEqual(vector);
+    expect(decodeToken(token)).toEqual(vector);
   });
   fc.assert(property);
 });
 
-test('what is no token is refused with a reason', () => {
+test('rejects a malformed resume token with an explanation', () => {
   const rows = (value: unknown) => `1.${btoa(JSON.stringify(value))}`;
   const wrongRows = [
     ['t', 0, topicId, -1],
@@ -39,9 +39,9 @@ test('what is no token is refused with a reason', () => {
     ['t', 0, { offset: -1 }],
   ];
   const wrong = ['', '1.', '2.W10', '1.!!!', rows({}), rows([1]), ...wrongRows.map((row) => rows([row]))];
-  for (const token of wrong) expect(() => vectorOf(token)).toThrow('no resume token');
+  for (const token of wrong) expect(() => decodeToken(token)).toThrow('no resume token');
   const property = fc.property(fc.string(), (token) => {
-    expect(() => vectorOf(token)).toThrow('no resume token');
+    expect(() => decodeToken(token)).toThrow('no resume token');
   });
   fc.assert(property);
 });

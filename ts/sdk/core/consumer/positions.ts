@@ -5,19 +5,22 @@ import type { Draft } from '../../../wire/proto/messages.js';
 import { invalidArgument } from '../errors.js';
 import { type From, startAt } from './start.js';
 
-/** What a reader has of a partition: it wants `offset` next. */
+/** A consumer's position in a partition. `offset` is the next offset to read. */
 export interface Position {
   readonly topicId: TopicId;
   readonly offset: number;
-  /** Of the batch before `offset`; undefined if nothing was read. */
+  /** Leader epoch of the last batch read, or undefined if none has been read. */
   readonly leaderEpoch: number | undefined;
 }
 
-/** Positions of a whole consumer: by topic, then partition. */
+/** All positions of a consumer, by topic and then by partition. */
 export type PositionVector = ReadonlyMap<string, ReadonlyMap<number, Position>>;
 
-/** What a token says of a partition: a position, or where it was to go when nobody knew yet which offset that is. */
-type PlaceVector = ReadonlyMap<string, ReadonlyMap<number, Position | From>>;
+/**
+ * The contents of a resume token: for each partition, a position or a start position that was not yet resolved to an
+ * offset.
+ */
+type ResumePositions = ReadonlyMap<string, ReadonlyMap<number, Position | From>>;
 
 export function isPosition(at: Position | From): at is Position {
   return typeof at === 'object' && 'topicId' in at;
@@ -27,23 +30,23 @@ export function wirePosition({ topicId, offset, leaderEpoch }: Position): Draft<
   return { topicId: topicIdBytes(topicId), offset, leaderEpoch };
 }
 
-// A token is text that survives URLs, headers and files: a version, then base64url of JSON. Whoever has it may read from there as
-// far as the server lets them: it grants nothing.
+// A resume token is a version prefix followed by base64url-encoded JSON, so it is safe in URLs, headers and files. It is not
+// a credential and grants no access.
 
 const version = '1.';
 type Row =
   | readonly [topic: string, partition: number, topicId: string, offset: number, leaderEpoch?: number]
   | readonly [topic: string, partition: number, from: From];
 
-export function tokenOf(vector: PlaceVector): string {
+export function encodeToken(vector: ResumePositions): string {
   const rows: Row[] = [];
   for (const [topic, partitions] of vector) {
-    for (const [partition, at] of partitions) rows.push(rowOf(topic, partition, at));
+    for (const [partition, at] of partitions) rows.push(toRow(topic, partition, at));
   }
   return version + base64url(JSON.stringify(rows));
 }
 
-function rowOf(topic: string, partition: number, at: Position | From): Row {
+function toRow(topic: string, partition: number, at: Position | From): Row {
   if (!isPosition(at)) return [topic, partition, typeof at === 'object' && 'time' in at ? { time: Number(at.time) } : at];
   const { topicId, offset, leaderEpoch } = at;
   return leaderEpoch === undefined ? [topic, partition, topicId, offset] : [topic, partition, topicId, offset, leaderEpoch];
@@ -55,18 +58,18 @@ function base64url(text: string): string {
   return btoa(binary).replaceAll('+', '-').replaceAll('/', '_').replace(/=+$/, '');
 }
 
-export function vectorOf(token: string): PlaceVector {
+export function decodeToken(token: string): ResumePositions {
   const vector = new Map<string, Map<number, Position | From>>();
-  for (const row of rowsOf(token)) {
-    const [topic, partition, place, offset, leaderEpoch] = row;
+  for (const row of parseRows(token)) {
+    const [topic, partition, start, offset, leaderEpoch] = row;
     const partitions = vector.get(topic) ?? new Map<number, Position | From>();
     vector.set(topic, partitions);
-    partitions.set(partition, offset === undefined ? (place as From) : { topicId: place as TopicId, offset, leaderEpoch });
+    partitions.set(partition, offset === undefined ? (start as From) : { topicId: start as TopicId, offset, leaderEpoch });
   }
   return vector;
 }
 
-function rowsOf(token: string): readonly Row[] {
+function parseRows(token: string): readonly Row[] {
   try {
     if (!token.startsWith(version)) throw new Error('version');
     const binary = atob(token.slice(version.length).replaceAll('-', '+').replaceAll('_', '/'));
@@ -74,16 +77,16 @@ function rowsOf(token: string): readonly Row[] {
     const rows: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
     if (Array.isArray(rows) && rows.every(isRow)) return rows;
   } catch {
-    // Told below, like rows that are none.
+    // Fall through to the same error as for invalid rows.
   }
-  throw invalidArgument('this is no resume token of a consumer');
+  throw invalidArgument('invalid resume token');
 }
 
 function isRow(row: unknown): row is Row {
   if (!Array.isArray(row) || row.length < 3 || row.length > 5) return false;
-  const [topic, partition, place, offset = 0, leaderEpoch = 0] = row as readonly unknown[];
-  // What is no place to begin is thrown: for the caller that is the same.
-  const isPlace = row.length === 3 ? startAt(place as From) !== undefined : typeof place === 'string' && isTopicId(place);
+  const [topic, partition, start, offset = 0, leaderEpoch = 0] = row as readonly unknown[];
+  // `startAt` throws on an invalid start position, which the caller also treats as an invalid token.
+  const isValidStart = row.length === 3 ? startAt(start as From) !== undefined : typeof start === 'string' && isTopicId(start);
   const areNumbers = [partition, offset, leaderEpoch].every((value) => typeof value === 'number' && isOffset(value));
-  return typeof topic === 'string' && isPlace && areNumbers;
+  return typeof topic === 'string' && isValidStart && areNumbers;
 }

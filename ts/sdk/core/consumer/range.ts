@@ -7,24 +7,24 @@ import type { From } from './start.js';
 
 export interface RangeOptions<Key = Uint8Array | null, Value = Uint8Array | null>
   extends Omit<FetchOptions<Key, Value>, 'at' | 'sizeMin' | 'waitMs'> {
-  /** Default `beginning`. */
+  /** Where the range starts. Default: `beginning`. */
   readonly from?: From | Position;
-  /** The first offset that is not read. Absent: where the log ends when reading begins. */
+  /** Exclusive end offset. Defaults to the high watermark when reading starts. */
   readonly until?: number;
-  /** Records of the range that are gone, or a log that was cut meanwhile. */
+  /** Called if records in the range were deleted, or the log was truncated while reading. */
   readonly onEvent?: (event: ConsumerEvent) => void;
-  /** Ends reading, without an error. */
+  /** Aborting ends the iteration without an error. */
   readonly signal?: AbortSignal;
 }
 
-/** What a range is read with. */
+/** The client operations that `readRange` depends on. */
 export interface RangePorts<Key, Value> {
   fetch(options: FetchOptions<Key, Value>): Promise<Fetched<Key, Value>>;
-  /** Where this lies. */
+  /** Resolves a start position to an offset. */
   offsetOf(from: From): Promise<number>;
 }
 
-/** The records of one range of one partition: fetched one answer after the other, and over at its end. */
+/** Yields the records in a range of one partition, using one fetch at a time. */
 export async function* readRange<Key, Value>(
   options: RangeOptions<Key, Value>,
   ports: RangePorts<Key, Value>,
@@ -38,15 +38,15 @@ export async function* readRange<Key, Value>(
       const { records, next, highWatermark, event } = await ports.fetch({ ...rest, at });
       limit ??= highWatermark;
       if (event?.type === 'topic-recreated') {
-        const message = `topic ${event.topic} was created anew while it was read`;
-        throw new UnknownTopicError('stale-topic-id', message, false, 'its offsets mean something else now: begin again');
+        const message = `topic '${event.topic}' was deleted and recreated while it was being read`;
+        throw new UnknownTopicError('stale-topic-id', message, false, 'its old offsets are no longer valid; restart the read');
       }
       if (event !== undefined) onEvent?.(event);
       for (const record of records) {
         if (record.offset >= limit || signal?.aborted === true) return;
         yield record;
       }
-      // At the end of the log, below what was asked for: it is not waited for.
+      // The log ends before the end of the range. Stop instead of waiting for more records.
       if (event === undefined && next.offset <= offsetOf(at)) return;
       at = next;
     }

@@ -3,7 +3,7 @@ import type { StartAt } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
 import { invalidArgument } from '../errors.js';
 
-/** Where reading begins: `time` is the first record with this time or a later one. */
+/** Where to start reading. `time` selects the first record whose timestamp is at or after that time. */
 export type From = 'beginning' | 'end' | { readonly offset: number } | { readonly time: Date | number };
 
 export function startAt(from: From): Draft<StartAt> {
@@ -14,5 +14,5 @@ export function startAt(from: From): Draft<StartAt> {
     const timestampMs = Math.floor(Number(from.time));
     if (isOffset(timestampMs)) return { timestampMs };
   }
-  throw invalidArgument(`${JSON.stringify(from)} is no place to begin: 'beginning', 'end', { offset } or { time }`);
+  throw invalidArgument(`invalid start position ${JSON.stringify(from)}: expected 'beginning', 'end', { offset } or { time }`);
 }

@@ -7,51 +7,51 @@ import type { ConsumerEvent } from './events.js';
 import type { Inbox } from './inbox.js';
 import type { Selection } from './options.js';
 import { PartitionReader } from './partition-reader.js';
-import { Pauses } from './pauses.js';
+import { PausedPartitions } from './pauses.js';
 import { type Position, wirePosition } from './positions.js';
 import { type From, startAt } from './start.js';
 
-/** How long a topic may be unknown, or a partition fail, before the application is told. */
-const patienceMs = 15_000;
+/** How long retriable subscribe errors (such as an unknown topic) are retried before the application sees them. */
+const retryTimeoutMs = 15_000;
 
 /**
- * The subscription of one topic. It is replaced whenever something about it changes: a new connection, a seek, a pause. Each
- * replacement begins where what came before ended, so nothing is missed and nothing comes twice.
+ * Manages a consumer's subscription to one topic. The subscription is replaced after every reconnect, seek, pause or
+ * resume. Each replacement starts at the last received positions, so no record is missed or duplicated.
  */
 export class TopicReader {
   readonly partitions = new Map<number, PartitionReader>();
   readonly selection: Selection;
-  /** What may come before anything of it is read. */
+  /** Flow-control window: the maximum bytes of this topic that may be buffered unread. */
   readonly window: number;
-  /** Of it, what the server gives to one subscription. */
+  /** The server's limit on the credit of one subscription. */
   #creditMax = Number.POSITIVE_INFINITY;
   readonly #context: Context;
   readonly #inbox: Inbox;
   readonly #newSubscriptionId: () => number;
-  /** Every partition has a position, or waits for one because it was sought and is paused. */
+  /** Resolves once every partition has a position, except for partitions with a seek pending while they are paused. */
   readonly ready: Promise<void>;
-  #tellReady: () => void = () => undefined;
+  #resolveReady: () => void = () => undefined;
   topicIds = new Set<TopicId>();
-  /** Of the subscription that the server has, in the present session. */
+  /** The id of the active subscription in the current session. */
   #subscriptionId: number | undefined;
   #isSyncing = false;
   #running: Promise<void> = Promise.resolve();
   readonly #closing: Promise<void>;
-  #tellClosing: () => void = () => undefined;
-  #isSyncWanted = false;
-  #hasBegun = false;
-  /** The application was told an error, and nothing is subscribed of what it is about. */
-  #hasGivenUp = false;
-  /** Since the last seek. */
-  #givenUpCount = 0;
+  #resolveClosing: () => void = () => undefined;
+  #needsSync = false;
+  #isStarted = false;
+  /** An error was delivered to the application, and the affected partitions are not subscribed. */
+  #hasFailed = false;
+  /** Number of errors delivered since the last seek. */
+  #failureCount = 0;
   #isClosed = false;
-  #isOver = false;
-  readonly #pauses = new Pauses();
-  /** A subscription has told where each partition is. */
-  #isPlaced = false;
+  #isDeleted = false;
+  readonly #pauses = new PausedPartitions();
+  /** Whether a subscribe response has resolved the initial position of each partition. */
+  #hasPositions = false;
   #attempts = 0;
   #failingSince: number | undefined;
-  /** Taken out of the inbox, not given back as credit yet. */
+  /** Bytes consumed from the inbox but not yet returned to the server as credit. */
   #consumedSize = 0;
   #bufferedSize = 0;
 
@@ -62,10 +62,10 @@ export class TopicReader {
     this.#inbox = inbox;
     this.#newSubscriptionId = newSubscriptionId;
     this.ready = new Promise((resolve) => {
-      this.#tellReady = resolve;
+      this.#resolveReady = resolve;
     });
     this.#closing = new Promise((resolve) => {
-      this.#tellClosing = resolve;
+      this.#resolveClosing = resolve;
     });
     const starts = selection.partitions ?? new Map<number, From>();
     for (const partition of new Set([...starts.keys(), ...selection.positions.keys()])) {
@@ -75,67 +75,73 @@ export class TopicReader {
     }
   }
 
-  /** Nothing will come of this topic any more. */
-  get isOver(): boolean {
-    return this.#isOver || this.#isClosed;
+  /** Whether no more records will arrive for this topic. */
+  get isFinished(): boolean {
+    return this.#isDeleted || this.#isClosed;
   }
 
   get subscriptionId(): number | undefined {
     return this.#subscriptionId;
   }
 
-  /** The connection is gone, and the subscription with it. */
-  lost(): void {
+  /** Called when the connection is lost, which also ends the subscription. */
+  handleConnectionLost(): void {
     this.#subscriptionId = undefined;
     this.#failingSince = undefined;
   }
 
-  /** What read these topics before has ended: a partition has room for one subscription of a connection. */
-  begin(): void {
-    this.#hasBegun = true;
+  /**
+   * Starts subscribing. Call this only after earlier subscriptions to the topic have ended, because a connection can
+   * subscribe to a partition only once.
+   */
+  start(): void {
+    this.#isStarted = true;
     this.sync();
   }
 
-  /** The application reads on after an error. Where that comes again and again, with longer and longer pauses. */
-  goOn(): void {
-    if (!this.#hasGivenUp) return;
-    this.#hasGivenUp = false;
-    const { clock, chance, retryBackoff } = this.#context;
-    const pauseMs = this.#givenUpCount === 0 ? 0 : backoffMs(retryBackoff, this.#givenUpCount - 1, chance);
-    this.#givenUpCount += 1;
+  /** Resubscribes when the application keeps reading after an error. Repeated errors back off exponentially. */
+  resumeAfterError(): void {
+    if (!this.#hasFailed) return;
+    this.#hasFailed = false;
+    const { clock, random, retryBackoff } = this.#context;
+    const pauseMs = this.#failureCount === 0 ? 0 : backoffMs(retryBackoff, this.#failureCount - 1, random);
+    this.#failureCount += 1;
     if (pauseMs === 0) this.sync();
     else void sleep(clock, pauseMs).then(() => this.sync());
   }
 
-  /** Brings the server's subscription in line with what is wanted. Whoever calls meanwhile is served by the same run. */
+  /**
+   * Reconciles the server's subscription with the desired state. Calls made while a sync is running are handled by that
+   * run.
+   */
   sync(): void {
-    this.#isSyncWanted = true;
-    this.#hasGivenUp = false;
-    if (!this.#hasBegun || this.#isSyncing || this.#isClosed) return;
+    this.#needsSync = true;
+    this.#hasFailed = false;
+    if (!this.#isStarted || this.#isSyncing || this.#isClosed) return;
     this.#isSyncing = true;
     this.#running = this.#run().finally(() => {
       this.#isSyncing = false;
-      if (this.#isSyncWanted && this.#context.connection.welcome !== undefined && !this.isOver) this.sync();
+      if (this.#needsSync && this.#context.connection.welcome !== undefined && !this.isFinished) this.sync();
     });
   }
 
-  get #given(): number {
+  get #effectiveWindow(): number {
     return Math.min(this.window, this.#creditMax);
   }
 
-  /** Gives credit back for what was read. */
+  /** Records consumed bytes and returns them as credit once they reach a quarter of the window. */
   consumed(size: number): void {
     this.#bufferedSize -= size;
     this.#consumedSize += size;
-    if (this.#subscriptionId === undefined || this.#consumedSize * 4 < this.#given) return;
+    if (this.#subscriptionId === undefined || this.#consumedSize * 4 < this.#effectiveWindow) return;
     const credit = { subscriptionId: this.#subscriptionId, size: this.#consumedSize };
     if (this.#context.connection.post({ credit })) this.#consumedSize = 0;
   }
 
-  pushed(push: Push): void {
+  handlePush(push: Push): void {
     const partition = this.partitions.get(push.partition);
     const topicId = topicIdOf(push.topicId);
-    if (partition === undefined || topicId === undefined || partition.isStale || this.isOver) return;
+    if (partition === undefined || topicId === undefined || partition.isStale || this.isFinished) return;
     const { length: size } = push.batches;
     if (partition.received !== undefined && push.nextOffset <= partition.received.offset) {
       this.#bufferedSize += size;
@@ -149,32 +155,32 @@ export class TopicReader {
     this.#inbox.put({ kind: 'push', owner: this, partition, generation: partition.generation, push, limit });
   }
 
-  happened(event: SubscriptionEvent): void {
+  handleEvent(event: SubscriptionEvent): void {
     const { topic } = this.selection;
     const { partition: number } = event;
     if (event.what === 'added') {
-      this.#added(number, event.added.offset, topicIdOf(event.topicId));
+      this.#handlePartitionAdded(number, event.added.offset, topicIdOf(event.topicId));
       return;
     }
     if (event.what === 'deleted') {
-      this.#isOver = true;
+      this.#isDeleted = true;
       this.#subscriptionId = undefined;
-      this.#tellReady();
-      this.#tell({ type: 'topic-deleted', topic, partition: number }, () => true);
+      this.#resolveReady();
+      this.#queueEvent({ type: 'topic-deleted', topic, partition: number }, () => true);
       return;
     }
     const partition = this.partitions.get(number);
     if (partition === undefined || partition.isStale) return;
-    if (event.what === 'failed') this.#failed(partition, event.failed.error);
-    else this.#moved(partition, event);
+    if (event.what === 'failed') this.#handlePartitionError(partition, event.failed.error);
+    else this.#handlePositionChange(partition, event);
   }
 
   seek(number: number, from: From | Position): void {
     const partition = this.partitions.get(number) ?? new PartitionReader(this.selection.topic, number, from);
     this.partitions.set(number, partition);
     partition.generation++;
-    this.#givenUpCount = 0;
-    partition.goTo(from);
+    this.#failureCount = 0;
+    partition.moveTo(from);
     this.sync();
   }
 
@@ -183,32 +189,32 @@ export class TopicReader {
     this.sync();
   }
 
-  /** Ends the subscription; resolves when the server has ended it too. */
+  /** Unsubscribes. Resolves once the server has ended the subscription. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#tellReady();
-    this.#tellClosing();
-    this.#inbox.dropOf(this);
-    // A subscription that is being made is ended when it is there.
+    this.#resolveReady();
+    this.#resolveClosing();
+    this.#inbox.removeOwnedBy(this);
+    // Wait for a subscribe in flight so that it can be ended too.
     await this.#running;
     await this.#unsubscribe();
   }
 
   async #run(): Promise<void> {
-    while (this.#isSyncWanted && !this.#isClosed) {
-      this.#isSyncWanted = false;
+    while (this.#needsSync && !this.#isClosed) {
+      this.#needsSync = false;
       const { welcome } = this.#context.connection;
-      if (welcome === undefined || this.#isOver) return;
+      if (welcome === undefined || this.#isDeleted) return;
       try {
         await this.#unsubscribe();
         this.#creditMax = welcome.limits?.creditMax || Number.POSITIVE_INFINITY;
         await this.#subscribe();
         this.#attempts = 0;
         this.#failingSince = undefined;
-        if (this.#isPlaced && !this.#isSyncWanted) this.#tellReady();
+        if (this.#hasPositions && !this.#needsSync) this.#resolveReady();
       } catch (error) {
-        await this.#refused(error);
+        await this.#handleSubscribeError(error);
       }
     }
   }
@@ -217,19 +223,19 @@ export class TopicReader {
     const subscriptionId = this.#subscriptionId;
     if (subscriptionId === undefined) return;
     try {
-      await this.#context.connection.ask({ unsubscribe: { subscriptionId } }, 'unsubscribe');
+      await this.#context.connection.request({ unsubscribe: { subscriptionId } }, 'unsubscribe');
     } catch {
-      // It ended with the connection, or the server ended it before: either way it is over.
+      // The subscription already ended, either with the connection or on the server.
     }
     if (this.#subscriptionId === subscriptionId) this.#subscriptionId = undefined;
   }
 
   async #subscribe(): Promise<void> {
-    // The first one is about all partitions, also where some are paused: it tells where they are. Then nothing is pushed, and the next
-    // one leaves those out.
-    const isOnlyToPlace = !this.#isPlaced && !this.#pauses.isNone;
-    const wanted = [...this.partitions.values()].filter(({ partition }) => isOnlyToPlace || !this.#pauses.has(partition));
-    const isAll = this.selection.partitions === undefined && (isOnlyToPlace || this.#pauses.isNone);
+    // The first subscription includes paused partitions in order to resolve their positions. If any are paused, it grants no
+    // credit and is then replaced by one that omits them.
+    const isPositionLookup = !this.#hasPositions && !this.#pauses.isEmpty;
+    const wanted = [...this.partitions.values()].filter(({ partition }) => isPositionLookup || !this.#pauses.has(partition));
+    const isAll = this.selection.partitions === undefined && (isPositionLookup || this.#pauses.isEmpty);
     if (wanted.length === 0 && !isAll) return;
     const subscriptionId = this.#newSubscriptionId();
     this.#consumedSize = 0;
@@ -240,48 +246,52 @@ export class TopicReader {
         partition,
         start: received === undefined ? startAt(from) : { position: wirePosition(received) },
       })),
-      start: startAt(this.#startOfOthers),
-      credit: isOnlyToPlace ? 0 : Math.max(1, this.#given - this.#bufferedSize),
+      start: startAt(this.#defaultStart),
+      credit: isPositionLookup ? 0 : Math.max(1, this.#effectiveWindow - this.#bufferedSize),
       includeNewPartitions: isAll,
     };
     const generations = new Map(wanted.map(({ partition, generation }) => [partition, generation]));
     await this.#context.connection
-      .ask({ subscribe }, 'subscribe', undefined, (reply) => this.#subscribed(subscriptionId, reply, generations))
+      .request({ subscribe }, 'subscribe', undefined, (reply) => this.#handleSubscribed(subscriptionId, reply, generations))
       .catch((error: unknown) => {
-        // The server may have it all the same, and has no room for another: the next run ends it.
+        // The server may have created the subscription despite the timeout, and would reject a second one. The next run
+        // unsubscribes it.
         if (knownError(error).code === 'timed-out') this.#subscriptionId = subscriptionId;
         throw error;
       });
-    this.#isSyncWanted ||= isOnlyToPlace;
+    this.#needsSync ||= isPositionLookup;
   }
 
-  /** Where positions are known, any other partition has come since: it is read from its beginning. */
-  get #startOfOthers(): From {
-    return this.#isPlaced || this.selection.positions.size > 0 ? 'beginning' : this.selection.from;
+  /**
+   * The start position for partitions that are not listed explicitly. Once positions are known, any other partition must be
+   * new, so it is read from the beginning.
+   */
+  get #defaultStart(): From {
+    return this.#hasPositions || this.selection.positions.size > 0 ? 'beginning' : this.selection.from;
   }
 
-  /** `generations`: what each partition was when the request left. */
-  #subscribed(
+  /** Applies a subscribe response. `generations` holds each partition's generation at the time the request was sent. */
+  #handleSubscribed(
     subscriptionId: number,
     { topicId: bytes, partitions }: SubscribeReply,
     generations: ReadonlyMap<number, number>,
   ): void {
     const topicId = topicIdOf(bytes);
     if (topicId === undefined) {
-      this.#context.connection.reset('a subscription to a topic without id');
+      this.#context.connection.reset('the subscribe response has no topic id');
       return;
     }
     this.#subscriptionId = subscriptionId;
-    const wasPlaced = this.#isPlaced;
-    this.#isPlaced = true;
+    const hadPositions = this.#hasPositions;
+    this.#hasPositions = true;
     this.topicIds.add(topicId);
     for (const { partition: number, offset } of partitions) {
-      // It came while nothing was subscribed.
-      if (wasPlaced) this.#added(number, offset, topicId);
+      // The partition may have been added while there was no subscription.
+      if (hadPositions) this.#handlePartitionAdded(number, offset, topicId);
       const partition = this.partitions.get(number) ?? new PartitionReader(this.selection.topic, number, 'beginning');
       this.partitions.set(number, partition);
       partition.subscribedGeneration = generations.get(number) ?? 0;
-      // Sought since the request left: where it is now is told by the next answer.
+      // A seek happened after the request was sent. The next response will resolve the position.
       if (partition.isStale) continue;
       partition.received ??= { topicId, offset, leaderEpoch: undefined };
       partition.delivered ??= partition.received;
@@ -289,68 +299,77 @@ export class TopicReader {
     this.#context.observe('consumer.subscribe', { topic: this.selection.topic, partitions: partitions.length });
   }
 
-  async #refused(error: unknown): Promise<void> {
-    const { clock, chance, retryBackoff, connection } = this.#context;
-    const known = knownError(error);
-    // A connection that comes back calls again.
-    if (known.code === 'connection-lost' || connection.welcome === undefined || this.#isClosed) return;
-    if (known.code === 'unknown-partition' && (await this.#forgetRemoved())) {
-      this.#isSyncWanted = true;
+  async #handleSubscribeError(error: unknown): Promise<void> {
+    const { clock, random, retryBackoff, connection } = this.#context;
+    const failure = knownError(error);
+    // Reconnecting triggers another sync.
+    if (failure.code === 'connection-lost' || connection.welcome === undefined || this.#isClosed) return;
+    if (failure.code === 'unknown-partition' && (await this.#dropRemovedPartitions())) {
+      this.#needsSync = true;
       return;
     }
     const now = clock.monotonicMs();
     this.#failingSince ??= now;
-    if (!known.isRetriable || now - this.#failingSince > patienceMs) {
-      this.#giveUp(known, () => true);
+    if (!failure.isRetriable || now - this.#failingSince > retryTimeoutMs) {
+      this.#queueError(failure, () => true);
       this.#failingSince = undefined;
-      this.#tellReady();
+      this.#resolveReady();
       return;
     }
-    this.#isSyncWanted = true;
-    const pause = sleep(clock, Math.max(known.retryAfterMs, backoffMs(retryBackoff, this.#attempts++, chance)));
+    this.#needsSync = true;
+    const pause = sleep(clock, Math.max(failure.retryAfterMs, backoffMs(retryBackoff, this.#attempts++, random)));
     await Promise.race([pause, this.#closing]);
   }
 
-  /** Whether the topic was made anew with fewer partitions than are read of it. Who has named them is told of the error instead. */
-  async #forgetRemoved(): Promise<boolean> {
+  /**
+   * Removes partitions that no longer exist because the topic was recreated with fewer, and returns whether there were any.
+   * If the application listed its partitions explicitly, it gets the error instead.
+   */
+  async #dropRemovedPartitions(): Promise<boolean> {
     const { topic, partitions: named } = this.selection;
     if (named !== undefined) return false;
-    const found = await this.#context.connection.ask({ metadata: { topics: [topic] } }, 'metadata').catch(() => undefined);
+    const found = await this.#context.connection.request({ metadata: { topics: [topic] } }, 'metadata').catch(() => undefined);
     const [description] = found?.topics ?? [];
     if (description === undefined || this.#isClosed) return false;
     const topicId = topicIdOf(description.topicId);
-    const there = new Set(description.partitions.map(({ partition }) => partition));
-    // Of the same topic, a node only has not heard yet of those that were added.
+    const existing = new Set(description.partitions.map(({ partition }) => partition));
+    // If the topic id is unchanged, a missing partition only means that this node has not learned about it yet.
     const removed = [...this.partitions.values()].filter(
-      ({ partition, received }) => !there.has(partition) && received !== undefined && received.topicId !== topicId,
+      ({ partition, received }) => !existing.has(partition) && received !== undefined && received.topicId !== topicId,
     );
     for (const { partition } of removed) {
       this.partitions.delete(partition);
-      this.#tell({ type: 'partition-removed', topic, partition }, () => true);
+      this.#queueEvent({ type: 'partition-removed', topic, partition }, () => true);
     }
     return removed.length > 0;
   }
 
-  #added(number: number, offset: number, topicId: TopicId | undefined): void {
+  #handlePartitionAdded(number: number, offset: number, topicId: TopicId | undefined): void {
     if (topicId === undefined || this.partitions.has(number)) return;
     const partition = new PartitionReader(this.selection.topic, number, { topicId, offset, leaderEpoch: undefined });
     this.partitions.set(number, partition);
-    this.#tell({ type: 'partition-added', topic: this.selection.topic, partition: number, offset }, () => true);
+    this.#queueEvent({ type: 'partition-added', topic: this.selection.topic, partition: number, offset }, () => true);
   }
 
-  /** The server goes on elsewhere than where this reader was. */
-  #moved(reader: PartitionReader, event: SubscriptionEvent): void {
+  /** Handles an event by which the server resumes from a different position than the reader's. */
+  #handlePositionChange(reader: PartitionReader, event: SubscriptionEvent): void {
     const { topic, partition } = reader;
     switch (event.what) {
       case 'historyLost': {
         const { wantedOffset, offset } = event.historyLost;
-        this.#goOn(reader, topicIdOf(event.topicId), offset, { type: 'history-lost', topic, partition, wantedOffset, offset });
+        this.#resumeAt(reader, topicIdOf(event.topicId), offset, {
+          type: 'history-lost',
+          topic,
+          partition,
+          wantedOffset,
+          offset,
+        });
         return;
       }
       case 'truncated': {
         const { wantedOffset, offset } = event.truncated;
-        this.#cut(reader, offset);
-        this.#goOn(reader, topicIdOf(event.topicId), offset, { type: 'truncated', topic, partition, wantedOffset, offset });
+        this.#truncateBuffered(reader, offset);
+        this.#resumeAt(reader, topicIdOf(event.topicId), offset, { type: 'truncated', topic, partition, wantedOffset, offset });
         return;
       }
       case 'recreated': {
@@ -358,7 +377,7 @@ export class TopicReader {
         const topicId = topicIdOf(newTopicId);
         if (topicId === undefined) return;
         this.topicIds.add(topicId);
-        this.#goOn(reader, topicId, offset, { type: 'topic-recreated', topic, partition, topicId, offset });
+        this.#resumeAt(reader, topicId, offset, { type: 'topic-recreated', topic, partition, topicId, offset });
         return;
       }
       default:
@@ -366,50 +385,53 @@ export class TopicReader {
     }
   }
 
-  #goOn(reader: PartitionReader, topicId: TopicId | undefined, offset: number, event: ConsumerEvent): void {
+  #resumeAt(reader: PartitionReader, topicId: TopicId | undefined, offset: number, event: ConsumerEvent): void {
     if (topicId === undefined) return;
     const position: Position = { topicId, offset, leaderEpoch: undefined };
     reader.received = position;
     const { generation } = reader;
-    this.#tell(event, () => {
+    this.#queueEvent(event, () => {
       if (reader.generation !== generation) return false;
-      // Of what was cut, the application may have seen nothing: then there is nothing to tell.
+      // Suppress the event if the application never saw any of the truncated records.
       const isUnseen = event.type === 'truncated' && (reader.delivered?.offset ?? 0) <= offset;
       reader.delivered = position;
       return !isUnseen;
     });
   }
 
-  #cut(reader: PartitionReader, offset: number): void {
-    for (const item of this.#inbox.waiting()) {
+  #truncateBuffered(reader: PartitionReader, offset: number): void {
+    for (const item of this.#inbox.queued()) {
       if (item.kind === 'push' && item.partition === reader) item.limit = Math.min(item.limit, offset);
     }
   }
 
-  #failed(reader: PartitionReader, wire: WireError | null): void {
+  #handlePartitionError(reader: PartitionReader, wire: WireError | null): void {
     if (wire === null) return;
     const { topic, partition, generation } = reader;
     const error = errorOf(wire);
     if (!error.isRetriable) {
-      this.#giveUp(errorOf(wire, `${topic}-${partition}`), () => reader.generation === generation);
+      this.#queueError(errorOf(wire, `${topic}-${partition}`), () => reader.generation === generation);
       return;
     }
-    this.#tell({ type: 'partition-failed', topic, partition, error }, () => true);
-    const { clock, chance, retryBackoff } = this.#context;
-    sleep(clock, Math.max(error.retryAfterMs, backoffMs(retryBackoff, this.#attempts++, chance))).then(() => this.sync());
+    this.#queueEvent({ type: 'partition-failed', topic, partition, error }, () => true);
+    const { clock, random, retryBackoff } = this.#context;
+    sleep(clock, Math.max(error.retryAfterMs, backoffMs(retryBackoff, this.#attempts++, random))).then(() => this.sync());
   }
 
-  /** `isTrue` is asked when the application comes to it: a seek may have left behind what it is about. */
-  #giveUp(error: MillraceError, isTrue: () => boolean): void {
+  /**
+   * Queues an error for the application. `isStillRelevant` is checked on delivery, because a seek may have made the error
+   * obsolete.
+   */
+  #queueError(error: MillraceError, isStillRelevant: () => boolean): void {
     const onReached = () => {
-      const isStillTrue = isTrue();
-      this.#hasGivenUp ||= isStillTrue;
-      return isStillTrue;
+      const isRelevant = isStillRelevant();
+      this.#hasFailed ||= isRelevant;
+      return isRelevant;
     };
     this.#inbox.put({ kind: 'failure', owner: this, error, onReached });
   }
 
-  #tell(event: ConsumerEvent, onReached: () => boolean): void {
+  #queueEvent(event: ConsumerEvent, onReached: () => boolean): void {
     this.#inbox.put({ kind: 'event', owner: this, event, onReached });
   }
 }

@@ -7,40 +7,43 @@ import type { OpenBatch } from './open-batch.js';
 import type { ProducerSettings } from './options.js';
 import { type Outcome, outcomeOf, outcomeOfError } from './outcome.js';
 import type { PartitionQueue } from './partition-queue.js';
-import type { Entry, Identity, Settled } from './partition-sender.js';
+import type { Entry, ProducerIdentity, Settled } from './partition-sender.js';
 
-interface Sent {
+interface RequestBatch {
   readonly queue: PartitionQueue;
   readonly entry: Entry<OpenBatch>;
   readonly bytes: Uint8Array;
 }
 
-/** Large enough that requests cost little, small enough that they do not hold one another up. */
+/** Large enough to amortize per-request overhead, and small enough that requests do not delay each other. */
 const requestSizeMax = 1024 * 1024;
 const requestOverhead = 64;
 const entryOverhead = 32;
-/** Of the requests that a connection may have: some stay free for others. */
+/** Request slots of the connection that are left free for non-produce requests. */
 const requestsReserved = 4;
 
-/** Failures that the loss of the connection tells everyone about. */
-const lossCodes: ReadonlySet<string> = new Set(['connection-lost', 'closed', 'cluster-changed', 'connection-failed']);
+/** Errors that the connection-loss handler already deals with for all batches. */
+const connectionLossCodes: ReadonlySet<string> = new Set(['connection-lost', 'closed', 'cluster-changed', 'connection-failed']);
 
-/** Takes what the partitions' senders let go, puts it into requests within the server's limits, and hands out the answers. */
-export class Dispatch {
+/**
+ * Collects sendable batches from the partition senders, packs them into produce requests within the server's limits, and
+ * routes the results back.
+ */
+export class ProduceDispatcher {
   readonly #context: Context;
   readonly #settings: ProducerSettings;
   readonly #onSettled: (queue: PartitionQueue, settled: readonly Settled<OpenBatch>[]) => void;
   readonly #onUnknownTopic: (topic: string) => void;
-  /** Those with batches that are not settled. */
+  /** Partitions that have unsettled batches. */
   readonly #active = new Set<PartitionQueue>();
-  /** Of them those with batches that wait, in the order of their turns. */
+  /** The active partitions that have batches waiting to be sent, in round-robin order. */
   readonly #waiting = new Set<PartitionQueue>();
-  #sizeUnderWay = 0;
-  /** Counts the connections lost, and the end: answers to what was under way before come too late. */
-  #lossesCount = 0;
-  #shared: Promise<Identity> | undefined;
-  #isPumpDue = false;
-  #cancelPump: () => void = () => undefined;
+  #bytesInFlight = 0;
+  /** Incremented on every connection loss and on close. Responses to requests from an earlier epoch are ignored. */
+  #epoch = 0;
+  #sharedIdentity: Promise<ProducerIdentity> | undefined;
+  #isDrainScheduled = false;
+  #cancelDrainTimer: () => void = () => undefined;
 
   constructor(
     context: Context,
@@ -54,53 +57,53 @@ export class Dispatch {
     this.#onUnknownTopic = onUnknownTopic;
   }
 
-  /** Something may be sent now: looked at once, when the present turn of the event loop ends. */
-  ready(queue?: PartitionQueue): void {
-    if (queue !== undefined) this.#note(queue);
-    if (this.#isPumpDue) return;
-    this.#isPumpDue = true;
+  /** Schedules a send pass. Calls within the same event loop tick are coalesced into one microtask. */
+  scheduleSend(queue?: PartitionQueue): void {
+    if (queue !== undefined) this.#updateMembership(queue);
+    if (this.#isDrainScheduled) return;
+    this.#isDrainScheduled = true;
     queueMicrotask(() => {
-      this.#isPumpDue = false;
-      this.#pump();
+      this.#isDrainScheduled = false;
+      this.#drain();
     });
   }
 
-  lost(): void {
-    this.#lossesCount++;
-    this.#sizeUnderWay = 0;
+  handleConnectionLost(): void {
+    this.#epoch++;
+    this.#bytesInFlight = 0;
     for (const queue of [...this.#active]) {
-      queue.isAskingForIdentity = false;
-      this.#onSettled(queue, queue.sender.lost());
-      this.#note(queue);
+      queue.isRequestingIdentity = false;
+      this.#onSettled(queue, queue.sender.handleConnectionLost());
+      this.#updateMembership(queue);
     }
   }
 
   expire(now: number): void {
     for (const queue of [...this.#active]) {
       this.#onSettled(queue, queue.sender.expire(now));
-      this.#note(queue);
+      this.#updateMembership(queue);
     }
-    this.ready();
+    this.scheduleSend();
   }
 
-  /** Some of what is not acknowledged may be stored. */
+  /** Whether any unacknowledged batch may have been stored. */
   get isUncertain(): boolean {
     return [...this.#active].some(({ sender }) => sender.isUncertain);
   }
 
-  end(error: MillraceError): void {
-    this.#lossesCount++;
-    this.#cancelPump();
-    for (const queue of [...this.#active]) this.#onSettled(queue, queue.sender.end(error));
+  failAll(error: MillraceError): void {
+    this.#epoch++;
+    this.#cancelDrainTimer();
+    for (const queue of [...this.#active]) this.#onSettled(queue, queue.sender.failAll(error));
     this.#active.clear();
     this.#waiting.clear();
   }
 
-  #pump(): void {
+  #drain(): void {
     for (;;) {
       const limits = this.#context.connection.welcome?.limits;
       if (this.#context.connection.welcome === undefined || this.#isAtLimit(limits)) return;
-      const sent = this.#gather(limits);
+      const sent = this.#collectBatches(limits);
       if (sent.length === 0) return;
       this.#send(sent);
     }
@@ -109,42 +112,45 @@ export class Dispatch {
   #isAtLimit(limits: Limits | null | undefined): boolean {
     const requestsMax = Math.max(1, (limits?.requestsMax || 64) - requestsReserved);
     const sizeMax = limits?.produceSizeInFlightMax || Number.POSITIVE_INFINITY;
-    return this.#context.connection.requestsCount >= requestsMax || (this.#sizeUnderWay > 0 && this.#sizeUnderWay >= sizeMax);
+    return (
+      this.#context.connection.pendingRequestCount >= requestsMax || (this.#bytesInFlight > 0 && this.#bytesInFlight >= sizeMax)
+    );
   }
 
-  #gather(limits: Limits | null | undefined): Sent[] {
+  #collectBatches(limits: Limits | null | undefined): RequestBatch[] {
     const now = this.#context.clock.monotonicMs();
     const inFlightMax = limits?.produceSizeInFlightMax || Number.POSITIVE_INFINITY;
-    const room = Math.min(requestSizeMax, limits?.messageSizeMax || requestSizeMax, inFlightMax - this.#sizeUnderWay);
-    // A batch alone may be larger than what several may take together, but not than what may be under way beside others.
-    const aloneRoom = this.#sizeUnderWay === 0 ? Number.POSITIVE_INFINITY : inFlightMax - this.#sizeUnderWay;
-    const sent: Sent[] = [];
+    const maxRequestSize = Math.min(requestSizeMax, limits?.messageSizeMax || requestSizeMax, inFlightMax - this.#bytesInFlight);
+    // A single batch may exceed the request size limit, but not the remaining in-flight budget while other requests are in
+    // flight.
+    const maxSingleBatchSize = this.#bytesInFlight === 0 ? Number.POSITIVE_INFINITY : inFlightMax - this.#bytesInFlight;
+    const sent: RequestBatch[] = [];
     let size = requestOverhead;
     let notBefore = Number.POSITIVE_INFINITY;
     for (const queue of this.#waiting) {
       const { sender } = queue;
-      if (sender.needsIdentity) this.#askForIdentity(queue);
+      if (sender.needsIdentity) this.#requestIdentity(queue);
       if (sender.notBefore > now) notBefore = Math.min(notBefore, sender.notBefore);
       const next = sender.next(now)?.bytes;
       if (next === undefined) continue;
       const added = next.length + entryOverhead + queue.topic.length * 3;
-      if (size + added > (sent.length > 0 ? room : aloneRoom)) break;
+      if (size + added > (sent.length > 0 ? maxRequestSize : maxSingleBatchSize)) break;
       const entry = sender.take(now);
       if (entry === undefined) continue;
-      const bytes = queue.bytesOf(entry);
+      const bytes = queue.stampedBytes(entry);
       size += added;
       sent.push({ queue, entry, bytes });
     }
-    // Whoever was taken from goes to the end, so that no partition waits for another one.
+    // Move the partitions that were served to the back of the queue, so that none starves.
     for (const { queue } of sent) {
       this.#waiting.delete(queue);
-      this.#note(queue);
+      this.#updateMembership(queue);
     }
-    if (sent.length === 0 && notBefore < Number.POSITIVE_INFINITY) this.#pumpAt(notBefore - now);
+    if (sent.length === 0 && notBefore < Number.POSITIVE_INFINITY) this.#drainAfter(notBefore - now);
     return sent;
   }
 
-  #note(queue: PartitionQueue): void {
+  #updateMembership(queue: PartitionQueue): void {
     const { isEmpty, waitingCount } = queue.sender;
     if (isEmpty) this.#active.delete(queue);
     else this.#active.add(queue);
@@ -152,116 +158,123 @@ export class Dispatch {
     else this.#waiting.add(queue);
   }
 
-  #pumpAt(delayMs: number): void {
-    this.#cancelPump();
-    this.#cancelPump = this.#context.clock.after(delayMs, () => this.#pump());
+  #drainAfter(delayMs: number): void {
+    this.#cancelDrainTimer();
+    this.#cancelDrainTimer = this.#context.clock.after(delayMs, () => this.#drain());
   }
 
-  #send(sent: readonly Sent[]): void {
-    const lossesCount = this.#lossesCount;
+  #send(sent: readonly RequestBatch[]): void {
+    const epoch = this.#epoch;
     const size = sent.reduce(
       (sum, { bytes, queue }) => sum + bytes.length + entryOverhead + queue.topic.length * 3,
       requestOverhead,
     );
-    this.#sizeUnderWay += size;
+    this.#bytesInFlight += size;
     const produce = {
       acks: acks[this.#settings.acks],
       timeoutMs: this.#settings.requestTimeoutMs,
       durabilityMin: durabilities[this.#settings.durabilityMin],
       entries: sent.map(({ queue: { topic, partition }, bytes }) => ({ topic, partition, batch: bytes })),
     };
-    const onAnswer = (act: () => void) => {
-      // What a lost connection had under way was handed back when it was lost.
-      if (this.#lossesCount !== lossesCount) return;
-      this.#sizeUnderWay -= size;
-      act();
-      this.ready();
+    const onResponse = (handle: () => void) => {
+      // Batches in flight on a lost connection were already returned to their senders.
+      if (this.#epoch !== epoch) return;
+      this.#bytesInFlight -= size;
+      handle();
+      this.scheduleSend();
     };
-    this.#context.connection.ask({ produce }, 'produce', this.#settings.requestTimeoutMs * 2).then(
-      (reply) => onAnswer(() => this.#answered(sent, reply)),
-      (error: unknown) => onAnswer(() => this.#failed(sent, error)),
+    this.#context.connection.request({ produce }, 'produce', this.#settings.requestTimeoutMs * 2).then(
+      (reply) => onResponse(() => this.#handleResponse(sent, reply)),
+      (error: unknown) => onResponse(() => this.#handleFailure(sent, error)),
     );
   }
 
-  #answered(sent: readonly Sent[], { results }: ProduceReply): void {
+  #handleResponse(sent: readonly RequestBatch[], { results }: ProduceReply): void {
     if (results.length !== sent.length) {
-      this.#context.connection.reset(`an answer about ${results.length} batches to a request of ${sent.length}`);
+      this.#context.connection.reset(`the produce response has ${results.length} results for ${sent.length} batches`);
       return;
     }
-    this.#judgeAll(sent, results.map(outcomeOf));
+    this.#applyOutcomes(sent, results.map(outcomeOf));
   }
 
-  #failed(sent: readonly Sent[], error: unknown): void {
-    if (error instanceof MillraceError && lossCodes.has(error.code)) return;
+  #handleFailure(sent: readonly RequestBatch[], error: unknown): void {
+    if (error instanceof MillraceError && connectionLossCodes.has(error.code)) return;
     if (error instanceof ProtocolError || (error instanceof MillraceError && error.code === 'timed-out')) {
-      // Whether it was stored is found out on a new connection.
+      // Reconnect. Resending on the new connection determines whether the batches were stored.
       this.#context.connection.reset(error.message);
       return;
     }
     const outcome = outcomeOfError(knownError(error));
-    this.#judgeAll(
+    this.#applyOutcomes(
       sent,
       sent.map(() => outcome),
     );
   }
 
-  /** Whoever is told of one may end the producer: then nothing is under way any more. */
-  #judgeAll(sent: readonly Sent[], outcomes: readonly Outcome[]): void {
-    const lossesCount = this.#lossesCount;
-    for (const [index, one] of sent.entries()) {
+  /**
+   * Applies each batch's outcome. A delivery callback may close the producer, after which the remaining outcomes are
+   * skipped.
+   */
+  #applyOutcomes(sent: readonly RequestBatch[], outcomes: readonly Outcome[]): void {
+    const epoch = this.#epoch;
+    for (const [index, batch] of sent.entries()) {
       const outcome = outcomes[index];
-      if (outcome !== undefined && this.#lossesCount === lossesCount) this.#judge(one, outcome);
+      if (outcome !== undefined && this.#epoch === epoch) this.#applyOutcome(batch, outcome);
     }
   }
 
-  #judge({ queue, entry }: Sent, outcome: Outcome): void {
-    const { clock, chance, retryBackoff, observe } = this.#context;
+  #applyOutcome({ queue, entry }: RequestBatch, outcome: Outcome): void {
+    const { clock, random, retryBackoff, observe } = this.#context;
     let retryAt = 0;
     if (outcome.kind === 'stored') queue.attempts = 0;
     else {
-      const delay = Math.max(backoffMs(retryBackoff, queue.attempts++, chance), outcome.error.retryAfterMs);
+      const delay = Math.max(backoffMs(retryBackoff, queue.attempts++, random), outcome.error.retryAfterMs);
       retryAt = outcome.kind === 'again' ? clock.monotonicMs() + delay : 0;
       observe('producer.retry', { topic: queue.topic, partition: queue.partition, reason: outcome.error.code });
       if (refreshCodes.has(outcome.error.code)) this.#onUnknownTopic(queue.topic);
     }
-    this.#onSettled(queue, queue.sender.answer(entry, outcome, retryAt));
-    this.#note(queue);
+    this.#onSettled(queue, queue.sender.handleResponse(entry, outcome, retryAt));
+    this.#updateMembership(queue);
   }
 
-  #askForIdentity(queue: PartitionQueue): void {
-    if (queue.isAskingForIdentity) return;
-    queue.isAskingForIdentity = true;
+  #requestIdentity(queue: PartitionQueue): void {
+    if (queue.isRequestingIdentity) return;
+    queue.isRequestingIdentity = true;
     this.#identityFor(queue)
       .then((identity) => {
-        queue.isAskingForIdentity = false;
+        queue.isRequestingIdentity = false;
         if (!queue.sender.needsIdentity) return;
         queue.hasHadIdentity = true;
         queue.sender.setIdentity(identity);
-        this.ready(queue);
+        this.scheduleSend(queue);
       })
       .catch(() => {
-        queue.isAskingForIdentity = false;
-        this.#pumpAt(backoffMs(this.#context.retryBackoff, 3, this.#context.chance));
+        queue.isRequestingIdentity = false;
+        this.#drainAfter(backoffMs(this.#context.retryBackoff, 3, this.#context.random));
       });
   }
 
-  /** Partitions share one, as sequences are counted in each; what lost it needs another one. */
-  #identityFor(queue: PartitionQueue): Promise<Identity> {
+  /**
+   * Returns a producer id for a partition. Partitions share one id because sequences are per partition. A partition that
+   * lost its id gets a new one.
+   */
+  #identityFor(queue: PartitionQueue): Promise<ProducerIdentity> {
     if (queue.hasHadIdentity) return this.#allocate();
-    if (this.#shared === undefined) {
-      const shared = this.#allocate();
-      this.#shared = shared;
-      shared.catch(() => {
-        if (this.#shared === shared) this.#shared = undefined;
+    if (this.#sharedIdentity === undefined) {
+      const sharedIdentity = this.#allocate();
+      this.#sharedIdentity = sharedIdentity;
+      sharedIdentity.catch(() => {
+        if (this.#sharedIdentity === sharedIdentity) this.#sharedIdentity = undefined;
       });
     }
-    return this.#shared;
+    return this.#sharedIdentity;
   }
 
-  async #allocate(): Promise<Identity> {
+  async #allocate(): Promise<ProducerIdentity> {
     const { connection } = this.#context;
-    const reply = await connection.ask({ allocateProducer: {} }, 'allocateProducer', this.#settings.requestTimeoutMs);
-    // Field by field: a decoded message has its zeros from the prototype, and the first producer of a cluster is number 0.
+    const reply = await connection.request({ allocateProducer: {} }, 'allocateProducer', this.#settings.requestTimeoutMs);
+    // Copy the fields explicitly: a decoded message inherits zero values from its prototype, and a cluster's first producer
+    // id is 0.
     return { producerId: reply.producerId, producerEpoch: reply.producerEpoch };
   }
 }

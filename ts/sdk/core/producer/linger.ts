@@ -2,21 +2,21 @@ import type { Clock } from '../../../model/ports.js';
 import type { PartitionQueue } from './partition-queue.js';
 
 /**
- * When open batches are closed, but for full ones. Alone a batch does not wait: what gathers company is the time that those before it
- * are on their way. One that has waited enough, but would only wait behind other closed ones, goes on taking records until those have
- * left.
+ * Decides when to close batches that are not full. If its partition has nothing in flight, a batch does not linger.
+ * Otherwise it collects records while earlier batches are in flight, for up to `lingerMs`. After that it stays open only
+ * while other closed batches are still queued ahead of it.
  */
 export class Linger {
-  /** Those that wait for more records, by age. */
+  /** Partitions whose open batch is lingering, oldest first. */
   readonly #waiting = new Set<PartitionQueue>();
-  /** Those that have waited enough. */
+  /** Partitions whose linger time has expired. */
   readonly #due = new Set<PartitionQueue>();
-  /** Those that go when the present turn of the event loop ends. */
+  /** Partitions whose batch is closed at the end of the current event loop tick. */
   readonly #soon = new Set<PartitionQueue>();
   readonly #lingerMs: number;
   readonly #clock: Clock;
   readonly #close: (queue: PartitionQueue) => void;
-  #isTimed = false;
+  #isTimerArmed = false;
 
   constructor(lingerMs: number, clock: Clock, close: (queue: PartitionQueue) => void) {
     this.#lingerMs = lingerMs;
@@ -24,34 +24,34 @@ export class Linger {
     this.#close = close;
   }
 
-  /** A batch was opened. */
-  opened(queue: PartitionQueue): void {
+  /** Called when a batch is opened. */
+  onOpened(queue: PartitionQueue): void {
     if (queue.isBusy && this.#lingerMs > 0) {
       this.#waiting.add(queue);
-      this.#time();
+      this.#armTimer();
       return;
     }
     if (this.#soon.size === 0) queueMicrotask(() => this.#closeSoon());
     this.#soon.add(queue);
   }
 
-  /** Its batch was closed, for whatever reason. */
-  closed(queue: PartitionQueue): void {
+  /** Called when the partition's batch is closed for any reason. */
+  onClosed(queue: PartitionQueue): void {
     for (const queues of [this.#waiting, this.#due, this.#soon]) queues.delete(queue);
   }
 
-  /** Something of the partition was answered: perhaps nothing is left to wait for. */
-  answered(queue: PartitionQueue): void {
+  /** Called after a response for the partition. Closes the open batch if it has nothing left to wait for. */
+  onResponse(queue: PartitionQueue): void {
     if (queue.open === undefined) return;
-    const hasWaitedEnough = this.#due.has(queue) && queue.sender.waitingCount === 0;
-    if (!queue.isBusy || hasWaitedEnough) this.#close(queue);
+    const isLingerExpired = this.#due.has(queue) && queue.sender.waitingCount === 0;
+    if (!queue.isBusy || isLingerExpired) this.#close(queue);
   }
 
   closeAll(): void {
     for (const queue of [...this.#waiting, ...this.#due, ...this.#soon]) this.#close(queue);
   }
 
-  end(): void {
+  clear(): void {
     for (const queues of [this.#waiting, this.#due, this.#soon]) queues.clear();
   }
 
@@ -70,20 +70,20 @@ export class Linger {
     this.#due.add(queue);
   }
 
-  /** One timer for all: they are closed in the order in which they were opened. */
-  #time(): void {
+  /** Arms the shared timer for the oldest batch. One timer suffices because batches expire in the order they were opened. */
+  #armTimer(): void {
     const [oldest] = this.#waiting;
-    if (this.#isTimed || oldest?.open === undefined) return;
-    this.#isTimed = true;
+    if (this.#isTimerArmed || oldest?.open === undefined) return;
+    this.#isTimerArmed = true;
     const dueAt = oldest.open.openedAt + this.#lingerMs;
     this.#clock.after(Math.max(0, dueAt - this.#clock.monotonicMs()), () => {
-      this.#isTimed = false;
+      this.#isTimerArmed = false;
       const openedUntil = this.#clock.monotonicMs() - this.#lingerMs;
       for (const queue of this.#waiting) {
         if (queue.open !== undefined && queue.open.openedAt > openedUntil) break;
         this.#closeOrHold(queue);
       }
-      this.#time();
+      this.#armTimer();
     });
   }
 }

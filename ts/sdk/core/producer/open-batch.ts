@@ -4,7 +4,7 @@ import type { MillraceError } from '../errors.js';
 import type { SentBatch } from './partition-sender.js';
 import type { Delivery } from './record.js';
 
-/** Who waits for one record of a batch. */
+/** A pending `send` promise for one record of a batch. */
 interface Waiter {
   readonly index: number;
   readonly timestamp: number;
@@ -12,7 +12,7 @@ interface Waiter {
   reject(error: Error): void;
 }
 
-/** What an acknowledgement says of all records of a batch. */
+/** The acknowledgement of a whole batch. */
 export interface BatchDelivery extends Omit<Delivery, 'offset' | 'timestamp'> {
   readonly baseOffset: number | undefined;
   readonly count: number;
@@ -20,16 +20,19 @@ export interface BatchDelivery extends Omit<Delivery, 'offset' | 'timestamp'> {
 }
 
 /**
- * A batch from its first record to its acknowledgement: records are written into it while it is open; closed, its bytes wait to be
- * compressed and sent, perhaps more than once.
+ * A producer batch, from its first record until its acknowledgement. Records are appended while it is open. Once closed, it
+ * is compressed and sent, possibly more than once.
  */
 export class OpenBatch implements SentBatch {
   readonly writer: BatchWriter;
   readonly openedAt: number;
   readonly deadline: number;
-  /** Whole, stamped anew for each identity; undefined until it is closed and, where asked for, compressed. */
+  /**
+   * The encoded batch, restamped whenever the producer id changes. Undefined until the batch is closed and, if configured,
+   * compressed.
+   */
   bytes: Uint8Array | undefined;
-  /** What of the producer's buffer it takes. */
+  /** Bytes of the producer's buffer reserved for this batch. */
   reserved = 0;
   #waiters: Waiter[] = [];
 
@@ -47,13 +50,13 @@ export class OpenBatch implements SentBatch {
     this.writer.append(timestamp, key, value, headers);
   }
 
-  /** Of the record that was appended last. */
-  delivered(timestamp: number): Promise<Delivery> {
+  /** Returns a promise for the delivery of the most recently appended record. */
+  awaitDelivery(timestamp: number): Promise<Delivery> {
     return new Promise((resolve, reject) => this.#waiters.push({ index: this.count - 1, timestamp, resolve, reject }));
   }
 
-  /** Whether nobody waits for some of its records. */
-  get hasUnwatched(): boolean {
+  /** Whether some records have no promise waiting for them. */
+  get hasUnawaitedRecords(): boolean {
     return this.#waiters.length < this.count;
   }
 

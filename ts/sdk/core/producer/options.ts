@@ -6,27 +6,33 @@ import type { Partitioner } from './partitioner.js';
 
 export interface ProducerOptions<Key = Bytes, Value = Bytes> {
   /**
-   * How long a batch may wait for more records while earlier ones of its partition are on their way; with none under way it goes at
-   * once. Default 5.
+   * How long a batch may wait for more records while earlier batches of its partition are in flight. If none are, it is
+   * sent immediately. Default: 5 ms.
    */
   readonly lingerMs?: number;
-  /** A batch is closed when it has this many bytes, uncompressed. A larger record has a batch for itself. Default 64 KiB. */
+  /** Maximum uncompressed batch size in bytes. A larger record is sent in a batch of its own. Default: 64 KiB. */
   readonly batchSizeMax?: number;
-  /** Bytes that may wait for their acknowledgement; then `send` and `write` wait. Default 32 MiB. */
+  /** Maximum bytes of unacknowledged records. When the buffer is full, `send` and `write` wait. Default: 32 MiB. */
   readonly bufferSizeMax?: number;
-  /** Default `all`. With `none` nothing is known of a record but that it left. */
+  /** The acknowledgement to wait for. Default: `all`. With `none`, there is no confirmation that a record was stored. */
   readonly acks?: Acks;
-  /** No duplicates and no reordering, whatever is lost on the way. Default true, unless acks is `none`. */
+  /** Prevents duplicates and reordering across retries. Default: true, unless `acks` is `none`. */
   readonly isIdempotent?: boolean;
   readonly compression?: CompressionName;
   readonly partitioner?: Partitioner;
   readonly key?: Serializer<Key>;
   readonly value?: Serializer<Value>;
-  /** From `send` to the acknowledgement, all retries included; an answer that is under way then is still waited for. Default 120 s. */
+  /**
+   * Maximum time from `send` to the acknowledgement, including retries. A request that is in flight at the deadline is
+   * still awaited. Default: 120 s.
+   */
   readonly deliveryTimeoutMs?: number;
-  /** Of one request; a server that takes twice as long is connected to anew. Default 30 s, `deliveryTimeoutMs` at most. */
+  /**
+   * Timeout of one produce request. The client reconnects if the server takes twice this long. Default: 30 s, capped at
+   * `deliveryTimeoutMs`.
+   */
   readonly requestTimeoutMs?: number;
-  /** Refuse, before anything is stored, where the topic promises less. */
+  /** Minimum durability that the topic must provide. If it provides less, batches are rejected before anything is stored. */
   readonly durabilityMin?: Exclude<AckedDurability, 'none'>;
 }
 
@@ -48,13 +54,13 @@ export interface ProducerSettings {
 export function producerSettings<Key, Value>(options: ProducerOptions<Key, Value>): ProducerSettings {
   const acks = options.acks ?? 'all';
   if (acks === 'none' && options.isIdempotent === true)
-    throw invalidArgument('isIdempotent needs acknowledgements: acks is none');
-  const deliveryTimeoutMs = bounded('deliveryTimeoutMs', options.deliveryTimeoutMs ?? 120_000, 1, timerMsMax);
-  const requestTimeoutMs = bounded('requestTimeoutMs', options.requestTimeoutMs ?? 30_000, 1, requestTimeoutMsMax);
+    throw invalidArgument("isIdempotent cannot be enabled when acks is 'none'");
+  const deliveryTimeoutMs = checkRange('deliveryTimeoutMs', options.deliveryTimeoutMs ?? 120_000, 1, timerMsMax);
+  const requestTimeoutMs = checkRange('requestTimeoutMs', options.requestTimeoutMs ?? 30_000, 1, requestTimeoutMsMax);
   return {
-    lingerMs: bounded('lingerMs', options.lingerMs ?? 5, 0, 60_000),
-    batchSizeMax: bounded('batchSizeMax', options.batchSizeMax ?? 64 * 1024, 256, 2 ** 30),
-    bufferSizeMax: bounded('bufferSizeMax', options.bufferSizeMax ?? 32 * 1024 * 1024, 256, 2 ** 40),
+    lingerMs: checkRange('lingerMs', options.lingerMs ?? 5, 0, 60_000),
+    batchSizeMax: checkRange('batchSizeMax', options.batchSizeMax ?? 64 * 1024, 256, 2 ** 30),
+    bufferSizeMax: checkRange('bufferSizeMax', options.bufferSizeMax ?? 32 * 1024 * 1024, 256, 2 ** 40),
     acks,
     isIdempotent: options.isIdempotent ?? acks !== 'none',
     compression: options.compression ?? 'none',
@@ -67,12 +73,12 @@ export function producerSettings<Key, Value>(options: ProducerOptions<Key, Value
   };
 }
 
-/** Timers of JavaScript run out at once beyond it. */
+/** JavaScript timers fire immediately if their delay exceeds this. */
 export const timerMsMax = 2 ** 31 - 1;
-/** An answer is waited for twice as long as the server is given. */
+/** Half the timer limit, because the client waits twice the server-side timeout for a response. */
 export const requestTimeoutMsMax = 2 ** 30 - 1;
 
-export function bounded(name: string, value: number, least: number, most: number): number {
-  if (Number.isFinite(value) && value >= least && value <= most) return value;
-  throw invalidArgument(`${name} is ${value}: it lies between ${least} and ${most}`);
+export function checkRange(name: string, value: number, min: number, max: number): number {
+  if (Number.isFinite(value) && value >= min && value <= max) return value;
+  throw invalidArgument(`${name} must be between ${min} and ${max}, but is ${value}`);
 }

@@ -7,11 +7,11 @@ import { outcomeOf, outcomeOfError } from './outcome.js';
 
 const names = Object.keys(errors) as ErrorName[];
 
-test('what an error advises never to repeat is not repeated, and the reverse', () => {
+test('a batch is retried exactly when its error is retriable', () => {
   const special: readonly string[] = ['duplicate-sequence', 'out-of-order-sequence', 'unknown-producer'];
   for (const name of names.filter((one) => !special.includes(one))) {
-    const isAgain = outcomeOfError(errorNamedAs(name)).kind === 'again';
-    expect([name, isAgain]).toEqual([name, errors[name].retry !== 'never']);
+    const isRetried = outcomeOfError(errorNamedAs(name)).kind === 'again';
+    expect([name, isRetried]).toEqual([name, errors[name].retry !== 'never']);
   }
   expect(special.map((name) => outcomeOfError(errorNamedAs(name as ErrorName)).kind)).toEqual([
     'stored',
@@ -20,14 +20,14 @@ test('what an error advises never to repeat is not repeated, and the reverse', (
   ]);
 });
 
-test('an error of a newer server is taken by its advice, and as one that may have stored', () => {
+test('an unknown error code follows the retry hint and counts as possibly stored', () => {
   const wire = (retry: number) => ({ code: 999, text: 'new', retry, retryAfterMs: 7 });
   expect(outcomeOfError(errorOf(wire(retries.later)))).toMatchObject({ kind: 'again', isMaybeStored: true });
   expect(outcomeOfError(errorOf(wire(retries.never)))).toMatchObject({ kind: 'refused', isMaybeStored: true });
   expect(outcomeOfError(errorOf(wire(77)))).toMatchObject({ kind: 'refused' });
 });
 
-test('the advice decides whether a refusal is repeated: a limit that others use up for now is waited for', () => {
+test('the retry hint decides whether limit-exceeded is retried', () => {
   const { code } = errors['limit-exceeded'];
   const wire = (retry: number) => ({ code, text: 'too many', retry, retryAfterMs: 70 });
   expect(outcomeOfError(errorOf(wire(retries.never)))).toMatchObject({ kind: 'refused', isMaybeStored: false });
@@ -35,7 +35,7 @@ test('the advice decides whether a refusal is repeated: a limit that others use 
   expect(later).toMatchObject({ kind: 'again', isMaybeStored: false, error: { retryAfterMs: 70 } });
 });
 
-test('an error names its kind, its code and what to do', () => {
+test('an error carries its class name, code and advice', () => {
   const { code } = errors['disk-full'];
   const error = errorOf({ code, text: 'full', retry: retries.later, retryAfterMs: 50 });
   expect(error).toBeInstanceOf(MillraceError);
@@ -44,7 +44,7 @@ test('an error names its kind, its code and what to do', () => {
   for (const name of names) expect(errorNamedAs(name).name).not.toBe('MillraceError');
 });
 
-test('a result without error is stored', () => {
+test('a result without an error counts as stored', () => {
   const result = { error: null, baseOffset: 5 } as ProduceResult;
   expect(outcomeOf(result)).toEqual({ kind: 'stored', result });
 });

@@ -2,22 +2,22 @@ import type { ErrorName } from '../../../model/errors.js';
 import type { ProduceResult } from '../../../wire/proto/generated/messages.js';
 import { errorOf, type MillraceError } from '../errors.js';
 
-/** What an answer says about one batch, as far as the sender's decisions go. */
+/** The result of one attempt to send a batch, classified for the sender. */
 export type Outcome =
   | { readonly kind: 'stored'; readonly result: ProduceResult | undefined }
-  /** To be sent again. `isMaybeStored`: this attempt may have been stored all the same. */
+  /** The batch should be retried. `isMaybeStored` means that this attempt may have been stored despite the error. */
   | { readonly kind: 'again'; readonly isMaybeStored: boolean; readonly error: MillraceError }
-  /** Not to be sent again. */
+  /** The batch must not be retried. */
   | { readonly kind: 'refused'; readonly isMaybeStored: boolean; readonly error: MillraceError }
-  /** The log expects another sequence of this producer: nothing was stored. */
+  /** The log expected a different sequence number from this producer. Nothing was stored. */
   | { readonly kind: 'gap'; readonly error: MillraceError }
-  /** The log does not know this producer: nothing was stored. */
+  /** The log does not know this producer id. Nothing was stored. */
   | { readonly kind: 'unknown-producer'; readonly error: MillraceError };
 
-/** What a code says of the batch. Whether it is sent again is the server's advice. */
-type Reading = 'stored' | 'not-stored' | 'maybe-stored' | 'gap' | 'unknown-producer';
+/** What an error code implies about whether the batch was stored. Whether to retry comes from the server's retry hint. */
+type StorageEffect = 'stored' | 'not-stored' | 'maybe-stored' | 'gap' | 'unknown-producer';
 
-const readings: Readonly<Record<ErrorName, Reading>> = {
+const storageEffects: Readonly<Record<ErrorName, StorageEffect>> = {
   malformed: 'not-stored',
   'unsupported-version': 'not-stored',
   'out-of-order': 'not-stored',
@@ -63,11 +63,11 @@ export function outcomeOf(result: ProduceResult): Outcome {
   return result.error === null ? { kind: 'stored', result } : outcomeOfError(errorOf(result.error));
 }
 
-/** Of one entry, or of a whole request. */
+/** Classifies the error of one batch or of a whole request. */
 export function outcomeOfError(error: MillraceError): Outcome {
-  // Of an error of a newer server nothing is known but its advice.
-  const reading = Object.hasOwn(readings, error.code) ? readings[error.code as ErrorName] : 'maybe-stored';
-  if (reading === 'stored') return { kind: 'stored', result: undefined };
-  if (reading === 'gap' || reading === 'unknown-producer') return { kind: reading, error };
-  return { kind: error.isRetriable ? 'again' : 'refused', isMaybeStored: reading === 'maybe-stored', error };
+  // An unknown error code from a newer server may have stored the batch.
+  const effect = Object.hasOwn(storageEffects, error.code) ? storageEffects[error.code as ErrorName] : 'maybe-stored';
+  if (effect === 'stored') return { kind: 'stored', result: undefined };
+  if (effect === 'gap' || effect === 'unknown-producer') return { kind: effect, error };
+  return { kind: error.isRetriable ? 'again' : 'refused', isMaybeStored: effect === 'maybe-stored', error };
 }

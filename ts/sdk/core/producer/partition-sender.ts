@@ -3,54 +3,56 @@ import type { ProduceResult } from '../../../wire/proto/generated/messages.js';
 import { connectionLost, errorNamedAs, type MillraceError, uncertain } from '../errors.js';
 import type { Outcome } from './outcome.js';
 
-// What is sent when for one partition: pure, so that a model server can do its worst to it (partition-sender.test.ts).
+// The send and retry state machine for one partition. It is pure, so partition-sender.test.ts can run it against an
+// adversarial model server.
 //
-// The promise: of what this hands out, nothing is stored twice, nothing in another order than it came, and nothing is reported
-// stored that is not. A broker tells duplicates by producer id and sequence, and remembers five batches; an unknown producer may
-// begin at any sequence. From that follow the rules below.
+// Guarantees: no batch is stored twice, batches are stored in the order they were queued, and no batch is reported as stored
+// unless it is. A broker detects duplicates by producer id and sequence, remembers the last five batches, and lets an
+// unknown producer start at any sequence. The rules follow from that:
 //
-// 1. From the oldest open batch to the newest there are at most five, those in between that are acknowledged counted: a sixth one
-//    stored, and the log would not know the oldest any more when it comes again. And there is a single one until the log has
-//    acknowledged one: behind a refused first batch the log would take a second one for the producer's beginning.
-// 2. After any failure nothing new goes out until all that is under way is answered; then they go again, in order, with the
-//    sequences that they had.
-// 3. A batch that is refused for good leaves a hole. If it was surely never stored, those behind it close up. If it may have been
-//    stored, what comes after it gets a new producer id, and what was under way behind it fails too: sent under a new id it
-//    could be there twice.
-// 4. If the log took a batch although one before it was refused (it had forgotten this producer), the refused one fails: stored
-//    now, it would stand behind its successor.
+// 1. The window from the oldest unsettled batch to the newest spans at most five batches, counting acknowledged ones in
+//    between. If a sixth were stored, the log would no longer recognize a retry of the oldest. Until the log has
+//    acknowledged a batch, only one is in flight: if the first were rejected, the log would accept the second as the
+//    producer's start.
+// 2. After any failure, nothing new is sent until every in-flight batch has a response. The failed batches are then resent
+//    in order with their original sequences.
+// 3. A permanently rejected batch leaves a sequence gap. If it was definitely not stored, later batches are renumbered to
+//    close the gap. If it may have been stored, later batches get a new producer id, and those that may also have been
+//    stored fail, because resending them under a new id could duplicate them.
+// 4. If the log accepts a batch although an earlier one was rejected (because it had forgotten this producer), the rejected
+//    batch fails. Retrying it would store it after its successor.
 
-export interface Identity {
+export interface ProducerIdentity {
   readonly producerId: number;
   readonly producerEpoch: number;
 }
 
 export interface SentBatch {
-  /** Of its records. */
+  /** Number of records. */
   readonly count: number;
-  /** On the sender's clock: after this it is not sent again. */
+  /** Delivery deadline on the sender's clock. The batch is not retried after it. */
   readonly deadline: number;
 }
 
-/** A batch on its way. Its sequence is undefined until it is first taken, and where sequences are not used. */
+/** A queued or in-flight batch. `sequence` is undefined until the batch is first sent, and always without idempotence. */
 export interface Entry<Batch extends SentBatch> {
   readonly batch: Batch;
   readonly sequence: number | undefined;
-  readonly identity: Identity | undefined;
+  readonly identity: ProducerIdentity | undefined;
   readonly attempts: number;
 }
 
 interface MutableEntry<Batch extends SentBatch> extends Entry<Batch> {
   sequence: number | undefined;
-  identity: Identity | undefined;
+  identity: ProducerIdentity | undefined;
   attempts: number;
-  /** Counts the batches that were numbered. */
+  /** The batch's position among all batches that have been assigned a sequence. */
   ordinal: number;
-  isUnderWay: boolean;
+  isInFlight: boolean;
   isMaybeStored: boolean;
-  /** One before it was refused while this was under way: a gap is no surprise. */
-  isBehindRefused: boolean;
-  /** One behind it is stored. */
+  /** An earlier batch was rejected while this one was in flight, so a sequence gap error is expected. */
+  followsRejected: boolean;
+  /** A later batch has been stored. */
   isOvertaken: boolean;
 }
 
@@ -58,67 +60,70 @@ export type Settled<Batch extends SentBatch> =
   | { readonly batch: Batch; readonly result: ProduceResult | undefined; readonly error?: undefined }
   | { readonly batch: Batch; readonly error: MillraceError };
 
-/** What has to happen once nothing is under way. */
-type Restart = 'none' | 'renumber' | 'new-identity';
+/** The recovery action to take once nothing is in flight. */
+type RecoveryAction = 'none' | 'renumber' | 'new-identity';
 
 export interface SenderSettings {
   readonly isIdempotent: boolean;
-  /** False: what may have been stored is not sent again. */
-  readonly isRepeated: boolean;
-  readonly underWayMax: number;
+  /** If false, a batch that may have been stored is not resent. */
+  readonly canRetry: boolean;
+  readonly maxInFlight: number;
 }
 
-/** Batches that a log may forget before they are answered are never told from duplicates. */
-export const underWayLimit = 5;
+/** The log remembers five batches per producer. With more in flight, it could not recognize retries as duplicates. */
+export const deduplicationWindow = 5;
 const sequenceBound = 2 ** 31;
-/** New producer ids for the same batch, one after the other, before it is given up. */
+/** Maximum consecutive new producer ids to try before a batch fails. */
 const identitiesMax = 3;
 
 export class PartitionSender<Batch extends SentBatch> {
   readonly #settings: SenderSettings;
-  /** In the order in which they came. Those with a sequence are the first ones. */
+  /** Unsettled batches in queue order. Those that have a sequence come first. */
   #entries: MutableEntry<Batch>[] = [];
-  #underWay = 0;
-  #identity: Identity | undefined;
-  #identitiesInARow = 0;
+  #inFlightCount = 0;
+  #identity: ProducerIdentity | undefined;
+  #consecutiveIdentities = 0;
   #nextSequence = 0;
   #nextOrdinal = 0;
-  /** The log has acknowledged a batch under this identity. */
+  /** Whether the log has acknowledged a batch under the current producer id. */
   #isKnownToLog = false;
   #isRecovering = false;
-  #restart: Restart = 'none';
-  /** Why the last attempt is repeated. */
+  #recoveryAction: RecoveryAction = 'none';
+  /** The error that caused the most recent retry. */
   #lastFailure: MillraceError | undefined;
-  /** The first sequence that the present failures leave unused. */
-  #holeAt: number | undefined;
+  /** The first sequence left unused by the current failures. */
+  #gapStart: number | undefined;
   #notBefore = Number.NEGATIVE_INFINITY;
 
   constructor(settings: SenderSettings) {
-    assert(settings.underWayMax >= 1 && settings.underWayMax <= underWayLimit, `${settings.underWayMax} batches under way`);
+    assert(
+      settings.maxInFlight >= 1 && settings.maxInFlight <= deduplicationWindow,
+      `invalid limit of in-flight batches: ${settings.maxInFlight}`,
+    );
     this.#settings = settings;
   }
 
-  /** Some of its batches may be stored already. */
+  /** Whether any unsettled batch may already be stored. */
   get isUncertain(): boolean {
-    return this.#entries.some(({ isMaybeStored, isUnderWay }) => isMaybeStored || isUnderWay);
+    return this.#entries.some(({ isMaybeStored, isInFlight }) => isMaybeStored || isInFlight);
   }
 
   get isEmpty(): boolean {
     return this.#entries.length === 0;
   }
 
-  /** Batches that nobody has taken yet, or that go again. */
+  /** Number of batches waiting to be sent or resent. */
   get waitingCount(): number {
-    return this.#entries.length - this.#underWay;
+    return this.#entries.length - this.#inFlightCount;
   }
 
-  /** Whether nothing can go before `setIdentity`. */
+  /** Whether sending is blocked until `setIdentity` is called. */
   get needsIdentity(): boolean {
     return this.#settings.isIdempotent && this.#identity === undefined && !this.isEmpty && !this.#isRecovering;
   }
 
-  setIdentity(identity: Identity): void {
-    assert(this.#identity === undefined, 'a producer id where there is one');
+  setIdentity(identity: ProducerIdentity): void {
+    assert(this.#identity === undefined, 'the sender already has a producer id');
     this.#identity = identity;
     this.#nextSequence = 0;
     this.#isKnownToLog = false;
@@ -131,182 +136,188 @@ export class PartitionSender<Batch extends SentBatch> {
       identity: undefined,
       attempts: 0,
       ordinal: 0,
-      isUnderWay: false,
+      isInFlight: false,
       isMaybeStored: false,
-      isBehindRefused: false,
+      followsRejected: false,
       isOvertaken: false,
     });
   }
-  /** When `take` may answer again after a failure. */
+  /** The end of the retry backoff: the earliest time at which `take` returns a batch again. */
   get notBefore(): number {
     return this.#notBefore;
   }
 
-  /** The next batch to send; undefined: none now. */
+  /** Peeks at the next batch to send. Returns undefined if none can be sent now. */
   next(now: number): Batch | undefined {
     return this.#next(now)?.batch;
   }
 
-  /** What `next` answers is under way from now on. */
+  /** Returns the batch that `next` would, and marks it as in flight. */
   take(now: number): Entry<Batch> | undefined {
     const entry = this.#next(now);
     if (entry === undefined) return undefined;
-    if (this.#settings.isIdempotent && entry.sequence === undefined) this.#number(entry);
-    entry.isUnderWay = true;
+    if (this.#settings.isIdempotent && entry.sequence === undefined) this.#assignSequence(entry);
+    entry.isInFlight = true;
     entry.attempts++;
-    this.#underWay++;
+    this.#inFlightCount++;
     return entry;
   }
 
   #next(now: number): MutableEntry<Batch> | undefined {
-    if (this.#isRecovering || now < this.#notBefore || this.#underWay >= this.#underWayMax()) return undefined;
+    if (this.#isRecovering || now < this.#notBefore || this.#inFlightCount >= this.#inFlightLimit()) return undefined;
     if (this.#settings.isIdempotent && this.#identity === undefined) return undefined;
-    const entry = this.#entries.find(({ isUnderWay }) => !isUnderWay);
+    const entry = this.#entries.find(({ isInFlight }) => !isInFlight);
     const isNew = this.#settings.isIdempotent && entry?.sequence === undefined;
-    return isNew && !this.#isWithinMemory() ? undefined : entry;
+    return isNew && !this.#isWithinDeduplicationWindow() ? undefined : entry;
   }
 
-  /** The server has answered. `retryAt`: when what failed may go again. */
-  answer(entry: Entry<Batch>, outcome: Outcome, retryAt: number): readonly Settled<Batch>[] {
-    const mine = entry as MutableEntry<Batch>;
-    const index = this.#entries.indexOf(mine);
-    assert(index >= 0 && mine.isUnderWay, 'an answer to what is not under way');
-    mine.isUnderWay = false;
-    this.#underWay--;
-    const settled = this.#judge(mine, index, outcome);
+  /**
+   * Applies the server's response for one batch and returns the batches that it settles. `retryAt` is the earliest time for
+   * a retry.
+   */
+  handleResponse(entry: Entry<Batch>, outcome: Outcome, retryAt: number): readonly Settled<Batch>[] {
+    const mutableEntry = entry as MutableEntry<Batch>;
+    const index = this.#entries.indexOf(mutableEntry);
+    assert(index >= 0 && mutableEntry.isInFlight, 'received a response for a batch that is not in flight');
+    mutableEntry.isInFlight = false;
+    this.#inFlightCount--;
+    const settled = this.#applyOutcome(mutableEntry, index, outcome);
     if (outcome.kind !== 'stored') {
       this.#isRecovering = true;
       this.#notBefore = Math.max(this.#notBefore, retryAt);
     }
-    return [...settled, ...this.#recovered()];
+    return [...settled, ...this.#finishRecovery()];
   }
 
-  /** The connection is gone with all answers that were to come. */
-  lost(): readonly Settled<Batch>[] {
-    if (!this.#settings.isRepeated) return this.#giveUpUnderWay();
+  /** Handles a lost connection, after which no response will arrive for the in-flight batches. */
+  handleConnectionLost(): readonly Settled<Batch>[] {
+    if (!this.#settings.canRetry) return this.#failInFlight();
     for (const entry of this.#entries) {
-      if (!entry.isUnderWay) continue;
-      entry.isUnderWay = false;
+      if (!entry.isInFlight) continue;
+      entry.isInFlight = false;
       entry.isMaybeStored = true;
     }
-    if (this.#underWay > 0) this.#isRecovering = true;
-    this.#underWay = 0;
-    return this.#recovered();
+    if (this.#inFlightCount > 0) this.#isRecovering = true;
+    this.#inFlightCount = 0;
+    return this.#finishRecovery();
   }
 
-  #giveUpUnderWay(): readonly Settled<Batch>[] {
-    const given = this.#entries.filter(({ isUnderWay }) => isUnderWay);
-    this.#entries = this.#entries.filter(({ isUnderWay }) => !isUnderWay);
-    this.#underWay = 0;
-    return given.map(({ batch }) => ({ batch, error: uncertain(connectionLost('it was under way')) }));
+  #failInFlight(): readonly Settled<Batch>[] {
+    const inFlight = this.#entries.filter(({ isInFlight }) => isInFlight);
+    this.#entries = this.#entries.filter(({ isInFlight }) => !isInFlight);
+    this.#inFlightCount = 0;
+    return inFlight.map(({ batch }) => ({ batch, error: uncertain(connectionLost('the batch was in flight')) }));
   }
 
-  /** Gives up what is too old and not under way. */
+  /** Fails batches that are past their deadline and not in flight. */
   expire(now: number): readonly Settled<Batch>[] {
-    const late = this.#entries.filter(({ batch, isUnderWay }) => !isUnderWay && batch.deadline <= now);
-    if (late.length === 0) return [];
+    const expired = this.#entries.filter(({ batch, isInFlight }) => !isInFlight && batch.deadline <= now);
+    if (expired.length === 0) return [];
     const why = this.#lastFailure === undefined ? '' : `: ${this.#lastFailure.reason}`;
-    const error = errorNamedAs('timed-out', `not acknowledged in time${why}`);
-    const settled = late.flatMap((entry) => [...this.#refuse(entry, entry.isMaybeStored, error)]);
-    this.#isRecovering = this.#restart !== 'none' || this.#isRecovering;
-    return [...settled, ...this.#recovered()];
+    const error = errorNamedAs('timed-out', `delivery timed out${why}`);
+    const settled = expired.flatMap((entry) => [...this.#reject(entry, entry.isMaybeStored, error)]);
+    this.#isRecovering = this.#recoveryAction !== 'none' || this.#isRecovering;
+    return [...settled, ...this.#finishRecovery()];
   }
 
-  /** Fails all: nothing will be sent any more. */
-  end(error: MillraceError): readonly Settled<Batch>[] {
-    const settled = this.#entries.map(({ batch, isMaybeStored, isUnderWay }) => ({
+  /** Fails all remaining batches. Nothing is sent afterwards. */
+  failAll(error: MillraceError): readonly Settled<Batch>[] {
+    const settled = this.#entries.map(({ batch, isMaybeStored, isInFlight }) => ({
       batch,
-      error: isMaybeStored || isUnderWay ? uncertain(error) : error,
+      error: isMaybeStored || isInFlight ? uncertain(error) : error,
     }));
     this.#entries = [];
-    this.#underWay = 0;
+    this.#inFlightCount = 0;
     return settled;
   }
 
-  #underWayMax(): number {
-    const isSure = !this.#settings.isIdempotent || this.#isKnownToLog;
-    return isSure ? this.#settings.underWayMax : 1;
+  #inFlightLimit(): number {
+    const canPipeline = !this.#settings.isIdempotent || this.#isKnownToLog;
+    return canPipeline ? this.#settings.maxInFlight : 1;
   }
 
-  /** Whether the log would still know the oldest open batch if all that follows it, one more included, were stored. */
-  #isWithinMemory(): boolean {
+  /** Whether the log would still remember the oldest unsettled batch if all later batches and one more were stored. */
+  #isWithinDeduplicationWindow(): boolean {
     const [oldest] = this.#entries;
-    return oldest?.sequence === undefined || this.#nextOrdinal - oldest.ordinal < underWayLimit;
+    return oldest?.sequence === undefined || this.#nextOrdinal - oldest.ordinal < deduplicationWindow;
   }
 
-  #number(entry: MutableEntry<Batch>): void {
+  #assignSequence(entry: MutableEntry<Batch>): void {
     entry.sequence = this.#nextSequence;
     entry.ordinal = this.#nextOrdinal++;
     entry.identity = this.#identity;
     this.#nextSequence = (this.#nextSequence + entry.batch.count) % sequenceBound;
   }
 
-  #judge(entry: MutableEntry<Batch>, index: number, outcome: Outcome): readonly Settled<Batch>[] {
+  #applyOutcome(entry: MutableEntry<Batch>, index: number, outcome: Outcome): readonly Settled<Batch>[] {
     switch (outcome.kind) {
       case 'stored':
-        return this.#stored(entry, index, outcome.result);
+        return this.#handleStored(entry, index, outcome.result);
       case 'again':
-        if (outcome.isMaybeStored && !this.#settings.isRepeated) return this.#refuse(entry, true, outcome.error);
+        if (outcome.isMaybeStored && !this.#settings.canRetry) return this.#reject(entry, true, outcome.error);
         entry.isMaybeStored ||= outcome.isMaybeStored;
         this.#lastFailure = outcome.error;
-        return this.#isTooLate(entry) ? this.#overtaken(entry) : [];
+        return this.#wouldReorder(entry) ? this.#failOvertaken(entry) : [];
       case 'refused':
-        return this.#refuse(entry, entry.isMaybeStored || outcome.isMaybeStored, outcome.error);
+        return this.#reject(entry, entry.isMaybeStored || outcome.isMaybeStored, outcome.error);
       case 'gap':
-        if (this.#isTooLate(entry)) return this.#overtaken(entry);
-        // Something before it failed: that goes first, then this again.
-        if (index > 0 || entry.isBehindRefused) return [];
-        return this.#losesTrack(entry, outcome.error);
+        if (this.#wouldReorder(entry)) return this.#failOvertaken(entry);
+        // An earlier batch failed. Retry that one first, then this one.
+        if (index > 0 || entry.followsRejected) return [];
+        return this.#handleLostProducerState(entry, outcome.error);
       case 'unknown-producer':
-        if (this.#isTooLate(entry)) return this.#overtaken(entry);
-        return this.#losesTrack(entry, outcome.error);
+        if (this.#wouldReorder(entry)) return this.#failOvertaken(entry);
+        return this.#handleLostProducerState(entry, outcome.error);
     }
   }
 
-  #stored(entry: MutableEntry<Batch>, index: number, result: ProduceResult | undefined): readonly Settled<Batch>[] {
-    // Refused, yet what came behind it was taken: the log's idea of this producer is not ours.
-    if (entry.isBehindRefused) this.#restart = 'new-identity';
+  #handleStored(entry: MutableEntry<Batch>, index: number, result: ProduceResult | undefined): readonly Settled<Batch>[] {
+    // The log accepted this batch although an earlier one was rejected, so its producer state differs from ours.
+    if (entry.followsRejected) this.#recoveryAction = 'new-identity';
     const before = this.#entries.slice(0, index);
     this.#remove(entry);
     this.#isKnownToLog = true;
-    this.#identitiesInARow = 0;
-    const settled = before.flatMap((other) => [...this.#overtake(other)]);
+    this.#consecutiveIdentities = 0;
+    const settled = before.flatMap((other) => [...this.#markOvertaken(other)]);
     return [...settled, { batch: entry.batch, result }];
   }
 
-  /** What may be stored is asked about again: a duplicate is the proof. */
-  #overtake(entry: MutableEntry<Batch>): readonly Settled<Batch>[] {
+  /**
+   * Marks a batch as overtaken by a stored successor. If it may have been stored itself, it is resent: a duplicate response
+   * proves that it was.
+   */
+  #markOvertaken(entry: MutableEntry<Batch>): readonly Settled<Batch>[] {
     entry.isOvertaken = entry.sequence !== undefined;
-    return !entry.isOvertaken || entry.isUnderWay || entry.isMaybeStored ? [] : this.#overtaken(entry);
+    return !entry.isOvertaken || entry.isInFlight || entry.isMaybeStored ? [] : this.#failOvertaken(entry);
   }
 
-  #isTooLate({ isOvertaken, isMaybeStored }: MutableEntry<Batch>): boolean {
+  #wouldReorder({ isOvertaken, isMaybeStored }: MutableEntry<Batch>): boolean {
     return isOvertaken && !isMaybeStored;
   }
 
-  #overtaken(entry: MutableEntry<Batch>): readonly Settled<Batch>[] {
+  #failOvertaken(entry: MutableEntry<Batch>): readonly Settled<Batch>[] {
     this.#isRecovering = true;
-    this.#restart = 'new-identity';
+    this.#recoveryAction = 'new-identity';
     this.#remove(entry);
     return [{ batch: entry.batch, error: errorNamedAs('out-of-order-sequence', 'a later batch was stored before this one') }];
   }
 
-  /** The log knows less of this producer than it acknowledged. */
-  #losesTrack(entry: MutableEntry<Batch>, error: MillraceError): readonly Settled<Batch>[] {
-    this.#restart = 'new-identity';
-    if (!entry.isMaybeStored && this.#identitiesInARow < identitiesMax) return [];
+  /** Handles a log that has lost producer state it had acknowledged. */
+  #handleLostProducerState(entry: MutableEntry<Batch>, error: MillraceError): readonly Settled<Batch>[] {
+    this.#recoveryAction = 'new-identity';
+    if (!entry.isMaybeStored && this.#consecutiveIdentities < identitiesMax) return [];
     this.#remove(entry);
     return [{ batch: entry.batch, error: entry.isMaybeStored ? uncertain(error) : error }];
   }
 
-  #refuse(entry: MutableEntry<Batch>, isMaybeStored: boolean, error: MillraceError): readonly Settled<Batch>[] {
-    const behind = this.#entries.slice(this.#entries.indexOf(entry) + 1);
+  #reject(entry: MutableEntry<Batch>, isMaybeStored: boolean, error: MillraceError): readonly Settled<Batch>[] {
+    const later = this.#entries.slice(this.#entries.indexOf(entry) + 1);
     this.#remove(entry);
     if (entry.sequence !== undefined) {
-      if (isMaybeStored || entry.isOvertaken) this.#restart = 'new-identity';
-      else if (this.#restart === 'none') this.#restart = 'renumber';
-      if (this.#holeAt === undefined || precedes(entry.sequence, this.#holeAt)) this.#holeAt = entry.sequence;
-      for (const other of behind) other.isBehindRefused = other.isUnderWay;
+      if (isMaybeStored || entry.isOvertaken) this.#recoveryAction = 'new-identity';
+      else if (this.#recoveryAction === 'none') this.#recoveryAction = 'renumber';
+      if (this.#gapStart === undefined || precedes(entry.sequence, this.#gapStart)) this.#gapStart = entry.sequence;
+      for (const other of later) other.followsRejected = other.isInFlight;
     }
     return [{ batch: entry.batch, error: isMaybeStored ? uncertain(error) : error }];
   }
@@ -315,45 +326,46 @@ export class PartitionSender<Batch extends SentBatch> {
     this.#entries.splice(this.#entries.indexOf(entry), 1);
   }
 
-  /** Once nothing is under way: what the failures ask for, then sending goes on. */
-  #recovered(): readonly Settled<Batch>[] {
-    if (!this.#isRecovering || this.#underWay > 0) return [];
+  /** Once nothing is in flight, performs the pending recovery action and resumes sending. */
+  #finishRecovery(): readonly Settled<Batch>[] {
+    if (!this.#isRecovering || this.#inFlightCount > 0) return [];
     this.#isRecovering = false;
-    const restart = this.#restart;
-    const holeAt = this.#holeAt;
-    this.#restart = 'none';
-    this.#holeAt = undefined;
-    for (const entry of this.#entries) entry.isBehindRefused = false;
-    if (restart === 'none') return [];
+    const recoveryAction = this.#recoveryAction;
+    const gapStart = this.#gapStart;
+    this.#recoveryAction = 'none';
+    this.#gapStart = undefined;
+    for (const entry of this.#entries) entry.followsRejected = false;
+    if (recoveryAction === 'none') return [];
     const numbered = this.#entries.filter(({ sequence }) => sequence !== undefined);
-    // Where an old attempt of one that follows may still arrive, its number must not be given to another.
-    const isClosable = restart === 'renumber' && holeAt !== undefined && !numbered.some(({ isMaybeStored }) => isMaybeStored);
-    if (!isClosable) return this.#renew(numbered);
-    this.#renumber(numbered, holeAt);
+    // If an old attempt of a later batch may still arrive, its sequence must not be reused for another batch.
+    const canCloseGap =
+      recoveryAction === 'renumber' && gapStart !== undefined && !numbered.some(({ isMaybeStored }) => isMaybeStored);
+    if (!canCloseGap) return this.#resetIdentity(numbered);
+    this.#renumber(numbered, gapStart);
     return [];
   }
 
-  #renumber(numbered: readonly MutableEntry<Batch>[], holeAt: number): void {
-    const first = numbered[0]?.sequence ?? holeAt;
-    this.#nextSequence = precedes(first, holeAt) ? first : holeAt;
+  #renumber(numbered: readonly MutableEntry<Batch>[], gapStart: number): void {
+    const first = numbered[0]?.sequence ?? gapStart;
+    this.#nextSequence = precedes(first, gapStart) ? first : gapStart;
     for (const entry of numbered) entry.sequence = undefined;
   }
 
-  #renew(numbered: readonly MutableEntry<Batch>[]): readonly Settled<Batch>[] {
-    const lost = numbered.filter(({ isMaybeStored }) => isMaybeStored);
-    const error = errorNamedAs('out-of-order-sequence', 'the batch before it failed');
-    for (const entry of lost) this.#remove(entry);
+  #resetIdentity(numbered: readonly MutableEntry<Batch>[]): readonly Settled<Batch>[] {
+    const ambiguous = numbered.filter(({ isMaybeStored }) => isMaybeStored);
+    const error = errorNamedAs('out-of-order-sequence', 'an earlier batch failed');
+    for (const entry of ambiguous) this.#remove(entry);
     for (const entry of this.#entries) {
       entry.sequence = undefined;
       entry.isOvertaken = false;
     }
     this.#identity = undefined;
-    this.#identitiesInARow++;
-    return lost.map(({ batch }) => ({ batch, error: uncertain(error) }));
+    this.#consecutiveIdentities++;
+    return ambiguous.map(({ batch }) => ({ batch, error: uncertain(error) }));
   }
 }
 
-/** Of two sequences that lie near one another, though they wrap. */
+/** Whether sequence `a` comes before `b`, allowing for wraparound. The two must be close together. */
 function precedes(a: number, b: number): boolean {
   const distance = (b - a + sequenceBound) % sequenceBound;
   return distance > 0 && distance < sequenceBound / 2;

@@ -1,7 +1,7 @@
-import { durabilityNamed } from '../../../wire/proto/enums.js';
+import { durabilityNameOf } from '../../../wire/proto/enums.js';
 import type { ProduceResult } from '../../../wire/proto/generated/messages.js';
 import { type BatchWriter, recordSizeMax } from '../../../wire/records/batch-writer.js';
-import { whenAway } from '../connection/absence.js';
+import { whenDisconnectedFor } from '../connection/disconnect-timeout.js';
 import type { Context } from '../context.js';
 import {
   ConnectionError,
@@ -15,64 +15,64 @@ import {
   uncertain,
 } from '../errors.js';
 import type { Bytes } from '../serde.js';
-import { Dispatch } from './dispatch.js';
+import { ProduceDispatcher } from './dispatch.js';
 import { Linger } from './linger.js';
 import { type BatchDelivery, OpenBatch } from './open-batch.js';
 import { type ProducerOptions, type ProducerSettings, producerSettings } from './options.js';
 import type { PartitionQueue } from './partition-queue.js';
 import type { Settled } from './partition-sender.js';
-import { checkedPartition, StickyRotation } from './partitioner.js';
-import { type Delivery, type Encoded, headersOf, type OutgoingRecord, timestampOf } from './record.js';
-import { TopicQueues, type Waiting, type WaitingItem } from './topics.js';
-import { Unsettled } from './unsettled.js';
+import { checkedPartition, StickyPartitioner } from './partitioner.js';
+import { type Delivery, type EncodedRecord, headersOf, type OutgoingRecord, timestampOf } from './record.js';
+import { type DeferredWrite, type PendingWrite, TopicQueues } from './topics.js';
+import { UnsettledBatches } from './unsettled.js';
 
-/** Records that may wait once there is as much as the buffer takes, before more of them are refused. */
+/** Maximum number of records that may wait for space once the buffer is full. Further records are rejected. */
 const waitingMax = 10_000;
-/** Of a record that waits by itself, beside its bytes: a promise, and what it is made of. */
-const waitingCost = 512;
+/** Estimated memory overhead of a waiting record beyond its bytes: its promise and bookkeeping objects. */
+const waitingRecordOverhead = 512;
 const expiryChecks = 20;
-/** Of a request around one batch: the longest topic name, and what compression may add to what does not compress. */
+/** Space reserved in a message around a single batch, for the longest topic name and for the growth of incompressible data. */
 const messageOverhead = 2048;
 
 export interface BatchFailure {
   readonly topic: string;
-  /** Undefined: none was chosen yet. */
+  /** Undefined if no partition had been chosen yet. */
   readonly partition: number | undefined;
   readonly count: number;
   readonly error: MillraceError;
 }
 
 export interface ProducerCallbacks {
-  /** Called for each batch that was acknowledged. */
+  /** Called for each acknowledged batch. */
   readonly onDelivery?: (delivery: BatchDelivery) => void;
-  /** Called for each batch that failed for good, and for each `write` that failed before it had a place in one. */
+  /** Called for each batch that failed permanently, and for each `write` that failed before it was added to a batch. */
   readonly onFailure?: (failure: BatchFailure) => void;
 }
 
 /**
- * Sends records: gathered into batches, batches into requests, repeated until they are acknowledged. In each partition records are
- * stored in the order in which they were given to one producer.
+ * Produces records. It groups records into batches and batches into requests, and retries until they are acknowledged.
+ * Within a partition, records are stored in the order they were passed to this producer.
  */
 export class Producer<Key = Bytes, Value = Bytes> {
   readonly #context: Context;
   readonly #settings: ProducerSettings;
   readonly #callbacks: ProducerCallbacks;
   readonly #onClosed: () => void;
-  readonly #dispatch: Dispatch;
-  readonly #rotation: StickyRotation;
+  readonly #dispatch: ProduceDispatcher;
+  readonly #stickyPartitioner: StickyPartitioner;
   readonly #topics = new Map<string, TopicQueues>();
   readonly #linger: Linger;
   readonly #stopListening: () => void;
-  readonly #roomWaiters: (() => void)[] = [];
-  readonly #unsettled = new Unsettled<OpenBatch>();
+  readonly #spaceWaiters: (() => void)[] = [];
+  readonly #unsettled = new UnsettledBatches<OpenBatch>();
   #flushesCount = 0;
   #bufferSize = 0;
   #waitingCount = 0;
   #waitingSize = 0;
   #failure: MillraceError | undefined;
-  /** It takes no more records. */
-  #closing: MillraceError | undefined;
-  #ended: MillraceError | undefined;
+  /** Set once `close` has been called. New records are rejected with this error. */
+  #closingError: MillraceError | undefined;
+  #terminalError: MillraceError | undefined;
   #cancelExpiry: (() => void) | undefined;
 
   constructor(context: Context, options: ProducerOptions<Key, Value> & ProducerCallbacks, onClosed: () => void) {
@@ -80,12 +80,12 @@ export class Producer<Key = Bytes, Value = Bytes> {
     this.#onClosed = onClosed;
     this.#settings = producerSettings(options);
     this.#callbacks = options;
-    this.#rotation = new StickyRotation(context.chance);
-    this.#linger = new Linger(this.#settings.lingerMs, context.clock, (queue) => this.#close(queue));
-    this.#dispatch = new Dispatch(
+    this.#stickyPartitioner = new StickyPartitioner(context.random);
+    this.#linger = new Linger(this.#settings.lingerMs, context.clock, (queue) => this.#closeBatch(queue));
+    this.#dispatch = new ProduceDispatcher(
       context,
       this.#settings,
-      (queue, settled) => this.#settled(queue, settled),
+      (queue, settled) => this.#handleSettled(queue, settled),
       (topic) =>
         this.#topics
           .get(topic)
@@ -93,82 +93,86 @@ export class Producer<Key = Bytes, Value = Bytes> {
           .catch(() => undefined),
     );
     this.#stopListening = context.connection.listen({
-      onOpen: () => this.#dispatch.ready(),
-      onLost: () => this.#dispatch.lost(),
-      onEnd: (error) => this.#end(error instanceof MillraceError ? error : closedError('the client')),
+      onOpen: () => this.#dispatch.scheduleSend(),
+      onLost: () => this.#dispatch.handleConnectionLost(),
+      onEnd: (error) => this.#shutDown(error instanceof MillraceError ? error : closedError('the client')),
     });
   }
 
-  /** Bytes that wait for their acknowledgement. */
+  /** Bytes of buffered records that have not been acknowledged. */
   get bufferSize(): number {
     return this.#bufferSize;
   }
 
   /**
-   * Sends a record; resolves when it is acknowledged as `acks` asks. Awaiting each one sends them one at a time: collect the
-   * promises, or use `write`, to send many. Once the buffer is full, 10,000 more may wait for room in it; the next one is refused.
+   * Sends a record and resolves when it is acknowledged according to `acks`. Awaiting each call sends records one at a
+   * time. For throughput, collect the promises or use `write`. When the buffer is full, up to 10,000 more records wait for
+   * space, and further calls are rejected.
    */
   async send(record: OutgoingRecord<Key, Value>): Promise<Delivery> {
-    const delivery = this.#take(record, true);
+    const delivery = this.#enqueue(record, true);
     return (await delivery) as Delivery;
   }
 
   /**
-   * Sends a record without a promise of its own: the answer is undefined, or, where the buffer is full, what to await before the
-   * next one. What cannot be made into bytes is thrown at once. Whatever fails later is told by `onFailure`, and by the next `flush`:
-   * nobody has to await this.
+   * Sends a record without creating a promise for its delivery. Returns undefined, or a promise to await before the next
+   * write if the buffer is full.
+   *
+   * Serialization errors are thrown synchronously. Later failures are reported to `onFailure` and by the next `flush`, so
+   * the returned promise can safely be ignored.
    */
   write(record: OutgoingRecord<Key, Value>): Promise<void> | undefined {
-    const waiting = this.#take(record, false);
-    if (waiting !== undefined) return ignorable(waiting);
-    return this.#isFull ? this.#room() : undefined;
+    const waiting = this.#enqueue(record, false);
+    if (waiting !== undefined) return markHandled(waiting);
+    return this.#isFull ? this.#waitForSpace() : undefined;
   }
 
-  /** How many partitions a topic has, which is created if the server allows that; asked once, then known. */
+  /** Returns a topic's partition count, creating the topic if the server allows auto-creation. The result is cached. */
   async partitionsOf(name: string): Promise<number> {
-    this.#refuseIfClosed();
+    this.#throwIfClosed();
     const topic = this.#topic(name);
     if (!topic.isKnown) await topic.refresh();
     return topic.partitionsCount;
   }
 
   /**
-   * Sends records that the caller has put into a batch already, as one batch of this partition: behind what was given to `send` and
-   * `write` for it. For those who make very many records; answers as `write` does. The topic has to be known: `partitionsOf`.
+   * Sends a batch built by the caller to one partition, after any records already passed to `send` or `write` for it.
+   * Intended for very high record rates. The return value is the same as for `write`. Call `partitionsOf` first to load the
+   * topic's metadata.
    */
   writeBatch(name: string, partition: number, records: BatchWriter): Promise<void> | undefined {
-    this.#refuseIfClosed();
+    this.#throwIfClosed();
     const topic = this.#topic(name);
     const queue = topic.queues[checkedPartition(partition, name, topic.partitionsCount)] as PartitionQueue;
-    if (records.count === 0) throw invalidArgument('a batch without records');
-    this.#refuseTooLarge(records.size, records.count === 1 ? 'a record' : 'a batch');
+    if (records.count === 0) throw invalidArgument('cannot send an empty batch');
+    this.#checkBatchSize(records.size, records.count === 1 ? 'a record' : 'a batch');
     const append = () => this.#appendBatch(topic, queue, records);
     if (topic.waiting.size > 0) {
       const { count, size } = records;
-      return ignorable(this.#wait(topic, { partition, count, size, isDeliveryWanted: false, append }));
+      return markHandled(this.#defer(topic, { partition, count, size, isDeliveryWanted: false, append }));
     }
     append();
-    return this.#isFull ? this.#room() : undefined;
+    return this.#isFull ? this.#waitForSpace() : undefined;
   }
 
   #appendBatch(topic: TopicQueues, queue: PartitionQueue, records: BatchWriter): undefined {
-    if (queue.open !== undefined) this.#close(queue);
+    if (queue.open !== undefined) this.#closeBatch(queue);
     const batch = this.#openBatch(queue, topic, records);
     batch.reserved = records.size;
     this.#bufferSize += records.size;
-    this.#close(queue);
+    this.#closeBatch(queue);
   }
 
   /**
-   * Sends what waits for more records, and resolves when all that was given until now is acknowledged. Rejects with the first failure
-   * of a `write`, or the first that leaves open whether something was stored.
+   * Sends all lingering batches and resolves when every record passed so far is acknowledged. Rejects with the first
+   * failure of a `write`, preferring one that leaves delivery uncertain.
    */
   async flush(): Promise<void> {
-    const failure = await this.#flushed();
+    const failure = await this.#runFlush();
     if (failure !== undefined) throw failure;
   }
 
-  async #flushed(): Promise<MillraceError | undefined> {
+  async #runFlush(): Promise<MillraceError | undefined> {
     this.#flushesCount++;
     this.#linger.closeAll();
     await Promise.allSettled(Array.from(this.#topics.values(), ({ lastWaiting }) => lastWaiting));
@@ -180,31 +184,31 @@ export class Producer<Key = Bytes, Value = Bytes> {
   }
 
   /**
-   * Takes nothing more, and flushes. While there is no connection it waits `closeWaitMs` (of `connect`) for one: then what is not
-   * acknowledged fails, and so does this.
+   * Stops accepting records and flushes. If disconnected, waits up to `closeWaitMs` (an option of `connect`) to reconnect.
+   * After that, unacknowledged records fail and this call rejects.
    */
   async close(): Promise<void> {
-    if (this.#ended !== undefined) return;
-    this.#closing ??= closedError('the producer');
+    if (this.#terminalError !== undefined) return;
+    this.#closingError ??= closedError('the producer');
     const { connection, clock, closeWaitMs } = this.#context;
-    let away: MillraceError | undefined;
-    const endWatch = whenAway(connection, clock, closeWaitMs, () => {
+    let disconnectError: MillraceError | undefined;
+    const cancelWatch = whenDisconnectedFor(connection, clock, closeWaitMs, () => {
       const cause = unsentAtClose(closeWaitMs, connection.lastFailure);
-      away = this.#dispatch.isUncertain ? uncertain(cause) : cause;
-      this.#end(cause);
+      disconnectError = this.#dispatch.isUncertain ? uncertain(cause) : cause;
+      this.#shutDown(cause);
     });
     try {
-      const failure = graver(await this.#flushed(), away);
+      const failure = graver(await this.#runFlush(), disconnectError);
       if (failure !== undefined) throw failure;
     } finally {
-      endWatch();
-      this.#end(closedError('the producer'));
+      cancelWatch();
+      this.#shutDown(closedError('the producer'));
     }
   }
 
-  /** Ends at once: what is not acknowledged fails. */
+  /** Closes immediately. Unacknowledged records fail. */
   abandon(): void {
-    this.#end(closedError('the producer'));
+    this.#shutDown(closedError('the producer'));
   }
 
   get #isFull(): boolean {
@@ -215,21 +219,21 @@ export class Producer<Key = Bytes, Value = Bytes> {
     return this.#bufferSize === 0 && this.#waitingCount === 0;
   }
 
-  /** Undefined: taken, and nobody asked for its delivery. */
-  #take(record: OutgoingRecord<Key, Value>, isDeliveryWanted: boolean): Promise<Delivery | undefined> | undefined {
-    this.#refuseIfClosed();
+  /** Accepts a record. Returns undefined if it was appended immediately and the caller does not want a delivery promise. */
+  #enqueue(record: OutgoingRecord<Key, Value>, isDeliveryWanted: boolean): Promise<Delivery | undefined> | undefined {
+    this.#throwIfClosed();
     const topic = this.#topic(record.topic);
-    if (!topic.isKnown || this.#isFull || topic.waiting.size > 0) return this.#waitWith(topic, record, isDeliveryWanted);
+    if (!topic.isKnown || this.#isFull || topic.waiting.size > 0) return this.#deferRecord(topic, record, isDeliveryWanted);
     if (record.partition !== undefined && record.partition >= topic.partitionsCount) {
-      // It may have been added since this topic was asked about.
-      this.#learn(topic);
-      return this.#waitWith(topic, record, isDeliveryWanted);
+      // The partition may have been added since the metadata was loaded.
+      this.#loadMetadata(topic);
+      return this.#deferRecord(topic, record, isDeliveryWanted);
     }
-    return this.#append(topic, record.partition, this.#encoded(record), isDeliveryWanted);
+    return this.#append(topic, record.partition, this.#encode(record), isDeliveryWanted);
   }
 
-  /** What is absent is no business of a serializer. */
-  #encoded(record: OutgoingRecord<Key, Value>): Encoded {
+  /** Serializes a record. An undefined key or value becomes null without calling the serializer. */
+  #encode(record: OutgoingRecord<Key, Value>): EncodedRecord {
     const key = record.key === undefined ? null : this.#settings.key(record.key, record.topic);
     const value = record.value === undefined ? null : this.#settings.value(record.value, record.topic);
     const headers = headersOf(record.headers);
@@ -237,8 +241,8 @@ export class Producer<Key = Bytes, Value = Bytes> {
     return { key, value, headers, timestamp, size: recordSizeMax(key, value, headers) };
   }
 
-  #refuseIfClosed(): void {
-    const error = this.#ended ?? this.#closing;
+  #throwIfClosed(): void {
+    const error = this.#terminalError ?? this.#closingError;
     if (error !== undefined) throw error;
   }
 
@@ -247,89 +251,95 @@ export class Producer<Key = Bytes, Value = Bytes> {
     if (known !== undefined) return known;
     const topic = new TopicQueues(name, this.#context, this.#settings);
     this.#topics.set(name, topic);
-    this.#learn(topic);
+    this.#loadMetadata(topic);
     return topic;
   }
 
-  #learn(topic: TopicQueues): void {
-    topic.asksCount++;
-    const asked = topic.refresh().finally(() => {
-      topic.asksCount--;
+  #loadMetadata(topic: TopicQueues): void {
+    topic.metadataRequestCount++;
+    const refreshed = topic.refresh().finally(() => {
+      topic.metadataRequestCount--;
     });
-    asked.then(
-      () => this.#letIn(topic),
+    refreshed.then(
+      () => this.#admitWaiting(topic),
       (error: MillraceError) => {
-        // The next record asks anew.
+        // Forget the topic so that the next record requests its metadata again.
         if (!topic.isKnown) this.#topics.delete(topic.name);
-        this.#refuseWaiting(topic, error);
+        this.#rejectWaiting(topic, error);
       },
     );
   }
 
-  #waitWith(topic: TopicQueues, record: OutgoingRecord<Key, Value>, isDeliveryWanted: boolean): Promise<Delivery | undefined> {
+  #deferRecord(topic: TopicQueues, record: OutgoingRecord<Key, Value>, isDeliveryWanted: boolean): Promise<Delivery | undefined> {
     const { partition } = record;
-    const encoded = this.#encoded(record);
+    const encoded = this.#encode(record);
     const append = () => this.#append(topic, partition, encoded, isDeliveryWanted);
-    return this.#wait(topic, { partition, count: 1, size: encoded.size + waitingCost, isDeliveryWanted, append });
+    return this.#defer(topic, { partition, count: 1, size: encoded.size + waitingRecordOverhead, isDeliveryWanted, append });
   }
 
-  #wait(topic: TopicQueues, waiting: Waiting): Promise<Delivery | undefined> {
-    // Before a topic is known all records wait, also where the buffer is empty.
-    const isAnyRoom = this.#bufferSize + this.#waitingSize < this.#settings.bufferSizeMax;
-    if (this.#waitingCount >= waitingMax && !isAnyRoom) {
-      const advice = 'await send or write before the next record';
-      throw new LimitError('buffer-full', `${this.#waitingCount} records wait for room in the buffer`, true, advice);
+  #defer(topic: TopicQueues, waiting: DeferredWrite): Promise<Delivery | undefined> {
+    // Until a topic's metadata is loaded, all its records wait even if the buffer is empty. The count limit applies only
+    // once they would fill the buffer.
+    const hasSpace = this.#bufferSize + this.#waitingSize < this.#settings.bufferSizeMax;
+    if (this.#waitingCount >= waitingMax && !hasSpace) {
+      const advice = 'await send() or write() before sending more records';
+      throw new LimitError(
+        'buffer-full',
+        `the producer buffer is full and ${this.#waitingCount} records are already waiting`,
+        true,
+        advice,
+      );
     }
     this.#waitingCount++;
     this.#waitingSize += waiting.size;
-    const taken = new Promise<Delivery | undefined>((resolve, reject) => {
+    const result = new Promise<Delivery | undefined>((resolve, reject) => {
       topic.waiting.add({ ...waiting, resolve, reject });
     });
-    topic.lastWaiting = taken;
-    return taken;
+    topic.lastWaiting = result;
+    return result;
   }
 
-  #letIn(topic: TopicQueues): void {
+  #admitWaiting(topic: TopicQueues): void {
     const { waiting } = topic;
-    const isAnyTaken = waiting.size > 0 && !this.#isFull;
+    const willAdmit = waiting.size > 0 && !this.#isFull;
     for (const item of waiting) {
       if (this.#isFull) break;
-      // It is out before it is told of: whoever hears of a failure may write more.
+      // Remove the item first, because a failure callback may write more records.
       waiting.delete(item);
       this.#waitingCount--;
       this.#waitingSize -= item.size;
       try {
         item.resolve(item.append());
       } catch (error) {
-        this.#refuse(topic, item, error);
+        this.#rejectItem(topic, item, error);
       }
     }
     if (waiting.size === 0) topic.lastWaiting = undefined;
-    if (isAnyTaken && this.#flushesCount > 0) this.#linger.closeAll();
-    this.#restIfIdle();
+    if (willAdmit && this.#flushesCount > 0) this.#linger.closeAll();
+    this.#stopTimerIfIdle();
   }
 
-  #refuseWaiting(topic: TopicQueues, error: MillraceError): void {
+  #rejectWaiting(topic: TopicQueues, error: MillraceError): void {
     const waiting = [...topic.waiting];
     topic.waiting.clear();
     this.#waitingCount -= waiting.length;
     this.#waitingSize -= waiting.reduce((sum, { size }) => sum + size, 0);
-    for (const item of waiting) this.#refuse(topic, item, error);
-    this.#restIfIdle();
+    for (const item of waiting) this.#rejectItem(topic, item, error);
+    this.#stopTimerIfIdle();
   }
 
-  #refuse({ name: topic }: TopicQueues, { partition, count, isDeliveryWanted, reject }: WaitingItem, thrown: unknown): void {
+  #rejectItem({ name: topic }: TopicQueues, { partition, count, isDeliveryWanted, reject }: PendingWrite, thrown: unknown): void {
     reject(thrown);
     if (isDeliveryWanted) return;
     const error = knownError(thrown);
     this.#failure = graver(this.#failure, error);
-    tell(this.#callbacks.onFailure, { topic, partition, count, error });
+    invokeCallback(this.#callbacks.onFailure, { topic, partition, count, error });
   }
 
   #append(
     topic: TopicQueues,
     partition: number | undefined,
-    { key, value, headers, timestamp, size }: Encoded,
+    { key, value, headers, timestamp, size }: EncodedRecord,
     isDeliveryWanted: boolean,
   ): Promise<Delivery> | undefined {
     const queue = this.#queueFor(topic, partition, key);
@@ -339,48 +349,49 @@ export class Producer<Key = Bytes, Value = Bytes> {
     const added = batch.count === 1 ? batch.writer.size : batch.writer.size - before;
     batch.reserved += added;
     this.#bufferSize += added;
-    const delivered = isDeliveryWanted ? batch.delivered(timestamp) : undefined;
-    if (batch.writer.size >= this.#settings.batchSizeMax || this.#isFull) this.#close(queue);
+    const delivered = isDeliveryWanted ? batch.awaitDelivery(timestamp) : undefined;
+    if (batch.writer.size >= this.#settings.batchSizeMax || this.#isFull) this.#closeBatch(queue);
     return delivered;
   }
 
-  /** What the server takes at all, and in one message. */
+  /** The largest batch that the server accepts and that fits in one message. */
   get #batchSizeLimit(): number {
     const { limits } = this.#context.connection;
-    const ofBatch = limits?.batchSizeMax || Number.POSITIVE_INFINITY;
-    const ofMessage = (limits?.messageSizeMax || Number.POSITIVE_INFINITY) - messageOverhead;
-    return Math.min(ofBatch, ofMessage);
+    const batchLimit = limits?.batchSizeMax || Number.POSITIVE_INFINITY;
+    const messageLimit = (limits?.messageSizeMax || Number.POSITIVE_INFINITY) - messageOverhead;
+    return Math.min(batchLimit, messageLimit);
   }
 
-  #queueFor(topic: TopicQueues, asked: number | undefined, key: Uint8Array | null): PartitionQueue {
+  #queueFor(topic: TopicQueues, requested: number | undefined, key: Uint8Array | null): PartitionQueue {
     const { partitionsCount } = topic;
     const { partitioner } = this.#settings;
     const chosen =
-      asked ??
+      requested ??
       partitioner?.({ topic: topic.name, key }, partitionsCount) ??
-      this.#rotation.choose(topic.name, key, partitionsCount);
+      this.#stickyPartitioner.choose(topic.name, key, partitionsCount);
     return topic.queues[checkedPartition(chosen, topic.name, partitionsCount)] as PartitionQueue;
   }
 
   #batchFor(queue: PartitionQueue, topic: TopicQueues, size: number): OpenBatch {
-    const limit = this.#refuseTooLarge(size, 'a record');
+    const limit = this.#checkBatchSize(size, 'a record');
     const { open } = queue;
     if (open !== undefined && open.writer.size + size <= Math.min(this.#settings.batchSizeMax, limit)) return open;
-    if (open !== undefined) this.#close(queue);
+    if (open !== undefined) this.#closeBatch(queue);
     const batch = this.#openBatch(queue, topic);
-    this.#linger.opened(queue);
+    this.#linger.onOpened(queue);
     return batch;
   }
 
-  #refuseTooLarge(size: number, what: string): number {
+  #checkBatchSize(size: number, what: string): number {
     const limit = this.#batchSizeLimit;
-    if (size > limit) throw errorNamedAs('batch-too-large', `${what} of ${size} bytes: a batch has at most ${limit}`);
+    if (size > limit)
+      throw errorNamedAs('batch-too-large', `${what} of ${size} bytes exceeds the maximum batch size of ${limit} bytes`);
     return limit;
   }
 
   #openBatch(queue: PartitionQueue, topic: TopicQueues, records?: BatchWriter): OpenBatch {
     const now = this.#context.clock.monotonicMs();
-    topic.refreshIfOld(now);
+    topic.refreshIfStale(now);
     const batch = new OpenBatch(now, now + this.#settings.deliveryTimeoutMs, records);
     queue.open = batch;
     this.#unsettled.add(batch);
@@ -388,70 +399,70 @@ export class Producer<Key = Bytes, Value = Bytes> {
     return batch;
   }
 
-  #close(queue: PartitionQueue): void {
-    this.#linger.closed(queue);
-    this.#rotation.turn(queue.topic, queue.partition, this.#topics.get(queue.topic)?.partitionsCount ?? 1);
+  #closeBatch(queue: PartitionQueue): void {
+    this.#linger.onClosed(queue);
+    this.#stickyPartitioner.onBatchClosed(queue.topic, queue.partition, this.#topics.get(queue.topic)?.partitionsCount ?? 1);
     queue.close(
-      () => this.#dispatch.ready(queue),
-      (settled) => this.#settled(queue, settled),
+      () => this.#dispatch.scheduleSend(queue),
+      (settled) => this.#handleSettled(queue, settled),
     );
   }
 
-  #settled(queue: PartitionQueue, settled: readonly Settled<OpenBatch>[]): void {
-    if (settled.length === 0) return;
-    // Before anybody is told: whoever is may write more.
-    for (const { batch } of settled) {
+  #handleSettled(queue: PartitionQueue, handleSettled: readonly Settled<OpenBatch>[]): void {
+    if (handleSettled.length === 0) return;
+    // Release the buffer space before running callbacks, because they may write more records.
+    for (const { batch } of handleSettled) {
       this.#bufferSize -= batch.reserved;
       this.#unsettled.settled(batch);
     }
-    for (const one of settled) {
-      if (one.error === undefined) this.#delivered(queue, one.batch, one.result);
-      else this.#failed(queue, one.batch, one.error);
+    for (const one of handleSettled) {
+      if (one.error === undefined) this.#handleDelivered(queue, one.batch, one.result);
+      else this.#handleFailed(queue, one.batch, one.error);
     }
-    // Nothing is sent any more: what is open or waits is refused by whoever ends it.
-    if (this.#ended !== undefined) return;
-    this.#linger.answered(queue);
-    if (!this.#isFull) this.#tellRoom();
-    this.#restIfIdle();
+    // The producer is shutting down, and the shutdown code fails the open and waiting records.
+    if (this.#terminalError !== undefined) return;
+    this.#linger.onResponse(queue);
+    if (!this.#isFull) this.#notifySpaceAvailable();
+    this.#stopTimerIfIdle();
   }
 
-  #delivered({ topic, partition }: PartitionQueue, batch: OpenBatch, result: ProduceResult | undefined): void {
-    const isNumbered = result !== undefined && this.#settings.acks !== 'none';
+  #handleDelivered({ topic, partition }: PartitionQueue, batch: OpenBatch, result: ProduceResult | undefined): void {
+    const hasOffset = result !== undefined && this.#settings.acks !== 'none';
     const delivery: BatchDelivery = {
       topic,
       partition,
       count: batch.count,
-      baseOffset: isNumbered ? result.baseOffset : undefined,
+      baseOffset: hasOffset ? result.baseOffset : undefined,
       appendTimeMs: result?.appendTimeMs ?? undefined,
-      durability: durabilityNamed(result?.durability ?? 0) ?? 'none',
+      durability: durabilityNameOf(result?.durability ?? 0) ?? 'none',
       isDuplicate: result === undefined || result.isDuplicate,
     };
     this.#context.observe('producer.batch', { topic, partition, records: batch.count, size: batch.bytes?.length ?? 0 });
     batch.settle(delivery);
-    tell(this.#callbacks.onDelivery, delivery);
+    invokeCallback(this.#callbacks.onDelivery, delivery);
   }
 
-  #failed({ topic, partition }: PartitionQueue, batch: OpenBatch, error: MillraceError): void {
-    if (batch.hasUnwatched) this.#failure = graver(this.#failure, error);
+  #handleFailed({ topic, partition }: PartitionQueue, batch: OpenBatch, error: MillraceError): void {
+    if (batch.hasUnawaitedRecords) this.#failure = graver(this.#failure, error);
     this.#context.observe('producer.failed', { topic, partition, records: batch.count, code: error.code });
     batch.fail(error);
-    tell(this.#callbacks.onFailure, { topic, partition, count: batch.count, error });
+    invokeCallback(this.#callbacks.onFailure, { topic, partition, count: batch.count, error });
   }
 
-  #room(): Promise<void> {
-    return new Promise((resolve) => this.#roomWaiters.push(resolve));
+  #waitForSpace(): Promise<void> {
+    return new Promise((resolve) => this.#spaceWaiters.push(resolve));
   }
 
-  #tellRoom(): void {
-    // One that is being asked about may have more partitions than are known.
+  #notifySpaceAvailable(): void {
+    // Skip topics with a metadata request in flight, since they may have more partitions than are known.
     const ready = [...this.#topics.values()].filter(
-      ({ waiting, isKnown, asksCount }) => waiting.size > 0 && isKnown && asksCount === 0,
+      ({ waiting, isKnown, metadataRequestCount }) => waiting.size > 0 && isKnown && metadataRequestCount === 0,
     );
-    for (const topic of ready) this.#letIn(topic);
-    while (!this.#isFull && this.#roomWaiters.length > 0) this.#roomWaiters.shift()?.();
+    for (const topic of ready) this.#admitWaiting(topic);
+    while (!this.#isFull && this.#spaceWaiters.length > 0) this.#spaceWaiters.shift()?.();
   }
 
-  #restIfIdle(): void {
+  #stopTimerIfIdle(): void {
     if (!this.#isIdle) return;
     this.#cancelExpiry?.();
     this.#cancelExpiry = undefined;
@@ -466,38 +477,44 @@ export class Producer<Key = Bytes, Value = Bytes> {
     });
   }
 
-  #end(error: MillraceError): void {
-    if (this.#ended !== undefined) return;
-    this.#ended = error;
+  #shutDown(error: MillraceError): void {
+    if (this.#terminalError !== undefined) return;
+    this.#terminalError = error;
     this.#onClosed();
     this.#stopListening();
-    this.#dispatch.end(error);
+    this.#dispatch.failAll(error);
     for (const topic of this.#topics.values()) {
-      this.#refuseWaiting(topic, error);
+      this.#rejectWaiting(topic, error);
       for (const queue of topic.queues) {
-        this.#settled(
+        this.#handleSettled(
           queue,
           queue.abandon().map((batch) => ({ batch, error })),
         );
       }
     }
-    for (const resolve of this.#roomWaiters.splice(0)) resolve();
-    this.#linger.end();
+    for (const resolve of this.#spaceWaiters.splice(0)) resolve();
+    this.#linger.clear();
     this.#cancelExpiry?.();
   }
 }
 
-/** For those whose failure is told in other ways: unheard, a rejection would end the process. */
-function ignorable(taken: Promise<unknown>): Promise<void> {
-  const placed = taken.then(() => undefined);
-  placed.catch(() => undefined);
-  return placed;
+/**
+ * Marks a promise as handled. Its failure is reported in other ways, and an unhandled rejection would terminate the
+ * process.
+ */
+function markHandled(result: Promise<unknown>): Promise<void> {
+  const accepted = result.then(() => undefined);
+  accepted.catch(() => undefined);
+  return accepted;
 }
 
-/** What the application's function throws is uncaught, as anywhere else, but only when the work here is done. */
-function tell<T>(callback: ((told: T) => void) | undefined, told: T): void {
+/**
+ * Calls an application callback. If it throws, the error is rethrown as an uncaught exception in a microtask, after the
+ * producer has finished its current work.
+ */
+function invokeCallback<T>(callback: ((argument: T) => void) | undefined, argument: T): void {
   try {
-    callback?.(told);
+    callback?.(argument);
   } catch (error) {
     queueMicrotask(() => {
       throw error;
@@ -506,6 +523,6 @@ function tell<T>(callback: ((told: T) => void) | undefined, told: T): void {
 }
 
 function unsentAtClose(waitedMs: number, why: string): ConnectionError {
-  const message = `closed after ${waitedMs} ms without a connection, before all was acknowledged: ${why}`;
-  return new ConnectionError('connection-failed', message, true, 'connect again and send it anew');
+  const message = `closed with unacknowledged records after ${waitedMs} ms without a connection: ${why}`;
+  return new ConnectionError('connection-failed', message, true, 'reconnect and resend the records');
 }

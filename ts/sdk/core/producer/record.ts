@@ -8,32 +8,32 @@ export interface OutgoingRecord<Key = Bytes, Value = Bytes> {
   readonly key?: Key;
   readonly value?: Value;
   readonly headers?: Readonly<Record<string, Bytes>> | readonly (readonly [string, Bytes])[];
-  /** Milliseconds since 1970, or a Date; now, where it is absent. */
+  /** A Date, or milliseconds since the Unix epoch. Defaults to the current time. */
   readonly timestamp?: number | Date;
   readonly partition?: number;
 }
 
-/** A record as it goes into a batch. */
-export interface Encoded {
+/** A serialized record, ready to be appended to a batch. */
+export interface EncodedRecord {
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
   readonly headers: readonly RecordHeader[];
   readonly timestamp: number;
-  /** In a batch, at most. */
+  /** Upper bound on the record's size in a batch. */
   readonly size: number;
 }
 
-/** What became of a record. */
+/** Metadata of an acknowledged record. */
 export interface Delivery {
   readonly topic: string;
   readonly partition: number;
-  /** Undefined where the server does not say: with acks `none`, or for a duplicate that is too old to be found. */
+  /** Undefined if the server did not report it: with acks `none`, or for a duplicate whose original is too old to be found. */
   readonly offset: number | undefined;
-  /** Of the record; the server's, where its topic stamps on append. */
+  /** The record's timestamp, or the server's time if the topic uses LogAppendTime. */
   readonly timestamp: number;
-  /** What the acknowledgement promises. */
+  /** The durability that the acknowledgement guarantees. */
   readonly durability: AckedDurability;
-  /** An earlier attempt had stored it. */
+  /** Whether an earlier attempt had already stored the record. */
   readonly isDuplicate: boolean;
 }
 
@@ -48,7 +48,7 @@ export function headersOf(headers: OutgoingRecord['headers']): readonly RecordHe
 
 export function timestampOf(timestamp: number | Date | undefined, now: number): number {
   const value = timestamp === undefined ? now : Number(timestamp);
-  const whole = Math.floor(value);
-  if (Number.isSafeInteger(whole) && whole >= 0) return whole;
-  throw invalidArgument(`${String(timestamp)} is no timestamp: milliseconds since 1970`);
+  const milliseconds = Math.floor(value);
+  if (Number.isSafeInteger(milliseconds) && milliseconds >= 0) return milliseconds;
+  throw invalidArgument(`invalid timestamp ${String(timestamp)}: expected milliseconds since the Unix epoch`);
 }

@@ -1,40 +1,43 @@
 import type { TopicDescription } from '../../../wire/proto/generated/messages.js';
-import { type Context, retrying } from '../context.js';
+import { type Context, withRetries } from '../context.js';
 import { errorNamedAs, UnknownTopicError } from '../errors.js';
 import type { ProducerSettings } from './options.js';
 import { PartitionQueue } from './partition-queue.js';
 import type { Delivery } from './record.js';
 
-/** A record that came before its topic was known or while the buffer was full, or a batch behind such records. */
-export interface Waiting {
-  /** As the caller said. */
+/** A record waiting for topic metadata or buffer space, or a prebuilt batch queued after such records. */
+export interface DeferredWrite {
+  /** The partition requested by the caller, if any. */
   readonly partition: number | undefined;
-  /** Of records. */
+  /** Number of records. */
   readonly count: number;
-  /** What they take of memory. */
+  /** Estimated memory use in bytes. */
   readonly size: number;
   readonly isDeliveryWanted: boolean;
   append(): Promise<Delivery> | undefined;
 }
 
-export interface WaitingItem extends Waiting {
+export interface PendingWrite extends DeferredWrite {
   resolve(delivery: Delivery | Promise<Delivery> | undefined): void;
   reject(error: unknown): void;
 }
 
-/** A topic that is produced to. */
+/** The producer's state for one topic: its metadata, partition queues and waiting records. */
 export class TopicQueues {
   readonly name: string;
-  /** By partition. A topic that was made anew may have fewer: what waits in the others still has to come to its end. */
+  /**
+   * Indexed by partition. The array never shrinks: a recreated topic may have fewer partitions, but batches in the
+   * remaining queues must still be settled.
+   */
   readonly queues: PartitionQueue[] = [];
-  /** None until the topic is known. */
+  /** 0 until the topic's metadata is loaded. */
   partitionsCount = 0;
-  /** In their order. There may be very many: an array would move all of them whenever its first one leaves. */
-  readonly waiting = new Set<WaitingItem>();
-  /** Settles when the last of those that wait now does, or has its place in a batch. */
+  /** Waiting records in order. This is a Set because removing the first element of a large array moves all the others. */
+  readonly waiting = new Set<PendingWrite>();
+  /** Settles when the last waiting record is settled, or is added to a batch if it has no delivery promise. */
   lastWaiting: Promise<unknown> | undefined;
-  /** Questions about it whose answers records wait for. */
-  asksCount = 0;
+  /** Number of in-flight metadata requests that records are waiting for. */
+  metadataRequestCount = 0;
   #refreshing: Promise<void> | undefined;
   #refreshedAt = Number.NEGATIVE_INFINITY;
   readonly #context: Context;
@@ -50,31 +53,31 @@ export class TopicQueues {
     return this.partitionsCount > 0;
   }
 
-  /** Asks again now and then, as partitions may be added. */
-  refreshIfOld(now: number): void {
+  /** Refreshes stale metadata in the background, because partitions may be added. */
+  refreshIfStale(now: number): void {
     if (now - this.#refreshedAt >= refreshAfterMs) this.refresh().catch(() => undefined);
   }
 
-  /** Learns of the topic, which is created if the server allows that; asked twice at once, it is asked once. */
+  /** Loads the topic's metadata, creating the topic if the server allows it. Concurrent calls share one request. */
   refresh(): Promise<void> {
-    this.#refreshing ??= this.#ask().finally(() => {
+    this.#refreshing ??= this.#fetchMetadata().finally(() => {
       this.#refreshing = undefined;
     });
     return this.#refreshing;
   }
 
-  async #ask(): Promise<void> {
+  async #fetchMetadata(): Promise<void> {
     this.#refreshedAt = this.#context.clock.monotonicMs();
     let missingSince: number | undefined;
-    const { partitions } = await retrying(this.#context, this.#settings.deliveryTimeoutMs, async (remainingMs) => {
+    const { partitions } = await withRetries(this.#context, this.#settings.deliveryTimeoutMs, async (remainingMs) => {
       try {
         return await describeTopic(this.#context, this.name, true, remainingMs);
       } catch (error) {
-        // A lost connection is waited out; a topic that is not there has less time to appear.
+        // Connection errors are retried until the delivery timeout. A missing topic gets less time to appear.
         if (!(error instanceof UnknownTopicError)) throw error;
         const now = this.#context.clock.monotonicMs();
         missingSince ??= now;
-        if (now - missingSince < missingMsMax) throw error;
+        if (now - missingSince < unknownTopicTimeoutMs) throw error;
         throw new UnknownTopicError('unknown-topic', error.message);
       }
     });
@@ -86,7 +89,7 @@ export class TopicQueues {
 }
 
 const refreshAfterMs = 60_000;
-const missingMsMax = 15_000;
+const unknownTopicTimeoutMs = 15_000;
 
 async function describeTopic(
   context: Context,
@@ -96,6 +99,6 @@ async function describeTopic(
 ): Promise<TopicDescription> {
   const { topics } = await context.connection.call({ metadata: { topics: [name], createMissing } }, 'metadata', timeoutMs);
   const topic = topics.find((one) => one.name === name);
-  if (topic === undefined || topic.partitions.length === 0) throw errorNamedAs('unknown-topic', `there is no topic ${name}`);
+  if (topic === undefined || topic.partitions.length === 0) throw errorNamedAs('unknown-topic', `topic '${name}' does not exist`);
   return topic;
 }

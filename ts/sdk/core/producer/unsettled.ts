@@ -3,8 +3,11 @@ interface Waiter {
   resolve(): void;
 }
 
-/** What is neither acknowledged nor failed, by age, and who waits until that is over for all that was there when they asked. */
-export class Unsettled<Batch> {
+/**
+ * Tracks batches that are neither acknowledged nor failed, oldest first. `all` waits for the batches that existed when it
+ * was called.
+ */
+export class UnsettledBatches<Batch> {
   readonly #numbers = new Map<Batch, number>();
   readonly #waiters: Waiter[] = [];
   #newest = 0;

@@ -1,19 +1,21 @@
 import { api } from '../api.js';
 import { int16, int32, int64, records, rows, string, struct, topicId } from '../field.js';
 
-// Appends batches to partitions. With acks 0 there is no answer at all.
+// Produce appends record batches to partitions. With acks=0 there is no response.
 //
-//   0–2  message sets, not served; advertised, because librdkafka compresses only where it sees version 0
-//   3    record batch v2, and the transactional id that is authorised
-//   4    may be answered with a storage error
-//   5    the log start in answers, by which a producer tells lost sequences from deleted ones
+// ```
+//   0–2  legacy message sets, not supported; advertised because librdkafka only compresses if it sees version 0
+//   3    record batch v2, and the transactional id for authorization
+//   4    may return KAFKA_STORAGE_ERROR
+//   5    log start offset in responses, so a producer can distinguish lost sequences from deleted ones
 //   7    zstd
-//   8    answers name the records that condemned their batch
+//   8    responses identify the records that caused a batch to be rejected
 //   9    flexible
-//   10   answers name the new leader, so that no Metadata need be asked
-//   11   may be answered with "abort the transaction"
-//   12   a transactional produce adds its partition to the transaction itself
+//   10   responses include the new leader, which saves a Metadata request
+//   11   may return TRANSACTION_ABORTABLE
+//   12   a transactional produce implicitly adds its partition to the transaction
 //   13   topic ids instead of names
+// ```
 
 export const produce = api({
   key: 0,

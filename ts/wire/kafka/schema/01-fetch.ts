@@ -1,21 +1,24 @@
 import { api } from '../api.js';
 import { int8, int16, int32, int64, list, records, rows, string, struct, topicId, uuid } from '../field.js';
 
-// Reads batches, from the leader or a replica nearby; followers replicate with it. A session (from 7) repeats only what changed.
+// Fetch reads record batches from the leader or a nearby replica. Followers also use it to replicate. From version 7, a
+// fetch session lets the client send only what changed.
 //
-//   4   record batch v2, reads of committed records alone
-//   5   the log start, both ways
-//   7   sessions: topics that are left out are fetched on, those that are forgotten are not
-//   9   leader epochs fence readers that look at old metadata
+// ```
+//   4   record batch v2 and the read_committed isolation level
+//   5   log start offset in requests and responses
+//   7   sessions: omitted partitions are still fetched, forgotten ones are removed
+//   9   leader epochs fence clients with stale metadata
 //   10  zstd
-//   11  the rack of the reader, answered with a nearer replica
-//   12  flexible; readers tell the epoch of what they read last and learn where histories part
+//   11  the client's rack, and a preferred read replica in the response
+//   12  flexible; clients send their last fetched epoch and learn where the logs diverge
 //   13  topic ids instead of names
-//   14  may be answered with "moved to tiered storage"
-//   15  followers tell their epoch, in a tagged field instead of the replica id
-//   16  answers name the new leader's address
-//   17  the directory of a controller's replica
-//   18  the high watermark that the reader knows
+//   14  may return OFFSET_MOVED_TO_TIERED_STORAGE
+//   15  followers send their id and epoch in a tagged field, replacing the replica id
+//   16  responses include the new leader's endpoint
+//   17  the directory id of a controller replica
+//   18  the high watermark known to the client
+// ```
 
 export const fetch = api({
   key: 1,

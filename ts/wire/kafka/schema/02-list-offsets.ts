@@ -1,19 +1,22 @@
 import { api } from '../api.js';
 import { int8, int16, int32, int64, rows, string } from '../field.js';
 
-// The offset of a time, or of the beginning or the end of a log: negative times name those.
+// ListOffsets returns the offset for a timestamp. Negative timestamps select special offsets, such as the start or end of
+// the log.
 //
-//   1   one offset for each partition, with its time
-//   2   isolation level: the end is that of committed records
-//   3   a quota delays the answer's successors, not the answer
-//   4   leader epochs, both ways
-//   5   may be answered with "not yet known" after an election
+// ```
+//   1   one offset per partition, with its timestamp
+//   2   isolation level: with read_committed, the end is the last stable offset
+//   3   throttling delays later requests instead of this response
+//   4   leader epochs in requests and responses
+//   5   may return OFFSET_NOT_AVAILABLE after a leader election
 //   6   flexible
-//   7   -3 asks for the largest time
-//   8   -4 asks where the local log begins
-//   9   -5 asks for the last offset in tiered storage
-//   10  how long to wait for an answer from there
-//   11  -6 asks for the first offset not yet uploaded
+//   7   -3 selects the record with the largest timestamp
+//   8   -4 selects the local log start offset
+//   9   -5 selects the last offset in tiered storage
+//   10  a timeout for tiered storage lookups
+//   11  -6 selects the first offset not yet uploaded
+// ```
 
 export const listOffsets = api({
   key: 2,

@@ -1,21 +1,24 @@
 import { api } from '../api.js';
 import { boolean, int16, int32, list, rows, string, topicId } from '../field.js';
 
-// Who leads what, and where the brokers are. An empty list asks for all topics in version 0; from 1 on null does.
+// Metadata returns the brokers and the leader of each partition. To request all topics, send an empty list in version 0 and
+// null from version 1.
 //
-//   1   racks, the controller, which topics are internal
-//   2   the cluster's id
-//   3   throttling
-//   4   whether asking may create a topic
-//   5   replicas that are offline
-//   6   a quota delays what comes after the answer
+// ```
+//   1   racks, the controller, and which topics are internal
+//   2   the cluster id
+//   3   throttle time
+//   4   whether the request may auto-create topics
+//   5   offline replicas
+//   6   throttling delays later requests instead of this response
 //   7   leader epochs
-//   8   what the client is allowed to do, if it asks
+//   8   authorized operations, if requested
 //   9   flexible
-//   10  topic ids in answers (in requests from 12 on)
-//   11  what is allowed on the cluster has moved to DescribeCluster
-//   12  topics may be asked for by id, with a null name
-//   13  an error of the whole answer
+//   10  topic ids in responses (usable in requests from 12)
+//   11  cluster authorized operations moved to DescribeCluster
+//   12  topics may be requested by id, with a null name
+//   13  a top-level error code
+// ```
 
 export const metadata = api({
   key: 3,

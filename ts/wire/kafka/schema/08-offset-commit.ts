@@ -1,17 +1,19 @@
 import { api } from '../api.js';
 import { int16, int32, int64, rows, string, topicId } from '../field.js';
 
-// Stores how far a group has read.
+// OffsetCommit stores a consumer group's offsets.
 //
-//   2   the oldest served: kept in the log, with a retention of its own
-//   3   throttling
-//   4   a quota delays what comes after the answer
-//   5   how long offsets are kept is the broker's affair
-//   6   the leader epoch of what was read
-//   7   static members
+// ```
+//   2   oldest supported: offsets are stored in the log, with a per-request retention time
+//   3   throttle time
+//   4   throttling delays later requests instead of this response
+//   5   the broker alone determines offset retention
+//   6   the leader epoch of the last consumed record
+//   7   static membership
 //   8   flexible
-//   9   the newer group protocol: the generation may be a member epoch
+//   9   the new consumer group protocol: the generation may be a member epoch
 //   10  topic ids instead of names
+// ```
 
 export const offsetCommit = api({
   key: 8,

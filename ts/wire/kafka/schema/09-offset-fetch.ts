@@ -1,18 +1,21 @@
 import { api } from '../api.js';
 import { boolean, int16, int32, int64, list, rows, string, topicId } from '../field.js';
 
-// How far a group has read. From 8 on several groups in one request, in fields of their own.
+// OffsetFetch returns a consumer group's committed offsets. From version 8, one request can cover several groups, using
+// separate fields.
 //
-//   1   offsets that are kept in the log
-//   2   null asks for all topics; an error of the whole answer
-//   3   throttling
-//   4   a quota delays what comes after the answer
-//   5   the leader epoch that was committed
+// ```
+//   1   offsets are stored in the log
+//   2   null requests all topics; a top-level error code
+//   3   throttle time
+//   4   throttling delays later requests instead of this response
+//   5   the committed leader epoch
 //   6   flexible
 //   7   whether to wait for offsets of open transactions
-//   8   several groups
-//   9   the newer group protocol: who asks, in which member epoch
+//   8   several groups per request
+//   9   the new consumer group protocol: member id and member epoch
 //   10  topic ids instead of names
+// ```
 
 export const offsetFetch = api({
   key: 9,

@@ -1,13 +1,13 @@
 import { api } from '../api.js';
 import { int8, int16, int32, list, rows, string } from '../field.js';
 
-// Which broker keeps a group (key type 0), a transaction (1) or a share group's partition (2).
+// FindCoordinator returns the coordinator of a group (key type 0), a transaction (1) or a share group partition (2).
 //
-//   1  key types, throttling, an error in words
-//   2  a quota delays what comes after the answer
+//   1  key types, throttle time, an error message
+//   2  throttling delays later requests instead of this response
 //   3  flexible
-//   4  several keys
-//   5  may be answered with "abort the transaction"
+//   4  several keys per request
+//   5  may return TRANSACTION_ABORTABLE
 //   6  share groups
 
 export const findCoordinator = api({

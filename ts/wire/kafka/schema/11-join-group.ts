@@ -1,18 +1,19 @@
 import { api } from '../api.js';
 import { boolean, bytes, int16, int32, rows, string } from '../field.js';
 
-// Enters a group of the classic protocol and waits for the others. Metadata is the assignor's, opaque here.
+// JoinGroup joins a classic consumer group and waits for the other members. The metadata belongs to the assignor and is
+// opaque here.
 //
-//   0  the session timeout is that of a rebalance too; librdkafka looks for this version before it balances
-//   1  a rebalance timeout of its own
-//   2  throttling
-//   3  a quota delays what comes after the answer
-//   4  who comes without an id is given one and joins again with it
-//   5  static members
+//   0  the session timeout is also the rebalance timeout; librdkafka requires this version to enable consumer groups
+//   1  a separate rebalance timeout
+//   2  throttle time
+//   3  throttling delays later requests instead of this response
+//   4  a member without an id is assigned one and must rejoin with it
+//   5  static membership
 //   6  flexible
-//   7  the protocol type in answers
-//   8  why the member joins
-//   9  a leader that came back may be told to keep the assignment
+//   7  the protocol type in responses
+//   8  the reason for joining
+//   9  a returning leader may be told to skip the assignment
 
 export const joinGroup = api({
   key: 11,

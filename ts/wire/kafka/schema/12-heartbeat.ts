@@ -1,11 +1,11 @@
 import { api } from '../api.js';
 import { int16, int32, string } from '../field.js';
 
-// A member of a classic group is alive; the answer says whether it has to join again.
+// Heartbeat keeps a classic group member's session alive. The response tells the member whether it must rejoin.
 //
-//   1  throttling
-//   2  a quota delays what comes after the answer
-//   3  static members
+//   1  throttle time
+//   2  throttling delays later requests instead of this response
+//   3  static membership
 //   4  flexible
 
 export const heartbeat = api({

@@ -1,13 +1,14 @@
 import { api } from '../api.js';
 import { int16, int32, rows, string } from '../field.js';
 
-// Members leave a classic group: one up to 2, several from 3 on, which is how tools remove others.
+// LeaveGroup removes members from a classic group: one member up to version 2, and several from version 3, which admin tools
+// use to remove other members.
 //
-//   1  throttling
-//   2  a quota delays what comes after the answer
-//   3  several members, static ones by instance id
+//   1  throttle time
+//   2  throttling delays later requests instead of this response
+//   3  several members, with static ones identified by instance id
 //   4  flexible
-//   5  why
+//   5  the reason for leaving
 
 export const leaveGroup = api({
   key: 13,

@@ -1,13 +1,14 @@
 import { api } from '../api.js';
 import { bytes, int16, int32, rows, string } from '../field.js';
 
-// The leader of a classic group hands in the assignment, each member gets its part. Opaque here.
+// SyncGroup distributes a classic group's assignment: the leader submits it and each member receives its share. The
+// assignment is opaque here.
 //
-//   1  throttling
-//   2  a quota delays what comes after the answer
-//   3  static members
+//   1  throttle time
+//   2  throttling delays later requests instead of this response
+//   3  static membership
 //   4  flexible
-//   5  type and name of the protocol, which have to be the group's
+//   5  protocol type and name, which must match the group's
 
 export const syncGroup = api({
   key: 14,

@@ -1,14 +1,14 @@
 import { api } from '../api.js';
 import { boolean, bytes, int16, int32, list, rows, string } from '../field.js';
 
-// Classic groups with their members.
+// DescribeGroups returns classic groups and their members.
 //
-//   1  throttling
-//   2  a quota delays what comes after the answer
-//   3  what the client is allowed to do, if it asks
-//   4  static members
+//   1  throttle time
+//   2  throttling delays later requests instead of this response
+//   3  authorized operations, if requested
+//   4  static membership
 //   5  flexible
-//   6  a group that is not there is an error, with words
+//   6  an unknown group is an error, with an error message
 
 export const describeGroups = api({
   key: 15,

@@ -1,13 +1,13 @@
 import { api } from '../api.js';
 import { int16, int32, list, rows, string } from '../field.js';
 
-// The groups that this broker keeps.
+// ListGroups returns the groups that this broker coordinates.
 //
-//   1  throttling
-//   2  a quota delays what comes after the answer
+//   1  throttle time
+//   2  throttling delays later requests instead of this response
 //   3  flexible
-//   4  states, to choose by and in answers
-//   5  types, likewise
+//   4  group states, as a filter and in responses
+//   5  group types, as a filter and in responses
 
 export const listGroups = api({
   key: 16,

@@ -1,10 +1,10 @@
 import { api } from '../api.js';
 import { int16, list, string } from '../field.js';
 
-// Names the mechanism of what follows. Never flexible: old clients negotiate its version wrongly.
+// SaslHandshake selects the SASL mechanism. It is never flexible, because old clients negotiate its version incorrectly.
 //
-//   0  what follows are bare tokens, outside the protocol
-//   1  what follows is SaslAuthenticate
+//   0  followed by raw SASL tokens, outside the Kafka protocol
+//   1  followed by SaslAuthenticate requests
 
 export const saslHandshake = api({
   key: 17,

@@ -1,12 +1,13 @@
 import { api } from '../api.js';
 import { boolean, int16, int32, int64, rows, string } from '../field.js';
 
-// What is spoken here. Its answer has the oldest header in every version, since the client does not know yet what is understood.
+// ApiVersions returns the APIs and versions that the broker supports. The response always uses header v0, because the client
+// does not yet know what the broker supports.
 //
-//   1  throttling
-//   2  a quota delays what comes after the answer
-//   3  flexible; which client it is, which features the cluster has
-//   4  a feature may begin at version 0
+//   1  throttle time
+//   2  throttling delays later requests instead of this response
+//   3  flexible; client software name and version, and cluster features
+//   4  a feature's minimum version may be 0
 
 export const apiVersions = api({
   key: 18,

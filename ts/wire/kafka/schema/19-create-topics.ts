@@ -1,14 +1,14 @@
 import { api } from '../api.js';
 import { boolean, int8, int16, int32, list, rows, string, topicId } from '../field.js';
 
-// Creates topics, or only checks that it could.
+// CreateTopics creates topics, or only validates the request.
 //
-//   2  the oldest served: throttling
-//   3  a quota delays what comes after the answer
-//   4  -1 partitions or replicas: the broker's defaults
-//   5  flexible; answers tell what was created, with its configs
-//   6  may be answered with "too many changes"
-//   7  the topic's id
+//   2  oldest supported: throttle time
+//   3  throttling delays later requests instead of this response
+//   4  -1 partitions or replicas selects the broker's default
+//   5  flexible; responses describe the created topic and its configs
+//   6  may return THROTTLING_QUOTA_EXCEEDED
+//   7  the topic id in responses
 
 export const createTopics = api({
   key: 19,

@@ -1,14 +1,14 @@
 import { api } from '../api.js';
 import { int16, int32, list, rows, string, topicId } from '../field.js';
 
-// Deletes topics.
+// DeleteTopics deletes topics.
 //
-//   1  the oldest served: throttling
-//   2  a quota delays what comes after the answer
-//   3  may be answered with "deletion is disabled"
+//   1  oldest supported: throttle time
+//   2  throttling delays later requests instead of this response
+//   3  may return TOPIC_DELETION_DISABLED
 //   4  flexible
-//   5  errors in words; "too many changes"
-//   6  by id or by name, in a field of its own
+//   5  error messages; may return THROTTLING_QUOTA_EXCEEDED
+//   6  topics by id or by name, in a new field
 
 export const deleteTopics = api({
   key: 20,

@@ -1,9 +1,9 @@
 import { api } from '../api.js';
 import { int16, int32, int64, rows, string } from '../field.js';
 
-// Moves the beginning of logs: to an offset, or with -1 to the high watermark.
+// DeleteRecords advances the log start offset to a given offset, or to the high watermark if the offset is -1.
 //
-//   1  a quota delays what comes after the answer
+//   1  throttling delays later requests instead of this response
 //   2  flexible
 
 export const deleteRecords = api({

@@ -1,13 +1,14 @@
 import { api } from '../api.js';
 import { int16, int32, int64, string } from '../field.js';
 
-// A producer id with an epoch, for idempotence or a transactional id. Kafka's version 6 is not stable yet.
+// InitProducerId returns a producer id and epoch for an idempotent or transactional producer. Kafka's version 6 is not
+// stable yet.
 //
-//   1  a quota delays what comes after the answer
+//   1  throttling delays later requests instead of this response
 //   2  flexible
-//   3  a producer that was fenced by mistake shows what it has
-//   4  a fenced one has an error of its own
-//   5  may be answered with "abort the transaction"
+//   3  a producer can send its current id and epoch to recover from being wrongly fenced
+//   4  may return PRODUCER_FENCED
+//   5  may return TRANSACTION_ABORTABLE
 
 export const initProducerId = api({
   key: 22,

@@ -1,10 +1,10 @@
 import { api } from '../api.js';
 import { int16, int32, int64, rows, string } from '../field.js';
 
-// Where an epoch's records end: how a reader finds out that its history was cut.
+// OffsetForLeaderEpoch returns the end offset of a leader epoch. Clients use it to detect log truncation.
 //
-//   2  the oldest served: the epoch that the reader knows fences it
-//   3  who asks; -2 is a consumer that may see all
+//   2  oldest supported: the client's current leader epoch, for fencing
+//   3  the replica id; -2 is a debug consumer that may see the whole log
 //   4  flexible
 
 export const offsetForLeaderEpoch = api({

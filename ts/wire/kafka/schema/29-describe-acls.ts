@@ -1,13 +1,13 @@
 import { api } from '../api.js';
 import { int8, int16, int32, rows, string } from '../field.js';
 
-// Who may do what.
+// DescribeAcls returns the ACLs that match a filter.
 //
-//   1  the oldest served: names may be prefixes
+//   1  oldest supported: prefixed resource patterns
 //   2  flexible
-//   3  users as a type of resource
+//   3  the user resource type
 
-/** Of a name itself, not of all that begin with it. */
+/** The pattern type that matches a resource name exactly, as opposed to by prefix. */
 export const literal = 3;
 
 export const acl = { principal: string, host: string, operation: int8, permissionType: int8 };

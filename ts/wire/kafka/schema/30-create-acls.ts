@@ -2,7 +2,7 @@ import { api } from '../api.js';
 import { int8, int16, int32, rows, string } from '../field.js';
 import { acl, literal } from './29-describe-acls.js';
 
-// Versions as of DescribeAcls.
+// CreateAcls adds ACLs. Its versions are the same as those of DescribeAcls.
 
 export const createAcls = api({
   key: 30,

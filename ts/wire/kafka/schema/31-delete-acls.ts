@@ -2,7 +2,7 @@ import { api } from '../api.js';
 import { int8, int16, int32, rows, string } from '../field.js';
 import { acl, aclFilter, literal } from './29-describe-acls.js';
 
-// Versions as of DescribeAcls.
+// DeleteAcls removes the ACLs that match a filter. Its versions are the same as those of DescribeAcls.
 
 export const deleteAcls = api({
   key: 31,

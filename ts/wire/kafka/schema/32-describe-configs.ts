@@ -1,11 +1,11 @@
 import { api } from '../api.js';
 import { boolean, int8, int16, int32, list, rows, string } from '../field.js';
 
-// Configs of topics (resource type 2), brokers (4), loggers (8), groups (32).
+// DescribeConfigs returns the configs of topics (resource type 2), brokers (4), loggers (8) and groups (32).
 //
-//   1  the oldest served: where a value comes from, and what it hides
-//   2  a quota delays what comes after the answer
-//   3  types and documentation
+//   1  oldest supported: each value's source, and the synonyms it overrides
+//   2  throttling delays later requests instead of this response
+//   3  config types and documentation
 //   4  flexible
 
 export const describeConfigs = api({

@@ -1,9 +1,9 @@
 import { api } from '../api.js';
 import { boolean, int8, int16, int32, rows, string } from '../field.js';
 
-// Replaces all configs of a resource. IncrementalAlterConfigs is what clients use since.
+// AlterConfigs replaces all configs of a resource. Newer clients use IncrementalAlterConfigs instead.
 //
-//   1  a quota delays what comes after the answer
+//   1  throttling delays later requests instead of this response
 //   2  flexible
 
 export const alterConfigs = api({

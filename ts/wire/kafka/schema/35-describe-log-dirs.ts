@@ -1,12 +1,13 @@
 import { api } from '../api.js';
 import { boolean, int16, int32, int64, list, rows, string } from '../field.js';
 
-// Where logs lie and how large they are. Kafka's version 5 tells of cordoned directories, of which there are none here.
+// DescribeLogDirs returns the location and size of partition logs. Kafka's version 5 adds cordoned directories, which
+// Millrace does not have.
 //
-//   1  the oldest served: a quota delays what comes after the answer
+//   1  oldest supported: throttling delays later requests instead of this response
 //   2  flexible
-//   3  an error of the whole answer
-//   4  size and room of the disk
+//   3  a top-level error code
+//   4  total and usable disk space
 
 export const describeLogDirs = api({
   key: 35,

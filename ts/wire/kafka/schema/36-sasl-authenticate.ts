@@ -1,9 +1,9 @@
 import { api } from '../api.js';
 import { bytes, int16, int64, string } from '../field.js';
 
-// A token of the mechanism that SaslHandshake named.
+// SaslAuthenticate carries one token of the mechanism selected by SaslHandshake.
 //
-//   1  how long it is good for: after that, again
+//   1  the session lifetime, after which the client must re-authenticate
 //   2  flexible
 
 export const saslAuthenticate = api({

@@ -1,11 +1,11 @@
 import { api } from '../api.js';
 import { boolean, int16, int32, list, rows, string } from '../field.js';
 
-// Adds partitions to topics: the count is that of all, afterwards.
+// CreatePartitions adds partitions to topics. `count` is the new total.
 //
-//   1  a quota delays what comes after the answer
+//   1  throttling delays later requests instead of this response
 //   2  flexible
-//   3  may be answered with "too many changes"
+//   3  may return THROTTLING_QUOTA_EXCEEDED
 
 export const createPartitions = api({
   key: 37,

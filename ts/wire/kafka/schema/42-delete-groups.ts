@@ -1,9 +1,9 @@
 import { api } from '../api.js';
 import { int16, int32, list, rows, string } from '../field.js';
 
-// Deletes groups without members.
+// DeleteGroups deletes groups that have no members.
 //
-//   1  a quota delays what comes after the answer
+//   1  throttling delays later requests instead of this response
 //   2  flexible
 
 export const deleteGroups = api({

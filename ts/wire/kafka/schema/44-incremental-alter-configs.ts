@@ -1,7 +1,8 @@
 import { api } from '../api.js';
 import { boolean, int8, int16, int32, rows, string } from '../field.js';
 
-// Changes single configs: operation 0 sets, 1 takes back, 2 appends to a list, 3 takes out of one.
+// IncrementalAlterConfigs changes individual configs. The operations are 0 (set), 1 (delete), 2 (append to a list) and 3
+// (subtract from a list).
 //
 //   1  flexible
 

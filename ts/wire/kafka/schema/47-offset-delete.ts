@@ -1,7 +1,7 @@
 import { api } from '../api.js';
 import { int16, int32, rows, string } from '../field.js';
 
-// Forgets a group's offsets of topics that it does not read any more.
+// OffsetDelete deletes a group's committed offsets for topics that it no longer subscribes to.
 
 export const offsetDelete = api({
   key: 47,

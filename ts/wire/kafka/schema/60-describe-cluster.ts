@@ -1,10 +1,10 @@
 import { api } from '../api.js';
 import { boolean, int8, int16, int32, rows, string } from '../field.js';
 
-// Brokers and controller, without topics.
+// DescribeCluster returns the brokers and the controller, without topic metadata.
 //
-//   1  asks for brokers (1) or controllers (2)
-//   2  brokers that are fenced, too
+//   1  the endpoint type: brokers (1) or controllers (2)
+//   2  can include fenced brokers
 
 export const describeCluster = api({
   key: 60,

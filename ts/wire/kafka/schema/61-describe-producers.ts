@@ -1,7 +1,7 @@
 import { api } from '../api.js';
 import { int16, int32, int64, list, rows, string } from '../field.js';
 
-// The producers that a partition knows.
+// DescribeProducers returns the active producers of each partition.
 
 export const describeProducers = api({
   key: 61,

@@ -1,10 +1,10 @@
 import { api } from '../api.js';
 import { int8, int16, int32, list, rows, string } from '../field.js';
 
-// What has configs at all.
+// ListConfigResources lists the resources that have configs.
 //
-//   0  metrics subscriptions of clients only
-//   1  of the types asked for, or of all
+//   0  client metrics subscriptions only
+//   1  resources of the requested types, or of all types
 
 export const listConfigResources = api({
   key: 74,

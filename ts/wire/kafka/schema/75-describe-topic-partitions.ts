@@ -1,7 +1,7 @@
 import { api } from '../api.js';
 import { boolean, int16, int32, list, rows, string, struct, topicId } from '../field.js';
 
-// Partitions of topics, by pages: what does not fit begins at the cursor of the next request.
+// DescribeTopicPartitions returns topic partitions in pages. The response's cursor marks where the next request should continue.
 
 export const describeTopicPartitions = api({
   key: 75,

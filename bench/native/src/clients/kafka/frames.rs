@@ -1,19 +1,19 @@
-//! Of Kafka's protocol what a producer of one partition and a consumer of one topic have to say and to see: Produce 9 and Fetch 12,
-//! the newest that name topics. Every frame stands behind its size.
+//! The subset of the Kafka protocol that a single-partition producer and a single-topic consumer need: Produce v9 and Fetch
+//! v12, which identify topics by name. Every frame is length-prefixed.
 
 const PRODUCE: (i16, i16) = (0, 9);
 const FETCH: (i16, i16) = (1, 12);
 const CLIENT: &str = "bench";
 const TIMEOUT_MS: i32 = 30_000;
-/// A consumer's defaults.
+/// The Java consumer's defaults.
 const WAIT_MS: i32 = 500;
 const PARTITION_SIZE_MAX: i32 = 1 << 20;
 const FETCH_SIZE_MAX: i32 = 50 << 20;
 
-/// A request for partition 0 that asks for an answer when it is stored as the topic wants it.
+/// Encodes a Produce request for partition 0 with `acks=all`.
 #[must_use]
 pub fn produce(correlation_id: i32, topic: &str, batch: &[u8]) -> Vec<u8> {
-    let mut frame = Frame::begin(PRODUCE, correlation_id);
+    let mut frame = Frame::new(PRODUCE, correlation_id);
     frame.unsigned(0); // no transactional id
     frame.put(&(-1_i16).to_be_bytes()).put(&TIMEOUT_MS.to_be_bytes());
     frame.unsigned(2).text(topic).unsigned(2).put(&0_i32.to_be_bytes());
@@ -21,26 +21,26 @@ pub fn produce(correlation_id: i32, topic: &str, batch: &[u8]) -> Vec<u8> {
     frame.tags(3).finish()
 }
 
-/// A partition and the offset to read it from.
-pub type Place = (i32, i64);
+/// A partition and the offset to fetch from.
+pub type FetchPosition = (i32, i64);
 
-/// Without a session: each request names all partitions.
+/// Encodes a Fetch request without a session, so every request lists all partitions.
 #[must_use]
-pub fn fetch(correlation_id: i32, topic: &str, places: &[Place]) -> Vec<u8> {
-    let mut frame = Frame::begin(FETCH, correlation_id);
-    let nobody = (-1_i32).to_be_bytes();
-    frame.put(&nobody).put(&WAIT_MS.to_be_bytes()).put(&1_i32.to_be_bytes()).put(&FETCH_SIZE_MAX.to_be_bytes()).put(&[0]);
+pub fn fetch(correlation_id: i32, topic: &str, positions: &[FetchPosition]) -> Vec<u8> {
+    let mut frame = Frame::new(FETCH, correlation_id);
+    let unset = (-1_i32).to_be_bytes();
+    frame.put(&unset).put(&WAIT_MS.to_be_bytes()).put(&1_i32.to_be_bytes()).put(&FETCH_SIZE_MAX.to_be_bytes()).put(&[0]);
     frame.put(&0_i32.to_be_bytes()).put(&(-1_i32).to_be_bytes());
-    frame.unsigned(2).text(topic).unsigned(places.len() + 1);
-    for (partition, offset) in places {
-        frame.put(&partition.to_be_bytes()).put(&nobody).put(&offset.to_be_bytes()).put(&nobody);
+    frame.unsigned(2).text(topic).unsigned(positions.len() + 1);
+    for (partition, offset) in positions {
+        frame.put(&partition.to_be_bytes()).put(&unset).put(&offset.to_be_bytes()).put(&unset);
         frame.put(&(-1_i64).to_be_bytes()).put(&PARTITION_SIZE_MAX.to_be_bytes()).tags(1);
     }
-    // Nothing forgotten, no rack.
+    // No forgotten topics and no rack id.
     frame.tags(1).unsigned(1).unsigned(1).tags(1).finish()
 }
 
-/// The first whole frame without its size, and how many bytes it takes; None: more bytes are needed.
+/// Returns the first complete frame without its length prefix and the bytes consumed, or `None` if more bytes are needed.
 #[must_use]
 pub fn split(input: &[u8]) -> Option<(&[u8], usize)> {
     let (size, rest) = input.split_first_chunk::<4>()?;
@@ -48,37 +48,39 @@ pub fn split(input: &[u8]) -> Option<(&[u8], usize)> {
     rest.get(..size).map(|frame| (frame, size + 4))
 }
 
-/// # Errors
-/// Why the batch was not taken.
-pub fn read_produced(frame: &[u8]) -> Result<(), String> {
-    let mut answer = Answer(frame);
-    answer.skip(5)?;
-    answer.one()?;
-    answer.sized()?;
-    answer.one()?;
-    answer.skip(4)?;
-    answer.error("a batch was refused")
-}
-
-/// The batches of each partition, perhaps none.
+/// Checks a Produce response.
 ///
 /// # Errors
-/// Why there are none to have.
+/// Returns a message if the batch was rejected or the response is malformed.
+pub fn read_produced(frame: &[u8]) -> Result<(), String> {
+    let mut response = ResponseReader(frame);
+    response.skip(5)?;
+    response.expect_single_element()?;
+    response.compact_bytes()?;
+    response.expect_single_element()?;
+    response.skip(4)?;
+    response.error("a batch was rejected")
+}
+
+/// Returns each partition's batches from a Fetch response. They may be empty.
+///
+/// # Errors
+/// Returns a message if the response has an error code or is malformed.
 pub fn read_fetched(frame: &[u8]) -> Result<Vec<(i32, &[u8])>, String> {
-    let mut answer = Answer(frame);
-    answer.skip(9)?;
-    answer.error("a fetch was refused")?;
-    answer.skip(4)?;
-    answer.one()?;
-    answer.sized()?;
-    let count = answer.unsigned()?.saturating_sub(1);
-    (0..count).map(|_| answer.partition()).collect()
+    let mut response = ResponseReader(frame);
+    response.skip(9)?;
+    response.error("a fetch was rejected")?;
+    response.skip(4)?;
+    response.expect_single_element()?;
+    response.compact_bytes()?;
+    let count = response.unsigned()?.saturating_sub(1);
+    (0..count).map(|_| response.partition()).collect()
 }
 
 struct Frame(Vec<u8>);
 
 impl Frame {
-    fn begin((key, version): (i16, i16), correlation_id: i32) -> Self {
+    fn new((key, version): (i16, i16), correlation_id: i32) -> Self {
         let mut frame = Self(vec![0; 4]);
         frame.put(&key.to_be_bytes()).put(&version.to_be_bytes()).put(&correlation_id.to_be_bytes());
         frame.put(&(CLIENT.len() as i16).to_be_bytes()).put(CLIENT.as_bytes()).tags(1);
@@ -103,7 +105,7 @@ impl Frame {
         self.unsigned(text.len() + 1).put(text.as_bytes())
     }
 
-    /// So many structs end here, none with a tagged field.
+    /// Ends `count` structs, each with an empty list of tagged fields.
     fn tags(&mut self, count: usize) -> &mut Self {
         self.0.resize(self.0.len() + count, 0);
         self
@@ -116,12 +118,12 @@ impl Frame {
     }
 }
 
-/// What is left of an answer.
-struct Answer<'bytes>(&'bytes [u8]);
+/// The unread part of a response.
+struct ResponseReader<'bytes>(&'bytes [u8]);
 
-impl<'bytes> Answer<'bytes> {
+impl<'bytes> ResponseReader<'bytes> {
     fn take(&mut self, size: usize) -> Result<&'bytes [u8], String> {
-        let (bytes, rest) = self.0.split_at_checked(size).ok_or("an answer that is cut")?;
+        let (bytes, rest) = self.0.split_at_checked(size).ok_or("truncated response")?;
         self.0 = rest;
         Ok(bytes)
     }
@@ -139,44 +141,44 @@ impl<'bytes> Answer<'bytes> {
                 return Ok(value);
             }
         }
-        Err("a size that never ends".to_owned())
+        Err("varint is too long".to_owned())
     }
 
-    fn sized(&mut self) -> Result<&'bytes [u8], String> {
+    fn compact_bytes(&mut self) -> Result<&'bytes [u8], String> {
         let size = self.unsigned()?;
         self.take(size.saturating_sub(1))
     }
 
-    /// An array of one.
-    fn one(&mut self) -> Result<(), String> {
+    /// Reads the length of a compact array that must have exactly one element.
+    fn expect_single_element(&mut self) -> Result<(), String> {
         let count = self.unsigned()?;
         if count == 2 {
             Ok(())
         } else {
-            Err(format!("an array of {} where one was asked for", count.saturating_sub(1)))
+            Err(format!("expected an array of one element, got {}", count.saturating_sub(1)))
         }
     }
 
-    /// What a fetch tells of a partition.
+    /// Reads one partition of a Fetch response.
     fn partition(&mut self) -> Result<(i32, &'bytes [u8]), String> {
         let index = self.take(4)?.first_chunk().map_or(-1, |bytes| i32::from_be_bytes(*bytes));
-        self.error("a partition was refused")?;
+        self.error("a partition returned an error")?;
         self.skip(24)?;
-        // Transactions that were given up: nobody began one.
+        // The list of aborted transactions must be empty, since the workload uses no transactions.
         if self.unsigned()? > 1 {
-            return Err("an aborted transaction".to_owned());
+            return Err("unexpected aborted transaction".to_owned());
         }
         self.skip(4)?;
-        let batches = self.sized()?;
+        let batches = self.compact_bytes()?;
         self.tags()?;
         Ok((index, batches))
     }
 
-    /// None that this client knows is ever sent.
+    /// Reads the tagged fields, of which this client expects none.
     fn tags(&mut self) -> Result<(), String> {
         match self.unsigned()? {
             0 => Ok(()),
-            count => Err(format!("{count} tagged fields")),
+            count => Err(format!("{count} unexpected tagged fields")),
         }
     }
 
@@ -193,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_as_kafka_reads_them() {
+    fn requests_match_the_kafka_wire_format() {
         let request = produce(7, "t", b"batch");
         let (frame, used) = split(&request).unwrap();
         assert_eq!(used, request.len());
@@ -209,10 +211,10 @@ mod tests {
     }
 
     #[test]
-    fn answers_and_refusals() {
+    fn parses_responses_and_reports_error_codes() {
         let produced = |code: u8| [&b"\0\0\0\x07\0\x02\x02t\x02\0\0\0\0\0"[..], &[code], &[0; 30]].concat();
         assert!(read_produced(&produced(0)).is_ok());
-        assert_eq!(read_produced(&produced(3)), Err("a batch was refused: error 3".to_owned()));
+        assert_eq!(read_produced(&produced(3)), Err("a batch was rejected: error 3".to_owned()));
         let head = b"\0\0\0\x08\0\0\0\0\0\0\0\0\0\0\0\x02\x02t\x03\0\0\0\0\0\0";
         let second = [&b"\0\0\0\x05\0\0"[..], &[0; 24], &[0], &[255; 4], b"\x01\0"].concat();
         let fetched = [&head[..], &[0; 24], &[0], &[255; 4], b"\x04abc\0", &second, b"\0\0"].concat();

@@ -1,0 +1,172 @@
+import {
+  atLeast,
+  atMost,
+  atMostAbsolute,
+  bothSpinnerModes,
+  cases,
+  otherLogs,
+  type Remark,
+  remark,
+  type Scenario,
+} from './definition.js';
+
+const crossings: readonly Remark[] = [
+  remark('copies_per_byte', 'copies per byte by Millrace'),
+  remark('socket_crossings_per_mb', 'N-API calls per MB to the sockets'),
+  remark('log_crossings_per_mb', 'to the log'),
+  remark('copy_crossings_per_mb', 'to copy'),
+  remark('wakes_per_mb', 'JavaScript wake-ups per MB'),
+];
+const clients: readonly Remark[] = [
+  remark('ours_busiest_client_thread', 'of a core for the busiest client thread with Millrace'),
+  remark('kafka_busiest_client_thread', 'with Kafka'),
+];
+
+const latency: Pick<Scenario, 'program' | 'shown' | 'targets' | 'remarks' | 'secondsMax'> = {
+  program: 'kafka-end-to-end.js',
+  shown: { ours: 'ours_p50_ms', bare: 'kafka_p50_ms', unit: 'ms p50' },
+  targets: [atMost('p50_ratio', 0.5), atMost('p99_ratio', 0.5), atMost('ours_missing', 0)],
+  remarks: [
+    remark('ours_p99_ms', 'ms p99'),
+    remark('kafka_p99_ms', 'Kafka'),
+    remark('p50_ratio', 'of its p50'),
+    remark('p99_ratio', 'of its p99'),
+    remark('kafka_missing', 'missing with Kafka'),
+    remark('ours_behind_ms', 'ms maximum client send delay'),
+    remark('ours_laps_stopped', 'runs paused by the host'),
+    remark('kafka_laps_stopped', 'with Kafka'),
+  ],
+  secondsMax: 900,
+};
+
+/**
+ * Scenarios that drive Millrace's Kafka listener and Apache Kafka with the same clients, using Kafka's own tools where they
+ * exist. Peers are downloaded on first use.
+ */
+export const kafkaScenarios: readonly Scenario[] = [
+  {
+    name: 'kafka-produce',
+    program: 'kafka-produce.js',
+    cases: cases('100 B', '1 KiB on empty page cache', '1 KiB on full page cache'),
+    spinners: bothSpinnerModes,
+    shown: { ours: 'ours_cpu_per_million', bare: 'kafka_cpu_per_million', unit: 'CPU-s a million' },
+    // Millrace syncs before it acknowledges and Kafka does not.
+    targets: [{ ...atMost('cpu_ratio', 0.4), of: { case: '100 B', value: 0.3 } }, atLeast('rate_ratio_unless_bound', 0.95)],
+    remarks: [
+      remark('ours_krecords_per_s', 'k records/s'),
+      remark('kafka_krecords_per_s', 'Kafka'),
+      remark('rate_ratio', 'of its rate'),
+      remark('replicated_krecords_per_s', 'k/s not synced'),
+      remark('replicated_cpu_per_million', 'CPU-s per million not synced'),
+      remark('replicated_cpu_ratio', 'of Kafka’s'),
+      ...otherLogs,
+      ...clients,
+      ...crossings,
+      remark('staged_copies_per_byte', 'bounce buffer copies per byte, replacing the page cache copy'),
+    ],
+    secondsMax: 3600,
+  },
+  {
+    name: 'kafka-produce-synced',
+    program: 'kafka-produce.js',
+    cases: cases('1 partition', '8 partitions'),
+    growsWith: 'partitions',
+    spinners: bothSpinnerModes,
+    shown: { ours: 'ours_krecords_per_s', bare: 'kafka_krecords_per_s', unit: 'k/s' },
+    targets: [atLeast('rate_to_unsynced', 0.85), atLeast('rate_ratio_unless_bound', 5), atMost('cpu_ratio', 0.1)],
+    remarks: [
+      remark('rate_ratio', 'of Kafka’s rate'),
+      remark('replicated_krecords_per_s', 'k/s not synced'),
+      remark('ours_cpu_per_million', 'CPU-s a million'),
+      remark('kafka_cpu_per_million', 'Kafka'),
+      remark('replicated_cpu_per_million', 'not synced'),
+      ...otherLogs,
+      ...clients,
+      ...crossings,
+    ],
+    secondsMax: 3600,
+  },
+  {
+    name: 'kafka-consume',
+    program: 'kafka-consume.js',
+    cases: cases('100 B for the first time', '1 KiB for the first time', '100 B', '1 KiB', '1 KiB of 32 partitions'),
+    spinners: ['none'],
+    shown: { ours: 'ours_cpu_per_gb', bare: 'kafka_cpu_per_gb', unit: 'CPU-s a GB' },
+    targets: [atMost('cpu_ratio', 0.33), atLeast('rate_ratio_unless_bound', 0.95)],
+    remarks: [
+      remark('ours_mb_per_s', 'MB/s'),
+      remark('kafka_mb_per_s', 'Kafka'),
+      remark('rate_ratio', 'of its rate'),
+      remark('process_cpu_ratio', 'of its CPU excluding kernel threads'),
+      ...clients,
+      ...crossings,
+    ],
+    secondsMax: 1200,
+  },
+  {
+    name: 'kafka-partitions',
+    program: 'kafka-partitions.js',
+    cases: cases('2000'),
+    spinners: bothSpinnerModes,
+    shown: { ours: 'ours_krecords_per_s', bare: 'kafka_krecords_per_s', unit: 'k/s' },
+    targets: [atLeast('rate_ratio', 5), atMost('cpu_ratio', 0.1), atMost('creation_ratio', 1)],
+    remarks: [
+      remark('ours_cpu_per_million', 'CPU-s a million'),
+      remark('kafka_cpu_per_million', 'Kafka'),
+      remark('partitions', 'partitions'),
+      remark('ours_created_ms', 'ms to create them'),
+      remark('kafka_created_ms', 'Kafka'),
+      remark('ours_create_answered_ms', 'ms to the response'),
+      remark('kafka_create_answered_ms', 'Kafka'),
+      ...clients,
+    ],
+    secondsMax: 1800,
+  },
+  {
+    name: 'kafka-many-partitions',
+    program: 'kafka-partitions.js',
+    cases: cases('10000'),
+    spinners: ['none'],
+    shown: { ours: 'ours_krecords_per_s', unit: 'k/s' },
+    targets: [atMostAbsolute('kib_each', 16), atMost('records_missing', 0)],
+    remarks: [
+      remark('partitions', 'partitions'),
+      remark('created_ms', 'ms to create them'),
+      remark('kib_each', 'KiB each'),
+      remark('used_kib_each', 'KiB each once used'),
+      remark('partitions_used', 'used'),
+      remark('resident_mib', 'MiB resident'),
+    ],
+    secondsMax: 300,
+  },
+  {
+    name: 'many-groups',
+    program: 'many-groups.js',
+    cases: cases('1', '100', '1000'),
+    growsWith: 'groups',
+    spinners: bothSpinnerModes,
+    shown: { ours: 'ours_cpu_us', bare: 'kafka_cpu_us', unit: 'us CPU per commit' },
+    targets: [],
+    remarks: [
+      remark('ours_commits_per_s', 'commits/s'),
+      remark('kafka_commits_per_s', 'Kafka'),
+      remark('ours_joined_s', 's until all groups were stable, right after startup'),
+      remark('kafka_joined_s', 'Kafka'),
+      remark('ours_grown_mib', 'MiB of memory growth'),
+      remark('kafka_grown_mib', 'Kafka'),
+    ],
+    secondsMax: 900,
+  },
+  {
+    name: 'kafka-end-to-end',
+    cases: cases('1000 replicated', '50000 replicated'),
+    spinners: ['none'],
+    ...latency,
+  },
+  {
+    name: 'kafka-end-to-end-synced',
+    cases: cases('1000 fsync', '50000 fsync'),
+    spinners: bothSpinnerModes,
+    ...latency,
+  },
+];

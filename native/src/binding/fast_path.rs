@@ -1,0 +1,560 @@
+//! Drives the fast path on its data thread between JavaScript ticks, and decides whether JavaScript must be woken.
+//!
+//! ```text
+//!   socket epoll ──────► poll the sockets ─┐
+//!   I/O completions ───► poll the store ───┼─► FastPathDriver::run ─► JavaScript, if it has work
+//!   timer, mailbox ────────────────────────┘       ▲
+//!   JavaScript tick ───────────────────────────────┘
+//! ```
+//! None of this runs while JavaScript is inside a call into the network layer or the store.
+
+use super::clocks::Clocks;
+use super::event_abi::{exact, index_of, rejection, REJECTION_CODES};
+use super::guarded;
+use super::net::ThreadNet;
+use super::shared_memory::SharedMemory;
+use super::wakeup::{mailbox_of, BindingWakeup};
+use crate::fast_path::feeds::Feed;
+use crate::fast_path::routing::{PartitionRoute, ProducePolicy, TopicPolicy};
+use crate::fast_path::{
+    FastPath, FastPathSettings, InFlightUsage, Link, Links, Mailbox, MessageRejection, Outcome, ReadErrorCodes, Rejection,
+};
+use crate::io::Timer;
+use crate::latency_histogram::LatencyHistogram;
+use crate::net::NetEvent;
+use crate::ring::RingWriter;
+use crate::storage::journal::entry::Durability;
+use crate::storage::log::ids::TopicId;
+use crate::storage::Store;
+use napi::bindgen_prelude::{Either, Env, Function, Uint8Array};
+use napi_derive::napi;
+use std::cell::{Cell, RefCell};
+use std::os::fd::AsRawFd;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Shared slot through which the network layer and the store reach their driver once the fast path is open.
+pub type DriverSlot = Rc<RefCell<Option<Rc<FastPathDriver>>>>;
+
+pub struct FastPathDriver {
+    pub net: Rc<RefCell<Option<ThreadNet>>>,
+    /// The sockets of WebSocket clients, if the native WebSocket implementation is in use.
+    pub web_sockets: RefCell<Rc<RefCell<Option<ThreadNet>>>>,
+    pub store: Rc<RefCell<Option<Store>>>,
+    pub clocks: Rc<Cell<Clocks>>,
+    pub fast_path: RefCell<FastPath>,
+    timer: Timer,
+    /// When the timer fires, or `None` if it is not armed.
+    fires_at_ms: Cell<Option<u64>>,
+}
+
+impl FastPathDriver {
+    /// Runs the fast path and re-arms the timer. Returns true if JavaScript has work to do.
+    pub fn run(&self) -> bool {
+        let clocks = self.clocks.get();
+        let now = clocks.now();
+        let (mut net, mut store) = (self.net.borrow_mut(), self.store.borrow_mut());
+        let (Some(net), Some(store)) = (&mut *net, &mut *store) else { return true };
+        let mut fast_path = self.fast_path.borrow_mut();
+        let web_sockets = self.web_sockets.borrow();
+        let mut web_sockets = web_sockets.borrow_mut();
+        if let Some(web_sockets) = &mut *web_sockets {
+            run_both(&mut fast_path, net, web_sockets, store, clocks);
+        } else {
+            fast_path.run(net, store, now, clocks.now_us());
+        }
+        let nets = [Some(net), web_sockets.as_mut()];
+        let net_due_ms = nets.iter().flatten().filter_map(|net| net.deadline_ms()).min();
+        let due_ms = [net_due_ms, store.deadline_ms(), fast_path.deadline_ms()].into_iter().flatten().min();
+        self.arm_timer(due_ms, now.monotonic_ms);
+        let has_more = nets.iter().flatten().any(|net| net.has_more());
+        fast_path.has_js_events() || has_more || store.has_events() || net_due_ms.is_some_and(|due_ms| due_ms <= now.monotonic_ms)
+    }
+
+    /// Runs the fast path during JavaScript's network tick. `events` holds the socket events on entry, and those left for
+    /// JavaScript on return.
+    pub fn dispatch(&self, has_more: bool, events_max: usize, events: &mut Vec<NetEvent>) -> bool {
+        if let Some(net) = &mut *self.net.borrow_mut() {
+            let found = events.drain(..);
+            found.rev().for_each(|event| net.events().push_front(event));
+        }
+        self.run();
+        let mut fast_path = self.fast_path.borrow_mut();
+        fast_path.take_events(events_max, events);
+        has_more || fast_path.has_js_events()
+    }
+
+    /// Like `dispatch`, for the sockets of WebSocket clients.
+    pub fn dispatch_messages(&self, has_more: bool, events_max: usize, events: &mut Vec<NetEvent>) -> bool {
+        if self.net.borrow().is_none() {
+            // The Kafka listener has closed, and the fast path with it. Events that were already queued for JavaScript go first.
+            if let Some(net) = &*self.web_sockets.borrow().borrow() {
+                let mut js_events = Vec::new();
+                self.fast_path.borrow_mut().messages.take_events(net, events_max.saturating_sub(events.len()), &mut js_events);
+                events.splice(0..0, js_events);
+            }
+            return has_more;
+        }
+        if let Some(net) = &mut *self.web_sockets.borrow().borrow_mut() {
+            let found = events.drain(..);
+            found.rev().for_each(|event| net.events().push_front(event));
+        }
+        self.run();
+        if let Some(net) = &*self.web_sockets.borrow().borrow() {
+            self.fast_path.borrow_mut().messages.take_events(net, events_max, events);
+        }
+        has_more || self.fast_path.borrow().has_js_events()
+    }
+
+    /// Runs the fast path if frames were held for the responses that JavaScript just sent.
+    pub fn run_deferred(&self) -> bool {
+        let has_deferred = self.fast_path.borrow().has_deferred() || self.fast_path.borrow().messages.has_deferred();
+        has_deferred && self.run()
+    }
+
+    /// Runs the fast path during JavaScript's store tick. Returns true if JavaScript has work besides the store's events.
+    pub fn run_in_tick(&self) -> bool {
+        self.run();
+        self.fast_path.borrow().has_js_events()
+    }
+
+    /// Arms the timer unless it already fires earlier. Firing too early costs one extra run.
+    fn arm_timer(&self, due_ms: Option<u64>, now_ms: u64) {
+        let Some(due_ms) = due_ms else { return };
+        if self.fires_at_ms.get().is_none_or(|known| due_ms < known) {
+            self.fires_at_ms.set(Some(due_ms));
+            self.timer.set(Duration::from_millis(due_ms.saturating_sub(now_ms)));
+        }
+    }
+
+    fn on_mailbox(&self) -> bool {
+        self.fast_path.borrow_mut().drain_mailbox();
+        self.run()
+    }
+
+    fn on_timer(&self) -> bool {
+        self.fires_at_ms.set(None);
+        let now = self.clocks.get().now();
+        if let Some(store) = &mut *self.store.borrow_mut() {
+            store.poll_io(now);
+        }
+        self.run()
+    }
+}
+
+/// Serves Kafka and WebSocket clients until neither has more events.
+fn run_both(fast_path: &mut FastPath, net: &mut ThreadNet, web_sockets: &mut ThreadNet, store: &mut Store, clocks: Clocks) {
+    fast_path.handle_events_before_timeout(store, clocks.now());
+    loop {
+        fast_path.dispatch_messages(web_sockets, clocks.now(), clocks.now_us());
+        fast_path.run(net, store, clocks.now(), clocks.now_us());
+        fast_path.serve_messages(web_sockets, store);
+        if web_sockets.events().is_empty() {
+            return;
+        }
+    }
+}
+
+#[napi(object)]
+pub struct BindingFastPathOptions {
+    /// The shard of this thread.
+    pub shard: u32,
+    /// The doorbell id of each shard's thread, indexed by shard.
+    pub doorbells: Vec<u32>,
+    pub response_size_max: f64,
+    pub read_size_max: f64,
+    pub sends_files: bool,
+    pub request_size_max: f64,
+    /// Lower bound on the timeout of a Kafka Produce request.
+    pub produce_timeout_ms_min: f64,
+    /// Kafka error codes for an unknown partition, an offset out of range, a corrupt batch and a failed disk, in that order.
+    pub read_error_codes: Vec<i32>,
+    /// Upper bounds of the latency histogram's buckets, in seconds.
+    pub bounds: Vec<f64>,
+}
+
+#[napi(object)]
+pub struct BindingTopicPolicy {
+    /// The topic id as 32 hexadecimal digits.
+    pub topic: String,
+    pub name: String,
+    /// Absent if every batch for this topic needs slow-path validation.
+    pub produce: Option<BindingProducePolicy>,
+    /// Shard, handle and leader epoch of each partition, in partition order. A negative handle means that the partition is
+    /// not served.
+    pub partitions: Vec<f64>,
+}
+
+#[napi(object)]
+pub struct BindingProducePolicy {
+    pub batch_size_max: f64,
+    /// How far timestamps may be ahead of the broker's clock. Infinity disables the check.
+    pub timestamp_after_max_ms: f64,
+    pub is_log_append_time: bool,
+    /// The id of the compression codec that batches must use. Absent if any is allowed.
+    pub compression: Option<u32>,
+}
+
+/// A request with a rejected or timed-out batch. JavaScript supplies the response through `respond_to_rejected`.
+#[napi(object)]
+pub struct BindingRejection {
+    pub connection: f64,
+    pub request: f64,
+    /// The request's frame without its records.
+    pub outline: Uint8Array,
+    /// Six numbers per partition, in one of three forms:
+    ///
+    /// - 1 (stored), log start, base offset, timestamp, leader epoch, flags (1 buffered, 2 duplicate)
+    /// - 2 (rejected), log start, code, three details
+    /// - 3 (timed out), log start, four zeros
+    pub outcomes: Vec<f64>,
+}
+
+const OUTCOME_WORDS: usize = 6;
+
+/// Per-connection limits for WebSocket clients.
+#[napi(object)]
+pub struct BindingMessageLimits {
+    pub size_max: f64,
+    pub requests_max: u32,
+    pub in_flight_size_max: f64,
+    pub push_size_max: f64,
+}
+
+/// A WebSocket message with a rejected or timed-out batch.
+#[napi(object)]
+pub struct BindingMessageRejection {
+    pub connection: f64,
+    pub request_id: u32,
+    /// Encoded like the outcomes of a Kafka request.
+    pub outcomes: Vec<f64>,
+}
+
+/// A partition whose new batches the fast path is to push to subscribers.
+#[napi(object)]
+pub struct BindingFeed {
+    pub channel: u32,
+    /// The topic id as 32 hexadecimal digits.
+    pub topic: String,
+    pub partition: u32,
+    pub handle: u32,
+    pub next: f64,
+    pub credit: f64,
+    pub credit_min: f64,
+}
+
+/// Progress of a feed since it was delegated.
+#[napi(object)]
+pub struct BindingFeedProgress {
+    pub next: f64,
+    pub high_watermark: f64,
+    pub log_start: f64,
+    pub size: f64,
+    pub pushes: f64,
+    pub deliveries: f64,
+}
+
+/// Cumulative counters since the fast path was opened.
+#[napi(object)]
+pub struct BindingFastPathCounters {
+    pub requests: f64,
+    pub copied_size: f64,
+    /// Number and total size of the WebSocket messages served.
+    pub messages: f64,
+    pub messages_size: f64,
+    /// Current number of delayed fetches.
+    pub waiting: u32,
+    /// Produce latencies since the last call: the count in each bucket, followed by the sum of all latencies.
+    pub times: Vec<f64>,
+}
+
+#[napi]
+pub struct BindingFastPath {
+    pub(super) driver: Rc<FastPathDriver>,
+    mailbox: Arc<Mailbox>,
+}
+
+impl BindingFastPath {
+    pub(super) fn open(
+        options: &BindingFastPathOptions,
+        rings: &[SharedMemory],
+        create_driver: impl FnOnce(FastPath, Timer) -> FastPathDriver,
+    ) -> Result<(Self, Rc<FastPathDriver>), String> {
+        let by_shard = rings.iter().zip(&options.doorbells).map(|(ring, doorbell)| link_to(*ring, *doorbell));
+        let links = Links::new(options.shard, by_shard.collect::<Result<_, _>>()?);
+        let own = options.doorbells.get(options.shard as usize).and_then(|doorbell| mailbox_of(*doorbell));
+        let mailbox = own.ok_or("this thread has no doorbell")?;
+        let timer = Timer::new().map_err(|error| error.to_string())?;
+        let [unknown_partition, out_of_range, corrupt, storage] = options.read_error_codes[..] else {
+            return Err("exactly four read error codes are required".to_owned());
+        };
+        let code = |code: i32| code as i16;
+        let settings = FastPathSettings {
+            response_size_max: options.response_size_max as usize,
+            read_size_max: options.read_size_max as usize,
+            sends_files: options.sends_files,
+            request_size_max: options.request_size_max as usize,
+            produce_timeout_min_ms: options.produce_timeout_ms_min as u64,
+            read_error_codes: ReadErrorCodes {
+                unknown_partition: code(unknown_partition),
+                out_of_range: code(out_of_range),
+                corrupt: code(corrupt),
+                storage: code(storage),
+            },
+        };
+        let driver = Rc::new(create_driver(FastPath::new(links, settings, LatencyHistogram::new(options.bounds.clone())), timer));
+        Ok((Self { driver: Rc::clone(&driver), mailbox }, driver))
+    }
+}
+
+impl FastPathDriver {
+    #[must_use]
+    pub fn new(
+        net: Rc<RefCell<Option<ThreadNet>>>,
+        store: Rc<RefCell<Option<Store>>>,
+        clocks: Rc<Cell<Clocks>>,
+        fast_path: FastPath,
+        timer: Timer,
+    ) -> Self {
+        let web_sockets = RefCell::default();
+        Self { net, web_sockets, store, clocks, fast_path: RefCell::new(fast_path), timer, fires_at_ms: Cell::new(None) }
+    }
+}
+
+#[napi]
+impl BindingFastPath {
+    /// Installs the topics' policies, replacing earlier ones. Returns an error message if a topic id is invalid.
+    #[napi]
+    pub fn set_policies(&mut self, policies: Vec<BindingTopicPolicy>) -> Option<String> {
+        guarded(|| {
+            let mut fast_path = self.driver.fast_path.borrow_mut();
+            for policy in policies {
+                let Some(id) = TopicId::from_hex(&policy.topic) else {
+                    return Some(format!("{} is not a valid topic id", policy.topic));
+                };
+                fast_path.routing.insert(policy_of(id, policy));
+            }
+            None
+        })
+    }
+
+    #[napi]
+    pub fn remove_policy(&mut self, topic: String) {
+        guarded(|| {
+            if let Some(id) = TopicId::from_hex(&topic) {
+                self.driver.fast_path.borrow_mut().routing.remove(id);
+            }
+        });
+    }
+
+    /// Sets whether the fast path may append. False while a disk is full or has failed.
+    #[napi]
+    pub fn set_accepts_writes(&mut self, accepts_writes: bool) {
+        guarded(|| self.driver.fast_path.borrow_mut().routing.accepts_writes = accepts_writes);
+    }
+
+    /// Keeps this listener's connections off the fast path until they are admitted. Call before the listener's first tick.
+    #[napi]
+    pub fn require_authentication(&mut self, listener: u32) {
+        guarded(|| self.driver.fast_path.borrow_mut().require_authentication(listener));
+    }
+
+    /// Sets whether appends to this shard must take the slow path, because an oversize batch is on its way there outside the
+    /// ring.
+    #[napi]
+    pub fn set_shard_paused(&mut self, shard: u32, is_paused: bool) {
+        guarded(|| self.driver.fast_path.borrow_mut().set_shard_paused(shard, is_paused));
+    }
+
+    #[napi]
+    pub fn admit(&mut self, connection: f64) {
+        guarded(|| self.driver.fast_path.borrow_mut().admit(connection as u64));
+    }
+
+    /// Sends the connection's Produce requests to JavaScript until it is admitted again.
+    #[napi]
+    pub fn force_slow_path(&mut self, connection: f64) {
+        guarded(|| self.driver.fast_path.borrow_mut().force_slow_path(connection as u64));
+    }
+
+    /// Sets the number of watchers for which JavaScript is woken when the partition's end offset advances.
+    #[napi]
+    pub fn watch_partition(&mut self, partition: u32, watchers_count: u32) {
+        guarded(|| self.driver.fast_path.borrow_mut().watch(partition, watchers_count));
+    }
+
+    #[napi]
+    pub fn take_message_rejection(&mut self) -> Option<BindingMessageRejection> {
+        guarded(|| {
+            let MessageRejection { connection, request_id, outcomes } =
+                self.driver.fast_path.borrow_mut().messages.take_rejection()?;
+            Some(BindingMessageRejection { connection: exact(connection), request_id, outcomes: encode_outcomes(&outcomes) })
+        })
+    }
+
+    /// The connection's messages in flight on the fast path: their count, their total size, and 1 if one of them has
+    /// `request_id`. `None` if there are none.
+    #[napi]
+    pub fn messages_in_flight(&mut self, connection: f64, request_id: u32) -> Option<Vec<f64>> {
+        guarded(|| {
+            let usage = self.driver.fast_path.borrow().messages.in_flight_usage(connection as u64, request_id);
+            let InFlightUsage { count, size, has_id } = usage;
+            (count > 0).then(|| vec![count as f64, size as f64, f64::from(u8::from(has_id))])
+        })
+    }
+
+    /// Number of WebSocket messages in flight on the fast path.
+    #[napi(getter)]
+    pub fn messages_count(&self) -> u32 {
+        guarded(|| self.driver.fast_path.borrow().messages.in_flight_count() as u32)
+    }
+
+    /// Delegates a feed to the fast path. Returns false if the partition has advanced beyond the offset that JavaScript knows.
+    #[napi]
+    pub fn delegate_feed(&mut self, feed: BindingFeed) -> bool {
+        guarded(|| {
+            let (Some(topic), Some(store)) = (TopicId::from_hex(&feed.topic), &*self.driver.store.borrow()) else { return false };
+            let BindingFeed { channel, partition, handle, .. } = feed;
+            let (next, credit, credit_min) = (feed.next as u64, feed.credit as usize, feed.credit_min as usize);
+            let feed = Feed { channel, topic, partition, handle, next, credit, credit_min };
+            self.driver.fast_path.borrow_mut().messages.feeds.delegate(store, feed)
+        })
+    }
+
+    #[napi]
+    pub fn recall_feed(&mut self, channel: u32) -> Option<BindingFeedProgress> {
+        guarded(|| {
+            let store = self.driver.store.borrow();
+            let progress = self.driver.fast_path.borrow_mut().messages.feeds.recall(store.as_ref()?, channel)?;
+            Some(BindingFeedProgress {
+                next: exact(progress.next),
+                high_watermark: exact(progress.high_watermark),
+                log_start: exact(progress.log_start),
+                size: exact(progress.size as u64),
+                pushes: exact(progress.pushes),
+                deliveries: exact(progress.deliveries),
+            })
+        })
+    }
+
+    #[napi]
+    pub fn take_rejection(&mut self) -> Option<BindingRejection> {
+        guarded(|| self.driver.fast_path.borrow_mut().take_rejection().map(binding_rejection))
+    }
+
+    /// Supplies the complete response frame for a rejected request.
+    #[napi]
+    pub fn respond_to_rejected(&mut self, connection: f64, request: f64, response: &[u8]) {
+        guarded(|| {
+            self.driver.fast_path.borrow_mut().respond_to_rejected(connection as u64, request as u64, response.to_vec());
+            self.driver.run();
+        });
+    }
+
+    /// If connections are waiting for receive memory, returns the one that holds the most among those whose socket has been
+    /// blocked for `stalled_ms`.
+    #[napi]
+    pub fn stalled(&mut self, stalled_ms: f64) -> Option<f64> {
+        guarded(|| {
+            let is_memory_scarce = self.driver.net.borrow().as_ref().is_some_and(|net| net.waiting_count() > 0);
+            let since_ms = self.driver.clocks.get().now().monotonic_ms.saturating_sub(stalled_ms as u64);
+            self.driver.fast_path.borrow().stalled(since_ms).filter(|_| is_memory_scarce).map(exact)
+        })
+    }
+
+    /// Starts no new requests and completes all delayed fetches immediately.
+    #[napi]
+    pub fn stop(&mut self) {
+        guarded(|| {
+            self.driver.fast_path.borrow_mut().stop();
+            self.driver.run();
+        });
+    }
+
+    #[napi]
+    pub fn counters(&mut self) -> BindingFastPathCounters {
+        guarded(|| {
+            let mut fast_path = self.driver.fast_path.borrow_mut();
+            let counters = fast_path.counters;
+            BindingFastPathCounters {
+                requests: exact(counters.requests),
+                copied_size: exact(counters.copied_size),
+                messages: exact(counters.messages),
+                messages_size: exact(counters.messages_size),
+                waiting: fast_path.waiting_count() as u32,
+                times: fast_path.times.take(),
+            }
+        })
+    }
+
+    /// Calls back when a deadline of this thread's sockets, store or requests needs JavaScript.
+    #[napi]
+    pub fn watch(&mut self, env: Env, callback: Function<(), ()>) -> Either<BindingWakeup, String> {
+        guarded(|| {
+            let driver = Rc::downgrade(&self.driver);
+            let descriptor = self.driver.timer.as_raw_fd();
+            let poll_io = move || driver.upgrade().is_some_and(|driver| driver.on_timer());
+            BindingWakeup::on_event(env, descriptor, callback, Box::new(poll_io))
+        })
+    }
+
+    /// Calls back when a result or batch from another thread needs JavaScript.
+    #[napi]
+    pub fn watch_mailbox(&mut self, env: Env, callback: Function<(), ()>) -> Either<BindingWakeup, String> {
+        guarded(|| {
+            let driver = Rc::downgrade(&self.driver);
+            let poll_io = move || driver.upgrade().is_some_and(|driver| driver.on_mailbox());
+            BindingWakeup::on_doorbell(env, Arc::clone(self.mailbox.doorbell()), callback, Box::new(poll_io))
+        })
+    }
+}
+
+fn link_to(ring: SharedMemory, doorbell: u32) -> Result<Link, String> {
+    // SAFETY: JavaScript keeps the memory alive until the network layer and the store are released. The ring's other
+    // producer runs on this thread too, and both publish or abort their claims within one call.
+    let ring = unsafe { RingWriter::attach(ring.pointer(), ring.size()) }.map_err(|error| error.to_string())?;
+    let mailbox = mailbox_of(doorbell).ok_or("the doorbell no longer exists")?;
+    Ok(Link::new(ring, mailbox))
+}
+
+fn policy_of(id: TopicId, policy: BindingTopicPolicy) -> TopicPolicy {
+    let produce = policy.produce.map(|rules| ProducePolicy {
+        batch_size_max: rules.batch_size_max as usize,
+        // The cast saturates, so infinity becomes `i64::MAX`.
+        timestamp_after_max_ms: rules.timestamp_after_max_ms as i64,
+        is_log_append_time: rules.is_log_append_time,
+        compression: rules.compression.map(|id| id as u8),
+    });
+    let routes = policy.partitions.as_chunks().0.iter();
+    let partitions = routes.map(|[shard, handle, leader_epoch]| {
+        let route = PartitionRoute { shard: *shard as u32, handle: *handle as u32, leader_epoch: *leader_epoch as i32 };
+        (*handle >= 0.0).then_some(route)
+    });
+    TopicPolicy { id, name: policy.name, produce, partitions: partitions.collect() }
+}
+
+fn binding_rejection(Rejection { connection, request, outline, outcomes }: Rejection) -> BindingRejection {
+    let outcomes = encode_outcomes(&outcomes);
+    BindingRejection { connection: exact(connection), request: exact(request), outline: outline.into(), outcomes }
+}
+
+fn encode_outcomes(outcomes: &[(Outcome, u64)]) -> Vec<f64> {
+    let mut words = Vec::with_capacity(outcomes.len() * OUTCOME_WORDS);
+    for (outcome, log_start) in outcomes {
+        let encoded = match outcome {
+            Outcome::Stored(ack) => {
+                let flags = u8::from(ack.durability == Durability::Buffered) | u8::from(ack.is_duplicate) << 1;
+                let epoch = f64::from(ack.leader_epoch);
+                [1.0, exact(*log_start), exact(ack.base), ack.timestamp as f64, epoch, f64::from(flags)]
+            }
+            Outcome::Rejected(error) => {
+                let (code, [first, second, third]) = rejection(error);
+                [2.0, exact(*log_start), index_of(&REJECTION_CODES, code) as f64, first, second, third]
+            }
+            Outcome::TimedOut => [3.0, exact(*log_start), 0.0, 0.0, 0.0, 0.0],
+        };
+        words.extend(encoded);
+    }
+    words
+}

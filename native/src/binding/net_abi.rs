@@ -1,0 +1,200 @@
+//! The ABI between the native sockets and JavaScript. Everything is encoded as numbers in `Float64Array`s that JavaScript
+//! provides: one N-API call delivers all events of a tick, and one sends all its output. A word is one array element.
+//!
+//! ```text
+//!   events    word 0   number of events
+//!             word 1   1 if more work is ready immediately
+//!             word 2   monotonic time in ms at which to call again even without a wake-up; -1 for never
+//!             word 3   unsent bytes buffered for full sockets
+//!             word 4   number of connections
+//!             word 5   number of rejected fast-path requests waiting for their error response
+//!             word 6   the first event; each takes NET_EVENT_WORDS words
+//!
+//!   event     kind, connection, then by kind:
+//!     1 accepted          listener
+//!     2 frame             receive buffer, memory (0 the pool, else an oversize buffer), position, size,
+//!                         first byte of an RFC 6455 frame or 256 for the HTTP handshake
+//!     3 buffer needed     oversize buffer id, size
+//!     4 buffer returned   oversize buffer id
+//!     5 writable          1 if the next part cannot be sent from its file
+//!     6 ended
+//!     7 closed            index into CLOSE_CODES, errno, bytes received of a partial frame, its size or 0 if unknown
+//!     8 rejected          listener, index into REJECT_CODES, errno
+//!     9 progress          parts sent, bytes sent of the next part
+//!    10 protocol error    index into CLOSE_CODES
+//!    11 drained           bytes still unsent
+//!    12 send interrupted  remaining bytes of a file region that must be supplied from elsewhere
+//!    13 feed attention    channel
+//!
+//!   command   kind, subject: 1 release (receive buffer), 2 responded, 3 close, 4 abort (connection), 5 deny oversize buffer (id),
+//!             6 drain, 7 stop listening, 8 to 10 (connection) JavaScript has nothing, quick work, or other work in flight
+//!
+//!   part      connection, source, position, size, kind (0 borrowed, 1 owned, 2 file)
+//!             source: 0 scratch, positive a registered memory region, negative a view (-1 - index); for kind 2 a file number
+//!
+//!   post      kind (1 part for a connection, 2 part for a channel, 3 subscribe, 4 unsubscribe, 5 file region for a connection),
+//!             connection or channel, then source, position and size for a part, or the channel for kinds 3 and 4
+//!
+//!   flushed   word 0   number of connections with unsent output
+//!             word 1   1 if more work is ready immediately
+//!             word 2   unsent bytes buffered for full sockets
+//!             word 3   the next deadline, as for events
+//!             word 4   five words per connection: connection, parts accepted, bytes accepted of the next part, bytes buffered,
+//!                      1 if the next part is unreadable
+//! ```
+//! ts/native/net-abi.ts is the JavaScript side.
+
+use super::event_abi::{exact, index_of};
+use super::fast_path::FastPathDriver;
+use super::guarded;
+use crate::io::socket::Sockets;
+use crate::net::frame::FrameError;
+use crate::net::{CloseReason, Net, NetEvent, RecvBufferId, RejectReason, SlowPathState, Unfinished};
+use napi_derive::napi;
+
+pub const NET_HEADER_WORDS: usize = 6;
+pub const NET_EVENT_WORDS: usize = 7;
+pub const COMMAND_WORDS: usize = 2;
+pub const PART_WORDS: usize = 5;
+pub const POST_WORDS: usize = 5;
+pub const FLUSHED_HEADER_WORDS: usize = 4;
+pub const FLUSHED_WORDS: usize = 5;
+/// The part kind for a file region.
+pub const PART_OF_FILE: f64 = 2.0;
+
+pub const CLOSE_CODES: [&str; 14] = [
+    "peer-closed",
+    "cut-frame",
+    "peer-reset",
+    "io",
+    "negative-size",
+    "too-large",
+    "http",
+    "tls",
+    "breach",
+    "idle",
+    "slow-frame",
+    "room-refused",
+    "asked",
+    "drained",
+];
+
+pub const REJECT_CODES: [&str; 3] = ["too-many-connections", "too-many-of-address", "io"];
+
+/// Returns both code lists as JSON, so that tests can compare them with those in ts/native.
+#[napi]
+pub fn describe_net_codes() -> String {
+    let list = |codes: &[&str]| codes.iter().map(|code| format!("\"{code}\"")).collect::<Vec<_>>().join(",");
+    guarded(|| format!("{{\"close\":[{}],\"refuse\":[{}]}}", list(&CLOSE_CODES), list(&REJECT_CODES)))
+}
+
+pub(super) fn encode(event: NetEvent, words: &mut [f64]) {
+    words[..NET_EVENT_WORDS].fill(0.0);
+    let mut put = |kind: u8, connection: u64, rest: &[u64]| {
+        words[0] = f64::from(kind);
+        words[1] = exact(connection);
+        words[2..].iter_mut().zip(rest).for_each(|(word, value)| *word = exact(*value));
+    };
+    match event {
+        NetEvent::Accepted { connection, listener } => put(1, connection, &[u64::from(listener)]),
+        NetEvent::Frame { connection, buffer_id, memory, position, size, head, .. } => {
+            put(2, connection, &[buffer_id.0, memory, position as u64, size as u64, u64::from(head)]);
+        }
+        NetEvent::ProtocolViolation { connection, broken } => {
+            put(10, connection, &[index_of(&CLOSE_CODES, malformed_code(broken)) as u64]);
+        }
+        NetEvent::Drained { connection, unsent } => put(11, connection, &[unsent as u64]),
+        NetEvent::SendfileInterrupted { connection, left } => put(12, connection, &[left as u64]),
+        NetEvent::FeedWanted { channel } => put(13, 0, &[u64::from(channel)]),
+        NetEvent::OversizeRequested { connection, oversize_id, size } => put(3, connection, &[oversize_id, size as u64]),
+        NetEvent::OversizeReturned { oversize_id } => put(4, 0, &[oversize_id]),
+        NetEvent::Writable { connection, is_unreadable } => put(5, connection, &[u64::from(is_unreadable)]),
+        NetEvent::PeerShutdown { connection } => put(6, connection, &[]),
+        NetEvent::Closed { connection, reason, partial } => {
+            let (code, errno) = close_code(reason);
+            let (received, total) = partial.map_or((0, 0), |partial| (partial.received, partial.total.unwrap_or(0)));
+            put(7, connection, &[index_of(&CLOSE_CODES, code) as u64, errno, received as u64, total as u64]);
+        }
+        NetEvent::Rejected { listener, reason } => {
+            let (code, errno) = match reason {
+                RejectReason::TooManyConnections => ("too-many-connections", 0),
+                RejectReason::TooManyFromAddress => ("too-many-of-address", 0),
+                RejectReason::Io(error) => ("io", error.0.unsigned_abs().into()),
+            };
+            put(8, 0, &[u64::from(listener), index_of(&REJECT_CODES, code) as u64, errno]);
+        }
+        NetEvent::Progress { connection, chunks_sent, chunk_bytes_sent } => {
+            put(9, connection, &[chunks_sent as u64, chunk_bytes_sent as u64]);
+        }
+    }
+}
+
+fn malformed_code(broken: FrameError) -> &'static str {
+    match broken {
+        FrameError::NegativeSize => "negative-size",
+        FrameError::TooLarge => "too-large",
+        FrameError::Http => "http",
+        FrameError::Tls => "tls",
+        FrameError::ProtocolViolation => "breach",
+    }
+}
+
+fn close_code(reason: CloseReason) -> (&'static str, u64) {
+    let code = match reason {
+        CloseReason::PeerClosed => "peer-closed",
+        CloseReason::TruncatedFrame => "cut-frame",
+        CloseReason::PeerReset => "peer-reset",
+        CloseReason::Io(error) => return ("io", error.0.unsigned_abs().into()),
+        CloseReason::Malformed(broken) => malformed_code(broken),
+        CloseReason::Idle => "idle",
+        CloseReason::SlowFrame => "slow-frame",
+        CloseReason::OversizeRejected => "room-refused",
+        CloseReason::Requested => "asked",
+        CloseReason::Drained => "drained",
+    };
+    (code, 0)
+}
+
+/// Applies JavaScript's commands in order.
+pub(super) fn apply_commands<S: Sockets>(net: &mut Net<S>, driver: Option<&FastPathDriver>, commands: &[f64]) {
+    for [kind, subject] in commands.as_chunks::<COMMAND_WORDS>().0 {
+        let subject = *subject as u64;
+        match *kind as u8 {
+            1 => net.release(RecvBufferId(subject)),
+            2 => {
+                net.complete_frame(subject);
+                net.on_frame_processed(subject);
+                if let Some(driver) = driver {
+                    driver.fast_path.borrow_mut().on_js_responded(subject);
+                }
+            }
+            3 => net.close(subject),
+            4 => net.abort(subject),
+            5 => net.reject_oversize(subject),
+            6 => net.drain(),
+            7 => net.close_listeners(),
+            8 => net.set_slow_path_state(subject, SlowPathState::Idle),
+            9 => net.set_slow_path_state(subject, SlowPathState::Quick),
+            10 => net.set_slow_path_state(subject, SlowPathState::Busy),
+            other => panic!("unknown command {other}"),
+        }
+    }
+}
+
+/// The flush result reported after the sockets have been released.
+pub(super) const NOTHING_FLUSHED: [f64; FLUSHED_HEADER_WORDS] = [0.0, 0.0, 0.0, -1.0];
+
+/// Encodes the result of a flush. `has_js_work` requests an immediate tick even if the sockets have nothing more.
+pub(super) fn encode_flushed<S: Sockets>(net: &Net<S>, has_js_work: bool, unfinished: &[Unfinished], words: &mut [f64]) {
+    let (header, body) = words.split_at_mut(FLUSHED_HEADER_WORDS);
+    header[0] = unfinished.len() as f64;
+    header[1] = f64::from(u8::from(has_js_work || net.has_more()));
+    header[2] = exact(net.buffered_memory() as u64);
+    header[3] = net.deadline_ms().map_or(-1.0, exact);
+    for (one, words) in unfinished.iter().zip(body.chunks_exact_mut(FLUSHED_WORDS)) {
+        let is_unreadable = u64::from(one.is_unreadable);
+        let sizes = [one.chunks_sent as u64, one.chunk_bytes_sent as u64, one.buffered as u64, is_unreadable].map(exact);
+        words[0] = exact(one.connection);
+        words[1..].copy_from_slice(&sizes);
+    }
+}

@@ -1,0 +1,154 @@
+//! The WebSocket-specific methods of `BindingNet` (see `net.rs`): buffered sends, and detaching a connection to hand it to
+//! another server.
+
+use super::borrowed_array::BorrowedArray;
+use super::guarded;
+use super::net::{memory_of, slice_of, BindingNet, ThreadNet};
+use super::net_abi::{apply_commands, encode_flushed, COMMAND_WORDS, FLUSHED_HEADER_WORDS, NOTHING_FLUSHED, POST_WORDS};
+use super::shared_memory::SharedMemory;
+use crate::io::FileSpan;
+use crate::net::{SendChunk, Source, Unfinished};
+use napi::bindgen_prelude::Uint8Array;
+use napi_derive::napi;
+use std::os::fd::IntoRawFd;
+
+/// The request line and headers of an HTTP request.
+#[napi(object)]
+pub struct BindingRequestHead {
+    pub method: String,
+    pub target: String,
+    /// Alternating lower-case names and values.
+    pub headers: Vec<String>,
+}
+
+/// Maximum headers per request. Browsers send about twenty.
+const HEADERS_MAX: usize = 100;
+
+/// Returns `None` if the bytes are not a complete HTTP/1.1 request head or have too many headers.
+#[napi]
+pub fn parse_request_head(bytes: &[u8]) -> Option<BindingRequestHead> {
+    guarded(|| {
+        let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
+        let mut request = httparse::Request::new(&mut headers);
+        let is_complete = request.parse(bytes).is_ok_and(|parsed| parsed.is_complete());
+        if !is_complete || request.version != Some(1) {
+            return None;
+        }
+        let named = request
+            .headers
+            .iter()
+            .flat_map(|header| [header.name.to_ascii_lowercase(), String::from_utf8_lossy(header.value).into_owned()]);
+        Some(BindingRequestHead {
+            method: request.method?.to_owned(),
+            target: request.path?.to_owned(),
+            headers: named.collect(),
+        })
+    })
+}
+
+#[napi(object)]
+pub struct BindingDetachedSocket {
+    /// The socket's file descriptor. The caller must close it.
+    pub descriptor: i32,
+    /// Bytes received after the last frame.
+    pub rest: Uint8Array,
+}
+
+#[napi]
+impl BindingNet {
+    /// Executes the queued sends in order, then the commands. `words` must have space for every open connection.
+    #[napi]
+    #[allow(clippy::too_many_arguments)] // Everything is passed in a single N-API call.
+    pub fn send_buffered(
+        &mut self,
+        mut posts: BorrowedArray,
+        posts_count: u32,
+        scratch: SharedMemory,
+        views: Vec<SharedMemory>,
+        mut commands: BorrowedArray,
+        commands_count: u32,
+        mut words: BorrowedArray,
+    ) {
+        guarded(|| {
+            self.crossings += 1;
+            words.words()[..FLUSHED_HEADER_WORDS].copy_from_slice(&NOTHING_FLUSHED);
+            {
+                let Some(net) = &mut *self.net.borrow_mut() else { return };
+                self.unfinished.clear();
+                self.parts.clear();
+                for words in posts.words().as_chunks::<POST_WORDS>().0.iter().take(posts_count as usize) {
+                    let memory = |source| memory_of(source, scratch, &self.memories, &views);
+                    execute_post(net, words, memory, &mut self.parts, &mut self.unfinished);
+                }
+                send(net, &mut self.parts, &mut self.unfinished);
+                keep_last(&mut self.unfinished);
+                apply_commands(net, None, &commands.words()[..commands_count as usize * COMMAND_WORDS]);
+            }
+            let driver = self.messages_driver.borrow().clone();
+            let has_js_work = driver.is_some_and(|driver| driver.run_deferred());
+            let Some(net) = &mut *self.net.borrow_mut() else { return };
+            encode_flushed(net, has_js_work, &self.unfinished, words.words());
+        });
+    }
+
+    /// Supplies the remaining bytes of a file region whose sendfile was interrupted.
+    #[napi]
+    pub fn resume_interrupted_send(&mut self, connection: f64, bytes: &[u8]) {
+        guarded(|| {
+            self.crossings += 1;
+            if let Some(net) = &mut *self.net.borrow_mut() {
+                net.resume_interrupted_sendfile(connection as u64, bytes);
+            }
+        });
+    }
+
+    /// Transfers the connection to the caller. No further events are reported for it. Returns `None` if it has already closed.
+    #[napi]
+    pub fn detach(&mut self, connection: f64) -> Option<BindingDetachedSocket> {
+        guarded(|| {
+            self.crossings += 1;
+            let (descriptor, rest) = self.net.borrow_mut().as_mut()?.detach(connection as u64)?;
+            Some(BindingDetachedSocket { descriptor: descriptor.into_raw_fd(), rest: rest.into() })
+        })
+    }
+}
+
+fn execute_post(
+    net: &mut ThreadNet,
+    words: &[f64; POST_WORDS],
+    memory: impl Fn(f64) -> SharedMemory,
+    parts: &mut Vec<SendChunk>,
+    unfinished: &mut Vec<Unfinished>,
+) {
+    let [kind, subject, third, position, size] = *words;
+    let slice = || slice_of(memory(third)).sub_slice(position as usize, size as usize);
+    match kind as u8 {
+        1 => parts.push(SendChunk { connection: subject as u64, source: slice().into(), is_owned: true }),
+        2 => net.fan_out(subject as u32, slice(), parts),
+        // Send first, so that a new subscriber gets only later messages and a departing one still gets earlier ones.
+        3 | 4 => {
+            send(net, parts, unfinished);
+            let change = if kind == 3.0 { ThreadNet::subscribe } else { ThreadNet::unsubscribe };
+            change(net, subject as u64, third as u32);
+        }
+        5 => {
+            let span = FileSpan { file: third as u64, position: position as u64, size: size as usize };
+            parts.push(SendChunk { connection: subject as u64, source: Source::File(span), is_owned: false });
+        }
+        other => panic!("unknown send kind {other}"),
+    }
+}
+
+/// Keeps only the latest result for a connection that several sends reached.
+fn keep_last(unfinished: &mut Vec<Unfinished>) {
+    unfinished.reverse();
+    unfinished.sort_by_key(|one| one.connection);
+    unfinished.dedup_by_key(|one| one.connection);
+}
+
+fn send(net: &mut ThreadNet, parts: &mut Vec<SendChunk>, unfinished: &mut Vec<Unfinished>) {
+    if !parts.is_empty() {
+        net.send_buffered(parts, unfinished);
+        parts.clear();
+    }
+}

@@ -1,0 +1,429 @@
+//! Fast path for the produce messages of WebSocket clients, from frame to response. See docs/decisions/0034 for the
+//! rationale.
+//!
+//! ```text
+//!   frame ─► dispatch ─┬─ eligible, and JavaScript is idle on this connection ─► rings ─► log ─► response
+//!                      ├─ eligible, and JavaScript will finish soon ─► held until it does, or until an ineligible frame follows
+//!                      └─ anything else ─► JavaScript
+//! ```
+//! A connection's responses may be sent in any order, so those of both paths can interleave. Batches must stay in order:
+//! anything that JavaScript has started for a connection, and may not have passed to the log yet, goes first.
+//!
+//! Frames are not unmasked in place. A batch is unmasked while it is copied into its ring slot.
+
+use super::budget::Reservation;
+use super::deadlines::Deadlines;
+use super::feeds::Feeds;
+use super::mailbox::AppendResult;
+use super::pending_ops::{PendingOp, PendingOps};
+use super::produce::{are_distinct, entry_of, Entry};
+use super::rejection::Outcome;
+use super::websocket_output::Outgoing;
+use super::FastPath;
+use crate::io::socket::Sockets;
+use crate::net::frame::websocket::WHOLE_MESSAGE;
+use crate::net::{ConnectionNumber, Net, NetEvent, SlowPathState};
+use crate::protocol::kafka::TopicName;
+use crate::protocol::records::masked::Masked;
+use crate::protocol::websocket::{write_produce_reply, ProduceMessage, StoredBatch};
+use crate::storage::{Now, Store};
+use std::collections::{HashMap, VecDeque};
+
+/// Must match the values in ts/gateway/websocket/messages/produce.ts.
+const TIMEOUT_MS_DEFAULT: u32 = 30_000;
+const TIMEOUT_MS_MAX: u32 = 300_000;
+/// Longer than any valid topic name.
+const NAME_SIZE_MAX: usize = 256;
+
+/// Per-connection limits. A message that exceeds them goes to TypeScript, which builds the error response.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct MessageLimits {
+    pub size_max: usize,
+    pub requests_max: usize,
+    pub in_flight_size_max: usize,
+    /// Maximum batch bytes in one push.
+    pub push_size_max: usize,
+}
+
+/// A produce message in flight on the fast path.
+struct InFlightMessage {
+    connection: ConnectionNumber,
+    request_id: u32,
+    size: usize,
+    entries: Vec<Entry>,
+    /// Number of batches that have no outcome yet.
+    pending_count: usize,
+    started_us: u64,
+    due_ms: u64,
+    _reservation: Reservation,
+}
+
+/// State of a connection that has in-flight or held messages on the fast path.
+#[derive(Default)]
+struct Sender {
+    /// The key and protocol request id of each in-flight message.
+    in_flight: Vec<(u64, u32)>,
+    size: usize,
+    /// Frames held until JavaScript finishes earlier messages.
+    held: VecDeque<NetEvent>,
+}
+
+/// A message with a batch that was not stored, or may not have been. TypeScript builds its response.
+#[derive(Debug)]
+pub struct MessageRejection {
+    pub connection: ConnectionNumber,
+    pub request_id: u32,
+    /// The outcome and log start offset of each entry. A stored batch's timestamp is its log append time, or -1.
+    pub outcomes: Vec<(Outcome, u64)>,
+}
+
+/// A connection's in-flight usage on the fast path, for checking a new message against the limits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct InFlightUsage {
+    pub count: usize,
+    pub size: usize,
+    pub has_id: bool,
+}
+
+pub struct Messages {
+    pub limits: MessageLimits,
+    pub pending_ops: PendingOps,
+    pub feeds: Feeds,
+    /// Decoder scratch space, reused across messages.
+    message: ProduceMessage,
+    in_flight: HashMap<u64, InFlightMessage>,
+    /// The key for the next in-flight message.
+    next: u64,
+    senders: HashMap<ConnectionNumber, Sender>,
+    /// Connections with frames held until JavaScript finishes earlier messages.
+    deferred: Vec<ConnectionNumber>,
+    /// Keys of the messages whose batches all have an outcome.
+    done: Vec<u64>,
+    /// Keys of the messages started since responses were last sent.
+    newly_started: Vec<u64>,
+    pub deadlines: Deadlines,
+    rejections: VecDeque<MessageRejection>,
+    js_events: VecDeque<NetEvent>,
+    pub out: Outgoing,
+}
+
+impl Messages {
+    #[must_use]
+    pub fn new(shard: u32) -> Self {
+        Self {
+            limits: MessageLimits::default(),
+            pending_ops: PendingOps::for_messages(shard),
+            feeds: Feeds::default(),
+            message: ProduceMessage::default(),
+            in_flight: HashMap::new(),
+            next: 0,
+            senders: HashMap::new(),
+            deferred: Vec::new(),
+            done: Vec::new(),
+            newly_started: Vec::new(),
+            deadlines: Deadlines::default(),
+            rejections: VecDeque::new(),
+            js_events: VecDeque::new(),
+            out: Outgoing::default(),
+        }
+    }
+
+    /// The connection's in-flight usage. `request_id` is the id of the new message, which is checked for duplicates.
+    #[must_use]
+    pub fn in_flight_usage(&self, number: ConnectionNumber, request_id: u32) -> InFlightUsage {
+        let Some(sender) = self.senders.get(&number) else { return InFlightUsage::default() };
+        let has_id = sender.in_flight.iter().any(|(_, id)| *id == request_id);
+        InFlightUsage { count: sender.in_flight.len(), size: sender.size, has_id }
+    }
+
+    fn is_within_limits(&self, number: ConnectionNumber, request_id: u32, size: usize) -> bool {
+        let limits = &self.limits;
+        let usage = self.in_flight_usage(number, request_id);
+        let has_capacity = usage.size == 0 || usage.size + size <= limits.in_flight_size_max;
+        usage.count < limits.requests_max && has_capacity && !usage.has_id
+    }
+
+    fn hold(&mut self, number: ConnectionNumber, event: NetEvent) {
+        let sender = self.senders.entry(number).or_default();
+        if sender.held.is_empty() {
+            self.deferred.push(number);
+        }
+        sender.held.push_back(event);
+    }
+
+    fn remove_in_flight(&mut self, key: u64) -> Option<InFlightMessage> {
+        let pending = self.in_flight.remove(&key)?;
+        self.deadlines.remove(key, Some(pending.due_ms));
+        if let Some(sender) = self.senders.get_mut(&pending.connection) {
+            sender.in_flight.retain(|(other, _)| *other != key);
+            sender.size -= pending.size;
+            if sender.in_flight.is_empty() && sender.held.is_empty() {
+                self.senders.remove(&pending.connection);
+            }
+        }
+        Some(pending)
+    }
+
+    #[must_use]
+    pub fn has_js_events(&self) -> bool {
+        !self.js_events.is_empty() || !self.rejections.is_empty()
+    }
+
+    /// Whether any frames are held until JavaScript finishes earlier messages.
+    #[must_use]
+    pub fn has_deferred(&self) -> bool {
+        !self.deferred.is_empty()
+    }
+
+    #[must_use]
+    pub fn in_flight_count(&self) -> usize {
+        self.in_flight.len()
+    }
+
+    #[must_use]
+    pub fn rejections_count(&self) -> usize {
+        self.rejections.len()
+    }
+
+    pub fn take_rejection(&mut self) -> Option<MessageRejection> {
+        self.rejections.pop_front()
+    }
+
+    pub fn forward_to_js(&mut self, event: NetEvent) {
+        self.js_events.push_back(event);
+    }
+
+    /// Moves up to `count_max` socket events that the fast path did not handle into `events`.
+    pub fn take_events<S: Sockets>(&mut self, net: &Net<S>, count_max: usize, events: &mut Vec<NetEvent>) {
+        let count = count_max.min(self.js_events.len());
+        events.extend(self.js_events.drain(..count).map(|event| net.refresh_event(event)));
+    }
+}
+
+impl FastPath {
+    /// Dispatches the events of the WebSocket sockets. Call before `run`.
+    pub fn dispatch_messages<S: Sockets>(&mut self, net: &mut Net<S>, now: Now, now_us: u64) {
+        (self.now, self.now_us) = (now, now_us);
+        while let Some(key) = self.messages.deadlines.pop(now.monotonic_ms) {
+            self.time_out(key);
+        }
+        let found = std::mem::take(net.events());
+        found.into_iter().for_each(|event| self.dispatch_message(net, event));
+        self.dispatch_deferred_messages(net);
+    }
+
+    /// Sends pushes and responses. Call after `run`.
+    pub fn serve_messages<S: Sockets>(&mut self, net: &mut Net<S>, store: &mut Store) {
+        self.push_feeds(net, store);
+        self.respond_to_messages();
+        let messages = &mut self.messages;
+        messages.out.send_buffered(net, &mut messages.js_events);
+    }
+
+    fn dispatch_message<S: Sockets>(&mut self, net: &mut Net<S>, event: NetEvent) {
+        match event {
+            NetEvent::Frame { connection, .. } | NetEvent::ProtocolViolation { connection, .. } => {
+                self.dispatch_message_frame(net, connection, event)
+            }
+            NetEvent::PeerShutdown { connection } => {
+                self.hand_held_to_js(net, connection);
+                self.messages.forward_to_js(event);
+            }
+            NetEvent::Closed { connection, .. } => {
+                self.remove_sender(net, connection);
+                self.messages.forward_to_js(event);
+            }
+            other => self.messages.forward_to_js(other),
+        }
+    }
+
+    fn dispatch_message_frame<S: Sockets>(&mut self, net: &mut Net<S>, connection: ConnectionNumber, event: NetEvent) {
+        let has_held = self.messages.senders.get(&connection).is_some_and(|sender| !sender.held.is_empty());
+        let js_state = net.slow_path_state(connection);
+        let is_held = js_state != SlowPathState::Busy && (has_held || js_state == SlowPathState::Quick);
+        if is_held && self.may_defer(net) && self.is_eligible_message(net, &event) {
+            self.messages.hold(connection, event);
+        } else if is_held || js_state == SlowPathState::Busy || !self.start_message(net, &event) {
+            self.hand_held_to_js(net, connection);
+            net.on_frame_delivered(connection);
+            self.messages.forward_to_js(event);
+        }
+    }
+
+    /// Hands the connection's held frames to JavaScript, so that they stay ahead of a later frame that takes the slow path.
+    fn hand_held_to_js<S: Sockets>(&mut self, net: &mut Net<S>, number: ConnectionNumber) {
+        let Some(sender) = self.messages.senders.get_mut(&number).filter(|sender| !sender.held.is_empty()) else { return };
+        for event in std::mem::take(&mut sender.held) {
+            net.on_frame_delivered(number);
+            self.messages.js_events.push_back(event);
+        }
+        self.messages.deferred.retain(|other| *other != number);
+    }
+
+    /// Dispatches held frames again once JavaScript has finished, or has started something slow.
+    fn dispatch_deferred_messages<S: Sockets>(&mut self, net: &mut Net<S>) {
+        for number in std::mem::take(&mut self.messages.deferred) {
+            if net.slow_path_state(number) == SlowPathState::Quick {
+                if self.may_defer(net) {
+                    self.messages.deferred.push(number);
+                } else {
+                    self.hand_held_to_js(net, number);
+                }
+                continue;
+            }
+            let held = self.messages.senders.get_mut(&number).map(|sender| std::mem::take(&mut sender.held));
+            held.into_iter().flatten().for_each(|event| self.dispatch_message(net, event));
+        }
+    }
+
+    /// Whether the message could start on the fast path, apart from what JavaScript has in flight.
+    fn is_eligible_message<S: Sockets>(&mut self, net: &Net<S>, event: &NetEvent) -> bool {
+        self.read_message(net, event, |fast_path, bytes, message| fast_path.eligible_entries(bytes, message)).is_some()
+    }
+
+    /// Decodes a produce message and passes it to `act`. Returns `None` if the frame is not a produce message or `act`
+    /// returns `None`.
+    fn read_message<S: Sockets, T>(
+        &mut self,
+        net: &Net<S>,
+        event: &NetEvent,
+        act: impl FnOnce(&mut Self, Masked, &ProduceMessage) -> Option<T>,
+    ) -> Option<T> {
+        let NetEvent::Frame { memory: 0, position, size, head: WHOLE_MESSAGE, mask, .. } = *event else { return None };
+        let slice = net.frame(position, size);
+        let bytes = Masked::new(slice.bytes(), mask);
+        let mut message = std::mem::take(&mut self.messages.message);
+        let found = if message.read(bytes) { act(self, bytes, &message) } else { None };
+        self.messages.message = message;
+        found
+    }
+
+    /// Starts the message on the fast path. Returns false, leaving the frame untouched, if it must take the slow path.
+    fn start_message<S: Sockets>(&mut self, net: &mut Net<S>, event: &NetEvent) -> bool {
+        let NetEvent::Frame { connection, buffer_id: recv_buffer, size, .. } = *event else { return false };
+        let append =
+            |fast_path: &mut Self, bytes: Masked, message: &ProduceMessage| fast_path.append_message(connection, bytes, message);
+        if self.is_stopping || self.read_message(net, event, append).is_none() {
+            return false;
+        }
+        net.release(recv_buffer);
+        net.complete_frame(connection);
+        self.counters.messages += 1;
+        self.counters.messages_size += size as u64;
+        true
+    }
+
+    fn append_message(&mut self, connection: ConnectionNumber, bytes: Masked, message: &ProduceMessage) -> Option<()> {
+        let size = bytes.size();
+        if size > self.messages.limits.size_max || !self.messages.is_within_limits(connection, message.request_id, size) {
+            return None;
+        }
+        let mut entries = self.eligible_entries(bytes, message)?;
+        let reservation = self.request_budget.reserve(entries.len() * size_of::<Entry>())?;
+        let key = self.messages.next;
+        let batches = message.entries.iter().map(|entry| bytes.slice(entry.batch.clone()));
+        self.append_batches(&mut entries, batches, |fast_path, entry| {
+            fast_path.messages.pending_ops.register(PendingOp { connection, request: key, entry })
+        })?;
+        let timeout_ms = if message.timeout_ms == 0 { TIMEOUT_MS_DEFAULT } else { message.timeout_ms.min(TIMEOUT_MS_MAX) };
+        let pending = InFlightMessage {
+            connection,
+            request_id: message.request_id,
+            size,
+            pending_count: entries.len(),
+            entries,
+            started_us: self.now_us,
+            due_ms: self.now.monotonic_ms + u64::from(timeout_ms),
+            _reservation: reservation,
+        };
+        let messages = &mut self.messages;
+        messages.in_flight.insert(key, pending);
+        let sender = messages.senders.entry(connection).or_default();
+        sender.in_flight.push((key, message.request_id));
+        sender.size += size;
+        messages.newly_started.push(key);
+        messages.next += 1;
+        Some(())
+    }
+
+    /// Returns `None` if the message or one of its batches needs slow-path validation.
+    fn eligible_entries(&self, bytes: Masked, message: &ProduceMessage) -> Option<Vec<Entry>> {
+        // Eligible only with acks from all replicas or from the leader, and with no minimum durability required of the topic.
+        let is_eligible = message.acks <= 1 && message.durability_min <= 1 && !message.entries.is_empty();
+        if !is_eligible || !self.routing.accepts_writes {
+            return None;
+        }
+        let entries = message.entries.iter().map(|entry| {
+            let mut name_buffer = [0; NAME_SIZE_MAX];
+            let name = bytes.slice(entry.topic.clone()).copy_to(name_buffer.get_mut(..entry.topic.len())?);
+            let policy = self.routing.topic(name, &TopicName::Text(0..name.len()))?;
+            let route = policy.partition(i32::try_from(entry.partition).ok()?)?;
+            entry_of(route, policy.produce?, bytes.slice(entry.batch.clone()), self.now)
+        });
+        let entries: Vec<Entry> = entries.collect::<Option<_>>()?;
+        are_distinct(&entries).then_some(entries)
+    }
+
+    pub(super) fn on_message_appended(&mut self, result: AppendResult) {
+        let PendingOp { request: key, entry, .. } = self.messages.pending_ops.complete(result.request_id);
+        let Some(pending) = self.messages.in_flight.get_mut(&key) else { return };
+        pending.pending_count -= usize::from(pending.entries[entry].apply_result(&mut self.links, result));
+        if pending.pending_count == 0 {
+            self.messages.done.push(key);
+        }
+    }
+
+    fn time_out(&mut self, key: u64) {
+        let Some(pending) = self.messages.in_flight.get_mut(&key) else { return };
+        for entry in &mut pending.entries {
+            entry.outcome.get_or_insert(Outcome::TimedOut);
+        }
+        pending.pending_count = 0;
+        self.messages.done.push(key);
+    }
+
+    fn respond_to_messages(&mut self) {
+        for key in std::mem::take(&mut self.messages.done) {
+            let Some(pending) = self.messages.remove_in_flight(key) else { continue };
+            self.observe_produce(&pending.entries, pending.started_us);
+            if pending.entries.iter().all(|entry| matches!(entry.outcome, Some(Outcome::Stored(_)))) {
+                let stored = pending.entries.iter().map(stored_of);
+                self.messages.out.send(pending.connection, |frame| write_produce_reply(pending.request_id, stored, frame));
+            } else {
+                let outcomes = pending.entries.iter().map(Entry::reported_outcome).collect();
+                let rejection = MessageRejection { connection: pending.connection, request_id: pending.request_id, outcomes };
+                self.messages.rejections.push_back(rejection);
+            }
+        }
+        // Most messages were responded to immediately and need no deadline.
+        for key in std::mem::take(&mut self.messages.newly_started) {
+            if let Some(pending) = self.messages.in_flight.get(&key) {
+                self.messages.deadlines.change(key, None, pending.due_ms);
+            }
+        }
+    }
+
+    fn remove_sender<S: Sockets>(&mut self, net: &mut Net<S>, number: ConnectionNumber) {
+        let Some(sender) = self.messages.senders.remove(&number) else { return };
+        for (key, _) in sender.in_flight {
+            self.messages.remove_in_flight(key);
+        }
+        for event in sender.held {
+            if let NetEvent::Frame { buffer_id: recv_buffer, .. } = event {
+                net.release(recv_buffer);
+            }
+        }
+    }
+}
+
+fn stored_of(entry: &Entry) -> StoredBatch {
+    let Some(Outcome::Stored(ack)) = &entry.outcome else { unreachable!("all batches were stored") };
+    StoredBatch {
+        base: ack.base,
+        leader_epoch: ack.leader_epoch,
+        log_start: entry.log_start,
+        append_time_ms: u64::try_from(entry.reported_timestamp(ack)).ok(),
+        durability: ack.durability,
+        is_duplicate: ack.is_duplicate,
+    }
+}

@@ -1,0 +1,308 @@
+//! Serves eligible Kafka Produce requests: copies their batches from the frame into the rings and builds the response.
+
+use super::budget::Reservation;
+use super::client::{Client, Request};
+use super::links::Links;
+use super::mailbox::AppendResult;
+use super::pending_ops::{is_websocket_op, PendingOp};
+use super::rejection::{Outcome, Rejection};
+use super::response::Response;
+use super::routing::{PartitionRoute, ProducePolicy};
+use super::steps::Sent;
+use super::FastPath;
+use crate::net::ConnectionNumber;
+use crate::protocol::kafka::{write_produce_response, ProducePartitionResult, ProduceRequest};
+use crate::protocol::records::masked::Masked;
+use crate::ring::Claim;
+use crate::storage::log::partition::Ack;
+use crate::storage::Now;
+use rustc_hash::{FxBuildHasher, FxHashSet};
+use std::ops::Range;
+
+/// Older versions do not support zstd, which the slow path checks.
+const VERSION_MIN: i16 = 7;
+/// Maximum partitions per request. Above this, TypeScript's bookkeeping is cheaper than the fast path's.
+const PARTITIONS_MAX: usize = 4096;
+
+pub struct Produce {
+    /// The request without its records. The response repeats its topics and partitions.
+    outline: Vec<u8>,
+    entries: Vec<Entry>,
+    expects_response: bool,
+    /// Number of batches that have no outcome yet.
+    pending_count: usize,
+    started_us: u64,
+    pub due_ms: u64,
+    /// The request was passed to JavaScript to build an error response.
+    is_sent_to_js: bool,
+}
+
+/// One batch of a request.
+#[derive(Clone)]
+pub struct Entry {
+    shard: u32,
+    handle: u32,
+    is_log_append_time: bool,
+    pub outcome: Option<Outcome>,
+    pub log_start: u64,
+    sent: Sent,
+}
+
+impl Entry {
+    /// Records the batch's append result. Returns false if the batch had already timed out.
+    pub(super) fn apply_result(
+        &mut self,
+        links: &mut Links,
+        AppendResult { outcome, log_start, end_position, .. }: AppendResult,
+    ) -> bool {
+        if let Some(position) = end_position {
+            links.to(self.shard).alignment.ended(self.handle, self.sent, position);
+        }
+        let is_first_outcome = self.outcome.is_none();
+        if is_first_outcome {
+            (self.outcome, self.log_start) = (Some(outcome), log_start);
+        }
+        is_first_outcome
+    }
+
+    /// The batch's outcome and the partition's log start offset, as reported to TypeScript.
+    pub fn reported_outcome(&self) -> (Outcome, u64) {
+        let mut outcome = self.outcome.clone().expect("every batch has an outcome");
+        if let Outcome::Stored(ack) = &mut outcome {
+            ack.timestamp = self.reported_timestamp(ack);
+        }
+        (outcome, self.log_start)
+    }
+
+    /// The log append time to report, or -1 if the topic keeps the producer's timestamps.
+    pub fn reported_timestamp(&self, ack: &Ack) -> i64 {
+        if self.is_log_append_time {
+            ack.timestamp
+        } else {
+            -1
+        }
+    }
+}
+
+impl Produce {
+    #[must_use]
+    pub fn is_done(&self) -> bool {
+        self.pending_count == 0
+    }
+
+    pub fn time_out(&mut self) {
+        for entry in &mut self.entries {
+            entry.outcome.get_or_insert(Outcome::TimedOut);
+        }
+        self.pending_count = 0;
+    }
+
+    fn is_stored(&self) -> bool {
+        self.entries.iter().all(|entry| matches!(entry.outcome, Some(Outcome::Stored(_))))
+    }
+}
+
+impl FastPath {
+    /// Starts a Produce request. Returns `None`, with nothing started, if it must take the slow path.
+    pub(super) fn start_produce(
+        &mut self,
+        number: ConnectionNumber,
+        request_number: u64,
+        frame: &[u8],
+    ) -> Option<(Request, Reservation)> {
+        let mut request = std::mem::take(&mut self.produce);
+        let started = if request.read(frame) { self.append_all(number, request_number, frame, &request) } else { None };
+        self.produce = request;
+        started.map(|(produce, reservation)| (Request::Produce(produce), reservation))
+    }
+
+    /// Whether the request would start on the fast path, given enough memory and ring space.
+    pub(super) fn is_eligible_produce(&mut self, frame: &[u8]) -> bool {
+        let mut request = std::mem::take(&mut self.produce);
+        let is_eligible = request.read(frame) && self.entries_of(frame, &request).is_some();
+        self.produce = request;
+        is_eligible
+    }
+
+    fn append_all(
+        &mut self,
+        number: ConnectionNumber,
+        request_number: u64,
+        frame: &[u8],
+        request: &ProduceRequest,
+    ) -> Option<(Produce, Reservation)> {
+        let mut entries = self.entries_of(frame, request)?;
+        let records_size: usize = request.partitions.iter().filter_map(|one| one.records.as_ref().map(Range::len)).sum();
+        let outline_size = frame.len() - records_size;
+        let reservation = self.request_budget.reserve(outline_size + entries.len() * size_of::<Entry>())?;
+        let batches = request
+            .partitions
+            .iter()
+            .map(|partition| Masked::unmasked(&frame[partition.records.clone().expect("checked by entries_of")]));
+        let op = |entry| PendingOp { connection: number, request: request_number, entry };
+        self.append_batches(&mut entries, batches, |fast_path, entry| fast_path.pending_ops.register(op(entry)))?;
+        let mut outline = Vec::with_capacity(outline_size);
+        request.write_outline(frame, &mut outline);
+        let produce = Produce {
+            outline,
+            expects_response: request.acks != 0,
+            pending_count: entries.len(),
+            entries,
+            started_us: self.now_us,
+            due_ms: self.now.monotonic_ms + (request.timeout_ms.max(0) as u64).max(self.settings.produce_timeout_min_ms),
+            is_sent_to_js: false,
+        };
+        Some((produce, reservation))
+    }
+
+    /// Returns `None` if the request or one of its batches needs slow-path validation.
+    fn entries_of(&self, frame: &[u8], request: &ProduceRequest) -> Option<Vec<Entry>> {
+        let is_eligible = request.version >= VERSION_MIN && !request.is_transactional && matches!(request.acks, -1..=1);
+        if !is_eligible
+            || !self.routing.accepts_writes
+            || request.partitions.is_empty()
+            || request.partitions.len() > PARTITIONS_MAX
+        {
+            return None;
+        }
+        let mut entries = Vec::with_capacity(request.partitions.len());
+        for topic in &request.topics {
+            let policy = self.routing.topic(frame, &topic.name)?;
+            let rules = policy.produce?;
+            for partition in &request.partitions[topic.partitions.clone()] {
+                let route = policy.partition(partition.index)?;
+                entries.push(entry_of(route, rules, Masked::unmasked(&frame[partition.records.clone()?]), self.now)?);
+            }
+        }
+        are_distinct(&entries).then_some(entries)
+    }
+
+    /// Publishes all batches to their shards' rings. Publishes none and returns `None` if any ring lacks space.
+    pub(super) fn append_batches<'frame>(
+        &mut self,
+        entries: &mut [Entry],
+        batches: impl Iterator<Item = Masked<'frame>> + Clone,
+        register: impl Fn(&mut Self, usize) -> u64,
+    ) -> Option<()> {
+        let claims = self.claim_all(entries, batches.clone().map(Masked::size))?;
+        for (index, ((batch, claim), entry)) in batches.zip(claims).zip(entries).enumerate() {
+            let request_id = register(self, index);
+            entry.sent = self.links.to(entry.shard).publish(claim, batch, entry.handle, request_id);
+            self.has_appended |= entry.shard == self.links.local_shard;
+            self.counters.copied_size += batch.size() as u64;
+        }
+        Some(())
+    }
+
+    /// Claims a ring slot for every batch, or for none.
+    fn claim_all(&mut self, entries: &[Entry], sizes: impl Iterator<Item = usize>) -> Option<Vec<Claim>> {
+        let mut claims = Vec::with_capacity(entries.len());
+        for (entry, size) in entries.iter().zip(sizes) {
+            let Some(claim) = self.links.to(entry.shard).claim(entry.handle, size) else {
+                entries.iter().zip(claims).for_each(|(entry, claim)| self.links.to(entry.shard).abort(claim));
+                return None;
+            };
+            claims.push(claim);
+        }
+        Some(claims)
+    }
+
+    /// Handles the result of one batch. Its request may already have timed out and been responded to.
+    pub(super) fn on_appended(&mut self, result: AppendResult) {
+        if is_websocket_op(result.request_id) {
+            return self.on_message_appended(result);
+        }
+        let PendingOp { connection, request, entry } = self.pending_ops.complete(result.request_id);
+        let Some(client) = self.clients.get_mut(&connection) else { return };
+        let Some(Request::Produce(produce)) = client.request(request) else { return };
+        produce.pending_count -= usize::from(produce.entries[entry].apply_result(&mut self.links, result));
+        if produce.pending_count == 0 {
+            self.schedule(connection);
+        }
+    }
+
+    /// Builds the responses of completed Produce requests, and passes those with a failed batch to TypeScript.
+    pub(super) fn complete_produces(&mut self, number: ConnectionNumber, client: &mut Client) {
+        let first = client.first;
+        for (request, at) in client.requests.iter_mut().zip(first..) {
+            let Request::Produce(produce) = request else { continue };
+            if !produce.is_done() || produce.is_sent_to_js {
+                continue;
+            }
+            self.observe_produce(&produce.entries, produce.started_us);
+            if produce.is_stored() {
+                let bytes = if produce.expects_response { self.build_produce_response(produce) } else { Vec::new() };
+                *request = Request::Response(Response::new(bytes));
+            } else {
+                produce.is_sent_to_js = true;
+                self.rejections.push_back(rejection_of(number, at, produce));
+            }
+        }
+    }
+
+    /// Records the request's latency, unless every batch was rejected. Rejections are immediate and would hide the latency
+    /// of requests that wait for the log.
+    pub(super) fn observe_produce(&mut self, entries: &[Entry], started_us: u64) {
+        if entries.iter().any(|entry| !matches!(entry.outcome, Some(Outcome::Rejected(_)))) {
+            self.times.observe(self.now_us.saturating_sub(started_us) as f64 / 1e6);
+        }
+    }
+
+    fn build_produce_response(&mut self, produce: &Produce) -> Vec<u8> {
+        let partitions = produce.entries.iter().map(|entry| {
+            let Some(Outcome::Stored(ack)) = &entry.outcome else { unreachable!("all batches were stored") };
+            ProducePartitionResult {
+                error_code: 0,
+                base_offset: ack.base as i64,
+                log_append_time_ms: entry.reported_timestamp(ack),
+                log_start: entry.log_start as i64,
+            }
+        });
+        let partitions: Vec<ProducePartitionResult> = partitions.collect();
+        let is_decoded = self.produce.read(&produce.outline);
+        assert!(is_decoded, "the outline of a decoded request also decodes");
+        let mut bytes = Vec::with_capacity(produce.outline.len() + partitions.len() * 64);
+        write_produce_response(&self.produce, &produce.outline, &partitions, &mut bytes);
+        bytes
+    }
+
+    /// Accepts the response that JavaScript built for a rejected request. It is empty if the client expects none (acks=0).
+    pub fn respond_to_rejected(&mut self, number: ConnectionNumber, request: u64, response: Vec<u8>) {
+        let pending = self.clients.get_mut(&number).and_then(|client| client.request(request));
+        if let Some(request) = pending {
+            *request = Request::Response(Response::new(response));
+            self.schedule(number);
+        }
+    }
+
+    pub fn take_rejection(&mut self) -> Option<Rejection> {
+        self.rejections.pop_front()
+    }
+}
+
+/// Returns `None` if the batch needs slow-path validation.
+pub(super) fn entry_of(route: PartitionRoute, rules: ProducePolicy, batch: Masked, now: Now) -> Option<Entry> {
+    let entry = Entry {
+        shard: route.shard,
+        handle: route.handle,
+        is_log_append_time: rules.is_log_append_time,
+        outcome: None,
+        log_start: 0,
+        sent: Sent::default(),
+    };
+    rules.accepts(batch, now).then_some(entry)
+}
+
+/// Whether every batch of the request is for a different partition. Most requests have only one or a few batches.
+pub(super) fn are_distinct(entries: &[Entry]) -> bool {
+    if entries.len() < 2 {
+        return true;
+    }
+    let mut seen = FxHashSet::with_capacity_and_hasher(entries.len(), FxBuildHasher);
+    entries.iter().all(|entry| seen.insert((entry.shard, entry.handle)))
+}
+
+fn rejection_of(connection: ConnectionNumber, request: u64, produce: &Produce) -> Rejection {
+    let outcomes = produce.entries.iter().map(Entry::reported_outcome).collect();
+    Rejection { connection, request, outline: produce.outline.clone(), outcomes }
+}

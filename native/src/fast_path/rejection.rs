@@ -1,0 +1,27 @@
+//! Outcomes of fast-path appends, and the rejected requests that go to TypeScript for an error response.
+
+use crate::net::ConnectionNumber;
+use crate::storage::log::partition::Ack;
+use crate::storage::AppendError;
+
+/// The outcome of appending one batch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    Stored(Ack),
+    Rejected(AppendError),
+    /// The request timed out before the outcome was known.
+    TimedOut,
+}
+
+/// A request with a batch that was not stored, or may not have been. TypeScript builds its response.
+#[derive(Debug)]
+pub struct Rejection {
+    pub connection: ConnectionNumber,
+    /// The request's sequence number, to pass to `FastPath::tell` with the response.
+    pub request: u64,
+    /// The request without its records.
+    pub outline: Vec<u8>,
+    /// The outcome and log start offset of each partition in the request. A stored batch's timestamp is its log append time,
+    /// or -1.
+    pub outcomes: Vec<(Outcome, u64)>,
+}

@@ -1,0 +1,258 @@
+use super::fixture::{Client, Fixture, SETTINGS};
+use super::frames::{decode_fetch_response, fetch, produce, FetchOptions, Frame, DEFAULT_FETCH};
+use crate::fast_path::FastPathSettings;
+use crate::io::disk::sim::SimDisk;
+use crate::storage::PartitionOp;
+use crate::testing::sim::harness::{small_config, small_log, Harness};
+use crate::testing::sim::tests::fixture::{batch_of, contents_of};
+
+fn fill(fixture: &mut Fixture, client: &mut Client, contents: std::ops::Range<u64>, size: usize) {
+    for content in contents {
+        client.send(&produce(0, -1, "t", &[(0, batch_of(content, size))]));
+        fixture.await_produce_response(client);
+    }
+}
+
+/// Reads partition 0 from start to end.
+fn read_all(fixture: &mut Fixture, client: &mut Client, until: u64, options: FetchOptions) -> Vec<u64> {
+    let mut contents = Vec::new();
+    while (contents.len() as u64) < until {
+        client.send(&fetch(1, options, "t", &[(0, contents.len() as i64)]));
+        let (_, partitions) = fixture.await_fetch_response(client);
+        assert_eq!((partitions[0].error_code, partitions[0].high_watermark), (0, until as i64));
+        contents.extend(contents_of(&partitions[0].records));
+    }
+    contents
+}
+
+#[test]
+fn batches_evicted_from_the_ring_are_read_from_files() {
+    let mut fixture = Fixture::standard(2);
+    let mut client = fixture.connect();
+    fill(&mut fixture, &mut client, 0..300, 4000);
+    assert_eq!(read_all(&mut fixture, &mut client, 300, DEFAULT_FETCH), (0..300).collect::<Vec<u64>>());
+    // The first batch is returned whole even if it exceeds the requested size.
+    let small = FetchOptions { partition_size_max: 10, ..DEFAULT_FETCH };
+    assert_eq!(read_all(&mut fixture, &mut client, 300, small), (0..300).collect::<Vec<u64>>());
+    assert!(fixture.js_frames.is_empty());
+}
+
+#[test]
+fn delayed_fetch_returns_the_first_batch_or_nothing_on_timeout() {
+    let mut fixture = Fixture::standard(3);
+    let (mut reader, mut writer) = (fixture.connect(), fixture.connect());
+    reader.send(&fetch(1, FetchOptions { wait_ms: 100_000, ..DEFAULT_FETCH }, "t", &[(0, 0), (1, 0), (2, 0)]));
+    for _ in 0..200 {
+        fixture.run();
+        assert!(reader.read_response(usize::MAX).is_none(), "no records are available yet");
+    }
+    fill(&mut fixture, &mut writer, 0..1, 100);
+    let (_, partitions) = fixture.await_fetch_response(&mut reader);
+    assert_eq!(contents_of(&partitions[0].records), [0]);
+    assert!(partitions[1].records.is_empty() && partitions[2].records.is_empty());
+
+    reader.send(&fetch(2, FetchOptions { wait_ms: 1000, ..DEFAULT_FETCH }, "t", &[(1, 0)]));
+    (0..50).for_each(|_| fixture.run());
+    assert!(reader.read_response(usize::MAX).is_none() && fixture.fast_path.deadline_ms().is_some());
+    fixture.elapsed_ms += 1000;
+    let (_, partitions) = fixture.await_fetch_response(&mut reader);
+    assert!(partitions[0].records.is_empty() && fixture.js_frames.is_empty());
+}
+
+#[test]
+fn fetch_waits_until_min_bytes_are_available() {
+    let mut fixture = Fixture::standard(4);
+    let (mut reader, mut writer) = (fixture.connect(), fixture.connect());
+    reader.send(&fetch(1, FetchOptions { size_min: 3000, wait_ms: 100_000, ..DEFAULT_FETCH }, "t", &[(0, 0)]));
+    fill(&mut fixture, &mut writer, 0..2, 1000);
+    (0..50).for_each(|_| fixture.run());
+    assert!(reader.read_response(usize::MAX).is_none());
+    fill(&mut fixture, &mut writer, 2..3, 1000);
+    assert_eq!(contents_of(&fixture.await_fetch_response(&mut reader).1[0].records), [0, 1, 2]);
+}
+
+/// A delayed fetch would block later requests on its connection, and other clients may be waiting for those.
+#[test]
+fn delayed_fetch_completes_when_a_slow_path_request_follows_it() {
+    let mut fixture = Fixture::standard(5);
+    let mut client = fixture.connect();
+    client.send(&fetch(1, FetchOptions { wait_ms: 100_000, ..DEFAULT_FETCH }, "t", &[(0, 0)]));
+    (0..20).for_each(|_| fixture.run());
+    client.send(&Frame::request(11, 5, 2).0);
+    let (_, partitions) = fixture.await_fetch_response(&mut client);
+    assert!(partitions[0].records.is_empty());
+    fixture.run_until(|fixture| fixture.js_frames.len() == 1);
+}
+
+#[test]
+fn stalled_consumer_holds_no_read_memory() {
+    let settings = FastPathSettings { read_size_max: 1 << 20, ..SETTINGS };
+    let harness = Harness::on_sim_disk(&SimDisk::seeded(6), small_config());
+    let mut fixture = Fixture::over(harness, 6, settings).with_topic(1, small_log());
+    let mut writer = fixture.connect();
+    fill(&mut fixture, &mut writer, 0..300, 4000);
+    let mut slow: Vec<Client> = (0..10).map(|_| fixture.connect()).collect();
+    slow.iter().for_each(|client| client.send(&fetch(1, DEFAULT_FETCH, "t", &[(0, 0)])));
+    (0..2000).for_each(|_| fixture.run());
+    // If the stalled consumers kept their read buffers, the read budget would be exhausted.
+    let mut quick = fixture.connect();
+    assert_eq!(read_all(&mut fixture, &mut quick, 300, DEFAULT_FETCH).len(), 300);
+    for client in &mut slow {
+        assert_eq!(contents_of(&fixture.await_fetch_response(client).1[0].records)[..3], [0, 1, 2]);
+    }
+}
+
+#[test]
+fn deleting_records_during_a_response_closes_the_connection() {
+    let mut fixture = Fixture::standard(7);
+    fixture.sim.set_send_buffer_size(2000);
+    let mut client = fixture.connect();
+    fill(&mut fixture, &mut client, 0..100, 4000);
+    client.send(&fetch(1, DEFAULT_FETCH, "t", &[(0, 0)]));
+    (0..200).for_each(|_| fixture.run());
+    let handle = fixture.handles[0];
+    fixture.store().partition_op(handle, 1, PartitionOp::LogStart { to: 90 });
+    for _ in 0..5000 {
+        fixture.run();
+        assert!(client.read_response(100).is_none(), "part of the response has been deleted");
+    }
+    assert!(client.has_ended() && fixture.closed == 1);
+    let mut next = fixture.connect();
+    next.send(&fetch(2, DEFAULT_FETCH, "t", &[(0, 95)]));
+    assert_eq!(contents_of(&fixture.await_fetch_response(&mut next).1[0].records), (95..100).collect::<Vec<u64>>());
+}
+
+/// Error responses, fetch sessions and epoch validation are handled in TypeScript.
+#[test]
+fn ineligible_fetches_take_the_slow_path() {
+    let mut fixture = Fixture::standard(8);
+    let many: Vec<(i32, i64)> = (0..40).map(|_| (0, 0)).collect();
+    let frames = [
+        fetch(1, DEFAULT_FETCH, "t", &[(0, 7)]),
+        fetch(1, DEFAULT_FETCH, "t", &[(0, -1)]),
+        fetch(1, DEFAULT_FETCH, "t", &[(5, 0)]),
+        fetch(1, DEFAULT_FETCH, "u", &[(0, 0)]),
+        fetch(1, DEFAULT_FETCH, "t", &many),
+        fetch(1, FetchOptions { session_id: 5, ..DEFAULT_FETCH }, "t", &[(0, 0)]),
+    ];
+    for (index, frame) in frames.iter().enumerate() {
+        let client = fixture.connect();
+        client.send(frame);
+        fixture.run_until(|fixture| fixture.js_frames.len() == index + 1);
+    }
+    assert_eq!(fixture.fast_path.counters.requests, 0);
+}
+
+#[test]
+fn shutdown_completes_delayed_fetches() {
+    let mut fixture = Fixture::standard(9);
+    let mut client = fixture.connect();
+    client.send(&fetch(1, FetchOptions { wait_ms: 100_000, ..DEFAULT_FETCH }, "t", &[(0, 0)]));
+    (0..20).for_each(|_| fixture.run());
+    fixture.fast_path.stop();
+    assert_eq!(decode_fetch_response(&fixture.await_response(&mut client)).0, 1);
+    client.send(&fetch(2, DEFAULT_FETCH, "t", &[(0, 0)]));
+    fixture.run_until(|fixture| fixture.js_frames.len() == 1);
+}
+
+#[test]
+fn fetch_with_large_min_bytes_does_not_wait_when_the_log_has_more() {
+    let settings = FastPathSettings { response_size_max: 4 << 20, ..SETTINGS };
+    let harness = Harness::on_sim_disk(&SimDisk::seeded(4), small_config());
+    let mut fixture = Fixture::over(harness, 4, settings).with_topic(1, small_log());
+    let mut client = fixture.connect();
+    fill(&mut fixture, &mut client, 0..1000, 4000);
+    let large =
+        FetchOptions { size_min: 2 << 20, size_max: 4 << 20, partition_size_max: 4 << 20, wait_ms: 100_000, ..DEFAULT_FETCH };
+    client.send(&fetch(1, large, "t", &[(0, 0)]));
+    assert!(!fixture.await_fetch_response(&mut client).1[0].records.is_empty());
+}
+
+#[test]
+fn only_the_first_batch_may_exceed_the_response_limit() {
+    let settings = FastPathSettings { sends_files: false, ..SETTINGS };
+    let mut fixture =
+        Fixture::over(Harness::on_sim_disk(&SimDisk::seeded(5), small_config()), 5, settings).with_topic(3, small_log());
+    let mut client = fixture.connect();
+    for content in 0..60 {
+        let batches: Vec<_> = (0..3).map(|index| (index, batch_of(content, 9000))).collect();
+        client.send(&produce(0, -1, "t", &batches));
+        fixture.await_produce_response(&mut client);
+    }
+    let small = FetchOptions { size_max: 1000, partition_size_max: 1000, ..DEFAULT_FETCH };
+    client.send(&fetch(1, small, "t", &[(0, 0), (1, 0), (2, 0)]));
+    let sizes: Vec<usize> = fixture.await_fetch_response(&mut client).1.iter().map(|one| one.records.len()).collect();
+    assert!(sizes[0] > 9000 && sizes[1..] == [0, 0], "{sizes:?}");
+}
+
+#[test]
+fn memory_of_a_disconnected_consumer_goes_to_a_waiting_fetch() {
+    let disk = SimDisk::seeded(3);
+    let settings = FastPathSettings { read_size_max: 1 << 20, sends_files: false, ..SETTINGS };
+    let mut fixture = Fixture::over(Harness::on_sim_disk(&disk, small_config()), 3, settings).with_topic(1, small_log());
+    let mut writer = fixture.connect();
+    fill(&mut fixture, &mut writer, 0..300, 4000);
+    let (departing, mut waiting) = (fixture.connect(), fixture.connect());
+    // Let the deadlines of the earlier requests pass.
+    fixture.elapsed_ms = 5_000;
+    (0..200).for_each(|_| fixture.run());
+    departing.send(&fetch(1, DEFAULT_FETCH, "t", &[(0, 0)]));
+    (0..50).for_each(|_| fixture.poll_io());
+    waiting.send(&fetch(1, FetchOptions { wait_ms: 100_000, ..DEFAULT_FETCH }, "t", &[(0, 0)]));
+    (0..50).for_each(|_| fixture.poll_io());
+    assert!(waiting.read_response(usize::MAX).is_none());
+    departing.reset();
+    for _ in 0..900 {
+        disk.advance(1_000_000);
+        fixture.poll_io();
+        if waiting.read_response(usize::MAX).is_some() {
+            return;
+        }
+    }
+    panic!("the fetch still waits for memory although no read is in flight");
+}
+
+#[test]
+fn delayed_fetch_holds_no_read_memory() {
+    let settings = FastPathSettings { read_size_max: 1 << 20, sends_files: false, ..SETTINGS };
+    let mut fixture =
+        Fixture::over(Harness::on_sim_disk(&SimDisk::seeded(8), small_config()), 8, settings).with_topic(2, small_log());
+    let (mut writer, mut patient, mut quick) = (fixture.connect(), fixture.connect(), fixture.connect());
+    writer.send(&produce(0, -1, "t", &[(1, batch_of(0, 100))]));
+    fixture.await_produce_response(&mut writer);
+    // Later batches evict the first one from the ring, so it must be read from disk.
+    fill(&mut fixture, &mut writer, 0..300, 4000);
+    patient.send(&fetch(1, FetchOptions { size_min: 2000, wait_ms: 300_000, ..DEFAULT_FETCH }, "t", &[(1, 0)]));
+    (0..200).for_each(|_| fixture.run());
+    assert!(patient.read_response(usize::MAX).is_none());
+    quick.send(&fetch(1, FetchOptions { wait_ms: 300_000, ..DEFAULT_FETCH }, "t", &[(0, 0)]));
+    assert_eq!(contents_of(&fixture.await_fetch_response(&mut quick).1[0].records)[..3], [0, 1, 2]);
+    writer.send(&produce(0, -1, "t", &[(1, batch_of(1, 2000))]));
+    fixture.await_produce_response(&mut writer);
+    assert_eq!(contents_of(&fixture.await_fetch_response(&mut patient).1[0].records)[0], 0);
+}
+
+/// Small reads would otherwise starve large ones.
+#[test]
+fn read_memory_is_granted_in_fifo_order_skipping_closed_connections() {
+    let settings = FastPathSettings { read_size_max: 1 << 20, sends_files: false, ..SETTINGS };
+    let mut fixture =
+        Fixture::over(Harness::on_sim_disk(&SimDisk::seeded(9), small_config()), 9, settings).with_topic(1, small_log());
+    let mut writer = fixture.connect();
+    fill(&mut fixture, &mut writer, 0..300, 4000);
+    (0..200).for_each(|_| fixture.run());
+    let mut clients: Vec<Client> = (0..3).map(|_| fixture.connect()).collect();
+    fixture.is_disk_stalled = true;
+    for (client, size) in clients.iter().zip([600 << 10, 900 << 10, 300 << 10]) {
+        client.send(&fetch(1, FetchOptions { partition_size_max: size, wait_ms: 300_000, ..DEFAULT_FETCH }, "t", &[(0, 0)]));
+        (0..50).for_each(|_| fixture.run());
+    }
+    assert_eq!(fixture.fast_path.read_budget.used(), 600 << 10);
+    clients.remove(1).reset();
+    (0..50).for_each(|_| fixture.run());
+    assert_eq!(fixture.fast_path.read_budget.used(), 900 << 10);
+    fixture.is_disk_stalled = false;
+    for client in &mut clients {
+        assert_eq!(contents_of(&fixture.await_fetch_response(client).1[0].records)[..3], [0, 1, 2]);
+    }
+}

@@ -1,0 +1,287 @@
+//! Test fixture for one data thread: simulated sockets, a shard and the fast path. Tests act as the clients, and a stand-in
+//! for JavaScript records what it is handed.
+
+use super::frames::{decode_fetch_response, decode_produce_response, Fetched, Produced};
+use crate::fast_path::feeds::{Feed, FeedProgress};
+use crate::fast_path::routing::{PartitionRoute, ProducePolicy, TopicPolicy};
+use crate::fast_path::{FastPath, FastPathSettings, Link, Links, Mailbox, ReadErrorCodes};
+use crate::io::disk::sim::SimDisk;
+use crate::io::socket::sim::{SimPeer, SimSockets};
+use crate::io::AlignedBuffer;
+use crate::latency_histogram::LatencyHistogram;
+use crate::net::{ChannelNumber, ConnectionNumber, Net, NetEvent, NetSettings, RecvBufferId};
+use crate::ring::{OwnedRing, RingReader};
+use crate::storage::log::config::LogConfig;
+use crate::storage::log::ids::{PartitionId, TopicId};
+use crate::storage::{Event, Now, Store};
+use crate::testing::sim::harness::{small_config, small_log, Harness, RunningShard};
+use std::collections::VecDeque;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+/// Receive pool size. The largest frame fits in an eighth of it.
+const POOL: usize = 4 << 20;
+pub const TOPIC: TopicId = TopicId([1; 16]);
+
+pub struct Fixture {
+    pub sim: SimSockets,
+    pub net: Net<SimSockets>,
+    pub fast_path: FastPath,
+    mailbox: Arc<Mailbox>,
+    pub harness: Harness,
+    instance: RunningShard,
+    pub handles: Vec<u32>,
+    address: SocketAddr,
+    _memory: AlignedBuffer,
+    /// Frames handed to JavaScript that it has not responded to yet.
+    pub js_frames: VecDeque<(ConnectionNumber, RecvBufferId, Vec<u8>)>,
+    pub store_events: Vec<Event>,
+    pub closed: usize,
+    /// Time elapsed in addition to the simulated disk's clock.
+    pub elapsed_ms: u64,
+    /// While set, the disk accepts writes but completes none.
+    pub is_disk_stalled: bool,
+}
+
+pub struct Client {
+    peer: SimPeer,
+    bytes: Vec<u8>,
+}
+
+pub const SETTINGS: FastPathSettings = FastPathSettings {
+    response_size_max: 1 << 20,
+    read_size_max: 8 << 20,
+    sends_files: true,
+    request_size_max: 1 << 20,
+    produce_timeout_min_ms: 5_000,
+    read_error_codes: ReadErrorCodes { unknown_partition: 3, out_of_range: 1, corrupt: 2, storage: 56 },
+};
+
+impl Fixture {
+    pub fn seeded(seed: u64) -> Self {
+        Self::over(Harness::on_sim_disk(&SimDisk::seeded(seed), small_config()), seed, SETTINGS)
+    }
+
+    pub fn over(harness: Harness, seed: u64, settings: FastPathSettings) -> Self {
+        let (ring, reader) = OwnedRing::new(256 << 10, 1).expect("the ring capacity is valid").split();
+        let mailbox = Arc::new(Mailbox::new().expect("an eventfd can be created"));
+        let links = Links::new(0, vec![Link::new(ring, Arc::clone(&mailbox))]);
+        Self::linked(harness, seed, settings, links, (vec![reader], mailbox))
+    }
+
+    /// Creates one of several threads from its links, the readers of the rings into its shard, and its mailbox.
+    pub fn linked(
+        mut harness: Harness,
+        seed: u64,
+        settings: FastPathSettings,
+        links: Links,
+        (readers, mailbox): (Vec<RingReader>, Arc<Mailbox>),
+    ) -> Self {
+        let mut instance = harness.open().expect("a fresh directory opens");
+        for mut reader in readers {
+            assert!(reader.before_sleep(), "the reader always counts as asleep");
+            instance.store.attach_ring(reader);
+        }
+        let sim = SimSockets::seeded(seed);
+        let memory = AlignedBuffer::new(POOL);
+        let net_settings = NetSettings { chunk_size: 4096, ..NetSettings::default() };
+        let mut net = Net::new(sim.clone(), net_settings, memory.io_slice(0, POOL), Arc::default()).expect("settings");
+        let (_, address) = net.listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 9092)), false).expect("listens");
+        let fast_path = FastPath::new(links, settings, LatencyHistogram::new(vec![0.1]));
+        let mut fixture = Self {
+            sim,
+            net,
+            fast_path,
+            mailbox,
+            harness,
+            instance,
+            handles: Vec::new(),
+            address,
+            _memory: memory,
+            js_frames: VecDeque::new(),
+            store_events: Vec::new(),
+            closed: 0,
+            elapsed_ms: 0,
+            is_disk_stalled: false,
+        };
+        fixture.fast_path.routing.accepts_writes = true;
+        fixture
+    }
+
+    /// Creates topic `t` and installs its policy.
+    pub fn with_topic(mut self, partitions: u32, config: LogConfig) -> Self {
+        let leader_epoch = self.instance.store.incarnation() as i32;
+        let specs: Vec<_> = (0..partitions).map(|index| (PartitionId { topic: TOPIC, index }, config, leader_epoch)).collect();
+        specs.iter().for_each(|(id, config, _)| self.harness.add_to_catalog(*id, *config));
+        self.handles = self.instance.store.create(1, &specs);
+        let count = partitions as usize;
+        self.run_until(|fixture| {
+            fixture.store_events.iter().filter(|event| matches!(event, Event::Done { .. })).count() == count
+        });
+        self.store_events.clear();
+        self.set_policy(|_| {});
+        self
+    }
+
+    pub fn standard(seed: u64) -> Self {
+        Self::seeded(seed).with_topic(3, small_log())
+    }
+
+    pub fn set_policy(&mut self, change: impl FnOnce(&mut TopicPolicy)) {
+        let leader_epoch = self.instance.store.incarnation() as i32;
+        let partitions = self.handles.iter().map(|handle| Some(PartitionRoute { shard: 0, handle: *handle, leader_epoch }));
+        let produce = ProducePolicy {
+            batch_size_max: 1 << 20,
+            timestamp_after_max_ms: i64::MAX,
+            is_log_append_time: false,
+            compression: None,
+        };
+        let mut policy = TopicPolicy { id: TOPIC, name: "t".into(), produce: Some(produce), partitions: partitions.collect() };
+        change(&mut policy);
+        self.fast_path.routing.insert(policy);
+    }
+
+    pub fn store(&mut self) -> &mut Store {
+        &mut self.instance.store
+    }
+
+    pub fn connect(&mut self) -> Client {
+        Client { peer: self.sim.connect(self.address, Ipv4Addr::LOCALHOST), bytes: Vec::new() }
+    }
+
+    /// Runs one iteration of the event loop.
+    pub fn run(&mut self) {
+        let now = self.now();
+        let mut events = Vec::new();
+        // Tick the network so that connections are accepted, then treat its events like those of an I/O poll.
+        self.net.tick(now.monotonic_ms, 1000, &mut events);
+        self.net.events().extend(events);
+        if !self.is_disk_stalled {
+            self.instance.store.poll_io(now);
+        }
+        self.run_fast_path(now);
+        self.store_events.extend(self.instance.store.take_events());
+        let mut js_events = Vec::new();
+        self.fast_path.take_events(1000, &mut js_events);
+        js_events.into_iter().for_each(|event| self.record_event(event));
+        if !self.is_disk_stalled && self.instance.store.io().in_flight() > 0 {
+            self.instance.store.wait(now);
+        }
+    }
+
+    /// What the event loop does while JavaScript sleeps: polls for I/O without ticking the store.
+    pub fn poll_io(&mut self) {
+        let now = self.now();
+        self.net.poll_io(now.monotonic_ms);
+        self.instance.store.poll_io(now);
+        self.run_fast_path(now);
+        let mut js_events = Vec::new();
+        self.fast_path.take_events(1000, &mut js_events);
+        js_events.into_iter().for_each(|event| self.record_event(event));
+    }
+
+    pub fn now(&self) -> Now {
+        let now = self.harness.now();
+        Now { monotonic_ms: now.monotonic_ms + self.elapsed_ms, ..now }
+    }
+
+    /// Serves the WebSocket sockets. Call after `run`.
+    pub fn serve_messages(&mut self, net: &mut Net<SimSockets>) {
+        self.fast_path.serve_messages(net, &mut self.instance.store);
+    }
+
+    pub fn delegate(&mut self, feed: Feed) -> bool {
+        self.fast_path.messages.feeds.delegate(&self.instance.store, feed)
+    }
+
+    pub fn recall(&mut self, channel: ChannelNumber) -> Option<FeedProgress> {
+        self.fast_path.messages.feeds.recall(&self.instance.store, channel)
+    }
+
+    fn run_fast_path(&mut self, now: Now) {
+        if self.mailbox.doorbell().acknowledge() {
+            self.fast_path.drain_mailbox();
+        }
+        self.fast_path.run(&mut self.net, &mut self.instance.store, now, now.monotonic_ms * 1000);
+    }
+
+    fn record_event(&mut self, event: NetEvent) {
+        match event {
+            NetEvent::Frame { connection, buffer_id: recv_buffer, position, size, .. } => {
+                let bytes = self.net.frame(position, size).bytes().to_vec();
+                self.js_frames.push_back((connection, recv_buffer, bytes));
+            }
+            NetEvent::Closed { .. } => self.closed += 1,
+            _ => {}
+        }
+    }
+
+    /// Simulates JavaScript finishing its oldest frame and sending `response`, unless that is empty.
+    pub fn respond_from_js(&mut self, response: &[u8]) {
+        let (connection, recv_buffer, _) = self.js_frames.pop_front().expect("a frame was handed to JavaScript");
+        if !response.is_empty() {
+            let mut memory = AlignedBuffer::new(response.len() + 4);
+            memory.bytes_mut()[..4].copy_from_slice(&(response.len() as u32).to_be_bytes());
+            memory.bytes_mut()[4..4 + response.len()].copy_from_slice(response);
+            let part =
+                crate::net::SendChunk { connection, source: memory.io_slice(0, response.len() + 4).into(), is_owned: true };
+            self.net.flush(&[part], &mut Vec::new());
+        }
+        self.net.release(recv_buffer);
+        self.net.complete_frame(connection);
+        self.fast_path.on_js_responded(connection);
+    }
+
+    pub fn run_until(&mut self, condition: impl Fn(&Self) -> bool) {
+        for _ in 0..20_000 {
+            if condition(self) {
+                return;
+            }
+            self.run();
+        }
+        panic!("the condition was never met");
+    }
+
+    /// Runs until the client receives its next response.
+    pub fn await_response(&mut self, client: &mut Client) -> Vec<u8> {
+        for _ in 0..20_000 {
+            if let Some(response) = client.read_response(usize::MAX) {
+                return response;
+            }
+            self.run();
+        }
+        panic!("no complete response arrived; {} bytes received", client.bytes.len());
+    }
+
+    pub fn await_produce_response(&mut self, client: &mut Client) -> (i32, Vec<Produced>) {
+        decode_produce_response(&self.await_response(client))
+    }
+
+    pub fn await_fetch_response(&mut self, client: &mut Client) -> (i32, Vec<Fetched>) {
+        decode_fetch_response(&self.await_response(client))
+    }
+}
+
+impl Client {
+    pub fn send(&self, frame: &[u8]) {
+        self.peer.write(&(frame.len() as u32).to_be_bytes());
+        self.peer.write(frame);
+    }
+
+    /// Reads up to `count_max` more bytes and returns a response if one is complete.
+    pub fn read_response(&mut self, count_max: usize) -> Option<Vec<u8>> {
+        self.bytes.extend(self.peer.read(count_max));
+        let size = u32::from_be_bytes(self.bytes.get(..4)?.try_into().ok()?) as usize;
+        let response = self.bytes.get(4..4 + size)?.to_vec();
+        self.bytes.drain(..4 + size);
+        Some(response)
+    }
+
+    pub fn has_ended(&self) -> bool {
+        self.peer.has_ended()
+    }
+
+    pub fn reset(&self) {
+        self.peer.reset();
+    }
+}

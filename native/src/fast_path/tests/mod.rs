@@ -1,0 +1,10 @@
+mod acks_zero;
+mod fake_javascript;
+mod fetch;
+mod fixture;
+mod frames;
+mod handover;
+mod messages;
+mod produce;
+mod scenarios;
+mod threads;

@@ -1,0 +1,75 @@
+use crate::io::{Completion, DirEntry, Io, IoResult, Op, SharedFile, Token};
+use std::os::fd::RawFd;
+use std::path::Path;
+use std::time::Duration;
+
+/// Lets a wrapper such as the tracer wrap an `Io` that was chosen at run time.
+impl<T: Io + ?Sized> Io for Box<T> {
+    fn submit(&mut self, token: Token, op: Op) {
+        (**self).submit(token, op);
+    }
+
+    fn flush(&mut self) {
+        (**self).flush();
+    }
+
+    fn flush_and_take(&mut self, completions: &mut Vec<Completion>) {
+        (**self).flush_and_take(completions);
+    }
+
+    fn poll(&mut self, completions: &mut Vec<Completion>) {
+        (**self).poll(completions);
+    }
+
+    fn wait(&mut self, completions: &mut Vec<Completion>) {
+        (**self).wait(completions);
+    }
+
+    fn open_shared(&mut self, path: &Path) -> Option<SharedFile> {
+        (**self).open_shared(path)
+    }
+
+    fn caches_bulk_write(&self, size: u64) -> bool {
+        (**self).caches_bulk_write(size)
+    }
+
+    fn supports_direct_append(&self) -> bool {
+        (**self).supports_direct_append()
+    }
+
+    fn in_flight(&self) -> usize {
+        (**self).in_flight()
+    }
+
+    fn wakeup_fd(&self) -> Option<RawFd> {
+        (**self).wakeup_fd()
+    }
+
+    fn name(&self) -> &'static str {
+        (**self).name()
+    }
+
+    fn system_calls(&self) -> u64 {
+        (**self).system_calls()
+    }
+
+    fn sync_busy_time(&self) -> Duration {
+        (**self).sync_busy_time()
+    }
+
+    fn bounced_size(&self) -> u64 {
+        (**self).bounced_size()
+    }
+
+    fn list(&mut self, directory: &Path) -> IoResult<Vec<DirEntry>> {
+        (**self).list(directory)
+    }
+
+    fn file_size(&mut self, path: &Path) -> IoResult<Option<u64>> {
+        (**self).file_size(path)
+    }
+
+    fn lock(&mut self, path: &Path) -> IoResult<()> {
+        (**self).lock(path)
+    }
+}

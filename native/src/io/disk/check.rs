@@ -1,0 +1,39 @@
+use super::alignment::is_aligned;
+use super::file_table::FileTable;
+use crate::io::{FileId, IoError, IoResult, Op, BLOCK_SIZE, IOV_MAX};
+
+/// Validates an operation and returns the file that it acts on, if any. Operations that the kernel accepts on some file
+/// systems and rejects on others are always rejected here.
+pub(in crate::io) fn file_of<T: Copy>(files: &FileTable<T>, op: &Op) -> IoResult<Option<FileId>> {
+    let Some(file) = op.file() else { return Ok(None) };
+    let open = files.find(file).ok_or(IoError::BAD_FILE)?;
+    if is_well_formed(open.is_direct, op) {
+        Ok(Some(file))
+    } else {
+        Err(IoError::INVALID)
+    }
+}
+
+/// Whether the positions, sizes and alignment of an operation are valid.
+pub(in crate::io) fn is_well_formed(is_direct: bool, op: &Op) -> bool {
+    match op {
+        Op::Read { position, target, .. } => fits_file(*position) && (!is_direct || is_aligned(*position, &[*target])),
+        Op::ReadAhead { read_ahead, .. } => fits_file(read_ahead.range.end) && !is_direct,
+        Op::Write { position, slices, .. } | Op::BulkWrite { position, slices, .. } => {
+            fits_file(*position) && slices.len() <= IOV_MAX && (!is_direct || is_aligned(*position, slices))
+        }
+        Op::DirectAppend { position, slices, .. } => {
+            let size: usize = slices.iter().map(|slice| slice.size()).sum();
+            let is_whole = (*position | size as u64).is_multiple_of(BLOCK_SIZE as u64);
+            fits_file(*position) && slices.len() <= IOV_MAX && is_whole && !is_direct
+        }
+        Op::Allocate { position, size, .. } => fits_file(*position) && fits_file(*size) && *size > 0,
+        Op::SetSize { size, .. } => fits_file(*size),
+        _ => true,
+    }
+}
+
+/// This also rules out -1, which io_uring interprets as "the current file position".
+fn fits_file(position: u64) -> bool {
+    i64::try_from(position).is_ok()
+}

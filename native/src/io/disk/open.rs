@@ -1,0 +1,40 @@
+use crate::io::{FallbackIo, Io, PageCache, UringIo};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IoChoice {
+    /// io_uring where the machine allows it, else the fallback.
+    Auto,
+    Uring,
+    Fallback,
+}
+
+/// An Io for the calling thread.
+pub struct OpenedIo {
+    pub io: Box<dyn Io>,
+    /// Why the fallback was chosen, if the machine forbids io_uring. Logged at startup.
+    pub why_not_uring: Option<String>,
+}
+
+/// Opens an `Io`. Returns an error message if io_uring was required but is unavailable, or if the fallback cannot create its
+/// threads and descriptors.
+pub fn open_io(choice: IoChoice, page_cache: PageCache) -> Result<OpenedIo, String> {
+    match choice {
+        IoChoice::Uring => Ok(OpenedIo { io: uring(page_cache)?, why_not_uring: None }),
+        IoChoice::Fallback => Ok(OpenedIo { io: fallback(page_cache)?, why_not_uring: None }),
+        IoChoice::Auto => match uring(page_cache) {
+            Ok(io) => Ok(OpenedIo { io, why_not_uring: None }),
+            Err(why) => Ok(OpenedIo { io: fallback(page_cache)?, why_not_uring: Some(why) }),
+        },
+    }
+}
+
+fn uring(page_cache: PageCache) -> Result<Box<dyn Io>, String> {
+    Ok(Box::new(UringIo::new()?.with_page_cache(page_cache)))
+}
+
+fn fallback(page_cache: PageCache) -> Result<Box<dyn Io>, String> {
+    match FallbackIo::new() {
+        Ok(io) => Ok(Box::new(io.with_page_cache(page_cache))),
+        Err(error) => Err(format!("cannot start the fallback I/O threads: {error}")),
+    }
+}

@@ -1,0 +1,62 @@
+use crate::io::disk::write_chunks::ChunkedWrite;
+use crate::io::{FileId, Token};
+use std::ffi::CString;
+
+/// Data that the kernel reads while an operation is in flight. It must stay at the same address until completion.
+#[derive(Default)]
+pub(super) struct Retained {
+    pub iovecs: Vec<libc::iovec>,
+    /// Path strings, kept alive for the kernel and never read by us.
+    pub _strings: [Option<CString>; 2],
+}
+
+pub(super) enum Stage {
+    /// One entry with one completion, whose result is passed through.
+    Plain,
+    Syncing,
+    /// Opening into this slot of the ring's file table, or as an ordinary descriptor if `None`.
+    Opening {
+        slot: Option<u32>,
+        is_direct: bool,
+        is_directory: bool,
+    },
+    Closing {
+        slot: Option<u32>,
+    },
+    /// One entry per chunk, all with the same user data.
+    Chunked(ChunkedWrite),
+}
+
+pub(super) struct InFlight {
+    pub token: Token,
+    pub file: Option<FileId>,
+    pub stage: Stage,
+    pub retained: Retained,
+}
+
+/// Operations in flight, indexed by the user data that the kernel returns. Indices are reused.
+#[derive(Default)]
+pub(super) struct InFlightTable {
+    slots: Vec<Option<InFlight>>,
+    free: Vec<u32>,
+}
+
+impl InFlightTable {
+    pub fn insert(&mut self, operation: InFlight) -> u32 {
+        let index = self.free.pop().unwrap_or_else(|| {
+            self.slots.push(None);
+            self.slots.len() as u32 - 1
+        });
+        self.slots[index as usize] = Some(operation);
+        index
+    }
+
+    pub fn get_mut(&mut self, index: u32) -> &mut InFlight {
+        self.slots[index as usize].as_mut().expect("a completion refers to an operation in flight")
+    }
+
+    pub fn remove(&mut self, index: u32) -> InFlight {
+        self.free.push(index);
+        self.slots[index as usize].take().expect("a completion refers to an operation in flight")
+    }
+}

@@ -1,0 +1,616 @@
+//! The io_uring implementation of `Io`. This file translates operations into submission entries and completions into
+//! results. `ring` manages the queues and wake-ups, `in_flight` holds the data that the kernel still reads, `writes` issues
+//! unsynced writes, and `threaded` runs the operations that go to worker threads.
+
+mod in_flight;
+mod ring;
+pub(in crate::io) mod setup;
+#[cfg(test)]
+mod tests;
+mod threaded;
+mod writes;
+
+use super::calls::{c_string, open_flags, DIRECTORY_PERMISSIONS, FILE_PERMISSIONS};
+use super::check::file_of;
+use super::cold::{self, Locks};
+use super::direct_io::DirectDescriptors;
+use super::file_table::FileTable;
+use super::inline::InlineWrites;
+use super::page_cache::Purpose;
+use super::threads::{Call, FileTarget, Finished, Job};
+use crate::io::{
+    descriptors_max, Completion, DirEntry, FileId, Io, IoError, IoResult, Op, OpenMode, PageCache, RawSlice, SharedFile, Token,
+};
+use in_flight::{InFlight, InFlightTable, Retained, Stage};
+use io_uring::squeue::{Entry, Flags};
+use io_uring::types::{DestinationSlot, Fd, FsyncFlags};
+use io_uring::{opcode, types};
+use ring::{CompletedEntry, Ring};
+use std::collections::VecDeque;
+use std::ffi::CString;
+use std::os::fd::RawFd;
+use std::path::Path;
+use std::time::{Duration, Instant};
+use threaded::Threaded;
+use writes::{DirectWrite, InlineWrite};
+
+/// The most files in the ring's registered file table. Further files use ordinary descriptors.
+const SLOTS_MAX: u32 = 4096;
+const SPARE_IOVECS_MAX: usize = 64;
+
+/// Resolves relative paths against the working directory.
+const CWD: Fd = Fd(libc::AT_FDCWD);
+
+/// How the kernel identifies an open file.
+#[derive(Clone, Copy)]
+enum Target {
+    /// A slot in the ring's file table. It needs no process descriptor and no reference counting per operation.
+    Slot(u32),
+    Descriptor(RawFd),
+}
+
+/// A pending ftruncate, for kernels whose io_uring does not support it.
+struct Truncation {
+    token: Token,
+    file: FileId,
+    descriptor: RawFd,
+    size: u64,
+}
+
+/// Must be used on the thread that created it, which the kernel registers as the ring's single issuer.
+pub struct UringIo {
+    ring: Ring,
+    files: FileTable<Target>,
+    free_slots: Vec<u32>,
+    operations: InFlightTable,
+    truncations: Vec<Truncation>,
+    can_set_size: bool,
+    inline: InlineWrites,
+    inline_writes: Vec<InlineWrite>,
+    created_at: Instant,
+    threaded: Threaded,
+    /// Completions not yet returned to the caller.
+    done: Vec<Completion>,
+    reaped: Vec<CompletedEntry>,
+    page_cache: PageCache,
+    direct: DirectDescriptors,
+    direct_writes: VecDeque<DirectWrite>,
+    spare_iovecs: Vec<Vec<libc::iovec>>,
+    in_flight: usize,
+    locks: Locks,
+    cold_calls: u64,
+}
+
+impl UringIo {
+    /// Creates the ring, or returns why io_uring is unavailable on this machine.
+    pub fn new() -> Result<Self, String> {
+        Self::over(setup::create()?)
+    }
+
+    /// Behaves as on Linux 5.15: no deferred completions and no ftruncate in the ring.
+    #[cfg(test)]
+    pub(in crate::io) fn on_an_old_kernel() -> Self {
+        let setup_result = setup::create_plain().expect("this machine allows io_uring");
+        Self::over(setup::RingSetup { can_set_size: false, ..setup_result }).expect("the ring was created")
+    }
+
+    fn over(setup_result: setup::RingSetup) -> Result<Self, String> {
+        let mut ring = Ring::new(setup_result.ring, setup_result.is_deferred)?;
+        // Without ftruncate in the ring, we need ordinary descriptors that we can truncate directly.
+        let slots = if setup_result.can_set_size { register_slots(&mut ring) } else { 0 };
+        let threaded = Threaded::new(ring.event_fd());
+        Ok(Self {
+            ring,
+            files: FileTable::new(),
+            free_slots: (0..slots).rev().collect(),
+            operations: InFlightTable::default(),
+            truncations: Vec::new(),
+            can_set_size: setup_result.can_set_size,
+            inline: InlineWrites::new(),
+            inline_writes: Vec::new(),
+            created_at: Instant::now(),
+            threaded,
+            done: Vec::new(),
+            reaped: Vec::new(),
+            page_cache: PageCache::Buffered,
+            direct: DirectDescriptors::default(),
+            direct_writes: VecDeque::new(),
+            spare_iovecs: Vec::new(),
+            in_flight: 0,
+            locks: Locks::default(),
+            cold_calls: 0,
+        })
+    }
+
+    /// Sets the page cache mode for large buffered writes. The default is `Buffered`.
+    #[must_use]
+    pub fn with_page_cache(mut self, page_cache: PageCache) -> Self {
+        self.page_cache = page_cache;
+        self
+    }
+
+    // From operations to entries.
+
+    fn start(&mut self, token: Token, op: Op) -> IoResult<()> {
+        let file = file_of(&self.files, &op)?;
+        match op {
+            Op::Open { path, mode } => self.start_open(token, &path, mode),
+            Op::Close { file } => {
+                if self.files.begin_close(file, token) {
+                    self.start_close(token, file);
+                }
+                Ok(())
+            }
+            Op::Read { position, target, .. } => {
+                self.start_on(token, file, Retained::default(), |fd| read_entry(fd, position, target));
+                Ok(())
+            }
+            Op::Write { file, durable: Some(_), .. } | Op::DirectAppend { file, .. } | Op::ReadAhead { file, .. } => {
+                self.start_threaded(token, file, op)
+            }
+            Op::Write { file, position, slices, durable: None } => {
+                self.start_write(token, file, position, slices, Purpose::Ordinary);
+                Ok(())
+            }
+            Op::BulkWrite { position, slices, is_awaited, .. } => {
+                let purpose = Purpose::Bulk { is_awaited };
+                self.start_write(token, file.expect("a write has a file"), position, slices, purpose);
+                Ok(())
+            }
+            Op::Sync { file: id } => {
+                let flags = self.sync_flags(id);
+                let entry = self.entry_for(id, |fd| opcode::Fsync::new(fd).flags(flags).build());
+                self.files.begin(id);
+                self.inline.sync_started();
+                self.push(InFlight { token, file, stage: Stage::Syncing, retained: Retained::default() }, entry);
+                Ok(())
+            }
+            Op::StartWriteback { position, size, .. } => {
+                // The entry's size field has 32 bits. Zero means "to the end of the file", which is fine for a hint beyond 4
+                // GiB.
+                let size = u32::try_from(size).unwrap_or(0);
+                let flags = libc::SYNC_FILE_RANGE_WRITE;
+                self.start_on(token, file, Retained::default(), |fd| {
+                    opcode::SyncFileRange::new(fd, size).offset(position).flags(flags).build()
+                });
+                Ok(())
+            }
+            Op::Allocate { position, size, .. } => {
+                let mode = libc::FALLOC_FL_KEEP_SIZE;
+                self.start_on(token, file, Retained::default(), |fd| {
+                    opcode::Fallocate::new(fd, size).offset(position).mode(mode).build()
+                });
+                Ok(())
+            }
+            Op::SetSize { file: id, size } => {
+                self.start_set_size(token, id, size);
+                Ok(())
+            }
+            Op::MakeDir { path } => self.start_on_paths(token, [Some(&path), None], |[path, _]| {
+                opcode::MkDirAt::new(CWD, path).mode(DIRECTORY_PERMISSIONS).build()
+            }),
+            Op::Rename { from, to } => self
+                .start_on_paths(token, [Some(&from), Some(&to)], |[from, to]| opcode::RenameAt::new(CWD, from, CWD, to).build()),
+            Op::Unlink { path } => {
+                self.start_on_paths(token, [Some(&path), None], |[path, _]| opcode::UnlinkAt::new(CWD, path).build())
+            }
+            Op::RemoveDir { path } => self.start_on_paths(token, [Some(&path), None], |[path, _]| {
+                opcode::UnlinkAt::new(CWD, path).flags(libc::AT_REMOVEDIR).build()
+            }),
+        }
+    }
+
+    fn start_threaded(&mut self, token: Token, file: FileId, op: Op) -> IoResult<()> {
+        let Target::Descriptor(descriptor) = self.files.target(file) else { return Err(IoError::BAD_FILE) };
+        let (is_direct, is_directory) = (self.files.is_direct(file), self.files.is_directory(file));
+        let direct_descriptor = match &op {
+            Op::DirectAppend { slices, .. } if self.supports_direct_append() => {
+                self.direct.descriptor_for(file, descriptor, slices)
+            }
+            _ => None,
+        };
+        let target = FileTarget { descriptor, direct_descriptor, is_direct, is_directory, page_cache: self.page_cache };
+        let call = Call::new(op, Some(target))?;
+        self.threaded.ensure_started()?;
+        self.threaded.start(token, file, call);
+        self.files.begin(file);
+        Ok(())
+    }
+
+    fn start_open(&mut self, token: Token, path: &Path, mode: OpenMode) -> IoResult<()> {
+        let path = c_string(path)?;
+        if mode == OpenMode::Direct {
+            // This is a journal. Start the worker threads now so that a lack of threads fails the open. A failed journal
+            // write later would stop all writing.
+            self.threaded.ensure_started()?;
+        }
+        // Writable files need an ordinary descriptor, because they may be written inline or by a worker thread.
+        let is_written = matches!(mode, OpenMode::Write | OpenMode::CreateNew | OpenMode::Direct);
+        let slot = if is_written { None } else { self.free_slots.pop() };
+        let entry = opcode::OpenAt::new(CWD, path.as_ptr()).mode(FILE_PERMISSIONS);
+        let entry = match slot {
+            Some(slot) => {
+                let destination = DestinationSlot::try_from_slot_target(slot).expect("the slot is within the table");
+                entry.flags(open_flags(mode)).file_index(Some(destination))
+            }
+            None => entry.flags(open_flags(mode) | libc::O_CLOEXEC),
+        };
+        let (is_direct, is_directory) = (mode == OpenMode::Direct, mode == OpenMode::Directory);
+        let stage = Stage::Opening { slot, is_direct, is_directory };
+        let retained = Retained { _strings: [Some(path), None], ..Retained::default() };
+        self.push(InFlight { token, file: None, stage, retained }, entry.build());
+        Ok(())
+    }
+
+    /// Submits the close. All other operations on the file have completed.
+    fn start_close(&mut self, token: Token, file: FileId) {
+        let target = self.files.remove(file);
+        self.direct.close(file);
+        let entry = match target {
+            Target::Slot(slot) => opcode::Close::new(types::Fixed(slot)).build(),
+            Target::Descriptor(fd) => opcode::Close::new(types::Fd(fd)).build(),
+        };
+        let slot = match target {
+            Target::Slot(slot) => Some(slot),
+            Target::Descriptor(_) => None,
+        };
+        self.push(InFlight { token, file: None, stage: Stage::Closing { slot }, retained: Retained::default() }, entry);
+    }
+
+    fn start_on(&mut self, token: Token, file: Option<FileId>, retained: Retained, entry: impl FnOnce(Fd) -> Entry) {
+        let id = file.expect("a file operation has a file");
+        let entry = self.entry_for(id, entry);
+        self.files.begin(id);
+        self.push(InFlight { token, file, stage: Stage::Plain, retained }, entry);
+    }
+
+    fn start_set_size(&mut self, token: Token, id: FileId, size: u64) {
+        match self.files.target(id) {
+            Target::Descriptor(descriptor) if !self.can_set_size => {
+                self.files.begin(id);
+                self.truncations.push(Truncation { token, file: id, descriptor, size });
+            }
+            _ => self.start_on(token, Some(id), Retained::default(), |fd| opcode::Ftruncate::new(fd, size).build()),
+        }
+    }
+
+    fn start_on_paths(
+        &mut self,
+        token: Token,
+        paths: [Option<&Path>; 2],
+        entry: impl FnOnce([*const libc::c_char; 2]) -> Entry,
+    ) -> IoResult<()> {
+        let mut strings: [Option<CString>; 2] = [None, None];
+        for (string, path) in strings.iter_mut().zip(paths) {
+            *string = path.map(c_string).transpose()?;
+        }
+        let pointers = [0, 1].map(|index: usize| strings[index].as_ref().map_or(std::ptr::null(), |string| string.as_ptr()));
+        let retained = Retained { _strings: strings, ..Retained::default() };
+        self.push(InFlight { token, file: None, stage: Stage::Plain, retained }, entry(pointers));
+        Ok(())
+    }
+
+    /// Uses a full fsync for directories, because fdatasync may not persist their entries.
+    fn sync_flags(&self, id: FileId) -> FsyncFlags {
+        if self.files.is_directory(id) {
+            FsyncFlags::empty()
+        } else {
+            FsyncFlags::DATASYNC
+        }
+    }
+
+    fn entry_for(&self, id: FileId, entry: impl FnOnce(Fd) -> Entry) -> Entry {
+        match self.files.target(id) {
+            Target::Slot(slot) => entry(Fd(slot as RawFd)).flags(Flags::FIXED_FILE),
+            Target::Descriptor(fd) => entry(Fd(fd)),
+        }
+    }
+
+    fn push(&mut self, operation: InFlight, entry: Entry) {
+        let number = u64::from(self.operations.insert(operation));
+        // SAFETY: the memory that the entry points to is either owned by the in-flight table or guaranteed by the submitter.
+        unsafe { self.ring.stage(entry.user_data(number)) };
+    }
+
+    // From completions to results.
+
+    fn reap(&mut self) {
+        self.ring.collect();
+        let mut reaped = std::mem::take(&mut self.reaped);
+        self.ring.reap(&mut reaped);
+        reaped.drain(..).for_each(|entry| self.complete(&entry));
+        self.reaped = reaped;
+        self.reap_threaded();
+    }
+
+    fn reap_threaded(&mut self) {
+        let mut finished = self.threaded.take_finished();
+        let had_any = !finished.is_empty();
+        finished.drain(..).for_each(|write| self.complete_threaded(write));
+        self.threaded.recycle(finished);
+        if had_any && !self.direct_writes.is_empty() {
+            self.send_threaded();
+        }
+    }
+
+    fn complete_threaded(&mut self, Finished { job, result, system_calls }: Finished) {
+        let Job { token, file, call, .. } = job;
+        let file = file.expect("a write has a file");
+        self.cold_calls += system_calls;
+        // The file system passed the direct I/O probe but rejected this write. Retry it as a buffered write.
+        if let (Call::WriteDirect { position, slices, .. }, Err(IoError(libc::EINVAL | libc::EOPNOTSUPP))) = (call, result) {
+            self.direct.disable(file);
+            return self.fall_back_to_buffered(token, file, position, &slices);
+        }
+        self.done.push(Completion { token, result });
+        self.end_operation(file);
+    }
+
+    fn complete(&mut self, entry: &CompletedEntry) {
+        let index = entry.number as u32;
+        let operation = self.operations.get_mut(index);
+        let mut result = decode_result(entry.result);
+        if let Stage::Chunked(write) = &mut operation.stage {
+            let Some(whole) = write.record(result) else { return };
+            result = whole;
+        }
+        let operation = self.operations.remove(index);
+        let result = match operation.stage {
+            Stage::Opening { slot, is_direct, is_directory } => self.register_opened(slot, result, is_direct, is_directory),
+            Stage::Closing { slot } => {
+                self.free_slots.extend(slot);
+                result
+            }
+            Stage::Syncing => {
+                self.inline.sync_ended();
+                result
+            }
+            Stage::Plain | Stage::Chunked(_) => result,
+        };
+        self.recycle(operation.retained.iovecs);
+        self.done.push(Completion { token: operation.token, result });
+        if let Some(file) = operation.file {
+            self.end_operation(file);
+        }
+    }
+
+    fn register_opened(
+        &mut self,
+        slot: Option<u32>,
+        result: IoResult<u64>,
+        is_direct: bool,
+        is_directory: bool,
+    ) -> IoResult<u64> {
+        match (result, slot) {
+            (Ok(_), Some(slot)) => Ok(u64::from(self.files.insert(Target::Slot(slot), is_direct, is_directory).0)),
+            (Ok(fd), None) => Ok(u64::from(self.files.insert(Target::Descriptor(fd as RawFd), is_direct, is_directory).0)),
+            (Err(error), slot) => {
+                self.free_slots.extend(slot);
+                Err(error)
+            }
+        }
+    }
+
+    /// Records that an operation on the file has completed, and starts a pending Close if it was the last one.
+    fn end_operation(&mut self, file: FileId) {
+        if let Some(token) = self.files.end(file) {
+            self.start_close(token, file);
+            self.ring.flush_newest();
+        }
+    }
+
+    fn recycle(&mut self, mut iovecs: Vec<libc::iovec>) {
+        if iovecs.capacity() > 0 && self.spare_iovecs.len() < SPARE_IOVECS_MAX {
+            iovecs.clear();
+            self.spare_iovecs.push(iovecs);
+        }
+    }
+
+    // Submission.
+
+    /// Submits everything that is queued. Synced writes take longest, so they start first.
+    fn send(&mut self) {
+        self.send_threaded();
+        self.ring.flush();
+        self.run_truncations();
+        self.write_inline();
+        self.ring.submit();
+    }
+
+    fn send_threaded(&mut self) {
+        self.start_direct_writes();
+        self.threaded.send();
+    }
+
+    fn run_truncations(&mut self) {
+        for truncation in std::mem::take(&mut self.truncations) {
+            self.cold_calls += 1;
+            // SAFETY: the descriptor is open, because its Close waits for this operation.
+            let failed = unsafe { libc::ftruncate(truncation.descriptor, truncation.size as libc::off_t) } == -1;
+            let result = if failed { Err(IoError::last()) } else { Ok(0) };
+            self.done.push(Completion { token: truncation.token, result });
+            self.end_operation(truncation.file);
+        }
+    }
+
+    fn submit_or_wait(&mut self) {
+        self.ring.submit();
+        self.reap();
+        while self.done.is_empty() {
+            match (self.threaded.is_busy(), self.ring.is_busy()) {
+                (true, true) => self.wait_for_either(),
+                (true, false) => self.threaded.wait(),
+                (false, true) => self.ring.wait(),
+                (false, false) => unreachable!("an operation is in flight, but neither the ring nor a worker thread has it"),
+            }
+            self.reap();
+        }
+    }
+
+    /// Sleeps until the ring or a worker thread has a completion. Both signal the same eventfd.
+    fn wait_for_either(&mut self) {
+        self.ring.submit();
+        self.threaded.watch();
+        self.ring.watch(false);
+        if self.ring.end_reaping() {
+            self.ring.sleep();
+        }
+        self.ring.begin_reaping();
+    }
+
+    /// Reaps until no completions are left, and leaves eventfd signals enabled.
+    fn reap_all(&mut self) {
+        loop {
+            self.reap();
+            // Submit entries that waited for queue space or became ready while reaping, such as a pending Close.
+            self.ring.submit();
+            if self.ring.end_reaping() {
+                return;
+            }
+            self.ring.begin_reaping();
+        }
+    }
+
+    fn has_completions(&mut self) -> bool {
+        !self.done.is_empty() || self.ring.has_completions() || self.threaded.have_finished()
+    }
+
+    fn deliver(&mut self, completions: &mut Vec<Completion>) {
+        self.in_flight -= self.done.len();
+        completions.append(&mut self.done);
+    }
+}
+
+fn decode_result(result: i32) -> IoResult<u64> {
+    if result < 0 {
+        Err(IoError(-result))
+    } else {
+        Ok(result as u64)
+    }
+}
+
+fn read_entry(fd: Fd, position: u64, target: RawSlice) -> Entry {
+    opcode::Read::new(fd, target.pointer(), target.size() as u32).offset(position).build()
+}
+
+/// Registers the file table, which counts against the open file limit. Returns 0 slots if that fails, which is also fine.
+fn register_slots(ring: &mut Ring) -> u32 {
+    let slots = descriptors_max().min(SLOTS_MAX as usize) as u32;
+    match ring.register_files(slots) {
+        Ok(()) => slots,
+        Err(_) => 0,
+    }
+}
+
+impl Io for UringIo {
+    fn submit(&mut self, token: Token, op: Op) {
+        self.in_flight += 1;
+        if let Err(error) = self.start(token, op) {
+            self.done.push(Completion { token, result: Err(error) });
+        }
+    }
+
+    fn flush(&mut self) {
+        self.send();
+        if !self.done.is_empty() {
+            self.ring.signal();
+        }
+    }
+
+    fn flush_and_take(&mut self, completions: &mut Vec<Completion>) {
+        self.send();
+        self.deliver(completions);
+    }
+
+    fn poll(&mut self, completions: &mut Vec<Completion>) {
+        // Most ticks have no disk completions. A signal that arrives after this check stays set and triggers the next tick.
+        if self.has_completions() {
+            self.ring.begin_reaping();
+            self.reap_all();
+        }
+        self.deliver(completions);
+    }
+
+    fn wait(&mut self, completions: &mut Vec<Completion>) {
+        if self.in_flight == 0 {
+            return;
+        }
+        self.send_threaded();
+        self.ring.flush();
+        self.ring.begin_reaping();
+        self.run_truncations();
+        self.write_inline();
+        self.submit_or_wait();
+        self.reap_all();
+        self.deliver(completions);
+    }
+
+    fn caches_bulk_write(&self, size: u64) -> bool {
+        self.page_cache.caches_bulk_write(size)
+    }
+
+    fn supports_direct_append(&self) -> bool {
+        self.page_cache == PageCache::Direct
+    }
+
+    fn open_shared(&mut self, path: &Path) -> Option<SharedFile> {
+        SharedFile::open(path).ok()
+    }
+
+    fn in_flight(&self) -> usize {
+        self.in_flight
+    }
+
+    fn wakeup_fd(&self) -> Option<RawFd> {
+        self.threaded.watch();
+        Some(self.ring.watch(!self.done.is_empty()))
+    }
+
+    fn name(&self) -> &'static str {
+        "uring"
+    }
+
+    fn system_calls(&self) -> u64 {
+        self.ring.system_calls + self.cold_calls
+    }
+
+    fn sync_busy_time(&self) -> Duration {
+        self.threaded.synced_time()
+    }
+
+    fn bounced_size(&self) -> u64 {
+        self.direct.bounced_size()
+    }
+
+    fn list(&mut self, directory: &Path) -> IoResult<Vec<DirEntry>> {
+        self.cold_calls += 1;
+        cold::list(directory)
+    }
+
+    fn file_size(&mut self, path: &Path) -> IoResult<Option<u64>> {
+        self.cold_calls += 1;
+        cold::file_size(path)
+    }
+
+    fn lock(&mut self, path: &Path) -> IoResult<()> {
+        self.cold_calls += 2;
+        self.locks.take(path)
+    }
+}
+
+impl Drop for UringIo {
+    /// Waits for all completions, even during a panic, because the kernel accesses the submitters' memory until then.
+    fn drop(&mut self) {
+        let mut completions = Vec::new();
+        while self.in_flight > 0 {
+            self.wait(&mut completions);
+        }
+        for target in self.files.targets() {
+            if let Target::Descriptor(fd) = target {
+                // SAFETY: we own the descriptor and nothing uses it any more.
+                unsafe { libc::close(fd) };
+            }
+        }
+        self.ring.close_files();
+    }
+}

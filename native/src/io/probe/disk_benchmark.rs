@@ -1,0 +1,304 @@
+//! Disk benchmark that imitates the broker's I/O: it keeps a fixed number of operations in flight and starts the next as
+//! soon as one completes.
+
+use super::directory::ScratchFile;
+use crate::io::{AlignedBuffer, Blocking, Completion, FileId, Io, IoError, IoResult, Op, OpenMode, SyncMethod, BLOCK_SIZE};
+use std::path::Path;
+use std::thread;
+use std::time::{Duration, Instant};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DiskWorkload {
+    /// Durable writes that cycle through a pre-written file, like the journal.
+    Synced(SyncMethod),
+    /// Like `Synced`, but each write is also copied to a new file that is synced at the end, like records going to the
+    /// journal and then to a segment.
+    Stored(SyncMethod),
+    /// A durable write to a new file plus a one-block journal entry in the pre-written file, like a direct append.
+    DirectAppend,
+    /// Sequential writes to a new file that is synced at the end, like segment writeback.
+    SequentialWrite,
+    /// Sequential preallocation of a new file, without writes.
+    Preallocate,
+    /// Random direct reads from a pre-written file.
+    RandomRead,
+}
+
+/// Parameters of a measurement. It stops at the time budget or the count, whichever comes first, so a slow disk yields fewer
+/// samples (at least one) instead of a long wait.
+#[derive(Clone, Copy, Debug)]
+pub struct DiskBenchmark {
+    pub work: DiskWorkload,
+    /// Size of each write or read, in bytes. A multiple of the block size.
+    pub size: usize,
+    /// Queue depth: the number of operations in flight.
+    pub depth: usize,
+    /// Minimum time between the starts of consecutive operations in one slot.
+    pub interval: Duration,
+    pub budget: Duration,
+    pub count_max: usize,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DiskMeasurement {
+    /// Latencies from submission to completion, sorted. Segment copies are not included.
+    pub samples: Vec<Duration>,
+    /// Total time, including the final sync of a new file.
+    pub elapsed: Duration,
+}
+
+/// Minimum size, in blocks, of the file that is written cyclically.
+const BLOCK_COUNT: usize = 64;
+
+/// Size of the file that is read. Larger than a device's read-ahead buffer.
+const READ_FILE_SIZE: usize = 64 << 20;
+/// Distance between consecutive reads, in units of the read size. The number of positions is a power of two, so this odd
+/// stride visits all of them.
+const STRIDE: usize = 7919;
+
+/// The most segment copies in flight, as in real segment writeback.
+const COPIES_MAX: usize = 16;
+
+/// Space preallocated for the segment file, as for real segments. No measurement writes much more.
+const RESERVED_SIZE: u64 = 192 << 20;
+
+/// Runs a measurement through the broker's `Io`, on temporary files in `directory`.
+///
+/// # Errors
+/// Fails on an error from the directory or the disk, or on a short write.
+pub fn measure_disk(io: &mut dyn Io, directory: &Path, spec: &DiskBenchmark) -> IoResult<DiskMeasurement> {
+    let mode = if is_sequential(spec.work) { OpenMode::Write } else { OpenMode::Direct };
+    let mut blocking = Blocking::new(io);
+    let file = open_scratch(&mut blocking, directory, mode)?;
+    let copy = match spec.work {
+        DiskWorkload::Stored(_) | DiskWorkload::DirectAppend => Some(open_segment(&mut blocking, directory)?),
+        _ => None,
+    };
+    let measured = run_workload(&mut blocking, file, copy, spec);
+    for file in [Some(file), copy].into_iter().flatten() {
+        blocking.close(file)?;
+    }
+    measured
+}
+
+/// Whether the workload extends a new file sequentially from its start.
+fn is_sequential(work: DiskWorkload) -> bool {
+    matches!(work, DiskWorkload::SequentialWrite | DiskWorkload::Preallocate)
+}
+
+fn open_segment(io: &mut Blocking<'_>, directory: &Path) -> IoResult<FileId> {
+    let file = open_scratch(io, directory, OpenMode::Write)?;
+    io.call(Op::Allocate { file, position: 0, size: RESERVED_SIZE })?;
+    Ok(file)
+}
+
+/// Opens a temporary file and unlinks it, so nothing is left behind if the process is killed.
+fn open_scratch(io: &mut Blocking<'_>, directory: &Path, mode: OpenMode) -> IoResult<FileId> {
+    let scratch = ScratchFile::create(directory)?;
+    io.open(scratch.path(), mode)
+}
+
+fn run_workload(io: &mut Blocking<'_>, file: FileId, copy: Option<FileId>, spec: &DiskBenchmark) -> IoResult<DiskMeasurement> {
+    // Writes can share one buffer, but each read needs its own.
+    let memory = AlignedBuffer::new(if spec.work == DiskWorkload::RandomRead { spec.size * spec.depth } else { spec.size });
+    let cycle_length = cycle_length_of(spec);
+    if !is_sequential(spec.work) {
+        prepare(io, file, cycle_length * spec.size)?;
+    }
+    let mut run = Run::new(file, copy, spec, memory, cycle_length);
+    let begin = Instant::now();
+    run.run_until(io.io(), begin + spec.budget);
+    if let Some(new) = copy.or((spec.work == DiskWorkload::SequentialWrite).then_some(file)) {
+        io.sync(new)?;
+    }
+    let elapsed = begin.elapsed();
+    run.samples.sort_unstable();
+    run.failure.map_or(Ok(DiskMeasurement { samples: run.samples, elapsed }), Err)
+}
+
+/// Size of the pre-written file, in units of the operation size.
+fn cycle_length_of(spec: &DiskBenchmark) -> usize {
+    let least = if spec.work == DiskWorkload::RandomRead { READ_FILE_SIZE } else { BLOCK_COUNT * BLOCK_SIZE };
+    (spec.depth * 2).max(least.div_ceil(spec.size))
+}
+
+/// Pre-writes the file. A first write also allocates blocks, which the journal does in advance.
+fn prepare(io: &mut Blocking<'_>, file: FileId, size: usize) -> IoResult<()> {
+    let chunk_size = size.min(1 << 20);
+    let memory = AlignedBuffer::new(chunk_size);
+    for position in (0..size).step_by(chunk_size) {
+        io.write(file, position as u64, &[memory.io_slice(0, chunk_size.min(size - position))], None)?;
+    }
+    io.sync(file)
+}
+
+struct Run<'ask> {
+    file: FileId,
+    copy: Option<FileId>,
+    spec: &'ask DiskBenchmark,
+    memory: AlignedBuffer,
+    /// Operations after which the position in the pre-written file wraps around.
+    cycle_length: usize,
+    /// Start time per slot. A slot's index is the token of its operation; higher tokens belong to copies or to the slot's
+    /// direct append.
+    started_at: Vec<Instant>,
+    /// Operations in flight per slot. A direct append has two.
+    in_flight: Vec<usize>,
+    free: Vec<usize>,
+    next: usize,
+    copies: usize,
+    copies_in_flight: usize,
+    samples: Vec<Duration>,
+    failure: Option<IoError>,
+}
+
+impl<'ask> Run<'ask> {
+    fn new(file: FileId, copy: Option<FileId>, spec: &'ask DiskBenchmark, memory: AlignedBuffer, cycle_length: usize) -> Self {
+        Self {
+            file,
+            copy,
+            spec,
+            memory,
+            cycle_length,
+            started_at: vec![Instant::now(); spec.depth],
+            in_flight: vec![0; spec.depth],
+            free: (0..spec.depth).collect(),
+            next: 0,
+            copies: 0,
+            copies_in_flight: 0,
+            samples: Vec::new(),
+            failure: None,
+        }
+    }
+
+    /// Runs the workload. Returns only when nothing is in flight, because the operations borrow the buffer.
+    fn run_until(&mut self, io: &mut dyn Io, end: Instant) {
+        let mut completions: Vec<Completion> = Vec::new();
+        loop {
+            while self.may_start(end) {
+                self.begin(io);
+            }
+            if io.in_flight() == 0 {
+                return;
+            }
+            io.wait(&mut completions);
+            completions.drain(..).for_each(|completion| self.on_completion(io, &completion));
+        }
+    }
+
+    fn may_start(&self, end: Instant) -> bool {
+        let is_wanted = self.next < self.spec.depth || Instant::now() < end;
+        let has_capacity = !self.free.is_empty() && self.copies_in_flight < COPIES_MAX;
+        self.failure.is_none() && has_capacity && self.next < self.spec.count_max && is_wanted
+    }
+
+    fn begin(&mut self, io: &mut dyn Io) {
+        let slot = self.free.pop().expect("a slot is free");
+        if self.next >= self.spec.depth {
+            thread::sleep(self.spec.interval.saturating_sub(self.started_at[slot].elapsed()));
+        }
+        let size = self.spec.size;
+        let slice = |number: usize| self.memory.io_slice(number * size, size);
+        let at = |number: usize| (number * size) as u64;
+        let file = self.file;
+        let op = match self.spec.work {
+            DiskWorkload::Synced(method) | DiskWorkload::Stored(method) => {
+                Op::Write { file, position: at(self.next % self.cycle_length), slices: vec![slice(0)], durable: Some(method) }
+            }
+            DiskWorkload::DirectAppend => {
+                let note = vec![self.memory.io_slice(0, BLOCK_SIZE)];
+                Op::Write { file, position: at(self.next % self.cycle_length), slices: note, durable: Some(SyncMethod::Linked) }
+            }
+            DiskWorkload::SequentialWrite => {
+                Op::BulkWrite { file, position: at(self.next), slices: vec![slice(0)], is_awaited: false }
+            }
+            DiskWorkload::Preallocate => Op::Allocate { file, position: at(self.next), size: size as u64 },
+            DiskWorkload::RandomRead => {
+                Op::Read { file, position: at(self.next * STRIDE % self.cycle_length), target: slice(slot) }
+            }
+        };
+        self.started_at[slot] = Instant::now();
+        self.in_flight[slot] = 1;
+        io.submit(slot as u64, op);
+        if let (DiskWorkload::DirectAppend, Some(file)) = (self.spec.work, self.copy) {
+            self.in_flight[slot] = 2;
+            io.submit(
+                (self.spec.depth + slot) as u64,
+                Op::DirectAppend { file, position: at(self.next), slices: vec![slice(0)] },
+            );
+        }
+        self.next += 1;
+    }
+
+    fn on_completion(&mut self, io: &mut dyn Io, Completion { token, result }: &Completion) {
+        let (depth, token) = (self.spec.depth, *token as usize);
+        match result {
+            Ok(size) if *size as usize == self.expected_size(token) => {}
+            Ok(_) => self.failure = Some(IoError::SHORT_WRITE),
+            Err(error) => self.failure = Some(*error),
+        }
+        if token >= depth && self.spec.work != DiskWorkload::DirectAppend {
+            self.copies_in_flight -= 1;
+            return;
+        }
+        let slot = token % depth;
+        self.in_flight[slot] -= 1;
+        if self.in_flight[slot] > 0 {
+            return;
+        }
+        self.samples.push(self.started_at[slot].elapsed());
+        self.free.push(slot);
+        if matches!(self.spec.work, DiskWorkload::Stored(_)) {
+            self.copy(io);
+        }
+    }
+
+    /// The expected result of the operation with this token.
+    fn expected_size(&self, token: usize) -> usize {
+        match self.spec.work {
+            DiskWorkload::Preallocate => 0,
+            DiskWorkload::DirectAppend if token < self.spec.depth => BLOCK_SIZE,
+            _ => self.spec.size,
+        }
+    }
+
+    fn copy(&mut self, io: &mut dyn Io) {
+        let Some(file) = self.copy else { return };
+        let slices = vec![self.memory.io_slice(0, self.spec.size)];
+        let position = (self.copies * self.spec.size) as u64;
+        io.submit((self.spec.depth + self.copies) as u64, Op::BulkWrite { file, position, slices, is_awaited: false });
+        self.copies += 1;
+        self.copies_in_flight += 1;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::io::FallbackIo;
+
+    #[test]
+    fn every_workload_stops_at_the_count_or_budget_and_leaves_no_files() {
+        let directory = std::env::temp_dir().join(format!("millrace-pace-{}", std::process::id()));
+        std::fs::create_dir_all(&directory).unwrap();
+        let mut io = FallbackIo::new().unwrap();
+        let method = SyncMethod::Linked;
+        let synced = [DiskWorkload::Synced(method), DiskWorkload::Stored(method), DiskWorkload::DirectAppend];
+        for work in synced.into_iter().chain([DiskWorkload::SequentialWrite, DiskWorkload::Preallocate, DiskWorkload::RandomRead])
+        {
+            let spec = DiskBenchmark {
+                work,
+                size: 2 * BLOCK_SIZE,
+                depth: 3,
+                interval: Duration::from_nanos(1),
+                budget: Duration::from_secs(60),
+                count_max: 10,
+            };
+            assert_eq!(measure_disk(&mut io, &directory, &spec).unwrap().samples.len(), 10);
+            let no_budget = DiskBenchmark { budget: Duration::ZERO, count_max: usize::MAX, ..spec };
+            assert_eq!(measure_disk(&mut io, &directory, &no_budget).unwrap().samples.len(), 3);
+        }
+        assert_eq!(std::fs::read_dir(&directory).unwrap().count(), 0);
+        std::fs::remove_dir(&directory).unwrap();
+    }
+}

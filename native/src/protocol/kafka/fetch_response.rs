@@ -1,0 +1,63 @@
+//! Encodes a Fetch response without its record data, which is sent directly from ring memory or segment files.
+//!
+//! ```text
+//!   throttle time i32 · 7+ error i16 · 7+ session i32
+//!   topics: name or id · partitions: index i32 · error i16 · high watermark i64 · last stable offset i64 · 5+ log start i64
+//!                                    · aborted transactions: null · 11+ preferred read replica i32: -1 · records
+//! ```
+
+use super::fetch_request::FetchRequest;
+use super::request::FETCH;
+use super::topics::write_topics;
+use super::writer::Writer;
+
+/// The result of fetching one partition: its error code, its offsets and the size of the records read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FetchPartitionResult {
+    pub error_code: i16,
+    pub high_watermark: i64,
+    pub last_stable: i64,
+    pub log_start: i64,
+    pub records_size: usize,
+}
+
+/// Appends the response frame, leaving out the record data. The size prefix does include the records. `frame` is the frame
+/// that `request` was decoded from, and `fetched` has one entry per requested partition. For each partition with records,
+/// `gaps` receives the position in `response` at which the sender must insert them.
+pub fn write_fetch_response(
+    request: &FetchRequest,
+    frame: &[u8],
+    session_id: i32,
+    fetched: &[FetchPartitionResult],
+    response: &mut Vec<u8>,
+    gaps: &mut Vec<usize>,
+) {
+    assert_eq!(fetched.len(), request.partitions.len(), "expected one result per requested partition");
+    let version = request.version;
+    let mut writer = Writer::begin(&FETCH, version, request.correlation_id, response);
+    writer.i32(0);
+    if version >= 7 {
+        writer.i16(0);
+        writer.i32(session_id);
+    }
+    write_topics(&mut writer, frame, &request.topics, |writer, at| {
+        let FetchPartitionResult { error_code, high_watermark, last_stable, log_start, records_size } = fetched[at];
+        writer.i32(request.partitions[at].index);
+        writer.i16(error_code);
+        writer.i64(high_watermark);
+        writer.i64(last_stable);
+        if version >= 5 {
+            writer.i64(log_start);
+        }
+        writer.null();
+        if version >= 11 {
+            writer.i32(-1);
+        }
+        let position = writer.gap(records_size);
+        if records_size > 0 {
+            gaps.push(position);
+        }
+    });
+    writer.empty_tagged_fields();
+    writer.finish();
+}

@@ -1,0 +1,14 @@
+//! Pure functions on byte slices: checksums, record batches and their records, compression, WebSocket masking, and the
+//! checksummed envelope of Millrace's state files. Nothing here performs I/O or keeps state between calls.
+
+pub mod batch;
+pub mod build;
+pub mod compression;
+pub mod crc32c;
+pub mod decode;
+#[cfg(test)]
+mod golden;
+pub mod masked;
+pub mod recompress;
+pub mod sealed;
+pub mod varint;

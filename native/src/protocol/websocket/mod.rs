@@ -1,0 +1,16 @@
+//! Byte-level codecs for the Produce and Push messages of the WebSocket protocol, which let the fast path serve produce
+//! messages and push batches without waking JavaScript. All functions are pure.
+//!
+//! ```text
+//!   message ─► produce_message.rs ─► batches to append ─► replies.rs ─► frame
+//!                                    batches to push ───► replies.rs ─► frame prefix that precedes them
+//! ```
+//! `ts/wire/proto` is the complete codec and the reference. Any message accepted here decodes to the same values there, and
+//! the encoded output is byte-identical. A malformed or unusual message is declined and goes to the TypeScript codec.
+
+mod fields;
+mod produce_message;
+mod replies;
+
+pub use produce_message::{write_client_message, ProduceEntry, ProduceMessage};
+pub use replies::{write_produce_reply, write_push_head, Push, StoredBatch};

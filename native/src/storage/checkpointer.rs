@@ -1,0 +1,540 @@
+//! Background checkpoints, which free journal space: sync the segments, write the checkpoint record, then release the
+//! journal writes that it covers.
+//!
+//! ```text
+//!   start: boundary = last durable journal write; queue every partition that changed since its recovery point
+//!     ─► per partition: wait until written up to its durable offset ─► sync files and directory ─► new recovery point
+//!     ─► all done: record (A/B file) durable ─► journal freed up to the boundary ─► unreferenced tombstones deleted
+//! ```
+//! The record must be durable before the journal is freed (DURABILITY.md rule 7). In the opposite order, a crash would lose
+//! acknowledged batches.
+
+use super::partition_files::{close_all, open_all, release_preallocated, sync_opened};
+use super::{Now, OfflineCause, Store, StoreError, TaskResult};
+use crate::io::disk::task::Files;
+use crate::io::{IoError, IoResult, Op, OpenMode};
+use crate::storage::journal::ab_file::AbFile;
+use crate::storage::journal::checkpoint::{Checkpoint, PartitionRecord, SegmentRecord};
+use crate::storage::journal::header::Incarnation;
+use crate::storage::log::ids::PartitionId;
+use crate::storage::log::partition::{producers_at, LogPosition, Partition};
+use std::collections::VecDeque;
+use std::path::{Path, PathBuf};
+
+/// A checkpoint is due after this many segment rolls, because replay would have to recreate each of those segments.
+const ROLLS_MAX: u32 = 1024;
+
+/// A checkpoint is also due after this many full-size writes went through the journal only because their segments were not
+/// checkpointed yet.
+pub(super) const UNCHECKPOINTED_WRITES_MAX: usize = 8;
+
+/// A checkpoint is due when replay would read this many bytes plus the per-partition amount. A checkpoint costs one sync per
+/// partition, while recovery has to read, write and sync everything it replays.
+const REPLAY_SIZE: u64 = 56 << 20;
+const REPLAY_SIZE_PER_PARTITION: u64 = 1 << 20;
+
+const RESERVE_SIZE: u64 = 8 << 20;
+
+pub(super) enum CheckpointStep {
+    Synced {
+        partition: u32,
+        log_position: LogPosition,
+        truncation_count: u32,
+        was_truncated: bool,
+        producers: Vec<u8>,
+        result: IoResult<u64>,
+    },
+    RecordWritten {
+        ab_file: AbFile,
+        positions: Vec<CheckpointedPartition>,
+        result: IoResult<u64>,
+    },
+}
+
+/// The position up to which a checkpoint record contains a partition, and the partition's truncation count at that time.
+pub(super) struct CheckpointedPartition {
+    partition: u32,
+    log_position: LogPosition,
+    truncation_count: u32,
+}
+
+enum Phase {
+    Idle,
+    Syncing,
+    WritingRecord,
+}
+
+pub struct Checkpointer {
+    ab_file: Option<AbFile>,
+    incarnation: Incarnation,
+    phase: Phase,
+    requested: bool,
+    boundary: u64,
+    /// The journal write up to which the last checkpoint freed the journal.
+    freed: u64,
+    /// Partitions to sync, each with the minimum offset that the sync must cover.
+    queue: VecDeque<(u32, u64)>,
+    /// Partitions being synced. Their files must not be truncated meanwhile.
+    syncing: Vec<u32>,
+    last_ms: u64,
+    has_changes: bool,
+    /// The journal has failed. Partitions are synced one last time, but no record is written.
+    is_salvage: bool,
+    /// Set if the last record could not be written: the earliest time to retry, and the error.
+    retry: Option<(u64, IoError)>,
+    /// Segments rolled since the last checkpoint.
+    rolls: u32,
+}
+
+impl Checkpointer {
+    #[must_use]
+    pub fn new(ab_file: AbFile, incarnation: Incarnation, now: Now) -> Self {
+        Self {
+            ab_file: Some(ab_file),
+            incarnation,
+            phase: Phase::Idle,
+            requested: false,
+            boundary: 0,
+            freed: 0,
+            queue: VecDeque::new(),
+            syncing: Vec::new(),
+            last_ms: now.monotonic_ms,
+            has_changes: false,
+            is_salvage: false,
+            retry: None,
+            rolls: 0,
+        }
+    }
+
+    #[must_use]
+    pub fn is_running(&self) -> bool {
+        !matches!(self.phase, Phase::Idle)
+    }
+
+    #[must_use]
+    pub fn is_requested(&self) -> bool {
+        self.requested
+    }
+
+    #[must_use]
+    pub fn is_syncing(&self, partition: u32) -> bool {
+        self.syncing.contains(&partition)
+    }
+
+    /// Counts a segment roll, which replay would have to repeat.
+    pub fn note_roll(&mut self) {
+        self.rolls += 1;
+    }
+
+    pub fn note_change(&mut self) {
+        self.has_changes = true;
+    }
+
+    /// The error that is delaying the next checkpoint, if any.
+    #[must_use]
+    pub fn blocking_error(&self) -> Option<IoError> {
+        self.retry.map(|(_, error)| error)
+    }
+
+    /// Cancels the retry delay, because shutdown does not wait for disk space.
+    pub fn cancel_retry_delay(&mut self) {
+        self.retry = None;
+    }
+
+    #[must_use]
+    pub fn deadline_ms(&self, age_max_ms: u64) -> Option<u64> {
+        let is_due = self.has_changes && !self.is_running();
+        self.retry.map(|(at_ms, _)| at_ms).or(is_due.then_some(self.last_ms + age_max_ms))
+    }
+}
+
+impl Store {
+    /// Requests a checkpoint as soon as possible.
+    pub fn request_checkpoint(&mut self) {
+        self.checkpointer.requested = true;
+    }
+
+    pub(super) fn advance_checkpoint(&mut self) {
+        match self.offline {
+            None if !self.checkpointer.is_running() && self.is_checkpoint_due() => self.start_checkpoint(),
+            None => {}
+            // Write and sync the acknowledged data to the segments, but leave the journal and the checkpoint record untouched.
+            Some((_, OfflineCause::Journal)) => self.start_salvage(),
+            Some(_) => return,
+        }
+        if matches!(self.checkpointer.phase, Phase::Syncing) {
+            self.sync_partitions();
+        }
+    }
+
+    fn is_checkpoint_due(&self) -> bool {
+        let is_old =
+            self.checkpointer.deadline_ms(self.config.checkpoint_age_max_ms).is_some_and(|due| self.now.monotonic_ms >= due);
+        match self.checkpointer.retry {
+            Some((at_ms, _)) => self.now.monotonic_ms >= at_ms,
+            None => {
+                let has_many_files = self.checkpointer.rolls > ROLLS_MAX;
+                let has_large_writes = self.uncheckpointed_size > UNCHECKPOINTED_WRITES_MAX * self.config.write_size;
+                // Apply the replay limit only if another checkpoint would free something.
+                let has_more = self.journal.durable() > self.checkpointer.freed;
+                let replay_size = REPLAY_SIZE + self.by_id.len() as u64 * REPLAY_SIZE_PER_PARTITION;
+                let is_replay_long = self.journal.wants_checkpoint(if has_more { replay_size } else { u64::MAX });
+                self.checkpointer.requested || is_old || has_many_files || has_large_writes || is_replay_long
+            }
+        }
+    }
+
+    fn start_checkpoint(&mut self) {
+        let boundary = self.journal.durable();
+        let changed = |partition: &Partition| {
+            let is_changed = partition.synced != partition.durable
+                || partition.checkpointed != partition.synced
+                || partition.is_directory_dirty
+                || partition.is_file_dirty;
+            is_changed && partition.is_resident()
+        };
+        let states = self.partitions.iter().filter(|(_, state)| changed(state));
+        let queue = states.map(|(handle, state)| (handle, state.durable.offset)).collect();
+        let checkpointer = &mut self.checkpointer;
+        checkpointer.requested = false;
+        checkpointer.retry = None;
+        checkpointer.rolls = 0;
+        checkpointer.has_changes = false;
+        checkpointer.last_ms = self.now.monotonic_ms;
+        checkpointer.boundary = boundary;
+        checkpointer.phase = Phase::Syncing;
+        checkpointer.queue = queue;
+        self.uncheckpointed_size = 0;
+        self.handovers.on_checkpoint_start();
+        // Everything that is durable now must be written to its segment before the sync.
+        for (handle, _) in self.checkpointer.queue.clone() {
+            self.make_due(handle);
+        }
+    }
+
+    /// Starts the one final sync of all partitions. A checkpoint that is still syncing is superseded, because its queue
+    /// predates the last acks. One that is writing its record finishes first.
+    fn start_salvage(&mut self) {
+        if !self.checkpointer.is_salvage && !matches!(self.checkpointer.phase, Phase::WritingRecord) {
+            self.checkpointer.is_salvage = true;
+            self.start_checkpoint();
+        }
+    }
+
+    fn sync_partitions(&mut self) {
+        if self.is_out_of_files() {
+            return;
+        }
+        for _ in 0..self.checkpointer.queue.len() {
+            if self.checkpointer.syncing.len() >= self.config.syncs_max {
+                return;
+            }
+            let Some((handle, until)) = self.checkpointer.queue.pop_front() else { break };
+            let Some(state) = self.partition(handle).filter(|state| !state.is_leaving) else { continue };
+            // After a failed write the file is not retried. Recovery replays its data from the journal.
+            if state.write_error.is_some() {
+                continue;
+            }
+            // Wait if a partition operation is modifying the files, if durable data is not written yet, or if a superseded
+            // checkpoint is still syncing this partition.
+            let is_busy = self.is_changing(handle) || self.checkpointer.is_syncing(handle);
+            if is_busy || state.written.offset < until.min(state.durable.offset) {
+                self.make_due(handle);
+                self.checkpointer.queue.push_back((handle, until));
+                continue;
+            }
+            self.sync_partition(handle);
+        }
+        if self.checkpointer.queue.is_empty() && self.checkpointer.syncing.is_empty() && !self.is_changing_files() {
+            if self.checkpointer.is_salvage {
+                self.checkpointer.phase = Phase::Idle;
+                return;
+            }
+            // Sync again any partition truncated since its sync. Otherwise the record would treat the truncation entry as
+            // applied before it is durable in the files.
+            let truncated = self.partitions.iter().filter(|(_, state)| state.is_file_dirty && state.is_resident());
+            self.checkpointer.queue = truncated.map(|(handle, state)| (handle, state.durable.offset)).collect();
+            if self.checkpointer.queue.is_empty() {
+                self.write_checkpoint_record();
+            } else {
+                self.sync_partitions();
+            }
+        }
+    }
+
+    fn sync_partition(&mut self, handle: u32) {
+        let now = self.now;
+        // Files that are about to be truncated or removed must not be resized, which could restore their old state.
+        let is_about_to_change = self.is_closed_to_readers(handle);
+        let state = self.partitions.live(handle);
+        let log_position = state.syncable();
+        let from = state.synced.segment;
+        // An empty segment may have no file yet if the disk was full. A segment emptied by a truncation does have one.
+        let was_truncated = state.is_file_dirty;
+        let filled = state.segments.iter().filter(|segment| segment.size > 0 || was_truncated);
+        let bases = filled.map(|segment| segment.base).filter(|base| *base >= from && *base <= log_position.segment);
+        let paths: Vec<PathBuf> = bases.map(|base| self.paths.log(&state.id, base)).collect();
+        // These segments are completely written, since a later segment has been written to.
+        let is_sealed = |base: u64| base >= from && base < log_position.segment && !is_about_to_change;
+        let sealed = state.segments.iter().filter(|segment| is_sealed(segment.base));
+        let sealed: Vec<(PathBuf, u64)> = sealed.map(|segment| (self.paths.log(&state.id, segment.base), segment.size)).collect();
+        let directory = std::mem::take(&mut state.is_directory_dirty).then(|| self.paths.partition(&state.id));
+        state.is_file_dirty = false;
+        state.producers.expire(now.wall_ms, state.config.producer_expiration_ms);
+        state.rejected_first_batches.expire(now.monotonic_ms);
+        let producers = producers_at(&mut state.producers, log_position.offset);
+        let truncation_count = state.truncation_count;
+        self.checkpointer.syncing.push(handle);
+        let files = self.files.clone();
+        self.tasks.spawn(self.io.as_mut(), async move {
+            let result = match release_preallocated(&files, &sealed).await {
+                Ok(()) => sync_all(&files, &paths, directory.as_slice()).await,
+                Err(error) => Err(error),
+            };
+            TaskResult::Checkpoint(CheckpointStep::Synced {
+                partition: handle,
+                log_position,
+                truncation_count,
+                was_truncated,
+                producers,
+                result,
+            })
+        });
+    }
+
+    pub(super) fn checkpoint_step(&mut self, step: CheckpointStep) {
+        match step {
+            CheckpointStep::Synced { partition, log_position, truncation_count, was_truncated, producers, result } => {
+                self.checkpointer.syncing.retain(|handle| *handle != partition);
+                match result {
+                    Ok(count) => {
+                        self.counters.file_syncs += count;
+                        match self.partition_mut(partition) {
+                            Some(state) if state.truncation_count == truncation_count => {
+                                state.synced = log_position;
+                                state.synced_producers = producers;
+                                let is_idle = state.is_idle() && state.durable.offset == log_position.offset;
+                                if is_idle && !state.is_paused {
+                                    self.evict_idle_index(partition);
+                                }
+                            }
+                            // The partition was truncated during the sync, so the synced position may be past its end. Sync
+                            // it again.
+                            Some(state) => {
+                                let until = state.durable.offset;
+                                self.checkpointer.queue.push_back((partition, until));
+                            }
+                            None => {}
+                        }
+                    }
+                    Err(error) if error.is_out_of_files() => self.sync_later(partition, was_truncated),
+                    Err(error) => self.take_offline(error, OfflineCause::Segment),
+                }
+                self.advance_checkpoint();
+            }
+            CheckpointStep::RecordWritten { ab_file, positions, result } => {
+                self.checkpointer.ab_file = Some(ab_file);
+                self.checkpointer.phase = Phase::Idle;
+                match result {
+                    Ok(size) => {
+                        for CheckpointedPartition { partition, log_position, truncation_count } in &positions {
+                            // Skip partitions truncated in the meantime: replay will reach the truncation and needs the
+                            // files from that point on.
+                            if let Some(state) =
+                                self.partition_mut(*partition).filter(|state| state.truncation_count == *truncation_count)
+                            {
+                                state.previously_checkpointed = std::mem::replace(&mut state.checkpointed, *log_position);
+                            }
+                        }
+                        self.handovers
+                            .on_checkpoint_durable(|handle| positions.iter().any(|recorded| recorded.partition == handle));
+                        self.checkpoint_done(size);
+                    }
+                    Err(error) if error.is_transient() => self.retry_checkpoint_later(error),
+                    Err(error) => self.take_offline(error, OfflineCause::Checkpoint),
+                }
+            }
+        }
+    }
+
+    /// Requeues a partition whose files could not all be opened. The sync was incomplete, so none of it counts.
+    fn sync_later(&mut self, handle: u32, was_truncated: bool) {
+        self.pause_files();
+        let Some(state) = self.partition_mut(handle) else { return };
+        state.is_directory_dirty = true;
+        state.is_file_dirty |= was_truncated;
+        let until = state.durable.offset;
+        self.checkpointer.queue.push_back((handle, until));
+    }
+
+    /// Schedules a retry when the record could not be opened, or did not fit even after the reserve was released. Nothing is
+    /// lost: the previous record stays valid, and the journal keeps its contents and blocks appends once it is full.
+    fn retry_checkpoint_later(&mut self, error: IoError) {
+        const PAUSE_MS: u64 = 1000;
+        self.checkpointer.retry = Some((self.now.monotonic_ms + PAUSE_MS, error));
+        self.fail_ops_awaiting_checkpoint(StoreError::Io(error));
+    }
+
+    fn write_checkpoint_record(&mut self) {
+        let (position, number) = self.journal.replay_start_after(self.checkpointer.boundary);
+        let states = || self.partitions.iter().filter(|(_, state)| state.is_resident());
+        let positions = states()
+            .map(|(partition, state)| CheckpointedPartition {
+                partition,
+                log_position: state.synced,
+                truncation_count: state.truncation_count,
+            })
+            .collect();
+        let partitions = states().map(|(_, state)| partition_record(state)).chain(self.handovers.records()).collect();
+        let checkpoint = Checkpoint {
+            incarnation: self.checkpointer.incarnation,
+            position,
+            number,
+            sequence_next: self.journal.sequence_next(),
+            partitions,
+        };
+        let mut ab_file = self.checkpointer.ab_file.take().expect("only one checkpoint record may be written at a time");
+        self.checkpointer.phase = Phase::WritingRecord;
+        let files = self.files.clone();
+        let reserve = self.paths.reserve();
+        self.tasks.spawn(self.io.as_mut(), async move {
+            let payload = checkpoint.encode();
+            let size = payload.len() as u64;
+            let mut result = ab_file.write(&files, &payload).await;
+            if result.is_err_and(IoError::is_no_space) {
+                result = match release_reserve(&files, &reserve).await {
+                    Ok(()) => ab_file.write(&files, &payload).await,
+                    Err(error) => Err(error),
+                };
+            } else if result.is_ok() {
+                // Recreate the reserve, since the next startup may find the disk full. Failure does not affect this record.
+                let _ = make_reserve(&files, &reserve).await;
+            }
+            TaskResult::Checkpoint(CheckpointStep::RecordWritten { ab_file, positions, result: result.map(|()| size) })
+        });
+    }
+
+    fn checkpoint_done(&mut self, size: u64) {
+        self.counters.checkpoints += 1;
+        self.counters.checkpoint_bytes += size;
+        let boundary = self.checkpointer.boundary;
+        self.journal.free_through(boundary);
+        self.checkpointer.freed = boundary;
+        let (removable, kept): (Vec<_>, Vec<_>) =
+            self.tombstones.drain(..).partition(|(_, write_number)| *write_number <= boundary);
+        self.tombstones = kept;
+        for (id, _) in removable {
+            self.remove_tombstone(id);
+        }
+        self.remove_all_old_segments();
+    }
+
+    fn remove_tombstone(&mut self, id: PartitionId) {
+        let path = self.paths.tombstone(&id);
+        let entries = match self.io.list(&path) {
+            Ok(entries) => entries,
+            Err(IoError::NOT_FOUND) => return,
+            Err(error) => return self.tombstone_removed(id, Err(error)),
+        };
+        let topics = self.paths.topics();
+        let files = self.files.clone();
+        self.tasks.spawn(self.io.as_mut(), async move {
+            let names = entries.into_iter().map(|entry| entry.name);
+            TaskResult::TombstoneRemoved { id, result: remove_directory(&files, path, names, topics).await }
+        });
+    }
+
+    /// Handles the result of deleting a tombstone. After a temporary error, the deletion is retried after the next checkpoint.
+    pub(super) fn tombstone_removed(&mut self, id: PartitionId, result: IoResult<()>) {
+        match result {
+            Ok(()) => {}
+            Err(error) if error.is_transient() => {
+                self.tombstones.push((id, self.checkpointer.boundary));
+                self.checkpointer.note_change();
+            }
+            Err(error) => self.take_offline(error, OfflineCause::Segment),
+        }
+    }
+}
+
+pub(super) async fn remove_directory(
+    files: &Files,
+    path: PathBuf,
+    names: impl Iterator<Item = String>,
+    parent: PathBuf,
+) -> IoResult<()> {
+    let unlinks = names.map(|name| Op::Unlink { path: path.join(name) }).collect();
+    files.all_ok(unlinks).await?;
+    files.call(Op::RemoveDir { path }).await?;
+    files.sync_directory(&parent).await
+}
+
+/// Creates and preallocates the reserve file, if it does not exist and there is space for it.
+pub(super) async fn make_reserve(files: &Files, reserve: &Path) -> IoResult<()> {
+    let file = match files.open(reserve, OpenMode::CreateNew).await {
+        Err(error) if error == IoError::EXISTS || error.is_no_space() => return Ok(()),
+        opened => opened?,
+    };
+    let reserved = files.call(Op::Allocate { file, position: 0, size: RESERVE_SIZE }).await;
+    files.close(file).await?;
+    match reserved {
+        Err(error) if error.is_no_space() => files.remove_file(reserve).await,
+        other => other.map(drop),
+    }
+}
+
+/// Deletes the reserve file, so that a full disk cannot block the operations that free space. It is recreated once there is
+/// space again (rule 8).
+pub(super) async fn release_reserve(files: &Files, reserve: &Path) -> IoResult<()> {
+    files.remove_file(reserve).await?;
+    files.sync_directory(reserve.parent().expect("the reserve file must have a parent directory")).await
+}
+
+/// Syncs the files and then the directories that contain them. Returns the number of syncs.
+pub(super) async fn sync_all(files: &Files, paths: &[PathBuf], directories: &[PathBuf]) -> IoResult<u64> {
+    sync_each(files, paths, OpenMode::Write).await?;
+    sync_each(files, directories, OpenMode::Directory).await?;
+    Ok((paths.len() + directories.len()) as u64)
+}
+
+/// Syncs several at a time, so that the filesystem can make them durable together.
+async fn sync_each(files: &Files, paths: &[PathBuf], mode: OpenMode) -> IoResult<()> {
+    for group in paths.chunks(16) {
+        let opens = group.iter().map(|path| Op::Open { path: path.clone(), mode }).collect();
+        let opened = open_all(files, opens).await?;
+        let synced = sync_opened(files, &opened).await;
+        close_all(files, &opened).await?;
+        synced?;
+    }
+    Ok(())
+}
+
+/// The checkpoint record of a partition, as of its recovery point.
+pub(super) fn partition_record(partition: &Partition) -> PartitionRecord {
+    if let Some(record) = &partition.quarantined {
+        return PartitionRecord::clone(record);
+    }
+    let log_position = partition.synced;
+    let upto = partition.segments.iter().filter(|segment| segment.base <= log_position.segment);
+    let segments = upto.map(|segment| {
+        let size = if segment.base == log_position.segment { log_position.position } else { segment.size };
+        SegmentRecord { base: segment.base, size, max_timestamp: segment.max_timestamp }
+    });
+    let mut epochs = partition.epochs.clone();
+    let _ = epochs.truncate_to(log_position.offset as i64);
+    PartitionRecord {
+        id: partition.id,
+        durability: partition.durability,
+        ownership: partition.ownership,
+        is_released: false,
+        is_damaged: false,
+        log_start: partition.log_start,
+        recovery_point: log_position.offset,
+        last_sequence: log_position.sequence,
+        // Keep the last segment even if it is empty. After a truncation to a log start inside a batch, the log continues in
+        // that segment at an offset other than its base offset.
+        segments: segments.filter(|segment| segment.size > 0 || segment.base == log_position.segment).collect(),
+        epochs: epochs.encode(),
+        producers: partition.synced_producers.clone(),
+    }
+}

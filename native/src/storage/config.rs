@@ -1,0 +1,58 @@
+//! Size and timing settings of a store, with the defaults that hardware profiles and tests can override.
+
+use crate::io::LARGE_PAGE_SIZE;
+use crate::storage::journal::writer::JournalConfig;
+
+#[derive(Clone, Copy, Debug)]
+pub struct StoreConfig {
+    pub journal: JournalConfig,
+    pub open_files_max: usize,
+    /// Maximum number of slots read from each ring per tick.
+    pub slots_per_tick: usize,
+    /// Size of one segment write, a whole number of blocks. A partition accumulates this much before writing, unless its
+    /// batches get too old.
+    pub write_size: usize,
+    /// From this size on, a segment write's partial edge blocks are written separately, so that the rest can use direct I/O.
+    pub split_size_min: usize,
+    /// If a partition has at least this many bytes in a journal write, their whole blocks go directly to its segment instead
+    /// of the journal.
+    pub direct_append_size_min: usize,
+    /// Maximum time a batch stays unwritten.
+    pub write_age_max_ms: u64,
+    /// Maximum number of background segment writes in flight. The same number again is allowed for writes that a request
+    /// waits for.
+    pub writes_max: usize,
+    /// Maximum size of one segment preallocation. Must be at least 64 KiB.
+    pub reserve_size_max: u64,
+    /// When unwritten batches exceed this many bytes in total, all of them are written immediately.
+    pub unwritten_size_max: usize,
+    /// Maximum number of partitions that a checkpoint syncs concurrently.
+    pub syncs_max: usize,
+    /// A checkpoint is due this long after the last one if anything was appended.
+    pub checkpoint_age_max_ms: u64,
+    /// Size of one read-ahead job: two huge pages.
+    pub read_ahead_stride: u64,
+    /// How long the journal must be idle before a commit marker is written for its last write.
+    pub commit_marker_delay_ms: u64,
+}
+
+impl Default for StoreConfig {
+    fn default() -> Self {
+        Self {
+            journal: JournalConfig::default(),
+            open_files_max: 4096,
+            slots_per_tick: 4096,
+            write_size: 1 << 20,
+            split_size_min: 256 << 10,
+            direct_append_size_min: 384 << 10,
+            write_age_max_ms: 1000,
+            writes_max: 16,
+            reserve_size_max: 16 << 20,
+            unwritten_size_max: 16 << 20,
+            syncs_max: 16,
+            checkpoint_age_max_ms: 10_000,
+            read_ahead_stride: 2 * LARGE_PAGE_SIZE as u64,
+            commit_marker_delay_ms: 50,
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! Direct appends: batches that a journal write sends straight to their segments, bypassing the journal
+//! (docs/decisions/0037-large-commits-write-segments.md).
+//!
+//! ```text
+//!   segment        |####|####|####|##xx|xxxx|xxxx|xxx.|   # = written earlier, x = batches of this write, | = block boundary
+//!   direct append                 [    |    |    )        whole blocks, including the tail of the previous batch
+//!   journal        header, a descriptor for each of these batches, and the tail of the last one
+//! ```
+//! The journal write is durable, and can be acknowledged, only when its journal part and all its direct appends are. A batch
+//! counts as written to its segment once its journal write is acknowledged.
+
+use super::checkpointer::UNCHECKPOINTED_WRITES_MAX;
+use super::writeback::{GatheredWrite, SegmentWrite};
+use super::{JournalTag, Store, DIRECT_APPEND, KIND_SHIFT};
+use crate::io::{FileId, IoError, IoResult, Op, RawSlice, Token, BLOCK_SIZE, IOV_MAX};
+use crate::storage::journal::direct_append::DirectAppend;
+use crate::storage::journal::group::Group;
+use crate::storage::log::open_files::FileKey;
+use crate::storage::log::partition::Partition;
+use std::collections::BTreeMap;
+
+/// A direct append that has been submitted to the device.
+pub(super) struct InFlightDirectAppend {
+    write_number: u64,
+    partition: u32,
+    key: FileKey,
+    size: u64,
+}
+
+/// A direct append that will be submitted together with its journal write.
+pub(super) struct PlannedDirectAppend {
+    partition: u32,
+    key: FileKey,
+    file: FileId,
+    position: u64,
+    slices: Vec<RawSlice>,
+}
+
+/// The batches of one partition within a journal write.
+struct PartitionShare {
+    size: usize,
+    /// The segments of the first and the last batch.
+    segments: [u64; 2],
+    begin: u64,
+    end: u64,
+}
+
+impl Store {
+    /// Chooses which batches of the group to append directly, replaces them with descriptors, and returns the segment writes.
+    pub(super) fn plan_direct_appends(&mut self, group: &mut Group<JournalTag>) -> Vec<PlannedDirectAppend> {
+        let (size_min, write_size) = (self.config.direct_append_size_min, self.config.write_size);
+        if group.payload_size() < size_min || !self.io.supports_direct_append() {
+            return Vec::new();
+        }
+        let (mut writes, mut tags) = (Vec::new(), Vec::new());
+        let mut ends = BTreeMap::new();
+        for (handle, share) in shares(group).into_iter().filter(|(_, share)| share.size >= size_min) {
+            let key = FileKey { partition: handle, base: share.segments[0] };
+            let Some(state) = self.partition(handle) else { continue };
+            let is_checkpointed = state.is_segment_checkpointed(share.segments[0]);
+            let Some((gathered, slices)) = gather(state, &share) else {
+                self.uncheckpointed_size +=
+                    if is_checkpointed || !is_worth_a_checkpoint(state, write_size) { 0 } else { share.size };
+                continue;
+            };
+            // Skip a file that is not open. The next background write opens it.
+            let Some(file) = self.open_files.lease(key) else { continue };
+            ends.insert(handle, (gathered.position, gathered.position + gathered.size as u64));
+            writes.push(PlannedDirectAppend { partition: handle, key, file, position: gathered.position, slices });
+            tags.push(JournalTag::DirectAppend(SegmentWrite { partition: handle, key, gathered, is_awaited: false }));
+        }
+        if writes.is_empty() || group.use_direct_appends(&batch_locations(group, &ends)) {
+            group.tags.extend(tags);
+            return writes;
+        }
+        writes.iter().for_each(|write| self.open_files.release(write.key));
+        Vec::new()
+    }
+
+    pub(super) fn submit_direct_appends(&mut self, write_number: u64, writes: Vec<PlannedDirectAppend>) {
+        for PlannedDirectAppend { partition, key, file, position, slices } in writes {
+            let size = slices.iter().map(|slice| slice.size() as u64).sum();
+            let state = self.live(partition);
+            state.direct_appends.unacknowledged += 1;
+            state.direct_appends.in_flight += 1;
+            state.direct_appends.end = position + size;
+            self.counters.segment_writes += 1;
+            self.counters.segment_bytes += size;
+            let token: Token = DIRECT_APPEND + (self.write_next & ((1 << KIND_SHIFT) - 1));
+            self.write_next += 1;
+            self.direct_appends.insert(token, InFlightDirectAppend { write_number, partition, key, size });
+            self.io.submit(token, Op::DirectAppend { file, position, slices });
+        }
+    }
+
+    pub(super) fn on_direct_append_done(&mut self, token: Token, result: IoResult<u64>) {
+        let InFlightDirectAppend { write_number, partition, key, size } =
+            self.direct_appends.remove(&token).expect("the direct append must be in flight");
+        self.open_files.release(key);
+        self.evict_files();
+        self.live(partition).direct_appends.in_flight -= 1;
+        let result = match result {
+            Ok(count) if count == size => Ok(()),
+            Ok(_) => Err(IoError::SHORT_WRITE),
+            Err(error) => Err(error),
+        };
+        if let Err(error) = result {
+            self.write_failed(partition, error);
+        }
+        self.journal.complete_direct_append(write_number, result);
+        // The journal write will never be acknowledged, so the batches have to go through normal write-back.
+        if self.journal.failed().is_some() {
+            self.make_due(partition);
+        }
+    }
+
+    pub(super) fn on_direct_append_acknowledged(&mut self, write: &SegmentWrite) {
+        self.live(write.partition).direct_appends.unacknowledged -= 1;
+        self.finish_segment_write(write, false);
+        self.resume_after_write(write.partition);
+    }
+}
+
+/// Whether it pays to checkpoint early so that direct appends become possible. A small segment would fill up soon and need
+/// another checkpoint.
+fn is_worth_a_checkpoint(state: &Partition, write_size: usize) -> bool {
+    state.config.segment_size_max >= (8 * UNCHECKPOINTED_WRITES_MAX * write_size) as u64
+}
+
+/// Groups the batches by partition, sorted by handle to keep runs deterministic.
+fn shares(group: &Group<JournalTag>) -> BTreeMap<u32, PartitionShare> {
+    let mut shares: BTreeMap<u32, PartitionShare> = BTreeMap::new();
+    for (entry, tag) in group.entries.iter().zip(&group.tags) {
+        let JournalTag::Batch { partition, after, .. } = tag else { continue };
+        let (size, end) = (entry.size as usize, after.position);
+        let begin = end - u64::from(entry.size);
+        let share = shares.entry(*partition).or_insert(PartitionShare { size: 0, segments: [after.segment; 2], begin, end });
+        share.size += size;
+        share.segments[1] = after.segment;
+        share.end = end;
+    }
+    shares
+}
+
+/// Collects the whole blocks from the end of the previous write up to the end of the partition's share.
+fn gather(state: &Partition, share: &PartitionShare) -> Option<(GatheredWrite, Vec<RawSlice>)> {
+    let [segment, last] = share.segments;
+    let from = state.direct_append_start(segment).filter(|_| segment == last && state.accepts_direct_appends(segment))?;
+    let until = share.end - share.end % BLOCK_SIZE as u64;
+    // A background write may already have covered part of the share.
+    if from > share.begin || until <= share.begin {
+        return None;
+    }
+    let first = state.unwritten.partition_point(|batch| batch.segment == segment && batch.after.position <= from);
+    let mut gathered =
+        GatheredWrite { position: from, size: (until - from) as usize, batches: 0, partial_size: 0, is_split: false };
+    let mut slices = Vec::new();
+    for batch in state.unwritten.range(first..).take_while(|batch| batch.segment == segment && batch.position < until) {
+        let (begin, end) = (batch.position.max(from), batch.after.position.min(until));
+        slices.push(batch.slice.sub_slice((begin - batch.position) as usize, (end - begin) as usize));
+        if end == batch.after.position {
+            gathered.batches += 1;
+        } else {
+            gathered.partial_size = (end - begin) as usize;
+        }
+    }
+    (slices.len() <= IOV_MAX).then_some((gathered, slices))
+}
+
+/// The location of each batch that starts inside a direct append, with its entry index. `ends` holds the start and end
+/// position of each partition's direct append.
+fn batch_locations(group: &Group<JournalTag>, ends: &BTreeMap<u32, (u64, u64)>) -> Vec<(usize, DirectAppend)> {
+    let location_of = |(index, tag): (usize, &JournalTag)| {
+        let JournalTag::Batch { partition, after, .. } = tag else { return None };
+        let (written_from, until) = *ends.get(partition)?;
+        let position = after.position - u64::from(group.entries[index].size);
+        let size = after.position.min(until).checked_sub(position).filter(|size| *size > 0)? as u32;
+        Some((index, DirectAppend { segment: after.segment, written_from, position, size }))
+    };
+    group.tags.iter().enumerate().filter_map(location_of).collect()
+}

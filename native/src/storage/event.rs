@@ -1,0 +1,182 @@
+use super::FileRegion;
+use crate::io::{AlignedBuffer, IoError};
+use crate::protocol::records::batch::BatchError;
+use crate::storage::log::partition::Ack;
+use std::rc::Rc;
+
+/// Events that the store reports to its owner, in the order they occurred.
+#[derive(Debug)]
+pub enum Event {
+    /// The batch has reached the durability that the ack states.
+    Appended {
+        partition: u32,
+        ack: Ack,
+    },
+    /// The append was rejected. Nothing was written, unless the error is `Unconfirmed`.
+    Rejected {
+        partition: u32,
+        request_id: u64,
+        error: AppendError,
+    },
+    /// A partition operation has completed and is durable.
+    Done {
+        partition: u32,
+        request_id: u64,
+    },
+    OpFailed {
+        partition: u32,
+        request_id: u64,
+        error: StoreError,
+    },
+    Read {
+        partition: u32,
+        request_id: u64,
+        result: Result<ReadBytes, ReadError>,
+    },
+    /// The result of a zero-copy read whose evicted pages had to be read and verified again first.
+    FileRegion {
+        partition: u32,
+        request_id: u64,
+        slice: FileRegion,
+    },
+    /// An operation is waiting for the file of this lease. The holder must release it.
+    Recalled {
+        partition: u32,
+        lease: u64,
+    },
+    TimestampFound {
+        partition: u32,
+        request_id: u64,
+        result: Result<Option<TimestampMatch>, ReadError>,
+    },
+    /// The log directory is offline. No further append will be acknowledged.
+    Offline {
+        error: IoError,
+        cause: OfflineCause,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OfflineCause {
+    Journal,
+    Segment,
+    Checkpoint,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AppendError {
+    Batch(BatchError),
+    OutOfOrderSequence {
+        expected: i32,
+        got: i32,
+    },
+    StaleProducerEpoch {
+        current: i16,
+        got: i16,
+    },
+    /// A follower append has a base offset below the log end.
+    OffsetBelowEnd {
+        end: u64,
+        got: u64,
+    },
+    /// A follower append has a lower leader epoch than the latest one in the log.
+    LeaderEpochRegression {
+        latest: i32,
+        got: i32,
+    },
+    /// A truncation dropped offsets that were written in this epoch. The leader needs a higher epoch.
+    LeaderEpochUsed {
+        needed: i32,
+        got: i32,
+    },
+    NoSpace,
+    /// The segment could not be opened because too many files are open. This may be temporary.
+    OutOfFiles,
+    Offline,
+    /// The batch already had an offset when the log directory went offline. Only recovery can tell whether it was stored.
+    Unconfirmed,
+    UnknownPartition,
+    Damaged,
+    OffsetOverflow,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StoreError {
+    Io(IoError),
+    UnknownPartition,
+    Damaged,
+    Offline,
+    /// Another operation is in progress on this partition.
+    Busy,
+    OutOfRange {
+        start: u64,
+        end: u64,
+    },
+    /// Data was, or could have been, written in this epoch or a later one.
+    LeaderEpochUsed {
+        used: i32,
+        given: i32,
+    },
+}
+
+impl From<IoError> for StoreError {
+    fn from(error: IoError) -> Self {
+        Self::Io(error)
+    }
+}
+
+/// Whole batches read from segment files, exactly as stored.
+#[derive(Debug)]
+pub struct ReadBytes {
+    pub buffer: Rc<AlignedBuffer>,
+    pub size: usize,
+    /// The offset after the last batch.
+    pub next: u64,
+    /// If nonzero, the first batch has this size, exceeds the requested size and was not read. Retry with a larger limit.
+    pub required_size: usize,
+    /// The position of the batches in their segment.
+    pub at: u64,
+}
+
+impl ReadBytes {
+    pub(super) fn none(next: u64, required_size: usize) -> Self {
+        Self { buffer: Rc::new(AlignedBuffer::new(1)), size: 0, next, required_size, at: 0 }
+    }
+
+    #[must_use]
+    pub fn bytes(&self) -> &[u8] {
+        &self.buffer.bytes()[..self.size]
+    }
+}
+
+/// The batch found by a timestamp search.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TimestampMatch {
+    pub offset: u64,
+    pub timestamp: i64,
+    pub leader_epoch: i32,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ReadError {
+    Io(IoError),
+    UnknownPartition,
+    Damaged,
+    /// The offset is below the log start or above the log end.
+    OutOfRange {
+        log_start: u64,
+        end: u64,
+    },
+    /// A stored batch failed validation. It is neither served nor skipped.
+    Corrupt {
+        offset: u64,
+        segment: u64,
+        position: u64,
+    },
+}
+
+impl From<IoError> for ReadError {
+    fn from(error: IoError) -> Self {
+        Self::Io(error)
+    }
+}

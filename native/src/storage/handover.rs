@@ -1,0 +1,199 @@
+//! Moves a partition between two running shards of a node (DURABILITY.md rule 11). The owner of the shards relays the
+//! messages between their threads.
+//!
+//! ```text
+//!   old shard                                             new shard
+//!   release: paused ─► drained ─► checkpointed
+//!     ─► fence entry durable ─► Released(handover) ─────► adopt: paused ─► adopt entry durable ─► Done; appends resume
+//!   forget ◄──────────────────────────────────────────── Settled: its own checkpoint is durable
+//!     ─► checkpoint without it is durable ─► Forgotten ─► settle: may now be deleted or moved again
+//! ```
+//! At all times some durable checkpoint contains the partition up to its last ownership change: first only the old shard's,
+//! then both, then only the new shard's. Recovery trusts the highest ownership number, regardless of the order in which it
+//! reads the journals, so a crash at any point leaves the partition with one of the two shards.
+
+use super::replay::Replay;
+use super::{Event, JournalTag, ReadError, Store, StoreError};
+use crate::storage::journal::checkpoint::PartitionRecord;
+use crate::storage::journal::entry::{Entry, EntryKind};
+use crate::storage::log::config::LogConfig;
+use crate::storage::log::ids::PartitionId;
+use crate::storage::log::partition::{LogPosition, Partition};
+use std::collections::BTreeMap;
+
+/// The partition state that the next owner needs. The files themselves do not move.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Handover {
+    pub record: PartitionRecord,
+    pub config: LogConfig,
+    /// The epoch in which this node leads the partition. A move changes the owning shard but not the leader.
+    pub leader_epoch: i32,
+    pub has_assigned_epoch: bool,
+    pub leader_epoch_min: i32,
+}
+
+/// A message to relay to the other shard.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HandoverStep {
+    Released {
+        request_id: u64,
+        handover: Box<Handover>,
+    },
+    Settled {
+        id: PartitionId,
+    },
+    Forgotten {
+        request_id: u64,
+    },
+    /// This shard is offline and will not checkpoint the adopted partition in this run, so the previous owner must keep its
+    /// record.
+    SettleFailed {
+        id: PartitionId,
+    },
+    /// This shard is offline, so its checkpoints list the partition until the next start. The partition cannot move again
+    /// until then.
+    ForgetFailed {
+        request_id: u64,
+    },
+}
+
+#[derive(Default)]
+pub(super) struct Handovers {
+    /// Checkpoint records of partitions that have moved, or are moving, to another shard.
+    released: BTreeMap<PartitionId, PartitionRecord>,
+    /// Handle and request id of each adoption whose journal entry is not durable yet.
+    arriving: Vec<(u32, u64)>,
+    /// Adopted partitions that no durable checkpoint of this shard contains yet.
+    unsettled: Vec<(u32, PartitionId)>,
+    /// Requests waiting for a checkpoint that omits their partition: those made before the current checkpoint started, and
+    /// those made since.
+    forgetting: Vec<u64>,
+    forgetting_next: Vec<u64>,
+    steps: Vec<HandoverStep>,
+}
+
+impl Handovers {
+    pub fn release(&mut self, record: PartitionRecord) {
+        self.released.insert(record.id, PartitionRecord { is_released: true, ..record });
+    }
+
+    /// The records of released partitions, which every checkpoint includes in addition to the shard's own partitions.
+    pub fn records(&self) -> impl Iterator<Item = PartitionRecord> + '_ {
+        self.released.values().cloned()
+    }
+
+    /// Called when a checkpoint starts. Every entry queued so far precedes that checkpoint's replay start.
+    pub fn on_checkpoint_start(&mut self) {
+        self.forgetting.append(&mut self.forgetting_next);
+    }
+
+    /// Called when the store goes offline. Fails every step that waits for the journal or a checkpoint, and returns the
+    /// failed adoptions.
+    pub fn fail_pending(&mut self) -> Vec<(u32, u64)> {
+        let unsettled = self.unsettled.drain(..).map(|(_, id)| HandoverStep::SettleFailed { id });
+        self.steps.extend(unsettled);
+        let failed = self.forgetting.drain(..).chain(self.forgetting_next.drain(..));
+        self.steps.extend(failed.map(|request_id| HandoverStep::ForgetFailed { request_id }));
+        std::mem::take(&mut self.arriving)
+    }
+
+    pub fn on_checkpoint_durable(&mut self, is_checkpointed: impl Fn(u32) -> bool) {
+        let (settled, unsettled): (Vec<_>, Vec<_>) = self.unsettled.drain(..).partition(|(handle, _)| is_checkpointed(*handle));
+        self.unsettled = unsettled;
+        self.steps.extend(settled.into_iter().map(|(_, id)| HandoverStep::Settled { id }));
+        self.steps.extend(self.forgetting.drain(..).map(|request_id| HandoverStep::Forgotten { request_id }));
+    }
+}
+
+impl Store {
+    pub fn take_handover_steps(&mut self) -> Vec<HandoverStep> {
+        std::mem::take(&mut self.handovers.steps)
+    }
+
+    /// Removes a released partition from this shard and emits its handover. It has no readers or syncs left, and its record
+    /// holds all its state.
+    pub(super) fn hand_over(&mut self, handle: u32, request_id: u64) {
+        self.close_files_of(handle);
+        self.drop_indexes_of(handle);
+        self.fail_parked_reads(handle, &ReadError::UnknownPartition);
+        let state = self.partitions.take(handle);
+        self.by_id.remove(&state.id);
+        let record = self.handovers.released[&state.id].clone();
+        let Partition { config, leader_epoch, has_assigned_epoch, leader_epoch_min, .. } = state;
+        let handover = Handover { record, config, leader_epoch, has_assigned_epoch, leader_epoch_min };
+        self.handovers.steps.push(HandoverStep::Released { request_id, handover: Box::new(handover) });
+    }
+
+    /// Adopts a partition. Its appends wait until the adoption is durable, which is reported by `Done` with the request id.
+    ///
+    /// # Errors
+    /// Fails if this store is offline or the record is not a valid handover record.
+    pub fn adopt(&mut self, request_id: u64, handover: &Handover) -> Result<u32, StoreError> {
+        if self.offline.is_some() {
+            return Err(StoreError::Offline);
+        }
+        let replay = Replay::from_record(&handover.record, handover.config, &[], self.now.wall_ms);
+        let mut partition = replay.map_err(|_| StoreError::Damaged)?.into_partition(handover.leader_epoch);
+        partition.leader_epoch_min = handover.leader_epoch_min;
+        partition.has_assigned_epoch = handover.has_assigned_epoch;
+        partition.ownership += 1;
+        partition.is_paused = true;
+        partition.is_arriving = true;
+        partition.is_move_pending = true;
+        // No checkpoint of this shard includes its segments yet.
+        (partition.checkpointed, partition.previously_checkpointed) = (LogPosition::default(), LogPosition::default());
+        let now_ms = self.now.monotonic_ms as i64;
+        partition.segments.iter_mut().for_each(|segment| segment.created_ms = now_ms);
+        let entry = Entry {
+            ownership: partition.ownership,
+            value: partition.log_start,
+            ..Entry::control(EntryKind::Adopt, partition.id, partition.end, partition.end)
+        };
+        let after = LogPosition { sequence: self.journal.sequence_next(), ..partition.appended };
+        partition.appended = after;
+        // If this shard released the partition earlier, the incoming record supersedes that one.
+        self.handovers.released.remove(&partition.id);
+        let handle = self.add(partition);
+        self.handovers.arriving.push((handle, request_id));
+        self.journal.stage(entry, None, JournalTag::Adopted { partition: handle, request_id, after });
+        Ok(handle)
+    }
+
+    pub(super) fn adopted(&mut self, handle: u32, request_id: u64, after: LogPosition) {
+        // The adoption was already failed when the store went offline.
+        if self.offline.is_some() {
+            return;
+        }
+        self.handovers.arriving.retain(|(arriving, _)| *arriving != handle);
+        self.advance_sequence(handle, after.sequence);
+        let state = self.live(handle);
+        // The previous owner synced everything up to here.
+        state.synced.sequence = after.sequence;
+        state.is_paused = false;
+        state.is_arriving = false;
+        let id = state.id;
+        self.handovers.unsettled.push((handle, id));
+        self.retry.push_back(handle);
+        self.checkpointer.note_change();
+        self.request_checkpoint();
+        self.events.push(Event::Done { partition: handle, request_id });
+    }
+
+    /// Drops a released partition from this shard's future checkpoints, because its new owner has checkpointed it.
+    pub fn forget(&mut self, request_id: u64, id: &PartitionId) {
+        if self.offline.is_some() {
+            return self.handovers.steps.push(HandoverStep::ForgetFailed { request_id });
+        }
+        self.handovers.released.remove(id);
+        self.handovers.forgetting_next.push(request_id);
+        self.checkpointer.note_change();
+        self.request_checkpoint();
+    }
+
+    /// Completes a move. No other shard's checkpoint lists the partition any more.
+    pub fn settle(&mut self, id: &PartitionId) {
+        if let Some(handle) = self.handle(id) {
+            self.live(handle).is_move_pending = false;
+        }
+    }
+}

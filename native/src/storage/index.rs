@@ -1,0 +1,245 @@
+//! Manages the sparse segment indexes. An index is built during appends, saved when its segment is rolled, and loaded or
+//! rebuilt when a read finds it missing, incomplete or wrong.
+
+use super::walk::{self, SegmentFile, WalkStart};
+use super::{ReadError, Store, TaskResult};
+use crate::io::disk::task::Files;
+use crate::io::{FileId, IoResult, OpenMode};
+use crate::protocol::records::batch::BatchHeader;
+use crate::storage::log::offset_index::{OffsetIndex, ScanStart, CHUNK_SIZE, INTERVAL_DEFAULT};
+use crate::storage::log::open_files::FileKey;
+use crate::storage::log::partition::Partition;
+use std::path::{Path, PathBuf};
+
+/// Maximum number of indexes of sealed segments kept in memory.
+const SEALED_MAX: usize = 64;
+
+impl Store {
+    pub(super) fn index_path(&mut self, key: FileKey) -> PathBuf {
+        let id = self.live(key.partition).id;
+        self.paths.index(&id, key.base)
+    }
+
+    /// Indexes an appended batch if the index covers everything before it. Otherwise a later read completes the index.
+    pub(super) fn add_to_index(&mut self, key: FileKey, header: &BatchHeader, position: u64, interval: u32) {
+        if position == 0 {
+            self.indexes.insert(key, OffsetIndex::new(key.base as i64, interval));
+        }
+        let Some(index) = self.indexes.get_mut(&key) else { return };
+        if u64::from(index.covered_to()) == position && index.fits(header) {
+            index.add_batch(header, position as u32);
+        }
+    }
+
+    /// Writes the index to its file and frees its saved entries. No sync is needed because the file is validated on load.
+    /// Called when a segment is sealed, and when an idle partition has a large index.
+    pub(super) fn save_index(&mut self, key: FileKey) {
+        let Some(index) = self.indexes.get_mut(&key) else { return };
+        let bytes = index.encode_unsaved();
+        let position = u64::from(index.first_unsaved_chunk()) * CHUNK_SIZE as u64;
+        index.mark_saved();
+        index.evict();
+        let path = self.index_path(key);
+        let files = self.files.clone();
+        self.trim_indexes();
+        self.live(key.partition).index_writes_in_flight += 1;
+        self.tasks.spawn(self.io.as_mut(), async move {
+            TaskResult::IndexWritten { partition: key.partition, result: write_index(&files, &path, position, bytes).await }
+        });
+    }
+
+    /// Saves and evicts the active segment's index if it is large. Called for partitions that were idle since their checkpoint.
+    pub(super) fn evict_idle_index(&mut self, partition: u32) {
+        const IDLE_ENTRIES_MAX: usize = 256;
+        let Some(base) = self.partition(partition).and_then(|state| state.active()).map(|segment| segment.base) else { return };
+        let key = FileKey { partition, base };
+        if self.indexes.get(&key).is_some_and(|index| index.in_memory_count() > IDLE_ENTRIES_MAX) {
+            self.save_index(key);
+        }
+    }
+
+    fn trim_indexes(&mut self) {
+        if self.indexes.len() <= SEALED_MAX + self.by_id.len() {
+            return;
+        }
+        let partitions = &self.partitions;
+        self.indexes.retain(|key, _| {
+            let active = partitions.get(key.partition).and_then(Partition::active);
+            active.is_some_and(|segment| segment.base == key.base)
+        });
+    }
+
+    /// Prepares an index lookup for a task that reads a segment. If the in-memory index covers the whole file, or enough for
+    /// this lookup, the start position is resolved now. Otherwise the task takes the index and completes it, and concurrent
+    /// readers find none. `is_sufficient` keeps the readers of a busy segment from doing that in turn.
+    pub(super) fn index_lookup<F: Fn(&OffsetIndex) -> WalkStart>(
+        &mut self,
+        key: FileKey,
+        segment: SegmentFile,
+        is_sufficient: impl Fn(&OffsetIndex) -> bool,
+        find: F,
+    ) -> IndexLookup<F> {
+        let covers_enough = |index: &OffsetIndex| u64::from(index.covered_to()) >= segment.size || is_sufficient(index);
+        let start = self.indexes.get(&key).filter(|index| !index.is_evicted() && covers_enough(index)).map(&find);
+        let index = if start.is_some() { None } else { self.indexes.remove(&key) };
+        IndexLookup { find, start, index, path: self.index_path(key) }
+    }
+
+    /// Stores an index that a task completed, if it covers more than the current one.
+    pub(super) fn put_index(&mut self, key: FileKey, index: Option<OffsetIndex>) {
+        let Some(index) = index else { return };
+        let is_segment_there =
+            self.partition(key.partition).is_some_and(|state| state.segments.iter().any(|segment| segment.base == key.base));
+        let is_longer = self.indexes.get(&key).is_none_or(|known| known.covered_to() < index.covered_to());
+        if is_segment_there && is_longer {
+            self.indexes.insert(key, index);
+            self.trim_indexes();
+        }
+    }
+
+    pub(super) fn drop_index(&mut self, partition: u32, base: u64) {
+        self.indexes.remove(&FileKey { partition, base });
+    }
+
+    pub(super) fn drop_indexes_of(&mut self, partition: u32) {
+        self.indexes.retain(|key, _| key.partition != partition);
+    }
+}
+
+/// An index lookup for a background task: either a resolved start position, or an index to complete first.
+pub(super) struct IndexLookup<F> {
+    find: F,
+    start: Option<WalkStart>,
+    index: Option<OffsetIndex>,
+    path: PathBuf,
+}
+
+impl<F: Fn(&OffsetIndex) -> WalkStart> IndexLookup<F> {
+    /// Calls `scan` with the start position from the index. If that position is not a valid batch, rebuilds the index and
+    /// calls it again. Also returns the index if it had to be completed or rebuilt.
+    pub async fn run<T>(
+        self,
+        files: &Files,
+        file: FileId,
+        segment: SegmentFile,
+        scan: impl AsyncFn(WalkStart) -> Result<T, ReadError>,
+    ) -> (Result<T, ReadError>, Option<OffsetIndex>) {
+        let Self { find, start, index, path } = self;
+        let completed = match start {
+            Some(start) => Ok((start, None)),
+            None => complete(files, file, segment, index, &path).await.map(|index| (find(&index), Some(index))),
+        };
+        let (start, index) = match completed {
+            Ok(completed) => completed,
+            Err(error) => return (Err(error), None),
+        };
+        match scan(start).await {
+            // Either the log is corrupt or the index has diverged. Rebuilding the index from the log shows which.
+            Err(ReadError::Corrupt { .. }) if start.position > 0 => match rebuild(files, file, segment).await {
+                Ok(index) => (scan(find(&index)).await, Some(index)),
+                Err(error) => (Err(error), None),
+            },
+            result => (result, index),
+        }
+    }
+}
+
+/// Where to start scanning for the batch that contains `offset`.
+pub(super) fn start_at_offset(index: &OffsetIndex, segment: SegmentFile, offset: u64) -> WalkStart {
+    start_of(index.find_offset(offset as i64), segment)
+}
+
+/// Where to start scanning for the first batch at or above `offset` that may have a record at or after `timestamp`.
+pub(super) fn start_at_timestamp(index: &OffsetIndex, segment: SegmentFile, timestamp: i64, offset: u64) -> WalkStart {
+    let by_time = match index.find_timestamp(timestamp) {
+        // No indexed batch matches. The index covers the whole segment or ends at a corrupt batch, which must not be skipped.
+        ScanStart::Absent => WalkStart { position: u64::from(index.covered_to()), offset: segment.base, is_exact: false },
+        found => start_of(found, segment),
+    };
+    let by_offset = start_at_offset(index, segment, offset);
+    if by_offset.position > by_time.position {
+        by_offset
+    } else {
+        by_time
+    }
+}
+
+fn start_of(found: ScanStart, segment: SegmentFile) -> WalkStart {
+    match found {
+        ScanStart::Position { position, base_offset } => {
+            WalkStart { position: u64::from(position), offset: base_offset as u64, is_exact: position > 0 }
+        }
+        ScanStart::Absent | ScanStart::Evicted => WalkStart::of(segment),
+    }
+}
+
+async fn write_index(files: &Files, path: &Path, position: u64, bytes: Vec<u8>) -> IoResult<()> {
+    let mut buffer = crate::io::AlignedBuffer::new(bytes.len());
+    buffer.bytes_mut()[..bytes.len()].copy_from_slice(&bytes);
+    let file = files.open(path, OpenMode::Write).await?;
+    let written = files.write(file, position, &[buffer.io_slice(0, bytes.len())], None).await;
+    files.close(file).await?;
+    written
+}
+
+/// Rebuilds the index from the log, ignoring the index file.
+async fn rebuild(files: &Files, file: FileId, segment: SegmentFile) -> Result<OffsetIndex, ReadError> {
+    extend_to_damage(files, file, segment, OffsetIndex::new(segment.base as i64, INTERVAL_DEFAULT)).await
+}
+
+/// Returns an index of the whole segment. It starts from `known` or from the index file and scans the remainder of the log.
+/// An index that contradicts the log is discarded and rebuilt.
+async fn complete(
+    files: &Files,
+    file: FileId,
+    segment: SegmentFile,
+    known: Option<OffsetIndex>,
+    path: &Path,
+) -> Result<OffsetIndex, ReadError> {
+    let base = segment.base as i64;
+    let known = match known {
+        Some(index) if !index.is_evicted() => index,
+        evicted => {
+            // Treat an unreadable index file as missing.
+            let bytes = files.read_file(path).await.ok().flatten().unwrap_or_default();
+            // Prefer restoring the evicted index, because entries added since it was saved are not in the file.
+            let restored = evicted.and_then(|mut index| index.restore(&bytes).is_ok().then_some(index));
+            restored.unwrap_or_else(|| OffsetIndex::load(&bytes, base, INTERVAL_DEFAULT, segment.size as u32).index)
+        }
+    };
+    match extend(files, file, segment, known).await {
+        Err(ReadError::Corrupt { .. }) => rebuild(files, file, segment).await,
+        other => other,
+    }
+}
+
+async fn extend(files: &Files, file: FileId, segment: SegmentFile, mut index: OffsetIndex) -> Result<OffsetIndex, ReadError> {
+    let position = u64::from(index.covered_to());
+    let start = WalkStart { position, offset: segment.base, is_exact: false };
+    if position < segment.size {
+        walk::headers_of(files, file, segment, start, |header, position| try_add_batch(&mut index, header, position)).await?;
+    }
+    Ok(index)
+}
+
+/// Like `extend`, but stops at a corrupt batch instead of failing, so that the batches before it can still be served.
+async fn extend_to_damage(
+    files: &Files,
+    file: FileId,
+    segment: SegmentFile,
+    mut index: OffsetIndex,
+) -> Result<OffsetIndex, ReadError> {
+    let start = WalkStart::of(segment);
+    match walk::headers_of(files, file, segment, start, |header, position| try_add_batch(&mut index, header, position)).await {
+        Ok(()) | Err(ReadError::Corrupt { .. }) => Ok(index),
+        Err(error) => Err(error),
+    }
+}
+
+fn try_add_batch(index: &mut OffsetIndex, header: &BatchHeader, position: u64) -> bool {
+    let fits = index.fits(header);
+    if fits {
+        index.add_batch(header, position as u32);
+    }
+    fits
+}

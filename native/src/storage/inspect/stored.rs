@@ -1,0 +1,89 @@
+//! Reads and verifies every batch in a partition's segment files.
+
+use super::{Finding, InspectedBatch};
+use crate::io::disk::task::Files;
+use crate::io::{FileId, OpenMode};
+use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
+use crate::storage::log::ids::PartitionId;
+use crate::storage::log::partition::Partition;
+use crate::storage::log::segment::{DataPaths, Segment};
+use crate::storage::walk::{is_batch_valid, Chunk};
+use crate::storage::ReadError;
+
+/// The partition state that the scan needs.
+pub(super) struct StoredLog {
+    pub id: PartitionId,
+    pub log_start: u64,
+    pub segments: Vec<Segment>,
+}
+
+#[derive(Default)]
+pub(super) struct Batches {
+    pub batches: Vec<InspectedBatch>,
+    pub findings: Vec<Finding>,
+}
+
+impl StoredLog {
+    /// Selects the partition's non-empty segments, or just the segment `only`.
+    pub fn of(partition: &Partition, only: Option<u64>) -> Self {
+        let wanted = |segment: &&Segment| segment.size > 0 && only.is_none_or(|base| base == segment.base);
+        let segments = partition.segments.iter().filter(wanted).copied().collect();
+        Self { id: partition.id, log_start: partition.log_start, segments }
+    }
+
+    pub async fn read(&self, files: &Files, paths: &DataPaths) -> Result<Batches, ReadError> {
+        let mut found = Batches::default();
+        for segment in &self.segments {
+            let file = files.open(&paths.log(&self.id, segment.base), OpenMode::Read).await?;
+            let read = self.read_segment(files, file, segment, &mut found).await;
+            files.close(file).await?;
+            read?;
+        }
+        Ok(found)
+    }
+
+    async fn read_segment(&self, files: &Files, file: FileId, segment: &Segment, found: &mut Batches) -> Result<(), ReadError> {
+        let mut chunk = Chunk::new(file, segment.size);
+        let mut position = 0;
+        let mut offset = segment.base;
+        while position < segment.size {
+            let damaged = Finding::CorruptBatch { partition: self.id, segment: segment.base, position, offset };
+            let parsed = chunk.bytes(files, position, HEADER_SIZE).await?.and_then(|bytes| parse_ordered_header(bytes, offset));
+            let Some(header) = parsed.filter(|header| position + u64::from(header.size) <= segment.size) else {
+                // Without a valid header, the position of the next batch is unknown.
+                found.findings.push(damaged);
+                return Ok(());
+            };
+            let size = header.size as usize;
+            let is_valid = chunk.bytes(files, position, size).await?.is_some_and(|bytes| is_batch_valid(&bytes[..size], &header));
+            // Batches below the log start are never read, so they are not reported.
+            if header.next_offset() as u64 > self.log_start {
+                match is_valid {
+                    true => found.batches.push(self.describe(&header, segment.base, position)),
+                    false => found.findings.push(damaged),
+                }
+            }
+            position += u64::from(header.size);
+            offset = header.next_offset() as u64;
+        }
+        Ok(())
+    }
+
+    fn describe(&self, header: &BatchHeader, segment: u64, position: u64) -> InspectedBatch {
+        InspectedBatch {
+            partition: self.id,
+            base: header.base_offset as u64,
+            last: header.next_offset() as u64 - 1,
+            leader_epoch: header.leader_epoch,
+            crc: header.crc,
+            segment,
+            position,
+            size: header.size,
+        }
+    }
+}
+
+fn parse_ordered_header(bytes: &[u8], offset: u64) -> Option<BatchHeader> {
+    let header = BatchHeader::parse(bytes).ok()?;
+    (header.base_offset as u64 >= offset && header.last_offset_delta >= 0).then_some(header)
+}

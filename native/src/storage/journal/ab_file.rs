@@ -1,0 +1,213 @@
+//! An A/B file: a small record written alternately to two checksummed files, so that a torn write leaves the other copy
+//! intact.
+//!
+//! ```text
+//! magic u32 · format u16 · zero u16 · generation u64 · size u32 · payload · CRC of all before u32
+//! ```
+
+use super::fields::{FieldReader, FieldWriter};
+use crate::io::disk::task::Files;
+use crate::io::{IoResult, OpenMode};
+use crate::protocol::records::crc32c::crc32c;
+use std::path::{Path, PathBuf};
+
+/// The format version of the whole data directory. An older program sees it here first, before it could mistake data it does
+/// not understand for the end of a journal.
+///
+/// - 2: the batches of a small journal write start in its header block.
+/// - 3: a journal write may contain a direct append descriptor instead of a batch.
+const FORMAT: u16 = 3;
+const FORMAT_OLDEST: u16 = 1;
+
+/// The paths of the two copies, and which one is written next.
+#[derive(Clone, Debug)]
+pub struct AbFile {
+    magic: u32,
+    paths: [PathBuf; 2],
+    /// Which copies could not be read. Such a file is replaced instead of overwritten, because a partial write to a bad
+    /// block fails.
+    are_unreadable: [bool; 2],
+    /// Generation of the newest copy, or 0 if there is none. Odd generations are stored in the second file.
+    pub generation: u64,
+}
+
+/// One copy with a valid checksum.
+#[derive(Debug)]
+pub struct ValidCopy {
+    pub generation: u64,
+    pub payload: Vec<u8>,
+}
+
+/// The result of reading both copies.
+#[derive(Debug, Default)]
+pub struct Copies {
+    /// The valid copies, newest first.
+    pub valid: Vec<ValidCopy>,
+    /// Number of files that are unreadable, or non-empty but invalid.
+    pub damaged: usize,
+    /// Set if a copy has a format version that this program does not know.
+    pub newer_format: Option<u16>,
+}
+
+impl AbFile {
+    #[must_use]
+    pub fn new(magic: u32, directory: &Path, name: &str) -> Self {
+        let paths = ["a", "b"].map(|copy| directory.join(format!("{name}.{copy}")));
+        Self { magic, paths, are_unreadable: [false; 2], generation: 0 }
+    }
+
+    #[must_use]
+    pub fn paths(&self) -> &[PathBuf; 2] {
+        &self.paths
+    }
+
+    /// Reads both copies and continues from the newest generation.
+    pub async fn read(&mut self, files: &Files) -> IoResult<Copies> {
+        let mut copies = Copies::default();
+        for (path, is_unreadable) in self.paths.iter().zip(&mut self.are_unreadable) {
+            let bytes = match files.read_file(path).await {
+                Ok(Some(bytes)) => bytes,
+                Ok(None) => continue,
+                // Treat it as damaged and rely on the other copy. Keep the file until it is next written, since the error
+                // may be transient.
+                Err(error) if error.is_unreadable() => {
+                    *is_unreadable = true;
+                    copies.damaged += 1;
+                    continue;
+                }
+                Err(error) => return Err(error),
+            };
+            // A killed process may have left the file and its directory entry only in the page cache. Sync both before the
+            // caller acts on the contents.
+            files.sync_path(path, OpenMode::Write).await?;
+            match decode(self.magic, &bytes) {
+                Decoded::Valid(copy) => copies.valid.push(copy),
+                Decoded::Newer(format) => copies.newer_format = Some(format),
+                Decoded::Damaged if bytes.is_empty() => {}
+                Decoded::Damaged => copies.damaged += 1,
+            }
+        }
+        files.sync_directory(self.paths[0].parent().expect("an A/B file must have a parent directory")).await?;
+        copies.valid.sort_by_key(|copy| std::cmp::Reverse(copy.generation));
+        self.generation = copies.valid.first().map_or(0, |copy| copy.generation);
+        Ok(copies)
+    }
+
+    fn next_copy(&self) -> usize {
+        ((self.generation + 1) % 2) as usize
+    }
+
+    /// The path and contents of the next generation. Call `advance` once that write is durable.
+    #[must_use]
+    pub fn next(&self, payload: &[u8]) -> (PathBuf, Vec<u8>) {
+        let generation = self.generation + 1;
+        let mut fields = FieldWriter { bytes: Vec::with_capacity(payload.len() + 24) };
+        fields.u32(self.magic);
+        fields.u16(FORMAT);
+        fields.u16(0);
+        fields.u64(generation);
+        fields.sized(payload);
+        let crc = crc32c(&fields.bytes);
+        fields.u32(crc);
+        (self.paths[self.next_copy()].clone(), fields.bytes)
+    }
+
+    pub fn advance(&mut self) {
+        self.generation += 1;
+    }
+
+    /// Writes the next generation over the older copy and makes it durable, including its directory entry.
+    pub async fn write(&mut self, files: &Files, payload: &[u8]) -> IoResult<()> {
+        let (path, bytes) = self.next(payload);
+        let copy = self.next_copy();
+        if self.are_unreadable[copy] {
+            files.remove_file(&path).await?;
+        }
+        files.write_file(&path, &bytes).await?;
+        // Only the first write of each file creates a directory entry.
+        if self.generation < 2 || self.are_unreadable[copy] {
+            files.sync_directory(path.parent().expect("an A/B file must have a parent directory")).await?;
+        }
+        self.are_unreadable[copy] = false;
+        self.advance();
+        Ok(())
+    }
+
+    /// Like `write`, but always syncs the directory. Recovery uses it because it cannot know whether the file existed.
+    pub async fn write_and_sync_directory(&mut self, files: &Files, payload: &[u8]) -> IoResult<()> {
+        self.write(files, payload).await?;
+        files.sync_directory(self.paths[0].parent().expect("an A/B file must have a parent directory")).await
+    }
+}
+
+fn decode(magic: u32, bytes: &[u8]) -> Decoded {
+    let mut fields = FieldReader::new(bytes);
+    let parsed = (|| {
+        let found = fields.u32()?;
+        let format = fields.u16()?;
+        fields.u16()?;
+        let generation = fields.u64()?;
+        let payload = fields.sized()?.to_vec();
+        let covered = bytes.len() - fields.left();
+        (fields.u32()? == crc32c(&bytes[..covered]) && found == magic).then_some((format, generation, payload))
+    })();
+    match parsed {
+        Some((FORMAT_OLDEST..=FORMAT, generation, payload)) => Decoded::Valid(ValidCopy { generation, payload }),
+        Some((format, ..)) => Decoded::Newer(format),
+        None => Decoded::Damaged,
+    }
+}
+
+enum Decoded {
+    Valid(ValidCopy),
+    Newer(u16),
+    Damaged,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::io::disk::sim::{FaultPlan, SimDisk, SimIo};
+    use crate::io::disk::task::block_on;
+
+    /// Reads an A/B file whose only copy was written in `format`.
+    fn read_of_format(format: u16) -> Copies {
+        let disk = SimDisk::seeded(0);
+        let (path, mut bytes) = AbFile::new(7, Path::new("/d"), "twin").next(b"payload");
+        bytes[4..6].copy_from_slice(&format.to_le_bytes());
+        let covered = bytes.len() - 4;
+        let crc = crc32c(&bytes[..covered]);
+        bytes[covered..].copy_from_slice(&crc.to_le_bytes());
+        disk.put_file(&path, &bytes);
+        block_on(&mut SimIo::new(&disk), |files| async move {
+            AbFile::new(7, Path::new("/d"), "twin").read(&files).await.expect("a disk without faults")
+        })
+    }
+
+    #[test]
+    fn an_unreadable_copy_falls_back_to_the_other() {
+        let disk = SimDisk::seeded(0);
+        let directory = Path::new("/d");
+        disk.put_dir(directory);
+        let read = || -> IoResult<(usize, usize)> {
+            block_on(&mut SimIo::new(&disk), |files| async move {
+                let mut ab_file = AbFile::new(7, directory, "twin");
+                let copies = ab_file.read(&files).await?;
+                ab_file.write(&files, b"payload").await?;
+                Ok((copies.valid.len(), copies.damaged))
+            })
+        };
+        assert_eq!([read(), read(), read()], [Ok((0, 0)), Ok((1, 0)), Ok((2, 0))]);
+        disk.set_faults(FaultPlan::new().bad_block("twin.a", 0));
+        assert_eq!(read(), Ok((1, 1)));
+    }
+
+    #[test]
+    fn reads_older_formats_and_reports_newer_ones_separately_from_damage() {
+        for format in FORMAT_OLDEST..=FORMAT {
+            assert_eq!(read_of_format(format).valid[0].payload, b"payload");
+        }
+        let newer = read_of_format(FORMAT + 1);
+        assert_eq!((newer.valid.len(), newer.damaged, newer.newer_format), (0, 0, Some(FORMAT + 1)));
+    }
+}

@@ -1,0 +1,178 @@
+//! A journal entry. Each entry in a journal write's header describes one operation on one partition and locates its payload.
+//!
+//! ```text
+//! kind u8 · durability u8 · flags u16 · payload position in the write u32 · sequence u64 · topic id 16 · partition u32 ·
+//! leader epoch u32 · end before u64 · offset u64 · size u32 · batch CRC u32 · value u64 · timestamp i64 · ownership u64 · CRC of these u32
+//! ```
+
+use super::fields::{FieldReader, FieldWriter};
+use crate::protocol::records::crc32c::crc32c;
+use crate::storage::log::ids::{PartitionId, TopicId};
+
+pub const ENTRY_SIZE: usize = 92;
+
+/// Flag bits.
+const BEGINS_SEGMENT: u16 = 1;
+const DIRECT_APPEND: u16 = 2;
+
+/// What an acknowledgement from a partition guarantees (DURABILITY.md rule 13).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub enum Durability {
+    /// Acknowledged once the data is on stable storage.
+    #[default]
+    Fsync,
+    /// Acknowledged once the data is in the page cache (and, in a cluster, on the replicas). Survives kill -9 but not a
+    /// power loss.
+    Buffered,
+}
+
+impl Durability {
+    #[must_use]
+    pub fn code(self) -> u8 {
+        match self {
+            Self::Fsync => 0,
+            Self::Buffered => 1,
+        }
+    }
+
+    #[must_use]
+    pub fn from_code(code: u8) -> Option<Self> {
+        [Self::Fsync, Self::Buffered].into_iter().find(|durability| durability.code() == code)
+    }
+}
+
+/// The type of an entry, which determines the meaning of its `offset` and `value` fields.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EntryKind {
+    /// A batch with base offset `offset`. `value` is the offset after its last record.
+    Batch,
+    /// The partition is about to be truncated to end at `offset`, which is byte `size` of segment `value`. Replay truncates
+    /// there without inspecting the files, because they may hold data written after this or a later truncation.
+    Truncate,
+    /// The truncation to `offset` is complete and synced. Only `buffered` partitions write this entry.
+    TruncateDone,
+    /// The log start offset advances to `offset`.
+    LogStart,
+    /// The durability changes at `offset`, the log end. Everything below is synced, so this is the new recovery point.
+    Durability,
+    /// All data is dropped, and the empty partition continues at `offset`.
+    Reset,
+    /// No more entries follow under this ownership number. A checkpoint contains the partition up to `offset`, its log end.
+    Fence,
+    /// The partition continues in this journal under the entry's ownership number, which is one above the previous one.
+    /// `offset` is its log end and recovery point, and `value` is its log start.
+    Adopt,
+}
+
+const KINDS: [(EntryKind, u8); 8] = [
+    (EntryKind::Batch, 1),
+    (EntryKind::Truncate, 2),
+    (EntryKind::TruncateDone, 3),
+    (EntryKind::LogStart, 4),
+    (EntryKind::Durability, 5),
+    (EntryKind::Reset, 6),
+    (EntryKind::Fence, 7),
+    (EntryKind::Adopt, 8),
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Entry {
+    pub kind: EntryKind,
+    pub durability: Durability,
+    /// The batch is the first of a new segment. Replay rolls at the same points as the log did, so it rebuilds the same files.
+    pub begins_segment: bool,
+    /// The batch was written directly to its segment, and the payload is a descriptor of its location (see
+    /// `storage/journal/direct_append.rs`).
+    pub is_direct_append: bool,
+    /// Position of the batch or its descriptor, relative to the start of the journal write.
+    pub payload_position: u32,
+    /// The shard sequence, assigned when the entry is appended. One counter covers all rings of the shard.
+    pub sequence: u64,
+    pub partition: PartitionId,
+    pub leader_epoch: i32,
+    /// The partition's log end before this entry. Recovery uses it to check that entries are contiguous.
+    pub end_before: u64,
+    pub offset: u64,
+    pub size: u32,
+    pub batch_crc: u32,
+    pub value: u64,
+    /// The batch's largest timestamp. For a truncation, the largest timestamp that remains in the last segment.
+    pub timestamp: i64,
+    /// The partition's ownership number (rule 11).
+    pub ownership: u64,
+}
+
+impl Entry {
+    /// Creates a control entry, which has no payload.
+    #[must_use]
+    pub fn control(kind: EntryKind, partition: PartitionId, end_before: u64, offset: u64) -> Self {
+        Self {
+            kind,
+            durability: Durability::Fsync,
+            begins_segment: false,
+            is_direct_append: false,
+            payload_position: 0,
+            sequence: 0,
+            partition,
+            leader_epoch: -1,
+            end_before,
+            offset,
+            size: 0,
+            batch_crc: 0,
+            value: 0,
+            timestamp: -1,
+            ownership: 0,
+        }
+    }
+
+    /// Appends `ENTRY_SIZE` bytes.
+    pub fn encode(&self, fields: &mut FieldWriter) {
+        let from = fields.bytes.len();
+        let code = KINDS.iter().find(|(kind, _)| *kind == self.kind).map(|(_, code)| *code).expect("every kind has a code");
+        fields.u8(code);
+        fields.u8(self.durability.code());
+        fields.u16(u16::from(self.begins_segment) * BEGINS_SEGMENT + u16::from(self.is_direct_append) * DIRECT_APPEND);
+        fields.u32(self.payload_position);
+        fields.u64(self.sequence);
+        fields.raw(&self.partition.topic.0);
+        fields.u32(self.partition.index);
+        fields.u32(self.leader_epoch as u32);
+        fields.u64(self.end_before);
+        fields.u64(self.offset);
+        fields.u32(self.size);
+        fields.u32(self.batch_crc);
+        fields.u64(self.value);
+        fields.u64(self.timestamp as u64);
+        fields.u64(self.ownership);
+        let crc = crc32c(&fields.bytes[from..]);
+        fields.u32(crc);
+    }
+
+    /// Returns `None` if the bytes are not a valid entry, for example because of a wrong CRC or an unknown kind.
+    #[must_use]
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let bytes = bytes.get(..ENTRY_SIZE)?;
+        let mut fields = FieldReader::new(bytes);
+        let code = fields.u8()?;
+        let durability = fields.u8()?;
+        let flags = Some(fields.u16()?).filter(|flags| flags & !(BEGINS_SEGMENT | DIRECT_APPEND) == 0)?;
+        let entry = Self {
+            kind: KINDS.iter().find(|(_, known)| *known == code)?.0,
+            durability: Durability::from_code(durability)?,
+            begins_segment: flags & BEGINS_SEGMENT != 0,
+            is_direct_append: flags & DIRECT_APPEND != 0,
+            payload_position: fields.u32()?,
+            sequence: fields.u64()?,
+            partition: PartitionId { topic: TopicId(fields.array()?), index: fields.u32()? },
+            leader_epoch: fields.u32()? as i32,
+            end_before: fields.u64()?,
+            offset: fields.u64()?,
+            size: fields.u32()?,
+            batch_crc: fields.u32()?,
+            value: fields.u64()?,
+            timestamp: fields.u64()? as i64,
+            ownership: fields.u64()?,
+        };
+        (fields.u32()? == crc32c(&bytes[..ENTRY_SIZE - 4])).then_some(entry)
+    }
+}

@@ -1,0 +1,145 @@
+//! Space allocation in the circular journal file: where the next write goes and what a checkpoint frees. This module does no
+//! I/O.
+//!
+//! ```text
+//!   start            tail ──────── live writes ───────► head              written end      size max
+//!     |  free          |xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx|   free (zeros)     |  not written   |
+//!     after a wrap:
+//!     |xxxxx head  free  tail xxxxxxxxxxxxxxxxxxxxxxxxxxx|  (too short for the next one)
+//! ```
+//! A write never straddles the end of the file. A write that would reach the replay start position has to wait (rule 2).
+
+use crate::io::BLOCK_SIZE;
+use std::collections::VecDeque;
+
+/// The first block holds the file's identity.
+pub const JOURNAL_START: u64 = BLOCK_SIZE as u64;
+
+/// Overhead of a write with a single batch: one header block, and one extra block if the batch starts in the middle of a block.
+const WRITE_OVERHEAD: u64 = 2 * BLOCK_SIZE as u64;
+
+/// The largest batch that fits in an otherwise empty journal of this size.
+#[must_use]
+pub fn batch_size_max(journal_size: u64) -> u64 {
+    journal_size.saturating_sub(JOURNAL_START + WRITE_OVERHEAD) / BLOCK_SIZE as u64 * BLOCK_SIZE as u64
+}
+
+/// The smallest journal size that can hold a batch of this size.
+#[must_use]
+pub fn journal_size_min(batch_size: u64) -> u64 {
+    JOURNAL_START + WRITE_OVERHEAD + batch_size.next_multiple_of(BLOCK_SIZE as u64)
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Extent {
+    pub number: u64,
+    pub position: u64,
+    pub size: u64,
+}
+
+#[derive(Debug)]
+pub struct JournalSpace {
+    head: u64,
+    number_next: u64,
+    /// The writes that replay would need, oldest first.
+    live: VecDeque<Extent>,
+    /// Total size of `live`. It is cached because there can be thousands of writes and every tick needs it.
+    live_size: u64,
+    /// The file is pre-written up to this position. Journal writes never go beyond it.
+    pub written_end: u64,
+}
+
+impl JournalSpace {
+    #[must_use]
+    pub fn new(position: u64, number: u64, written_end: u64) -> Self {
+        Self { head: position, number_next: number, live: VecDeque::new(), live_size: 0, written_end }
+    }
+
+    /// The position for a write of this size, or `None` if it has to wait for space.
+    #[must_use]
+    pub fn position_for(&self, size: u64) -> Option<u64> {
+        let tail = self.live.front().map_or(self.head, |extent| extent.position);
+        let has_wrapped = self.live.front().is_some_and(|extent| self.head <= extent.position);
+        if has_wrapped {
+            // Strictly below, because a head equal to the tail would look like an empty journal.
+            return (self.head + size < tail).then_some(self.head);
+        }
+        if self.head + size <= self.written_end {
+            return Some(self.head);
+        }
+        // Recovery can follow the wrap only if the writes it needs are intact, so a wrapped write must not reach the tail.
+        (JOURNAL_START + size < tail || (self.live.is_empty() && JOURNAL_START + size <= self.written_end))
+            .then_some(JOURNAL_START)
+    }
+
+    /// Allocates the space at the position that `position_for` returns.
+    pub fn allocate(&mut self, size: u64) -> Option<Extent> {
+        let position = self.position_for(size)?;
+        let extent = Extent { number: self.number_next, position, size };
+        self.number_next += 1;
+        self.head = position + size;
+        self.live.push_back(extent);
+        self.live_size += size;
+        Some(extent)
+    }
+
+    /// Frees the writes up to and including `number`, which replay no longer needs.
+    pub fn free_through(&mut self, number: u64) {
+        while self.live.front().is_some_and(|extent| extent.number <= number) {
+            self.live_size -= self.live.pop_front().map_or(0, |extent| extent.size);
+        }
+    }
+
+    /// The position and number at which replay starts once all writes up to `number` are in the segments.
+    #[must_use]
+    pub fn replay_start_after(&self, number: u64) -> (u64, u64) {
+        let next = self.live.iter().find(|extent| extent.number > number);
+        next.map_or((self.head, self.number_next), |extent| (extent.position, extent.number))
+    }
+
+    #[must_use]
+    pub fn live_size(&self) -> u64 {
+        self.live_size
+    }
+
+    #[must_use]
+    pub fn number_next(&self) -> u64 {
+        self.number_next
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    proptest! {
+        /// No byte of a live write is allocated again, writes stay inside the pre-written region, and recovery's search
+        /// order (after the previous write, then at the start of the file) finds each next write.
+        #[test]
+        fn live_writes_never_overlap(steps in prop::collection::vec((1u64..30, 0usize..4), 1..200)) {
+            let block = BLOCK_SIZE as u64;
+            let mut space = JournalSpace::new(JOURNAL_START, 1, 64 * block);
+            let mut live: VecDeque<Extent> = VecDeque::new();
+            let mut end = JOURNAL_START;
+            for (blocks, frees) in steps {
+                for _ in 0..frees {
+                    if let Some(extent) = live.pop_front() { space.free_through(extent.number); }
+                }
+                let Some(extent) = space.allocate(blocks * block) else {
+                    prop_assert!(!live.is_empty() || blocks > 60, "an empty journal rejected {blocks} blocks");
+                    continue;
+                };
+                prop_assert!(extent.position == end || extent.position == JOURNAL_START);
+                prop_assert!(extent.position >= JOURNAL_START && extent.position + extent.size <= space.written_end);
+                for other in &live {
+                    let is_disjoint = extent.position + extent.size <= other.position || other.position + other.size <= extent.position;
+                    prop_assert!(is_disjoint, "{:?} overlaps {:?}", extent, other);
+                }
+                end = extent.position + extent.size;
+                live.push_back(extent);
+                prop_assert_eq!(space.live_size(), live.iter().map(|extent| extent.size).sum::<u64>());
+            }
+        }
+    }
+}

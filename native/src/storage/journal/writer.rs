@@ -1,0 +1,538 @@
+//! The write-ahead journal of one shard. It batches entries into journal writes (group commit), keeps several writes in
+//! flight and acknowledges them in order.
+//!
+//! ```text
+//!   stage(entry, payload, tag) ─► group ─► write n   in flight ─┐
+//!                                 group ─► write n+1 in flight ─┼─► complete, in any order
+//!                                                               └─► acknowledged in number order: tags
+//! ```
+//! Runs on the shard thread, and owns the journal file and the write buffers. Payloads stay in ring memory, which the caller
+//! must keep pinned until their tags are returned.
+
+use super::entry::{Entry, EntryKind};
+use super::group::Group;
+use super::header::{encode_header, entries_end, Incarnation, JournalWriteHeader};
+use super::space::{JournalSpace, JOURNAL_START};
+use super::write_memory::{WriteBuffer, WriteMemory};
+use crate::io::{AlignedBuffer, FileId, Io, IoError, IoResult, Op, RawSlice, SyncMethod, Token, BLOCK_SIZE};
+use crate::latency_histogram::LatencyHistogram;
+use std::collections::VecDeque;
+use std::time::Instant;
+
+#[derive(Clone, Copy, Debug)]
+pub struct JournalConfig {
+    /// Maximum size of the journal file.
+    pub size_max: u64,
+    /// A checkpoint is due when replay would have to read more than this.
+    pub replay_size_max: u64,
+    /// The file grows in pre-written steps of this size.
+    pub step: u64,
+    /// Maximum number of writes in flight (rule 24: two to four).
+    pub depth: usize,
+    pub sync: SyncMethod,
+    /// Maximum size of one write including its header, unless a single batch is larger.
+    pub write_size_max: usize,
+    /// While writes are in flight, the next one waits until it reaches this size or the size of the largest of them, or
+    /// until they complete.
+    pub gather_size_min: usize,
+}
+
+impl Default for JournalConfig {
+    fn default() -> Self {
+        Self {
+            size_max: 512 << 20,
+            replay_size_max: 128 << 20,
+            step: 16 << 20,
+            depth: 3,
+            sync: SyncMethod::Linked,
+            write_size_max: 8 << 20,
+            gather_size_min: 128 << 10,
+        }
+    }
+}
+
+/// Counters for benchmarks and metrics.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct JournalCounters {
+    pub writes: u64,
+    pub entries: u64,
+    pub bytes: u64,
+    pub bytes_copied: u64,
+    pub extensions: u64,
+}
+
+struct JournalWrite<T> {
+    number: u64,
+    tags: Vec<T>,
+    has_entries: bool,
+    memory: WriteBuffer,
+    size: u64,
+    /// The part that goes to the journal file is written and synced.
+    is_complete: bool,
+    /// Number of direct appends that this write is still waiting for.
+    pending_direct_appends: usize,
+    has_direct_appends: bool,
+    _descriptors: Option<AlignedBuffer>,
+    /// Total size of the group, including direct appends.
+    gathered_size: usize,
+    is_exclusive: bool,
+    submitted: Instant,
+}
+
+impl<T> JournalWrite<T> {
+    fn is_durable(&self) -> bool {
+        self.is_complete && self.pending_direct_appends == 0
+    }
+}
+
+/// The memory of a journal write, before its header is encoded.
+struct Gathered {
+    memory: WriteBuffer,
+    /// The slices to write, including the space for the header.
+    slices: Vec<RawSlice>,
+    payload_positions: Vec<u32>,
+}
+
+enum Extension {
+    Idle,
+    Allocating,
+    /// This many bytes of the extension are written. The last write syncs all of them.
+    Writing(u64),
+    /// The device had no space. The journal keeps its current size until the next checkpoint.
+    NoSpace,
+}
+
+pub struct Journal<T> {
+    config: JournalConfig,
+    file: FileId,
+    incarnation: Incarnation,
+    space: JournalSpace,
+    sequence_next: u64,
+    groups: VecDeque<Group<T>>,
+    in_flight: VecDeque<JournalWrite<T>>,
+    /// The highest write number such that it and all earlier writes are durable.
+    durable: u64,
+    /// The highest durable write that has entries, and the highest such write that a later header has recorded as durable.
+    durable_with_entries: u64,
+    marked_durable: u64,
+    acknowledged: VecDeque<T>,
+    /// An empty group that reuses an earlier group's allocations, so that the next group avoids reallocations and page faults.
+    spare: Group<T>,
+    failed: Option<IoError>,
+    extension: Extension,
+    zeros: Option<AlignedBuffer>,
+    memory: WriteMemory,
+    token_base: Token,
+    pub counters: JournalCounters,
+    /// Latency from submitting a write to acknowledging it. Writes without entries are excluded because nothing waits for them.
+    pub times: LatencyHistogram,
+}
+
+/// Where a journal starts writing: at the end of recovery, or at the start of a new file.
+pub struct JournalStart {
+    pub file: FileId,
+    pub incarnation: Incarnation,
+    pub position: u64,
+    pub number: u64,
+    pub sequence_next: u64,
+    pub written_end: u64,
+}
+
+/// Size of each zero-filling write when the journal grows.
+const ZEROS_SIZE: u64 = 64 << 10;
+const EXTENSION: u64 = 0;
+/// Largest capacity kept for reuse: the most batches one request can have, about one megabyte.
+const SPARE_ENTRIES_MAX: usize = 4096;
+
+impl<T> Journal<T> {
+    /// The journal's I/O tokens are `token_base` plus the write number, or plus zero for file extension.
+    #[must_use]
+    pub fn new(config: JournalConfig, start: &JournalStart, token_base: Token) -> Self {
+        assert!(start.number > 0, "journal write numbers must start at 1: 0 is the token for file extension");
+        // The journal is written in whole blocks. A group must fit in the current file, whether or not the file ever grows.
+        let size_max = config.size_max / BLOCK_SIZE as u64 * BLOCK_SIZE as u64;
+        let write_size_max = config.write_size_max.min((start.written_end - JOURNAL_START) as usize);
+        Self {
+            config: JournalConfig { size_max, write_size_max, ..config },
+            file: start.file,
+            incarnation: start.incarnation,
+            space: JournalSpace::new(start.position, start.number, start.written_end),
+            sequence_next: start.sequence_next,
+            groups: VecDeque::new(),
+            in_flight: VecDeque::new(),
+            durable: start.number - 1,
+            durable_with_entries: start.number - 1,
+            marked_durable: start.number - 1,
+            acknowledged: VecDeque::new(),
+            spare: Group::default(),
+            failed: None,
+            extension: Extension::Idle,
+            zeros: None,
+            memory: WriteMemory::new(config.depth),
+            token_base,
+            counters: JournalCounters::default(),
+            times: LatencyHistogram::new(Vec::new()),
+        }
+    }
+
+    /// Queues an entry and returns its newly assigned sequence. The payload must not be modified until the tag is returned.
+    pub fn stage(&mut self, entry: Entry, payload: Option<RawSlice>, tag: T) -> u64 {
+        self.stage_entry(entry, payload, 0, tag)
+    }
+
+    /// Like `stage`, for a batch. The `align_padding` bytes of padding before it must not be modified either.
+    pub fn stage_batch(&mut self, entry: Entry, batch: RawSlice, align_padding: usize, tag: T) -> u64 {
+        self.stage_entry(entry, Some(batch), align_padding, tag)
+    }
+
+    fn stage_entry(&mut self, mut entry: Entry, payload: Option<RawSlice>, align_padding: usize, tag: T) -> u64 {
+        let sequence = self.sequence_next;
+        self.sequence_next += 1;
+        entry.sequence = sequence;
+        let payload_size = payload.map_or(0, RawSlice::size);
+        if !self.groups.back().is_some_and(|group| group.has_capacity(payload_size, self.config.write_size_max)) {
+            if let Some(group) = self.groups.back_mut() {
+                group.is_closed = true;
+            }
+            self.groups.push_back(std::mem::take(&mut self.spare));
+        }
+        self.groups.back_mut().expect("a group was just added").add(entry, payload, align_padding, tag);
+        sequence
+    }
+
+    /// Takes the next group that is ready. The caller must submit it immediately, but may first turn some of its batches
+    /// into direct appends.
+    pub fn next_due(&mut self) -> Option<Group<T>> {
+        let may_submit = self.failed.is_none() && self.may_submit();
+        let size = self.groups.front().filter(|_| may_submit)?.size() as u64;
+        self.space.position_for(size)?;
+        self.groups.pop_front()
+    }
+
+    fn may_submit(&self) -> bool {
+        let Some(group) = self.groups.front() else { return false };
+        if self.in_flight.is_empty() {
+            return true;
+        }
+        // An oversize write is never in flight together with another, which keeps recovery's search window small (rule 6).
+        if self.is_exclusive(group) || self.in_flight.iter().any(|write| write.is_exclusive) {
+            return false;
+        }
+        // Direct appends get cheaper as they get larger, so everything that arrives while one is in flight goes into a
+        // single next write. That write also records its predecessor as durable, so recovery has to verify segments only for
+        // the last write.
+        if self.in_flight.iter().any(|write| write.has_direct_appends) {
+            return false;
+        }
+        // While a write is in flight, wait for more entries, but only up to that write's size. If few batches arrive, and
+        // one at a time, waiting longer would only serialize them.
+        let largest_in_flight = self.in_flight.iter().map(|write| write.gathered_size).max().unwrap_or(0);
+        let is_large_enough = group.is_closed || group.size() >= largest_in_flight.min(self.config.gather_size_min);
+        self.in_flight.len() < self.config.depth && is_large_enough
+    }
+
+    fn is_exclusive(&self, group: &Group<T>) -> bool {
+        group.size() > self.config.write_size_max
+    }
+
+    /// Submits a group and returns its write number. Call it before `Io::flush`. The write becomes durable only when
+    /// `pending_direct_appends` direct appends have completed as well.
+    pub fn submit(&mut self, io: &mut dyn Io, mut group: Group<T>, pending_direct_appends: usize) -> u64 {
+        let is_exclusive = self.is_exclusive(&group);
+        let gathered_size = group.size() + group.direct_append_size;
+        let header_size = group.header_size();
+        let extent = self.space.allocate(group.size() as u64).expect("journal space was checked before submitting");
+        let Gathered { mut memory, slices, payload_positions } = self.gather(&group);
+        let batches = group.entries.iter_mut().filter(|entry| entry.kind == EntryKind::Batch);
+        for (entry, position) in batches.zip(payload_positions) {
+            entry.payload_position = position;
+        }
+        let header = JournalWriteHeader {
+            incarnation: self.incarnation,
+            position: extent.position,
+            number: extent.number,
+            durable: self.durable,
+            size: extent.size,
+            entry_count: group.entries.len() as u32,
+        };
+        encode_header(&header, &group.entries, &mut self.memory.bytes_mut(&mut memory)[..header_size]);
+        self.marked_durable = self.durable_with_entries;
+        self.counters.writes += 1;
+        self.counters.entries += group.entries.len() as u64;
+        self.counters.bytes += extent.size;
+        let op = Op::Write { file: self.file, position: extent.position, slices, durable: Some(self.config.sync) };
+        io.submit(self.token_base + extent.number, op);
+        self.in_flight.push_back(JournalWrite {
+            number: extent.number,
+            has_entries: !group.entries.is_empty(),
+            tags: group.tags,
+            memory,
+            size: extent.size,
+            is_complete: false,
+            pending_direct_appends,
+            has_direct_appends: pending_direct_appends > 0,
+            _descriptors: group.descriptors,
+            gathered_size,
+            is_exclusive,
+            submitted: Instant::now(),
+        });
+        recycle(group.entries, &mut self.spare.entries);
+        extent.number
+    }
+
+    /// Assembles the write's memory. A small write is copied entirely; a large one copies only its edge blocks.
+    fn gather(&mut self, group: &Group<T>) -> Gathered {
+        if group.is_packed() {
+            self.pack(group)
+        } else {
+            self.gather_in_place(group)
+        }
+    }
+
+    fn pack(&mut self, group: &Group<T>) -> Gathered {
+        let mut memory = self.memory.slot();
+        let out = &mut self.memory.bytes_mut(&mut memory)[..group.size()];
+        let payload_positions = group.gather.pack(entries_end(group.entries.len()), out);
+        self.counters.bytes_copied += group.gather.payload_size() as u64;
+        let slices = vec![self.memory.slice(&memory, 0, group.size())];
+        Gathered { memory, slices, payload_positions }
+    }
+
+    fn gather_in_place(&mut self, group: &Group<T>) -> Gathered {
+        let header_size = group.header_size();
+        let edges_size = group.gather.edge_block_count() * BLOCK_SIZE;
+        let mut buffer = self.memory.buffer(header_size + edges_size);
+        buffer.bytes_mut()[entries_end(group.entries.len())..header_size].fill(0);
+        let mut slices = Vec::with_capacity(1 + group.gather.slice_count_max());
+        slices.push(buffer.io_slice(0, header_size));
+        let payload_positions = group.gather.plan(header_size, &mut buffer, header_size, &mut slices);
+        self.counters.bytes_copied += edges_size as u64;
+        Gathered { memory: WriteBuffer::Buffer(buffer), slices, payload_positions }
+    }
+
+    /// Handles an I/O completion for this journal. A failure is permanent: nothing is acknowledged after it (rule 9).
+    pub fn complete(&mut self, io: &mut dyn Io, token: Token, result: IoResult<u64>) {
+        let number = token - self.token_base;
+        if number == EXTENSION {
+            self.on_extension_io(io, result);
+            return;
+        }
+        let write = self.in_flight.iter_mut().find(|write| write.number == number).expect("the journal write must be in flight");
+        match result {
+            Ok(count) if count == write.size => write.is_complete = true,
+            Ok(_) => self.fail(IoError::SHORT_WRITE),
+            Err(error) => self.fail(error),
+        }
+        self.acknowledge();
+    }
+
+    /// Handles the completion of one direct append of write `number`. If it failed, the journal write fails too.
+    pub fn complete_direct_append(&mut self, number: u64, result: IoResult<()>) {
+        let write = self.in_flight.iter_mut().find(|write| write.number == number).expect("the journal write must be in flight");
+        match result {
+            Ok(()) => write.pending_direct_appends -= 1,
+            Err(error) => self.fail(error),
+        }
+        self.acknowledge();
+    }
+
+    fn fail(&mut self, error: IoError) {
+        self.failed.get_or_insert(error);
+    }
+
+    /// Acknowledges durable writes in number order, and none after a failure (rule 3).
+    fn acknowledge(&mut self) {
+        while self.failed.is_none() && self.in_flight.front().is_some_and(JournalWrite::is_durable) {
+            let write = self.in_flight.pop_front().expect("the queue is not empty");
+            self.durable = write.number;
+            if write.has_entries {
+                self.durable_with_entries = write.number;
+                self.times.observe(write.submitted.elapsed().as_secs_f64());
+            }
+            if self.acknowledged.is_empty() {
+                let drained = std::mem::replace(&mut self.acknowledged, write.tags.into());
+                recycle(drained.into(), &mut self.spare.tags);
+            } else {
+                self.acknowledged.extend(write.tags);
+            }
+            self.memory.release(write.memory);
+        }
+    }
+
+    /// Takes the tag of the next durable entry, in journal order.
+    pub fn next_acknowledged(&mut self) -> Option<T> {
+        self.acknowledged.pop_front()
+    }
+
+    /// Peeks at the acknowledged tag `count` positions ahead.
+    pub fn peek_acknowledged(&self, count: usize) -> Option<&T> {
+        self.acknowledged.get(count)
+    }
+
+    /// All tags that have not been returned yet, in entry order.
+    pub fn pending(&self) -> impl Iterator<Item = &T> {
+        let in_flight = self.in_flight.iter().flat_map(|write| &write.tags);
+        self.acknowledged.iter().chain(in_flight).chain(self.groups.iter().flat_map(|group| &group.tags))
+    }
+
+    /// Writes a commit marker: an empty journal write whose header records the last write as durable (rule 6). Nothing waits
+    /// for it.
+    pub fn write_commit_marker(&mut self, io: &mut dyn Io) {
+        if self.needs_commit_marker() {
+            self.submit(io, Group::default(), 0);
+        }
+    }
+
+    /// Whether a commit marker is due: nothing is in flight, the last write with entries is unmarked, and there is space.
+    #[must_use]
+    pub fn needs_commit_marker(&self) -> bool {
+        let is_new = self.in_flight.is_empty() && self.failed.is_none() && self.durable_with_entries > self.marked_durable;
+        is_new && self.space.position_for(Group::<T>::default().size() as u64).is_some()
+    }
+
+    /// Extends the pre-written region of the file ahead of need, one step at a time.
+    pub fn extend(&mut self, io: &mut dyn Io) {
+        let waits = self.groups.front().is_some_and(|group| self.space.position_for(group.size() as u64).is_none());
+        let is_due = waits || self.space.live_size() > self.space.written_end / 2;
+        if !matches!(self.extension, Extension::Idle) || !is_due || self.space.written_end >= self.config.size_max {
+            return;
+        }
+        let size = self.extension_size();
+        io.submit(self.token_base + EXTENSION, Op::Allocate { file: self.file, position: self.space.written_end, size });
+        self.extension = Extension::Allocating;
+    }
+
+    fn extension_size(&self) -> u64 {
+        self.config.step.min(self.config.size_max - self.space.written_end)
+    }
+
+    fn on_extension_io(&mut self, io: &mut dyn Io, result: IoResult<u64>) {
+        let size = self.extension_size();
+        self.extension = match (&self.extension, result) {
+            (Extension::Allocating, Ok(_)) => self.write_zeros(io, 0),
+            (Extension::Writing(done), Ok(count)) if count == zeros_size(*done, size) && done + count < size => {
+                let done = done + count;
+                self.write_zeros(io, done)
+            }
+            (Extension::Writing(done), Ok(count)) if done + count == size => {
+                self.space.written_end += size;
+                self.counters.extensions += 1;
+                Extension::Idle
+            }
+            // A full device is harmless here, because writes continue in the existing region.
+            (_, Ok(_)) => Extension::NoSpace,
+            (_, Err(error)) => {
+                // The failed sync may have covered the pages of an in-flight journal write. The kernel now treats those
+                // pages as clean, so that write's own sync would wrongly report them as durable.
+                if !error.is_no_space() {
+                    self.fail(error);
+                }
+                Extension::NoSpace
+            }
+        };
+        if !matches!(self.extension, Extension::Writing(_)) {
+            self.zeros = None;
+        }
+    }
+
+    /// Zero-fills in small writes, because journal writes share the device.
+    fn write_zeros(&mut self, io: &mut dyn Io, done: u64) -> Extension {
+        let left = self.extension_size() - done;
+        let size = zeros_size(done, self.extension_size());
+        let zeros = self.zeros.get_or_insert_with(|| AlignedBuffer::new(ZEROS_SIZE as usize));
+        let slices = vec![zeros.io_slice(0, size as usize)];
+        let durable = (size == left).then_some(self.config.sync);
+        let position = self.space.written_end + done;
+        io.submit(self.token_base + EXTENSION, Op::Write { file: self.file, position, slices, durable });
+        Extension::Writing(done)
+    }
+
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.groups.is_empty() && self.in_flight.is_empty()
+    }
+
+    #[must_use]
+    pub fn failed(&self) -> Option<IoError> {
+        self.failed
+    }
+
+    /// The highest write number such that it and all earlier writes are durable.
+    #[must_use]
+    pub fn durable(&self) -> u64 {
+        self.durable
+    }
+
+    #[must_use]
+    pub fn sequence_next(&self) -> u64 {
+        self.sequence_next
+    }
+
+    /// Where replay would start if all writes up to `number` were in the segments.
+    #[must_use]
+    pub fn replay_start_after(&self, number: u64) -> (u64, u64) {
+        self.space.replay_start_after(number)
+    }
+
+    /// Frees the writes up to `number`. Call it only after a checkpoint that no longer needs them is durable.
+    pub fn free_through(&mut self, number: u64) {
+        self.space.free_through(number);
+        if matches!(self.extension, Extension::NoSpace) {
+            self.extension = Extension::Idle;
+        }
+    }
+
+    #[must_use]
+    pub fn live_size(&self) -> u64 {
+        self.space.live_size()
+    }
+
+    /// The fraction of the journal's capacity that replay would need, or 1 while a write is waiting for space.
+    #[must_use]
+    pub fn used_share(&self) -> f64 {
+        if self.is_starved() {
+            return 1.0;
+        }
+        self.live_size() as f64 / self.capacity() as f64
+    }
+
+    /// The journal's capacity. It is below the configured maximum if the device had no space to extend the file.
+    fn capacity(&self) -> u64 {
+        if matches!(self.extension, Extension::NoSpace) {
+            self.space.written_end
+        } else {
+            self.config.size_max
+        }
+    }
+
+    /// Whether a write is waiting for space. Only a checkpoint or an in-flight extension can unblock it.
+    #[must_use]
+    pub fn is_starved(&self) -> bool {
+        self.groups.front().is_some_and(|group| self.space.position_for(group.size() as u64).is_none())
+    }
+
+    /// Whether more than half of the capacity is in use, replay would exceed its size limit, or a write is blocked on space.
+    #[must_use]
+    pub fn wants_checkpoint(&self, replay_size_max: u64) -> bool {
+        self.space.live_size() > self.config.replay_size_max.min(replay_size_max).min(self.capacity() / 2)
+            || (self.is_starved() && !matches!(self.extension, Extension::Allocating | Extension::Writing(_)))
+    }
+
+    #[must_use]
+    pub fn file(&self) -> FileId {
+        self.file
+    }
+}
+
+/// Keeps the larger of the two allocations as the spare, unless it is too large to keep unused.
+fn recycle<T>(mut used: Vec<T>, spare: &mut Vec<T>) {
+    if (spare.capacity()..=SPARE_ENTRIES_MAX).contains(&used.capacity()) {
+        used.clear();
+        *spare = used;
+    }
+}
+
+/// Size of the next zero-filling write, when `done` bytes of an extension of `size` bytes are written.
+fn zeros_size(done: u64, size: u64) -> u64 {
+    ZEROS_SIZE.min(size - done)
+}

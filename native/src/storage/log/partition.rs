@@ -1,0 +1,433 @@
+//! The in-memory state of one partition on its shard. This module does no I/O; the store's tasks access the files.
+//!
+//! ```text
+//!   log start ......... synced ......... written ......... end
+//!                      (recovery point)  (page cache)       (appended)
+//!                              durable: between synced and end, advanced by the journal
+//! ```
+
+use super::config::LogConfig;
+use super::ids::PartitionId;
+use super::leader_epochs::{EpochEnd, LeaderEpochs};
+use super::producer_state::{ProducerState, PRODUCERS_MAX};
+use super::rejected_first_batches::RejectedFirstBatches;
+use super::segment::Segment;
+use crate::io::prefetch;
+use crate::io::{prefetch_next_slot, AlignedBuffer, IoError, RawSlice, BLOCK_SIZE};
+use crate::storage::journal::checkpoint::PartitionRecord;
+use crate::storage::journal::entry::Durability;
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+/// A position in the log, with everything recovery needs to resume from it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub struct LogPosition {
+    pub offset: u64,
+    /// The shard sequence of this partition's last journal entry up to this position.
+    pub sequence: u64,
+    pub segment: u64,
+    pub position: u64,
+}
+
+/// The owner of the memory that holds a batch's bytes.
+#[derive(Clone)]
+pub enum BatchMemory {
+    /// A pinned ring slot, identified by ring index and slot number.
+    Ring { ring: u32, slot: u64 },
+    /// A dedicated buffer (rule 19).
+    Owned(Rc<AlignedBuffer>),
+}
+
+/// The acknowledgement of one appended batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Ack {
+    pub request_id: u64,
+    pub base: u64,
+    /// The offset after the batch's last record.
+    pub next: u64,
+    pub crc: u32,
+    pub timestamp: i64,
+    pub durability: Durability,
+    pub leader_epoch: i32,
+    /// True if an idempotent producer resent a batch that was already stored.
+    pub is_duplicate: bool,
+}
+
+/// An appended batch that has not been written to its segment file yet.
+pub struct UnwrittenBatch {
+    pub slice: RawSlice,
+    pub memory: BatchMemory,
+    pub segment: u64,
+    pub position: u64,
+    /// The log position after this batch.
+    pub after: LogPosition,
+    /// Set for `buffered` partitions, which acknowledge once the batch is in the page cache.
+    pub ack: Option<Ack>,
+    pub since_ms: u64,
+    /// Leading bytes of the batch that the previous write already covered, because that write ended on a block boundary.
+    pub written_prefix: usize,
+}
+
+impl UnwrittenBatch {
+    /// Whether a partly written batch is holding on to a whole dedicated buffer. No ring limits the total size of such buffers.
+    #[must_use]
+    pub fn pins_owned_buffer(&self) -> bool {
+        self.written_prefix > 0 && matches!(self.memory, BatchMemory::Owned(_))
+    }
+}
+
+/// A partition's direct appends: whole-block segment writes that bypass the journal and that journal writes wait for. Their
+/// batches stay in the unwritten queue until those journal writes are acknowledged.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DirectAppends {
+    /// Number of direct appends whose journal write is not acknowledged yet.
+    pub unacknowledged: usize,
+    pub in_flight: usize,
+    /// The segment position at which the last direct append ends.
+    pub end: u64,
+}
+
+const HOT_COUNT_MIN: usize = 64;
+
+/// A batch that tailing readers can read directly from ring memory.
+#[derive(Clone, Copy, Debug)]
+pub struct HotBatch {
+    pub base: u64,
+    pub next: u64,
+    pub ring: u32,
+    /// Position of the slot in the ring. The batch is available as long as the ring's floor has not passed it.
+    pub ring_position: u64,
+    pub slice: RawSlice,
+}
+
+/// An append request that has not been accepted or rejected yet.
+pub struct PendingAppend {
+    pub request_id: u64,
+    pub slice: RawSlice,
+    /// Number of bytes directly before the batch that no other data uses, available as alignment padding.
+    pub align_padding: usize,
+    pub memory: BatchMemory,
+    pub origin: AppendOrigin,
+    pub since_ms: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AppendOrigin {
+    /// This node assigns the offsets and the leader epoch.
+    Leader,
+    /// A coordinator on this node. Same as `Leader`, but control batches are allowed.
+    Coordinator,
+    /// The batch already carries its offsets and leader epoch. The offsets may leave a gap.
+    Follower,
+}
+
+/// Whether the active segment is ready for appends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SpaceState {
+    Ready,
+    /// A task is opening the file or preallocating blocks.
+    Preparing,
+}
+
+/// Encodes the producer state of the log below `offset`. An offset in a gap after the last batch is clamped to that batch's end.
+pub fn producers_at(producers: &mut ProducerState, offset: u64) -> Vec<u8> {
+    let offset = (offset as i64).min(producers.end_offset());
+    producers.snapshot(offset)
+}
+
+pub struct Partition {
+    pub id: PartitionId,
+    pub config: LogConfig,
+    pub durability: Durability,
+    pub ownership: u64,
+    pub leader_epoch: i32,
+    /// True if the controller assigned the epoch during this run, false if recovery only inferred it.
+    pub has_assigned_epoch: bool,
+    /// The minimum epoch for leader appends. Data dropped by a truncation used the epoch just below it (rule 15).
+    pub leader_epoch_min: i32,
+    pub log_start: u64,
+    pub end: u64,
+    /// In ascending order; the last one is the active segment. Empty until the first batch is appended.
+    pub segments: Vec<Segment>,
+    pub epochs: LeaderEpochs,
+    pub producers: ProducerState,
+    pub rejected_first_batches: RejectedFirstBatches,
+    /// Position after the last appended entry.
+    pub appended: LogPosition,
+    /// Position after the last entry whose journal write (`fsync`) or page cache write (`buffered`) has completed.
+    pub durable: LogPosition,
+    pub written: LogPosition,
+    pub synced: LogPosition,
+    /// Position in the latest durable checkpoint record. Replay may start here, so no file above it may be removed (rule 7).
+    pub checkpointed: LogPosition,
+    /// Position in the previous checkpoint record, which the other checkpoint file still holds.
+    pub previously_checkpointed: LogPosition,
+    /// The producer state at `synced`, encoded as in a checkpoint record. Empty if there are no producers.
+    pub synced_producers: Vec<u8>,
+    /// Segments were added or removed since the directory was last synced.
+    pub is_directory_dirty: bool,
+    /// Files were modified other than by appending (by a truncation), so they must be synced even if no position advanced.
+    pub is_file_dirty: bool,
+    /// Number of truncations in this run.
+    pub truncation_count: u32,
+    /// The shard sequence of the last truncation. Lower sequences describe the log before it.
+    pub truncation_sequence: u64,
+    /// Number of running tasks that unlink old segments by name. No file with such a name may be created until they finish.
+    pub removals_in_flight: u32,
+    /// Total bytes appended in this run.
+    pub appended_size: u64,
+    /// Monotonic time of the last append. Before the first append, the time at which the shard took on the partition.
+    pub appended_ms: u64,
+    /// Number of running tasks that write index files. A truncation waits for them, so that a stale index is not written
+    /// after it.
+    pub index_writes_in_flight: u32,
+    pub unwritten: VecDeque<UnwrittenBatch>,
+    pub unwritten_size: usize,
+    pub write_in_flight: bool,
+    pub direct_appends: DirectAppends,
+    /// Set when a segment write has failed. No further write is attempted in this run (rule 9).
+    pub write_error: Option<IoError>,
+    /// Whether the partition is in the store's queue of partitions with unwritten batches, and in its queue of due writes.
+    pub is_write_queued: bool,
+    pub is_write_due: bool,
+    pub hot: VecDeque<HotBatch>,
+    /// When `hot` grows beyond this length, it is worth scanning for stale entries stuck after those of other rings.
+    hot_count_max: usize,
+    /// Appends waiting for a segment roll, a preallocation or a partition operation, in arrival order.
+    pub waiting: VecDeque<PendingAppend>,
+    /// Acknowledgements for duplicates whose original batch is not durable yet.
+    pub duplicates: Vec<Ack>,
+    /// Preallocated bytes of the active segment.
+    pub reserved: u64,
+    pub space: SpaceState,
+    /// Appends are paused by a partition operation.
+    pub is_paused: bool,
+    /// Set if the partition was found corrupt at startup and quarantined. Every access then returns a storage error.
+    pub quarantined: Option<Box<PartitionRecord>>,
+    /// The partition is being deleted or moved to another shard and accepts no more requests.
+    pub is_leaving: bool,
+    /// The partition's directory or its adoption is not durable yet, so no checkpoint record may include it.
+    pub is_arriving: bool,
+    /// The previous shard's checkpoint record still includes the partition. It cannot move again until that entry is gone
+    /// (rule 11).
+    pub is_move_pending: bool,
+}
+
+impl Partition {
+    #[must_use]
+    pub fn new(id: PartitionId, config: LogConfig, leader_epoch: i32) -> Self {
+        Self {
+            id,
+            config,
+            durability: config.durability,
+            ownership: 1,
+            leader_epoch,
+            has_assigned_epoch: true,
+            leader_epoch_min: 0,
+            log_start: 0,
+            end: 0,
+            segments: Vec::new(),
+            epochs: LeaderEpochs::new(),
+            producers: ProducerState::new(0, PRODUCERS_MAX),
+            rejected_first_batches: RejectedFirstBatches::default(),
+            appended: LogPosition::default(),
+            durable: LogPosition::default(),
+            written: LogPosition::default(),
+            synced: LogPosition::default(),
+            checkpointed: LogPosition::default(),
+            previously_checkpointed: LogPosition::default(),
+            synced_producers: Vec::new(),
+            is_directory_dirty: false,
+            is_file_dirty: false,
+            truncation_count: 0,
+            truncation_sequence: 0,
+            removals_in_flight: 0,
+            appended_size: 0,
+            appended_ms: 0,
+            index_writes_in_flight: 0,
+            unwritten: VecDeque::new(),
+            unwritten_size: 0,
+            write_in_flight: false,
+            direct_appends: DirectAppends::default(),
+            write_error: None,
+            is_write_queued: false,
+            is_write_due: false,
+            hot: VecDeque::new(),
+            hot_count_max: HOT_COUNT_MIN,
+            waiting: VecDeque::new(),
+            duplicates: Vec::new(),
+            reserved: 0,
+            space: SpaceState::Ready,
+            is_paused: false,
+            quarantined: None,
+            is_leaving: false,
+            is_arriving: false,
+            is_move_pending: false,
+        }
+    }
+
+    /// Prefetches into the CPU cache the heap data that an append reads and extends.
+    pub fn prefetch_for_append(&self) {
+        self.epochs.prefetch();
+        self.producers.prefetch();
+        self.segments.last().into_iter().for_each(prefetch);
+        prefetch_next_slot(&self.unwritten);
+        prefetch_next_slot(&self.hot);
+    }
+
+    /// Prefetches into the CPU cache the fields that an acknowledgement reads and updates.
+    pub fn prefetch_for_ack(&self) {
+        prefetch(&self.durable);
+        prefetch(&self.duplicates);
+        prefetch(&self.log_start);
+    }
+
+    /// Drops the hot batches that `ring` held below position `end`, which it has released. Older batches from other rings
+    /// are dropped too: those rings may stay idle from now on and would otherwise block the queue forever.
+    pub fn evict_hot(&mut self, ring: u32, end: u64) {
+        let is_released = |hot: &HotBatch| hot.ring == ring && hot.ring_position < end;
+        while self.hot.front().is_some_and(is_released) {
+            self.hot.pop_front();
+        }
+        // Scanning past the entries of other rings on every call would cost more than keeping them.
+        if self.hot.len() > self.hot_count_max {
+            let last = self.hot.iter().rposition(is_released);
+            self.hot.drain(..last.map_or(0, |at| at + 1));
+            self.hot_count_max = HOT_COUNT_MIN.max(2 * self.hot.len());
+        }
+    }
+
+    /// Whether the partition is neither arriving nor leaving. Checkpoints sync and record only such partitions.
+    #[must_use]
+    pub fn is_resident(&self) -> bool {
+        !self.is_arriving && !self.is_leaving
+    }
+
+    /// Whether the partition was found corrupt at startup and quarantined.
+    #[must_use]
+    pub fn is_quarantined(&self) -> bool {
+        self.quarantined.is_some()
+    }
+
+    /// The offset below which readers may be served. Everything below it meets the partition's durability guarantee.
+    #[must_use]
+    pub fn local_durable_offset(&self) -> u64 {
+        self.durable.offset
+    }
+
+    /// The largest leader epoch in which something was or could have been written, or -1 if there is none.
+    #[must_use]
+    pub fn leader_epoch_used(&self) -> i32 {
+        let written = self.epochs.latest().map_or(-1, |latest| latest.leader_epoch);
+        let assigned = if self.has_assigned_epoch { self.leader_epoch } else { -1 };
+        written.max(assigned).max(self.leader_epoch_min - 1)
+    }
+
+    /// The largest epoch not above the requested one, and its end offset, capped at the local durable offset. A current
+    /// epoch that has written nothing ends at the end of the log. Returns `None` if the requested epoch is newer than all
+    /// known ones.
+    #[must_use]
+    pub fn epoch_end(&self, leader_epoch: i32) -> Option<EpochEnd> {
+        let durable = self.local_durable_offset() as i64;
+        let latest = self.epochs.latest().map(|latest| latest.leader_epoch);
+        let assigned = self.has_assigned_epoch.then_some(self.leader_epoch);
+        if Some(leader_epoch) > latest.max(assigned) {
+            return None;
+        }
+        // An epoch above all written ones is either the current epoch or one that never wrote anything.
+        let found = if Some(leader_epoch) == assigned { leader_epoch } else { latest.unwrap_or(leader_epoch) };
+        let at_the_end = EpochEnd { leader_epoch: found, end_offset: durable };
+        let known = self.epochs.end_offset_for(leader_epoch, durable).unwrap_or(at_the_end);
+        Some(EpochEnd { end_offset: known.end_offset.min(durable), ..known })
+    }
+
+    /// Total size of all segments, including bytes not yet written to their files.
+    #[must_use]
+    pub fn size(&self) -> u64 {
+        self.segments.iter().map(|segment| segment.size).sum()
+    }
+
+    /// Whether appending a batch of this size requires rolling a new segment.
+    #[must_use]
+    pub fn must_roll(&self, size: u64, next_offset: u64, now_ms: u64) -> bool {
+        let Some(active) = self.segments.last() else { return true };
+        if active.size == 0 {
+            return false;
+        }
+        let is_full = active.size + size > self.config.segment_size_max;
+        let is_old = active.age_ms(now_ms) >= self.config.segment_age_max_ms;
+        // The index stores offsets relative to the segment base in 32 bits.
+        let is_offset_overflow = next_offset - active.base > u64::from(i32::MAX as u32);
+        // The whole segment is below the log start, so it can be deleted as soon as a new one is rolled.
+        let is_below_log_start = self.log_start == self.end;
+        is_full || is_old || is_offset_overflow || is_below_log_start
+    }
+
+    #[must_use]
+    pub fn active(&self) -> Option<&Segment> {
+        self.segments.last()
+    }
+
+    /// The index of the segment that contains `offset`, or the gap that `offset` falls into.
+    #[must_use]
+    pub fn segment_of(&self, offset: u64) -> Option<usize> {
+        self.segments.partition_point(|segment| segment.base <= offset).checked_sub(1).or(if self.segments.is_empty() {
+            None
+        } else {
+            Some(0)
+        })
+    }
+
+    /// Whether both durable checkpoint records refer to this segment, with no truncation since. If so, recovery will find
+    /// the file, and replay will not overwrite its contents with truncated data. Both records must qualify because either
+    /// one may turn out to be corrupt.
+    #[must_use]
+    pub fn is_segment_checkpointed(&self, segment: u64) -> bool {
+        let covers = |record: &LogPosition| {
+            record.segment == segment && record.position > 0 && record.sequence >= self.truncation_sequence
+        };
+        [self.checkpointed, self.previously_checkpointed].iter().all(covers)
+    }
+
+    /// Whether a journal write may append directly to this segment.
+    #[must_use]
+    pub fn accepts_direct_appends(&self, segment: u64) -> bool {
+        self.is_segment_checkpointed(segment)
+            && self.durability == Durability::Fsync
+            && !self.is_paused
+            && !self.write_in_flight
+            && self.write_error.is_none()
+    }
+
+    /// The segment position of the first byte that no write has covered yet, or `None` if it is not block-aligned.
+    #[must_use]
+    pub fn direct_append_start(&self, segment: u64) -> Option<u64> {
+        let unwritten = self.unwritten.front().filter(|batch| batch.segment == segment)?;
+        let start = if self.direct_appends.unacknowledged > 0 {
+            self.direct_appends.end
+        } else {
+            unwritten.position + unwritten.written_prefix as u64
+        };
+        start.is_multiple_of(BLOCK_SIZE as u64).then_some(start)
+    }
+
+    /// Whether nothing is in flight: every appended entry is durable and written to its segment.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.unwritten.is_empty()
+            && !self.write_in_flight
+            && self.durable.offset == self.end
+            && self.written.offset == self.end
+            && self.space == SpaceState::Ready
+    }
+
+    /// The position up to which syncing the segments makes the partition recoverable without the journal.
+    #[must_use]
+    pub fn syncable(&self) -> LogPosition {
+        if self.durable.offset <= self.written.offset {
+            self.durable
+        } else {
+            self.written
+        }
+    }
+}

@@ -1,0 +1,454 @@
+//! Idempotent producer state of one partition. For each producer id it keeps the epoch and the most recent batches, so that
+//! a resent batch is acknowledged with its original offset and a sequence gap is detected. This module uses no clock and no
+//! I/O.
+//!
+//! - **Five batches** of a producer's current epoch can be recognized as duplicates, because clients keep at most five in
+//!   flight.
+//! - **Unknown producers** may start at any sequence, since their state may have expired or been evicted. A known producer
+//!   that bumps its epoch must start at 0. Sequences wrap from 2^31-1 to 0. Advancing the log start offset does not remove
+//!   producers; otherwise an idle producer on a topic with short retention would lose its duplicate protection.
+//! - **Out of order** also covers sequences older than the retained batches. Such a batch was very likely stored, but that
+//!   cannot be proven here: a previously unknown producer may have started after a rejected batch, and reporting that batch
+//!   as a duplicate would silently lose it.
+//! - **Durability** (DURABILITY.md rule 14): a batch is recorded here when its offset is assigned, before it is durable. For
+//!   a duplicate, `check` returns the last offset, and the caller delays the response until the durable offset has passed
+//!   it. A snapshot contains only batches below the offset that the caller gives. To make that possible, non-durable batches
+//!   never displace durable ones, so a snapshot plus a replay of the rest reproduces the uninterrupted state.
+//! - **Bounded**: at most `count_max` producers are kept. Adding another evicts the one that wrote least recently.
+
+use super::last_apart::LastApart;
+use crate::io::prefetch;
+use crate::protocol::records::batch::{BatchHeader, OFFSET_MAX};
+use crate::protocol::records::sealed::{open, seal, Fields, FormatError};
+
+/// Number of recent batches per producer that can be recognized as duplicates.
+pub const BATCHES_RETAINED: usize = 5;
+/// Default limit of producers per partition, about 4 MiB of state.
+pub const PRODUCERS_MAX: usize = 16_384;
+
+const MAGIC: [u8; 4] = *b"MRPS";
+const VERSION: u16 = 1;
+/// The sequence number that control batches carry.
+const NO_SEQUENCE: i32 = -1;
+
+/// Adds `delta` to a sequence number, wrapping from 2^31-1 to 0.
+#[must_use]
+pub fn sequence_after(sequence: i32, delta: i32) -> i32 {
+    ((i64::from(sequence) + i64::from(delta)) & i64::from(i32::MAX)) as i32
+}
+
+/// The result of checking a batch's producer epoch and sequence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SequenceCheck {
+    Accept,
+    /// The batch is already stored at these offsets. Respond with them once the last offset meets the requested durability.
+    Duplicate {
+        base_offset: i64,
+        last_offset: i64,
+        timestamp: i64,
+    },
+    /// There is a sequence gap, or the batch is too old to be recognized as a duplicate.
+    OutOfOrderSequence {
+        expected: i32,
+        got: i32,
+    },
+    /// A newer instance of the same producer has written, so this instance is fenced.
+    StaleEpoch {
+        current: i16,
+        got: i16,
+    },
+}
+
+/// Whether truncation produced exactly the state of the shorter log.
+#[must_use]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Truncated {
+    Exact,
+    /// The truncated batches had displaced older ones. Load a snapshot at or below the new end, or start empty, and replay
+    /// the log.
+    NeedsReplay,
+}
+
+/// Metadata of one data batch, or of the control batch that bumped the epoch (`NO_SEQUENCE`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct BatchMetadata {
+    producer_epoch: i16,
+    base_sequence: i32,
+    last_offset_delta: i32,
+    base_offset: i64,
+    timestamp: i64,
+}
+
+impl BatchMetadata {
+    fn from_header(header: &BatchHeader) -> Self {
+        Self {
+            producer_epoch: header.producer_epoch,
+            base_sequence: if header.attributes.is_control() { NO_SEQUENCE } else { header.base_sequence },
+            last_offset_delta: header.last_offset_delta,
+            base_offset: header.base_offset,
+            timestamp: header.max_timestamp,
+        }
+    }
+
+    fn last_offset(&self) -> i64 {
+        self.base_offset + i64::from(self.last_offset_delta)
+    }
+
+    fn last_sequence(&self) -> i32 {
+        if self.base_sequence == NO_SEQUENCE {
+            NO_SEQUENCE
+        } else {
+            sequence_after(self.base_sequence, self.last_offset_delta)
+        }
+    }
+
+    fn next_sequence(&self) -> i32 {
+        if self.base_sequence == NO_SEQUENCE {
+            0
+        } else {
+            sequence_after(self.last_sequence(), 1)
+        }
+    }
+}
+
+/// A producer's state as of its last batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KnownProducer {
+    pub producer_id: i64,
+    pub producer_epoch: i16,
+    /// Negative if the producer has written no data in this epoch.
+    pub last_sequence: i32,
+    pub timestamp: i64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Producer {
+    /// Oldest first and never empty. Holds more than five batches only while some are not durable.
+    batches: Vec<BatchMetadata>,
+    /// Time of the producer's last write in milliseconds, by the caller's clock.
+    last_write_ms: i64,
+    /// Whether batches older than the first one in `batches` were dropped.
+    has_dropped_batches: bool,
+}
+
+impl Producer {
+    fn last(&self) -> &BatchMetadata {
+        self.batches.last().expect("a producer must have at least one batch")
+    }
+
+    /// Finds the stored batch that this one duplicates. Only the current epoch qualifies: an older epoch is always fenced.
+    fn original_of(&self, producer_epoch: i16, base_sequence: i32, last_offset_delta: i32) -> Option<&BatchMetadata> {
+        let wanted = (self.last().producer_epoch, base_sequence, last_offset_delta);
+        let is_original = |batch: &&BatchMetadata| (batch.producer_epoch, batch.base_sequence, batch.last_offset_delta) == wanted;
+        let recent = self.batches.iter().rev().take(BATCHES_RETAINED);
+        recent.filter(|_| producer_epoch == wanted.0).find(is_original)
+    }
+
+    fn check(&self, producer_epoch: i16, base_sequence: i32, last_offset_delta: i32) -> SequenceCheck {
+        if let Some(original) = self.original_of(producer_epoch, base_sequence, last_offset_delta) {
+            let (base_offset, last_offset) = (original.base_offset, original.last_offset());
+            return SequenceCheck::Duplicate { base_offset, last_offset, timestamp: original.timestamp };
+        }
+        let last = self.last();
+        if producer_epoch < last.producer_epoch {
+            return SequenceCheck::StaleEpoch { current: last.producer_epoch, got: producer_epoch };
+        }
+        let expected = if producer_epoch == last.producer_epoch { last.next_sequence() } else { 0 };
+        if base_sequence == expected {
+            SequenceCheck::Accept
+        } else {
+            SequenceCheck::OutOfOrderSequence { expected, got: base_sequence }
+        }
+    }
+
+    fn push(&mut self, batch: BatchMetadata, durable_offset: i64) {
+        if self.batches.len() == self.batches.capacity() {
+            // Most producers write either one batch or very many to a partition, so capacity starts at one and then grows to
+            // six.
+            self.batches.reserve_exact(if self.batches.len() < BATCHES_RETAINED { BATCHES_RETAINED } else { 8 });
+        }
+        self.batches.push(batch);
+        self.drop_old_batches(durable_offset);
+    }
+
+    /// Keeps the last five durable batches and all that are not durable yet.
+    fn drop_old_batches(&mut self, durable_offset: i64) {
+        // Scan from the front, which usually stops at once. The rest may hold a second's worth of non-durable batches.
+        let beyond = self.batches.iter().skip(BATCHES_RETAINED);
+        let dropped = beyond.take_while(|batch| batch.last_offset() < durable_offset).count();
+        self.batches.drain(..dropped);
+        self.has_dropped_batches |= dropped > 0;
+    }
+}
+
+/// The producer state of one partition, used on the shard thread. It allocates no memory while empty.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProducerState {
+    /// Keyed by producer id.
+    producers: LastApart<Producer>,
+    /// Producer ids, keyed by the last offset of each producer's last batch.
+    by_last_offset: LastApart<i64>,
+    count_max: usize,
+    /// The state covers the log up to this offset.
+    end_offset: i64,
+    /// Batches below this offset may have been dropped, so no snapshot can be taken at a lower offset.
+    durable_offset: i64,
+}
+
+impl Default for ProducerState {
+    fn default() -> Self {
+        Self::new(0, PRODUCERS_MAX)
+    }
+}
+
+impl ProducerState {
+    /// The state of an empty log. For any other log, decode a snapshot or replay the log from its start.
+    #[must_use]
+    pub fn new(log_start: i64, count_max: usize) -> Self {
+        assert!(count_max > 0, "the producer limit must be at least 1");
+        Self {
+            producers: LastApart::new(),
+            by_last_offset: LastApart::new(),
+            count_max,
+            end_offset: log_start,
+            durable_offset: log_start,
+        }
+    }
+
+    /// Iterates over the producers, most recent writer first.
+    pub fn latest(&self) -> impl Iterator<Item = KnownProducer> + '_ {
+        self.by_last_offset.descending().map(|(_, &producer_id)| {
+            let last = self.producers.get(producer_id).expect("both maps hold the same producers").last();
+            KnownProducer {
+                producer_id,
+                producer_epoch: last.producer_epoch,
+                last_sequence: last.last_sequence(),
+                timestamp: last.timestamp,
+            }
+        })
+    }
+
+    #[must_use]
+    pub fn contains(&self, producer_id: i64) -> bool {
+        self.producers.get(producer_id).is_some()
+    }
+
+    #[must_use]
+    pub fn producers_count(&self) -> usize {
+        self.producers.len()
+    }
+
+    /// The state covers the log up to this offset. Replay resumes from it.
+    #[must_use]
+    pub fn end_offset(&self) -> i64 {
+        self.end_offset
+    }
+
+    /// Prefetches into the CPU cache what `check` and `append` will most likely read.
+    pub fn prefetch(&self) {
+        if let Some((_, Producer { batches, .. })) = self.producers.last() {
+            prefetch(&batches[batches.len().saturating_sub(BATCHES_RETAINED)..]);
+            batches.get(BATCHES_RETAINED).into_iter().for_each(prefetch);
+        }
+    }
+
+    /// Validates a batch's epoch and sequence before its offset is assigned, without changing any state. Not called for
+    /// batches without a producer id, or for batches written by a leader or a coordinator.
+    #[must_use]
+    pub fn check(&self, header: &BatchHeader) -> SequenceCheck {
+        match self.producers.get(header.producer_id) {
+            Some(producer) => producer.check(header.producer_epoch, header.base_sequence, header.last_offset_delta),
+            None => SequenceCheck::Accept,
+        }
+    }
+
+    /// Records a batch of any origin once its offset is assigned. `durable_offset` is the durable offset: nothing below it
+    /// can be undone, so only there are batches beyond the last five dropped. A batch that the state already covers is
+    /// skipped, so a replay may start anywhere at or below `end_offset`.
+    pub fn append(&mut self, header: &BatchHeader, durable_offset: i64, now: i64) {
+        if header.base_offset < self.end_offset {
+            return;
+        }
+        self.end_offset = header.next_offset();
+        self.durable_offset = self.durable_offset.max(durable_offset.min(self.end_offset));
+        if header.has_producer() {
+            self.record_batch(header, now);
+        }
+    }
+
+    /// Like `append`, for a batch read back from the log, which is already durable.
+    pub fn replay(&mut self, header: &BatchHeader, now: i64) {
+        self.append(header, header.next_offset(), now);
+    }
+
+    fn record_batch(&mut self, header: &BatchHeader, now: i64) {
+        let durable_offset = self.durable_offset;
+        let batch = BatchMetadata::from_header(header);
+        if let Some(producer) = self.producers.get_mut(header.producer_id) {
+            producer.last_write_ms = producer.last_write_ms.max(now);
+            let raises_epoch = batch.producer_epoch > producer.last().producer_epoch;
+            // A transaction marker in the current epoch does not change the sequence.
+            if batch.base_sequence == NO_SEQUENCE && !raises_epoch {
+                return;
+            }
+            self.by_last_offset.replace(producer.last().last_offset(), batch.last_offset(), header.producer_id);
+            producer.push(batch, durable_offset);
+        } else {
+            self.evict_to(self.count_max - 1);
+            let producer = Producer { batches: vec![batch], last_write_ms: now, has_dropped_batches: false };
+            self.producers.insert(header.producer_id, producer);
+            self.by_last_offset.insert(batch.last_offset(), header.producer_id);
+        }
+    }
+
+    fn evict_to(&mut self, count: usize) {
+        while self.producers.len() > count {
+            let producer_id = self.by_last_offset.pop_first().expect("every producer has a last offset");
+            self.producers.remove(producer_id);
+        }
+    }
+
+    /// Removes producers that have been idle for `expiration_ms` by the caller's clock (`producer.id.expiration.ms`). This
+    /// visits every producer, so call it only periodically.
+    pub fn expire(&mut self, now: i64, expiration_ms: i64) {
+        let Self { producers, by_last_offset, .. } = self;
+        producers.retain(|producer| {
+            let is_kept = now.saturating_sub(producer.last_write_ms) < expiration_ms;
+            if !is_kept {
+                by_last_offset.remove(producer.last().last_offset());
+            }
+            is_kept
+        });
+    }
+
+    /// Removes the batches at or after `offset`, the new log end.
+    pub fn truncate_to(&mut self, offset: i64) -> Truncated {
+        let mut truncated = Truncated::Exact;
+        let newest_first = self.by_last_offset.descending().map(|(last, producer_id)| (last, *producer_id));
+        let affected: Vec<(i64, i64)> = newest_first.take_while(|(last, _)| *last >= offset).collect();
+        for (last_offset, producer_id) in affected {
+            self.by_last_offset.remove(last_offset);
+            let producer = self.producers.get_mut(producer_id).expect("both maps hold the same producers");
+            let kept = producer.batches.partition_point(|batch| batch.last_offset() < offset);
+            producer.batches.truncate(kept);
+            if producer.has_dropped_batches {
+                truncated = Truncated::NeedsReplay;
+            }
+            match producer.batches.last() {
+                Some(last) => self.by_last_offset.insert(last.last_offset(), producer_id),
+                None => self.producers.remove(producer_id),
+            }
+        }
+        self.end_offset = self.end_offset.min(offset);
+        self.durable_offset = self.durable_offset.min(offset);
+        truncated
+    }
+
+    /// Encodes the state of the log below `offset`, for `decode` to load. `offset` must be the durable offset: at least the
+    /// one last passed to `append`, and at most the log end. Everything below it counts as durable from now on.
+    #[must_use]
+    pub fn snapshot(&mut self, offset: i64) -> Vec<u8> {
+        assert!(
+            offset >= self.durable_offset,
+            "snapshot at {offset}, but batches below {} may be forgotten",
+            self.durable_offset
+        );
+        assert!(offset <= self.end_offset, "snapshot at {offset} is beyond the end offset {}", self.end_offset);
+        self.durable_offset = offset;
+        let mut body = offset.to_le_bytes().to_vec();
+        for (producer_id, producer) in self.producers.ascending_mut() {
+            producer.drop_old_batches(offset);
+            producer.batches.shrink_to(BATCHES_RETAINED + 1);
+            let durable_count = producer.batches.partition_point(|batch| batch.last_offset() < offset);
+            if durable_count > 0 {
+                encode_producer(&mut body, producer_id, producer, durable_count);
+            }
+        }
+        seal(MAGIC, VERSION, &body)
+    }
+
+    /// Decodes a snapshot. If it has more than `count_max` producers because the limit was lowered, the oldest are evicted.
+    ///
+    /// # Errors
+    /// Fails on any input that `snapshot` could not have produced.
+    pub fn decode(bytes: &[u8], count_max: usize) -> Result<Self, FormatError> {
+        let (_, mut fields) = open(bytes, MAGIC, VERSION)?;
+        let mut state = Self::new(fields.i64()?, count_max);
+        if !(0..=OFFSET_MAX + 1).contains(&state.end_offset) {
+            return Err(FormatError::Invalid("end offset of producer state"));
+        }
+        let mut claimed: Vec<(i64, i64)> = Vec::new();
+        while fields.remaining() > 0 {
+            let (producer_id, producer) = decode_producer(&mut fields, state.end_offset)?;
+            let ascends = state.producers.last().is_none_or(|(last, _)| last < producer_id);
+            if producer_id < 0 || !ascends {
+                return Err(FormatError::Invalid("order of producer ids"));
+            }
+            claimed.extend(producer.batches.iter().map(|batch| (batch.base_offset, batch.last_offset())));
+            state.by_last_offset.insert(producer.last().last_offset(), producer_id);
+            state.producers.insert(producer_id, producer);
+        }
+        claimed.sort_unstable();
+        if claimed.windows(2).any(|pair| pair[0].1 >= pair[1].0) {
+            return Err(FormatError::Invalid("offset that two batches claim"));
+        }
+        state.evict_to(count_max);
+        Ok(state)
+    }
+}
+
+fn encode_producer(body: &mut Vec<u8>, producer_id: i64, producer: &Producer, batches_count: usize) {
+    body.extend_from_slice(&producer_id.to_le_bytes());
+    body.extend_from_slice(&producer.last_write_ms.to_le_bytes());
+    body.push(u8::from(producer.has_dropped_batches));
+    body.push(batches_count as u8);
+    for batch in &producer.batches[..batches_count] {
+        body.extend_from_slice(&batch.producer_epoch.to_le_bytes());
+        body.extend_from_slice(&batch.base_sequence.to_le_bytes());
+        body.extend_from_slice(&batch.last_offset_delta.to_le_bytes());
+        body.extend_from_slice(&batch.base_offset.to_le_bytes());
+        body.extend_from_slice(&batch.timestamp.to_le_bytes());
+    }
+}
+
+fn decode_producer(fields: &mut Fields<'_>, end_offset: i64) -> Result<(i64, Producer), FormatError> {
+    let (producer_id, last_write_ms) = (fields.i64()?, fields.i64()?);
+    let has_dropped_batches = match fields.u8()? {
+        flag @ (0 | 1) => flag == 1,
+        _ => return Err(FormatError::Invalid("flag of a producer")),
+    };
+    let count = usize::from(fields.u8()?);
+    if !(1..=BATCHES_RETAINED).contains(&count) {
+        return Err(FormatError::Invalid("count of a producer's batches"));
+    }
+    let mut batches: Vec<BatchMetadata> = Vec::with_capacity(count);
+    for _ in 0..count {
+        let batch = decode_batch(fields)?;
+        let follows = batches.last().is_none_or(|last| last.last_offset() < batch.base_offset);
+        if !follows || batch.base_offset > end_offset - 1 - i64::from(batch.last_offset_delta) {
+            return Err(FormatError::Invalid("offsets of a producer's batches"));
+        }
+        batches.push(batch);
+    }
+    Ok((producer_id, Producer { batches, last_write_ms, has_dropped_batches }))
+}
+
+fn decode_batch(fields: &mut Fields<'_>) -> Result<BatchMetadata, FormatError> {
+    let batch = BatchMetadata {
+        producer_epoch: fields.i16()?,
+        base_sequence: fields.i32()?,
+        last_offset_delta: fields.i32()?,
+        base_offset: fields.i64()?,
+        timestamp: fields.i64()?,
+    };
+    let is_possible =
+        batch.producer_epoch >= 0 && batch.base_sequence >= NO_SEQUENCE && batch.last_offset_delta >= 0 && batch.base_offset >= 0;
+    if is_possible {
+        Ok(batch)
+    } else {
+        Err(FormatError::Invalid("batch of a producer"))
+    }
+}
+
+#[cfg(test)]
+mod tests;

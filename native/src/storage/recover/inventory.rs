@@ -1,0 +1,201 @@
+//! The first phase of recovery: reads the superblock, checkpoints, partition directories and identity files of the previous
+//! run. Unknown directories are quarantined, and those of deleted topics are renamed to tombstones.
+
+use super::super::replay::{read_all, Replay};
+use super::{describe, OpenError, Recovery};
+use crate::io::{Op, OpenMode};
+use crate::storage::journal::ab_file::{AbFile, Copies};
+use crate::storage::journal::checkpoint::{Checkpoint, PartitionRecord, CHECKPOINT_MAGIC};
+use crate::storage::journal::superblock::{Superblock, SUPERBLOCK_MAGIC};
+use crate::storage::log::identity::{Identity, IdentityError};
+use crate::storage::log::ids::PartitionId;
+use crate::storage::log::segment::{absent_is_empty, TOMBSTONE_SUFFIX};
+use std::collections::{HashMap, HashSet};
+use std::path::PathBuf;
+
+impl Recovery<'_> {
+    /// Reads the superblock. It lists no journals until the first startup has completed.
+    pub(super) fn read_superblock(&mut self) -> Result<(AbFile, Superblock), OpenError> {
+        let root = self.paths.root.clone();
+        let (ab_file, copies) = self.run_task("read the superblock", |files| async move {
+            let mut ab_file = AbFile::new(SUPERBLOCK_MAGIC, &root, "superblock");
+            let copies = ab_file.read(&files).await?;
+            Ok((ab_file, copies))
+        })?;
+        reject_newer_format(&copies, "the superblock")?;
+        if let Some(copy) = copies.valid.first() {
+            let superblock =
+                Superblock::decode(&copy.payload).ok_or_else(|| OpenError::Corrupt("the superblock cannot be decoded".into()))?;
+            return Ok((ab_file, superblock));
+        }
+        // A first startup that crashed before its superblock was durable cannot have acknowledged anything.
+        let topics = absent_is_empty(self.io.list(&self.paths.topics())).map_err(OpenError::io("list the topics"))?;
+        if topics.is_empty() {
+            return self.assign_directory_id(ab_file);
+        }
+        Err(OpenError::Corrupt("both copies of the superblock are missing or damaged, but there are topics".into()))
+    }
+
+    /// Assigns the directory id and makes it durable before any journal uses it. If the first startup crashes after creating
+    /// journals, the next one must recognize them as its own.
+    fn assign_directory_id(&mut self, mut ab_file: AbFile) -> Result<(AbFile, Superblock), OpenError> {
+        let superblock = Superblock { directory: self.options.nonce, ..Superblock::default() };
+        self.run_task("write the first superblock", |files| async move {
+            ab_file.write(&files, &superblock.encode()).await?;
+            Ok((ab_file, superblock))
+        })
+    }
+
+    /// Reads each journal's newest checkpoint of the superblock's incarnation. The A/B file continues from that generation,
+    /// so the copy that recovery depends on is not the one overwritten next.
+    pub(super) fn read_checkpoints(&mut self, superblock: &Superblock) -> Result<Vec<(AbFile, Checkpoint)>, OpenError> {
+        let mut found = Vec::new();
+        for shard in 0..superblock.journals.len() as u32 {
+            let directory = self.paths.checkpoints();
+            let (mut ab_file, copies) = self.run_task("read a checkpoint", |files| async move {
+                let mut ab_file = AbFile::new(CHECKPOINT_MAGIC, &directory, &format!("{shard:05}"));
+                let copies = ab_file.read(&files).await?;
+                Ok((ab_file, copies))
+            })?;
+            reject_newer_format(&copies, "a checkpoint")?;
+            let own = copies.valid.into_iter().find_map(|copy| {
+                let checkpoint = Checkpoint::decode(&copy.payload)?;
+                (checkpoint.incarnation == superblock.incarnation).then_some((copy.generation, checkpoint))
+            });
+            match own {
+                Some((generation, _)) => ab_file.generation = generation,
+                // Without a checkpoint, the replay start position is unknown.
+                None => self.handle_lost_journal(shard, format!("shard {shard} has no valid checkpoint for this incarnation"))?,
+            }
+            found.push((ab_file, own.map(|(_, checkpoint)| checkpoint).unwrap_or_default()));
+        }
+        Ok(found)
+    }
+
+    pub(super) fn read_directories(&mut self, checkpoints: &[(AbFile, Checkpoint)]) -> Result<(), OpenError> {
+        let topics = self.paths.topics();
+        let entries = absent_is_empty(self.io.list(&topics)).map_err(OpenError::io("list the topics"))?;
+        let checkpointed: HashSet<PartitionId> =
+            checkpoints.iter().flat_map(|(_, checkpoint)| &checkpoint.partitions).map(|record| record.id).collect();
+        for entry in entries {
+            let bare = entry.name.strip_suffix(TOMBSTONE_SUFFIX).unwrap_or(&entry.name);
+            match PartitionId::from_directory(bare) {
+                Some(id) if bare != entry.name => drop(self.deleted.insert(id)),
+                Some(id) if self.catalog.live.contains_key(&id) => {
+                    let names = self.io.list(&topics.join(&entry.name)).map_err(OpenError::io("list a partition directory"))?;
+                    self.names.insert(id, names);
+                }
+                Some(id) if self.catalog.deleted.contains(&id.topic) => self.move_to_tombstone(&id)?,
+                id => self.quarantine_directory(&entry.name, id.is_some_and(|id| checkpointed.contains(&id)))?,
+            }
+        }
+        for id in checkpointed.difference(&self.names.keys().copied().collect()) {
+            if self.catalog.deleted.contains(&id.topic) {
+                self.deleted.insert(*id);
+            } else if !self.deleted.contains(id) {
+                self.handle_corrupt(*id, format!("{id:?}: its directory is missing"))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Completes a deletion that the metadata recorded but whose rename was interrupted by the crash.
+    fn move_to_tombstone(&mut self, id: &PartitionId) -> Result<(), OpenError> {
+        let (from, to, parent) = (self.paths.partition(id), self.paths.tombstone(id), self.paths.topics());
+        self.deleted.insert(*id);
+        self.run_task("rename a deleted partition", |files| async move {
+            files.call(Op::Rename { from, to }).await?;
+            files.sync_directory(&parent).await
+        })
+    }
+
+    fn quarantine_directory(&mut self, name: &str, is_checkpointed: bool) -> Result<(), OpenError> {
+        if is_checkpointed {
+            return Err(OpenError::Corrupt(format!("{name} is in the checkpoint but not in the metadata")));
+        }
+        let (from, directory, parent) = (self.paths.topics().join(name), self.paths.quarantine(), self.paths.topics());
+        let to = directory.join(name);
+        self.report.quarantined.push(name.to_owned());
+        self.run_task("quarantine an unknown directory", |files| async move {
+            files.make_directory(&directory).await?;
+            files.call(Op::Rename { from, to }).await?;
+            files.sync_directory(&directory).await?;
+            files.sync_directory(&parent).await
+        })
+    }
+
+    pub(super) fn start_replays(&mut self, checkpoints: &[(AbFile, Checkpoint)]) -> Result<(), OpenError> {
+        let mut records: HashMap<PartitionId, PartitionRecord> = HashMap::new();
+        for record in checkpoints.iter().flat_map(|(_, checkpoint)| &checkpoint.partitions) {
+            let is_newer = records.get(&record.id).is_none_or(|known| known.ownership < record.ownership);
+            if is_newer && !self.deleted.contains(&record.id) {
+                records.insert(record.id, record.clone());
+            }
+        }
+        let mut ids: Vec<PartitionId> = self.names.keys().copied().collect();
+        ids.sort_unstable();
+        let identities = self.read_identities(&ids)?;
+        let mut uncheckpointed = Vec::new();
+        for (id, identity) in ids.into_iter().zip(identities) {
+            let config = self.catalog.live[&id];
+            let names = &self.names[&id];
+            match (identity, records.get(&id)) {
+                (_, Some(record)) if record.is_damaged => {
+                    self.handle_corrupt(id, format!("{id:?}: an earlier startup found it damaged"))?
+                }
+                (Ok(identity), Some(record)) if identity.partition == id => {
+                    match Replay::from_record(record, config, names, self.options.wall_ms) {
+                        Ok(replay) => drop(self.replays.insert(id, replay)),
+                        Err(error) => self.handle_corrupt(id, describe(&error))?,
+                    }
+                }
+                (Ok(identity), None) if identity.partition == id => {
+                    let mut replay = Replay::empty(id, config, names, self.options.wall_ms);
+                    replay.durability = identity.durability;
+                    replay.ownership = identity.ownership;
+                    uncheckpointed.push(id);
+                    self.replays.insert(id, replay);
+                }
+                (Err(IdentityError::NewerFormat(format)), _) => {
+                    return Err(OpenError::NewerFormat(format!("{id:?} has format {format}")));
+                }
+                // The crash interrupted the partition's creation. Nothing in it was acknowledged, so it is safe to create it
+                // again.
+                (Err(IdentityError::Damaged), None) if names.iter().all(|entry| entry.name == "identity") => {}
+                _ => self.handle_corrupt(id, format!("{id:?}: its identity file is damaged or belongs to another partition"))?,
+            }
+        }
+        self.records = records;
+        if !self.lost_journals.is_empty() {
+            self.mark_uncheckpointed_damaged();
+        }
+        self.sync_identities(&uncheckpointed)
+    }
+
+    /// Syncs partitions that no checkpoint lists. The previous run may have died between creating and syncing them, and they
+    /// must be fully durable before a checkpoint includes them (rule 10).
+    fn sync_identities(&mut self, ids: &[PartitionId]) -> Result<(), OpenError> {
+        let paths: Vec<(PathBuf, PathBuf)> = ids.iter().map(|id| (self.paths.identity(id), self.paths.partition(id))).collect();
+        let topics = self.paths.topics();
+        self.run_task("sync identity files", |files| async move {
+            for (identity, directory) in &paths {
+                files.sync_path(identity, OpenMode::Write).await?;
+                files.sync_directory(directory).await?;
+            }
+            files.sync_directory(&topics).await
+        })
+    }
+
+    fn read_identities(&mut self, ids: &[PartitionId]) -> Result<Vec<Result<Identity, IdentityError>>, OpenError> {
+        let paths: Vec<PathBuf> = ids.iter().map(|id| self.paths.identity(id)).collect();
+        let contents = self.run_task("read identity files", |files| async move { read_all(&files, paths).await })?;
+        Ok(contents.into_iter().map(|bytes| Identity::decode(&bytes.unwrap_or_default())).collect())
+    }
+}
+
+fn reject_newer_format(copies: &Copies, what: &str) -> Result<(), OpenError> {
+    match copies.newer_format {
+        Some(format) => Err(OpenError::NewerFormat(format!("{what} has format {format}"))),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,701 @@
+//! Recovery of one partition. A cursor starts at the recovery point and follows the journal's entries. Batches are written
+//! to the same positions as before the crash, so an interrupted recovery can simply be repeated.
+//!
+//! An `fsync` partition consists of exactly what its checkpoint and the journal contain; anything more in its files is
+//! truncated at the end. A `buffered` partition is extended past the cursor by the longest sequence of valid batches in its
+//! files.
+
+use super::index_ends::IndexEnd;
+use super::partition_files::{release_preallocated, unlink_and_truncate};
+use super::walk::{self, Chunk, SegmentFile};
+use super::ReadError;
+use crate::io::disk::task::Files;
+use crate::io::{AlignedBuffer, DirEntry, FileId, IoError, IoResult, Op, OpenMode, RawSlice};
+use crate::protocol::records::batch::{validate, BatchHeader, BatchRules, HEADER_SIZE};
+use crate::storage::journal::checkpoint::{PartitionRecord, SegmentRecord};
+use crate::storage::journal::direct_append::DirectAppend;
+use crate::storage::journal::entry::{Durability, Entry, EntryKind};
+use crate::storage::log::config::LogConfig;
+use crate::storage::log::ids::PartitionId;
+use crate::storage::log::leader_epochs::LeaderEpochs;
+use crate::storage::log::partition::{producers_at, LogPosition, Partition};
+use crate::storage::log::producer_state::{ProducerState, PRODUCERS_MAX};
+use crate::storage::log::segment::{base_of_index_name, base_of_log_name, DataPaths, Segment};
+use std::collections::{HashMap, HashSet};
+use std::path::PathBuf;
+use std::rc::Rc;
+
+/// Allocated bytes beyond the file size that are attributed to the filesystem's own extent metadata.
+const SURPLUS_MAX: u64 = 16 << 10;
+
+/// Why a partition could not be recovered: an I/O error, or a contradiction between its state and its journal.
+#[derive(Debug, PartialEq, Eq)]
+pub enum ReplayError {
+    Io(IoError),
+    Corrupt(String),
+}
+
+impl From<IoError> for ReplayError {
+    fn from(error: IoError) -> Self {
+        Self::Io(error)
+    }
+}
+
+impl From<ReadError> for ReplayError {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Io(error) => Self::Io(error),
+            other => Self::Corrupt(format!("{other:?}")),
+        }
+    }
+}
+
+/// What the journal stores for a batch.
+pub(super) enum Payload {
+    Inline(RawSlice, Rc<AlignedBuffer>),
+    /// The batch was appended directly to its segment, except for the bytes in `rest`.
+    DirectAppend {
+        direct_append: DirectAppend,
+        header: BatchHeader,
+        rest: RawSlice,
+        window: Rc<AlignedBuffer>,
+        has_commit_marker: bool,
+    },
+}
+
+pub(super) struct Replay {
+    pub id: PartitionId,
+    pub config: LogConfig,
+    pub durability: Durability,
+    pub ownership: u64,
+    /// The partition's owner released it, and no adoption has been seen yet.
+    pub is_fenced: bool,
+    pub log_start: u64,
+    pub cursor: LogPosition,
+    segments: Vec<Segment>,
+    epochs: LeaderEpochs,
+    producers: ProducerState,
+    /// Batches to write back to back, starting at position `pending_at` of `pending_segment`.
+    pending: Vec<(RawSlice, Rc<AlignedBuffer>)>,
+    pending_segment: u64,
+    pending_at: u64,
+    pub pending_size: usize,
+    wall_ms: i64,
+    /// The lowest segment that recovery wrote, truncated or found unsynced. It and all later segments are synced at the end.
+    changed_from: u64,
+    was_truncated: bool,
+    /// Current sizes of the segment files on disk.
+    sizes: HashMap<u64, u64>,
+    /// Segments that have more disk space allocated than they need.
+    overallocated: HashSet<u64>,
+    /// Ages of the segment files, if the filesystem reports creation times.
+    ages_ms: HashMap<u64, i64>,
+    /// For each segment, the bytes that exist only in its file: the checkpoint counts on them and no journal entry rewrites
+    /// them.
+    trusted: Vec<(u64, u64)>,
+    /// Each segment's end offset at the time the next one was rolled. On a follower, the next segment may start after a gap.
+    ends: HashMap<u64, u64>,
+    /// A truncation of a `buffered` partition whose `TruncateDone` entry has not been seen yet.
+    unconfirmed_truncation: Option<u64>,
+    pub is_changed: bool,
+    /// Bytes found in the files that are not part of the log.
+    pub truncated_size: u64,
+}
+
+impl Replay {
+    /// Starts a replay from the partition's checkpoint record.
+    pub fn from_record(
+        record: &PartitionRecord,
+        config: LogConfig,
+        names: &[DirEntry],
+        wall_ms: i64,
+    ) -> Result<Self, ReplayError> {
+        let corrupt = |what: &str| ReplayError::Corrupt(format!("checkpoint of {:?} has invalid {what}", record.id));
+        let epochs = LeaderEpochs::decode(&record.epochs).map_err(|_| corrupt("leader epochs"))?;
+        let producers = match record.producers.is_empty() {
+            true => ProducerState::new(record.recovery_point as i64, PRODUCERS_MAX),
+            false => ProducerState::decode(&record.producers, PRODUCERS_MAX).map_err(|_| corrupt("producers"))?,
+        };
+        let segments: Vec<Segment> = record.segments.iter().map(segment_of).collect();
+        let last = segments.last().map_or((record.recovery_point, 0), |segment| (segment.base, segment.size));
+        let cursor =
+            LogPosition { offset: record.recovery_point, sequence: record.last_sequence, segment: last.0, position: last.1 };
+        let mut replay = Self::empty(record.id, config, names, wall_ms);
+        replay.trusted = segments.iter().map(|segment| (segment.base, segment.size)).collect();
+        replay.durability = record.durability;
+        replay.ownership = record.ownership;
+        replay.is_fenced = record.is_released;
+        replay.log_start = record.log_start;
+        replay.cursor = cursor;
+        replay.segments = segments;
+        replay.epochs = epochs;
+        replay.producers = producers;
+        Ok(replay)
+    }
+
+    /// Starts a replay for a partition that is in no checkpoint.
+    pub fn empty(id: PartitionId, config: LogConfig, names: &[DirEntry], wall_ms: i64) -> Self {
+        let logs = || names.iter().filter_map(|entry| Some((base_of_log_name(&entry.name)?, entry)));
+        let sizes = logs().map(|(base, entry)| (base, entry.size)).collect();
+        let overallocated = logs().filter(|(_, entry)| entry.extra_allocated > SURPLUS_MAX).map(|(base, _)| base).collect();
+        let age_ms = |entry: &DirEntry| Some((wall_ms - entry.created_ms?).max(0));
+        let ages_ms = logs().filter_map(|(base, entry)| Some((base, age_ms(entry)?))).collect();
+        Self {
+            id,
+            config,
+            durability: config.durability,
+            ownership: 1,
+            is_fenced: false,
+            log_start: 0,
+            cursor: LogPosition::default(),
+            segments: Vec::new(),
+            epochs: LeaderEpochs::new(),
+            producers: ProducerState::new(0, PRODUCERS_MAX),
+            pending: Vec::new(),
+            pending_segment: 0,
+            pending_at: 0,
+            pending_size: 0,
+            sizes,
+            overallocated,
+            ages_ms,
+            wall_ms,
+            changed_from: u64::MAX,
+            was_truncated: false,
+            trusted: Vec::new(),
+            ends: HashMap::new(),
+            unconfirmed_truncation: None,
+            is_changed: false,
+            truncated_size: 0,
+        }
+    }
+
+    fn corrupt(&self, entry: &Entry, what: &str) -> ReplayError {
+        ReplayError::Corrupt(format!(
+            "{:?}: journal entry {} ({:?} at offset {}) {what}; the log ends at offset {}",
+            self.id, entry.sequence, entry.kind, entry.offset, self.cursor.offset
+        ))
+    }
+
+    /// Applies one entry. Batches are only queued for writing.
+    pub fn apply(&mut self, entry: &Entry, payload: Option<Payload>) -> Result<(), ReplayError> {
+        if entry.ownership > self.ownership {
+            return self.adopt(entry);
+        }
+        // Entries of earlier owners, and entries that the checkpoint covers, are already in the segments.
+        if self.contains(entry) {
+            return Ok(());
+        }
+        if self.is_fenced {
+            return Err(self.corrupt(entry, "comes after the partition was released"));
+        }
+        let is_chained = entry.end_before == self.cursor.offset;
+        if self.durability == Durability::Fsync && !is_chained {
+            return Err(self.corrupt(entry, "does not follow the previous entry"));
+        }
+        match entry.kind {
+            EntryKind::Batch => self.batch(entry, payload)?,
+            EntryKind::LogStart => self.raise_log_start(entry.offset),
+            EntryKind::Durability => self.change_durability(entry)?,
+            EntryKind::Truncate => self.truncate(entry),
+            EntryKind::Reset => self.reset(entry.offset),
+            EntryKind::TruncateDone => self.unconfirmed_truncation = None,
+            EntryKind::Fence => self.is_fenced = true,
+            EntryKind::Adopt => return Err(self.corrupt(entry, "adopts a partition that this journal already owns")),
+        }
+        self.cursor.sequence = entry.sequence;
+        self.is_changed = true;
+        Ok(())
+    }
+
+    /// Whether the entry is already applied, because it is from an earlier owner or covered by the checkpoint.
+    pub fn contains(&self, entry: &Entry) -> bool {
+        entry.ownership < self.ownership || (entry.ownership == self.ownership && entry.sequence <= self.cursor.sequence)
+    }
+
+    /// Switches to the journal of the partition's next owner. The previous owner's journal need not have been replayed yet,
+    /// because its checkpoint contains everything it ever appended (rule 11).
+    fn adopt(&mut self, entry: &Entry) -> Result<(), ReplayError> {
+        let is_next = entry.kind == EntryKind::Adopt && entry.ownership == self.ownership + 1;
+        if !is_next || entry.end_before != self.cursor.offset {
+            return Err(self.corrupt(entry, "is from an owner that did not adopt the partition at its last checkpointed state"));
+        }
+        self.ownership = entry.ownership;
+        self.is_fenced = false;
+        self.log_start = self.log_start.max(entry.value);
+        self.cursor.sequence = entry.sequence;
+        self.is_changed = true;
+        Ok(())
+    }
+
+    fn batch(&mut self, entry: &Entry, payload: Option<Payload>) -> Result<(), ReplayError> {
+        if self.durability != Durability::Fsync || entry.offset < self.cursor.offset {
+            return Err(self.corrupt(entry, "is not a valid batch entry for this log"));
+        }
+        let (header, slice, window) = match payload.expect("a batch entry must have a payload") {
+            Payload::Inline(slice, window) => (BatchHeader::parse(slice.bytes()).expect("checked by the scan"), slice, window),
+            Payload::DirectAppend { direct_append, header, rest, window, .. } => {
+                self.apply_direct_append(entry, &direct_append)?;
+                (header, rest, window)
+            }
+        };
+        if entry.begins_segment || self.segments.is_empty() {
+            // A truncation may have left an empty segment with this base offset.
+            self.segments.retain(|segment| segment.base != entry.offset);
+            if let Some(sealed) = self.segments.last() {
+                self.ends.insert(sealed.base, self.cursor.offset);
+            }
+            self.segments.push(Segment::new(entry.offset, 0));
+        }
+        let segment = self.segments.last_mut().expect("a segment was just ensured");
+        segment.add_batch(u64::from(entry.size), header.max_timestamp);
+        if self.pending.is_empty() {
+            self.pending_segment = segment.base;
+            self.pending_at = segment.size - slice.size() as u64;
+        }
+        self.cursor =
+            LogPosition { offset: entry.value, sequence: entry.sequence, segment: segment.base, position: segment.size };
+        if !slice.is_empty() {
+            self.pending.push((slice, window));
+            self.pending_size += slice.size();
+        }
+        self.track_batch(&header)
+    }
+
+    /// Applies a directly appended batch, which must lie at the log end in a checkpointed segment. Any pending bytes were
+    /// written by the same direct append, so they are dropped.
+    fn apply_direct_append(&mut self, entry: &Entry, direct_append: &DirectAppend) -> Result<(), ReplayError> {
+        let is_next = |segment: &Segment| (segment.base, segment.size) == (direct_append.segment, direct_append.position);
+        let trusted = self.trusted.iter_mut().find(|(base, _)| *base == direct_append.segment);
+        let Some((_, size)) = trusted.filter(|_| !entry.begins_segment && self.segments.last().is_some_and(is_next)) else {
+            return Err(self.corrupt(entry, "is a direct append at an unexpected position"));
+        };
+        *size = (*size).max(direct_append.position + u64::from(direct_append.size));
+        self.clear_pending();
+        Ok(())
+    }
+
+    fn track_batch(&mut self, header: &BatchHeader) -> Result<(), ReplayError> {
+        if self.epochs.assign(header.leader_epoch, header.base_offset).is_err() {
+            let latest = self.epochs.latest();
+            return Err(ReplayError::Corrupt(format!(
+                "{:?}: leader epoch {} at offset {} cannot follow {latest:?}",
+                self.id, header.leader_epoch, header.base_offset
+            )));
+        }
+        // After a truncation the producer state may include removed batches, so it is rebuilt from the log at the end instead.
+        if !self.was_truncated {
+            self.producers.replay(header, self.wall_ms);
+        }
+        Ok(())
+    }
+
+    /// Whether the pending batches must be written before this entry is applied.
+    pub fn must_write_before(&self, entry: &Entry, payload: Option<&Payload>) -> bool {
+        let is_discontiguous = match payload {
+            None => true,
+            Some(Payload::Inline(..)) => entry.begins_segment,
+            // The direct append may also have written the pending bytes, but that is certain only if it is known to have
+            // completed.
+            Some(Payload::DirectAppend { direct_append, has_commit_marker, .. }) => {
+                !has_commit_marker
+                    || direct_append.segment != self.pending_segment
+                    || direct_append.written_from > self.pending_at
+            }
+        };
+        !self.pending.is_empty() && is_discontiguous
+    }
+
+    pub async fn write_pending(&mut self, files: &Files, paths: &DataPaths) -> IoResult<()> {
+        if self.pending.is_empty() {
+            return Ok(());
+        }
+        if self.pending_at > self.size_of(self.pending_segment) {
+            // The bytes before these were truncated later or are lost. Writing past the gap would make the file look
+            // complete to the next recovery.
+            self.clear_pending();
+            return Ok(());
+        }
+        self.changed_from = self.changed_from.min(self.pending_segment);
+        let file = files.open(&paths.log(&self.id, self.pending_segment), OpenMode::Write).await?;
+        let slices: Vec<RawSlice> = self.pending.iter().map(|(slice, _)| *slice).collect();
+        let written = files.bulk_write(file, self.pending_at, &slices).await;
+        // Start write-back now, while the device is otherwise idle, so that the final sync has less to do.
+        let (position, size) = (self.pending_at, self.pending_size as u64);
+        let _ = files.call(Op::StartWriteback { file, position, size }).await;
+        files.close(file).await?;
+        let size = self.sizes.entry(self.pending_segment).or_default();
+        *size = (*size).max(self.pending_at + self.pending_size as u64);
+        self.clear_pending();
+        written
+    }
+
+    fn clear_pending(&mut self) {
+        self.pending.clear();
+        self.pending_size = 0;
+    }
+
+    /// The current size of a segment's file.
+    fn size_of(&self, segment: u64) -> u64 {
+        self.sizes.get(&segment).copied().unwrap_or(0)
+    }
+
+    /// Whether the checkpoint lists the segment and its file has all the durable bytes. If not, the partition is later
+    /// reported as damaged.
+    pub fn is_segment_complete(&self, segment: u64) -> bool {
+        self.trusted.iter().any(|(base, size)| *base == segment && *size <= self.size_of(segment))
+    }
+
+    fn raise_log_start(&mut self, to: u64) {
+        // Epochs below the log start are dropped only at the end, because a tail that is still to be scanned may start there.
+        self.log_start = self.log_start.max(to);
+    }
+
+    fn change_durability(&mut self, entry: &Entry) -> Result<(), ReplayError> {
+        // The partition was checkpointed up to its end before this entry was written.
+        if self.cursor.offset != entry.offset {
+            return Err(self.corrupt(entry, "does not match the log end"));
+        }
+        self.durability = entry.durability;
+        Ok(())
+    }
+
+    /// Applies a truncation in memory. The files are truncated, and the producer state is rebuilt from the log, at the end
+    /// of replay.
+    fn truncate(&mut self, entry: &Entry) {
+        if self.durability == Durability::Buffered {
+            self.unconfirmed_truncation = Some(entry.offset);
+        }
+        if self.cursor.offset <= entry.offset {
+            return;
+        }
+        let (base, position) = (entry.value, u64::from(entry.size));
+        self.changed_from = self.changed_from.min(base);
+        self.trusted.retain(|(segment, _)| *segment <= base);
+        if let Some((_, size)) = self.trusted.iter_mut().find(|(segment, _)| *segment == base) {
+            *size = (*size).min(position);
+        }
+        self.segments.retain(|segment| segment.base <= base);
+        if let Some(last) = self.segments.last_mut() {
+            last.size = position;
+            last.max_timestamp = entry.timestamp;
+        }
+        self.cursor = LogPosition { offset: entry.offset, segment: base, position, ..self.cursor };
+        let _ = self.epochs.truncate_to(entry.offset as i64);
+        self.was_truncated = true;
+    }
+
+    /// Rebuilds the producer state by scanning all batch headers of the log.
+    async fn read_producers(&mut self, files: &Files, paths: &DataPaths) -> Result<(), ReplayError> {
+        let first = self.segments.first().map_or(self.cursor.offset, |segment| segment.base);
+        let mut producers = ProducerState::new(first as i64, PRODUCERS_MAX);
+        for (index, segment) in self.segments.iter().enumerate() {
+            let next = self.segments.get(index + 1).map_or(self.cursor.offset, |next| next.base);
+            let file = SegmentFile { base: segment.base, size: segment.size, next };
+            let wall_ms = self.wall_ms;
+            walk::headers(files, &paths.log(&self.id, segment.base), file, |header, _| {
+                producers.replay(header, wall_ms);
+                true
+            })
+            .await?;
+        }
+        self.producers = producers;
+        Ok(())
+    }
+
+    fn reset(&mut self, to: u64) {
+        if self.durability == Durability::Buffered {
+            self.unconfirmed_truncation = Some(to);
+        }
+        self.segments.clear();
+        self.trusted.clear();
+        self.log_start = to;
+        self.epochs = LeaderEpochs::new();
+        self.producers = ProducerState::new(to as i64, PRODUCERS_MAX);
+        self.cursor = LogPosition { offset: to, segment: to, position: 0, ..self.cursor };
+    }
+
+    /// Finishes the replay: adopts or truncates the data that the files hold past the cursor, and removes files that are not
+    /// part of the log. `index_end` describes the newest index file.
+    pub async fn finish(
+        &mut self,
+        files: &Files,
+        paths: &DataPaths,
+        names: &[DirEntry],
+        index_end: Option<&IndexEnd>,
+    ) -> Result<(), ReplayError> {
+        self.write_pending(files, paths).await?;
+        if self.durability == Durability::Buffered {
+            let limit = self.unconfirmed_truncation.unwrap_or(u64::MAX);
+            self.scan_tail(files, paths, limit).await?;
+        }
+        if self.cursor.offset < self.log_start {
+            // The log start is durable, but the tail that contained it was lost. Restart with an empty log at the log start.
+            self.reset(self.log_start);
+            self.is_changed = true;
+        }
+        let _ = self.epochs.drop_below(self.log_start as i64);
+        self.check_trusted()?;
+        if self.was_truncated {
+            self.read_producers(files, paths).await?;
+        }
+        self.remove_excess(files, paths, names, index_end).await?;
+        self.release_preallocated(files, paths).await
+    }
+
+    /// Frees preallocated space in sealed segments that no checkpoint trimmed, or that an older version wrote.
+    async fn release_preallocated(&self, files: &Files, paths: &DataPaths) -> Result<(), ReplayError> {
+        let sealed = self.segments.split_last().map_or(&[][..], |(_, sealed)| sealed);
+        let overallocated = sealed.iter().filter(|segment| self.overallocated.contains(&segment.base));
+        let overallocated: Vec<(PathBuf, u64)> =
+            overallocated.map(|segment| (paths.log(&self.id, segment.base), segment.size)).collect();
+        Ok(release_preallocated(files, &overallocated).await?)
+    }
+
+    /// Extends a `buffered` partition by the longest contiguous sequence of valid batches below `limit`.
+    async fn scan_tail(&mut self, files: &Files, paths: &DataPaths, limit: u64) -> Result<(), ReplayError> {
+        // An empty file is not a gap: a shard may have rolled it and released the partition before the first batch.
+        let filled = self.sizes.iter().filter(|(_, size)| **size > 0);
+        let mut bases: Vec<u64> = filled.map(|(base, _)| *base).collect();
+        bases.sort_unstable();
+        let from = self.cursor.segment;
+        for base in bases.into_iter().filter(|base| *base >= from) {
+            let is_new = self.segments.last().is_none_or(|segment| segment.base < base);
+            // Stop at a segment that does not start where the previous one ended.
+            if is_new && base != self.cursor.offset {
+                break;
+            }
+            let position = if is_new { 0 } else { self.cursor.position };
+            let after = TailStart {
+                position,
+                offset: self.cursor.offset,
+                leader_epoch: self.epochs.latest().map_or(0, |latest| latest.leader_epoch),
+            };
+            let found = scan_batches(files, &paths.log(&self.id, base), after, limit).await?;
+            if is_new && found.is_empty() {
+                break;
+            }
+            if is_new {
+                self.segments.push(Segment::new(base, 0));
+            }
+            if !found.is_empty() {
+                self.changed_from = self.changed_from.min(base);
+            }
+            for header in found {
+                let segment = self.segments.last_mut().expect("the scanned segment must exist");
+                segment.add_batch(u64::from(header.size), header.max_timestamp);
+                self.cursor = LogPosition {
+                    offset: header.next_offset() as u64,
+                    segment: base,
+                    position: segment.size,
+                    sequence: self.cursor.sequence,
+                };
+                self.track_batch(&header)?;
+                self.is_changed = true;
+            }
+        }
+        Ok(())
+    }
+
+    /// Verifies that all data which exists only in the files is still there. Segments below the log start are exempt,
+    /// because they may have been deleted after the last checkpoint.
+    fn check_trusted(&mut self) -> Result<(), ReplayError> {
+        for (base, size) in std::mem::take(&mut self.trusted) {
+            let found = self.sizes.get(&base).copied();
+            if found.unwrap_or(0) >= size {
+                continue;
+            }
+            let next = self.segments.iter().map(|segment| segment.base).find(|other| *other > base);
+            let end = next.map_or(self.cursor.offset, |next| self.ends.get(&base).copied().unwrap_or(next));
+            if found.is_none() && end <= self.log_start {
+                self.segments.retain(|segment| segment.base != base);
+                continue;
+            }
+            let what = format!("{:?}: segment {base} has {found:?} bytes where its checkpoint says {size}", self.id);
+            return Err(ReplayError::Corrupt(what));
+        }
+        Ok(())
+    }
+
+    /// Truncates the segment files to their recovered sizes and removes files that are not part of the log. That includes
+    /// files that replay itself wrote before it reached a truncation entry.
+    async fn remove_excess(
+        &mut self,
+        files: &Files,
+        paths: &DataPaths,
+        names: &[DirEntry],
+        index_end: Option<&IndexEnd>,
+    ) -> Result<(), ReplayError> {
+        let is_part = |base: u64| self.segments.iter().any(|segment| segment.base == base);
+        let logs = self.sizes.keys().filter(|base| !is_part(**base)).map(|base| paths.log(&self.id, *base));
+        let indexes = names.iter().filter_map(|entry| base_of_index_name(&entry.name)).filter(|base| !is_part(*base));
+        let mut unlinks: Vec<PathBuf> = logs.chain(indexes.map(|base| paths.index(&self.id, base))).collect();
+        unlinks.sort_unstable();
+        let kept_of = |base: u64| self.segments.iter().find(|segment| segment.base == base).map_or(0, |segment| segment.size);
+        let found = names.iter().filter_map(|entry| Some((base_of_log_name(&entry.name)?, entry.size)));
+        self.truncated_size = found.map(|(base, size)| size.saturating_sub(kept_of(base))).sum();
+        let is_longer = |segment: &&Segment| self.sizes.get(&segment.base).is_some_and(|size| *size > segment.size);
+        let longer: Vec<Segment> = self.segments.iter().filter(is_longer).copied().collect();
+        self.is_changed |= !unlinks.is_empty() || !longer.is_empty();
+        self.is_changed |= self.is_index_past_end(index_end);
+        if !self.is_changed {
+            return Ok(());
+        }
+        let changed = longer.iter().chain(self.segments.last());
+        self.changed_from = changed.map(|segment| segment.base).fold(self.changed_from, u64::min);
+        // Delete the indexes of changed segments, since they may describe batches that are gone. This includes segments that
+        // were removed or truncated and then refilled, whose old index file may have reappeared after the crash. Reads
+        // rebuild indexes on demand.
+        let written = self.segments.iter().filter(|segment| segment.base >= self.changed_from);
+        unlinks.extend(written.map(|segment| paths.index(&self.id, segment.base)));
+        unlink_and_truncate(files, unlinks, None, None).await?;
+        for segment in longer {
+            unlink_and_truncate(files, Vec::new(), Some((paths.log(&self.id, segment.base), segment.size)), None).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether the last segment's index may describe batches lost in the crash. New batches could reuse the same positions
+    /// and offsets with different timestamps, so such an index must not be kept.
+    fn is_index_past_end(&self, index: Option<&IndexEnd>) -> bool {
+        let (Some(last), Some(index)) = (self.segments.last(), index) else { return false };
+        index.base == last.base && index.indexed_end.is_none_or(|reach| reach > last.size)
+    }
+
+    /// The paths to sync after recovery: the segment files it wrote or truncated, then their directory.
+    pub fn unsynced(&self, paths: &DataPaths) -> (Vec<PathBuf>, Option<PathBuf>) {
+        if !self.is_changed {
+            return (Vec::new(), None);
+        }
+        let bases = self.segments.iter().map(|segment| segment.base).filter(|base| *base >= self.changed_from);
+        (bases.map(|base| paths.log(&self.id, base)).collect(), Some(paths.partition(&self.id)))
+    }
+
+    pub fn into_partition(mut self, leader_epoch: i32) -> Partition {
+        let mut partition = Partition::new(self.id, self.config, leader_epoch);
+        partition.has_assigned_epoch = false;
+        let log_position = LogPosition { sequence: 0, ..self.cursor };
+        partition.durability = self.durability;
+        partition.config.durability = self.durability;
+        partition.ownership = self.ownership;
+        partition.log_start = self.log_start;
+        partition.end = log_position.offset;
+        let ages_ms = &self.ages_ms;
+        self.segments.iter_mut().for_each(|segment| segment.created_ms = -ages_ms.get(&segment.base).copied().unwrap_or(0));
+        partition.segments = self.segments;
+        partition.epochs = self.epochs;
+        partition.synced_producers = producers_at(&mut self.producers, log_position.offset);
+        partition.producers = self.producers;
+        for field in [&mut partition.appended, &mut partition.durable, &mut partition.written, &mut partition.synced] {
+            *field = log_position;
+        }
+        // The first checkpoint of this incarnation has this position in both copies.
+        (partition.checkpointed, partition.previously_checkpointed) = (log_position, log_position);
+        partition.reserved = log_position.position;
+        partition
+    }
+
+    pub fn record(&mut self) -> PartitionRecord {
+        let last = self.cursor.segment;
+        let segments = self.segments.iter().filter(|segment| segment.size > 0 || segment.base == last);
+        PartitionRecord {
+            id: self.id,
+            durability: self.durability,
+            ownership: self.ownership,
+            is_released: false,
+            is_damaged: false,
+            log_start: self.log_start,
+            recovery_point: self.cursor.offset,
+            last_sequence: 0,
+            segments: segments
+                .map(|segment| SegmentRecord { base: segment.base, size: segment.size, max_timestamp: segment.max_timestamp })
+                .collect(),
+            epochs: self.epochs.encode(),
+            producers: producers_at(&mut self.producers, self.cursor.offset),
+        }
+    }
+}
+
+fn segment_of(record: &SegmentRecord) -> Segment {
+    Segment { base: record.base, size: record.size, max_timestamp: record.max_timestamp, created_ms: 0 }
+}
+
+/// Where a tail scan starts, and the offset and minimum leader epoch expected there.
+#[derive(Clone, Copy)]
+struct TailStart {
+    position: u64,
+    offset: u64,
+    leader_epoch: i32,
+}
+
+/// The headers of the batches from `start` on that are complete, have a valid CRC, are contiguous and lie below `limit`.
+async fn scan_batches(files: &Files, path: &std::path::Path, start: TailStart, limit: u64) -> IoResult<Vec<BatchHeader>> {
+    let file = match files.open(path, OpenMode::Read).await {
+        Ok(file) => file,
+        Err(IoError::NOT_FOUND) => return Ok(Vec::new()),
+        Err(error) => return Err(error),
+    };
+    let found = scan_file(files, file, start, limit).await;
+    files.close(file).await?;
+    found
+}
+
+async fn scan_file(files: &Files, file: FileId, start: TailStart, limit: u64) -> IoResult<Vec<BatchHeader>> {
+    let io_error = |error| match error {
+        ReadError::Io(error) => error,
+        _ => IoError::MEDIA,
+    };
+    let mut chunk = Chunk::new(file, u64::MAX / 2);
+    let mut found: Vec<BatchHeader> = Vec::new();
+    let TailStart { mut position, mut offset, mut leader_epoch } = start;
+    loop {
+        let Some(bytes) = chunk.bytes(files, position, HEADER_SIZE).await.map_err(io_error)? else { break };
+        let Ok(header) = BatchHeader::parse(bytes) else { break };
+        let is_next = header.base_offset as u64 == offset && header.leader_epoch >= leader_epoch && header.last_offset_delta >= 0;
+        if !is_next || header.next_offset() as u64 > limit {
+            break;
+        }
+        let Some(bytes) = chunk.bytes(files, position, header.size as usize).await.map_err(io_error)? else { break };
+        // A batch that an append would have rejected was not written by this log, even if its CRC is valid.
+        if validate(&bytes[..header.size as usize], &BatchRules::replica()).is_err() {
+            break;
+        }
+        position += u64::from(header.size);
+        offset = header.next_offset() as u64;
+        leader_epoch = header.leader_epoch;
+        found.push(header);
+    }
+    Ok(found)
+}
+
+/// Reads many small files concurrently and returns their contents in order, with `None` for a missing file.
+pub(super) async fn read_all(files: &Files, paths: Vec<PathBuf>) -> IoResult<Vec<Option<Vec<u8>>>> {
+    const SMALL: usize = 4096;
+    let mut contents = Vec::with_capacity(paths.len());
+    for group in paths.chunks(64) {
+        let opened = files.all(group.iter().map(|path| Op::Open { path: path.clone(), mode: OpenMode::Read }).collect()).await;
+        let buffers: Vec<AlignedBuffer> = group.iter().map(|_| AlignedBuffer::new(SMALL)).collect();
+        let mut reads = Vec::new();
+        let mut closes = Vec::new();
+        for (result, buffer) in opened.iter().zip(&buffers) {
+            match result {
+                Ok(id) => {
+                    let file = FileId(*id as u32);
+                    reads.push(Op::Read { file, position: 0, target: buffer.io_slice(0, SMALL) });
+                    closes.push(Op::Close { file });
+                }
+                Err(IoError::NOT_FOUND) => {}
+                Err(error) => return Err(*error),
+            }
+        }
+        let counts = files.all(reads).await;
+        files.all_ok(closes).await?;
+        let mut counts = counts.into_iter();
+        for (result, buffer) in opened.iter().zip(&buffers) {
+            contents.push(match result {
+                Ok(_) => Some(buffer.bytes()[..counts.next().expect("there is one read per opened file")? as usize].to_vec()),
+                Err(_) => None,
+            });
+        }
+    }
+    Ok(contents)
+}

@@ -1,0 +1,136 @@
+//! Tracks which slots of a shard's input rings are still needed, and releases the rest.
+//!
+//! A slot is pinned once for its journal write and once for its segment write (DURABILITY.md rule 7). The ring's floor
+//! advances up to the oldest pinned slot, but leaves the most recent data in place for tailing readers.
+
+use super::Store;
+use crate::ring::{RingReader, Slot};
+use crate::storage::log::partition::BatchMemory;
+use std::collections::VecDeque;
+
+struct PinnedSlot {
+    /// The slot's position in the ring.
+    position: u64,
+    end: u64,
+    pins: u8,
+    partition: u32,
+}
+
+pub struct ShardRing {
+    pub reader: RingReader,
+    pinned: VecDeque<PinnedSlot>,
+    /// The number of the first slot in `pinned`.
+    first: u64,
+    /// The number of the first slot that may still be pinned. A slot that has lost its last pin is never pinned again.
+    first_pinned: u64,
+    /// Everything below this ring position has been read and is unpinned.
+    unpinned: u64,
+}
+
+impl ShardRing {
+    #[must_use]
+    pub fn new(reader: RingReader) -> Self {
+        let unpinned = reader.read_position();
+        Self { reader, pinned: VecDeque::new(), first: 0, first_pinned: 0, unpinned }
+    }
+
+    /// Registers a slot that was just read and returns its number. The slot starts with one pin, held while the append is
+    /// validated.
+    pub fn add(&mut self, slot: &Slot, partition: u32) -> u64 {
+        self.pinned.push_back(PinnedSlot { position: slot.position, end: slot.end, pins: 1, partition });
+        self.first + self.pinned.len() as u64 - 1
+    }
+
+    pub fn pin(&mut self, number: u64) {
+        self.pinned[(number - self.first) as usize].pins += 1;
+    }
+
+    pub fn unpin(&mut self, number: u64) {
+        let pins = &mut self.pinned[(number - self.first) as usize].pins;
+        assert!(*pins > 0, "a slot was unpinned more often than it was pinned");
+        *pins -= 1;
+        if number == self.first_pinned {
+            self.skip_unpinned();
+        }
+    }
+
+    /// Advances past unpinned slots. This runs on every unpin, not only on reclaim, because memory pressure is checked right
+    /// after a write frees slots.
+    fn skip_unpinned(&mut self) {
+        while self.pinned.get((self.first_pinned - self.first) as usize).is_some_and(|slot| slot.pins == 0) {
+            self.first_pinned += 1;
+        }
+        let oldest_pinned = self.pinned.get((self.first_pinned - self.first) as usize);
+        self.unpinned = oldest_pinned.map_or(self.reader.read_position(), |slot| slot.position);
+    }
+
+    #[must_use]
+    pub fn position_of(&self, number: u64) -> u64 {
+        self.pinned[(number - self.first) as usize].position
+    }
+
+    /// The partition and number of the oldest pinned slot, which holds back all later ones.
+    #[must_use]
+    pub fn oldest_pinned(&self) -> Option<(u32, u64)> {
+        self.pinned.get((self.first_pinned - self.first) as usize).map(|slot| (slot.partition, self.first_pinned))
+    }
+
+    /// Bytes of the ring that are held up by pending writes.
+    #[must_use]
+    pub fn pinned_size(&self) -> u64 {
+        self.reader.read_position() - self.unpinned
+    }
+
+    /// Advances the floor as far as the pins allow, keeping the newest half of the ring for tailing readers. Calls `dropped`
+    /// with the partition and end position of each released slot.
+    pub fn reclaim(&mut self, mut dropped: impl FnMut(u32, u64)) {
+        self.skip_unpinned();
+        let kept = self.reader.read_position().saturating_sub(self.reader.capacity() / 2);
+        // A blocked producer takes priority over the cached tail, because a claim and its padding may need more than half
+        // the ring.
+        let floor = if self.reader.wanted_head().is_some() { self.unpinned } else { self.unpinned.min(kept) };
+        if floor <= self.reader.floor() {
+            // A released lease may have freed space below the current floor.
+            if self.reader.head() < self.reader.floor() {
+                self.reader.advance_floor(self.reader.floor());
+            }
+            return;
+        }
+        // Release whole slots only: the floor stops at the first slot that is kept.
+        let mut floor_at = self.reader.floor();
+        while let Some(slot) = self.pinned.front() {
+            if slot.end > floor {
+                break;
+            }
+            floor_at = slot.end;
+            dropped(slot.partition, slot.end);
+            self.pinned.pop_front();
+            self.first += 1;
+        }
+        if self.pinned.is_empty() {
+            floor_at = floor;
+        }
+        if floor_at > self.reader.floor() {
+            self.reader.advance_floor(floor_at);
+        }
+    }
+}
+
+impl Store {
+    pub(super) fn unpin(&mut self, memory: &BatchMemory) {
+        if let BatchMemory::Ring { ring, slot } = memory {
+            self.rings[*ring as usize].unpin(*slot);
+        }
+    }
+
+    pub(super) fn reclaim_rings(&mut self) {
+        let partitions = &mut self.partitions;
+        for (index, ring) in self.rings.iter_mut().enumerate() {
+            ring.reclaim(|partition, end| {
+                if let Some(state) = partitions.get_mut(partition) {
+                    state.evict_hot(index as u32, end);
+                }
+            });
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! Timestamp search. It visits one segment at a time, holding a lease while reading it (DURABILITY.md rule 18), and starts
+//! where the index shows that all earlier batches are older. Timestamps can decrease from batch to batch; the result is the
+//! first record at or after the target time, whatever follows it.
+
+use super::files::Waiter;
+use super::index::start_at_timestamp;
+use super::read::Parked;
+use super::walk::{self, SegmentFile, WalkStart};
+use super::{Event, ReadError, Store, TaskResult, TimestampMatch};
+use crate::io::disk::task::Files;
+use crate::io::{AlignedBuffer, FileId};
+use crate::protocol::records::batch::BatchHeader;
+use crate::protocol::records::decode::Records;
+use crate::storage::log::offset_index::OffsetIndex;
+use crate::storage::log::open_files::FileKey;
+use crate::storage::log::partition::Partition;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Search {
+    pub partition: u32,
+    request_id: u64,
+    timestamp: i64,
+    /// The local durable offset when the search started. It is fixed because, under steady appends, the file never catches
+    /// up with the current one.
+    until: u64,
+    /// Segments with a lower base offset have already been searched.
+    from: u64,
+}
+
+/// The target of a search within one segment: a record at or after `timestamp`, between `log_start` and `limit`.
+#[derive(Clone, Copy)]
+struct SearchTarget {
+    timestamp: i64,
+    log_start: u64,
+    limit: u64,
+}
+
+impl Store {
+    /// Finds the first record whose timestamp is at or after the given one. The result is delivered as an event with the
+    /// request id.
+    pub fn find(&mut self, partition: u32, request_id: u64, timestamp: i64) {
+        let until = self.partition(partition).map_or(0, Partition::local_durable_offset);
+        self.search(Search { partition, request_id, timestamp, until, from: 0 });
+    }
+
+    /// Continues the search in the next segment that may contain a match.
+    pub(super) fn search(&mut self, search: Search) {
+        let Some(state) = self.partition(search.partition).filter(|state| !state.is_leaving) else {
+            return self.search_ended(&search, Err(ReadError::UnknownPartition));
+        };
+        if state.is_quarantined() {
+            return self.search_ended(&search, Err(ReadError::Damaged));
+        }
+        if self.is_closed_to_readers(search.partition) {
+            return self.park(search.partition, Parked::Search(search));
+        }
+        // A truncation may have removed some of the data that the search is waiting for.
+        if state.written.offset < search.until.min(state.local_durable_offset()) {
+            if let Some(error) = state.write_error {
+                return self.search_ended(&search, Err(error.into()));
+            }
+            self.park(search.partition, Parked::Search(search));
+            return self.expedite(search.partition);
+        }
+        let Some(base) = next_segment(state, &search) else { return self.search_ended(&search, Ok(None)) };
+        let key = FileKey { partition: search.partition, base };
+        if let Some((file, Waiter::Search(search))) = self.lease_or_open(key, Waiter::Search(search)) {
+            self.start_search(search, key, file);
+        }
+    }
+
+    pub(super) fn start_search(&mut self, search: Search, key: FileKey, file: FileId) {
+        let Some(segment) = self.written_part(key) else {
+            self.open_files.release(key);
+            return self.search_ended(&search, Err(ReadError::UnknownPartition));
+        };
+        let state = self.live(key.partition);
+        let wanted = SearchTarget { timestamp: search.timestamp, log_start: state.log_start, limit: readable_end(state) };
+        let SearchTarget { timestamp, log_start, .. } = wanted;
+        // A partial index is never sufficient, because the timestamps in the unindexed part are unknown.
+        let lookup =
+            self.index_lookup(key, segment, |_| false, move |index| start_at_timestamp(index, segment, timestamp, log_start));
+        let files = self.files.clone();
+        self.tasks.spawn(self.io.as_mut(), async move {
+            let scan = async |start| find_in_segment(&files, file, segment, start, wanted).await;
+            let (result, index) = lookup.run(&files, file, segment, scan).await;
+            TaskResult::Searched { key, search, index, result }
+        });
+    }
+
+    pub(super) fn segment_searched(
+        &mut self,
+        key: FileKey,
+        search: Search,
+        index: Option<OffsetIndex>,
+        result: Result<Option<TimestampMatch>, ReadError>,
+    ) {
+        self.open_files.release(key);
+        self.put_index(key, index);
+        let log_start = self.partition(key.partition).map_or(0, |state| state.log_start);
+        match result {
+            Ok(None) => self.search(Search { from: key.base + 1, ..search }),
+            // The log start has moved past the match in the meantime.
+            Ok(Some(found)) if found.offset < log_start => self.search(search),
+            result => self.search_ended(&search, result),
+        }
+    }
+
+    pub(super) fn search_ended(&mut self, search: &Search, result: Result<Option<TimestampMatch>, ReadError>) {
+        self.events.push(Event::TimestampFound { partition: search.partition, request_id: search.request_id, result });
+    }
+}
+
+/// The end of the searchable range: data that is both durable and written to the segments.
+fn readable_end(state: &Partition) -> u64 {
+    state.local_durable_offset().min(state.written.offset)
+}
+
+fn next_segment(state: &Partition, search: &Search) -> Option<u64> {
+    let first = state.segment_of(state.log_start)?;
+    let end = readable_end(state);
+    let in_range = state.segments[first..].iter().take_while(|segment| segment.base < end);
+    let mut candidates = in_range.filter(|segment| segment.size > 0 && segment.max_timestamp >= search.timestamp);
+    candidates.find(|segment| segment.base >= search.from).map(|segment| segment.base)
+}
+
+async fn find_in_segment(
+    files: &Files,
+    file: FileId,
+    segment: SegmentFile,
+    mut start: WalkStart,
+    wanted: SearchTarget,
+) -> Result<Option<TimestampMatch>, ReadError> {
+    while let Some((header, position)) = find_batch(files, file, segment, start, wanted).await? {
+        let size = header.size as usize;
+        let buffer = AlignedBuffer::new(size);
+        let count = files.read(file, position, buffer.io_slice(0, size)).await?;
+        let bytes = &buffer.bytes()[..count];
+        if !walk::is_batch_valid(bytes, &header) {
+            return Err(ReadError::Corrupt { offset: header.base_offset as u64, segment: segment.base, position });
+        }
+        let found = find_record(bytes, &header, wanted);
+        if found.is_some() {
+            return Ok(found);
+        }
+        start = WalkStart { position: position + size as u64, offset: header.next_offset() as u64, is_exact: false };
+    }
+    Ok(None)
+}
+
+/// The first batch whose header indicates a matching record.
+async fn find_batch(
+    files: &Files,
+    file: FileId,
+    segment: SegmentFile,
+    start: WalkStart,
+    SearchTarget { timestamp, log_start, limit }: SearchTarget,
+) -> Result<Option<(BatchHeader, u64)>, ReadError> {
+    let mut found = None;
+    walk::headers_of(files, file, segment, start, |header, position| {
+        let next = header.next_offset() as u64;
+        if next > limit {
+            return false;
+        }
+        if header.max_timestamp >= timestamp && next > log_start && !header.attributes.is_control() {
+            found = Some((*header, position));
+        }
+        found.is_none()
+    })
+    .await?;
+    Ok(found)
+}
+
+/// The first matching record of the batch. Falls back to the batch's start if its records cannot be decoded or are older
+/// than its header claims. Returns `None` if the log start lies inside the batch and all matching records are below it.
+fn find_record(
+    bytes: &[u8],
+    header: &BatchHeader,
+    SearchTarget { timestamp, log_start, .. }: SearchTarget,
+) -> Option<TimestampMatch> {
+    let found = |offset, timestamp| Some(TimestampMatch { offset, timestamp, leader_epoch: header.leader_epoch });
+    let base = header.base_offset as u64;
+    let fallback = found(base.max(log_start), header.max_timestamp);
+    if header.attributes.is_log_append_time() {
+        return fallback;
+    }
+    match first_matching_record(bytes, timestamp, log_start) {
+        Some(Some((offset, timestamp))) => found(offset as u64, timestamp),
+        Some(None) if base < log_start => None,
+        _ => fallback,
+    }
+}
+
+/// The search gives up on a batch whose records decompress to more than this many bytes.
+const RECORDS_SIZE_MAX: usize = 64 << 20;
+
+/// The offset and timestamp of the first matching record, if any. The outer `None` means the records cannot be decoded.
+fn first_matching_record(batch: &[u8], timestamp: i64, log_start: u64) -> Option<Option<(i64, i64)>> {
+    let records = Records::open(batch, RECORDS_SIZE_MAX).ok()?;
+    let is_match = |offset: i64, at: i64| at >= timestamp && offset as u64 >= log_start;
+    let decoded = records.iter().filter_map(Result::ok).map(|record| (record.offset, record.timestamp));
+    Some(decoded.into_iter().find(|(offset, at)| is_match(*offset, *at)))
+}

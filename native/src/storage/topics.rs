@@ -1,0 +1,252 @@
+//! The topic catalog: the names, ids and settings of topics in the metadata log, as read by recovery, `log append` and
+//! inspection. A topic is durable in the log before any of its directories is created (DURABILITY.md rule 12), and a
+//! deletion is durable before any is renamed (rule 10). The cluster's reducer reads the same log; records that are not about
+//! topics are skipped here.
+
+mod record;
+#[cfg(test)]
+mod tests;
+
+use super::{Catalog, OpenError};
+use crate::consensus::{Consensus, ConsensusError, StoredLog};
+use crate::io::{Io, IoResult};
+use crate::storage::journal::ab_file::AbFile;
+use crate::storage::journal::metadata::{encode_records, Record};
+use crate::storage::journal::superblock::{SUPERBLOCK_MAGIC, SUPERBLOCK_NAME};
+use crate::storage::log::config::LogConfig;
+use crate::storage::log::ids::{PartitionId, TopicId};
+use crate::storage::log::segment::DataPaths;
+pub use record::TopicRecord;
+use record::TopicTable;
+use std::collections::{BTreeSet, HashMap};
+use std::path::Path;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Topic {
+    pub id: TopicId,
+    pub name: String,
+    pub partitions_count: u32,
+    pub config: LogConfig,
+    pub is_deleted: bool,
+}
+
+/// The catalog as `open` would leave it, obtained without modifying the disk.
+pub struct ReadTopics {
+    pub topics: Topics,
+    /// Size of an unacknowledged last append, which `open` would truncate.
+    pub torn_size: u64,
+}
+
+/// The journal is rewritten when it exceeds four times its snapshot by this many bytes, so that a frequently changed topic
+/// cannot fill the disk.
+const JOURNAL_GROWTH_MAX: u64 = 1 << 20;
+
+pub struct Topics {
+    /// `None` if the catalog is read-only or the log was handed to the control plane.
+    consensus: Option<Consensus>,
+    state: CatalogState,
+}
+
+/// The state built from the records.
+#[derive(Default)]
+struct CatalogState {
+    topics: TopicTable,
+    /// Topics deleted by an entry that may still be rolled back. Their directories are kept.
+    uncertain: BTreeSet<TopicId>,
+}
+
+impl Topics {
+    /// Opens the catalog for modification without a broker. `is_fresh` means no superblock exists, so a missing catalog is
+    /// new rather than lost. The data directory must exist.
+    ///
+    /// # Errors
+    /// Fails if the catalog is corrupt, missing, unreadable or of a newer format.
+    pub fn open(io: &mut dyn Io, data: &Path, is_fresh: bool) -> Result<Self, OpenError> {
+        Self::open_as(io, data, is_fresh, None)
+    }
+
+    /// Like `open`, for a node. A directory that no node owned before is assigned to this one.
+    ///
+    /// # Errors
+    /// Same as `open`, or the directory belongs to another node.
+    pub fn open_as(io: &mut dyn Io, data: &Path, is_fresh: bool, node: Option<u64>) -> Result<Self, OpenError> {
+        let directory = DataPaths::new(data).metadata();
+        // Validate read-only first, so that metadata that cannot be interpreted is left unmodified.
+        if let Some((stored, _)) = Consensus::read(io, &directory).map_err(open_error)? {
+            reduce(&stored)?;
+        }
+        let consensus = Consensus::open(io, &directory, is_fresh, node).map_err(open_error)?;
+        let state = reduce(consensus.stored())?;
+        Ok(Self { consensus: Some(consensus), state })
+    }
+
+    /// Reads the catalog without modifying the disk. The result is read-only. Returns `None` if there is no catalog.
+    ///
+    /// # Errors
+    /// Fails if the catalog is corrupt, unreadable or of a newer format.
+    pub fn read(io: &mut dyn Io, data: &Path) -> Result<Option<ReadTopics>, OpenError> {
+        let directory = DataPaths::new(data).metadata();
+        let Some((stored, torn_size)) = Consensus::read(io, &directory).map_err(open_error)? else { return Ok(None) };
+        let topics = Self { consensus: None, state: reduce(&stored)? };
+        Ok(Some(ReadTopics { topics, torn_size }))
+    }
+
+    /// Hands the log to the control plane, which makes all topic changes from then on. Only the first call returns it.
+    pub fn take_consensus(&mut self) -> Option<Consensus> {
+        self.consensus.take()
+    }
+
+    /// Ensures that the topic exists with at least this many partitions and with these settings. Any change is durable when
+    /// this returns. A new topic gets `fresh_id` as its id.
+    ///
+    /// # Errors
+    /// Fails on an I/O error, after which the catalog must be reopened.
+    pub fn ensure(
+        &mut self,
+        io: &mut dyn Io,
+        name: &str,
+        partitions_count: u32,
+        config: &LogConfig,
+        fresh_id: [u8; 16],
+    ) -> Result<TopicId, OpenError> {
+        let Some(topic) = self.get(name) else {
+            let id = TopicId(fresh_id);
+            assert!(!self.state.topics.by_id.contains_key(&id), "a new topic id must be unused");
+            self.change(io, &[TopicRecord::Created { id, name: name.to_owned(), partitions_count, config: *config }])?;
+            return Ok(id);
+        };
+        let id = topic.id;
+        let grown = (topic.partitions_count < partitions_count).then_some(TopicRecord::Grown { id, partitions_count });
+        let configured = (topic.config != *config).then_some(TopicRecord::Configured { id, config: *config });
+        let changes: Vec<TopicRecord> = grown.into_iter().chain(configured).collect();
+        self.change(io, &changes)?;
+        Ok(id)
+    }
+
+    /// Durably records the topic's deletion. Returns false if there is no such topic.
+    ///
+    /// # Errors
+    /// Fails on an I/O error, after which the catalog must be reopened.
+    pub fn delete(&mut self, io: &mut dyn Io, name: &str) -> Result<bool, OpenError> {
+        let Some(id) = self.get(name).map(|topic| topic.id) else { return Ok(false) };
+        self.change(io, &[TopicRecord::Deleted { id }])?;
+        Ok(true)
+    }
+
+    /// The live partitions and deleted topics, as recovery needs them.
+    #[must_use]
+    pub fn catalog(&self) -> Catalog {
+        let CatalogState { topics, uncertain } = &self.state;
+        let (deleted, live): (Vec<&Topic>, Vec<&Topic>) =
+            topics.by_id.values().partition(|topic| topic.is_deleted && !uncertain.contains(&topic.id));
+        let mut partitions = HashMap::new();
+        for topic in live {
+            partitions.extend((0..topic.partitions_count).map(|index| (PartitionId { topic: topic.id, index }, topic.config)));
+        }
+        Catalog { live: partitions, deleted: deleted.into_iter().map(|topic| topic.id).collect() }
+    }
+
+    /// The live topic with this name.
+    #[must_use]
+    pub fn get(&self, name: &str) -> Option<&Topic> {
+        self.list().find(|topic| topic.name == name)
+    }
+
+    /// The name of a topic, including a deleted one.
+    #[must_use]
+    pub fn name_of(&self, id: &TopicId) -> Option<&str> {
+        self.state.topics.by_id.get(id).map(|topic| topic.name.as_str())
+    }
+
+    /// The live topics, ordered by id.
+    pub fn list(&self) -> impl Iterator<Item = &Topic> {
+        self.state.topics.by_id.values().filter(|topic| !topic.is_deleted)
+    }
+
+    fn change(&mut self, io: &mut dyn Io, changes: &[TopicRecord]) -> Result<(), OpenError> {
+        if changes.is_empty() {
+            return Ok(());
+        }
+        let records: Vec<Record> = changes.iter().map(TopicRecord::encode).collect();
+        let consensus = self.consensus.as_mut().ok_or_else(|| OpenError::Rejected("its metadata is open read-only".into()))?;
+        consensus.commit_offline(io, encode_records(&records)).map_err(open_error)?;
+        for change in changes {
+            change.apply(&mut self.state.topics).map_err(OpenError::Corrupt)?;
+        }
+        rewrite_if_long(consensus, io)
+    }
+}
+
+/// Rewrites the journal if it has grown too large. All records are kept, unchanged and in order, because only the cluster's
+/// reducer knows which can be dropped. It infers which settings were set explicitly from the differences between successive
+/// records, so even superseded settings matter.
+fn rewrite_if_long(consensus: &mut Consensus, io: &mut dyn Io) -> Result<(), OpenError> {
+    let log_state = consensus.state();
+    if log_state.journal_size <= JOURNAL_GROWTH_MAX + 4 * log_state.snapshot_size {
+        return Ok(());
+    }
+    let records = consensus.stored().records().map_err(OpenError::Corrupt)?;
+    let records: Vec<Record> = records.into_iter().map(|(_, record)| record).collect();
+    consensus.compact(io, log_state.commit_index, encode_records(&records)).map_err(open_error)
+}
+
+/// Whether the directory never had a superblock, which means nothing in it was ever acknowledged.
+///
+/// # Errors
+/// Fails if the directory cannot be read.
+pub fn is_fresh(io: &mut dyn Io, data: &Path) -> Result<bool, OpenError> {
+    let superblock = AbFile::new(SUPERBLOCK_MAGIC, data, SUPERBLOCK_NAME);
+    for path in superblock.paths() {
+        let found = io.file_size(path).map_err(|error| OpenError::Io { what: format!("check for {}", path.display()), error })?;
+        if found.is_some() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Whether a node or `log append` has ever started in this directory. They create the lock file first, but a copied
+/// directory may lack it.
+///
+/// # Errors
+/// Fails if the directory is missing or cannot be read.
+pub fn was_initialized(io: &mut dyn Io, data: &Path) -> IoResult<bool> {
+    let paths = DataPaths::new(data);
+    let mut traces = vec![paths.lock(), paths.metadata()];
+    traces.extend(AbFile::new(SUPERBLOCK_MAGIC, data, SUPERBLOCK_NAME).paths().iter().cloned());
+    let entries = io.list(data)?;
+    Ok(entries.iter().any(|entry| traces.contains(&data.join(&entry.name))))
+}
+
+fn reduce(stored: &StoredLog) -> Result<CatalogState, OpenError> {
+    let mut state = CatalogState::default();
+    let certain = stored.known_committed_index();
+    for (index, record) in stored.records().map_err(OpenError::Corrupt)? {
+        let Some(change) = TopicRecord::decode(&record).map_err(OpenError::Corrupt)? else {
+            // Only topic records were ever written directly to the journal, outside Raft entries.
+            if stored.is_legacy {
+                return Err(OpenError::Corrupt(format!("the metadata journal has a record of unknown kind {}", record.kind)));
+            }
+            continue;
+        };
+        change.apply(&mut state.topics).map_err(OpenError::Corrupt)?;
+        if let TopicRecord::Deleted { id } = change {
+            if index > certain {
+                state.uncertain.insert(id);
+            }
+        }
+    }
+    Ok(state)
+}
+
+fn open_error(error: ConsensusError) -> OpenError {
+    match error {
+        ConsensusError::Io(error) => OpenError::Io { what: "access the metadata journal".into(), error },
+        ConsensusError::Corrupt(what) => OpenError::Corrupt(what),
+        ConsensusError::NewerFormat(format) => OpenError::NewerFormat(format!("the metadata journal has format {format}")),
+        ConsensusError::Rejected(why) => OpenError::Rejected(why),
+        ConsensusError::NotLeader | ConsensusError::Busy | ConsensusError::Malformed => {
+            unreachable!("a single-node quorum is always leader and commits its own proposals: {error:?}")
+        }
+    }
+}

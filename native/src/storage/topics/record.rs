@@ -1,0 +1,175 @@
+//! Topic records of the metadata log. Existing kinds and layouts must stay readable forever; a new meaning requires a new
+//! kind. The log also holds other kinds of records. ts/cluster/metadata/records/topic.ts is the TypeScript counterpart, and
+//! both are tested against test/fixtures/metadata-records.txt.
+//!
+//! ```text
+//! 1 created     id 16 · partitions u32 · config · name u32 + UTF-8
+//! 2 grown       id 16 · partitions u32
+//! 3 configured  id 16 · config
+//! 4 deleted     id 16
+//! config: batch size max u32 · segment size max u64 · segment age max ms u64 · index interval u32 · LogAppendTime u8 ·
+//!         durability u8 · retention ms u64 · retention size u64 (for both, all ones means no limit) ·
+//!         producer expiration ms u64
+//! ```
+
+use super::Topic;
+use crate::storage::journal::entry::Durability;
+use crate::storage::journal::fields::{FieldReader, FieldWriter};
+use crate::storage::journal::metadata::Record;
+use crate::storage::log::config::LogConfig;
+use crate::storage::log::ids::TopicId;
+use std::collections::{BTreeMap, HashSet};
+
+const CREATED: u16 = 1;
+const GROWN: u16 = 2;
+const CONFIGURED: u16 = 3;
+const DELETED: u16 = 4;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TopicRecord {
+    Created { id: TopicId, name: String, partitions_count: u32, config: LogConfig },
+    Grown { id: TopicId, partitions_count: u32 },
+    Configured { id: TopicId, config: LogConfig },
+    Deleted { id: TopicId },
+}
+
+impl TopicRecord {
+    #[must_use]
+    pub fn encode(&self) -> Record {
+        let mut fields = FieldWriter::default();
+        let kind = match self {
+            Self::Created { id, name, partitions_count, config } => {
+                fields.raw(&id.0);
+                fields.u32(*partitions_count);
+                encode_config(config, &mut fields);
+                fields.sized(name.as_bytes());
+                CREATED
+            }
+            Self::Grown { id, partitions_count } => {
+                fields.raw(&id.0);
+                fields.u32(*partitions_count);
+                GROWN
+            }
+            Self::Configured { id, config } => {
+                fields.raw(&id.0);
+                encode_config(config, &mut fields);
+                CONFIGURED
+            }
+            Self::Deleted { id } => {
+                fields.raw(&id.0);
+                DELETED
+            }
+        };
+        Record { kind, bytes: fields.bytes }
+    }
+
+    /// Decodes a topic record. Returns `None` for other record kinds, which recovery does not read.
+    ///
+    /// # Errors
+    /// Fails if the record is malformed.
+    pub fn decode(record: &Record) -> Result<Option<Self>, String> {
+        if !(CREATED..=DELETED).contains(&record.kind) {
+            return Ok(None);
+        }
+        let mut fields = FieldReader::new(&record.bytes);
+        let decoded = Self::decode_fields(record.kind, &mut fields).filter(|_| fields.left() == 0);
+        decoded.map(Some).ok_or_else(|| format!("the topic catalog has a malformed record of kind {}", record.kind))
+    }
+
+    fn decode_fields(kind: u16, fields: &mut FieldReader<'_>) -> Option<Self> {
+        let id = TopicId(fields.array()?);
+        match kind {
+            CREATED => {
+                let partitions_count = fields.u32()?;
+                let config = decode_config(fields)?;
+                let name = std::str::from_utf8(fields.sized()?).ok()?.to_owned();
+                Some(Self::Created { id, name, partitions_count, config })
+            }
+            GROWN => Some(Self::Grown { id, partitions_count: fields.u32()? }),
+            CONFIGURED => Some(Self::Configured { id, config: decode_config(fields)? }),
+            DELETED => Some(Self::Deleted { id }),
+            _ => None,
+        }
+    }
+
+    /// # Errors
+    /// Fails if the record contradicts earlier records.
+    pub(super) fn apply(&self, table: &mut TopicTable) -> Result<(), String> {
+        match self {
+            Self::Created { id, name, partitions_count, config } => {
+                if table.by_id.contains_key(id) || !table.names.insert(name.clone()) {
+                    return Err(format!("the topic catalog creates topic {name} ({id}) twice"));
+                }
+                let topic = Topic {
+                    id: *id,
+                    name: name.clone(),
+                    partitions_count: *partitions_count,
+                    config: *config,
+                    is_deleted: false,
+                };
+                table.by_id.insert(*id, topic);
+                Ok(())
+            }
+            Self::Grown { id, partitions_count } => {
+                let topic = table.live(id)?;
+                topic.partitions_count = topic.partitions_count.max(*partitions_count);
+                Ok(())
+            }
+            Self::Configured { id, config } => {
+                table.live(id)?.config = *config;
+                Ok(())
+            }
+            Self::Deleted { id } => {
+                let topic = table.live(id)?;
+                topic.is_deleted = true;
+                let name = topic.name.clone();
+                table.names.remove(&name);
+                Ok(())
+            }
+        }
+    }
+}
+
+/// The topics that result from applying the records.
+#[derive(Default)]
+pub(super) struct TopicTable {
+    /// Includes deleted topics.
+    pub by_id: BTreeMap<TopicId, Topic>,
+    /// The names of the live topics.
+    names: HashSet<String>,
+}
+
+impl TopicTable {
+    fn live(&mut self, id: &TopicId) -> Result<&mut Topic, String> {
+        let topic = self.by_id.get_mut(id).filter(|topic| !topic.is_deleted);
+        topic.ok_or_else(|| format!("the topic catalog changes topic {id}, which does not exist"))
+    }
+}
+
+const NONE: u64 = u64::MAX;
+
+fn encode_config(config: &LogConfig, fields: &mut FieldWriter) {
+    fields.u32(config.batch_size_max);
+    fields.u64(config.segment_size_max);
+    fields.u64(config.segment_age_max_ms);
+    fields.u32(config.index_interval);
+    fields.u8(u8::from(config.is_log_append_time));
+    fields.u8(config.durability.code());
+    fields.u64(config.retention_ms.unwrap_or(NONE));
+    fields.u64(config.retention_size.unwrap_or(NONE));
+    fields.u64(config.producer_expiration_ms as u64);
+}
+
+fn decode_config(fields: &mut FieldReader<'_>) -> Option<LogConfig> {
+    Some(LogConfig {
+        batch_size_max: fields.u32()?,
+        segment_size_max: fields.u64()?,
+        segment_age_max_ms: fields.u64()?,
+        index_interval: fields.u32()?,
+        is_log_append_time: fields.u8()? != 0,
+        durability: Durability::from_code(fields.u8()?)?,
+        retention_ms: Some(fields.u64()?).filter(|value| *value != NONE),
+        retention_size: Some(fields.u64()?).filter(|value| *value != NONE),
+        producer_expiration_ms: fields.u64()? as i64,
+    })
+}

@@ -1,0 +1,314 @@
+use super::*;
+use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimDisk, SimIo};
+use crate::io::disk::task::block_on;
+use crate::io::IoError;
+use crate::storage::journal::entry::Durability;
+use crate::storage::journal::metadata::{decode_records, MetadataJournal};
+use std::path::PathBuf;
+
+fn disk(seed: u64) -> SimDisk {
+    let disk = SimDisk::seeded(seed);
+    disk.put_dir(Path::new("/data"));
+    disk
+}
+
+fn open(disk: &SimDisk, is_fresh: bool) -> Result<Topics, OpenError> {
+    Topics::open(&mut SimIo::new(disk), Path::new("/data"), is_fresh)
+}
+
+fn buffered() -> LogConfig {
+    LogConfig { durability: Durability::Buffered, retention_ms: None, retention_size: Some(7), ..LogConfig::default() }
+}
+
+fn listed(topics: &Topics) -> Vec<Topic> {
+    topics.list().cloned().collect()
+}
+
+#[test]
+fn a_topic_can_be_created_grown_configured_deleted_and_recreated() {
+    let disk = disk(1);
+    let mut io = SimIo::new(&disk);
+    let mut topics = open(&disk, true).expect("fresh");
+    let first = topics.ensure(&mut io, "clicks", 2, &LogConfig::default(), [1; 16]).expect("created");
+    assert_eq!(topics.ensure(&mut io, "clicks", 2, &LogConfig::default(), [2; 16]), Ok(first));
+    assert_eq!(topics.ensure(&mut io, "clicks", 3, &buffered(), [2; 16]), Ok(first));
+    assert_eq!(topics.ensure(&mut io, "clicks", 1, &buffered(), [2; 16]), Ok(first));
+    assert_eq!(topics.get("clicks").map(|topic| (topic.partitions_count, topic.config)), Some((3, buffered())));
+    assert_eq!(topics.delete(&mut io, "clicks"), Ok(true));
+    assert_eq!(topics.delete(&mut io, "clicks"), Ok(false));
+    let second = topics.ensure(&mut io, "clicks", 1, &LogConfig::default(), [2; 16]).expect("created");
+    assert_ne!(first, second);
+
+    disk.restart(9);
+    for reopened in
+        [open(&disk, false), Topics::read(&mut SimIo::new(&disk), Path::new("/data")).map(|found| found.expect("there").topics)]
+    {
+        let reopened = reopened.expect("whole");
+        assert_eq!(listed(&reopened), listed(&topics));
+        assert_eq!(reopened.name_of(&first), Some("clicks"));
+        let catalog = reopened.catalog();
+        assert_eq!(catalog.live.keys().copied().collect::<Vec<_>>(), vec![PartitionId { topic: second, index: 0 }]);
+        assert_eq!(catalog.deleted.into_iter().collect::<Vec<_>>(), vec![first]);
+    }
+}
+
+#[test]
+fn acknowledged_topics_survive_a_crash_at_any_io_boundary() {
+    let work = |disk: &SimDisk| {
+        let mut io = SimIo::new(disk);
+        let mut acknowledged = Vec::new();
+        let Ok(mut topics) = Topics::open(&mut io, Path::new("/data"), true) else { return acknowledged };
+        for id in 1..4u8 {
+            match topics.ensure(&mut io, &format!("topic-{id}"), u32::from(id), &buffered(), [id; 16]) {
+                Ok(id) => acknowledged.push(id),
+                Err(_) => break,
+            }
+        }
+        acknowledged
+    };
+    let uninterrupted = disk(5);
+    assert_eq!(work(&uninterrupted).len(), 3);
+    for boundary in 0..uninterrupted.boundaries() {
+        let disk = disk(5);
+        disk.crash_after(boundary);
+        let acknowledged = work(&disk);
+        disk.restart(boundary);
+        let found: Vec<TopicId> =
+            open(&disk, acknowledged.is_empty()).expect("no corruption").list().map(|topic| topic.id).collect();
+        assert!(
+            found.starts_with(&acknowledged) && found.len() <= acknowledged.len() + 1,
+            "{boundary}: {acknowledged:?}, found {found:?}"
+        );
+    }
+}
+
+#[test]
+fn a_missing_or_invalid_catalog_fails_to_open() {
+    let disk = disk(1);
+    assert!(matches!(open(&disk, false), Err(OpenError::Corrupt(_))));
+    let mut topics = open(&disk, true).expect("fresh");
+    let mut io = SimIo::new(&disk);
+    topics.ensure(&mut io, "a", 1, &LogConfig::default(), [1; 16]).expect("created");
+    let records = [
+        Record { kind: 9, bytes: vec![0; 16] },
+        Record { kind: 4, bytes: vec![3; 16] },
+        Record { kind: 2, bytes: vec![1; 21] },
+        TopicRecord::Created { id: TopicId([2; 16]), name: "a".into(), partitions_count: 1, config: LogConfig::default() }
+            .encode(),
+    ];
+    let before = disk.snapshot();
+    for record in records {
+        // Try the record directly in the journal, where only the consensus log's own records are allowed, and inside an
+        // entry, where an unknown kind belongs to another subsystem.
+        for in_entry in [false, true] {
+            if in_entry && record.kind == 9 {
+                continue;
+            }
+            disk.restore(&before);
+            append(&disk, &record, in_entry);
+            let file = disk.file(&PathBuf::from("/data/metadata/journal"));
+            assert!(matches!(open(&disk, false), Err(OpenError::Corrupt(_))), "{record:?}");
+            assert_eq!(disk.file(&PathBuf::from("/data/metadata/journal")), file, "a rejected journal must be left unmodified");
+        }
+    }
+}
+
+fn append(disk: &SimDisk, record: &Record, in_entry: bool) {
+    let mut io = SimIo::new(disk);
+    let directory = PathBuf::from("/data/metadata");
+    if in_entry {
+        let mut consensus = Consensus::open(&mut io, &directory, false, None).expect("whole");
+        consensus.commit_offline(&mut io, encode_records(std::slice::from_ref(record))).expect("committed");
+        return;
+    }
+    let record = record.clone();
+    let appended = block_on(&mut io, |files| async move {
+        let (mut journal, _) = MetadataJournal::open(&files, &directory, false).await.expect("whole");
+        journal.append(&files, &[record]).await
+    });
+    appended.expect("appended");
+}
+
+fn put_journal(disk: &SimDisk, records: &[TopicRecord]) {
+    let records: Vec<Record> = records.iter().map(TopicRecord::encode).collect();
+    let written = block_on(&mut SimIo::new(disk), |files| async move {
+        let (mut journal, _) = MetadataJournal::open(&files, Path::new("/data/metadata"), true).await.expect("fresh");
+        journal.append(&files, &records).await
+    });
+    written.expect("written");
+}
+
+/// The format that `log append` wrote before the consensus log existed.
+#[test]
+fn a_legacy_catalog_migrates_to_a_consensus_log_despite_a_crash_at_any_point() {
+    let created = |id: u8| TopicRecord::Created {
+        id: TopicId([id; 16]),
+        name: format!("topic-{id}"),
+        partitions_count: 2,
+        config: buffered(),
+    };
+    let before = disk(11);
+    put_journal(&before, &[created(1), created(2), TopicRecord::Deleted { id: TopicId([2; 16]) }]);
+    let before = before.snapshot();
+    let prepared = || {
+        let disk = disk(11);
+        disk.restore(&before);
+        disk
+    };
+    let work = |disk: &SimDisk| {
+        let mut io = SimIo::new(disk);
+        let Ok(mut topics) = Topics::open_as(&mut io, Path::new("/data"), false, Some(3)) else { return false };
+        topics.ensure(&mut io, "topic-1", 4, &buffered(), [9; 16]).is_ok()
+    };
+    let uninterrupted = prepared();
+    let start = uninterrupted.boundaries();
+    assert!(work(&uninterrupted));
+    for boundary in 0..uninterrupted.boundaries() - start {
+        let disk = prepared();
+        disk.crash_after(boundary);
+        let is_acknowledged = work(&disk);
+        disk.restart(boundary);
+        let read = Topics::read(&mut SimIo::new(&disk), Path::new("/data")).expect("readable").expect("there").topics;
+        let opened = open(&disk, false).expect("whole");
+        assert_eq!(listed(&read), listed(&opened));
+        let count = opened.get("topic-1").expect("never lost").partitions_count;
+        assert!(count == 4 || (count == 2 && !is_acknowledged), "{boundary}: {count}");
+        assert_eq!(opened.catalog().deleted.len(), 1);
+    }
+}
+
+#[test]
+fn a_directory_can_only_be_opened_by_the_node_that_claimed_it() {
+    let disk = disk(12);
+    let open_as = |node| Topics::open_as(&mut SimIo::new(&disk), Path::new("/data"), false, node);
+    let mut io = SimIo::new(&disk);
+    let mut topics = open(&disk, true).expect("fresh");
+    topics.ensure(&mut io, "a", 1, &buffered(), [1; 16]).expect("created");
+    let claimed = open_as(Some(7)).expect("the directory is unclaimed so far");
+    assert_eq!(listed(&claimed), listed(&topics));
+    assert!(matches!(open_as(Some(8)), Err(OpenError::Rejected(_))));
+    let mut reopened = open_as(None).expect("opens without a node id");
+    reopened.ensure(&mut io, "b", 1, &buffered(), [2; 16]).expect("created");
+    let mut own = open_as(Some(7)).expect("opens for the owning node");
+    assert_eq!(listed(&own), listed(&reopened));
+    assert_eq!(own.take_consensus().map(|consensus| consensus.state().node), Some(7));
+    assert!(
+        matches!(own.ensure(&mut io, "c", 1, &buffered(), [3; 16]), Err(OpenError::Rejected(_))),
+        "the log was handed to the broker"
+    );
+}
+
+/// This includes superseded settings, because the cluster's reducer infers explicitly set values from the differences
+/// between records.
+#[test]
+fn a_rewrite_keeps_every_record_in_order() {
+    let disk = disk(13);
+    let mut io = SimIo::new(&disk);
+    let mut topics = open(&disk, true).expect("fresh");
+    topics.ensure(&mut io, "restless", 1, &buffered(), [1; 16]).expect("created");
+    append(&disk, &Record { kind: 77, bytes: b"of the cluster".to_vec() }, true);
+    let mut topics = open(&disk, false).expect("whole");
+    for round in 0..200 {
+        let config = LogConfig { batch_size_max: round, ..buffered() };
+        topics.ensure(&mut io, "restless", 1, &config, [1; 16]).expect("changed");
+    }
+    let stored = Consensus::read(&mut io, Path::new("/data/metadata")).expect("readable").expect("there").0;
+    assert!(stored.entries.len() < 200, "the journal was rewritten");
+    let records = stored.records().expect("whole");
+    let kinds: Vec<u16> = records.iter().map(|(_, record)| record.kind).take(3).collect();
+    assert_eq!(kinds, vec![1, 77, 3]);
+    let sizes = records.iter().filter_map(|(_, record)| match TopicRecord::decode(record) {
+        Ok(Some(TopicRecord::Configured { config, .. })) => Some(config.batch_size_max),
+        _ => None,
+    });
+    assert!(sizes.eq(0..200));
+}
+
+#[test]
+fn a_topic_that_changes_often_does_not_fill_the_disk() {
+    let disk = disk(2);
+    let mut io = SimIo::new(&disk);
+    let mut topics = open(&disk, true).expect("fresh");
+    topics.ensure(&mut io, "deleted", 1, &buffered(), [9; 16]).expect("created");
+    topics.delete(&mut io, "deleted").expect("deleted");
+    let mut largest = 0;
+    for round in 0..400 {
+        let config = LogConfig { batch_size_max: round, ..buffered() };
+        topics.ensure(&mut io, "restless", 1, &config, [1; 16]).expect("changed");
+        largest = largest.max(disk.file(&PathBuf::from("/data/metadata/journal")).expect("there").len());
+    }
+    assert!(disk.file(&PathBuf::from("/data/metadata/journal")).expect("there").len() < largest / 2);
+    let reopened = open(&disk, false).expect("whole");
+    assert_eq!(listed(&reopened), listed(&topics));
+    assert_eq!(reopened.catalog().deleted.len(), 1);
+}
+
+#[test]
+fn a_failed_change_is_not_applied() {
+    let disk = disk(3);
+    let mut io = SimIo::new(&disk);
+    let mut topics = open(&disk, true).expect("fresh");
+    disk.set_faults(FaultPlan::new().nth(OpKind::Sync, "journal", 1, Fault::Error(IoError::MEDIA)));
+    assert!(matches!(topics.ensure(&mut io, "a", 1, &buffered(), [1; 16]), Err(OpenError::Io { .. })));
+    assert_eq!(listed(&topics), vec![]);
+    assert!(topics.ensure(&mut io, "b", 1, &buffered(), [2; 16]).is_err(), "the journal must not be reused after a failure");
+}
+
+/// The TypeScript encoder is tested against the same golden file (ts/cluster/metadata/records/record.test.ts).
+#[test]
+fn every_record_encodes_to_the_same_bytes_as_in_typescript() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../test/fixtures/metadata-records.txt");
+    let golden = std::fs::read_to_string(path).expect("the golden records");
+    let id = TopicId(std::array::from_fn(|index| index as u8));
+    let config = LogConfig {
+        batch_size_max: 1_048_588,
+        segment_size_max: (1 << 32) + 1,
+        segment_age_max_ms: (1 << 53) - 1,
+        index_interval: 4097,
+        is_log_append_time: true,
+        ..buffered()
+    };
+    let created = TopicRecord::Created { id, name: "clicks.é".into(), partitions_count: 3, config: LogConfig::default() };
+    let own = HashMap::from([
+        ("topic-created", created),
+        ("topic-grown", TopicRecord::Grown { id, partitions_count: 5 }),
+        ("topic-configured", TopicRecord::Configured { id, config }),
+        ("topic-deleted", TopicRecord::Deleted { id }),
+    ]);
+    let mut seen = 0;
+    for line in golden.lines() {
+        let (name, hex) = line.split_once(' ').expect("a name and bytes");
+        let bytes: Vec<u8> =
+            (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hexadecimal")).collect();
+        let records = decode_records(&bytes).expect("whole records");
+        let expected = own.get(name).cloned();
+        seen += usize::from(expected.is_some());
+        assert_eq!(TopicRecord::decode(&records[0]), Ok(expected.clone()), "{name}");
+        if let Some(record) = expected {
+            assert_eq!(encode_records(&[record.encode()]), bytes, "{name}");
+        }
+    }
+    assert_eq!(seen, own.len());
+}
+
+#[test]
+fn in_a_multi_node_cluster_a_deletion_applies_only_once_it_is_committed() {
+    use crate::consensus::{EngineRecord, HardState, LogEntry, Snapshot};
+    let id = TopicId([1; 16]);
+    let content = |record: &TopicRecord| encode_records(&[record.encode()]);
+    let created = TopicRecord::Created { id, name: "a".into(), partitions_count: 2, config: buffered() };
+    let catalog_at = |commit: u64| {
+        let log = [
+            EngineRecord::Snapshot(Snapshot { index: 1, term: 1, voters: vec![1, 2, 3], learners: vec![], content: vec![] }),
+            EngineRecord::Entry(LogEntry { index: 2, term: 1, content: content(&created) }),
+            EngineRecord::Entry(LogEntry { index: 3, term: 1, content: content(&TopicRecord::Deleted { id }) }),
+            EngineRecord::HardState(HardState { term: 1, vote: 0, commit }),
+        ];
+        let stored = StoredLog::from_records(&log.map(|record| record.encode())).expect("sound");
+        Topics { consensus: None, state: reduce(&stored).expect("sound") }.catalog()
+    };
+    // An uncommitted creation already counts, because its directories may exist and must not be treated as unknown.
+    assert_eq!((catalog_at(1).live.len(), catalog_at(1).deleted.len()), (2, 0));
+    assert_eq!((catalog_at(2).live.len(), catalog_at(2).deleted.len()), (2, 0));
+    assert_eq!((catalog_at(3).live.len(), catalog_at(3).deleted.len()), (0, 1));
+}

@@ -1,0 +1,169 @@
+//! Scans the batch headers of a segment file in chunks, reading as little of the batch contents as possible.
+
+use super::ReadError;
+use crate::io::disk::task::Files;
+use crate::io::{AlignedBuffer, FileId, OpenMode};
+use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
+use crate::protocol::records::crc32c::crc32c;
+use std::path::Path;
+
+/// Bytes per read. A larger batch is skipped using the size in its header.
+const CHUNK_SIZE: usize = 256 << 10;
+/// Bytes per read for short scans: two index intervals. A buffer of this size is cheap, and the following read fetches the
+/// same bytes anyway.
+const NEAR_SIZE: usize = 8 << 10;
+
+/// The part of a segment that holds whole batches.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SegmentFile {
+    pub base: u64,
+    pub size: u64,
+    /// An upper bound on the offset after its last batch: the next segment's base offset, or the log end.
+    pub next: u64,
+}
+
+/// The position at which a scan starts, and the lowest base offset expected there.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct WalkStart {
+    pub position: u64,
+    pub offset: u64,
+    /// The index says that a batch with exactly this offset starts here. If it does not, the index has diverged from the log.
+    pub is_exact: bool,
+}
+
+impl WalkStart {
+    pub fn of(segment: SegmentFile) -> Self {
+        Self { position: 0, offset: segment.base, is_exact: false }
+    }
+}
+
+/// Calls `visit` for each header in order until it returns false. Fails on an invalid or out-of-order header.
+pub(super) async fn headers(
+    files: &Files,
+    path: &Path,
+    segment: SegmentFile,
+    visit: impl FnMut(&BatchHeader, u64) -> bool,
+) -> Result<(), ReadError> {
+    if segment.size == 0 {
+        return Ok(());
+    }
+    let file = files.open(path, OpenMode::Read).await?;
+    let walked = headers_of(files, file, segment, WalkStart::of(segment), visit).await;
+    files.close(file).await?;
+    walked
+}
+
+pub(super) async fn headers_of(
+    files: &Files,
+    file: FileId,
+    segment: SegmentFile,
+    start: WalkStart,
+    visit: impl FnMut(&BatchHeader, u64) -> bool,
+) -> Result<(), ReadError> {
+    walk(files, file, segment, start, CHUNK_SIZE, visit).await
+}
+
+/// Like `headers_of`, with smaller reads, for a target close to the start position.
+pub(super) async fn headers_near(
+    files: &Files,
+    file: FileId,
+    segment: SegmentFile,
+    start: WalkStart,
+    visit: impl FnMut(&BatchHeader, u64) -> bool,
+) -> Result<(), ReadError> {
+    walk(files, file, segment, start, NEAR_SIZE, visit).await
+}
+
+async fn walk(
+    files: &Files,
+    file: FileId,
+    segment: SegmentFile,
+    start: WalkStart,
+    chunk_size: usize,
+    mut visit: impl FnMut(&BatchHeader, u64) -> bool,
+) -> Result<(), ReadError> {
+    let mut chunk = Chunk::sized(file, segment.size, chunk_size);
+    let mut position = start.position;
+    let mut offset = start.offset;
+    while position < segment.size {
+        let corrupt = ReadError::Corrupt { offset, segment: segment.base, position };
+        let bytes = chunk.bytes(files, position, HEADER_SIZE).await?;
+        let header = bytes.and_then(|bytes| parse_ordered_header(bytes, offset)).ok_or_else(|| corrupt.clone())?;
+        let has_diverged = position == start.position && start.is_exact && header.base_offset as u64 != offset;
+        let is_contiguous = header.base_offset as u64 == offset;
+        let is_plausible = is_contiguous || is_gap_plausible(&mut chunk, files, segment, &header, position).await?;
+        let is_inside = position + u64::from(header.size) <= segment.size && header.next_offset() as u64 <= segment.next;
+        if has_diverged || !is_plausible || !is_inside {
+            return Err(corrupt);
+        }
+        if !visit(&header, position) {
+            return Ok(());
+        }
+        position += u64::from(header.size);
+        offset = header.next_offset() as u64;
+    }
+    Ok(())
+}
+
+/// The CRC does not cover the base offset, so an offset gap before a batch is accepted only if the next batch still follows it.
+async fn is_gap_plausible(
+    chunk: &mut Chunk,
+    files: &Files,
+    segment: SegmentFile,
+    header: &BatchHeader,
+    position: u64,
+) -> Result<bool, ReadError> {
+    let next_position = position + u64::from(header.size);
+    if next_position >= segment.size {
+        return Ok(true);
+    }
+    let bytes = chunk.bytes(files, next_position, HEADER_SIZE).await?;
+    let following = bytes.and_then(|bytes| BatchHeader::parse(bytes).ok());
+    Ok(following.is_none_or(|following| following.base_offset >= header.next_offset()))
+}
+
+/// Parses the header and checks that its offsets increase, since the batch's CRC does not cover them (rule 16).
+fn parse_ordered_header(bytes: &[u8], offset: u64) -> Option<BatchHeader> {
+    let header = BatchHeader::parse(bytes).ok()?;
+    (header.base_offset as u64 >= offset && header.last_offset_delta >= 0).then_some(header)
+}
+
+/// A sliding read buffer over a file.
+pub(super) struct Chunk {
+    file: FileId,
+    size: u64,
+    buffer: AlignedBuffer,
+    from: u64,
+    count: usize,
+}
+
+impl Chunk {
+    pub fn new(file: FileId, size: u64) -> Self {
+        Self::sized(file, size, CHUNK_SIZE)
+    }
+
+    fn sized(file: FileId, size: u64, chunk_size: usize) -> Self {
+        Self { file, size, buffer: AlignedBuffer::new(chunk_size.min(size.max(1) as usize)), from: 0, count: 0 }
+    }
+
+    /// At least `size` bytes starting at `position`, or `None` if the file ends earlier.
+    pub async fn bytes(&mut self, files: &Files, position: u64, size: usize) -> Result<Option<&[u8]>, ReadError> {
+        let is_inside = position >= self.from && position + size as u64 <= self.from + self.count as u64;
+        if !is_inside {
+            if self.buffer.size() < size {
+                self.buffer = AlignedBuffer::new(size);
+            }
+            let wanted = self.buffer.size().min(self.size.saturating_sub(position) as usize);
+            self.from = position;
+            self.count = 0;
+            self.count = files.read(self.file, position, self.buffer.io_slice(0, wanted)).await?;
+        }
+        let at = (position - self.from) as usize;
+        Ok(self.buffer.bytes()[..self.count].get(at..).filter(|bytes| bytes.len() >= size))
+    }
+}
+
+/// Whether the stored batch is complete and its CRC is valid.
+pub(super) fn is_batch_valid(bytes: &[u8], header: &BatchHeader) -> bool {
+    bytes.len() == header.size as usize && crc32c(&bytes[21..]) == header.crc
+}

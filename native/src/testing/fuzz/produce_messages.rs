@@ -1,0 +1,58 @@
+//! Fuzzes the WebSocket produce message decoder. Decoded ranges must lie within the message, and re-encoding must give an
+//! equivalent message.
+
+use super::{seed, Seed};
+use crate::protocol::records::masked::{Mask, Masked};
+use crate::protocol::websocket::{write_client_message, ProduceMessage};
+
+pub fn run(bytes: &[u8]) {
+    let mut message = ProduceMessage::default();
+    if !message.read(Masked::unmasked(bytes)) {
+        return;
+    }
+    for entry in &message.entries {
+        assert!(entry.topic.end <= bytes.len() && entry.batch.end <= bytes.len());
+    }
+    let encoded = write_client_message(bytes, &message);
+    let mut decoded = ProduceMessage::default();
+    let (mut masked, mask) = (encoded.clone(), Mask([0x37, 0xfa, 0x21, 0x3d]));
+    mask.toggle(&mut masked);
+    assert!(decoded.read(Masked::new(&masked, mask)), "a re-encoded and masked message must decode");
+    assert_eq!(write_client_message(&encoded, &decoded), encoded);
+    let fields = |message: &ProduceMessage| (message.request_id, message.acks, message.timeout_ms, message.durability_min);
+    assert_eq!(fields(&decoded), fields(&message));
+    assert_eq!(decoded.entries.len(), message.entries.len());
+    for (decoded, entry) in decoded.entries.iter().zip(&message.entries) {
+        assert_eq!(decoded.partition, entry.partition);
+        assert_eq!(encoded[decoded.topic.clone()], bytes[entry.topic.clone()]);
+        assert_eq!(encoded[decoded.batch.clone()], bytes[entry.batch.clone()]);
+    }
+}
+
+pub fn seeds() -> Vec<Seed> {
+    let entry = [&[0x22, 12, 0x0a, 1, b'a', 0x10, 3, 0x1a, 5][..], b"batch"].concat();
+    let message = |fields: &[u8], entries: &[&[u8]]| {
+        let body = [fields, &entries.concat()].concat();
+        [&[8, 7, 0x52, body.len() as u8][..], &body].concat()
+    };
+    vec![
+        seed("one", message(&[], &[&entry])),
+        seed("two", message(&[8, 1, 0x10, 0xb8, 0x17, 0x18, 2], &[&entry, &entry])),
+        seed("body-first", [message(&[], &[&entry])[2..].to_vec(), vec![8, 7]].concat()),
+        seed("unknown-field", message(&[0x28, 1], &[&entry])),
+        seed("twice", [message(&[], &[&entry]), message(&[], &[&entry])].concat()),
+        seed("ping", vec![8, 7, 0x1a, 0]),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn accepts_ordinary_seeds_and_declines_unusual_ones() {
+        let mut message = ProduceMessage::default();
+        let read: Vec<bool> = seeds().iter().map(|(_, bytes)| message.read(Masked::unmasked(bytes))).collect();
+        assert_eq!(read, [true, true, true, false, false, false]);
+    }
+}

@@ -1,0 +1,317 @@
+//! Direct appends, where a journal write sends batches straight to their segment
+//! (docs/decisions/0037-large-commits-write-segments.md). Acknowledged data must survive every kind of crash, and a journal
+//! write whose direct appends did not reach the disk must be discarded.
+
+use super::fixture::{batch_of, buffered, id, Fixture, Response};
+use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimDisk};
+use crate::io::IoError;
+use crate::storage::log::config::LogConfig;
+use crate::storage::{AppendError, OfflineCause, OpenError, PartitionOp, ReadError, StoreConfig};
+use crate::testing::sim::harness::{small_config, small_log};
+use std::path::Path;
+
+/// Not a multiple of the block size, and large enough for a direct append on its own.
+const BATCH: usize = 9_001;
+
+/// Creates one partition with one batch. Age-based flushes and checkpoints are disabled.
+fn fresh(seed: u64) -> Fixture {
+    let ages = StoreConfig { write_age_max_ms: 600_000, checkpoint_age_max_ms: 600_000, ..small_config() };
+    let mut fixture = Fixture::with_config(seed, StoreConfig { direct_append_size_min: 4 << 10, ..ages });
+    fixture.create(id(1), large_segments());
+    fixture.append(id(1), &batch_of(0, 100));
+    fixture
+}
+
+fn large_segments() -> LogConfig {
+    LogConfig { segment_size_max: 2 << 20, ..small_log() }
+}
+
+/// Prepares the partition for direct appends: it has two batches, both checkpoint copies list its segment, and the segment
+/// is written up to a block boundary.
+fn setup(seed: u64) -> Fixture {
+    let mut fixture = fresh(seed);
+    fixture.reopen_after_close();
+    fill_a_block(&mut fixture, 1);
+    fixture
+}
+
+fn fill_a_block(fixture: &mut Fixture, partition: u8) {
+    fixture.append(id(partition), &batch_of(1, BATCH));
+    assert!(fixture.run_until(|fixture| fixture.partition(id(partition)).direct_append_start(0).is_some_and(|start| start > 0)));
+}
+
+fn append(fixture: &mut Fixture, contents: std::ops::Range<u64>) {
+    let before = fixture.disk.direct_appends();
+    let count = contents.end - contents.start;
+    fixture.append_each(id(1), contents, BATCH);
+    assert_eq!(fixture.disk.direct_appends() - before, count, "each journal write made one direct append");
+}
+
+#[test]
+fn power_loss_at_any_io_boundary_loses_no_acknowledged_batch() {
+    let run = |crash_after: Option<u64>| {
+        let mut fixture = setup(5);
+        let first = fixture.disk.boundaries();
+        if let Some(count) = crash_after {
+            fixture.disk.crash_after(count);
+        }
+        for content in 2..10 {
+            fixture.submit(id(1), &batch_of(content, BATCH));
+            fixture.run_until(|fixture| !fixture.disk.has_power() || fixture.acks.len() as u64 > content / 2);
+        }
+        fixture.run_until_idle_or_power_loss();
+        let boundaries = fixture.disk.boundaries() - first;
+        (fixture, boundaries)
+    };
+    let (fixture, boundaries) = run(None);
+    assert!(
+        fixture.disk.direct_appends() > 3 && boundaries > 20,
+        "{} direct appends, {boundaries} I/O boundaries",
+        fixture.disk.direct_appends()
+    );
+    for count in 0..boundaries {
+        for seed in 0..2 {
+            let (mut fixture, _) = run(Some(count));
+            fixture.reopen_after_power_loss(count + 1000 * seed);
+            fixture.assert_no_acked_data_lost();
+            // The log accepts further appends after recovery.
+            fixture.append(id(1), &batch_of(50, BATCH));
+            fixture.reopen_after_power_loss(count);
+            fixture.assert_no_acked_data_lost();
+        }
+    }
+}
+
+#[test]
+fn journal_holds_references_instead_of_the_batches() {
+    let mut fixture = setup(1);
+    let before = fixture.store().journal_counters().bytes;
+    append(&mut fixture, 2..10);
+    let written = fixture.store().journal_counters().bytes - before;
+    // Each journal write has one header block with the references, and up to one block for the end of the batch.
+    assert!(written <= 8 * (2 * 4096), "{written} bytes for 8 batches of {BATCH}");
+}
+
+#[test]
+fn replay_does_not_overwrite_batches_appended_after_a_truncation() {
+    for seed in 0..12 {
+        let mut fixture = setup(seed);
+        // These batches are small enough to go in the journal, so replay rewrites them, up to the truncation.
+        fixture.append_each(id(1), 2..12, 1500);
+        fixture.truncate(id(1), 4);
+        let before = fixture.disk.direct_appends();
+        fixture.append_each(id(1), 20..24, BATCH);
+        assert_eq!(fixture.disk.direct_appends(), before, "no direct appends until a checkpoint includes the truncation");
+        fixture.reopen_after_kill();
+        assert_eq!(fixture.contents(id(1)), [0, 1, 2, 3, 20, 21, 22, 23], "seed {seed}");
+    }
+}
+
+#[test]
+fn truncated_direct_appends_stay_removed() {
+    for seed in 0..12 {
+        let mut fixture = setup(seed);
+        append(&mut fixture, 2..7);
+        fixture.truncate(id(1), 3);
+        fixture.append_each(id(1), 20..22, 700);
+        for restart in [Fixture::reopen_after_kill, |fixture: &mut Fixture| fixture.reopen_after_power_loss(9)] {
+            restart(&mut fixture);
+            assert_eq!(fixture.contents(id(1)), [0, 1, 2, 20, 21], "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn segment_missing_from_the_checkpoint_gets_no_direct_appends() {
+    for seed in 0..12 {
+        let mut fixture = setup(seed);
+        fixture.append_each(id(1), 2..5, BATCH);
+        let handle = fixture.handle(id(1));
+        assert!(fixture.partition(id(1)).segments.len() == 1);
+        // Roll to a new segment, whose directory entry is not durable yet.
+        fixture.append(id(1), &batch_of(4, 200 << 10));
+        while fixture.store().partition(handle).is_some_and(|state| state.segments.len() == 1) {
+            fixture.append(id(1), &batch_of(5, 200 << 10));
+        }
+        let before = fixture.disk.direct_appends();
+        fixture.append_each(id(1), 30..33, BATCH);
+        assert_eq!(fixture.disk.direct_appends(), before, "seed {seed}");
+        fixture.reopen_after_power_loss(seed);
+        fixture.assert_no_acked_data_lost();
+    }
+}
+
+#[test]
+fn recovery_syncs_direct_appends_left_unsynced_by_a_kill() {
+    let mut recovered_unsynced = 0;
+    for seed in 0..80 {
+        let mut fixture = setup(seed);
+        append(&mut fixture, 2..4);
+        fixture.submit(id(1), &batch_of(4, BATCH));
+        fixture.tick();
+        // At this point the journal and the segment may each hold any part of the journal write.
+        (0..seed % 3).for_each(|_| _ = fixture.disk.step());
+        fixture.kill();
+        let was_unsynced = fixture.disk.has_unsynced(&fixture.paths().log(&id(1), 0));
+        fixture.open();
+        let found = fixture.contents(id(1));
+        assert!(found == [0, 1, 2, 3] || found == [0, 1, 2, 3, 4], "seed {seed}: {found:?}");
+        recovered_unsynced += usize::from(was_unsynced && found.len() == 5);
+        fixture.reopen_after_power_loss(seed);
+        assert_eq!(fixture.contents(id(1)), found, "seed {seed}");
+    }
+    assert!(recovered_unsynced > 3, "only {recovered_unsynced} recoveries found a complete but unsynced journal write");
+}
+
+#[test]
+fn failed_direct_append_fails_its_journal_write() {
+    for fault in [Fault::Error(IoError::MEDIA), Fault::Short, Fault::Torn] {
+        for seed in 0..6 {
+            let mut fixture = setup(seed);
+            append(&mut fixture, 2..4);
+            fixture.disk.set_faults(FaultPlan::new().nth(OpKind::Write, ".log", 1, fault));
+            let failing = fixture.submit(id(1), &batch_of(4, BATCH));
+            let following = fixture.submit(id(1), &batch_of(5, 100));
+            assert!(fixture.run_until(|fixture| fixture.offline.is_some()), "the failure was not detected");
+            assert_eq!(fixture.offline, Some(OfflineCause::Segment));
+            fixture.advance_ms(500);
+            for request_id in [failing, following] {
+                assert!(!matches!(fixture.response(request_id), Some(Response::Appended(_))), "{fault:?}, seed {seed}");
+            }
+            assert_eq!(fixture.expect_rejection(id(1), &batch_of(90, 100)), AppendError::Offline);
+            fixture.reopen_after_power_loss(seed);
+            fixture.assert_no_acked_data_lost();
+        }
+    }
+}
+
+#[test]
+fn log_start_can_advance_between_direct_appends() {
+    for seed in 0..12 {
+        let mut fixture = setup(seed);
+        append(&mut fixture, 2..7);
+        assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: 5 }), Response::Done);
+        append(&mut fixture, 7..9);
+        fixture.reopen_after_power_loss(seed);
+        assert_eq!(fixture.contents(id(1)).last(), Some(&8), "seed {seed}");
+    }
+}
+
+/// The offline shard still completes its in-flight writes, and all durable data remains readable.
+#[test]
+fn direct_appends_complete_when_another_partition_takes_the_shard_offline() {
+    for seed in 0..60 {
+        let mut fixture = setup(seed);
+        fixture.create(id(2), buffered());
+        let other = fixture.paths().partition(&id(2)).display().to_string();
+        fixture.disk.set_faults(FaultPlan::new().always(OpKind::Write, &other, Fault::Error(IoError::MEDIA)));
+        for content in 2..8 {
+            fixture.submit(id(1), &batch_of(content, BATCH));
+            if content == 2 + seed % 6 {
+                fixture.submit(id(2), &batch_of(90, 100));
+            }
+            fixture.tick();
+        }
+        assert!(fixture.run_until(|fixture| fixture.offline.is_some()), "the failure was not detected");
+        fixture.advance_ms(500);
+        let restart = fixture.partition(id(1)).local_durable_offset();
+        assert_eq!(fixture.contents(id(1)), (0..restart).collect::<Vec<_>>(), "seed {seed}");
+        fixture.reopen_after_power_loss(seed);
+        fixture.assert_no_acked_data_lost();
+    }
+}
+
+/// Makes one journal write with direct appends to two partitions. It is acknowledged, and the process is killed before a
+/// commit marker follows it.
+fn without_commit_marker(seed: u64) -> Fixture {
+    let mut fixture = fresh(seed);
+    fixture.create(id(2), large_segments());
+    fixture.append(id(2), &batch_of(0, 100));
+    fixture.reopen_after_close();
+    fill_a_block(&mut fixture, 1);
+    fill_a_block(&mut fixture, 2);
+    fixture.advance_ms(20);
+    let before = (fixture.disk.direct_appends(), fixture.store().journal_counters().writes);
+    let request_ids = [1, 2].map(|partition| fixture.submit(id(partition), &batch_of(2, BATCH)));
+    for request_id in request_ids {
+        fixture.await_response(request_id);
+    }
+    assert_eq!((fixture.disk.direct_appends(), fixture.store().journal_counters().writes), (before.0 + 2, before.1 + 1));
+    fixture.kill();
+    fixture
+}
+
+#[test]
+fn damaged_segment_does_not_lose_other_partitions_data_in_the_last_journal_write() {
+    // The last case makes one block of that journal write's data unreadable.
+    let damages: [fn(&SimDisk, &Path); 4] = [
+        SimDisk::remove_file,
+        |disk, path| disk.set_file_size(path, 0),
+        |disk, path| disk.set_file_size(path, 100),
+        |disk, path| disk.set_faults(FaultPlan::new().bad_block(&path.display().to_string(), 3 * 4096)),
+    ];
+    for (number, damage) in damages.into_iter().enumerate() {
+        let mut fixture = without_commit_marker(number as u64);
+        let (snapshot, segment) = (fixture.disk.snapshot(), fixture.paths().log(&id(1), 0));
+        let whole = fixture.disk.file(&segment).expect("written");
+        damage(&fixture.disk, &segment);
+        for _ in 0..2 {
+            let opened = fixture.try_open();
+            assert!(matches!(opened, Err(OpenError::Corrupt(_))), "{number}: {opened:?}");
+        }
+        // Case 1: the operator restores the file.
+        fixture.disk.set_faults(FaultPlan::new());
+        fixture.disk.put_file(&segment, &whole);
+        fixture.open();
+        fixture.assert_no_acked_data_lost();
+        fixture.kill();
+        // Case 2: the file stays damaged and the partition is set aside.
+        fixture.disk.restore(&snapshot);
+        damage(&fixture.disk, &segment);
+        fixture.harness.set_aside_corrupt = true;
+        fixture.open();
+        assert_eq!(fixture.read(id(1), 0), Err(ReadError::Damaged), "{number}");
+        assert_eq!(fixture.contents(id(2)), [0, 1, 2], "{number}");
+    }
+}
+
+/// The failing disk may also damage that write before the next start. The commit marker ensures that this is reported as
+/// corruption and not silently truncated.
+#[test]
+fn last_journal_write_before_going_offline_gets_a_commit_marker() {
+    for seed in 0..12 {
+        let mut fixture = setup(seed);
+        fixture.create(id(2), buffered());
+        let other = fixture.paths().partition(&id(2)).display().to_string();
+        append(&mut fixture, 2..4);
+        fixture.disk.set_faults(FaultPlan::new().always(OpKind::Write, &other, Fault::Error(IoError::MEDIA)));
+        fixture.submit(id(2), &batch_of(90, 100));
+        assert!(fixture.run_until(|fixture| fixture.offline.is_some()), "the failure was not detected");
+        fixture.advance_ms(50);
+        fixture.kill();
+        fixture.disk.flip_bit(&fixture.paths().log(&id(1), 0), 5 * 4096, 1);
+        fixture.open();
+        let read = [2, 3].map(|offset| fixture.read(id(1), offset).map(|bytes| bytes.len()));
+        assert!(matches!(read, [Ok(_), Err(ReadError::Corrupt { .. })]), "seed {seed}: {read:?}");
+    }
+}
+
+#[test]
+fn older_checkpoint_copy_is_enough_for_recovery() {
+    for seed in 0..12 {
+        let mut fixture = fresh(seed);
+        // This is the first checkpoint that lists the segment. The one written at startup does not.
+        fixture.checkpoint();
+        fixture.append_each(id(1), 1..7, BATCH);
+        let checkpoints = fixture.paths().checkpoints();
+        fixture.kill();
+        let snapshot = fixture.disk.snapshot();
+        for copy in ["00000.a", "00000.b"] {
+            fixture.disk.restore(&snapshot);
+            fixture.disk.flip_bit(&checkpoints.join(copy), 20, 1);
+            fixture.open();
+            assert_eq!(fixture.contents(id(1)), (0..7).collect::<Vec<_>>(), "seed {seed}, {copy}");
+            fixture.kill();
+        }
+    }
+}

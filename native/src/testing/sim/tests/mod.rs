@@ -1,0 +1,50 @@
+//! Storage tests on the simulator. Each is named after the guarantee that it checks.
+
+mod anomalies;
+mod appends;
+mod concurrent_readers;
+mod corruption;
+mod direct_appends;
+mod direct_io;
+mod duplicates;
+mod every_crash;
+mod expiry;
+mod faults;
+pub(crate) mod fixture;
+mod full_disk;
+mod journal;
+mod journal_locations;
+mod leadership;
+mod moves;
+mod offline;
+mod out_of_files;
+mod partition_ops;
+mod read_ahead;
+mod reads;
+pub(crate) mod real_files;
+mod sealed;
+mod searches;
+mod tails;
+mod whole_blocks;
+mod write_priority;
+mod zero_copy;
+
+use super::campaign::run_seed;
+
+#[test]
+fn sixty_seeds_violate_no_guarantee() {
+    let (mut direct_io_writes, mut direct_appends, mut read_ahead_jobs) = (0, 0, 0);
+    for seed in 0..60 {
+        match run_seed(seed) {
+            Ok(stats) => {
+                direct_io_writes += stats.direct_io_writes;
+                direct_appends += stats.direct_appends;
+                read_ahead_jobs += stats.read_ahead_jobs;
+            }
+            Err(violation) => panic!("seed {seed}: {violation}"),
+        }
+    }
+    assert!(direct_io_writes > 50, "only {direct_io_writes} segment writes used direct I/O");
+    assert!(direct_appends > 150, "only {direct_appends} direct appends");
+    assert!(read_ahead_jobs > 100, "only {read_ahead_jobs} read-ahead jobs");
+}

@@ -1,0 +1,66 @@
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { type KafkaBroker, startKafkaFromJars } from '../../bench/peers/kafka.js';
+import { isAvailable } from '../../bench/peers/outcome.js';
+import { describeConfigs } from '../../ts/wire/kafka/schema/32-describe-configs.js';
+import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
+import { killAll, type RunningNode, startNode } from '../support/node-process.mjs';
+import { changedConfigs, configValues, shownConfigs } from './differential/configs.js';
+import { differencesOf } from './differential/facts.js';
+import { coordinatorsReady, members, offsets, staticMembers, unknownMembers } from './differential/groups.js';
+import { knownDifferences } from './differential/known.js';
+import { BrokerProbe } from './differential/probe.js';
+import { addresses, batches, idempotence, topicRules } from './differential/producing.js';
+import { deletedRecords, fetches, fetchSessions, offsetLookups } from './differential/reading.js';
+import { creations, deletions, descriptions, growth } from './differential/topics.js';
+import { installedJars } from './java.js';
+
+// Differential tests: send the same requests, mostly edge cases, to Millrace and to Apache Kafka. No expected responses are
+// specified. The two must agree, except for the differences listed with their reasons in differential/known.ts.
+
+removeDirectoriesAfterwards();
+
+let node: RunningNode;
+let kafka: KafkaBroker;
+let configNames: readonly string[] = [];
+
+beforeAll(async () => {
+  node = await startNode(join(await newDirectory(), 'data'), ['--group-initial-rebalance-delay-ms', '0']);
+  const started = await startKafkaFromJars(await installedJars('../../bench/peers/kafka'), join(await newDirectory(), 'kafka'));
+  if (!isAvailable(started)) throw new Error(started.lacks);
+  kafka = started.value;
+  const kafkaProbe = new BrokerProbe(kafka.address);
+  await Promise.all([new BrokerProbe(node.kafka), kafkaProbe].map(coordinatorsReady));
+  const resources = [{ resourceType: 2, resourceName: '__consumer_offsets', configurationKeys: null }];
+  const { results } = await kafkaProbe.send(describeConfigs, { resources, includeDocumentation: false });
+  configNames = results.flatMap(({ configs }) => configs.map(({ name }) => name)).sort();
+});
+afterAll(async () => {
+  killAll();
+  await kafka?.end('SIGKILL');
+});
+
+const subjects = {
+  ...{ addresses, batches, topicRules, idempotence, fetches, fetchSessions, places: offsetLookups, deletedRecords },
+  ...{ creations, growth, deletions, descriptions, shownConfigs, changedConfigs },
+  configValues: (broker: BrokerProbe) => configValues(broker, configNames),
+  ...{ strangers: unknownMembers, members, staticMembers, offsets },
+};
+
+const explained = knownDifferences.flatMap(({ lines }) => lines);
+const matched = new Set<RegExp>();
+
+test.each(Object.entries(subjects))('%s', async (_, questions) => {
+  const [ours, kafkaProbe] = [new BrokerProbe(node.kafka), new BrokerProbe(kafka.address)];
+  await Promise.all([ours, kafkaProbe].map(questions));
+  const kafkaFacts = kafkaProbe.facts();
+  const lines = [...ours.facts()].flatMap(([question, facts]) =>
+    differencesOf(facts, kafkaFacts.get(question) ?? {}).map((line) => `${question} ${line}`),
+  );
+  for (const pattern of explained) if (lines.some((line) => pattern.test(line))) matched.add(pattern);
+  expect(lines.filter((line) => !explained.some((pattern) => pattern.test(line)))).toEqual([]);
+});
+
+test('every known difference still occurs', () => {
+  expect(explained.filter((pattern) => !matched.has(pattern))).toEqual([]);
+});

@@ -1,0 +1,99 @@
+/**
+ * An intentional difference between Millrace's and Apache Kafka's responses. docs/CLIENTS.md lists those that users may
+ * encounter.
+ */
+export interface KnownDifference {
+  readonly why: string;
+  /** Each pattern matches a request label, a space and a line of `differencesOf`. Every pattern must match at least once. */
+  readonly lines: readonly RegExp[];
+}
+
+export const knownDifferences: readonly KnownDifference[] = [
+  {
+    why: 'Millrace treats batches as opaque and stores any with a valid CRC, whereas Kafka parses every record.',
+    lines: [/^Produce: (records that are none|gzip that is none) /],
+  },
+  {
+    why: 'Kafka rewrites such a batch. Millrace would store it unchanged, which would mislead consumers.',
+    lines: [/^Produce: (the time of an append|a horizon of deletion) /],
+  },
+  {
+    why: 'Both reject the request, but for a different one of several valid reasons, or Kafka reports an internal error.',
+    lines: [
+      /^Produce: (less than a header|a cut batch) .*errorCode: 2, Kafka 87$/,
+      /^Produce: an unknown codec .*errorCode: 76, Kafka -1$/,
+      /^Produce: a transaction of nobody .*errorCode: 48, Kafka 53$/,
+      /^DescribeProducers: .*\[no name!\].*errorCode: 3, Kafka 17$/,
+      /^CreateTopics: .*\[__cluster_metadata\]\.errorCode: 17, Kafka 42$/,
+      /^CreateTopics: neither partitions nor replicas.*errorCode: 37, Kafka 38$/,
+      /^CreateTopics: a million partitions.*errorCode: 37, Kafka 44$/,
+      /^IncrementalAlterConfigs: an unknown operation .*errorCode: 42, Kafka -1$/,
+    ],
+  },
+  {
+    why: 'Error responses carry less detail: no log start offset, and at most one offending record.',
+    lines: [
+      /^Produce: .*logStartOffset: -1, Kafka 0$/,
+      /^Produce: .*recordErrors\[\d\]: only Kafka$/,
+      /^DescribeTopicPartitions: odd names .*topicAuthorizedOperations: -2147483648/,
+      /^DeleteTopics: (a name twice .*topicId|an id twice .*: only)/,
+    ],
+  },
+  {
+    why: 'For a duplicate, Kafka reports the timestamp of its last record as the append time, whatever the timestamp type.',
+    lines: [/^Produce: .* again .*logAppendTimeMs: -1/],
+  },
+  {
+    why: 'Kafka includes deleted records when asked for the maximum timestamp.',
+    lines: [/^ListOffsets: place -3 (behind a cut|when all is gone)/],
+  },
+  {
+    why: 'Where Kafka rejects a whole request or omits an entry, Millrace responds to the parts that make sense.',
+    lines: [
+      /^Produce: (no partitions|larger than a segment) /,
+      /^Fetch: (-1 bytes|a partition twice|an unknown isolation|as a replica) /,
+      /^ListOffsets: a partition twice /,
+      /^DeleteTopics: once by name, once by id /,
+      /^Metadata: by ids in version 11 /,
+      /^SyncGroup: of no protocol /,
+      /^DeleteGroups: a group twice .*#2\]: only we$/,
+    ],
+  },
+  {
+    why: 'An offset beyond the end of the current epoch is out of range. It cannot be the result of a truncation.',
+    lines: [/^Fetch: behind 10 of epoch 0 /],
+  },
+  { why: 'A fetch session for few partitions costs more than it saves.', lines: [/^Fetch: a session of nothing .sessionId: 0/] },
+  {
+    why: 'An auto-created topic is already available in the Metadata response that created it.',
+    lines: [/^Metadata: names that may be made .topics\[made-by-asking\]/],
+  },
+  { why: 'Millrace syncs by default.', lines: [/^DescribeConfigs: .*\[flush\.messages\].*value: "1"/] },
+  {
+    why: 'Millrace lists its millisecond broker setting as a synonym, whereas in Kafka that setting has no default.',
+    lines: [/^DescribeConfigs: .*synonyms\[log\.(flush\.interval|retention|roll|roll\.jitter)\.ms\]: only we$/],
+  },
+  {
+    why: 'This Kafka broker has two non-default settings: one from the test and one from formatting its storage.',
+    lines: [/^DescribeConfigs: all of a topic .*configs\[(file\.delete\.delay\.ms|min\.insync\.replicas)\]/],
+  },
+  {
+    why: 'Segments may be as small as in Kafka 3, and NaN is not a valid ratio.',
+    lines: [
+      /^CreateTopics: values of segment\.bytes .*: 0, Kafka 40$/,
+      /^CreateTopics: values of min\.cleanable\.dirty\.ratio .*"NaN".*: 40, Kafka 0$/,
+    ],
+  },
+  {
+    why: 'Groups have no configs, so there are no authorized operations on them.',
+    lines: [/^DescribeGroups: what is allowed .*authorizedOperations/],
+  },
+  {
+    why: 'Until the members agree on a protocol their subscriptions are unknown, so no offset is deleted.',
+    lines: [/^OffsetDelete: while others join .topics\[unread\].*errorCode: 86, Kafka 0$/],
+  },
+  {
+    why: 'A negative offset, which kafkajs commits to reset a group, deletes the previous offset and is not stored.',
+    lines: [/^(OffsetFetch|DescribeGroups): (behind a commit: )?(no|a negative) offset /],
+  },
+];

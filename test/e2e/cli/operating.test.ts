@@ -1,0 +1,96 @@
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { expect, test } from 'vitest';
+import { exitCodes } from '../../../ts/model/exit-codes.js';
+import { root } from '../../support/cli/command-wrapper.js';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+
+removeDirectoriesAfterwards();
+
+const page = readFileSync(join(root, 'docs/OPERATING.md'), 'utf8');
+
+test('the files that docs/OPERATING.md packages are enough to run a node', async () => {
+  const [pack = ''] = /tar cf millrace\.tar (?:.*\\\n)*.*\n/.exec(page) ?? [];
+  const folder = await newDirectory();
+  const installed = join(folder, 'opt');
+  mkdirSync(installed);
+  const script = `set -o pipefail; ${pack.trim().replace('millrace.tar', '-')} | tar x -C "${installed}"`;
+  expect(spawnSync('bash', ['-c', script], { cwd: root, encoding: 'utf8' })).toMatchObject({ status: 0, stderr: '' });
+  const command = join(folder, 'millrace');
+  symlinkSync(join(installed, 'dist/cli/main.js'), command);
+  const args = [
+    'start',
+    '--data',
+    join(folder, 'data'),
+    '--gateway',
+    '127.0.0.1:0',
+    '--kafka',
+    '127.0.0.1:0',
+    '--log-level',
+    'error',
+  ];
+  const node = spawn(command, args, { cwd: folder, stdio: ['ignore', 'pipe', 'inherit'] });
+  try {
+    const [ready] = await once(createInterface({ input: node.stdout }), 'line');
+    const { gateway } = JSON.parse(String(ready));
+    const get = async (path: string, options?: RequestInit) => {
+      const response = await fetch(`${gateway}${path}`, options);
+      expect(response.status, path).toBe(200);
+      return response.text();
+    };
+    expect(await get('/')).toContain('<title>');
+    expect(await get('/sdk.js')).toContain('export');
+    const at = ['--bootstrap', gateway.replace('http://', '')];
+    const produced = spawnSync(command, ['produce', 'lines', ...at], { input: 'a line\n', encoding: 'utf8' });
+    expect(produced.status, produced.stderr).toBe(0);
+    // This request loads a worker thread and extra packages on demand.
+    expect(await get('/api/v1/topics/lines/partitions/0/records?offset=0')).toContain('a line');
+    node.kill('SIGTERM');
+    expect(await once(node, 'exit')).toEqual([0, null]);
+  } finally {
+    node.kill('SIGKILL');
+  }
+});
+
+test('the backup procedure in docs/OPERATING.md produces a complete backup each time', async () => {
+  const folder = await newDirectory();
+  const [, block = ''] = /```sh\n(copy=[\s\S]*?)```/.exec(page) ?? [];
+  const backup = block.replaceAll('/var/lib/millrace', `${folder}/data`).replaceAll('/backup', `${folder}/backup`);
+  const millrace = `"${process.execPath}" "${join(root, 'dist/cli/main.js')}"`;
+  const append = `echo line | millrace log append --journal 1MiB --data "${folder}/data" > /dev/null`;
+  // Sleep so that the second backup gets a different timestamped name.
+  const lines = ['systemctl() { :; }', `millrace() { ${millrace} "$@"; }`, append, backup, append, 'sleep 1', backup];
+  const { stdout, stderr, status } = spawnSync('bash', ['-ec', `mkdir "${folder}/backup"\n${lines.join('\n')}`], {
+    encoding: 'utf8',
+  });
+  expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
+  expect(stdout).toMatch(/^\S+: clean, 1 batches\n\S+: clean, 2 batches\n$/);
+  // Copying twice to the same name nests the second copy inside the first.
+  const again = `cp -a "${folder}/data" "${folder}/copy"`;
+  const script = `${again}; ${again}; ${millrace} log verify "${folder}/copy"`;
+  expect(spawnSync('bash', ['-ec', script], { encoding: 'utf8' }).stderr).toContain('/copy/data is another data directory');
+});
+
+test('docs/OPERATING.md documents every exit code', () => {
+  const rows = [...page.matchAll(/^\| (\d+) \|/gm)].map(([, code]) => Number(code));
+  expect(rows).toEqual(Object.values(exitCodes).map(({ code }) => code));
+});
+
+test('the systemd unit restarts a node unless the exit code needs operator action', () => {
+  const unit = readFileSync(join(root, 'examples/millrace.service'), 'utf8');
+  const [, codes = ''] = /^RestartPreventExitStatus=(.*)$/m.exec(unit) ?? [];
+  const { wrongUsage, corruption, diskFenced } = exitCodes;
+  // directoryInUse is not listed: a node may crash while an operator is running `millrace log verify`.
+  expect(codes.split(' ').map(Number)).toEqual([wrongUsage, corruption, diskFenced].map(({ code }) => code));
+});
+
+test('the alert rules refer only to existing metrics', () => {
+  const rules = readFileSync(join(root, 'examples/alerts.yml'), 'utf8');
+  const metrics = readFileSync(join(root, 'docs/generated/metrics.md'), 'utf8');
+  const named = new Set([...rules.matchAll(/\bmillrace_\w+/g)].map(([name]) => name.replace(/_bucket$/, '')));
+  expect(named.size).toBeGreaterThan(5);
+  expect([...named].filter((name) => !metrics.includes(`\`${name}\``))).toEqual([]);
+});

@@ -1,0 +1,186 @@
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { commandsAt, jsonLinesOf, linesOf } from '../../support/cli/command.js';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { killAll, startNode } from '../../support/node-process.mjs';
+
+removeDirectoriesAfterwards();
+afterAll(killAll);
+
+let cli: ReturnType<typeof commandsAt>;
+
+beforeAll(async () => {
+  const node = await startNode(await newDirectory());
+  cli = commandsAt(node.gateway);
+});
+
+const numbers = (count: number) => Array.from({ length: count }, (_, index) => `${index}\n`).join('');
+
+async function read(topic: string, count: number, ...options: string[]) {
+  return jsonLinesOf(await cli.out(['consume', topic, '--from', 'beginning', '--max', String(count), '--json', ...options]));
+}
+
+test('consume returns the produced lines in order, and produce reports the durability', async () => {
+  // Vary the line lengths so that some span two pipe chunks. Include an empty line and a last line without a newline.
+  const lines = Array.from({ length: 20_000 }, (_, index) => `${index}:${'x'.repeat((index * 37) % 300)}`);
+  const input = `${lines.join('\n')}\n\nlast`;
+  const result = await cli.run(['produce', 'lines'], input);
+  expect({ status: result.status, stdout: result.stdout }).toEqual({ status: 0, stdout: '' });
+  expect(result.stderr).toMatch(
+    /^millrace: 20002 records acknowledged by lines in [\d.]+ s, durability fsync: on stable media\n$/,
+  );
+  expect(await cli.out(['consume', 'lines', '--from', 'beginning', '--max', '20002'])).toBe(`${input}\n`);
+});
+
+test('the summary reflects a weaker durability or acks setting', async () => {
+  await cli.out(['topic', 'create', 'less', '--config', 'durability=replicated']);
+  expect((await cli.run(['produce', 'less'], 'x\n')).stderr).toContain('durability replicated');
+  expect((await cli.run(['produce', 'less', '--acks', '0'], 'x\n')).stderr).toContain('1 record sent to less');
+  expect((await cli.run(['produce', 'less', '--acks', '1'], 'x\n')).stderr).toContain('1 record acknowledged by less');
+});
+
+test('keyless records spread over all partitions and stay ordered within each', async () => {
+  await cli.out(['topic', 'create', 'spread', '--partitions', '4']);
+  await cli.out(['produce', 'spread'], numbers(200_000));
+  const byPartition = new Map<unknown, number[]>();
+  for (const { partition, offset, value } of await read('spread', 200_000)) {
+    const values = byPartition.get(partition) ?? [];
+    byPartition.set(partition, values);
+    expect(offset).toBe(values.length);
+    values.push(Number(value));
+  }
+  expect([...byPartition.keys()].sort()).toEqual([0, 1, 2, 3]);
+  for (const values of byPartition.values())
+    expect(values.every((value, at) => at === 0 || value > (values[at - 1] ?? 0))).toBe(true);
+  expect([...byPartition.values()].flat().sort((a, b) => a - b)).toEqual(Array.from({ length: 200_000 }, (_, index) => index));
+});
+
+// Test vectors from Kafka's org.apache.kafka.common.utils.UtilsTest.
+const murmur2OfKafka: readonly (readonly [string, number])[] = [
+  ['21', -973932308],
+  ['foobar', -790332482],
+  ['a-little-bit-long-string', -985981536],
+  ['a-little-bit-longer-string', -1486304829],
+  ['lkjh234lh9fiuh90y23oiuhsafujhadof229phr9h19h89h8', -58897971],
+  ['abc', 479470107],
+];
+
+test("--key and --key-separator choose the same partitions as Kafka's clients", async () => {
+  await cli.out(['topic', 'create', 'keyed', '--partitions', '7']);
+  const input = murmur2OfKafka.map(([key], at) => `${key}::${at}::rest\n`).join('');
+  await cli.out(['produce', 'keyed', '--key-separator', '::'], `${input}no key here\n`);
+  await cli.out(['produce', 'keyed', '--key', 'foobar'], 'a::b\n');
+  const records = await read('keyed', murmur2OfKafka.length + 2);
+  for (const [at, [key, hash]] of murmur2OfKafka.entries()) {
+    expect(records).toContainEqual(expect.objectContaining({ key, value: `${at}::rest`, partition: (hash & 0x7fffffff) % 7 }));
+  }
+  expect(records).toContainEqual(expect.objectContaining({ key: null, value: 'no key here' }));
+  expect(records).toContainEqual(
+    expect.objectContaining({ key: 'foobar', value: 'a::b', partition: (-790332482 & 0x7fffffff) % 7 }),
+  );
+});
+
+test('--partition and --header apply to every record', async () => {
+  await cli.out(['topic', 'create', 'placed', '--partitions', '3']);
+  const options = ['--partition', '2', '--header', 'trace=7', '--header', 'query=a=b', '--header', 'empty='];
+  await cli.out(['produce', 'placed', ...options], 'one\ntwo\n');
+  const headers = { trace: '7', query: 'a=b', empty: '' };
+  expect(await read('placed', 2)).toMatchObject([
+    { topic: 'placed', partition: 2, offset: 0, key: null, value: 'one', headers },
+    { topic: 'placed', partition: 2, offset: 1, key: null, value: 'two', headers },
+  ]);
+  await cli.out(['produce', 'placed', '--header', 'twice=1', '--header', 'twice=2', '--partition', '0'], 'x\n');
+  const twice = [
+    { name: 'twice', value: '1' },
+    { name: 'twice', value: '2' },
+  ];
+  expect(await read('placed', 1, '--partition', '0')).toMatchObject([{ partition: 0, headers: twice }]);
+});
+
+test('the output of consume --json round-trips through produce --json without loss', async () => {
+  const records = [
+    { key: 'k', value: 'text — “€”', headers: { a: 'b', '': 'no name' }, timestamp: 1_700_000_000_000, partition: 1 },
+    { key: null, value: null, headers: {}, timestamp: 0, partition: 0 },
+    { key: '', value: '', headers: { n: null }, timestamp: 5, partition: 0 },
+    { key: { base64: '/wA=' }, value: { base64: 'gIGC' }, headers: { x: { base64: '/w==' } }, timestamp: 6, partition: 1 },
+    {
+      key: '\ufeffbom',
+      value: 'a\nb\t"',
+      headers: [
+        { name: 'h', value: '1' },
+        { name: 'h', value: '2' },
+      ],
+      timestamp: 7,
+      partition: 1,
+    },
+    {
+      key: 'order',
+      value: 'x',
+      headers: [
+        { name: '2', value: 'a' },
+        { name: '1', value: 'b' },
+      ],
+      timestamp: 8,
+      partition: 1,
+    },
+  ];
+  const input = records.map((record) => `${JSON.stringify(record)}\n`).join('');
+  for (const topic of ['first', 'second']) await cli.out(['topic', 'create', topic, '--partitions', '2']);
+  await cli.out(['produce', 'first', '--json'], `${input}\n`);
+  const printed = await cli.out(['consume', 'first', '--from', 'beginning', '--max', String(records.length), '--json']);
+  await cli.out(['produce', 'second', '--json'], printed);
+  const seen = await read('second', records.length);
+  const byTime = (a: { timestamp?: unknown }, b: { timestamp?: unknown }) => Number(a.timestamp) - Number(b.timestamp);
+  expect([...seen].sort(byTime)).toMatchObject([...records].sort(byTime).map((record) => ({ topic: 'second', ...record })));
+  expect(await read('second', records.length)).toEqual(jsonLinesOf(printed).map((record) => ({ ...record, topic: 'second' })));
+});
+
+test('stores non-string JSON as JSON text, and defaults the timestamp to now', async () => {
+  const before = Date.now();
+  await cli.out(['produce', 'other', '--json', '--header', 'h=1'], '{"value":{"a":[1,2]}}\n{"value":7,"headers":{"own":true}}\n');
+  const [first, second] = await read('other', 2);
+  expect(first).toMatchObject({ key: null, value: '{"a":[1,2]}', headers: { h: '1' } });
+  expect(second).toMatchObject({ value: '7', headers: { h: '1', own: 'true' } });
+  expect(Number(first?.['timestamp'])).toBeGreaterThanOrEqual(before);
+});
+
+test.each([
+  ['invalid JSON', '{"value":"fine"}\n{value:1}\n', 'line 2: this is no JSON'],
+  ['not an object', '[1]\n', 'line 1: a record is an object'],
+  ['an unknown field', '{"vaule":"x"}\n', 'line 1: a record has no field vaule; did you mean value?'],
+  ['an unknown partition', '{"value":"x","partition":9}\n', 'line 1: the topic has no partition 9'],
+  ['an invalid timestamp', '{"timestamp":"now"}\n', 'line 1: timestamp is a count'],
+  ['invalid headers', '{"headers":"h"}\n', 'line 1: headers is an object'],
+  ['invalid base64', '{"value":{"base64":"~~"}}\n', 'line 1: this is no base64'],
+  ['a number too large', '{"key":1234567890123456789}\n', 'line 1: a number beyond 2^53'],
+])('%s: reports the line number and sends the preceding lines', async (what, input, text) => {
+  const topic = `bad-${what.replaceAll(' ', '-')}`;
+  const result = await cli.run(['produce', topic, '--json'], input);
+  expect(result.status).toBe(1);
+  expect(result.stderr).toContain(text);
+  expect(result.stderr).toContain(`; ${linesOf(input).length - 1} record`);
+});
+
+test('--json rejects invalid UTF-8, and --partition overrides the partition field', async () => {
+  const latin1 = await cli.run(['produce', 'coffee', '--json'], Uint8Array.from(Buffer.from('{"value":"caf\xe9"}\n', 'latin1')));
+  expect([latin1.status, latin1.stderr]).toEqual([1, expect.stringContaining('line 1: this is no UTF-8')]);
+  await cli.out(['topic', 'create', 'copies', '--partitions', '3']);
+  await cli.out(['produce', 'copies', '--json', '--partition', '1'], '{"value":"x","partition":2}\n');
+  expect(await read('copies', 1)).toMatchObject([{ partition: 1, value: 'x' }]);
+});
+
+test('preserves binary data', async () => {
+  const bytes = Uint8Array.from({ length: 512 }, (_, index) => (index % 256 === 10 ? 11 : index % 256));
+  await cli.out(['produce', 'bytes'], bytes);
+  const { value } = (await read('bytes', 1))[0] as { value: { base64: string } };
+  expect(Buffer.compare(Buffer.from(value.base64, 'base64'), bytes)).toBe(0);
+});
+
+test('keeps batches within max.message.bytes, and rejects a larger record with advice', async () => {
+  await cli.out(['topic', 'create', 'small', '--config', 'max.message.bytes=1000']);
+  await cli.out(['produce', 'small'], numbers(2000));
+  await cli.out(['produce', 'small', '--header', `trace=${'h'.repeat(100)}`], numbers(1000));
+  expect(linesOf(await cli.out(['consume', 'small', '--from', 'beginning', '--max', '3000'])).length).toBe(3000);
+  const result = await cli.run(['produce', 'small'], `${'x'.repeat(3000)}\n`);
+  expect(result.status).toBe(1);
+  expect(result.stderr).toContain('millrace topic alter small --config max.message.bytes');
+});

@@ -1,0 +1,148 @@
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { transformSync } from 'esbuild';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { connect } from '../../../ts/sdk/node/index.js';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
+
+// Runs every program in e2e/examples/ as a reader would, in the order of its README. The example page is tested in test/e2e/browser.
+
+removeDirectoriesAfterwards();
+afterAll(killAll);
+
+const root = fileURLToPath(new URL('../../..', import.meta.url));
+const examples = join(root, 'examples');
+
+/** The top-level entries of e2e/examples/, excluding git-ignored files left by running them. */
+function shipped(): readonly string[] {
+  const options = { cwd: examples, encoding: 'utf8' } as const;
+  const names = execFileSync('git', ['ls-files', '--cached', '--others', '--exclude-standard'], options).trim().split('\n');
+  return [...new Set(names.map((name) => name.replace(/\/.*/, '')))];
+}
+
+let node: RunningNode;
+let folder: string;
+
+beforeAll(async () => {
+  folder = join(await newDirectory(), 'examples');
+  for (const name of shipped()) cpSync(join(examples, name), join(folder, name), { recursive: true });
+  installClient();
+  node = await startNode(join(folder, 'data'), ['--num-partitions', '2']);
+  await produceQuickStartRecords();
+});
+
+/** Produces the records of the README's quick start, which a reader will already have run on the same node. */
+async function produceQuickStartRecords(): Promise<void> {
+  const client = await connect(node.gateway);
+  const readme = readFileSync(join(root, 'README.md'), 'utf8');
+  const [, topic = ''] = /echo 'ann:three apples' \| millrace produce (\S+)/.exec(readme) ?? [];
+  await client.producer().send({ topic, key: 'ann', value: 'three apples' });
+  await client.close();
+}
+
+/** Installs a stub package that re-exports the built SDK. test/integration/sdk/package.test.ts tests the real package. */
+function installClient(): void {
+  const client = join(folder, 'node_modules/@millrace/client');
+  mkdirSync(client, { recursive: true });
+  writeFileSync(join(client, 'package.json'), '{"type":"module","exports":"./index.js"}');
+  writeFileSync(join(client, 'index.js'), `export * from '${join(root, 'dist/sdk/node/index.js')}';`);
+}
+
+function start(command: string, ...args: readonly string[]) {
+  const child = spawn(command, args, { cwd: folder, env: { ...process.env, GATEWAY: node.gateway } });
+  let output = '';
+  for (const stream of [child.stdout, child.stderr]) {
+    stream.setEncoding('utf8').on('data', (text: string) => {
+      output += text;
+    });
+  }
+  const ended = once(child, 'close').then(([status]) => ({ status: status as number | null, output }));
+  /** Waits until the output so far matches `pattern`. */
+  const waitForOutput = async (pattern: RegExp) => {
+    while (!pattern.test(output)) await once(child.stdout, 'data');
+  };
+  return { child, ended, waitForOutput };
+}
+
+/** Runs a command that must succeed, and returns its output. */
+async function run(command: string, ...args: readonly string[]): Promise<string> {
+  const { status, output } = await start(command, ...args).ended;
+  expect(status, output).toBe(0);
+  return output;
+}
+
+const example = (...args: readonly string[]) => run(process.execPath, ...args);
+
+test('the examples README lists every example', () => {
+  const text = readFileSync(join(examples, 'README.md'), 'utf8');
+  const files = shipped().filter((name) => !/^(README\.md|package\.json)$/.test(name));
+  expect(files.length).toBeGreaterThan(5);
+  for (const name of files) expect(text, name).toContain(name);
+});
+
+test('the produce, consume and replay examples work together', async () => {
+  expect(await example('produce.mjs', '9')).toMatch(
+    /^10 orders are acknowledged; the last is record \d+ of partition [01] \(fsync\)\n$/,
+  );
+
+  const consuming = start(process.execPath, 'consume.mjs');
+  await consuming.waitForOutput(/customer 0: \{ number: 0, sum: 0 \}/);
+  await example('produce.mjs', '0');
+  await consuming.waitForOutput(/(customer 0: \{ number: 0, sum: 0 \}\s[\s\S]*){2}/);
+  consuming.child.kill('SIGINT');
+  const { status, output } = await consuming.ended;
+  expect(status).toBe(0);
+  expect(output.split('\n').length - 1).toBe(11);
+  expect(output).toMatch(/^[01]\/\d+ customer \d: \{ number: \d, sum: \d+ \}\n/);
+
+  const replayed = (await example('replay.mjs', '15')).trim().split('\n');
+  expect(replayed.length).toBe(11);
+  expect(replayed[0]).toMatch(/^20\d\d-.*Z customer \d \{"number":\d,"sum":\d+\}$/);
+  expect(await example('replay.mjs', new Date(Date.now() + 60_000).toISOString())).toBe('');
+});
+
+test('the resume example counts each order once across Ctrl-C and kill -9', async () => {
+  const stored = () => JSON.parse(readFileSync(join(folder, 'sum.json'), 'utf8')) as { sum: number };
+  const runUntil = async (signal: NodeJS.Signals, sum: number) => {
+    const { child, ended, waitForOutput } = start(process.execPath, 'resume.mjs');
+    await waitForOutput(new RegExp(`^${sum}$`, 'm'));
+    child.kill(signal);
+    await ended;
+    expect(stored().sum).toBe(sum);
+  };
+  const client = await connect(node.gateway);
+  const producer = client.producer();
+  const order = (sum: number) => producer.send({ topic: 'shop-orders', value: JSON.stringify({ number: 1, sum }) });
+  await order(1);
+  await runUntil('SIGKILL', 451);
+  await order(1000);
+  await runUntil('SIGINT', 1451);
+  await order(10_000);
+  await runUntil('SIGINT', 11_451);
+  await client.close();
+});
+
+test('typed', async () => {
+  // As newer Node does by itself; its types are checked with those of the whole repository.
+  const { code } = transformSync(readFileSync(join(folder, 'typed.ts'), 'utf8'), { loader: 'ts', format: 'esm' });
+  writeFileSync(join(folder, 'typed.mjs'), code);
+  expect(await example('typed.mjs')).toBe('roof: 21.5 °C\n');
+});
+
+test('rest', async () => {
+  const lines = (await run('sh', 'rest.sh')).trim().split('\n');
+  expect(lines.length).toBe(9);
+  const [created, stored, file, all, second, first, ready, described, deleted] = lines;
+  expect(JSON.parse(created ?? '')).toMatchObject({ name: 'visits' });
+  expect(JSON.parse(stored ?? '')).toMatchObject({ results: [{ offset: 0 }, { offset: 1, durability: 'fsync' }] });
+  expect(JSON.parse(file ?? '')).toMatchObject({ results: [{ partition: 1, offset: 0 }] });
+  const keys = (text = '') => (JSON.parse(text) as { records: { key: { text: string } }[] }).records.map(({ key }) => key.text);
+  expect([keys(all), keys(second), keys(first)]).toEqual([['ann', 'ben'], ['ben'], ['ann']]);
+  expect(ready).toBe('ready');
+  expect(described).toContain('3600000');
+  expect(deleted).toBeDefined();
+});

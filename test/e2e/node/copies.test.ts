@@ -1,0 +1,132 @@
+import { join } from 'node:path';
+import { afterEach, expect, test } from 'vitest';
+import { connect } from '../../../ts/sdk/node/index.js';
+import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
+import { fetch as fetchApi } from '../../../ts/wire/kafka/schema/01-fetch.js';
+import { BatchPlan } from '../../../ts/wire/records/build.js';
+import { crc32c } from '../../../ts/wire/records/crc32c.js';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { KafkaSocket } from '../../support/kafka/socket.js';
+import { killAll, startNode } from '../../support/node-process.mjs';
+
+// Uses the node's own copy counters to check that the broker copies a batch once on the way in, and at most once on the way
+// out to WebSocket clients.
+
+removeDirectoriesAfterwards();
+afterEach(killAll);
+
+const count = 20;
+const valueSize = 10_000;
+
+function batchOf(number: number, size = valueSize): Uint8Array {
+  const plan = new BatchPlan([{ timestamp: number, key: null, value: new Uint8Array(size) }]);
+  const batch = new Uint8Array(plan.size);
+  plan.write(batch, crc32c);
+  return batch;
+}
+
+async function metricsOf(url: string): Promise<(name: string, label?: string) => number> {
+  const lines = (await (await fetch(`${url}/metrics`)).text()).split('\n');
+  return (name, label = '') => {
+    const line = lines.find((line) => line.startsWith(`millrace_${name}`) && line.includes(label));
+    return Number(line?.slice(line.lastIndexOf(' ')));
+  };
+}
+
+async function produceTo(socket: KafkaSocket, topic: string, batches: readonly Uint8Array[]): Promise<void> {
+  for (const records of batches) {
+    const topicData = [{ name: topic, partitionData: [{ index: 0, records }] }];
+    await socket.request(produce, 9, { acks: -1, timeoutMs: 10_000, topicData });
+  }
+}
+
+async function fetchedSize(socket: KafkaSocket, topic: string, fetchOffset: number, partitionMaxBytes: number): Promise<number> {
+  const topics = [{ topic, partitions: [{ partition: 0, fetchOffset, partitionMaxBytes }] }];
+  const { responses } = await socket.request(fetchApi, 4, {
+    replicaId: -1,
+    maxWaitMs: 0,
+    minBytes: 0,
+    maxBytes: 8 << 20,
+    topics,
+  });
+  return responses[0]?.partitions[0]?.records?.length ?? 0;
+}
+
+test.each([
+  ['native', 'and is sent without another copy'],
+  ['library', 'once into the subscriber frame, and once by the library'],
+])('with %s sockets, each batch is copied once to its shard, %s', async (implementation) => {
+  const node = await startNode(join(await newDirectory(), 'data'), ['--websocket-sockets', implementation]);
+  const client = await connect(node.url);
+  await client.admin.createTopic('copied', { partitions: 1 });
+  const consumer = client.consumer({ topics: ['copied'], from: 'beginning' });
+  const socket = await KafkaSocket.open(node.kafka);
+  const batches = Array.from({ length: count }, (_, number) => batchOf(number));
+  const size = batches.reduce((sum, { length }) => sum + length, 0);
+  await produceTo(socket, 'copied', batches);
+  let seen = 0;
+  for await (const _ of consumer) if (++seen === count) break;
+  const metric = await metricsOf(node.url);
+  const copied = (where: string) => metric('gateway_copied_bytes_total', `where="${where}"`);
+  expect(copied('shard')).toBe(size);
+  expect(copied('waiting')).toBe(0);
+  if (implementation === 'native') {
+    expect(copied('frame')).toBeLessThan(size / 10);
+    expect(copied('library')).toBe(0);
+  } else {
+    expect(copied('frame')).toBeGreaterThanOrEqual(size);
+    // The library copies everything that it sends, including headers and responses.
+    expect(copied('library')).toBeGreaterThan(size);
+    expect(copied('library')).toBeLessThan(size * 1.1);
+  }
+  expect(metric('gateway_kafka_received_bytes_total')).toBeGreaterThan(size);
+  // A frame split at the end of a receive chunk is copied to the next buffer, at most once.
+  expect(copied('kafka-receive')).toBeLessThan(size);
+  expect(metric('gateway_kafka_crossings_total')).toBeGreaterThan(0);
+  await client.close();
+});
+
+test('on the slow path, a produced batch is copied with one call, and only small fetched batches are copied out of ring memory', async () => {
+  const node = await startNode(join(await newDirectory(), 'data'), ['--express-requests', 'false']);
+  const client = await connect(node.url);
+  await client.admin.createTopic('large', { partitions: 1 });
+  await client.admin.createTopic('small', { partitions: 1 });
+  const socket = await KafkaSocket.open(node.kafka);
+  const before = await metricsOf(node.url);
+  await produceTo(
+    socket,
+    'large',
+    Array.from({ length: count }, (_, number) => batchOf(number)),
+  );
+  const produced = await metricsOf(node.url);
+  expect(produced('thread_copies_total') - before('thread_copies_total')).toBe(count);
+  expect(produced('thread_wakes_total') - before('thread_wakes_total')).toBeGreaterThan(0);
+  const copied = (metric: typeof before) => metric('gateway_copied_bytes_total', 'where="kafka-send"');
+  const size = batchOf(0).length;
+  for (let offset = 0; offset < count; offset++) expect(await fetchedSize(socket, 'large', offset, size)).toBe(size);
+  expect(copied(await metricsOf(node.url))).toBe(0);
+  const small = batchOf(0, 100);
+  await produceTo(socket, 'small', [small]);
+  expect(await fetchedSize(socket, 'small', 0, 1 << 20)).toBe(small.length);
+  expect(copied(await metricsOf(node.url))).toBe(small.length);
+  await client.close();
+});
+
+test('on the fast path, produced batches are copied once and fetched batches not at all, without JavaScript', async () => {
+  const node = await startNode(join(await newDirectory(), 'data'));
+  const client = await connect(node.url);
+  await client.admin.createTopic('express', { partitions: 1 });
+  const socket = await KafkaSocket.open(node.kafka);
+  const batches = Array.from({ length: count }, (_, number) => batchOf(number));
+  await produceTo(socket, 'express', batches);
+  const size = batches[0]?.length ?? 0;
+  const topics = [{ topic: 'express', partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 8 << 20 }] }];
+  const { responses } = await socket.request(fetchApi, 11, { maxWaitMs: 0, minBytes: 1, topics, forgottenTopicsData: [] });
+  expect(responses[0]?.partitions[0]?.records?.length).toBe(size * count);
+  const metric = await metricsOf(node.url);
+  expect(metric('gateway_copied_bytes_total', 'where="shard"')).toBe(size * count);
+  expect(metric('gateway_copied_bytes_total', 'where="kafka-send"')).toBe(0);
+  expect(metric('thread_copies_total')).toBe(0);
+  expect(metric('gateway_kafka_express_requests_total')).toBe(count + 1);
+  await client.close();
+});

@@ -1,0 +1,279 @@
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { ClientMessage } from '../../../ts/wire/proto/generated/messages.js';
+import { type Draft, decodeServerMessage, encodeClientMessage } from '../../../ts/wire/proto/messages.js';
+import { crc32c } from '../../../ts/wire/records/crc32c.js';
+import { layout } from '../../../ts/wire/records/layout.js';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { Client } from '../../support/gateway/client.js';
+import { frame, RawWebSocket } from '../../support/gateway/raw-websocket.js';
+import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
+import { batchOf } from '../../support/store.js';
+
+// Differential test of two nodes. One handles eligible WebSocket messages and live pushes on the native fast path, the other
+// in TypeScript. Their output must be byte-identical (docs/decisions/0034-websocket-messages-without-javascript.md).
+
+removeDirectoriesAfterwards();
+
+type Message = Draft<ClientMessage>;
+
+const binary = 0x82;
+
+class Variant {
+  readonly node: RunningNode;
+  readonly writer: RawWebSocket;
+  readonly reader: RawWebSocket;
+
+  private constructor(node: RunningNode, writer: RawWebSocket, reader: RawWebSocket) {
+    this.node = node;
+    this.writer = writer;
+    this.reader = reader;
+  }
+
+  static async open(isFastPath: boolean): Promise<Variant> {
+    const options = ['--shards', '1', '--express-requests', String(isFastPath)];
+    const node = await startNode(join(await newDirectory(), 'data'), options);
+    const port = Number(new URL(node.url).port);
+    const [writer, reader] = await Promise.all([RawWebSocket.open(port), RawWebSocket.open(port)]);
+    const variant = new Variant(node, writer, reader);
+    for (const socket of [writer, reader]) await exchange(socket, { requestId: 1, hello: { version: 1, client: 'both' } });
+    for (const [name, configs] of Object.entries(topics)) {
+      await exchange(writer, { requestId: 1, createTopic: { name, partitions: 2, configs } });
+    }
+    return variant;
+  }
+}
+
+const topics: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  usual: {},
+  replicated: { durability: 'replicated' },
+  stamped: { 'message.timestamp.type': 'LogAppendTime' },
+  small: { 'max.message.bytes': '200' },
+  keyed: { 'cleanup.policy': 'compact' },
+};
+
+let variants: readonly [express: Variant, script: Variant];
+beforeAll(async () => {
+  variants = [await Variant.open(true), await Variant.open(false)];
+});
+afterAll(killAll);
+
+/** Waits for the next `count` frames and returns their bytes. */
+async function next(socket: RawWebSocket, count = 1): Promise<readonly Buffer[]> {
+  await socket.until(() => socket.frames.length >= count || socket.isEnded);
+  return socket.frames.splice(0, count).map(({ head, content }) => Buffer.concat([Buffer.of(head), content]));
+}
+
+async function exchange(socket: RawWebSocket, ...messages: readonly Message[]): Promise<readonly Buffer[]> {
+  socket.send(...messages.map((message) => frame(binary, encodeClientMessage(message))));
+  return next(socket, messages.length);
+}
+
+async function metric(url: string, name: string): Promise<number> {
+  const lines = (await (await fetch(`${url}/metrics`)).text()).split('\n');
+  const line = lines.find((each) => each.startsWith(name)) ?? '';
+  return Number(line.slice(line.lastIndexOf(' ')));
+}
+
+const fastPathCount = (url: string) => metric(url, 'millrace_gateway_express_messages_total');
+
+/**
+ * Sends the messages to both nodes and asserts identical responses. Also returns how many messages the first node handled
+ * on the fast path.
+ */
+async function expectSameResponses(
+  ...messages: readonly Message[]
+): Promise<{ readonly answer: string; readonly express: number }> {
+  const before = await fastPathCount(variants[0].node.url);
+  const responses = await Promise.all(variants.map(({ writer }) => exchange(writer, ...messages)));
+  const [first, second] = responses.map((frames) =>
+    frames
+      .map((each) => each.toString('hex'))
+      .sort()
+      .join(' '),
+  );
+  expect(first).toBe(second);
+  return { answer: first ?? '', express: (await fastPathCount(variants[0].node.url)) - before };
+}
+
+type Entries = readonly (readonly [topic: string, partition: number, batch: Uint8Array])[];
+
+function produceMessage(
+  entries: Entries,
+  fields: Draft<Extract<ClientMessage, { body: 'produce' }>['produce']> = {},
+  requestId = 7,
+): Message {
+  return {
+    requestId,
+    produce: { ...fields, entries: entries.map(([topic, partition, batch]) => ({ topic, partition, batch })) },
+  };
+}
+
+function sequenced(sequence: number): Uint8Array {
+  const batch = batchOf(['a', 'b', 'c']);
+  const view = new DataView(batch.buffer, batch.byteOffset);
+  view.setBigInt64(layout.producerId, 77n);
+  view.setInt16(layout.producerEpoch, 0);
+  view.setInt32(layout.baseSequence, sequence);
+  view.setUint32(layout.crc, crc32c(batch.subarray(layout.attributes)));
+  return batch;
+}
+
+function corruptBatch(): Uint8Array {
+  const batch = batchOf(['a']);
+  batch[batch.length - 1] = 1 ^ (batch[batch.length - 1] ?? 0);
+  return batch;
+}
+
+test('valid batches take the fast path and get identical responses', async () => {
+  for (let round = 0; round < 3; round++) {
+    expect(await expectSameResponses(produceMessage([['usual', 0, batchOf(['a', 'b'])]]))).toMatchObject({ express: 1 });
+    expect(
+      await expectSameResponses(produceMessage([['replicated', 1, batchOf(['c'])]], { acks: 1, timeoutMs: 5000 })),
+    ).toMatchObject({
+      express: 1,
+    });
+  }
+  const several = produceMessage([
+    ['usual', 0, batchOf(['d'])],
+    ['usual', 1, batchOf(['e'])],
+    ['replicated', 0, batchOf(['f'])],
+  ]);
+  expect(await expectSameResponses(several)).toMatchObject({ express: 1 });
+  const pipelined = [1, 2, 3, 4, 5].map((requestId) => produceMessage([['usual', 0, batchOf([`${requestId}`])]], {}, requestId));
+  expect(await expectSameResponses(...pipelined)).toMatchObject({ express: 5 });
+});
+
+test('rejected batches, alone or next to valid ones, get identical responses', async () => {
+  expect(
+    await expectSameResponses(
+      produceMessage([
+        ['usual', 0, corruptBatch()],
+        ['replicated', 1, batchOf(['stored beside it'])],
+      ]),
+    ),
+  ).toMatchObject({ express: 1 });
+  for (const sequence of [0, 3, 0, 3, 99])
+    expect(await expectSameResponses(produceMessage([['usual', 1, sequenced(sequence)]]))).toMatchObject({ express: 1 });
+});
+
+test('messages that need a decision take the slow path and get identical responses', async () => {
+  const messages: readonly Message[] = [
+    produceMessage([]),
+    produceMessage([['usual', 2, batchOf(['no such partition'])]]),
+    produceMessage([
+      ['usual', 0, batchOf(['a'])],
+      ['usual', 0, batchOf(['again'])],
+    ]),
+    produceMessage([['usual', 0, new Uint8Array(20)]]),
+    produceMessage([['small', 0, batchOf(['x'.repeat(500)])]]),
+    produceMessage([['keyed', 0, batchOf(['without a key'])]]),
+    produceMessage([['replicated', 0, batchOf(['a'])]], { durabilityMin: 2 }),
+    produceMessage([['usual', 0, batchOf(['a'])]], { acks: 2 }),
+    produceMessage([['usual', 0, batchOf(['a'])]], { acks: 9 }),
+    produceMessage([['__consumer_offsets', 0, batchOf(['a'])]]),
+    { requestId: 8, unsubscribe: { subscriptionId: 3 } },
+  ];
+  for (const message of messages) expect(await expectSameResponses(message)).toMatchObject({ express: 0 });
+  expect(await expectSameResponses(produceMessage([['usual', 0, batchOf(['behind them'])]]))).toMatchObject({ express: 1 });
+});
+
+test('pushes to live subscribers are identical on both paths', async () => {
+  const subscribe: Message = {
+    requestId: 2,
+    subscribe: { subscriptionId: 1, topic: 'replicated', partitions: [{ partition: 0 }], credit: 1 << 20 },
+  };
+  const topicIds = await Promise.all(
+    variants.map(async ({ reader }) => {
+      const [answer] = await exchange(reader, subscribe);
+      const decoded = decodeServerMessage((answer as Buffer).subarray(1));
+      if (!decoded.ok || decoded.value.body !== 'subscribe') throw new Error('the subscription failed');
+      return Buffer.from(decoded.value.subscribe.topicId).toString('hex');
+    }),
+  );
+  for (let number = 0; number < 200; number++) {
+    const message = produceMessage([['replicated', 0, batchOf([`${number}`.repeat(1 + (number % 90))])]]);
+    const pushed = await Promise.all(
+      variants.map(async ({ writer, reader }, index) => {
+        await exchange(writer, message);
+        const [push] = await next(reader);
+        return push?.toString('hex').replace(topicIds[index] ?? '', '<topic>');
+      }),
+    );
+    expect(pushed[0]).toContain('<topic>');
+    expect(pushed[0]).toBe(pushed[1]);
+  }
+});
+
+test('with many writers and readers, every reader gets every record once and in order', async () => {
+  const [{ node }] = variants;
+  const port = Number(new URL(node.url).port);
+  const [writersCount, messagesCount] = [4, 400];
+  const open = (count: number) => Promise.all(Array.from({ length: count }, () => Client.open(port)));
+  const [writers, readers] = [await open(writersCount), await open(5)];
+  const creditOf = (index: number) => [1 << 20, 20_000, 9000][index % 3] ?? 0;
+  for (const [index, reader] of readers.entries()) {
+    const partitions = index === 4 ? [] : [{ partition: 1 }];
+    await reader.request({ subscribe: { subscriptionId: 1, topic: 'stamped', partitions, credit: creditOf(index) } });
+    reader.socket.on('message', (bytes: Buffer) => {
+      if (bytes.length > 60) reader.send({ credit: { subscriptionId: 1, size: bytes.length } });
+    });
+  }
+  const sent = writers.map(async (writer, sender) => {
+    for (let number = 0; number < messagesCount; number += 4) {
+      const batches = [0, 1, 2, 3].map((more) => batchOf([`${sender}:${number + more}`]));
+      for (const result of await Promise.all(batches.map((batch) => writer.produce('stamped', batch, 1)))) {
+        expect(result?.error ?? undefined).toBeUndefined();
+      }
+    }
+  });
+  await Promise.all(sent);
+  for (const reader of readers) {
+    await reader.until(() => reader.records.length >= writersCount * messagesCount);
+    expect(reader.records.map(({ offset }) => offset)).toEqual(
+      Array.from({ length: writersCount * messagesCount }, (_, index) => index),
+    );
+    for (const sender of writers.keys()) {
+      const numbers = reader.values.filter((value) => value.startsWith(`${sender}:`)).map((value) => Number(value.split(':')[1]));
+      expect(numbers).toEqual(Array.from({ length: messagesCount }, (_, number) => number));
+    }
+  }
+  for (const client of [...writers, ...readers]) client.close();
+});
+
+test('a producer that never reads its responses is disconnected', async () => {
+  const options = ['--message-size-max', '1MiB', '--socket-send-buffer-bytes', '64KiB', '--shards', '1'];
+  const { url } = await startNode(join(await newDirectory(), 'data'), options);
+  const writer = await RawWebSocket.open(Number(new URL(url).port));
+  await exchange(writer, { requestId: 1, hello: { version: 1, client: 'deaf' } });
+  const [partitions, count] = [200, 50];
+  await exchange(writer, { requestId: 1, createTopic: { name: 'wide', partitions } });
+  writer.pause();
+  const entries = Array.from({ length: partitions }, (_, partition) => ['wide', partition, batchOf(['a'])] as const);
+  const messages = Array.from({ length: count }, (_, index) => produceMessage(entries, {}, index + 1));
+  const frames = messages.map((message) => frame(binary, encodeClientMessage(message)));
+  const closed = () => metric(url, 'millrace_gateway_connections_closed_total{gateway="0",reason="limit"}');
+  const completedCount = () => metric(url, 'millrace_gateway_produce_time_seconds_count{gateway="0"}');
+  let sent = 0;
+  // Send few enough at a time that JavaScript never has to reject any, because that would make it notice the connection.
+  for (; sent < 8000 && (await closed()) === 0; sent += count) {
+    writer.send(...frames);
+    while ((await completedCount()) < sent + count && (await closed()) === 0);
+  }
+  expect(sent).toBeLessThan(8000);
+  writer.destroy();
+});
+
+test('a large batch without acks is not overtaken by a later batch', async () => {
+  const { url } = await startNode(join(await newDirectory(), 'data'), ['--memory', '64MiB', '--shards', '1']);
+  const writer = await RawWebSocket.open(Number(new URL(url).port));
+  await exchange(writer, { requestId: 1, hello: { version: 1, client: 'large' } });
+  await exchange(writer, { requestId: 1, createTopic: { name: 'large', configs: { 'max.message.bytes': `${8 << 20}` } } });
+  await exchange(writer, produceMessage([['large', 0, batchOf(['first'])]]));
+  // Larger than a quarter of the ring to the log.
+  const large = produceMessage([['large', 0, batchOf(['x'.repeat(5 << 20)])]], { acks: 2 });
+  const [, responses] = await exchange(writer, large, produceMessage([['large', 0, batchOf(['behind it'])]], {}, 8));
+  expect(decodeServerMessage((responses as Buffer).subarray(1))).toMatchObject({
+    value: { requestId: 8, produce: { results: [{ baseOffset: 2 }] } },
+  });
+});

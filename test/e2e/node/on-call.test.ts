@@ -1,0 +1,136 @@
+import { once } from 'node:events';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { ConnectionUsage } from '../../../ts/model/ports.js';
+import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
+import { findCoordinator } from '../../../ts/wire/kafka/schema/10-find-coordinator.js';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { Client } from '../../support/gateway/client.js';
+import { RawWebSocket } from '../../support/gateway/raw-websocket.js';
+import { Consumer, newest } from '../../support/groups/consumer.js';
+import { KafkaSocket } from '../../support/kafka/socket.js';
+import { metricsOf, valuesBy } from '../../support/metrics.js';
+import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
+import { batchOf } from '../../support/store.js';
+
+// Tests the metrics and logs that an on-call operator relies on (docs/OPERATING.md, "What to watch").
+
+removeDirectoriesAfterwards();
+
+let node: RunningNode;
+let client: Client;
+let kafka: KafkaSocket;
+
+beforeAll(async () => {
+  node = await startNode(await newDirectory(), ['--shards', '2']);
+  client = await Client.open(Number(new URL(node.url).port));
+  kafka = await KafkaSocket.open(node.kafka);
+  for (const name of ['orders', 'quiet']) await client.request({ createTopic: { name, partitions: 2 } });
+});
+afterAll(killAll);
+
+const metrics = () => metricsOf(node.url);
+
+/** Most metrics are refreshed only every few seconds. */
+const soon = { timeout: 20_000, interval: 200 } as const;
+
+async function produceByKafka(index: number, records: Uint8Array): Promise<number | undefined> {
+  const topicData = [{ name: 'orders', partitionData: [{ index, records }] }];
+  const { responses } = await kafka.request(produce, 9, { acks: -1, timeoutMs: 10_000, topicData });
+  return responses[0]?.partitionResponses[0]?.errorCode;
+}
+
+function corruptBatch(): Uint8Array {
+  const batch = batchOf(['damaged']);
+  batch[batch.length - 1] = 1 ^ (batch[batch.length - 1] ?? 0);
+  return batch;
+}
+
+test('rejected batches are counted by reason for both protocols, and excluded from produce latency', async () => {
+  const missingPartition = 7;
+  await client.produce('orders', corruptBatch());
+  await client.produce('orders', batchOf(['nowhere']), missingPartition);
+  expect(await produceByKafka(0, corruptBatch())).not.toBe(0);
+  expect(await produceByKafka(missingPartition, batchOf(['nowhere']))).not.toBe(0);
+  const rejected = async () => valuesBy('error', 'millrace_gateway_batches_refused_total', await metrics());
+  await expect.poll(rejected, soon).toEqual({ 'corrupt-batch': 2, 'unknown-partition': 2 });
+  const timed = async () => valuesBy('gateway', 'millrace_gateway_produce_time_seconds_count', await metrics());
+  expect(await timed()).toEqual({});
+  expect(await produceByKafka(0, batchOf(['stored']))).toBe(0);
+  await expect.poll(async () => Object.values(await timed()), soon).toEqual([1]);
+});
+
+test('reports load per topic, journal write latency, and journal and disk usage', async () => {
+  const batch = batchOf(['x'.repeat(10_000)]);
+  const appended = async () => valuesBy('topic', 'millrace_topic_appended_bytes_total', await metrics());
+  const { orders: before = 0 } = await appended();
+  for (const partition of [0, 1, 0]) await client.produce('orders', batch, partition);
+  await expect.poll(async () => (await appended())['orders'], soon).toBeGreaterThanOrEqual(before + 3 * batch.length);
+  const snapshot = await metrics();
+  expect(await appended()).not.toHaveProperty('quiet');
+  const sumOf = (name: string) => Object.values(valuesBy('shard', name, snapshot)).reduce((sum, value) => sum + value, 0);
+  expect(sumOf('millrace_shard_commit_latency_seconds_count')).toBeGreaterThan(0);
+  expect(sumOf('millrace_shard_commit_latency_seconds_count')).toBeLessThanOrEqual(sumOf('millrace_shard_commits_total'));
+  expect(sumOf('millrace_shard_commit_latency_seconds_sum')).toBeGreaterThan(0);
+  expect(sumOf('millrace_shard_journal_used_ratio')).toBeLessThan(0.5);
+  const [room = 0, free = 0] = ['room', 'free'].map((name) => snapshot.get(`millrace_disk_${name}_bytes`));
+  expect(room).toBeLessThan(free);
+});
+
+test('rejected connections are counted by reason and logged with their address', async () => {
+  const { port } = new URL(node.url);
+  expect((await fetch(`${node.url}/readyz`, { headers: { origin: 'https://elsewhere.example' } })).status).toBe(403);
+  const wrongHost = await RawWebSocket.open(Number(port), { host: 'elsewhere.example' });
+  expect(wrongHost.response).toContain('403 Forbidden');
+  const wrongProtocol = await RawWebSocket.open(Number(port), { 'sec-websocket-protocol': 'chat' });
+  expect(wrongProtocol.response).toContain('400 Bad Request');
+  const rejected = async () => valuesBy('reason', 'millrace_gateway_connections_refused_total', await metrics());
+  await expect.poll(rejected, soon).toEqual({ host: 1, origin: 1, protocol: 1 });
+  const addresses = () => node.log.filter((line) => line.includes('is refused')).map((line) => JSON.parse(line).address);
+  // A plain HTTP request is logged without an address, because the listener relays it over its own socket.
+  await expect
+    .poll(() => addresses().sort(), soon)
+    .toEqual([expect.stringMatching(/^127/), expect.stringMatching(/^127/), undefined]);
+});
+
+test('Kafka connections that are rejected or closed are counted by reason', async () => {
+  const strict = await startNode(await newDirectory(), ['--shards', '1', '--connections-per-address-max', '1']);
+  const unknownApi = Uint8Array.from([0x7f, 0, 0, 0, 0, 0, 0, 1, 0, 0]);
+  const first = await KafkaSocket.open(strict.kafka);
+  const second = await KafkaSocket.open(strict.kafka);
+  await once(second.socket, 'close');
+  await expect(first.roundTrip(unknownApi)).rejects.toThrow();
+  const counted = async () => {
+    const values = await metricsOf(strict.url);
+    const by = (what: string) => valuesBy('reason', `millrace_gateway_kafka_connections_${what}_total`, values);
+    return { refused: by('refused'), closed: by('closed') };
+  };
+  await expect.poll(counted, soon).toEqual({ refused: { 'too-many-of-address': 1 }, closed: { protocol: 1 } });
+});
+
+test('reports consumer group lag', async () => {
+  const count = 30;
+  for (let produced = 0; produced < count; produced++) await client.produce('quiet', batchOf(['a', 'b']), produced % 2);
+  await kafka.request(findCoordinator, 4, { keyType: 0, coordinatorKeys: ['late'] });
+  const late = new Consumer(kafka, 'late', { ...newest, commit: 9 });
+  expect(await late.commit('quiet', [10, 20])).toEqual([0, 0]);
+  const lag = async () => (await metrics()).get('millrace_group_lag_records{group="late",topic="quiet"}');
+  await expect.poll(lag, soon).toBe(2 * count - 10 - 20);
+  expect(await late.commit('quiet', [count, count])).toEqual([0, 0]);
+  await expect.poll(lag, soon).toBe(0);
+});
+
+test('lists the heaviest connections with their clients', async () => {
+  let isOver = false;
+  const load = async () => {
+    while (!isOver) await client.produce('orders', batchOf(['x'.repeat(100_000)]));
+  };
+  const listConnections = async () => {
+    const response = await fetch(`${node.url}/api/v1/connections`);
+    return ((await response.json()) as { readonly connections: readonly ConnectionUsage[] }).connections;
+  };
+  const [, connections] = await Promise.all([load(), listConnections().finally(() => (isOver = true))]);
+  const [heaviest] = connections;
+  expect(heaviest).toMatchObject({ protocol: 'websocket', client: 'test', blockedMs: 0 });
+  expect(heaviest?.received).toBeGreaterThan(100_000);
+  expect(connections).toContainEqual(expect.objectContaining({ protocol: 'kafka', address: expect.stringMatching(/^127/) }));
+});

@@ -1,0 +1,62 @@
+import { statSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, expect, test } from 'vitest';
+import { connect } from '../../../ts/sdk/node/index.js';
+import { kafkaErrors } from '../../../ts/wire/kafka/error-codes.js';
+import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { KafkaSocket } from '../../support/kafka/socket.js';
+import { killAll, startNode } from '../../support/node-process.mjs';
+import { batchOf } from '../../support/store.js';
+
+// Tests unusual journal sizes.
+
+removeDirectoriesAfterwards();
+afterEach(killAll);
+
+const MiB = 1 << 20;
+
+/** Produces one record of `size` bytes and returns the partition's response. */
+async function produceOfSize(kafka: KafkaSocket, size: number) {
+  const partitionData = [{ index: 0, records: batchOf(['x'.repeat(size)]) }];
+  const { responses } = await kafka.request(produce, 9, {
+    acks: -1,
+    timeoutMs: 10_000,
+    topicData: [{ name: 'large', partitionData }],
+  });
+  return responses[0]?.partitionResponses[0];
+}
+
+test('a batch larger than the journal is rejected with a message and does not block later batches', async () => {
+  const node = await startNode(join(await newDirectory(), 'data'), ['--journal', '8MiB', '--shards', '1']);
+  const client = await connect(node.gateway);
+  await client.admin.createTopic('large', { partitions: 1, configs: { 'max.message.bytes': String(16 * MiB) } });
+  const kafka = await KafkaSocket.open(node.kafka);
+  const rejection = {
+    errorCode: kafkaErrors.MESSAGE_TOO_LARGE.code,
+    errorMessage: expect.stringMatching(/this node takes 83\d{5}$/),
+  };
+  expect(await produceOfSize(kafka, 9 * MiB)).toMatchObject(rejection);
+  expect(await produceOfSize(kafka, 7 * MiB)).toMatchObject({ errorCode: 0, baseOffset: 0 });
+  expect((await client.producer().send({ topic: 'large', value: 'small' })).offset).toBe(1);
+  kafka.close();
+  await client.close();
+  const warnings = node.log.map((line) => JSON.parse(line)).filter(({ msg }) => msg.startsWith('a journal holds no batch'));
+  expect(warnings).toMatchObject([{ level: 40, journal: 8 * MiB, messageSizeMax: 16 * MiB }]);
+  expect(await node.kill('SIGTERM')).toBe(0);
+});
+
+test('a journal grows to its configured size, rounded down to whole blocks', async () => {
+  // The size is not a multiple of the block size.
+  const options = ['--journal', '3000000', '--message-size-max', '1MiB', '--shards', '1'];
+  const data = join(await newDirectory(), 'data');
+  const node = await startNode(data, options);
+  const client = await connect(node.gateway);
+  await client.admin.createTopic('large', { partitions: 1 });
+  const producer = client.producer();
+  const value = 'x'.repeat(900_000);
+  await Promise.all(Array.from({ length: 24 }, () => producer.send({ topic: 'large', value })));
+  await client.close();
+  expect(statSync(join(data, 'journal', '00000.journal')).size).toBe(Math.floor(3_000_000 / 4096) * 4096);
+  expect(await node.kill('SIGTERM')).toBe(0);
+});

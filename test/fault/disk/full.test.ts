@@ -1,0 +1,191 @@
+import { statSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { connect } from '../../../ts/sdk/node/index.js';
+import { Client } from '../../support/gateway/client.js';
+import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
+import { batchOf } from '../../support/store.js';
+import { numbersIn, Writer } from './records.js';
+import { SmallDisk } from './small-disk.js';
+
+// With the threshold at 100 %, the node hits ENOSPC instead of its own disk usage limit.
+const options = ['--disk-full-percent', '100', '--journal', '8MiB', '--shards', '1'];
+/** The delivery timeout. A full disk is a retriable error, so clients keep retrying until then. */
+const deliveryTimeoutMs = 2_000;
+
+let disk: SmallDisk;
+let data: string;
+
+beforeEach(() => {
+  disk = new SmallDisk(48);
+  data = join(disk.path, 'data');
+});
+
+afterEach(async () => {
+  killAll();
+  await disk.remove();
+});
+
+async function readyz({ url }: RunningNode): Promise<readonly [number, string]> {
+  const reply = await fetch(`${url}/readyz`);
+  return [reply.status, await reply.text()];
+}
+
+async function untilReady(node: RunningNode): Promise<void> {
+  for (let waited = 0; waited < 30_000 && (await readyz(node))[0] !== 200; waited += 50) await sleep(50);
+  expect(await readyz(node)).toEqual([200, 'ready\n']);
+}
+
+/** Matches the message of a log that hit ENOSPC, or of the disk monitor that found no free space. */
+const diskFullMessage = /the (log found no room on the disk|disk is 100.0 % full) .*: free space or shorten retention\n?$/;
+
+/** Expects disk-full errors at the protocol level. */
+async function expectRejections(node: RunningNode): Promise<void> {
+  const client = await Client.open(Number(node.gateway.split(':')[1]));
+  const diskFull = { code: 61, retry: 1, text: expect.stringMatching(diskFullMessage) };
+  expect(await client.produce('kept', batchOf(['one more']))).toMatchObject({ error: diskFull });
+  expect(await client.produce('new', batchOf(['one more']))).toMatchObject({ error: diskFull });
+  const created = await client.request({ createTopic: { name: 'new' } });
+  expect(created).toMatchObject({ body: 'error', error: diskFull });
+  client.close();
+  expect(await readyz(node)).toEqual([503, expect.stringMatching(diskFullMessage)]);
+  const metrics = await (await fetch(`${node.url}/metrics`)).text();
+  expect(metrics).toContain('millrace_produce_refused{reason="disk-full"} 1\n');
+  expect(metrics).toContain('millrace_shard_fenced{shard="0"} 0\n');
+}
+
+test('a node with a full disk rejects produce requests, serves reads, and recovers when a topic is deleted', async () => {
+  const node = await startNode(data, options);
+  const client = await connect(node.gateway);
+  const kept = await new Writer(client, 'kept').create();
+  const dropped = await new Writer(client, 'dropped').create();
+  await kept.writeAll(320);
+  const failures = await dropped.write(100_000, deliveryTimeoutMs);
+  expect(failures[0]).toMatchObject({ code: 'timed-out', reason: expect.stringMatching(diskFullMessage) });
+  await expectRejections(node);
+  expect(await numbersIn(node.gateway, 'kept')).toEqual(kept.acknowledged);
+  expect(await numbersIn(node.gateway, 'dropped')).toEqual(dropped.acknowledged);
+
+  await client.admin.deleteTopic('dropped');
+  await untilReady(node);
+  await kept.writeAll(64);
+  expect((await client.producer().send({ topic: 'new', value: 'one more' })).offset).toBe(0);
+  expect(await numbersIn(node.gateway, 'kept')).toEqual(kept.acknowledged);
+  await client.close();
+  await node.kill('SIGKILL');
+  const again = await startNode(data, options);
+  expect(await numbersIn(again.gateway, 'kept')).toEqual(kept.acknowledged);
+  expect(await again.kill('SIGTERM')).toBe(0);
+});
+
+test('shortening retention frees space even when all data of the topic is in active segments', async () => {
+  const node = await startNode(data, options);
+  const client = await connect(node.gateway);
+  const kept = await new Writer(client, 'kept').create();
+  await kept.writeAll(64);
+  await client.admin.createTopic('expired', { partitions: 2 });
+  const failures = await new Writer(client, 'expired').write(100_000, deliveryTimeoutMs);
+  expect(failures[0]).toMatchObject({ code: 'timed-out', reason: expect.stringMatching(diskFullMessage) });
+
+  await client.admin.alterTopic('expired', { 'retention.ms': '1000' });
+  await untilReady(node);
+  await kept.writeAll(320);
+  const { usage } = await client.admin.describeTopic('expired');
+  expect(usage.map(({ size, logStartOffset, highWatermark }) => [size, highWatermark - logStartOffset])).toEqual([
+    [0, 0],
+    [0, 0],
+  ]);
+  expect(await numbersIn(node.gateway, 'kept')).toEqual(kept.acknowledged);
+  await client.close();
+  expect(await node.kill('SIGTERM')).toBe(0);
+});
+
+test('anomaly 23: a node killed on a full disk restarts with all its data and accepts writes once space is freed', async () => {
+  const first = await startNode(data, options);
+  const client = await connect(first.gateway);
+  const kept = await new Writer(client, 'kept').create();
+  await kept.writeAll(160);
+  disk.fill();
+  const failures = await kept.write(100_000, deliveryTimeoutMs);
+  expect(failures[0]).toMatchObject({ code: 'timed-out', reason: expect.stringMatching(diskFullMessage) });
+  await first.kill('SIGKILL');
+
+  const second = await startNode(data, [...options, '--gateway', first.gateway]);
+  expect(await numbersIn(second.gateway, 'kept')).toEqual(kept.acknowledged);
+  await kept.write(100_000, deliveryTimeoutMs);
+  await expectRejections(second);
+  disk.empty();
+  await untilReady(second);
+  await kept.writeAll(64);
+  await client.close();
+  expect(await second.kill('SIGTERM')).toBe(0);
+  await disk.replace();
+  const third = await startNode(data, options);
+  expect(await numbersIn(third.gateway, 'kept')).toEqual(kept.acknowledged);
+});
+
+test('partitions created on a full disk report disk-full and are served once space is freed', async () => {
+  const node = await startNode(data, options);
+  const client = await connect(node.gateway);
+  const kept = await new Writer(client, 'kept').create();
+  await kept.writeAll(16);
+  // Leave enough space for the topic's metadata, but not for its partition directories.
+  disk.fill(64);
+  const why = /partition \d+ of the topic found no room for its files \(ENOSPC: .*\): it is served once there is room/;
+  const diskFull = { code: 'disk-full', isRetriable: true, reason: expect.stringMatching(why) };
+  await expect(client.admin.createTopic('wide', { partitions: 200 })).rejects.toMatchObject(diskFull);
+  const raw = await Client.open(Number(node.gateway.split(':')[1]));
+  const rejection = { code: 61, retry: 1, text: expect.stringMatching(why) };
+  expect(await raw.produce('wide', batchOf(['one']))).toMatchObject({ error: rejection });
+  const fetched = await raw.request({ fetch: { topic: 'wide', partition: 0, offset: 0, sizeMax: 1000 } });
+  expect(fetched).toMatchObject({ body: 'error', error: rejection });
+  raw.close();
+  // Other topics keep working until the node itself detects that the disk is full.
+  const rejected = { code: 'timed-out', reason: expect.stringMatching(diskFullMessage) };
+  await expect.poll(async () => (await kept.write(1, deliveryTimeoutMs))[0], { timeout: 20_000 }).toMatchObject(rejected);
+
+  disk.empty();
+  await untilReady(node);
+  const sent = await client.producer().send({ topic: 'wide', partition: 199, value: 'one' });
+  expect([sent.partition, sent.offset]).toEqual([199, 0]);
+  expect((await client.admin.describeTopic('wide')).usage).toHaveLength(200);
+  await client.close();
+  expect(await node.kill('SIGTERM')).toBe(0);
+});
+
+test('a node starts on a disk with no free inodes and can delete a topic there', async () => {
+  const first = await startNode(data, [...options, '--shards', '3']);
+  const client = await connect(first.gateway);
+  const kept = await new Writer(client, 'kept').create();
+  await kept.writeAll(16);
+  await client.close();
+  expect(await first.kill('SIGTERM')).toBe(0);
+  disk.exhaustInodes();
+  const second = await startNode(data, [...options, '--shards', '3']);
+  expect(await numbersIn(second.gateway, 'kept')).toEqual(kept.acknowledged);
+  const again = await connect(second.gateway);
+  await again.admin.deleteTopic('kept');
+  await again.close();
+  expect(await second.kill('SIGTERM')).toBe(0);
+});
+
+test('a journal that cannot grow on a full disk grows once space is freed', async () => {
+  const sizes = ['--journal', '12MiB', '--message-size-max', '1MiB', '--segment-reserve-max', '64KiB'];
+  const node = await startNode(data, ['--disk-full-percent', '100', '--shards', '1', ...sizes]);
+  const journalSize = () => statSync(join(data, 'journal', '00000.journal')).size;
+  const client = await connect(node.gateway);
+  const kept = await new Writer(client, 'kept').create();
+  await kept.writeAll(16);
+  const size = journalSize();
+  // Leave enough space for records that fill half of the journal, but not for its next 1.5 MiB extension.
+  disk.fill(1_400);
+  await kept.write(100_000, deliveryTimeoutMs);
+  disk.empty();
+  await untilReady(node);
+  await kept.writeAll(320);
+  expect(journalSize()).toBeGreaterThan(size);
+  expect(await numbersIn(node.gateway, 'kept')).toEqual(kept.acknowledged);
+  await client.close();
+  expect(await node.kill('SIGTERM')).toBe(0);
+});

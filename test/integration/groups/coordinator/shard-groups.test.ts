@@ -1,0 +1,119 @@
+import { expect, test } from 'vitest';
+import { coordinatorMetrics } from '../../../../ts/coordinator/metrics.js';
+import { coordinatorDefaults } from '../../../../ts/coordinator/settings.js';
+import { ShardGroups } from '../../../../ts/coordinator/shard-groups.js';
+import { createMetricsBuffer, valuesIn } from '../../../../ts/metrics/buffer.js';
+import type { GroupRejection, GroupResponse, ListedGroup } from '../../../../ts/model/group-requests.js';
+import { failed, type Result } from '../../../../ts/model/result.js';
+import { ManualClock } from '../../../support/gateway/memory-cluster.js';
+import { flushMicrotasks } from './harness.js';
+import { MemoryLog } from './memory-log.js';
+
+/** Sets up a shard that leads two of four partitions. */
+function createHarness(handles: readonly [number, number]) {
+  const logs = new Map<number, MemoryLog>();
+  const openLog = (handle: number) => {
+    if (logs.has(handle)) throw new Error(`log ${handle} is opened twice`);
+    const log = new MemoryLog();
+    logs.set(handle, log);
+    return log;
+  };
+  const page = createMetricsBuffer(coordinatorMetrics);
+  const clock = new ManualClock();
+  const groups = new ShardGroups({
+    openLog,
+    clock,
+    random: { bytes: (size) => new Uint8Array(size) },
+    settings: coordinatorDefaults,
+    page,
+    onProblem: () => undefined,
+    debug: { debug: () => undefined, info: () => undefined },
+  });
+  const lead = ([first, second]: readonly [number, number]) => {
+    const partitions = [
+      { partition: 1, handle: first },
+      { partition: 3, handle: second },
+    ];
+    groups.lead(partitions, { partitionsCount: 4, batchSizeMax: 1 << 20 });
+  };
+  lead(handles);
+  const offlineCount = () => {
+    groups.updateMetrics();
+    return valuesIn([page], coordinatorMetrics, 'unserved');
+  };
+  return { groups, logs, lead, offlineCount, clock };
+}
+
+async function fetched(groups: ShardGroups, groupId: string): Promise<GroupResponse<'fetchOffsets'> | undefined> {
+  let response: GroupResponse<'fetchOffsets'> | undefined;
+  groups.send('fetchOffsets', { groupId, topics: undefined }, (given) => {
+    response = given;
+  });
+  await flushMicrotasks();
+  return response;
+}
+
+async function listed(groups: ShardGroups): Promise<Result<readonly ListedGroup[], GroupRejection> | undefined> {
+  let response: Result<readonly ListedGroup[], GroupRejection> | undefined;
+  groups.list({ states: [], types: [] }, (given) => {
+    response = given;
+  });
+  await flushMicrotasks();
+  return response;
+}
+
+// Java's hash of a single letter is its character code.
+const [inFirst, inSecond, elsewhere] = ['a', 'c', 'b'];
+
+test('routes each group to its partition, and reports an unknown partition as loading and not as empty', async () => {
+  const { groups, logs, lead } = createHarness([5, 6]);
+  await flushMicrotasks();
+  expect([await fetched(groups, inFirst ?? ''), await fetched(groups, inSecond ?? '')]).toMatchObject([
+    { ok: true },
+    { ok: true },
+  ]);
+  expect(await fetched(groups, elsewhere ?? '')).toEqual(failed({ error: 'coordinator-load-in-progress' }));
+  // The view is sent again on every change of the topic.
+  lead([5, 6]);
+  expect([...logs.keys()]).toEqual([5, 6]);
+});
+
+test('groups of a partition that failed to open are unavailable until it opens', async () => {
+  const { groups, lead, offlineCount } = createHarness([5, -1]);
+  await flushMicrotasks();
+  expect(await fetched(groups, inFirst ?? '')).toMatchObject({ ok: true });
+  expect(await fetched(groups, inSecond ?? '')).toEqual(failed({ error: 'coordinator-not-available' }));
+  expect(await listed(groups)).toEqual(failed({ error: 'coordinator-not-available' }));
+  expect(offlineCount()).toEqual([1]);
+  lead([5, 6]);
+  await flushMicrotasks();
+  expect(await fetched(groups, inSecond ?? '')).toMatchObject({ ok: true });
+  expect(await listed(groups)).toEqual({ ok: true, value: [] });
+  expect(offlineCount()).toEqual([0]);
+});
+
+test('a partition keeps its coordinator when its route changes', async () => {
+  const { groups, lead, offlineCount } = createHarness([5, 6]);
+  lead([5, -1]);
+  await flushMicrotasks();
+  expect(await fetched(groups, inSecond ?? '')).toMatchObject({ ok: true });
+  expect(await listed(groups)).toEqual({ ok: true, value: [] });
+  expect(offlineCount()).toEqual([0]);
+});
+
+test('reports committed offsets, including those of empty groups', async () => {
+  const { groups } = createHarness([5, 6]);
+  await flushMicrotasks();
+  const commit = (groupId: string, offset: number) => {
+    const partitions = [0, 2].map((partition) => ({ partition, offset: offset + partition, metadata: '' }));
+    const topics = [{ topic: 'orders', partitions }];
+    groups.send('commit', { groupId, memberId: '', generationId: -1, supportsGroupIdNotFound: true, topics }, () => undefined);
+  };
+  const reported = () => groups.commits().map(({ group, topic, offsets }) => [group, topic, ...offsets]);
+  commit(inFirst ?? '', 10);
+  commit(inSecond ?? '', 20);
+  expect(reported()).toEqual([
+    [inFirst, 'orders', 0, 10, 2, 12],
+    [inSecond, 'orders', 0, 20, 2, 22],
+  ]);
+});

@@ -1,0 +1,78 @@
+import { expect, test } from 'vitest';
+import { CoordinatorCounters } from '../../../ts/coordinator/counts.js';
+import { coordinatorMetrics } from '../../../ts/coordinator/metrics.js';
+import { Replay } from '../../../ts/coordinator/replay.js';
+import { Serving } from '../../../ts/coordinator/serving.js';
+import { coordinatorDefaults } from '../../../ts/coordinator/settings.js';
+import { createMetricsBuffer } from '../../../ts/metrics/buffer.js';
+import type { CoordinatorLog } from '../../../ts/model/group-ports.js';
+import type { GroupRequest, GroupResponse } from '../../../ts/model/group-requests.js';
+import { offset } from '../../../ts/model/offset.js';
+import { ok } from '../../../ts/model/result.js';
+import { ManualClock } from '../../support/gateway/memory-cluster.js';
+
+const unused = () => {
+  throw new Error('unexpected call');
+};
+
+function createHarness() {
+  const clock = new ManualClock();
+  let end = 0;
+  const log: CoordinatorLog = {
+    append: (records, done) => {
+      const first = offset(end);
+      end += records.length;
+      clock.after(0, () => done(ok(first)));
+    },
+    load: unused,
+    trim: unused,
+  };
+  const responses: GroupResponse[] = [];
+  const serving = new Serving(
+    {
+      log,
+      clock,
+      settings: { ...coordinatorDefaults, group: { ...coordinatorDefaults.group, initialRebalanceDelayMs: 0 } },
+      counters: new CoordinatorCounters(createMetricsBuffer(coordinatorMetrics)),
+      onReply: (_requestId, response) => responses.push(response),
+      onNote: () => undefined,
+      onFailure: unused,
+    },
+    new Replay(),
+  );
+  const send = (request: GroupRequest) => {
+    serving.request(responses.length, request, 'member-1');
+    clock.advance(50);
+    return responses.at(-1);
+  };
+  return { clock, serving, send };
+}
+
+test('after a thread stall, pending heartbeats are processed before members are expired', () => {
+  const { clock, send } = createHarness();
+  const protocols = [{ name: 'range', metadata: new Uint8Array(1) }];
+  const joined = send({
+    operation: 'join',
+    groupId: 'g',
+    memberId: '',
+    clientId: 'c',
+    clientHost: 'h',
+    sessionTimeoutMs: 10_000,
+    protocolType: 'consumer',
+    protocols,
+    requiresKnownMemberId: false,
+    canSkipAssignment: false,
+  });
+  expect(joined).toMatchObject({ ok: true, value: { generationId: 1 } });
+  const member = { groupId: 'g', memberId: 'member-1', generationId: 1 };
+  expect(send({ operation: 'sync', ...member, assignments: [] })).toMatchObject({ ok: true });
+  clock.advance(7_000);
+  // When the thread resumes, timers run before sockets are read.
+  clock.nowMs += 8_000;
+  clock.advance(0);
+  expect(send({ operation: 'heartbeat', ...member })).toMatchObject({ ok: true });
+  clock.advance(9_000);
+  expect(send({ operation: 'heartbeat', ...member })).toMatchObject({ ok: true });
+  clock.advance(12_000);
+  expect(send({ operation: 'heartbeat', ...member })).toMatchObject({ ok: false });
+});

@@ -1,0 +1,124 @@
+import { existsSync, readFileSync } from 'node:fs';
+import * as fc from 'fast-check';
+import { expect, test } from 'vitest';
+import type { Api } from '../../../../ts/wire/kafka/api.js';
+import type { Decoded, Encodable, Fields } from '../../../../ts/wire/kafka/field.js';
+import { encodeRequest, encodeResponse, readRequestHeader } from '../../../../ts/wire/kafka/frames.js';
+import { Reader } from '../../../../ts/wire/kafka/reader.js';
+import { produce } from '../../../../ts/wire/kafka/schema/00-produce.js';
+import { fetch } from '../../../../ts/wire/kafka/schema/01-fetch.js';
+import type { Encoded } from '../../../../ts/wire/kafka/writer.js';
+import { toWireBytes, versionsOf } from '../../../support/kafka/messages.js';
+import { randomValue } from '../../../support/kafka/random-values.js';
+
+// The fast path (native/src/protocol/kafka) must respond with the same bytes as this codec. A golden file holds random requests, the
+// result for each partition, and the expected response bytes. The tests of both languages read it. If it is missing, this
+// test generates it from new random values.
+
+interface ProduceResult {
+  readonly errorCode: number;
+  readonly baseOffset: number;
+  readonly logAppendTimeMs: number;
+  readonly logStartOffset: number;
+}
+
+interface FetchResult {
+  readonly errorCode: number;
+  readonly highWatermark: number;
+  readonly lastStableOffset: number;
+  readonly logStartOffset: number;
+  readonly recordsSize: number;
+}
+
+/** A request frame, without its size prefix, and one result for each of its partitions. */
+type GoldenCase =
+  | { readonly produce: string; readonly stored: readonly ProduceResult[] }
+  | { readonly fetch: string; readonly sessionId: number; readonly fetched: readonly FetchResult[] };
+
+const path = '../../../fixtures/kafka/plain-answers.jsonl';
+const sizePrefixLength = 4;
+const linesPerVersion = 2;
+
+test('the golden fast path responses match this codec', async () => {
+  const lines = loadCases().map((line) => {
+    const { bytes, gaps } = 'produce' in line ? produceResponse(line.produce, line.stored) : fetchResponse(line);
+    const answer = Buffer.from(bytes).toString('hex');
+    return `${JSON.stringify({ ...line, answer, gaps: gaps.map(({ position }) => position) })}\n`;
+  });
+  await expect(lines.join('')).toMatchFileSnapshot(path);
+});
+
+function loadCases(): readonly GoldenCase[] {
+  const file = new URL(path, import.meta.url);
+  if (!existsSync(file)) return randomCases();
+  const lines = readFileSync(file, 'utf8').trim().split('\n');
+  return lines.map((line) => JSON.parse(line));
+}
+
+function openFrame(frame: string) {
+  const reader = new Reader(new Uint8Array(Buffer.from(frame, 'hex')));
+  return { reader, ...readRequestHeader(reader) };
+}
+
+/** Returns a function that yields the values in order. */
+function inOrder<T>(values: readonly T[]): () => T {
+  const iterator = values.values();
+  return () => {
+    const { value, done } = iterator.next();
+    if (done) throw new Error('more partitions than results');
+    return value;
+  };
+}
+
+function produceResponse(frame: string, stored: readonly ProduceResult[]): Encoded {
+  const { reader, version, correlationId } = openFrame(frame);
+  const next = inOrder(stored);
+  const responses = produce.request.decode(version, reader).topicData.map(({ name, topicId, partitionData }) => {
+    return { name, topicId, partitionResponses: partitionData.map(({ index }) => ({ index, ...next() })) };
+  });
+  return encodeResponse(produce, version, correlationId, { responses });
+}
+
+function fetchResponse({ fetch: frame, sessionId, fetched }: Extract<GoldenCase, { fetch: string }>): Encoded {
+  const { reader, version, correlationId } = openFrame(frame);
+  const next = inOrder(fetched);
+  const responses = fetch.request.decode(version, reader).topics.map(({ topic, topicId, partitions }) => {
+    const partitionResponses = partitions.map(({ partition: partitionIndex }) => {
+      const { recordsSize, ...result } = next();
+      return { partitionIndex, ...result, abortedTransactions: null, records: { size: recordsSize } };
+    });
+    return { topic, topicId, partitions: partitionResponses };
+  });
+  return encodeResponse(fetch, version, correlationId, { sessionId, responses });
+}
+
+const errorCode = fc.integer({ min: -0x8000, max: 0x7fff });
+const offset = fc.maxSafeInteger();
+const stored = fc.record({ errorCode, baseOffset: offset, logAppendTimeMs: offset, logStartOffset: offset });
+const recordsSize = fc.oneof(fc.constant(0), fc.nat(300), fc.nat(2 ** 24));
+const fetched = fc.record({ errorCode, highWatermark: offset, lastStableOffset: offset, logStartOffset: offset, recordsSize });
+
+function randomCases(): readonly GoldenCase[] {
+  const produceFrames = randomFrames(produce, ({ topicData }) => topicData.flatMap(({ partitionData }) => partitionData).length);
+  const fetchFrames = randomFrames(fetch, ({ topics }) => topics.flatMap(({ partitions }) => partitions).length);
+  return [
+    ...produceFrames.map(({ frame, count, seed }) => ({ produce: frame, stored: fc.sample(stored, { numRuns: count, seed }) })),
+    ...fetchFrames.map(({ frame, count, seed, version }) => {
+      const sessionId = version < 7 ? 0 : seed * 1_000_000;
+      return { fetch: frame, sessionId, fetched: fc.sample(fetched, { numRuns: count, seed }) };
+    }),
+  ];
+}
+
+/** Generates a few requests per version, each with at least one partition, along with their partition counts. */
+function randomFrames<Request extends Fields>(api: Api<number, Request>, countOf: (request: Decoded<Request>) => number) {
+  return versionsOf(api).flatMap(({ kind, version }) => {
+    if (kind !== 'request') return [];
+    const requests = randomValue(api.request.fields, version).filter((value) => countOf(value as Decoded<Request>) > 0);
+    return fc.sample(requests, { numRuns: linesPerVersion, seed: version }).map((value, index) => {
+      const encoded = encodeRequest(api, version, { correlationId: version, clientId: 'mill' }, value as Encodable<Request>);
+      const frame = Buffer.from(toWireBytes(encoded).subarray(sizePrefixLength)).toString('hex');
+      return { frame, count: countOf(value as Decoded<Request>), seed: version + index, version };
+    });
+  });
+}

@@ -1,0 +1,154 @@
+import { expect, test } from 'vitest';
+import type { ConsumerEvent } from '../../../ts/sdk/core/consumer/events.js';
+import type { Fetched } from '../../../ts/sdk/core/consumer/fetch.js';
+import type { Position } from '../../../ts/sdk/core/consumer/positions.js';
+import { json, text } from '../../../ts/sdk/core/serde.js';
+import type { CompressionName } from '../../../ts/wire/records/header.js';
+import { connectToModel, sleep } from './model-client.js';
+import { ModelServer } from './model-server.js';
+
+const numbers = (count: number, from = 0) => Array.from({ length: count }, (_, index) => String(index + from));
+const asText = { topic: 't', partition: 0, value: text.deserialize } as const;
+
+async function setUp(count: number, compression: CompressionName = 'none') {
+  const server = new ModelServer();
+  server.create('t', 1);
+  const { client } = await connectToModel(server);
+  const producer = client.producer({ lingerMs: 0, batchSizeMax: 400, compression });
+  for (const value of numbers(count)) await producer.write({ topic: 't', partition: 0, value });
+  await producer.flush();
+  const [partition] = server.topic('t').partitions;
+  if (partition === undefined) throw new Error();
+  return { server, client, producer, partition };
+}
+
+async function all(records: AsyncIterable<{ readonly value: string | null }>): Promise<(string | null)[]> {
+  const values: (string | null)[] = [];
+  for await (const { value } of records) values.push(value);
+  return values;
+}
+
+for (const compression of ['none', 'gzip'] as const) {
+  test(`a fetch starts at the requested offset, even inside a batch, and returns the next position: ${compression}`, async () => {
+    const { client } = await setUp(100, compression);
+    const values: (string | null)[] = [];
+    let fetches = 0;
+    for (let at: number | Position = 37; ; fetches++) {
+      const fetched: Fetched<unknown, string | null> = await client.fetch({ ...asText, at, sizeMax: 500 });
+      const got = Array.from(fetched.records, ({ value }) => value);
+      expect([...fetched.records].length).toBe(got.length);
+      expect(fetched).toMatchObject({ logStartOffset: 0, highWatermark: 100, event: undefined });
+      values.push(...got);
+      at = fetched.next;
+      if (got.length === 0) break;
+    }
+    expect(values).toEqual(numbers(63, 37));
+    expect(fetches).toBeGreaterThan(1);
+  });
+}
+
+test('rejects invalid fetches, and reports positions that are no longer in the log as events', async () => {
+  const { server, client, partition } = await setUp(50);
+  await expect(client.fetch({ ...asText, at: -1 })).rejects.toMatchObject({ code: 'invalid-argument' });
+  await expect(client.fetch({ ...asText, at: 0, sizeMax: 0 })).rejects.toMatchObject({ code: 'invalid-argument' });
+  await expect(client.fetch({ ...asText, at: 99 })).rejects.toMatchObject({ code: 'offset-out-of-range' });
+  await expect(client.fetch({ ...asText, topic: 'no', at: 0 })).rejects.toMatchObject({
+    code: 'unknown-topic',
+    isRetriable: false,
+  });
+
+  const end = (await client.fetch({ ...asText, at: 0 })).next;
+  partition.trim(20);
+  const lost = await client.fetch({ ...asText, at: 3 });
+  expect(lost).toMatchObject({ event: { type: 'history-lost', wantedOffset: 3 }, next: { offset: partition.logStart } });
+  partition.truncate(partition.batches.at(-1)?.base ?? 0);
+  const cutAt = partition.end;
+  expect((await client.fetch({ ...asText, at: end })).event).toMatchObject({
+    type: 'truncated',
+    wantedOffset: 50,
+    offset: cutAt,
+  });
+  server.replace('t', 1);
+  const { topicId } = server.topic('t');
+  const recreated = await client.fetch({ ...asText, at: end });
+  expect(recreated).toMatchObject({ event: { type: 'topic-recreated', topicId }, next: { topicId, offset: 0 } });
+  expect([...recreated.records]).toEqual([]);
+});
+
+test('retries a fetch after reconnecting, and rejects it when aborted', async () => {
+  const { server, client } = await setUp(3);
+  let messages = 0;
+  server.breaksAfter = () => ++messages === 1;
+  expect(Array.from((await client.fetch({ ...asText, at: 0 })).records, ({ value }) => value)).toEqual(numbers(3));
+  server.isUp = false;
+  server.dropAllConnections();
+  const stop = new AbortController();
+  const waiting = client.fetch({ ...asText, at: 0, signal: stop.signal });
+  stop.abort(new Error('enough'));
+  await expect(waiting).rejects.toThrow('enough');
+  await expect(client.fetch({ ...asText, at: 0, signal: stop.signal })).rejects.toThrow('enough');
+});
+
+for (const from of ['beginning', { offset: 0 }] as const) {
+  test(`an abort ends a range read while the node is down, from ${JSON.stringify(from)}`, async () => {
+    const { server, client } = await setUp(1);
+    server.isUp = false;
+    server.dropAllConnections();
+    const stop = new AbortController();
+    const reading = all(client.read({ ...asText, from, signal: stop.signal }));
+    await sleep(5);
+    stop.abort();
+    expect(await reading).toEqual([]);
+  });
+}
+
+test('returns the batches before a corrupt one', async () => {
+  const { client, partition, producer } = await setUp(1);
+  await producer.send({ topic: 't', partition: 0, value: 'bad' });
+  const bytes = partition.batches[1]?.bytes;
+  bytes?.set([0x7a], bytes.length - 2);
+  const { records, next } = await client.fetch({ ...asText, at: 0 });
+  expect([Array.from(records, ({ value }) => value), next.offset]).toEqual([['0'], 1]);
+  await expect(client.fetch({ ...asText, at: next })).rejects.toMatchObject({ code: 'corrupt-data' });
+});
+
+test('reads a range up to the initial end of the log or to a given offset', async () => {
+  const { server, client, producer, partition } = await setUp(100);
+  const values: (string | null)[] = [];
+  for await (const { value } of client.read({ ...asText, sizeMax: 500 })) {
+    // Records produced during the read are outside the range.
+    if (values.length === 0) await producer.send({ topic: 't', partition: 0, value: 'later' });
+    values.push(value);
+  }
+  expect(values).toEqual(numbers(100));
+  expect(await all(client.read({ ...asText, from: { offset: 41 }, until: 44 }))).toEqual(['41', '42', '43']);
+  expect(await all(client.read({ ...asText, from: { offset: 99 }, until: 5000 }))).toEqual(['99', 'later']);
+  expect(await all(client.read({ ...asText, from: 'end' }))).toEqual([]);
+  expect(await all(client.read({ ...asText, from: { offset: 7 }, until: 7 }))).toEqual([]);
+
+  const events: ConsumerEvent[] = [];
+  const onEvent = (event: ConsumerEvent) => events.push(event);
+  partition.trim(90);
+  const kept = await all(client.read({ ...asText, from: { offset: 0 }, until: 95, onEvent }));
+  expect(kept).toEqual(numbers(95 - partition.logStart, partition.logStart));
+  expect(events).toMatchObject([{ type: 'history-lost', wantedOffset: 0, offset: partition.logStart }]);
+
+  const position = (await client.fetch({ ...asText, at: 95 })).next;
+  server.replace('t', 1);
+  await expect(all(client.read({ ...asText, from: position, until: 5000 }))).rejects.toMatchObject({ code: 'stale-topic-id' });
+});
+
+test('an abort ends a range read without an error, and a deserializer failure throws', async () => {
+  const { client } = await setUp(10);
+  const stop = new AbortController();
+  const values: (string | null)[] = [];
+  for await (const { value } of client.read({ ...asText, signal: stop.signal })) {
+    values.push(value);
+    if (values.length === 3) stop.abort();
+  }
+  expect(values).toEqual(numbers(3));
+  expect(await all(client.read({ ...asText, signal: stop.signal }))).toEqual([]);
+  await client.producer().send({ topic: 't', partition: 0, value: '{' });
+  const reading = client.read({ topic: 't', partition: 0, from: { offset: 10 }, value: json.deserialize });
+  await expect(reading.next()).rejects.toMatchObject({ code: 'corrupt-data' });
+});

@@ -1,0 +1,56 @@
+import { afterEach } from 'vitest';
+import type { Clock } from '../../../ts/model/ports.js';
+import { Client, type ConnectOptions, type Runtime } from '../../../ts/sdk/core/client.js';
+import { systemClock } from '../../../ts/sdk/core/clock.js';
+import { codecLoaders } from '../../../ts/sdk/core/compression/loaders.js';
+import type { Observed } from '../../../ts/sdk/core/observer.js';
+import type { ModelServer } from './model-server.js';
+
+const clients: Client[] = [];
+
+afterEach(async () => {
+  // Ignore whatever a test left unsettled.
+  await Promise.all(clients.splice(0).map((client) => Promise.race([client.close().catch(() => undefined), sleep(500)])));
+});
+
+export function sleep(delayMs: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, delayMs));
+}
+
+export interface ModelClient {
+  readonly client: Client;
+  readonly observed: (readonly [keyof Observed, unknown])[];
+  wake(): void;
+}
+
+/** Creates a real SDK client connected to a model server. Only the socket is faked. */
+export async function connectToModel(
+  server: ModelServer,
+  options: ConnectOptions = {},
+  clock: Clock = systemClock,
+  codecs = codecLoaders,
+): Promise<ModelClient> {
+  const observed: [keyof Observed, unknown][] = [];
+  let wake: () => void = () => undefined;
+  const runtime: Runtime = {
+    name: 'test',
+    dial: server.dial,
+    clock,
+    random: Math.random,
+    codecs,
+    observe: (name, detail) => observed.push([name, detail]),
+    onWake: (callback) => {
+      wake = callback;
+      return () => undefined;
+    },
+  };
+  const client = new Client('model:1', { reconnectMs: { first: 2, most: 10 }, ...options }, runtime);
+  clients.push(client);
+  await client.opened(5000);
+  return { client, observed, wake: () => wake() };
+}
+
+/** Polls until the condition holds. The test runner's timeout ends a wait that never does. */
+export async function until(condition: () => boolean): Promise<void> {
+  while (!condition()) await sleep(1);
+}

@@ -1,0 +1,248 @@
+import type { ErrorName } from '../../../ts/model/errors.js';
+import type { Dial, TransportEvents } from '../../../ts/sdk/core/connection/transport.js';
+import { durabilities } from '../../../ts/wire/proto/enums.js';
+import type { ClientMessage, ServerMessage } from '../../../ts/wire/proto/generated/messages.js';
+import type { Draft } from '../../../ts/wire/proto/messages.js';
+import { BatchHeader, recordsOf } from '../../../ts/wire/records/header.js';
+import { iterateRecords } from '../../../ts/wire/records/iterate.js';
+import { ModelTopic } from './model-log.js';
+import { ModelSession, wireError } from './model-session.js';
+
+/** A fault to inject for one entry of a produce request. */
+export interface ProduceFault {
+  readonly error: ErrorName;
+  readonly isStored: boolean;
+}
+
+interface ModelConnection {
+  readonly session: ModelSession;
+  readonly events: TransportEvents;
+  isOpen: boolean;
+}
+
+const limits = {
+  messageSizeMax: 1 << 20,
+  batchSizeMax: 256 * 1024,
+  requestsMax: 32,
+  produceSizeInFlightMax: 4 << 20,
+  subscriptionsMax: 100,
+  creditMax: 1 << 20,
+  fetchSizeMax: 1 << 20,
+  idleMsMax: 60_000,
+};
+
+/**
+ * An in-process broker that uses the real message codec. It implements client-visible behavior and supports fault
+ * injection.
+ */
+export class ModelServer {
+  readonly topics = new Map<string, ModelTopic>();
+  /** The types of the admin requests received, which sessions delegate to the server. */
+  readonly requests: ClientMessage['body'][] = [];
+  clusterId = 'model';
+  partitionsDefault = 3;
+  isAutoCreating = true;
+  isUp = true;
+  /** When true, all messages from the server are dropped. */
+  isMute = false;
+  /** Called for each entry of a produce request to decide whether to inject a fault. */
+  fault: (topic: string, partition: number) => ProduceFault | undefined = () => undefined;
+  /** Called for each client message. If it returns true, the message is processed and then the connection is dropped. */
+  breaksAfter: () => boolean = () => false;
+  /** Like `breaksAfter`, but the connection is dropped before the message is processed. */
+  breaksBefore: () => boolean = () => false;
+  onMessage: (size: number) => void = () => undefined;
+  readonly #connections = new Set<ModelConnection>();
+  #producers = 0;
+  #isPushDue = false;
+
+  readonly dial: Dial = (_url, events) => {
+    const wire: ModelConnection = {
+      session: new ModelSession(this, (bytes) => this.#deliver(wire, bytes)),
+      events,
+      isOpen: true,
+    };
+    this.#connections.add(wire);
+    setImmediate(() => (this.isUp ? wire.isOpen && events.onOpen() : this.#dropConnection(wire, 1006)));
+    return {
+      send: (bytes) => setImmediate(() => this.#receive(wire, bytes)),
+      close: () => {
+        wire.isOpen = false;
+        this.#connections.delete(wire);
+      },
+    };
+  };
+
+  get connectionsCount(): number {
+    return this.#connections.size;
+  }
+
+  get subscriptionsCount(): number {
+    return [...this.#connections].reduce((count, { session }) => count + session.subscriptionsCount, 0);
+  }
+
+  topic(name: string): ModelTopic {
+    const topic = this.topics.get(name);
+    if (topic === undefined) throw new Error(`no topic ${name}`);
+    return topic;
+  }
+
+  create(name: string, partitions = this.partitionsDefault): ModelTopic {
+    const topic = new ModelTopic(partitions);
+    this.topics.set(name, topic);
+    return topic;
+  }
+
+  /** Deletes a topic, and recreates it if `partitions` is given. */
+  replace(name: string, partitions?: number): void {
+    this.topics.delete(name);
+    const topic = partitions === undefined ? undefined : this.create(name, partitions);
+    for (const { session } of [...this.#connections]) session.onTopicReplaced(name, topic);
+  }
+
+  grow(name: string, partitions: number): void {
+    const topic = this.topic(name);
+    topic.grow(partitions);
+    for (const { session } of [...this.#connections]) session.onPartitionsAdded(name, topic);
+  }
+
+  /** Drops all connections, as if the process were killed. Stored data is kept. */
+  dropAllConnections(code = 1006): void {
+    for (const wire of [...this.#connections]) this.#dropConnection(wire, code);
+  }
+
+  goodbye(reconnectAfterMs: number): void {
+    for (const { session } of [...this.#connections]) session.send({ goodbye: { reason: 'restart', reconnectAfterMs } });
+  }
+
+  allocate(): number {
+    return ++this.#producers;
+  }
+
+  faultOf(topic: string, partition: number): ProduceFault | undefined {
+    return this.fault(topic, partition);
+  }
+
+  pushSoon(): void {
+    if (this.#isPushDue) return;
+    this.#isPushDue = true;
+    setImmediate(() => {
+      this.#isPushDue = false;
+      for (const { session, isOpen } of [...this.#connections]) if (isOpen) session.pushAll();
+    });
+  }
+
+  welcome() {
+    return { version: 1, server: 'model', clusterId: this.clusterId, nodeId: 1, limits, nowMs: 0 };
+  }
+
+  /** The values of all records in a partition, as text and in order. */
+  values(name: string, partition: number): readonly string[] {
+    return (this.topics.get(name)?.partitions[partition]?.batches ?? []).flatMap(({ bytes }) => {
+      const header = BatchHeader.parse(bytes);
+      if (!header.ok) throw new Error(header.error);
+      const records = [...iterateRecords(header.value, recordsOf(bytes, header.value))];
+      return records.map((record) => (record.ok ? new TextDecoder().decode(record.value.value ?? undefined) : record.error));
+    });
+  }
+
+  administer(message: ClientMessage): Draft<ServerMessage> {
+    this.requests.push(message.body);
+    switch (message.body) {
+      case 'metadata':
+        return { metadata: this.#metadata(message.metadata.topics, message.metadata.createMissing) };
+      case 'createTopic': {
+        const { name, partitions, validateOnly } = message.createTopic;
+        if (this.topics.has(name)) return { error: wireError('topic-exists') };
+        const topic = new ModelTopic(partitions || this.partitionsDefault);
+        if (!validateOnly) this.topics.set(name, topic);
+        return { createTopic: { topic: description(name, topic) } };
+      }
+      case 'deleteTopic':
+        this.replace(message.deleteTopic.name);
+        return { deleteTopic: {} };
+      case 'addPartitions': {
+        const { name, partitions } = message.addPartitions;
+        this.grow(name, partitions);
+        return { addPartitions: { topic: description(name, this.topic(name)) } };
+      }
+      case 'alterTopic':
+        return { alterTopic: {} };
+      case 'describeTopic': {
+        const topic = this.topics.get(message.describeTopic.name);
+        if (topic === undefined) return { error: wireError('unknown-topic') };
+        const usage = topic.partitions.map(({ logStart, end }, partition) => ({
+          partition,
+          logStartOffset: logStart,
+          highWatermark: end,
+        }));
+        const configs = [{ name: 'retention.ms', value: '604800000' }];
+        return { describeTopic: { topic: description(message.describeTopic.name, topic), configs, usage } };
+      }
+      case 'describeNode':
+        return { describeNode: { nodeId: 1, version: 'model', isReady: true } };
+      case 'listOffsets': {
+        const { topic: name, at } = message.listOffsets;
+        if (!this.topics.has(name)) return { error: wireError('unknown-topic') };
+        const offsets = this.topic(name).partitions.map(({ logStart, end }, partition) => ({
+          partition,
+          offset: at?.where === 'beginning' ? logStart : end,
+        }));
+        return { listOffsets: { offsets } };
+      }
+      default:
+        return { error: wireError('invalid-request') };
+    }
+  }
+
+  #metadata(names: readonly string[], createMissing: boolean) {
+    if (createMissing && this.isAutoCreating) for (const name of names) if (!this.topics.has(name)) this.create(name);
+    const wanted = names.length === 0 ? [...this.topics.keys()] : names.filter((name) => this.topics.has(name));
+    const topics = wanted.map((name) => description(name, this.topic(name)));
+    return { clusterId: this.clusterId, controllerId: 1, nodes: [{ nodeId: 1, gateway: 'model:1' }], topics };
+  }
+
+  #receive(wire: ModelConnection, bytes: Uint8Array): void {
+    if (!wire.isOpen) return;
+    this.onMessage(bytes.length);
+    if (this.breaksBefore()) {
+      this.#dropConnection(wire, 1006);
+      return;
+    }
+    if (this.breaksAfter()) {
+      // Process the message, but drop its response.
+      wire.isOpen = false;
+      wire.session.receive(bytes);
+      wire.isOpen = true;
+      this.#dropConnection(wire, 1006);
+      return;
+    }
+    wire.session.receive(bytes);
+  }
+
+  #deliver(wire: ModelConnection, bytes: Uint8Array): void {
+    if (wire.isOpen && !this.isMute) setImmediate(() => wire.isOpen && wire.events.onMessage(bytes));
+  }
+
+  #dropConnection(wire: ModelConnection, code: number): void {
+    if (!wire.isOpen) return;
+    wire.isOpen = false;
+    this.#connections.delete(wire);
+    setImmediate(() => wire.events.onClose({ code, reason: '' }));
+  }
+}
+
+function description(name: string, { topicIdBytes, partitions }: ModelTopic) {
+  return {
+    name,
+    topicId: topicIdBytes,
+    durability: durabilities.fsync,
+    partitions: partitions.map((_, partition) => ({
+      partition,
+      leaderId: 1,
+      leaderEpoch: 1,
+      replicas: [1],
+      inSyncReplicas: [1],
+    })),
+  };
+}

@@ -1,0 +1,92 @@
+// Freezes the current data directory format by creating test/golden/data-directory/NUMBER with the current build. An
+// existing directory is never regenerated: users may have data in that format, and every later version must be able to open
+// it. After an intentional, backward-compatible format change, freeze the next number alongside it.
+//
+// ```
+//   npm run build && node test/integration/storage/format/freeze.mjs NUMBER
+// ```
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { pack } from './packed-directory.mjs';
+
+const path = (/** @type {string} */ relative) => fileURLToPath(new URL(relative, import.meta.url));
+const main = path('../../../../dist/cli/main.js');
+const runsScript = path('./workers/golden-runs.mjs');
+const journals = ['--shards', '2', '--journal', '1MiB'];
+
+/** @param {readonly string[]} args */
+function run(args, input = '') {
+  const { status, signal, stdout, stderr } = spawnSync(process.execPath, args, { input, encoding: 'utf8' });
+  if (stderr !== '') throw new Error(`${args.join(' ')}: ${stderr}`);
+  return { status, signal, stdout };
+}
+
+/** @param {string} word @param {number} count */
+const lines = (word, count) => Array.from({ length: count }, (_, index) => `${word} ${index}\n`).join('');
+
+/**
+ * Runs `log append` and kills it once all batches are acknowledged.
+ * @param {string} data
+ * @param {string} topic
+ */
+async function appendAndDie(data, topic) {
+  const args = [main, 'log', 'append', '--data', data, '--topic', topic, '--batch', '10', ...journals];
+  const child = spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'inherit'] });
+  child.stdin.write(lines('killed', 40));
+  let acksCount = 0;
+  for await (const chunk of child.stdout) {
+    acksCount += String(chunk).split('\n').length - 1;
+    if (acksCount === 4) child.kill('SIGKILL');
+  }
+  if (child.exitCode === null && child.signalCode === null) await once(child, 'exit');
+}
+
+/**
+ * Fills the data directory over several process runs.
+ * @param {string} data
+ * @param {string} survivors
+ * @returns {Promise<readonly string[]>} the acks of the last run
+ */
+async function populate(data, survivors) {
+  run([runsScript, 'first', data]);
+  for (const topic of ['synced', 'replicated']) {
+    run([main, 'log', 'append', '--data', data, '--topic', topic, '--batch', '7', ...journals], lines('whole', 250));
+  }
+  await appendAndDie(data, 'synced');
+  const { signal, stdout } = run([runsScript, 'last', data, survivors]);
+  if (signal !== 'SIGKILL') throw new Error(`the last run ended with ${signal} instead of SIGKILL`);
+  // Simulate a power loss by restoring the older segments, so that this fsync topic's latest appends exist only in the journals.
+  cpSync(survivors, join(data, 'topics'), { recursive: true });
+  return stdout.split('\n').slice(0, -1);
+}
+
+/** @param {string} scratch @param {string} packed */
+async function freeze(scratch, packed) {
+  const data = join(scratch, 'data');
+  const acked = await populate(data, join(scratch, 'survivors'));
+  const verified = run([main, 'log', 'verify', data, '--json']);
+  const dumped = run([main, 'log', 'dump', data, '--json', '--records']);
+  mkdirSync(packed, { recursive: true });
+  pack(data, join(packed, 'files'));
+  writeFileSync(join(packed, 'verify.json'), verified.stdout);
+  writeFileSync(join(packed, 'dump.jsonl'), dumped.stdout);
+  console.log(
+    `${packed}: ${acked.length} acks in the last run; verify exited with ${verified.status}, dump with ${dumped.status}`,
+  );
+}
+
+const [number = ''] = process.argv.slice(2);
+const packed = path(`../../../fixtures/data-directory/${number}`);
+if (!/^[1-9]\d*$/.test(number))
+  throw new Error('usage: node test/integration/storage/format/freeze.mjs NUMBER, where NUMBER is the new format number');
+if (existsSync(packed)) throw new Error(`${packed} already exists and must not be regenerated; use the next number`);
+mkdirSync(path('../../../../native/target'), { recursive: true });
+const scratch = mkdtempSync(path('../../../../native/target/freeze-'));
+try {
+  await freeze(scratch, packed);
+} finally {
+  rmSync(scratch, { recursive: true });
+}

@@ -1,0 +1,203 @@
+// The process runs that build the golden data directory and need more than `log append`. `first` creates the topics. `last`
+// leaves every kind of entry in the journals and ends with SIGKILL. Arguments: `first` or `last`, the data directory, and
+// for `last` a folder that receives the files of the topic "synced" as they would survive a power loss.
+import { cpSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+const [which = '', data = '', survivors = ''] = process.argv.slice(2);
+const dist = new URL('../../../../../dist/', import.meta.url).href;
+/** @type {typeof import('../../../../../ts/native/log.js')} */
+const { DataDirectory, LogStore } = await import(new URL('native/log.js', dist).href);
+/** @type {typeof import('../../../../../ts/native/codec.js')} */
+const { crc32c } = await import(new URL('native/codec.js', dist).href);
+/** @type {typeof import('../../../../../ts/wire/records/build.js')} */
+const { BatchPlan } = await import(new URL('wire/records/build.js', dist).href);
+
+const clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
+const shards = 2;
+/** Low enough that 40 kB batches are appended directly to their segment. */
+const tuning = { depositSizeMin: 1 << 15 };
+const directory = must(DataDirectory.open({ data, shards, journalSize: 1 << 20, batchSizeMax: 1 << 20, tuning, clock }));
+
+/** Small segments and indexes. Nothing expires, so that the directory's contents do not depend on the day it is opened. */
+const common = { segmentSizeMax: 2048, indexInterval: 256, retentionMs: -1, retentionSize: -1, batchSizeMax: 1 << 16 };
+const topics = {
+  synced: ensureTopic('synced', 2, {}),
+  replicated: ensureTopic('replicated', 1, { durability: 'replicated' }),
+  idempotent: ensureTopic('idempotent', 1, {}),
+  stamped: ensureTopic('stamped', 1, { isLogAppendTime: true }),
+  changed: ensureTopic('changed', 3, {}),
+  deleted: ensureTopic('deleted', 1, {}),
+  large: ensureTopic('large', 1, { segmentSizeMax: 1 << 20 }),
+};
+
+/** @param {string} name @param {number} partitions @param {import('../../../../../ts/model/topic-settings.js').TopicSettings} settings */
+function ensureTopic(name, partitions, settings) {
+  const config = { ...common, ...settings };
+  return { ...must(directory.ensureTopic(name, partitions, config)), config };
+}
+
+const stores = Array.from({ length: shards }, (_, shard) => must(LogStore.open(directory.id, shard, clock)));
+let outstandingCount = 0;
+/** @type {import('../../../../../ts/native/log.js').LogEvents} */
+const events = {
+  appended({ partition, requestId, base, next, crc }) {
+    outstandingCount -= 1;
+    console.log(JSON.stringify({ ...named.get(`${requestId} ${partition}`), base, last: next - 1, crc }));
+  },
+  rejected: ({ code }) => fail(code),
+  done: () => {
+    outstandingCount -= 1;
+  },
+  controlFailed: (_partition, _requestId, { message }) => fail(message),
+  read: () => undefined,
+  found: () => undefined,
+  offline: (_by, reason) => fail(reason),
+};
+
+/**
+ * Topic and index of every partition, keyed by its shard (also used as the request id) and its handle.
+ * @type {Map<string, { topic: string, partition: number }>}
+ */
+const named = new Map();
+
+/** @param {keyof typeof topics} name @param {number} index */
+function partition(name, index) {
+  const { id, config } = topics[name];
+  const shard = must(directory.shardOf(id, index));
+  const store = stores[shard] ?? fail('no such shard');
+  const known = store.partitions().find((state) => state.topic === id && state.index === index)?.handle;
+  const leaderEpoch = directory.report.incarnation;
+  const handle = known ?? create(store, { topic: id, index, leaderEpoch, config });
+  named.set(`${shard} ${handle}`, { topic: name, partition: index });
+  return { store, shard, handle };
+}
+
+/** @param {import('../../../../../ts/native/log.js').LogStore} store @param {import('../../../../../ts/native/log.js').NewPartition} wanted */
+function create(store, wanted) {
+  const [handle] = must(store.createPartitions(0, [wanted]));
+  outstandingCount += 1;
+  waitForAll();
+  return handle ?? fail('no handle');
+}
+
+/** Waits for all outstanding operations, so that journal entries are in the order of this script. */
+function waitForAll() {
+  while (outstandingCount > 0) for (const store of stores) store.wait(events);
+}
+
+/** @param {ReturnType<typeof partition>} target @param {Uint8Array} bytes */
+function append({ store, shard, handle }, bytes) {
+  store.appendLarge(handle, shard, bytes);
+  outstandingCount += 1;
+  waitForAll();
+}
+
+/** @param {ReturnType<typeof partition>} target @param {import('../../../../../ts/native/log.js').PartitionOperation} operation */
+function control({ store, shard, handle }, operation, to = 0) {
+  store.control(handle, shard, operation, to);
+  outstandingCount += 1;
+  waitForAll();
+}
+
+/** @param {readonly string[]} values @param {import('../../../../../ts/wire/records/build.js').BatchOptions} [options] */
+function batch(values, options) {
+  const records = values.map((value, index) => ({
+    timestamp: 1_700_000_000_000 + index,
+    key: Buffer.from(`key ${index}`),
+    value: Buffer.from(value),
+    headers: [{ name: Buffer.from('header'), value: null }],
+  }));
+  const plan = new BatchPlan(records);
+  const bytes = new Uint8Array(plan.size);
+  plan.write(bytes, crc32c, options);
+  return bytes;
+}
+
+/** @param {number} size */
+function batchOfSize(size) {
+  const rest = batch(['x'.repeat(size / 2)]).length - size / 2;
+  return batch(['x'.repeat(size - rest)]);
+}
+
+/**
+ * Loads a golden batch as a producer would send it, with the base offset cleared. The CRC does not cover that field.
+ * @param {string} name
+ */
+function compressed(name) {
+  const bytes = readFileSync(new URL(`../../../../fixtures/record-batch/${name}.bin`, import.meta.url));
+  return bytes.fill(0, 0, 8);
+}
+
+/**
+ * A two-record batch from an idempotent producer (7 by default), starting at `sequence`.
+ * @param {number} sequence
+ */
+const fromProducer = (sequence, producerId = 7n) =>
+  batch([`sequence ${sequence}`, 'and one'], { producerId, producerEpoch: 1, baseSequence: sequence });
+
+function firstRun() {
+  for (const name of /** @type {(keyof typeof topics)[]} */ (Object.keys(topics))) {
+    for (let index = 0; index < topics[name].partitions; index++) partition(name, index);
+  }
+  for (let sequence = 0; sequence < 14; sequence += 2) append(partition('idempotent', 0), fromProducer(sequence));
+  append(partition('idempotent', 0), fromProducer(0, 8n));
+  // Direct appends write whole blocks, so the segment must end on a block boundary.
+  append(partition('large', 0), batchOfSize(4096));
+  for (const value of ['a', 'b']) append(partition('stamped', 0), batch([value]));
+  for (const store of stores) {
+    const failure = store.close(events);
+    if (failure !== undefined) fail(failure.message);
+  }
+  directory.close();
+}
+
+function lastRun() {
+  // Copy the files as recovery synced them. The appends below reach these segments only in the page cache.
+  cpSync(join(data, 'topics'), survivors, {
+    recursive: true,
+    filter: (path) => path.endsWith('topics') || path.includes(topics.synced.id),
+  });
+  for (const index of [0, 1, 0, 1]) {
+    append(partition('synced', index), batch(['only in the journal', 'x'.repeat(600)]));
+  }
+  for (const name of ['gzip', 'snappy', 'lz4', 'zstd', 'many']) {
+    append(partition('replicated', 0), compressed(name));
+  }
+  for (let sequence = 14; sequence < 20; sequence += 2) append(partition('idempotent', 0), fromProducer(sequence));
+  append(partition('stamped', 0), batch(['c', 'd']));
+  for (const letter of ['l', 'm']) append(partition('large', 0), batch([letter.repeat(40_000)]));
+  changeEverything();
+  process.kill(process.pid, 'SIGKILL');
+}
+
+function changeEverything() {
+  const [truncated, reset, switched] = [partition('changed', 0), partition('changed', 1), partition('changed', 2)];
+  const deleted = partition('deleted', 0);
+  for (let round = 0; round < 4; round++) append(truncated, batch([`${round}`, 'cut']));
+  control(truncated, 'truncate', 4);
+  control(truncated, 'log-start', 2);
+  append(reset, batch(['gone']));
+  control(reset, 'reset', 1000);
+  append(deleted, batch(['gone with its directory']));
+  control(deleted, 'delete');
+  append(switched, batch(['synced']));
+  control(switched, 'replicated');
+  append(switched, batch(['replicated']));
+  append(switched, batch(['replicated, and cut']));
+  // After a truncation, a partition accepts no more appends in the same epoch.
+  control(switched, 'truncate', 2);
+}
+
+/** @template T @param {import('../../../../../ts/model/result.js').Result<T, { message: string }>} result @returns {T} */
+function must(result) {
+  return result.ok ? result.value : fail(result.error.message);
+}
+
+/** @param {string} reason @returns {never} */
+function fail(reason) {
+  throw new Error(reason);
+}
+
+if (which === 'first') firstRun();
+else lastRun();

@@ -1,0 +1,256 @@
+import { expect, test } from 'vitest';
+import { Deadlines } from '../../../ts/gateway/deadlines.js';
+import { type Frame, frameOf } from '../../../ts/gateway/frame.js';
+import { Flow, SendBudget, type SocketWriter } from '../../../ts/gateway/subscriptions/backpressure.js';
+import { ReadScheduler } from '../../../ts/gateway/subscriptions/read-scheduler.js';
+import { ManualClock } from '../../support/gateway/memory-cluster.js';
+
+class Pipe implements SocketWriter {
+  buffered = 0;
+  isStalled = false;
+  readonly canSendFile = false;
+  writable = 0;
+  isTerminated = false;
+  wasNotified = false;
+  readonly flow: Flow;
+  readonly #sendBudget: SendBudget;
+
+  constructor(sendBudget: SendBudget) {
+    this.#sendBudget = sendBudget;
+    this.flow = new Flow(this, this);
+    sendBudget.open(this.flow);
+  }
+
+  onWritable(): void {
+    this.writable += 1;
+  }
+
+  onStalled(): void {
+    this.wasNotified = true;
+  }
+
+  send({ size }: Frame): void {
+    if (this.isStalled) this.buffered += size;
+  }
+
+  bufferedSize(): number {
+    return this.buffered;
+  }
+
+  follow(): void {
+    throw new Error('not used in this test');
+  }
+
+  unfollow(): void {
+    throw new Error('not used in this test');
+  }
+
+  terminate(): void {
+    this.isTerminated = true;
+    this.#sendBudget.close(this.flow);
+  }
+
+  drain(to: number): void {
+    this.buffered = to;
+    this.#sendBudget.onDrain(this.flow);
+  }
+}
+
+function harness(sizeMax = 10_000) {
+  const clock = new ManualClock();
+  const deadlines = new Deadlines(clock);
+  const sendBudget = new SendBudget({ sizeMax, roundSizeMax: 2_000, unreadSizeMax: 5_000, stallMsMin: 1_000 }, clock, deadlines);
+  return { clock, deadlines, sendBudget, pipe: () => new Pipe(sendBudget) };
+}
+
+test('keeps granting to a socket that drains, and stops for one that is blocked', () => {
+  const { sendBudget, pipe } = harness();
+  const [good, bad] = [pipe(), pipe()];
+  for (let round = 0; round < 50; round++) expect(sendBudget.grant(good.flow, 500)).toBe(true);
+  expect(sendBudget.used).toBeLessThanOrEqual(2_500);
+  bad.isStalled = true;
+  sendBudget.send(bad.flow, frameOf(new Uint8Array(700)));
+  expect([bad.flow.isBlocked, sendBudget.grant(bad.flow, 1), sendBudget.stalledCount]).toEqual([true, false, 1]);
+  bad.drain(300);
+  expect([bad.flow.isBlocked, bad.flow.charged, bad.writable]).toEqual([true, 300, 0]);
+  bad.drain(0);
+  expect([bad.flow.isBlocked, bad.flow.charged, bad.writable]).toEqual([false, 0, 1]);
+  expect(sendBudget.grant(bad.flow, 1)).toBe(true);
+});
+
+test('divides advance grants among live readers only, ignoring other connections', () => {
+  const { sendBudget, pipe } = harness(100_000);
+  for (let count = 0; count < 1_000; count++) pipe();
+  sendBudget.aheadCount = 2;
+  expect(sendBudget.aheadSize).toBe(2_000);
+  sendBudget.aheadCount = 20;
+  expect(sendBudget.aheadSize).toBe(1_250);
+});
+
+test('detects published bytes that are still buffered when the charge is refreshed', () => {
+  const { sendBudget, pipe } = harness();
+  const one = pipe();
+  expect(sendBudget.grant(one.flow, 1_500)).toBe(true);
+  one.buffered = 1_500;
+  expect(sendBudget.grant(one.flow, 1_000)).toBe(false);
+  expect([one.flow.isBlocked, sendBudget.used]).toEqual([true, 1_500]);
+});
+
+test('over budget, closes the longest-stalled connection, but only after the minimum stall time', () => {
+  const { clock, sendBudget, pipe } = harness();
+  const stalled = [pipe(), pipe(), pipe()];
+  for (const each of stalled) {
+    each.isStalled = true;
+    sendBudget.send(each.flow, frameOf(new Uint8Array(3_200)));
+    clock.advance(100);
+  }
+  // The first connection drains and stalls again, so the second has now been stalled longest.
+  stalled[0]?.drain(0);
+  if (stalled[0] !== undefined) sendBudget.send(stalled[0].flow, frameOf(new Uint8Array(3_100)));
+  const healthy = pipe();
+  const scheduler = new ReadScheduler(sendBudget, 4);
+  let read = 0;
+  const reader = {
+    needsRead: () => read === 0,
+    sizeMin: 0,
+    sizeWanted: () => 4_000,
+    read: () => {
+      read += 1;
+    },
+  };
+  scheduler.request(healthy.flow, reader);
+  clock.advance(600);
+  expect([read, stalled.map(({ isTerminated }) => isTerminated)]).toEqual([0, [false, false, false]]);
+  clock.advance(1_000);
+  expect([read, stalled.map(({ isTerminated }) => isTerminated)]).toEqual([1, [false, true, false]]);
+  expect(stalled.map(({ wasNotified }) => wasNotified)).toEqual([false, true, false]);
+  expect([sendBudget.terminatedCount, healthy.isTerminated]).toEqual([1, false]);
+});
+
+test('treats a client that reads only a trickle as stalled', () => {
+  const { clock, sendBudget, pipe } = harness(400_000);
+  const [slow, fast, other] = [pipe(), pipe(), pipe()];
+  for (const each of [slow, fast]) {
+    each.isStalled = true;
+    sendBudget.send(each.flow, frameOf(new Uint8Array(200_000)));
+  }
+  for (let round = 0; round < 12; round++) {
+    clock.advance(100);
+    slow.drain(slow.buffered - 1_000);
+    fast.drain(fast.buffered - 7_000);
+  }
+  expect(sendBudget.canSendResponse(other.flow, 200_000)).toBe(false);
+  clock.advance(100);
+  expect([slow.isTerminated, fast.isTerminated]).toEqual([true, false]);
+});
+
+test('responses to clients that stop reading count against the shared budget', () => {
+  const { clock, sendBudget, pipe } = harness();
+  const respond = ({ flow }: Pipe) => {
+    if (!sendBudget.canSendResponse(flow, 3_000)) return false;
+    sendBudget.send(flow, frameOf(new Uint8Array(3_000)));
+    return true;
+  };
+  const pipes = Array.from({ length: 10 }, pipe);
+  for (const each of pipes) each.isStalled = true;
+  expect(pipes.filter(respond)).toEqual(pipes.slice(0, 3));
+  expect(sendBudget.used).toBe(9_000);
+  clock.advance(900);
+  expect(sendBudget.terminatedCount).toBe(0);
+  // Once a connection has stalled long enough, a rejected response triggers its eviction, which frees space for the next.
+  clock.advance(200);
+  expect(pipes.slice(8).map(respond)).toEqual([false, false]);
+  clock.advance(200);
+  expect(pipes.filter(({ isTerminated }) => isTerminated)).toEqual(pipes.slice(0, 1));
+  expect(pipes.slice(8).map(respond)).toEqual([true, false]);
+});
+
+test('gives a healthy reader small grants under pressure, without closing stalled connections', () => {
+  const { clock, sendBudget, pipe } = harness(100_000);
+  const scheduler = new ReadScheduler(sendBudget, 4);
+  const sizes: number[] = [];
+  const readerOf = (each: Pipe) => {
+    let left = 20;
+    const reader = {
+      needsRead: () => left > 0,
+      sizeMin: 0,
+      sizeWanted: () => 60_000,
+      read: (size: number) => {
+        left = each.isStalled ? 0 : left - 1;
+        if (!each.isStalled) sizes.push(size);
+        sendBudget.endRead(each.flow);
+        // A read returns at least one batch, however small its grant.
+        sendBudget.send(each.flow, frameOf(new Uint8Array(Math.max(size, 1_500))));
+        scheduler.readEnded(each.flow);
+        if (left > 0) scheduler.request(each.flow, reader);
+      },
+    };
+    scheduler.request(each.flow, reader);
+  };
+  for (const each of Array.from({ length: 30 }, pipe)) {
+    each.isStalled = true;
+    readerOf(each);
+  }
+  readerOf(pipe());
+  clock.advance(5_000);
+  expect(sizes).toHaveLength(20);
+  expect(Math.min(...sizes)).toBeGreaterThanOrEqual(1_024);
+  expect([sendBudget.terminatedCount, sendBudget.used <= 100_000]).toEqual([0, true]);
+});
+
+test('wakes a waiting reader when more connections make the round size small enough to fit', () => {
+  const { clock, sendBudget, pipe } = harness();
+  const [stalled, healthy] = [pipe(), pipe()];
+  stalled.isStalled = true;
+  sendBudget.send(stalled.flow, frameOf(new Uint8Array(8_900)));
+  const sizes: number[] = [];
+  const reader = {
+    needsRead: () => sizes.length === 0,
+    sizeMin: 0,
+    sizeWanted: () => 4_000,
+    read: (size: number) => void sizes.push(size),
+  };
+  new ReadScheduler(sendBudget, 4).request(healthy.flow, reader);
+  clock.advance(100);
+  expect(sizes).toEqual([]);
+  pipe();
+  clock.advance(100);
+  expect([sizes, sendBudget.terminatedCount]).toEqual([[1_024], 0]);
+});
+
+test('schedules reads round-robin across connections and across the readers of one', () => {
+  const { sendBudget, pipe } = harness(1_000_000);
+  const scheduler = new ReadScheduler(sendBudget, 1);
+  const order: string[] = [];
+  const flows = { a: pipe().flow, b: pipe().flow };
+  const reader = (name: 'a' | 'b', part: number) => {
+    let left = 2;
+    const self = {
+      needsRead: () => left > 0,
+      sizeMin: 0,
+      sizeWanted: () => 10,
+      read: () => {
+        order.push(`${name}${part}`);
+        left -= 1;
+      },
+    };
+    return { self, more: () => left > 0 };
+  };
+  const readers = [reader('a', 1), reader('a', 2), reader('a', 3), reader('b', 1)];
+  const all = new Map(readers.map((each, index) => [index < 3 ? `a${index + 1}` : 'b1', each]));
+  for (const [index, { self }] of readers.entries()) scheduler.request(index < 3 ? flows.a : flows.b, self);
+  for (let at = 0; at < order.length; at++) {
+    const name = order[at] as string;
+    const flow = name.startsWith('a') ? flows.a : flows.b;
+    const again = all.get(name);
+    scheduler.readEnded(flow);
+    if (again?.more() === true) scheduler.request(flow, again.self);
+  }
+  expect(order).toHaveLength(8);
+  // A connection that lags on many partitions does not starve the other.
+  expect(order.indexOf('b1')).toBeLessThanOrEqual(1);
+  expect(order.lastIndexOf('b1')).toBeLessThanOrEqual(4);
+  expect(order.slice(0, 5).filter((name) => name.startsWith('a'))).toEqual([
+    ...new Set(order.slice(0, 5).filter((name) => name.startsWith('a'))),
+  ]);
+});

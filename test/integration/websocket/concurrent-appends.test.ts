@@ -1,0 +1,75 @@
+import { expect, test } from 'vitest';
+import { Deadlines } from '../../../ts/gateway/deadlines.js';
+import { Fetch, type Fetched } from '../../../ts/gateway/operations/fetch.js';
+import { type ListedOffsets, listOffsets } from '../../../ts/gateway/operations/list-offsets.js';
+import { Routing } from '../../../ts/gateway/routing.js';
+import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
+import { Tails } from '../../../ts/gateway/tails.js';
+import type { Offset } from '../../../ts/model/offset.js';
+import type { Failure, ReadResult, SubmitStatus } from '../../../ts/model/ports.js';
+import type { Result } from '../../../ts/model/result.js';
+import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
+import { MemoryShard } from '../../support/gateway/memory-shard.js';
+
+// Tests appends that happen while a request is in flight.
+
+function harness(shard = new MemoryShard()) {
+  const cluster = new MemoryCluster();
+  cluster.add('t', 1);
+  const routing = new Routing(cluster, [new ShardCalls(shard, { sizeMax: 1000, countMax: 10 })]);
+  const handle = cluster.topics.get('t')?.partitions[0]?.handle ?? -1;
+  const store = (size = 10, timestampMs = 0) => shard.store(handle, 1, new Uint8Array(size), timestampMs);
+  return { shard, routing, store, partition: shard.partition(handle) };
+}
+
+test('a timestamp lookup with no match returns an offset before any concurrent append', () => {
+  const { shard, routing, store } = harness();
+  for (let count = 0; count < 3; count++) store();
+  const results: Result<ListedOffsets, Failure>[] = [];
+  const request = { topic: 't', partitions: [0], at: { at: 'timestamp', timestampMs: 50 } } as const;
+  listOffsets(routing, request, (listed) => results.push(listed));
+  shard.runOne(0);
+  // Whatever this record's timestamp, a consumer that starts at the returned offset must read it.
+  store(10, 40);
+  shard.runAll();
+  expect(results).toMatchObject([{ ok: true, value: { offsets: [{ result: { ok: true, value: { offset: 3 } } }] } }]);
+});
+
+/** A shard that delays read results, so that more can be appended in between. */
+class LateReads extends MemoryShard {
+  readonly delayedResults: (() => void)[] = [];
+
+  override read(
+    handle: number,
+    offset: Offset,
+    sizeMax: number,
+    done: (result: Result<ReadResult, Failure>) => void,
+  ): SubmitStatus {
+    return super.read(handle, offset, sizeMax, (result) => this.delayedResults.push(() => done(result)));
+  }
+}
+
+test('a waiting fetch counts data appended during its read', () => {
+  const shard = new LateReads();
+  const { routing, store, partition } = harness(shard);
+  const fetch = new Fetch({ routing, tails: new Tails(), deadlines: new Deadlines(new ManualClock()), waitingMax: 10 });
+  const results: Result<Fetched, Failure>[] = [];
+  const where = { topic: 't', partition: 0, offset: 0 as Offset, topicId: undefined, leaderEpoch: undefined };
+  const completeRead = () => {
+    shard.runAll();
+    shard.delayedResults.shift()?.();
+    shard.runAll();
+  };
+  fetch.start({ ...where, sizeMax: 1000, sizeMin: 300, waitMs: 30_000 }, (fetched) => results.push(fetched));
+  completeRead();
+  // Without the batches in the tail, their size is unknown, so the fetch must read.
+  partition.tailHasBatches = false;
+  store(200);
+  shard.runAll();
+  partition.tailHasBatches = true;
+  store(100);
+  completeRead();
+  expect(results).toEqual([]);
+  completeRead();
+  expect(results).toMatchObject([{ ok: true, value: { batches: { size: 300 } } }]);
+});

@@ -1,0 +1,77 @@
+import { expect, test } from 'vitest';
+import { validateRecords } from '../../../ts/gateway/operations/record-validation.js';
+import type { RecordProcessor } from '../../../ts/model/ports.js';
+import { type ProduceRules, produceRulesOf } from '../../../ts/model/produce-rules.js';
+import { recordWork } from '../../../ts/native/codec.js';
+import { BatchPlan } from '../../../ts/wire/records/build.js';
+import { crc32c } from '../../../ts/wire/records/crc32c.js';
+import { layout } from '../../../ts/wire/records/layout.js';
+
+// Tests record-level validation. test/conformance/kcat.test.ts covers it through a real client with every codec.
+
+const compacted = produceRulesOf({ 'cleanup.policy': 'compact,delete' }, {});
+const now = 1_700_000_000_000;
+const recent = produceRulesOf({ 'message.timestamp.before.max.ms': '1000' }, {});
+const key = new TextEncoder().encode('key');
+
+const errorOf = (batch: Uint8Array, rules: ProduceRules, search: RecordProcessor = recordWork) =>
+  validateRecords(batch, rules, { rawWallMs: () => now }, search);
+
+const batchOf = (...keys: readonly (Uint8Array | null)[]) => batchWith(keys.map((each) => ({ timestamp: 1, key: each })));
+const batchAt = (...timestamps: readonly number[]) => batchWith(timestamps.map((timestamp) => ({ timestamp, key: null })));
+
+function batchWith(records: readonly { readonly timestamp: number; readonly key: Uint8Array | null }[]): Uint8Array {
+  const plan = new BatchPlan(records.map((record) => ({ ...record, value: null })));
+  const bytes = new Uint8Array(plan.size);
+  plan.write(bytes, crc32c);
+  return bytes;
+}
+
+function seal(batch: Uint8Array): Uint8Array {
+  const view = new DataView(batch.buffer, batch.byteOffset, batch.length);
+  view.setUint32(layout.crc, crc32c(batch.subarray(layout.attributes)));
+  return batch;
+}
+
+test('a compacted topic requires a key on every record, and accepts an empty key', () => {
+  expect(errorOf(batchOf(key, new Uint8Array(0)), compacted)).toBeUndefined();
+  expect(errorOf(batchOf(key, null, null), compacted)).toEqual({
+    error: 'invalid-batch',
+    message: 'record 1 has no key: a compacted topic cannot accept records without a key (cleanup.policy)',
+    recordIndex: 1,
+  });
+});
+
+test('rejects a record that is too old, wherever it is in the batch', () => {
+  expect(errorOf(batchAt(now, now - 1000, now), recent)).toBeUndefined();
+  expect(errorOf(batchAt(-1), recent)).toBeUndefined();
+  expect(errorOf(batchAt(now, now - 1001, now), recent)).toEqual({
+    error: 'invalid-timestamp',
+    message: 'record 1 has a timestamp older than message.timestamp.before.max.ms (1000) allows',
+    recordIndex: 1,
+  });
+});
+
+test('rejects unreadable records with the reason', () => {
+  const batch = batchOf(key);
+  batch[layout.headerSize] = 0x7e;
+  expect(errorOf(seal(batch), compacted)).toEqual({
+    error: 'invalid-batch',
+    message: 'the records cannot be read: record 0 ends inside a field',
+  });
+});
+
+test('leaves corrupt batches for the log to reject', () => {
+  const batch = batchOf(null);
+  batch[layout.headerSize] = 0x7e;
+  expect(errorOf(batch, compacted)).toBeUndefined();
+  expect(errorOf(batch.subarray(0, 20), compacted)).toBeUndefined();
+});
+
+test('does not read records for topics that need no validation', () => {
+  const mustNotBeCalled = () => {
+    throw new Error('records were read');
+  };
+  const work = { findWithoutKey: mustNotBeCalled, findOlderThan: mustNotBeCalled, recompress: mustNotBeCalled };
+  expect(errorOf(batchOf(null), produceRulesOf({}, {}), work)).toBeUndefined();
+});

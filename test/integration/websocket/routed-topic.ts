@@ -1,0 +1,11 @@
+import type { TopicId } from '../../../ts/model/ids.js';
+import type { PartitionRoute, TopicRoute } from '../../../ts/model/ports.js';
+import { produceRulesOf } from '../../../ts/model/produce-rules.js';
+
+/** Returns a single-partition topic with default settings, whose partition has the given shard handle. */
+export function routedTopic(handle: number): { readonly topic: TopicRoute; readonly route: PartitionRoute } {
+  const topicId = '0'.repeat(32) as TopicId;
+  const route: PartitionRoute = { topicId, partition: handle, shard: 0, handle, leaderEpoch: 1 };
+  const defaults = { durability: 'fsync', batchSizeMax: 1000, isLogAppendTime: false, rules: produceRulesOf({}, {}) } as const;
+  return { topic: { topicId, name: 't', ...defaults, partitions: [route] }, route };
+}

@@ -1,0 +1,587 @@
+import * as fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { Deadlines } from '../../../ts/gateway/deadlines.js';
+import { type Frame, frameOf } from '../../../ts/gateway/frame.js';
+import type { Start } from '../../../ts/gateway/operations/start.js';
+import { type RoutedPartition, Routing } from '../../../ts/gateway/routing.js';
+import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
+import { Flow, SendBudget, type SocketWriter } from '../../../ts/gateway/subscriptions/backpressure.js';
+import type { DelegationProgress, FeedDelegate } from '../../../ts/gateway/subscriptions/feed.js';
+import type { SubscriberEvent } from '../../../ts/gateway/subscriptions/ports.js';
+import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
+import { Tails } from '../../../ts/gateway/tails.js';
+import type { Offset } from '../../../ts/model/offset.js';
+import type { PartitionRoute, TopicRoute } from '../../../ts/model/ports.js';
+import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
+import { MemoryShard } from '../../support/gateway/memory-shard.js';
+
+// Model-based test of subscriptions. For any order of tails, shard responses, credit, full sockets and topic changes, each
+// subscriber must get every batch from its start offset once and in order, and never more than its credit allows.
+
+const frameSizeMax = 400;
+
+/** The largest batch (600 bytes) plus framing. One such frame may exceed the remaining budget. */
+const largestFrame = 700;
+
+interface Push {
+  readonly topicId: string;
+  readonly partition: number;
+  readonly base: number;
+  readonly next: number;
+  readonly size: number;
+  readonly count: number;
+}
+
+function encode(push: Push): Frame {
+  return frameOf(new TextEncoder().encode(JSON.stringify(push)));
+}
+
+class Client implements SocketWriter {
+  readonly channels = new Set<number>();
+  readonly flow: Flow;
+  readonly subscriptions: ConnectionSubscriptions;
+  readonly events: SubscriberEvent[] = [];
+  /** The model: the offset at which each partition's next push must start. `credit` tracks the remaining credit. */
+  readonly expected = new Map<number, number>();
+  topicId = '';
+  /** Whether it subscribes to all partitions, including future ones. */
+  readsAll = false;
+  credit = 0;
+  creditMax = Number.POSITIVE_INFINITY;
+  batchMax = 0;
+  buffered = 0;
+  isStalled = false;
+  readonly canSendFile = false;
+  isClosed = false;
+  state: 'new' | 'asked' | 'subscribed' | 'failed' | 'over' = 'new';
+  readonly #harness: Harness;
+
+  constructor(harness: Harness) {
+    this.#harness = harness;
+    this.flow = new Flow(this, this);
+    this.subscriptions = new ConnectionSubscriptions(harness.subscriptions, this.flow, this);
+    harness.sendBudget.open(this.flow);
+  }
+
+  onWritable(): void {
+    this.subscriptions.onWritable();
+  }
+
+  onStalled(): void {
+    // This test only needs to observe `terminate`.
+  }
+
+  subscribe(start: Start, credit: number, partitions: readonly number[], includesNew = false): void {
+    if (this.state !== 'new') return;
+    this.state = 'asked';
+    this.credit = credit;
+    this.readsAll = includesNew;
+    const named = partitions.map((partition) => ({ partition, start: undefined }));
+    const request = { id: 1, topic: 't', partitions: named, start, credit, includesNew };
+    this.subscriptions.subscribe(request, (result) => {
+      this.state = result.ok ? 'subscribed' : 'failed';
+      if (!result.ok) return;
+      this.topicId = result.value.topicId;
+      for (const { partition, offset } of result.value.partitions) this.expected.set(partition, offset);
+    });
+  }
+
+  onEvent({ detail, partition }: SubscriberEvent): void {
+    this.events.push({ detail, partition, subscriptionId: 1, topicId: '' as never });
+    if (detail.kind === 'deleted') this.state = 'over';
+    else if (detail.kind === 'failed') {
+      this.expected.delete(partition);
+      this.readsAll = false;
+    } else {
+      if (detail.kind === 'added') expect(this.expected.has(partition)).toBe(false);
+      // An event right after the subscribe response explains why its offset differs from the requested one.
+      const known = this.expected.get(partition);
+      if (detail.kind === 'history-lost' && known !== detail.offset) expect(detail.wanted).toBe(known ?? detail.wanted);
+      if (detail.kind === 'history-lost') expect(detail.offset).toBeGreaterThan(detail.wanted);
+      if (detail.kind === 'renewed') this.renewed.add(partition);
+      this.expected.set(partition, detail.offset);
+    }
+  }
+
+  readonly renewed = new Set<number>();
+
+  send({ parts }: Frame): void {
+    const frame = JSON.parse(Buffer.concat(parts).toString()) as Push;
+    expect(this.state).toBe('subscribed');
+    const expected = this.expected.get(frame.partition);
+    expect(expected).toBeDefined();
+    // The first batch may start before the requested offset. There must be no gaps or duplicates.
+    expect(frame.base).toBeLessThanOrEqual(expected ?? 0);
+    expect(frame.next).toBeGreaterThan(expected ?? 0);
+    if (!this.#isFirst(frame.partition)) expect(frame.base).toBe(expected);
+    this.#seen.add(frame.partition);
+    this.expected.set(frame.partition, frame.next);
+    this.#pay(frame);
+    if (this.isStalled) this.buffered += frame.size + 96;
+  }
+
+  readonly #seen = new Set<number>();
+
+  #isFirst(partition: number): boolean {
+    return !this.#seen.has(partition);
+  }
+
+  #pay({ size, count }: Push): void {
+    expect(this.credit).toBeGreaterThan(0);
+    if (count > 1) expect(size).toBeLessThanOrEqual(Math.max(this.credit, 0));
+    this.credit -= size;
+  }
+
+  bufferedSize(): number {
+    return this.buffered;
+  }
+
+  follow(channel: number): void {
+    expect(this.channels.has(channel)).toBe(false);
+    this.channels.add(channel);
+  }
+
+  unfollow(channel: number): void {
+    expect(this.channels.delete(channel)).toBe(true);
+  }
+
+  stall(isStalled: boolean): void {
+    this.isStalled = isStalled;
+    if (isStalled || this.buffered === 0 || this.isClosed) return;
+    this.buffered = 0;
+    this.#harness.sendBudget.onDrain(this.flow);
+  }
+
+  addCredit(size: number): void {
+    this.credit += size;
+    this.subscriptions.addCredit(1, size);
+  }
+
+  terminate(): void {
+    this.close();
+    this.#harness.terminatedCount += 1;
+  }
+
+  close(): void {
+    if (this.isClosed) return;
+    this.isClosed = true;
+    this.state = 'over';
+    this.subscriptions.close();
+    this.#harness.sendBudget.close(this.flow);
+  }
+}
+
+interface Delegation {
+  readonly routed: RoutedPartition;
+  next: number;
+  grantedSize: number;
+  isClosed: boolean;
+  size: number;
+  pushes: number;
+}
+
+/** Simulates the native feed delegate, which publishes stored batches immediately, before any tail reports them. */
+class FakeDelegate implements FeedDelegate {
+  readonly sizeMin = 50;
+  readonly #harness: Harness;
+  readonly #delegation = new Map<number, Delegation>();
+
+  constructor(harness: Harness) {
+    this.#harness = harness;
+  }
+
+  takeOver(routed: RoutedPartition, channel: number, next: Offset, grantedSize: number): boolean {
+    const { shard, tails } = this.#harness;
+    if (shard.partition(routed.route.handle).end !== next || !tails.hasOneFollower(routed)) return false;
+    expect(this.#delegation.has(channel)).toBe(false);
+    this.#delegation.set(channel, { routed, next, grantedSize, isClosed: false, size: 0, pushes: 0 });
+    this.#harness.delegations += 1;
+    return true;
+  }
+
+  recall(channel: number): DelegationProgress | undefined {
+    const delegation = this.#delegation.get(channel);
+    if (delegation === undefined) return undefined;
+    this.#delegation.delete(channel);
+    const { next, size, pushes } = delegation;
+    const { ends } = this.#harness.shard.partition(delegation.routed.route.handle);
+    return { ...ends, next: offsetOf(next), size, pushes, deliveries: pushes };
+  }
+
+  onStored(handle: number): void {
+    for (const [channel, delegation] of this.#delegation)
+      if (delegation.routed.route.handle === handle) this.#push(channel, delegation);
+  }
+
+  #push(channel: number, delegation: Delegation): void {
+    const { topic, route } = delegation.routed;
+    const stored = this.#harness.shard.partition(route.handle);
+    while (!delegation.isClosed && delegation.next < stored.end) {
+      const batch = stored.batches.find(({ base }) => base === delegation.next);
+      const size = batch?.bytes.length ?? 0;
+      delegation.isClosed =
+        batch === undefined || !stored.tailHasBatches || size > Math.min(delegation.grantedSize, frameSizeMax);
+      if (batch === undefined || delegation.isClosed) break;
+      const { base, next } = batch;
+      this.#harness.publish(channel, encode({ topicId: topic.topicId, partition: route.partition, base, next, size, count: 1 }));
+      delegation.next = next;
+      delegation.grantedSize -= size;
+      delegation.size += size;
+      delegation.pushes += 1;
+    }
+    if (delegation.isClosed || delegation.grantedSize < this.sizeMin)
+      queueMicrotask(() => this.#harness.subscriptions.onRecallRequested(channel));
+  }
+}
+
+class Harness {
+  readonly delegate = new FakeDelegate(this);
+  delegations = 0;
+  readonly clock = new ManualClock();
+  readonly cluster = new MemoryCluster();
+  readonly shard = new MemoryShard();
+  readonly deadlines = new Deadlines(this.clock);
+  readonly sendBudget: SendBudget;
+  readonly subscriptions: Subscriptions;
+  readonly tails = new Tails();
+  readonly clients: Client[] = [];
+  terminatedCount = 0;
+  publishes = 0;
+  #batchNumber = 0;
+
+  constructor(options: {
+    readonly partitions: number;
+    readonly budget: number;
+    readonly directMax: number;
+    readonly round: number;
+    readonly isDelegated: boolean;
+  }) {
+    this.cluster.add('t', options.partitions);
+    const calls = new ShardCalls(this.shard, { sizeMax: 1 << 20, countMax: 1000 });
+    const settings = { sizeMax: options.budget, roundSizeMax: options.round, stallMsMin: 1000, unreadSizeMax: 1000 };
+    this.sendBudget = new SendBudget(settings, this.clock, this.deadlines);
+    this.subscriptions = new Subscriptions({
+      routing: new Routing(this.cluster, [calls]),
+      tails: this.tails,
+      sendBudget: this.sendBudget,
+      deadlines: this.deadlines,
+      limits: { subscriptionsMax: 10, partitionsMax: 100, creditMax: Number.MAX_SAFE_INTEGER, readsMax: 3 },
+      countCaughtUp: () => undefined,
+      feeds: {
+        frameSizeMax,
+        directMax: options.directMax,
+        countPublished: () => undefined,
+        frame: ({ topic, route }, { base, next, size, parts }) =>
+          encode({ topicId: topic.topicId, partition: route.partition, base, next, size, count: parts.length }),
+        publish: (channel, frame) => this.publish(channel, frame),
+        delegate: options.isDelegated ? this.delegate : undefined,
+      },
+    });
+    this.cluster.onChange((changed) => this.subscriptions.onTopicsChanged(changed.map(({ name }) => name)));
+  }
+
+  publish(channel: number, frame: Frame): void {
+    this.publishes += 1;
+    for (const client of this.clients) if (client.channels.has(channel)) client.send(frame);
+  }
+
+  client(): Client {
+    const client = new Client(this);
+    this.clients.push(client);
+    return client;
+  }
+
+  handle(partition: number): number | undefined {
+    const routes = this.cluster.topics.get('t')?.partitions ?? [];
+    return routes[partition % Math.max(1, routes.length)]?.handle;
+  }
+
+  store(partition: number, records: number, size: number): void {
+    const handle = this.handle(partition);
+    if (handle === undefined) return;
+    this.shard.store(handle, records, new Uint8Array(size).fill(this.#batchNumber++));
+    this.delegate.onStored(handle);
+  }
+
+  /** Runs everything that is pending. */
+  async settle(): Promise<void> {
+    for (let round = 0; round < 200; round++) {
+      this.shard.runAll();
+      await flushMicrotasks();
+      this.clock.advance(120);
+      if (this.shard.pending.length === 0 && round > 10) return;
+    }
+  }
+}
+
+/** Runs pending microtasks. */
+async function flushMicrotasks(): Promise<void> {
+  for (let round = 0; round < 4; round++) await undefined;
+}
+
+const offsetOf = (value: number) => value as Offset;
+const start = fc.oneof(
+  fc.constantFrom<Start>({ at: 'beginning' }, { at: 'end' }),
+  fc.nat(20).map((offset): Start => ({ at: 'offset', offset: offsetOf(offset) })),
+  fc
+    .nat(20)
+    .map((offset): Start => ({ at: 'position', position: { topicId: undefined, offset: offsetOf(offset), leaderEpoch: 1 } })),
+);
+
+type Step = (harness: Harness) => void;
+const clientIndex = fc.nat(5);
+const clientAt = (harness: Harness, index: number) => harness.clients[index % Math.max(1, harness.clients.length)];
+
+const step: fc.Arbitrary<{ text: string; step: Step }> = fc.oneof(
+  {
+    weight: 8,
+    arbitrary: fc
+      .tuple(fc.nat(3), fc.integer({ min: 1, max: 4 }), fc.integer({ min: 1, max: 600 }))
+      .map(([partition, records, size]) => ({
+        text: `store ${partition} ${records} ${size}`,
+        step: (harness: Harness) => harness.store(partition, records, size),
+      })),
+  },
+  {
+    weight: 12,
+    arbitrary: fc.nat(20).map((at) => ({ text: `run ${at}`, step: (harness: Harness) => harness.shard.runOne(at) })),
+  },
+  { weight: 2, arbitrary: fc.constant({ text: 'run all', step: (harness: Harness) => harness.shard.runAll() }) },
+  {
+    weight: 3,
+    arbitrary: fc
+      .tuple(start, fc.integer({ min: 0, max: 1500 }), fc.uniqueArray(fc.nat(1), { maxLength: 2 }), fc.boolean())
+      .map(([from, credit, partitions, includesNew]) => ({
+        text: `subscribe ${JSON.stringify(from)} ${credit} [${partitions}] ${includesNew}`,
+        step: (harness: Harness) =>
+          harness.clients.length < 6 && harness.client().subscribe(from, credit, partitions, includesNew),
+      })),
+  },
+  {
+    weight: 6,
+    arbitrary: fc.tuple(clientIndex, fc.integer({ min: 1, max: 1500 })).map(([index, size]) => ({
+      text: `credit ${index} ${size}`,
+      step: (harness: Harness) => clientAt(harness, index)?.addCredit(size),
+    })),
+  },
+  {
+    weight: 4,
+    arbitrary: fc.tuple(clientIndex, fc.boolean()).map(([index, isStalled]) => ({
+      text: `stall ${index} ${isStalled}`,
+      step: (harness: Harness) => clientAt(harness, index)?.stall(isStalled),
+    })),
+  },
+  {
+    weight: 1,
+    arbitrary: clientIndex.map((index) => ({
+      text: `close ${index}`,
+      step: (harness: Harness) => clientAt(harness, index)?.close(),
+    })),
+  },
+  {
+    weight: 1,
+    arbitrary: clientIndex.map((index) => ({
+      text: `unsubscribe ${index}`,
+      step: (harness: Harness) => {
+        const client = clientAt(harness, index);
+        if (client?.state === 'subscribed' && client.subscriptions.unsubscribe(1)) client.state = 'over';
+      },
+    })),
+  },
+  {
+    weight: 1,
+    arbitrary: fc.tuple(fc.nat(1), fc.boolean()).map(([partition, hasBatches]) => ({
+      text: `forget ${partition} ${hasBatches}`,
+      step: (harness: Harness) => setTailHasBatches(harness, partition, hasBatches),
+    })),
+  },
+  {
+    weight: 1,
+    arbitrary: fc
+      .boolean()
+      .map((isFull) => ({ text: `full ${isFull}`, step: (harness: Harness) => harness.shard.setFull(isFull) })),
+  },
+  {
+    weight: 1,
+    arbitrary: fc.tuple(fc.nat(1), fc.nat(30)).map(([partition, upTo]) => ({
+      text: `trim ${partition} ${upTo}`,
+      step: (harness: Harness) => trim(harness, partition, upTo),
+    })),
+  },
+  {
+    weight: 1,
+    arbitrary: fc
+      .integer({ min: 1, max: 3000 })
+      .map((ms) => ({ text: `time ${ms}`, step: (harness: Harness) => harness.clock.advance(ms) })),
+  },
+  {
+    weight: 1,
+    arbitrary: fc.constantFrom('overloaded' as const, 'not-leader' as const, undefined, undefined).map((error) => ({
+      text: `reads fail ${error}`,
+      step: (harness: Harness) => {
+        harness.shard.readFailure = error === undefined ? undefined : { error };
+      },
+    })),
+  },
+  {
+    weight: 1,
+    arbitrary: fc.integer({ min: 1, max: 2 }).map((partitions) => ({
+      text: `recreate ${partitions}`,
+      step: (harness: Harness) => harness.cluster.recreate('t', partitions),
+    })),
+  },
+  { weight: 3, arbitrary: fc.constant({ text: 'grow', step: (harness: Harness) => harness.cluster.grow('t', 3) }) },
+);
+
+function setTailHasBatches(harness: Harness, partition: number, hasBatches: boolean): void {
+  const handle = harness.handle(partition);
+  if (handle !== undefined) harness.shard.partition(handle).tailHasBatches = hasBatches;
+}
+
+/** Simulates retention, which removes whole batches. */
+function trim(harness: Harness, partition: number, upTo: number): void {
+  const handle = harness.handle(partition);
+  if (handle === undefined) return;
+  const kept = harness.shard.partition(handle);
+  kept.batches = kept.batches.filter((batch, index) => index === kept.batches.length - 1 || batch.next > upTo);
+  kept.logStart = Math.max(kept.logStart, kept.batches[0]?.base ?? kept.logStart);
+}
+
+function missing(harness: Harness, client: Client): number {
+  let size = 0;
+  for (const [partition, next] of client.expected) {
+    const handle = harness.handle(partition);
+    const batches = handle === undefined ? [] : harness.shard.partition(handle).batches;
+    for (const batch of batches) if (batch.next > next) size += batch.bytes.length;
+  }
+  return size;
+}
+
+async function check(harness: Harness): Promise<void> {
+  harness.shard.free();
+  harness.shard.readFailure = undefined;
+  for (const client of harness.clients) client.stall(false);
+  await harness.settle();
+  // Grant exactly the credit needed, so that any credit lost by the gateway fails the test.
+  for (const client of harness.clients)
+    if (client.state === 'subscribed') client.addCredit(Math.max(1, missing(harness, client) - client.credit));
+  await harness.settle();
+  for (const client of harness.clients) {
+    if (client.state !== 'subscribed') continue;
+    const all = harness.cluster.topics.get('t')?.partitions ?? [];
+    if (client.readsAll) expect(client.expected.size).toBe(all.length);
+    for (const [partition, next] of client.expected) {
+      const handle = harness.handle(partition);
+      expect([partition, next]).toEqual([partition, handle === undefined ? next : harness.shard.partition(handle).end]);
+    }
+  }
+  for (const client of harness.clients) client.close();
+  expect([harness.subscriptions.count, harness.sendBudget.used, [...harness.subscriptions.feeds].length]).toEqual([0, 0, 0]);
+  await harness.settle();
+  expect([
+    harness.tails.count,
+    harness.sendBudget.stalledCount,
+    harness.sendBudget.aheadCount,
+    harness.subscriptions.readScheduler.reads,
+  ]).toEqual([0, 0, 0, 0]);
+}
+
+const options = fc.record({
+  partitions: fc.integer({ min: 1, max: 2 }),
+  budget: fc.constantFrom(700, 5000, 1e6),
+  directMax: fc.constantFrom(0, 2),
+  round: fc.constantFrom(300, 4000),
+  isDelegated: fc.boolean(),
+});
+
+test('every subscriber gets every batch from its start offset once, in order and within its credit', async () => {
+  let delegations = 0;
+  const steps = fc.array(step, { minLength: 1, maxLength: 120, size: 'max' });
+  const property = fc.asyncProperty(options, steps, async (chosen, scenario) => {
+    const harness = new Harness(chosen);
+    for (const each of scenario) {
+      each.step(harness);
+      await flushMicrotasks();
+      const unsent = harness.clients.reduce((sum, { buffered, isClosed }) => sum + (isClosed ? 0 : buffered), 0);
+      expect(unsent).toBeLessThanOrEqual(chosen.budget + largestFrame);
+    }
+    await check(harness);
+    delegations += harness.delegations;
+  });
+  await fc.assert(property, { numRuns: Number(process.env['SUBSCRIPTION_RUNS'] ?? 1500) });
+  expect(delegations).toBeGreaterThan(0);
+});
+
+test('concurrent catch-up reads exceed the budget by one batch in total, not by one each', async () => {
+  const harness = new Harness({ partitions: 1, budget: 700, directMax: 0, round: 300, isDelegated: false });
+  harness.store(0, 1, 400);
+  for (const client of [harness.client(), harness.client(), harness.client()]) {
+    client.stall(true);
+    client.subscribe({ at: 'beginning' }, 1500, [0]);
+  }
+  const { pending } = harness.shard;
+  for (let others = 0; others >= 0; others = pending.findIndex(({ kind }) => kind !== 'read')) {
+    harness.shard.runOne(others);
+    await flushMicrotasks();
+  }
+  // A reader is waiting for budget, so all charges are refreshed while the in-flight reads are not in any buffer yet.
+  harness.clock.advance(100);
+  await flushMicrotasks();
+  harness.shard.runAll();
+  await flushMicrotasks();
+  const unsent = harness.clients.reduce((sum, { buffered }) => sum + buffered, 0);
+  expect([unsent > 0, unsent <= 700 + largestFrame]).toEqual([true, true]);
+  await check(harness);
+});
+
+test('accepts a start offset that the client learned before the gateway did', () => {
+  const harness = new Harness({ partitions: 1, budget: 1e6, directMax: 0, round: 4000, isDelegated: false });
+  harness.client().subscribe({ at: 'end' }, 1000, [0]);
+  harness.settle();
+  harness.store(0, 3, 30);
+  const late = harness.client();
+  late.subscribe({ at: 'offset', offset: offsetOf(3) }, 1000, [0]);
+  harness.settle();
+  expect([late.state, late.expected.get(0), late.events]).toEqual(['subscribed', 3, []]);
+});
+
+test('does not restart a failed partition when the topic changes', async () => {
+  const harness = new Harness({ partitions: 2, budget: 1e6, directMax: 0, round: 4000, isDelegated: false });
+  harness.store(0, 1, 30);
+  harness.shard.readFailure = { error: 'corrupt-log' };
+  const client = harness.client();
+  client.subscribe({ at: 'beginning' }, 1000, [], true);
+  await harness.settle();
+  harness.shard.readFailure = undefined;
+  harness.cluster.grow('t', 3);
+  await harness.settle();
+  const eventNames = () => client.events.map(({ detail, partition }) => `${detail.kind} ${partition}`);
+  expect(eventNames()).toEqual(['failed 0', 'added 2']);
+  // A recreated topic has new partitions, so the failure no longer applies.
+  harness.cluster.recreate('t', 3);
+  await harness.settle();
+  expect(eventNames().slice(2).sort()).toEqual(['added 0', 'renewed 1', 'renewed 2']);
+});
+
+test('an offline partition does not block the others, and is added once it is online', async () => {
+  const harness = new Harness({ partitions: 2, budget: 1e6, directMax: 0, round: 4000, isDelegated: false });
+  const routed = harness.cluster.topics.get('t') as TopicRoute;
+  const [first, second] = routed.partitions as [PartitionRoute, PartitionRoute];
+  const unserved = { ...second, handle: -1, offlineReason: { error: 'disk-full' } as const };
+  harness.cluster.topics.set('t', { ...routed, partitions: [first, unserved] });
+  const subscribe = (partitions: readonly number[], includesNew: boolean) => {
+    const client = harness.client();
+    client.subscribe({ at: 'beginning' }, 1000, partitions, includesNew);
+    return client;
+  };
+  const all = subscribe([0], true);
+  // Subscriptions that list the partition, or that do not include new ones, must fail instead of waiting for it.
+  const others = [subscribe([1], true), subscribe([], false)];
+  await harness.settle();
+  expect([all.state, [...all.expected.keys()]]).toEqual(['subscribed', [0]]);
+  expect(others.map(({ state }) => state)).toEqual(['failed', 'failed']);
+  harness.cluster.topics.set('t', routed);
+  harness.cluster.grow('t', 2);
+  await harness.settle();
+  expect(all.events.map(({ detail, partition }) => `${detail.kind} ${partition}`)).toEqual(['added 1']);
+});

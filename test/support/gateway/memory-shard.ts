@@ -1,0 +1,290 @@
+import type { Offset } from '../../../ts/model/offset.js';
+import type {
+  Appended,
+  AppendSubmitStatus,
+  Batches,
+  Durability,
+  Failure,
+  FoundOffset,
+  HeldBatches,
+  HeldRange,
+  HeldRead,
+  KnownProducer,
+  LargerBatch,
+  PartitionDescription,
+  PartitionOffsets,
+  ReadResult,
+  ShardPort,
+  SubmitStatus,
+  Tail,
+} from '../../../ts/model/ports.js';
+import { failed, ok, type Result } from '../../../ts/model/result.js';
+import { layout } from '../../../ts/wire/records/layout.js';
+
+// An in-memory shard for tests. Calls complete only when the test runs them, in any order.
+
+export interface StoredBatch {
+  readonly base: number;
+  readonly next: number;
+  readonly leaderEpoch: number;
+  readonly timestampMs: number;
+  readonly bytes: Uint8Array;
+}
+
+export class MemoryPartition {
+  batches: StoredBatch[] = [];
+  logStart = 0;
+  leaderEpoch = 1;
+  durability: Durability = 'fsync';
+  /** If false, tails omit their batches, as if those had been evicted from memory. */
+  tailHasBatches = true;
+  /** Base offset of a batch that fails to read as corrupt. */
+  damaged: number | undefined;
+  watcher: ((tail: Tail) => void) | undefined;
+  /** The offset up to which the watcher has been notified. */
+  notifiedEnd = 0;
+
+  get end(): number {
+    return this.batches.at(-1)?.next ?? this.logStart;
+  }
+
+  get ends(): PartitionOffsets {
+    return { logStart: this.logStart as Offset, highWatermark: this.end as Offset };
+  }
+}
+
+function batchesOf(stored: readonly StoredBatch[]): Batches {
+  const [first] = stored;
+  const last = stored.at(-1);
+  if (first === undefined || last === undefined) throw new Error('no batches');
+  return {
+    parts: stored.map(({ bytes }) => bytes.slice()),
+    size: stored.reduce((sum, { bytes }) => sum + bytes.length, 0),
+    base: first.base as Offset,
+    next: last.next as Offset,
+    leaderEpoch: last.leaderEpoch,
+  };
+}
+
+export interface Pending {
+  readonly kind: string;
+  run(): void;
+}
+
+export class MemoryShard implements ShardPort {
+  readonly partitions = new Map<number, MemoryPartition>();
+  readonly pending: Pending[] = [];
+  /** Called when a call is added to `pending`. */
+  onPending: () => void = () => undefined;
+  isFull = false;
+  /** Handles of partitions whose appends return `held`. */
+  readonly held = new Set<number>();
+  isClosed = false;
+  /** If set, every append fails with this. */
+  appendFailure: Failure | undefined;
+  /** If set, every read fails with this. */
+  readFailure: Failure | undefined;
+  #spaceCallbacks: (() => void)[] = [];
+
+  partition(handle: number): MemoryPartition {
+    let partition = this.partitions.get(handle);
+    if (partition === undefined) {
+      partition = new MemoryPartition();
+      this.partitions.set(handle, partition);
+    }
+    return partition;
+  }
+
+  setFull(isFull: boolean): void {
+    if (isFull) this.isFull = true;
+    else this.free();
+  }
+
+  /** Clears the full state and wakes the callers waiting for space. */
+  free(): void {
+    this.isFull = false;
+    const spaceCallbacks = this.#spaceCallbacks;
+    this.#spaceCallbacks = [];
+    for (const callback of spaceCallbacks) callback();
+  }
+
+  /** Appends a batch directly, as if another producer had written it. */
+  store(handle: number, records: number, bytes: Uint8Array, timestampMs = 0): StoredBatch {
+    const partition = this.partition(handle);
+    const base = partition.end;
+    const { leaderEpoch } = partition;
+    const batch = { base, next: base + records, leaderEpoch, timestampMs, bytes };
+    partition.batches.push(batch);
+    this.notifyTail(handle);
+    return batch;
+  }
+
+  notifyTail(handle: number): void {
+    const partition = this.partition(handle);
+    if (partition.watcher === undefined) return;
+    this.#later('tail', () => {
+      const { watcher, notifiedEnd, end } = partition;
+      if (watcher === undefined || notifiedEnd === end) return;
+      const newBatches = partition.batches.filter(({ base }) => base >= notifiedEnd);
+      partition.notifiedEnd = end;
+      if (!partition.tailHasBatches || newBatches.length === 0) return watcher(partition.ends);
+      const batches = batchesOf(newBatches);
+      watcher({ ...partition.ends, batches, held: () => heldOf(batches) });
+    });
+  }
+
+  append(handle: number, batch: Uint8Array, done: (result: Result<Appended, Failure>) => void): AppendSubmitStatus {
+    if (this.isClosed) return 'closed';
+    if (this.held.has(handle)) return 'held';
+    if (this.isFull) return 'full';
+    const bytes = batch.slice();
+    this.#later('append', () => done(this.#append(handle, bytes)));
+    return 'taken';
+  }
+
+  #append(handle: number, bytes: Uint8Array): Result<Appended, Failure> {
+    if (this.appendFailure !== undefined) return failed(this.appendFailure);
+    if (bytes.length < layout.headerSize || bytes[layout.magic] !== 2) return failed({ error: 'corrupt-batch' });
+    const partition = this.partition(handle);
+    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    view.setBigInt64(layout.baseOffset, BigInt(partition.end));
+    view.setInt32(layout.leaderEpoch, partition.leaderEpoch);
+    const timestampMs = Number(view.getBigInt64(layout.maxTimestamp));
+    const stored = this.store(handle, view.getInt32(layout.lastOffsetDelta) + 1, bytes, timestampMs);
+    return ok({
+      base: stored.base as Offset,
+      next: stored.next as Offset,
+      leaderEpoch: stored.leaderEpoch,
+      logStart: partition.logStart as Offset,
+      timestampMs,
+      durability: partition.durability,
+      isDuplicate: false,
+    });
+  }
+
+  read(handle: number, offset: Offset, sizeMax: number, done: (result: Result<ReadResult, Failure>) => void): SubmitStatus {
+    return this.#call('read', () => done(this.#read(this.partition(handle), offset, sizeMax)));
+  }
+
+  hold(
+    handle: number,
+    { offset, sizeMax }: HeldRange,
+    done: (result: Result<HeldRead | LargerBatch, Failure>) => void,
+  ): SubmitStatus {
+    return this.#call('hold', () => {
+      const read = this.#read(this.partition(handle), offset, sizeMax);
+      if (!read.ok) return done(read);
+      const { logStart, highWatermark, batches } = read.value;
+      if (batches !== undefined && batches.size > sizeMax) return done(ok({ sizeNeeded: batches.size }));
+      const held = batches === undefined ? undefined : heldOf(batches);
+      done(ok({ logStart, highWatermark, batches: held }));
+    });
+  }
+
+  #read(partition: MemoryPartition, offset: number, sizeMax: number): Result<ReadResult, Failure> {
+    if (this.readFailure !== undefined) return failed(this.readFailure);
+    if (offset < partition.logStart || offset > partition.end) return failed({ error: 'offset-out-of-range' });
+    const taken: StoredBatch[] = [];
+    let size = 0;
+    for (const batch of partition.batches) {
+      if (batch.next <= offset) continue;
+      if (taken.length > 0 && (batch.base === partition.damaged || size + batch.bytes.length > sizeMax)) break;
+      if (batch.base === partition.damaged) {
+        return failed({ error: 'corrupt-log', message: `the batch of offset ${batch.base} is damaged` });
+      }
+      taken.push(batch);
+      size += batch.bytes.length;
+    }
+    return ok(taken.length === 0 ? partition.ends : { ...partition.ends, batches: batchesOf(taken) });
+  }
+
+  find(handle: number, timestampMs: number, done: (result: Result<FoundOffset | undefined, Failure>) => void): SubmitStatus {
+    return this.#call('find', () => {
+      const found = this.partition(handle).batches.find((batch) => batch.timestampMs >= timestampMs);
+      if (found === undefined) return done(ok(undefined));
+      done(ok({ offset: found.base as Offset, timestampMs: found.timestampMs, leaderEpoch: found.leaderEpoch }));
+    });
+  }
+
+  epochEnd(
+    handle: number,
+    leaderEpoch: number,
+    done: (result: Result<{ readonly leaderEpoch: number; readonly end: Offset }, Failure>) => void,
+  ): SubmitStatus {
+    return this.#call('epochEnd', () => {
+      const last = this.partition(handle).batches.findLast((batch) => batch.leaderEpoch <= leaderEpoch);
+      done(ok({ leaderEpoch: last?.leaderEpoch ?? 0, end: (last?.next ?? this.partition(handle).logStart) as Offset }));
+    });
+  }
+
+  describe(handle: number, done: (result: Result<PartitionDescription, Failure>) => void): SubmitStatus {
+    return this.#call('describe', () => {
+      const partition = this.partition(handle);
+      const size = partition.batches.reduce((sum, { bytes }) => sum + bytes.length, 0);
+      done(ok({ ...partition.ends, leaderEpoch: partition.leaderEpoch, size, segmentsCount: 1 }));
+    });
+  }
+
+  raiseLogStart(handle: number, to: Offset | undefined, done: (result: Result<Offset, Failure>) => void): SubmitStatus {
+    return this.#call('raiseLogStart', () => {
+      const partition = this.partition(handle);
+      const start = to ?? partition.end;
+      if (start > partition.end) return done(failed({ error: 'offset-out-of-range' }));
+      partition.logStart = Math.max(partition.logStart, start);
+      done(ok(partition.logStart as Offset));
+    });
+  }
+
+  producers(_handle: number, done: (result: Result<readonly KnownProducer[], Failure>) => void): SubmitStatus {
+    return this.#call('producers', () => done(ok([])));
+  }
+
+  watch(handle: number, tail: (tail: Tail) => void, done: (result: Result<PartitionOffsets, Failure>) => void): SubmitStatus {
+    return this.#call('watch', () => {
+      const partition = this.partition(handle);
+      if (partition.watcher !== undefined) throw new Error('a partition is watched twice');
+      partition.watcher = tail;
+      partition.notifiedEnd = partition.end;
+      done(ok(partition.ends));
+    });
+  }
+
+  unwatch(handle: number): void {
+    this.partition(handle).watcher = undefined;
+  }
+
+  onSpace(callback: () => void): void {
+    this.#spaceCallbacks.push(callback);
+  }
+
+  #call(kind: string, run: () => void): SubmitStatus {
+    if (this.isClosed) return 'closed';
+    if (this.isFull) return 'full';
+    this.#later(kind, run);
+    return 'taken';
+  }
+
+  #later(kind: string, run: () => void): void {
+    this.pending.push({ kind, run });
+    this.onPending();
+  }
+
+  /** Completes the pending call at index `at`, modulo the number pending. */
+  runOne(at: number): void {
+    const [next] = this.pending.splice(at % Math.max(1, this.pending.length), 1);
+    next?.run();
+  }
+
+  runAll(): void {
+    let count = 0;
+    for (let next = this.pending.shift(); next !== undefined; next = this.pending.shift()) {
+      count += 1;
+      if (count > 10_000) throw new Error('pending calls never stop');
+      next.run();
+    }
+  }
+}
+
+function heldOf({ parts, size, base, next }: Batches): HeldBatches {
+  return { size, base, next, chunks: parts.map((bytes) => ({ size: bytes.length, isOwn: true, bytes: () => bytes })) };
+}

@@ -1,0 +1,228 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { Gateway, receivedSizeMax } from '../../../ts/gateway/gateway.js';
+import { decodeRecords } from '../../../ts/gateway/http/record-views.js';
+import { defaultSettings, type GatewaySettings } from '../../../ts/gateway/settings.js';
+import { slowFrameMs } from '../../../ts/gateway/websocket/message-assembler.js';
+import type { NativeWebSocketServer, WebSocketSockets } from '../../../ts/gateway/websocket/native/server.js';
+import { MetricsRegistry } from '../../../ts/metrics/registry.js';
+import type { LogLevel } from '../../../ts/model/log-level.js';
+import type { Failure, SystemClock } from '../../../ts/model/ports.js';
+import { failed, ok } from '../../../ts/model/result.js';
+import { recordWork } from '../../../ts/native/codec.js';
+import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
+import { Net } from '../../../ts/native/net.js';
+import { BatchPlan } from '../../../ts/wire/records/build.js';
+import { crc32c } from '../../../ts/wire/records/crc32c.js';
+import { MemoryCluster } from './memory-cluster.js';
+import { MemoryShard } from './memory-shard.js';
+
+// Test fixture: a gateway on a real port, with an in-memory shard and cluster.
+
+/** A real-time clock that a test can also jump forward. */
+class SkippingClock implements SystemClock {
+  #skippedMs = 0;
+
+  skip(ms: number): void {
+    this.#skippedMs += ms;
+  }
+
+  monotonicMs(): number {
+    return performance.now() + this.#skippedMs;
+  }
+
+  wallMs(): number {
+    return Date.now() + this.#skippedMs;
+  }
+
+  rawWallMs(): number {
+    return this.wallMs();
+  }
+
+  after(delayMs: number, callback: () => void): () => void {
+    const timer = setTimeout(callback, delayMs);
+    return () => clearTimeout(timer);
+  }
+}
+
+/** A file too large for a socket to accept at once. */
+export const large = new Uint8Array(32 * 1024 * 1024);
+
+export const page = new TextEncoder().encode('<!doctype html>');
+
+/** The WebSocket implementation: native sockets or uWebSockets.js. */
+export type Transport = 'native' | 'library';
+
+/** Native sockets, driven on the test's thread. */
+class NativeSockets implements WebSocketSockets {
+  readonly net: Net;
+  readonly sharesPort = false;
+  readonly socketBuffers = { receive: undefined, send: undefined };
+  readonly socketPath = join(mkdtempSync(join(tmpdir(), 'millrace-gateway-')), 'http.sock');
+  readonly #watch: { close(): void };
+  readonly #clock: SystemClock;
+  #server: NativeWebSocketServer | undefined;
+  #isScheduled = false;
+  #isShut = false;
+
+  constructor(messageSizeMax: number, connectionLimiter: ReturnType<typeof createConnectionLimiter>, clock: SystemClock) {
+    this.#clock = clock;
+    const pool = new Uint8Array(new SharedArrayBuffer(16 << 20));
+    const frameSizeMax = receivedSizeMax(messageSizeMax);
+    const opened = Net.open({ pool, limiter: connectionLimiter, framing: 'websocket', frameSizeMax, slowFrameMs });
+    if (!opened.ok) throw new Error(opened.error.message);
+    this.net = opened.value;
+    this.#watch = this.net.watch(() => {
+      this.#server?.onWoken();
+      this.#tick();
+    });
+  }
+
+  serve(server: NativeWebSocketServer): void {
+    this.#server = server;
+  }
+
+  readonly wake = () => {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    setImmediate(() => {
+      this.#isScheduled = false;
+      this.#tick();
+    });
+  };
+
+  #tick(): void {
+    if (!this.#isShut && this.#server?.receive(this.#clock.monotonicMs()) === true) this.wake();
+  }
+
+  shut(): void {
+    if (this.#isShut) return;
+    this.#isShut = true;
+    this.#watch.close();
+    this.net.shut();
+    rmSync(dirname(this.socketPath), { recursive: true, force: true });
+  }
+}
+
+export class TestGateway {
+  readonly clock = new SkippingClock();
+  readonly cluster = new MemoryCluster();
+  readonly shard = new MemoryShard();
+  readonly gateway: Gateway;
+  readonly faults: unknown[] = [];
+  readonly reasons: string[] = [];
+  /** Info-level log lines. */
+  readonly logged: unknown[] = [];
+  port = 0;
+  logLevel: LogLevel = 'info';
+  /** If set, the node rejects writes with this failure. */
+  rejection: Failure | undefined;
+  /** If false, shard calls stay pending until `resumeShard` is called. */
+  isShardResponding = true;
+  #isScheduled = false;
+  readonly #sockets: NativeSockets | undefined;
+
+  constructor(
+    settings: Partial<GatewaySettings> = {},
+    connectionLimiter = createConnectionLimiter(10_000),
+    transport: Transport = 'library',
+  ) {
+    const { messageSizeMax } = settings.limits ?? defaultSettings.limits;
+    this.#sockets = transport === 'native' ? new NativeSockets(messageSizeMax, connectionLimiter, this.clock) : undefined;
+    this.gateway = new Gateway(
+      { ...defaultSettings, port: 0, ...settings },
+      {
+        shards: [this.shard],
+        coordinators: [],
+        commands: this.cluster,
+        nodeCommands: {
+          listConnections: async () => ok([]),
+          setLogLevel: async (level) => {
+            this.logLevel = level;
+            return ok(undefined);
+          },
+        },
+        log: { debug: () => undefined, info: (...line) => void this.logged.push(line) },
+        cluster: this.cluster,
+        clock: this.clock,
+        copy: (target, at, source) => target.set(source, at),
+        recordWork,
+        connectionLimiter,
+        ...(this.#sockets === undefined ? {} : { webSockets: this.#sockets }),
+        metrics: new MetricsRegistry(),
+        onFault: (error) => void this.faults.push(error),
+        node: {
+          version: '0.0.0-test',
+          uptimeMs: () => performance.now(),
+          produceRejection: () => this.rejection,
+          offlineCounts: () => ({ partitions: 2, coordinators: 1 }),
+          notReadyReasons: () => this.reasons,
+          dataSize: () => 7,
+          diskFree: () => 8,
+          disk: () => ({ path: '/data', totalSize: 16, freeSize: 8 }),
+          settings: [],
+          logLevel: () => this.logLevel,
+          configsOf: (topic) =>
+            Object.entries(this.cluster.configs.get(topic) ?? {}).map(([name, value]) => ({
+              name,
+              value,
+              source: 'topic',
+              documentation: 'd',
+              isReadOnly: false,
+            })),
+        },
+        records: {
+          decode: async (batches, from, limits) => decodeRecords(batches, from, limits, () => failed({ error: 'corrupt-log' })),
+        },
+        files: {
+          find: (path) => {
+            if (path === '/large.js') return { bytes: large, etag: '"2"' };
+            return path === '/index.html' ? { bytes: page, etag: '"1"' } : undefined;
+          },
+        },
+      },
+    );
+    this.shard.onPending = () => this.#schedule();
+    if (this.gateway.webSockets !== undefined) this.#sockets?.serve(this.gateway.webSockets);
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || !this.isShardResponding) return;
+    this.#isScheduled = true;
+    setImmediate(() => {
+      this.#isScheduled = false;
+      if (this.isShardResponding) this.shard.runAll();
+    });
+  }
+
+  resumeShard(): void {
+    this.isShardResponding = true;
+    this.#schedule();
+  }
+
+  async start(): Promise<this> {
+    const port = await this.gateway.listen();
+    if (!port.ok) throw new Error(port.error);
+    this.port = port.value;
+    return this;
+  }
+
+  get url(): string {
+    return `http://127.0.0.1:${this.port}`;
+  }
+
+  stop(): void {
+    this.gateway.close();
+    const sockets = this.#sockets;
+    void this.gateway.waitUntilClosed().then(() => sockets?.shut());
+    if (this.faults.length > 0) throw this.faults[0];
+  }
+}
+
+export function batchOf(values: readonly string[], timestamp = 1000): Uint8Array {
+  const plan = new BatchPlan(values.map((value) => ({ timestamp, key: null, value: new TextEncoder().encode(value) })));
+  const batch = new Uint8Array(plan.size);
+  plan.write(batch, crc32c);
+  return batch;
+}

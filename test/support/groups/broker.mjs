@@ -1,0 +1,207 @@
+// An in-process broker built from the compiled code, without sockets or worker threads. The control plane, shards,
+// coordinators and gateways all run on the caller's thread. Tests pass in Kafka request frames and get response frames back.
+
+const dist = new URL('../../../dist/', import.meta.url).href;
+const { Controller } = await import(`${dist}cluster/controller/controller.js`);
+const { DataThread } = await import(`${dist}broker/threads/data-thread.js`);
+const { systemClock, systemRandom } = await import(`${dist}broker/clock.js`);
+const { coordinatorSettings, offsetsTopicSettings } = await import(`${dist}broker/config/group-settings.js`);
+const { FanIn } = await import(`${dist}broker/threads/fan-in.js`);
+const { gatewaySettings } = await import(`${dist}broker/config/gateway-settings.js`);
+const { planMemory } = await import(`${dist}broker/config/memory.js`);
+const { planThreads } = await import(`${dist}broker/threads/thread-plan.js`);
+const { wire } = await import(`${dist}broker/threads/wiring.js`);
+const { Identity } = await import(`${dist}gateway/kafka/authentication.js`);
+const { noSecurity } = await import(`${dist}gateway/kafka/no-security.js`);
+const { dispatch } = await import(`${dist}gateway/kafka/dispatch.js`);
+const { handlers } = await import(`${dist}gateway/kafka/apis/index.js`);
+const { ProducerSequenceGuard } = await import(`${dist}gateway/operations/sequence-guard.js`);
+const { Reader } = await import(`${dist}wire/kafka/reader.js`);
+const { readBrokerConfig } = await import(`${dist}model/broker-config.js`);
+const { topicDefaultsOf } = await import(`${dist}model/topic-defaults.js`);
+const { createConnectionLimiter } = await import(`${dist}native/connection-limiter.js`);
+const { DataDirectory } = await import(`${dist}native/log.js`);
+
+/**
+ * @typedef {object} BrokerOptions
+ * @property {number} [shards]
+ * @property {Readonly<Record<string, string>>} [options] options of `millrace start`, without the leading dashes
+ * @property {number} [deadRecordsMax] overrides the coordinator setting
+ */
+
+export class Broker {
+  /**
+   * Problems reported by the coordinators.
+   * @type {string[]}
+   */
+  problems = [];
+  /** @type {any} */
+  controller;
+  #directory;
+  /** @type {any[]} */
+  #threads = [];
+  /** @type {(() => void)[]} */
+  #closing = [];
+  #doorbells;
+  #pages;
+
+  /** @param {string} data @param {BrokerOptions} options */
+  static async start(data, options = {}) {
+    const broker = new Broker(data, options);
+    await broker.#ready;
+    return broker;
+  }
+
+  /** @type {Promise<void>} */
+  #ready;
+
+  /** @param {string} data @param {BrokerOptions} options */
+  constructor(data, { shards = 1, options = {}, deadRecordsMax }) {
+    const read = readBrokerConfig({ options: { 'group.initial.rebalance.delay.ms': '0', journal: '8MiB', ...options, data } });
+    if (!read.ok) throw new Error(read.error);
+    const config = read.value;
+    const topicDefaults = topicDefaultsOf(config);
+    const clock = systemClock();
+    const opened = DataDirectory.open({
+      data,
+      shards,
+      journalSize: config.journal,
+      batchSizeMax: config['message-size-max'],
+      clock,
+      nodeId: 1,
+    });
+    if (!opened.ok) throw new Error(opened.error.message);
+    this.#directory = opened.value;
+    const memory = planMemory(128 << 20, shards, shards);
+    const { threads, doorbells } = wire(planThreads(shards), memory);
+    this.#doorbells = doorbells;
+    this.#pages = threads[0].pages;
+    /** @type {() => void} */
+    let onReady = () => undefined;
+    this.#ready = new Promise((resolve) => {
+      onReady = resolve;
+    });
+    this.controller = new Controller(
+      {
+        log: this.#directory.takeConsensus().value,
+        clock,
+        random: systemRandom,
+        shardsCount: shards,
+        offsetsTopic: offsetsTopicSettings(config),
+        defaults: {
+          nodeId: 1,
+          partitions: 1,
+          replicationFactor: 1,
+          partitionsMax: 1000,
+          topicDefaults,
+        },
+      },
+      {
+        onAssignment: (/** @type {number} */ number, /** @type {any} */ assignment) =>
+          this.#post(assignment.shard, { kind: 'assign', number, assignment }),
+        onView: (/** @type {any} */ change) => {
+          for (const shard of this.#threads.keys()) this.#post(shard, { kind: 'view', change });
+        },
+        onReady,
+        onOutgoing: () => undefined,
+        onFatal: (/** @type {string} */ reason, /** @type {string} */ message) => {
+          throw new Error(`${reason}: ${message}`);
+        },
+      },
+    );
+    const viewed = new FanIn(shards, (/** @type {number} */ version) => this.controller.viewApplied(version));
+    const settings = coordinatorSettings(config);
+    const coordinators = { ...settings, deadRecordsMax: deadRecordsMax ?? settings.deadRecordsMax };
+    const facts = { nodeId: 1, nodes: [{ nodeId: 1, gateway: '127.0.0.1:9080' }], autoCreateTopics: true, topicDefaults };
+    const node = { dataDirectory: config.data, settings: [] };
+    const connectionLimiter = createConnectionLimiter(10);
+    this.#threads = threads.map((/** @type {any} */ wiring) => {
+      const gateway = gatewaySettings(config, memory, shards);
+      const start = {
+        wiring,
+        connectionLimiterId: connectionLimiter.id,
+        directory: this.#directory.id,
+        facts,
+        gateway,
+        node,
+        coordinators,
+      };
+      return new DataThread(start, clock, (/** @type {any} */ message) =>
+        setImmediate(() => this.#onMessage(wiring, message, viewed)),
+      );
+    });
+    this.controller.start(this.#directory.report.incarnation);
+  }
+
+  /** @param {number} thread @param {any} message */
+  #post(thread, message) {
+    setImmediate(() => this.#threads[thread].receive(message));
+  }
+
+  /** @param {any} wiring @param {any} message @param {any} viewed */
+  async #onMessage(wiring, message, viewed) {
+    const thread = wiring.shards[0].shard;
+    if (message.kind === 'assigned') this.controller.assigned(message.number, message.shard, message.results);
+    else if (message.kind === 'viewed') viewed.onResponse(message.version);
+    else if (message.kind === 'groups-problem') this.problems.push(message.problem);
+    else if (message.kind === 'closed') this.#closing.shift()?.();
+    else if (message.kind === 'command') {
+      const result = await this.controller[message.call.name](...message.call.args);
+      this.#post(thread, { kind: 'answer', id: message.id, result });
+    }
+  }
+
+  /**
+   * Sends one request frame through this thread's Kafka dispatcher and returns the response without its size prefix.
+   * @param {Uint8Array} frame the request without its size prefix
+   * @param {number} [thread]
+   * @returns {Promise<Uint8Array>}
+   */
+  roundTrip(frame, thread = 0) {
+    return new Promise((resolve, reject) => {
+      const context = {
+        operations: this.operations(thread),
+        advertised: { host: 'broker.example', port: 9092 },
+        clientHost: '192.0.2.7',
+        identity: new Identity(noSecurity, () => undefined),
+        sequenceGuard: new ProducerSequenceGuard(systemClock(), () => undefined),
+      };
+      const reply = (/** @type {any} */ { encoded, sent }) => {
+        // Copy the bytes, because the buffer is reused once `sent` is called.
+        resolve(encoded.bytes.slice(4));
+        sent();
+      };
+      const problem = dispatch(handlers, context, new Reader(frame), reply, (/** @type {string} */ reason) =>
+        reject(new Error(reason)),
+      );
+      if (problem !== undefined) reject(new Error(problem));
+    });
+  }
+
+  /** @returns {any} */
+  operations(thread = 0) {
+    return this.#threads[thread].gateways[0].operations;
+  }
+
+  /**
+   * Returns the sum of a coordinator counter over all shards.
+   * @param {string} name
+   */
+  counterTotal(name) {
+    let sum = 0;
+    for (const { definitions, memory } of this.#pages) {
+      const at = Object.keys(definitions).indexOf(name);
+      if ('rewrites' in definitions) sum += new Float64Array(memory)[at] ?? 0;
+    }
+    return sum;
+  }
+
+  async close() {
+    const closed = this.#threads.map(() => new Promise((resolve) => this.#closing.push(() => resolve(undefined))));
+    this.controller.close();
+    for (const shard of this.#threads.keys()) this.#post(shard, { kind: 'close' });
+    await Promise.all(closed);
+    this.#directory.close();
+    void this.#doorbells;
+  }
+}

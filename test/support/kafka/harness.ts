@@ -1,0 +1,242 @@
+import { systemClock, systemRandom } from '../../../ts/broker/clock.js';
+import { ViewWatch } from '../../../ts/broker/cluster-watch.js';
+import { type MemoryPlan, planMemory } from '../../../ts/broker/config/memory.js';
+import { type ShardSubsystem, startShard } from '../../../ts/broker/shard-subsystem.js';
+import { openGatewayLinks } from '../../../ts/broker/threads/gateway-links.js';
+import { TickLoop } from '../../../ts/broker/threads/tick-loop.js';
+import { type GatewayWiring, wire } from '../../../ts/broker/threads/wiring.js';
+import { Controller } from '../../../ts/cluster/controller/controller.js';
+import { coordinatorDefaults } from '../../../ts/coordinator/settings.js';
+import { Deadlines } from '../../../ts/gateway/deadlines.js';
+import { handlers } from '../../../ts/gateway/kafka/apis/index.js';
+import { Identity } from '../../../ts/gateway/kafka/authentication.js';
+import { dispatch } from '../../../ts/gateway/kafka/dispatch.js';
+import { FetchSessions } from '../../../ts/gateway/kafka/fetch-sessions.js';
+import { noSecurity } from '../../../ts/gateway/kafka/no-security.js';
+import type { FinishedResponse, Task } from '../../../ts/gateway/kafka/pipeline.js';
+import { Fetch } from '../../../ts/gateway/operations/fetch.js';
+import { Groups } from '../../../ts/gateway/operations/groups.js';
+import { MissingTopics } from '../../../ts/gateway/operations/missing-topics.js';
+import { MultiFetch } from '../../../ts/gateway/operations/multi-fetch.js';
+import type { Operations } from '../../../ts/gateway/operations/operations.js';
+import { ProducerSequenceGuard } from '../../../ts/gateway/operations/sequence-guard.js';
+import { Routing } from '../../../ts/gateway/routing.js';
+import { defaultSettings } from '../../../ts/gateway/settings.js';
+import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
+import { Tails } from '../../../ts/gateway/tails.js';
+import { type BrokerConfig, readBrokerConfig } from '../../../ts/model/broker-config.js';
+import { nodeSettings } from '../../../ts/model/node-settings.js';
+import type { ClusterWatch, Failure, SystemClock } from '../../../ts/model/ports.js';
+import { ok } from '../../../ts/model/result.js';
+import { topicDefaultsOf } from '../../../ts/model/topic-defaults.js';
+import { copierOf } from '../../../ts/native/copy.js';
+import { watchDoorbell } from '../../../ts/native/wakeup.js';
+import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
+import type { Api } from '../../../ts/wire/kafka/api.js';
+import type { Decoded, Encodable, Fields } from '../../../ts/wire/kafka/field.js';
+import { Reader } from '../../../ts/wire/kafka/reader.js';
+import { newProduce } from '../gateway/produce-operation.js';
+import { openDirectory, opened } from '../store.js';
+import { toWireBytes } from './messages.js';
+import { type Peer, sendRequest } from './send-request.js';
+
+const batchSizeMax = 1 << 20;
+const sizePrefixLength = 4;
+
+/** What a listener needs from its thread, apart from the operations. */
+interface HarnessThread {
+  readonly config: BrokerConfig;
+  readonly memory: MemoryPlan;
+  readonly clock: SystemClock;
+  readonly duty: TickLoop;
+  readonly watch: ClusterWatch;
+  readonly gateway: GatewayWiring;
+  readonly shardSubsystems: readonly ShardSubsystem[];
+}
+
+/**
+ * Test harness: a node's components on one thread, without sockets. Requests go in as frames and responses come out
+ * decoded.
+ */
+export class KafkaHarness implements Peer {
+  readonly advertised = { host: 'broker.example', port: 19092 };
+  readonly operations: Operations;
+  readonly thread: HarnessThread;
+  readonly #sessions = new FetchSessions({ countMax: 10, sizeMax: 1 << 20, partitionsMin: 1 }, systemRandom);
+  /** If set, the node rejects writes with this failure. */
+  rejection: Failure | undefined;
+  autoCreateTopics = true;
+  readonly #closing: (() => void)[] = [];
+
+  private constructor(data: string, options: Readonly<Record<string, string>>, onReady: () => void) {
+    const config = readBrokerConfig({ options: { data, 'num.partitions': '2', ...options } });
+    if (!config.ok) throw new Error(config.error);
+    const topicDefaults = topicDefaultsOf(config.value);
+    const shardsCount = Number(options['shards'] ?? 2);
+    const clock = systemClock();
+    const directory = openDirectory(data, { shards: shardsCount, batchSizeMax, nodeId: 1 });
+    const consensus = opened(directory.takeConsensus());
+    const memory = planMemory(64 << 20, 1, shardsCount);
+    const { threads, doorbells } = wire([{ gateways: [0], shards: [...Array(shardsCount).keys()] }], memory);
+    const [thread, doorbell] = [threads[0], doorbells[0]];
+    const gateway = thread?.gateways[0];
+    if (thread === undefined || gateway === undefined || doorbell === undefined) throw new Error('no thread');
+    const duty = new TickLoop(clock, () => undefined);
+    const copy = copierOf(() => undefined);
+    const bell = watchDoorbell(doorbell, () => duty.wake());
+    const fatal = (reason: string) => {
+      throw new Error(reason);
+    };
+    const none = () => undefined;
+    const here = { directory: directory.id, clock, loop: duty, doorbell: doorbell.id, log: { debug: none, info: none } };
+    const common = { ...here, coordinators: coordinatorDefaults, onOffline: fatal, onNoSpace: none, onGroupsProblem: fatal };
+    const shardSubsystems = thread.shards.map((shard) => startShard(shard, common));
+    const links = openGatewayLinks(gateway, {
+      loop: duty,
+      doorbell: doorbell.id,
+      copy,
+      largeSizeMax: 8 << 20,
+      largeReadSizeMax: 8 << 20,
+      hold: () => undefined,
+      onRecall: () => undefined,
+    });
+    const watch = new ViewWatch({ nodeId: 1, nodes: [], autoCreateTopics: true, topicDefaults });
+    Object.defineProperty(watch.view, 'autoCreateTopics', { get: () => this.autoCreateTopics });
+    const controller: Controller = new Controller(
+      {
+        log: consensus,
+        clock,
+        random: { bytes: (size: number) => crypto.getRandomValues(new Uint8Array(size)) },
+        defaults: {
+          nodeId: 1,
+          partitions: 2,
+          replicationFactor: 1,
+          partitionsMax: 1000,
+          topicDefaults,
+        },
+        shardsCount,
+        offsetsTopic: { configs: {} },
+      },
+      {
+        onAssignment: (number, assignment) => {
+          shardSubsystems[assignment.shard]?.shard.assignments.assign(assignment, (answers) => {
+            setImmediate(() => controller.assigned(number, assignment.shard, answers));
+          });
+          duty.wakeSoon();
+        },
+        onView: (change) => {
+          watch.apply(change);
+          setImmediate(() => controller.viewApplied(change.version));
+        },
+        onReady,
+        onOutgoing: () => undefined,
+        onFatal: fatal,
+      },
+    );
+    this.thread = { config: config.value, memory, clock, duty, watch, gateway, shardSubsystems };
+    const limits = { ...defaultSettings.limits, batchSizeMax };
+    const routing = new Routing(
+      watch,
+      links.map((link) => new ShardCalls(link, { sizeMax: 8 << 20, countMax: 1000 })),
+    );
+    const [deadlines, tails, missing] = [new Deadlines(clock), new Tails(), new MissingTopics(routing, controller, 1 << 20)];
+    const node = {
+      version: '0',
+      uptimeMs: () => 1,
+      notReadyReasons: () => [],
+      produceRejection: () => this.rejection,
+      offlineCounts: () => ({ partitions: 0, coordinators: 0 }),
+      dataSize: () => 0,
+      diskFree: () => 5,
+      disk: () => ({ path: data, totalSize: 1000, freeSize: 5 }),
+      settings: nodeSettings(config.value),
+      logLevel: () => 'info' as const,
+      configsOf: () => [],
+    };
+    this.operations = {
+      routing,
+      commands: controller,
+      nodeCommands: { setLogLevel: async () => ok(undefined), listConnections: async () => ok([]) },
+      missing,
+      produce: newProduce({ routing, missing, node, deadlines, clock }, batchSizeMax),
+      fetch: new Fetch({ routing, tails, deadlines, waitingMax: 10 }),
+      groups: new Groups({ routing, commands: controller, coordinators: [] }),
+      multiFetch: new MultiFetch({
+        tails,
+        deadlines,
+        memory: new MemoryBudget(8 << 20),
+        sizeMax: 1 << 20,
+        waitingMax: 10,
+        allowsZeroCopy: false,
+      }),
+      node,
+      clock,
+      limits,
+      counts: () => ({ connections: 0, subscriptions: 0 }),
+    };
+    this.#closing.push(() => {
+      deadlines.close();
+      controller.close();
+      for (const link of links) link.close();
+      duty.stop();
+      bell.close();
+      for (const subsystem of shardSubsystems) subsystem.close();
+      directory.close();
+      for (const { port } of [...thread.shards, ...thread.gateways].flatMap((end) => end.links)) port.close();
+    });
+    controller.start(directory.report.incarnation);
+  }
+
+  /** `options` are those of `millrace start`, without the leading dashes. */
+  static async open(data: string, options: Readonly<Record<string, string>> = {}): Promise<KafkaHarness> {
+    let onReady: () => void = () => undefined;
+    const ready = new Promise<void>((resolve) => {
+      onReady = resolve;
+    });
+    const harness = new KafkaHarness(data, options, onReady);
+    await ready;
+    return harness;
+  }
+
+  close(): void {
+    for (const close of this.#closing.splice(0)) close();
+  }
+
+  /** Sends a request and returns the decoded response. Rejects with the reason if the connection would be closed. */
+  ask<Request extends Fields, Response extends Fields>(
+    api: Api<number, Request, Response>,
+    version: number,
+    value: Encodable<Request>,
+  ): Promise<Decoded<Response>> {
+    return sendRequest(this, api, version, value);
+  }
+
+  roundTrip(frame: Uint8Array): Promise<Uint8Array> {
+    return new Promise((resolve, reject) => {
+      const { operations, advertised } = this;
+      const runInOrder = (task: Task) => void task();
+      const identity = new Identity(noSecurity, () => undefined);
+      const sequenceGuard = new ProducerSequenceGuard(systemClock(), () => undefined);
+      const context = {
+        operations,
+        advertised,
+        clientHost: '127.0.0.1',
+        identity,
+        runInOrder,
+        sessions: this.#sessions,
+        sequenceGuard,
+      };
+      const reply = ({ encoded }: FinishedResponse) => {
+        if (encoded === undefined) reject(new Error('no response'));
+        else resolve(toWireBytes(encoded).subarray(sizePrefixLength));
+      };
+      const problem = dispatch(handlers, context, new Reader(frame), reply, (reason) => reject(new Error(reason)));
+      if (problem !== undefined) reject(new Error(problem));
+    });
+  }
+}
+
+/** Returns all supported versions of an API. */
+export function versionsOf({ served: [first, last] }: Api): readonly number[] {
+  return Array.from({ length: last - first + 1 }, (_, index) => first + index);
+}

@@ -1,0 +1,75 @@
+import { systemRandom } from '../../../ts/broker/clock.js';
+import { gatewaySettings } from '../../../ts/broker/config/gateway-settings.js';
+import { KafkaListener } from '../../../ts/broker/kafka-listener.js';
+import type { Authentication } from '../../../ts/gateway/kafka/authentication.js';
+import { KafkaFastPath } from '../../../ts/gateway/kafka/fast-path.js';
+import { KafkaServer as Server } from '../../../ts/gateway/kafka/server.js';
+import { parseAddress } from '../../../ts/model/quantities.js';
+import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
+import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
+import { KafkaHarness } from './harness.js';
+
+const none = () => undefined;
+
+/** Test fixture: a node's components on one thread, with real sockets, a given authentication and the fast path. */
+export class SecuredListener {
+  readonly address: string;
+  /** The logged reasons for closed connections. */
+  readonly reasons: string[] = [];
+  readonly #harness: KafkaHarness;
+  readonly #kafka: KafkaListener;
+  readonly #server: Server;
+
+  private constructor(harness: KafkaHarness, authentication: Authentication, advertised: string | undefined) {
+    const { config, memory, clock, duty, watch, gateway, shardSubsystems } = harness.thread;
+    const settings = gatewaySettings(config, memory, 1);
+    const { kafka: kafkaSettings, limits, stallMsMin } = settings;
+    const [subsystem] = shardSubsystems;
+    if (kafkaSettings === undefined || subsystem === undefined) throw new Error('the node has no Kafka listener or no shard');
+    this.#harness = harness;
+    this.#kafka = new KafkaListener(kafkaSettings, createConnectionLimiter(100), duty, clock);
+    this.#kafka.openFastPath(subsystem, 0, gateway.links, settings);
+    const listening = this.#kafka.listen();
+    if (!listening.ok) throw new Error(listening.error);
+    this.address = listening.value[0] ?? '';
+    const advertisedAddress = parseAddress(advertised ?? this.address);
+    if (advertisedAddress === undefined) throw new Error(`${advertised} is not a valid address`);
+    const { fastPath: sockets } = this.#kafka;
+    const noMetrics = { countRejected: () => undefined };
+    const { batchSizeMax } = limits;
+    const fastPath = sockets && new KafkaFastPath({ ...sockets, ...noMetrics, cluster: watch, batchSizeMax });
+    fastPath?.setAcceptsWrites(true);
+    this.#server = new Server({
+      ...kafkaSettings,
+      net: this.#kafka.net,
+      wake: this.#kafka.wake,
+      random: systemRandom,
+      fastPath,
+      operations: harness.operations,
+      listeners: [{ advertised: advertisedAddress, authentication }],
+      fetchMemory: new MemoryBudget(8 << 20),
+      stallMsMin,
+      clock,
+      log: { debug: none, info: ({ reason }) => this.reasons.push(String(reason)) },
+      count: { opened: none, rejected: none, closed: none, request: none },
+    });
+    this.#kafka.serve(this.#server);
+  }
+
+  /** `advertised` overrides the address that clients are told to connect to. */
+  static async open(data: string, authentication: Authentication, advertised?: string): Promise<SecuredListener> {
+    const harness = await KafkaHarness.open(data, { shards: '1', kafka: '127.0.0.1:0' });
+    return new SecuredListener(harness, authentication, advertised);
+  }
+
+  /** The number of requests handled on the fast path. */
+  get fastPathCount(): number {
+    return this.#server.fastPath?.counters().requests ?? 0;
+  }
+
+  close(): void {
+    this.#kafka.close();
+    this.#server.close();
+    this.#harness.close();
+  }
+}

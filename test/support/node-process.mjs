@@ -1,0 +1,90 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createInterface } from 'node:readline';
+import { fileURLToPath } from 'node:url';
+
+const main = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
+
+/**
+ * @typedef {object} RunningNode
+ * @property {number} pid
+ * @property {string} gateway The WebSocket and HTTP address, as host:port.
+ * @property {string} url
+ * @property {string} kafka The first Kafka listener, as host:port.
+ * @property {readonly string[]} listeners All Kafka listeners.
+ * @property {readonly string[]} log The log lines so far.
+ * @property {Promise<number | null>} exited Resolves with the exit code, or null if killed by a signal.
+ * @property {(signal: NodeJS.Signals) => Promise<number | null>} kill
+ */
+
+/** @type {Set<import('node:child_process').ChildProcess>} */
+const running = new Set();
+
+const defaultAddresses = { '--gateway': '127.0.0.1:0', '--kafka': '127.0.0.1:0' };
+
+/**
+ * @param {string} data
+ * @param {readonly string[]} options
+ * @param {number} [filesMax] Limit on open descriptors, including sockets.
+ */
+function spawnNode(data, options, filesMax) {
+  const ports = Object.entries(defaultAddresses).flatMap(([name, value]) => (options.includes(name) ? [] : [name, value]));
+  const args = [main, 'start', '--data', data, ...ports, ...options];
+  const limit = filesMax === undefined ? '' : `ulimit -n ${filesMax}; `;
+  const child = spawn('sh', ['-c', `${limit}exec "$0" "$@"`, process.execPath, ...args], { stdio: ['ignore', 'pipe', 'pipe'] });
+  running.add(child);
+  const exited = once(child, 'close').then(([code]) => {
+    running.delete(child);
+    return /** @type {number | null} */ (code);
+  });
+  /** @type {string[]} */
+  const log = [];
+  createInterface({ input: child.stderr }).on('line', (line) => log.push(line));
+  return { child, exited, log };
+}
+
+/**
+ * Starts a node that is expected to fail at startup, and returns its exit code and log.
+ * @param {string} data
+ * @param {readonly string[]} options
+ * @returns {Promise<{ readonly code: number | null, readonly log: string }>}
+ */
+export async function startFailingNode(data, options = []) {
+  const { child, exited, log } = spawnNode(data, options);
+  child.stdout.resume();
+  const code = await exited;
+  return { code, log: log.join('\n') };
+}
+
+/**
+ * Starts a real node in its own process. Resolves once it prints its ready line, or rejects with its log if it exits first.
+ * @param {string} data
+ * @param {readonly string[]} options
+ * @param {number} [filesMax] Limit on open descriptors, including sockets.
+ * @returns {Promise<RunningNode>}
+ */
+export async function startNode(data, options = [], filesMax = undefined) {
+  const { child, exited, log } = spawnNode(data, options, filesMax);
+  const lines = createInterface({ input: child.stdout });
+  const ready = await Promise.race([once(lines, 'line').then(([line]) => String(line)), exited.then(() => undefined)]);
+  if (ready === undefined) throw new Error(`the node exited before it was ready:\n${log.join('\n')}`);
+  const { pid, gateway, kafka } = JSON.parse(ready);
+  return {
+    pid,
+    url: gateway,
+    gateway: gateway.replace('http://', ''),
+    kafka: kafka[0] ?? '',
+    listeners: kafka,
+    log,
+    exited,
+    kill: (signal) => {
+      child.kill(signal);
+      return exited;
+    },
+  };
+}
+
+/** Kills all nodes that a test left running. For `afterEach`. */
+export function killAll() {
+  for (const child of running) child.kill('SIGKILL');
+}

@@ -1,0 +1,38 @@
+import { networkInterfaces } from 'node:os';
+import { assert } from '../../model/assert.js';
+import type { BrokerConfig } from '../../model/broker-config.js';
+import { type Address, isWildcard } from '../../model/quantities.js';
+import type { PortClaim } from '../port-claim.js';
+
+/**
+ * Returns the configuration with the addresses that were actually bound: chosen ports replace port 0, and resolved IP
+ * addresses replace the host names of Kafka listeners. The host names are still advertised to clients. The claims are the
+ * gateway's, followed by one per Kafka listener.
+ */
+export function boundConfig(config: BrokerConfig, [gateway, ...listeners]: readonly PortClaim[]): BrokerConfig {
+  assert(gateway !== undefined && listeners.length === config.kafka.length, 'expected one port claim per listen address');
+  const kafkaAdvertised = config['kafka-advertised'] ?? config.kafka.map(({ host }) => ({ host, port: 0 }));
+  const gatewayAdvertised = config['gateway-advertised'] ?? [
+    { host: advertisedHost(config.gateway.host, networkInterfaces()), port: 0 },
+  ];
+  return {
+    ...config,
+    gateway: { host: config.gateway.host, port: gateway.port },
+    'gateway-advertised': gatewayAdvertised.map((name) => withPort(name, gateway.port)),
+    kafka: listeners.map(({ host, port }) => ({ host, port })),
+    'kafka-advertised': kafkaAdvertised.map((name, index) => withPort(name, listeners[index]?.port ?? 0)),
+  };
+}
+
+const withPort = ({ host, port }: Address, bound: number): Address => ({ host, port: port === 0 ? bound : port });
+
+/**
+ * Returns the host to advertise. For a wildcard bind this is the machine's first non-loopback address, preferring IPv4 to
+ * IPv6.
+ */
+export function advertisedHost(bound: string, interfaces: ReturnType<typeof networkInterfaces>): string {
+  if (!isWildcard({ host: bound })) return bound;
+  const external = Object.values(interfaces).flatMap((addresses = []) => addresses.filter(({ internal }) => !internal));
+  const found = external.find(({ family }) => family === 'IPv4') ?? external.find(({ scopeid }) => scopeid === 0);
+  return found?.address ?? '127.0.0.1';
+}

@@ -1,0 +1,15 @@
+import { expect, test } from 'vitest';
+import { createInternalTopic } from '../../cluster/commands/create-topic.js';
+import { emptyImage } from '../../cluster/metadata/image.js';
+import { readBrokerConfig } from '../../model/broker-config.js';
+import type { TopicId } from '../../model/ids.js';
+import { offsetsTopic } from '../../model/internal-topics.js';
+import { offsetsTopicSettings } from './group-settings.js';
+
+test('creates the offsets topic even when default.replication.factor exceeds the number of nodes', () => {
+  const config = readBrokerConfig({ options: { 'default.replication.factor': '3' } });
+  if (!config.ok) throw new Error(config.error);
+  const request = { ...offsetsTopicSettings(config.value), name: offsetsTopic, topicId: '1'.repeat(32) as TopicId };
+  const defaults = { nodeId: 1, partitions: 1, replicationFactor: 3, partitionsMax: 100, topicDefaults: {} };
+  expect(createInternalTopic(emptyImage, request, defaults)).toMatchObject({ ok: true });
+});

@@ -1,0 +1,44 @@
+import { groupSizeMaxIn } from '../../coordinator/group/settings.js';
+import { type CoordinatorSettings, coordinatorDefaults } from '../../coordinator/settings.js';
+import type { BrokerConfig } from '../../model/broker-config.js';
+import type { NewTopic } from '../../model/ports.js';
+
+/** Lower bound on the memory limit for the groups of one partition. */
+const sizeLimitFloor = 4 << 20;
+
+/** Derives the group coordinator settings from the broker config and the largest batch that the journals can hold. */
+export function coordinatorSettings(config: BrokerConfig, batchSizeMax = config['message-size-max']): CoordinatorSettings {
+  const { group } = coordinatorDefaults;
+  const groupSizeMax = groupSizeMaxIn(batchSizeMax);
+  return {
+    ...coordinatorDefaults,
+    group: {
+      ...group,
+      sessionTimeoutMsMin: config['group.min.session.timeout.ms'],
+      sessionTimeoutMsMax: config['group.max.session.timeout.ms'],
+      initialRebalanceDelayMs: config['group.initial.rebalance.delay.ms'],
+      membersMax: config['group.max.size'],
+      groupSizeMax,
+      offsetMetadataMax: config['offset.metadata.max.bytes'],
+      offsetsRetentionMs: config['offsets.retention.minutes'] * 60_000,
+    },
+    // Load can be uneven, so one coordinator may get more than an equal share. Not all of them are expected to use that much.
+    sizeMax: Math.max(coordinatorDefaults.sizeMax / config['offsets.topic.num.partitions'], sizeLimitFloor, groupSizeMax),
+    sweepIntervalMs: config['offsets.retention.check.interval.ms'],
+  };
+}
+
+/** Settings of `__consumer_offsets`, as Kafka reports them. Old records are removed by rewriting the log, never by age. */
+export function offsetsTopicSettings(config: BrokerConfig): Omit<NewTopic, 'name'> {
+  return {
+    partitions: config['offsets.topic.num.partitions'],
+    // Not `default.replication.factor`: if that exceeded the number of nodes, the topic could not be created and no group
+    // would work.
+    replicationFactor: 1,
+    configs: {
+      'cleanup.policy': 'compact',
+      'segment.bytes': String(config['offsets.topic.segment.bytes']),
+      'max.message.bytes': String(config['message-size-max']),
+    },
+  };
+}

@@ -1,0 +1,91 @@
+import { totalmem } from 'node:os';
+
+// How `--memory` is divided. The process needs about 90 MiB on top of it for Node, the thread heaps and the program itself.
+// test/e2e/node/memory.test.ts checks this by flooding a node.
+//
+// ```
+// 3/32   received data not yet written to a ring, including large batches
+// 3/32   output that sockets have not yet accepted
+// 1/4    rings, over all gateway-shard pairs; per pair, 3/4 for batches and the rest for replies and requests
+// 1/16   batches too large for a ring, on their way from files to sockets
+// 1/16   Kafka fetch data, from the read until the socket accepts it
+// 1/16   receive pool for Kafka frames, and the same again for oversize frames
+// 1/16   Kafka requests in flight and their responses, excluding records; half of it is for the fast path
+// 1/64   Kafka fetch sessions
+// 1/32   reusable buffers for Kafka responses read from files
+// 1/32   receive pool for WebSocket messages, the same again for oversize messages, and again for fragmented ones
+// 7/64   segment and index caches; journal, segment and read buffers; garbage that V8 has not yet collected
+// ```
+//
+// Ring capacities are rounded down to a power of two, so a ring may get as little as half of its share, but never more than
+// its share.
+
+export interface MemoryPlan {
+  readonly batchRingCapacity: number;
+  readonly replyRingCapacity: number;
+  readonly requestRingCapacity: number;
+  /** This and the next three limits are per gateway. */
+  readonly receiveSizeMax: number;
+  readonly sendSizeMax: number;
+  readonly readSizeMax: number;
+  readonly fetchSizeMax: number;
+  /** Limit on response buffers, per gateway-shard pair. */
+  readonly responsesSizeMax: number;
+  /** Size of the receive pool for Kafka frames, and also the budget for oversize frames. */
+  readonly kafkaPoolSize: number;
+  /** Limit on the memory of Kafka requests in flight and their responses, excluding records. */
+  readonly kafkaRequestMemoryMax: number;
+  readonly fetchSessionsSize: number;
+  /** Size of the receive pool for WebSocket messages, and also the budget for oversize messages. */
+  readonly messagesPoolSize: number;
+}
+
+const MiB = 1 << 20;
+
+const batchRing = { min: 2 * MiB, max: 64 * MiB };
+const replyRing = { min: MiB, max: 16 * MiB };
+const requestRing = 256 << 10;
+
+export function planMemory(memory: number, gatewaysCount: number, shardsCount: number): MemoryPlan {
+  const pairShare = memory / 4 / (gatewaysCount * shardsCount);
+  return {
+    batchRingCapacity: capacity((pairShare * 3) / 4, batchRing),
+    replyRingCapacity: capacity(pairShare / 4, replyRing),
+    requestRingCapacity: requestRing,
+    receiveSizeMax: Math.floor((memory * 3) / 32 / gatewaysCount),
+    sendSizeMax: Math.floor((memory * 3) / 32 / gatewaysCount),
+    readSizeMax: Math.floor(memory / 16 / gatewaysCount),
+    fetchSizeMax: Math.floor(memory / 16 / gatewaysCount),
+    responsesSizeMax: Math.floor(memory / 32 / (gatewaysCount * shardsCount)),
+    kafkaPoolSize: Math.floor(memory / 16 / gatewaysCount / 65536) * 65536,
+    kafkaRequestMemoryMax: Math.floor(memory / 16 / gatewaysCount),
+    fetchSessionsSize: Math.floor(memory / 64 / gatewaysCount),
+    messagesPoolSize: Math.floor(memory / 32 / gatewaysCount / 65536) * 65536,
+  };
+}
+
+/** Minimum total size of the rings between one gateway and one shard. */
+const pairSizeMin = batchRing.min + replyRing.min + requestRing;
+
+/**
+ * Returns the largest number of data threads whose rings fit in the rings' share of memory. Every pair of threads has its
+ * own rings.
+ */
+export function threadsMax(memory: number): number {
+  return Math.floor(Math.sqrt(memory / 4 / pairSizeMin));
+}
+
+/** Returns the minimum memory for this number of threads. */
+export function memoryMin(threadsCount: number): number {
+  return threadsCount ** 2 * pairSizeMin * 4;
+}
+
+function capacity(share: number, { min, max }: { readonly min: number; readonly max: number }): number {
+  const powerOfTwo = 2 ** Math.floor(Math.log2(share));
+  return Math.min(Math.max(powerOfTwo, min), max);
+}
+
+/** One eighth of the machine's memory, but no less than a small node needs and no more than the rings can use. */
+export function defaultMemory(): number {
+  return Math.min(Math.max(totalmem() / 8, 256 * MiB), 2048 * MiB);
+}

@@ -1,0 +1,231 @@
+import type { StaticViewInfo } from '../cluster/view.js';
+import { coordinatorMetrics } from '../coordinator/metrics.js';
+import { Gateway } from '../gateway/gateway.js';
+import type { Operations } from '../gateway/operations/operations.js';
+import type { GatewaySettings } from '../gateway/settings.js';
+import { type MetricsBuffer, valuesIn } from '../metrics/buffer.js';
+import { MetricsRegistry } from '../metrics/registry.js';
+import type { NodeSetting } from '../model/node-settings.js';
+import type { ClusterWatch, ConnectionUsage, CopyInto, NodeView, SystemClock } from '../model/ports.js';
+import { formatAddress } from '../model/quantities.js';
+import { ok, type Result } from '../model/result.js';
+import { describeConfigs } from '../model/topic-config.js';
+import { recordWork } from '../native/codec.js';
+import type { BindingConnectionLimiter } from '../native/net-binding.js';
+import { ViewWatch } from './cluster-watch.js';
+import { exitOnFailure } from './fault.js';
+import { limitMetrics } from './health/bottleneck.js';
+import { healthMetrics, offlinePartitionCount, processMetrics, topicMetrics } from './health/scrape-metrics.js';
+import { KafkaListener } from './kafka-listener.js';
+import { ProgramFiles } from './program-files.js';
+import { RecordPool } from './record-pool.js';
+import type { ShardSubsystem } from './shard-subsystem.js';
+import { openGatewayLinks } from './threads/gateway-links.js';
+import type { CommandCall, GatewayAddresses, NodeHealth } from './threads/messages.js';
+import { RemoteCommands } from './threads/remote-commands.js';
+import { RemoteGroups } from './threads/remote-groups.js';
+import type { ThreadLog } from './threads/thread-log.js';
+import type { TickLoop } from './threads/tick-loop.js';
+import type { GatewayWiring } from './threads/wiring.js';
+import { version } from './version.js';
+import { WebSocketListener } from './websocket-listener.js';
+
+/** Node information that does not change at runtime. */
+export interface StaticNodeInfo {
+  readonly dataDirectory: string;
+  readonly settings: readonly NodeSetting[];
+}
+
+export interface GatewaySubsystemOptions {
+  readonly loop: TickLoop;
+  /** The metrics buffers of all threads. */
+  readonly pages: readonly MetricsBuffer[];
+  readonly copy: CopyInto;
+  /** This thread's doorbell. */
+  readonly doorbell: number;
+  /** The connection limiter shared by all threads. */
+  readonly connectionLimiter: BindingConnectionLimiter;
+  readonly clock: SystemClock;
+  readonly facts: StaticViewInfo;
+  readonly node: StaticNodeInfo;
+  readonly settings: GatewaySettings;
+  /** Returns the shard if it runs on this thread. Other shards are reached through their links. */
+  readonly localShard: (shard: number) => ShardSubsystem | undefined;
+  readonly log: ThreadLog;
+  readonly sendCommand: (id: number, call: CommandCall) => void;
+}
+
+/** How long a drain waits for outstanding responses. */
+const drainMs = 10_000;
+/** Batches too large for a ring may use at most 1/`largeShare` of the memory for waiting requests. */
+const largeShare = 2;
+
+/** A gateway running on this thread, with its listeners and its links to all shards. */
+export class GatewaySubsystem {
+  readonly watch: ViewWatch;
+  readonly commands: RemoteCommands;
+  readonly #gateway: Gateway;
+  readonly #log: ThreadLog;
+  readonly #settings: GatewaySettings;
+  readonly #records: RecordPool;
+  readonly #links: ReturnType<typeof openGatewayLinks>;
+  readonly #kafka: KafkaListener | undefined;
+  readonly #webSockets: WebSocketListener | undefined;
+  #health: NodeHealth = {
+    isReady: false,
+    reasons: ['starting'],
+    usage: [],
+    diskFree: 0,
+    diskSize: 0,
+    diskHeadroom: 0,
+    logLevel: 'info',
+    groups: { lags: [], committed: [] },
+  };
+
+  constructor(wiring: GatewayWiring, options: GatewaySubsystemOptions) {
+    const { loop, doorbell, connectionLimiter, clock, facts, node, settings, log, sendCommand } = options;
+    this.#log = log;
+    this.#settings = settings;
+    this.#records = new RecordPool(settings.bodiesSizeMax);
+    this.watch = new ViewWatch(facts);
+    this.commands = new RemoteCommands(sendCommand);
+    const largeSizeMax = settings.waitingSizeMax / largeShare;
+    this.#links = openGatewayLinks(wiring, {
+      loop,
+      doorbell,
+      largeSizeMax,
+      largeReadSizeMax: settings.largeReadSizeMax,
+      copy: options.copy,
+      hold: (shard, isHeld) => this.#kafka?.fastPath?.fastPath.setShardPaused(shard, isHeld),
+      onRecall: (file) => {
+        this.#kafka?.revokeFile(file);
+        this.#gateway.webSockets?.revokeFile(file);
+      },
+    });
+    const startedMs = clock.monotonicMs();
+    this.#kafka = settings.kafka && new KafkaListener(settings.kafka, connectionLimiter, loop, clock);
+    if (settings.kafka?.hasFastPath === true) this.#openFastPath(wiring, options);
+    const context = { directory: node.dataDirectory, connectionLimiter, loop, clock };
+    this.#webSockets = settings.webSockets && new WebSocketListener(settings, this.#kafka?.fastPath, context);
+    const reason = this.#kafka?.net.fallbackReason;
+    if (reason !== undefined) log.info({ reason }, 'io_uring is unavailable; Kafka sockets fall back to epoll');
+    this.#gateway = new Gateway(settings, {
+      shards: this.#links,
+      coordinators: wiring.links.map(
+        ({ memory, groups }) => options.localShard(memory.shard)?.groups ?? new RemoteGroups(groups),
+      ),
+      commands: this.commands,
+      nodeCommands: this.commands,
+      log,
+      cluster: this.watch,
+      node: nodeView(
+        node,
+        this.watch,
+        () => this.#health,
+        () => clock.monotonicMs() - startedMs,
+        options.pages,
+      ),
+      clock,
+      copy: options.copy,
+      recordWork,
+      connectionLimiter,
+      records: this.#records,
+      files: new ProgramFiles(),
+      metrics: this.#registry(wiring, options.pages),
+      page: wiring.page,
+      onFault: exitOnFailure,
+      ...(this.#kafka === undefined ? {} : { kafka: this.#kafka }),
+      ...(this.#webSockets === undefined ? {} : { webSockets: this.#webSockets }),
+    });
+    if (this.#gateway.webSockets !== undefined) this.#webSockets?.serve(this.#gateway.webSockets);
+    if (this.#gateway.kafkaServer !== undefined) this.#kafka?.serve(this.#gateway.kafkaServer);
+  }
+
+  /**
+   * Opens the fast path between this thread's sockets and the shards. The shard on this thread has the same number as the
+   * gateway.
+   */
+  #openFastPath({ gateway, links }: GatewayWiring, { localShard, settings }: GatewaySubsystemOptions): void {
+    const subsystem = localShard(gateway);
+    if (subsystem !== undefined) this.#kafka?.openFastPath(subsystem, gateway, links, settings);
+  }
+
+  /** The gateway's operations, for other listeners on this thread. */
+  get operations(): Operations {
+    return this.#gateway.operations;
+  }
+
+  #registry(wiring: GatewayWiring, pages: readonly MetricsBuffer[]): MetricsRegistry {
+    const registry = new MetricsRegistry();
+    for (const page of pages) if (page.memory !== wiring.page.memory) registry.add(page);
+    registry.collect(() => topicMetrics(this.watch.view, this.#health.usage));
+    registry.collect(() => healthMetrics(this.#health));
+    registry.collect(processMetrics);
+    registry.collect(() => limitMetrics(pages));
+    return registry;
+  }
+
+  /** Starts listening. Returns the bound addresses, or an error message. */
+  async listen(): Promise<Result<GatewayAddresses, string>> {
+    const kafka = this.#kafka?.listen();
+    if (kafka?.ok === false) return kafka;
+    const port = await this.#gateway.listen();
+    if (!port.ok) return port;
+    const address = formatAddress({ host: this.#settings.host, port: port.value });
+    return ok({ gateway: `http://${address}`, kafka: kafka?.value ?? [] });
+  }
+
+  setHealth(health: NodeHealth): void {
+    this.#health = health;
+    this.#gateway.onHealthChanged();
+    this.#log.setLevel(health.logLevel);
+  }
+
+  sampleTraffic(): Promise<readonly ConnectionUsage[]> {
+    return this.#gateway.sampleTraffic();
+  }
+
+  async drain(reason: string, reconnectAfterMs: number): Promise<void> {
+    await this.#gateway.drain(reason, { reconnectAfterMs, waitMs: drainMs });
+  }
+
+  async close(): Promise<void> {
+    this.#kafka?.close();
+    this.#gateway.close();
+    await this.#webSockets?.close(this.#gateway);
+    for (const link of this.#links) link.close();
+    await this.#records.close();
+  }
+}
+
+function nodeView(
+  { dataDirectory, settings }: StaticNodeInfo,
+  watch: ClusterWatch,
+  health: () => NodeHealth,
+  uptimeMs: () => number,
+  pages: readonly MetricsBuffer[],
+): NodeView {
+  return {
+    version,
+    uptimeMs,
+    notReadyReasons: () => health().reasons,
+    produceRejection: () => health().produceRejection,
+    offlineCounts: () => ({
+      partitions: offlinePartitionCount(watch.view),
+      coordinators: valuesIn(pages, coordinatorMetrics, 'unserved').reduce((sum, count) => sum + count, 0),
+    }),
+    dataSize: () => health().usage.reduce((sum, { size }) => sum + size, 0),
+    diskFree: () => health().diskFree,
+    disk: () => ({ path: dataDirectory, totalSize: health().diskSize, freeSize: health().diskFree }),
+    settings,
+    logLevel: () => health().logLevel,
+    configsOf: (topic) => {
+      const { view } = watch;
+      return describeConfigs(view.configsOf(topic) ?? {}, view.topicDefaults).map(({ doc, ...each }) => ({
+        ...each,
+        documentation: doc,
+        isReadOnly: false,
+      }));
+    },
+  };
+}

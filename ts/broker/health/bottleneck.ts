@@ -1,0 +1,98 @@
+// Identifies the resource that currently limits the node's throughput, and reports it as a metric.
+
+import { gatewayMetricDefinitions } from '../../gateway/metric-definitions.js';
+import { type MetricsBuffer, valuesIn } from '../../metrics/buffer.js';
+import { gauge, valuesOf } from '../../metrics/definitions.js';
+import type { Collected } from '../../metrics/registry.js';
+import { shardMetrics } from '../../shard/metrics.js';
+import { threadMetrics } from '../threads/thread-metrics.js';
+import { machineMetrics } from './machine-metrics.js';
+
+/** The resources that can be the bottleneck. */
+const resources = ['cores', 'data-thread', 'disk', 'memory', 'network', 'clients'] as const;
+export type LimitingResource = (typeof resources)[number];
+
+/** Load indicators. Ratios cover the last few seconds, and counts are instantaneous. */
+export interface LoadIndicators {
+  /** Utilization of all cores, by any process. */
+  readonly coresBusy: number;
+  /** Utilization of the busiest data thread. */
+  readonly threadBusy: number;
+  /** Fraction of time in which the busiest journal had a write in flight. */
+  readonly journalBusy: number;
+  /** Utilization of the busiest network interface. */
+  readonly networkBusy: number;
+  /** Calls waiting for ring space, which shards free as journal and segment writes complete. */
+  readonly waitingCalls: number;
+  /** Kafka connections whose requests are waiting for memory. */
+  readonly postponedConnections: number;
+  /** Fraction of connections whose socket is full while data is still in flight on the network. */
+  readonly congestedShare: number;
+  /** Fraction of connections whose socket is full because the client is not reading the data that it has received. */
+  readonly unreadShare: number;
+}
+
+/** Above this utilization, a resource already adds latency. */
+const busyThreshold = 0.9;
+/** Fraction of connections that must be affected. A single slow or dead client says nothing about the others. */
+const connectionShareThreshold = 0.25;
+
+/**
+ * Checks cores first and then threads, because any other wait may be caused by them, and a thread that shares its core
+ * appears busier than it is. If rings are full while threads have spare time, the disk is not keeping up.
+ */
+export function limitingResource(indicators: LoadIndicators): LimitingResource | undefined {
+  if (indicators.coresBusy >= busyThreshold) return 'cores';
+  if (indicators.threadBusy >= busyThreshold) return 'data-thread';
+  if (indicators.waitingCalls > 0) return 'disk';
+  if (indicators.postponedConnections > 0) return 'memory';
+  if (indicators.networkBusy >= busyThreshold) return 'network';
+  if (isWaitingForJournal(indicators)) return 'disk';
+  if (indicators.congestedShare >= connectionShareThreshold) return 'network';
+  return indicators.unreadShare >= connectionShareThreshold ? 'clients' : undefined;
+}
+
+/**
+ * Producers with few requests in flight never fill a ring. They wait for one journal write after another, and the threads
+ * idle with them.
+ */
+function isWaitingForJournal({ journalBusy, threadBusy }: LoadIndicators): boolean {
+  return journalBusy >= 0.5 && journalBusy > threadBusy;
+}
+
+export const limitMetric = gauge(
+  'limited_by',
+  'none',
+  '1 for the resource that is currently the bottleneck, or all 0 if none is saturated. The value clients means that many clients are not reading the data they requested.',
+  valuesOf('resource', resources),
+);
+
+export function limitMetrics(pages: readonly MetricsBuffer[]): readonly Collected[] {
+  const limiting = limitingResource(readIndicators(pages));
+  return [
+    {
+      metric: limitMetric,
+      samples: resources.map((resource) => ({ labels: { resource }, value: limiting === resource ? 1 : 0 })),
+    },
+  ];
+}
+
+function readIndicators(pages: readonly MetricsBuffer[]): LoadIndicators {
+  const sum = (...keys: readonly (keyof typeof gatewayMetricDefinitions)[]) => {
+    return keys.flatMap((key) => valuesIn(pages, gatewayMetricDefinitions, key)).reduce((all, value) => all + value, 0);
+  };
+  const connections = Math.max(1, sum('connections', 'kafkaConnections'));
+  const congested = sum('congestedSockets');
+  // For sockets of the WebSocket library, we know only that they are full and not why.
+  const unread = Math.max(sum('unreadSockets'), sum('stalled') - congested);
+  return {
+    coresBusy: Math.max(0, ...valuesIn(pages, machineMetrics, 'coresBusy')),
+    threadBusy: Math.max(0, ...valuesIn(pages, threadMetrics, 'busy')),
+    journalBusy: Math.max(0, ...valuesIn(pages, shardMetrics, 'commitBusy')),
+    networkBusy: Math.max(0, ...valuesIn(pages, machineMetrics, 'networkBusy')),
+    waitingCalls: sum('waitingCalls'),
+    postponedConnections: sum('kafkaPostponed'),
+    congestedShare: congested / connections,
+    unreadShare: unread / connections,
+  };
+}

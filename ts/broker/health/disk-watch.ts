@@ -1,0 +1,120 @@
+import type { Clock, Failure } from '../../model/ports.js';
+import type { Result } from '../../model/result.js';
+import type { DiskSpace } from '../../native/disk-space.js';
+
+export interface DiskHeadroom extends DiskSpace {
+  /** Bytes left before produce requests are rejected, or 0 while they are. */
+  readonly headroomSize: number;
+}
+
+export interface DiskEvents {
+  /** Called on every poll. */
+  onSpace(space: DiskHeadroom): void;
+  /** Called with a failure when the disk becomes full, and with `undefined` when it recovers. */
+  onFull(rejection: Failure | undefined): void;
+}
+
+const intervalMs = 1000;
+/**
+ * Once the disk is full, usage must fall this far below the threshold before produce is accepted again. Otherwise the state
+ * would flip with every segment that retention deletes.
+ */
+const hysteresisPercent = 2;
+/** Maximum backoff after an out-of-space error that free space does not explain. */
+const pauseMaxMs = 60_000;
+
+const advice = 'free up disk space or reduce retention';
+
+/**
+ * Monitors disk usage. Above the threshold, produce requests are rejected while deletes, retention and reads continue, so
+ * there is always space for the operations that free space. Runs on the cluster thread until `stop`.
+ */
+export class DiskWatch {
+  readonly #clock: Clock;
+  readonly #space: () => Result<DiskSpace, { readonly message: string }>;
+  readonly #fullPercent: number;
+  readonly #events: DiskEvents;
+  #isFull = false;
+  #pauseMs = 0;
+  #pausedUntilMs = Number.NEGATIVE_INFINITY;
+  #cancel: (() => void) | undefined;
+
+  constructor(
+    clock: Clock,
+    space: () => Result<DiskSpace, { readonly message: string }>,
+    fullPercent: number,
+    events: DiskEvents,
+  ) {
+    this.#clock = clock;
+    this.#space = space;
+    this.#fullPercent = fullPercent;
+    this.#events = events;
+  }
+
+  start(): void {
+    this.#poll();
+  }
+
+  stop(): void {
+    this.#cancel?.();
+  }
+
+  /**
+   * Handles an out-of-space error below the threshold, caused by a quota, inode exhaustion or too few remaining bytes. The
+   * disk counts as full until a poll finds usage well below the threshold.
+   */
+  noSpace(): void {
+    if (this.#isFull) return;
+    this.#isFull = true;
+    this.#pause();
+    const space = this.#space();
+    if (space.ok) this.#events.onSpace({ ...space.value, headroomSize: 0 });
+    const left = space.ok ? ` (${this.#describeFreeSpace(space.value)})` : '';
+    this.#events.onFull({ error: 'disk-full', message: `the log ran out of disk space${left}: ${advice}` });
+  }
+
+  /**
+   * Polling sees only free bytes. If those do not explain the error, produce would be accepted and rejected again every
+   * second, so consecutive errors back off exponentially.
+   */
+  #pause(): void {
+    const now = this.#clock.monotonicMs();
+    const isConsecutive = now - this.#pausedUntilMs <= pauseMaxMs;
+    this.#pauseMs = isConsecutive ? Math.min(2 * this.#pauseMs, pauseMaxMs) : intervalMs;
+    this.#pausedUntilMs = now + this.#pauseMs;
+  }
+
+  #describeFreeSpace(space: DiskSpace): string {
+    const left = `${mebibytes(space.freeSize)} MiB left`;
+    const isExplained = usedPercent(space) >= this.#fullPercent - hysteresisPercent;
+    return isExplained ? left : `${left}; inodes (see df -i) or a quota may be exhausted`;
+  }
+
+  #poll(): void {
+    this.#cancel = this.#clock.after(intervalMs, () => this.#poll());
+    const space = this.#space();
+    // Ignore a failed query. The same problem surfaces where the directory is used.
+    if (!space.ok) return;
+    const { freeSize, totalSize } = space.value;
+    const percent = usedPercent(space.value);
+    const threshold = this.#isFull ? this.#fullPercent - hysteresisPercent : this.#fullPercent;
+    const isFull = percent >= threshold || this.#clock.monotonicMs() < this.#pausedUntilMs;
+    const reservedSize = totalSize * (1 - this.#fullPercent / 100);
+    this.#events.onSpace({ ...space.value, headroomSize: isFull ? 0 : Math.max(0, Math.floor(freeSize - reservedSize)) });
+    if (isFull === this.#isFull) return;
+    this.#isFull = isFull;
+    this.#events.onFull(isFull ? { error: 'disk-full', message: this.#fullMessage(freeSize, percent) } : undefined);
+  }
+
+  #fullMessage(freeSize: number, percent: number): string {
+    return `the disk is ${percent.toFixed(1)}% full (${mebibytes(freeSize)} MiB left) and the limit is ${this.#fullPercent}%: ${advice}`;
+  }
+}
+
+function usedPercent({ freeSize, totalSize }: DiskSpace): number {
+  return 100 - (freeSize / totalSize) * 100;
+}
+
+function mebibytes(size: number): number {
+  return Math.floor(size / 2 ** 20);
+}

@@ -1,0 +1,31 @@
+import { expect, test } from 'vitest';
+import type { TopicId } from '../../model/ids.js';
+import { GroupLags } from './group-lags.js';
+
+const [orders, bills] = ['1', '2'] as unknown as readonly [TopicId, TopicId];
+const ids = new Map([
+  ['orders', orders],
+  ['bills', bills],
+]);
+
+const committed = (group: string, topic: string, ...offsets: readonly number[]) => {
+  return { group, topic, isIdle: false, offsets: Float64Array.from(offsets) };
+};
+
+test('computes lag from the commits of one thread and the end offsets that other threads report', () => {
+  const lags = new GroupLags((topic) => ids.get(topic));
+  const commits = [
+    committed('late', 'orders', 0, 10, 1, 3),
+    committed('ahead', 'orders', 0, 101),
+    committed('late', 'bills', 0, 0),
+    committed('late', 'deleted', 0, 0),
+  ];
+  const first = { commits, ends: [] };
+  expect(lags.compute([first])).toEqual({ lags: [], committed: [orders, bills] });
+  const second = { commits: [], ends: [{ topicId: orders, ends: [1, 5] }] };
+  const withEnds = { ...first, ends: [{ topicId: orders, ends: [0, 100] }] };
+  expect(lags.compute([withEnds, second]).lags).toEqual([
+    { group: 'late', topic: 'orders', lag: 90 + 2 },
+    { group: 'ahead', topic: 'orders', lag: 0 },
+  ]);
+});

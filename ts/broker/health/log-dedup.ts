@@ -1,0 +1,34 @@
+import type { Clock } from '../../model/ports.js';
+
+const repeatIntervalMs = 3_600_000;
+
+/**
+ * Deduplicates log messages about an operation that fails on every retry. A failure is logged when it first occurs, when
+ * its text changes, and once an hour.
+ */
+export class LogDeduplicator {
+  readonly #clock: Pick<Clock, 'monotonicMs'>;
+  /** Ordered by the time of logging, oldest first. */
+  readonly #logged = new Map<string, { readonly text: string; readonly atMs: number }>();
+
+  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+    this.#clock = clock;
+  }
+
+  isNew(key: string, text: string): boolean {
+    const now = this.#clock.monotonicMs();
+    for (const [oldKey, { atMs }] of this.#logged) {
+      if (now - atMs < repeatIntervalMs) break;
+      this.#logged.delete(oldKey);
+    }
+    if (this.#logged.get(key)?.text === text) return false;
+    this.#logged.delete(key);
+    this.#logged.set(key, { text, atMs: now });
+    return true;
+  }
+
+  /** Call when the problem is resolved, so that a recurrence is logged. */
+  forget(key: string): void {
+    this.#logged.delete(key);
+  }
+}

@@ -1,0 +1,72 @@
+import { type Gauge, type MetricsBuffer, MetricsWriter } from '../../metrics/buffer.js';
+import type { Clock } from '../../model/ports.js';
+import { type BusyTime, coresAllowed, coresTime, quotaTime } from '../../native/cores.js';
+import { type CardTraffic, trafficOfCards } from '../../native/network.js';
+import type { machineMetrics } from './machine-metrics.js';
+
+const intervalMs = 5000;
+
+/** Cumulative counters since the machine booted. */
+export interface MachineTotals {
+  readonly atMs: number;
+  readonly cores: BusyTime;
+  readonly quota: BusyTime;
+  readonly cards: readonly CardTraffic[];
+}
+
+/** Computes the utilization between two samples. Pure. */
+export function machineBusy(before: MachineTotals, now: MachineTotals): Record<keyof typeof machineMetrics, number> {
+  const seconds = (now.atMs - before.atMs) / 1000;
+  const cards = now.cards.map(({ name, speed, received, sent }) => {
+    const previous = before.cards.find((card) => card.name === name);
+    // Interfaces are full duplex, so the busier direction counts.
+    return previous === undefined ? 0 : Math.max(received - previous.received, sent - previous.sent) / seconds / speed;
+  });
+  return {
+    coresBusy: Math.max(shareBetween(before.cores, now.cores), shareBetween(before.quota, now.quota)),
+    networkBusy: Math.max(0, ...cards),
+  };
+}
+
+function shareBetween(before: BusyTime, now: BusyTime): number {
+  return now.all > before.all ? (now.busy - before.busy) / (now.all - before.all) : 0;
+}
+
+/** Samples CPU and network utilization every few seconds for the bottleneck metric. Runs on the cluster thread until `stop`. */
+export class MachineWatch {
+  readonly #clock: Clock;
+  readonly #cores = coresAllowed();
+  readonly #gauges: Readonly<Record<keyof typeof machineMetrics, Gauge>>;
+  #last: MachineTotals;
+  #cancel: () => void;
+
+  constructor(clock: Clock, page: MetricsBuffer) {
+    const writer = new MetricsWriter(page);
+    this.#clock = clock;
+    this.#gauges = { coresBusy: writer.gauge('coresBusy'), networkBusy: writer.gauge('networkBusy') };
+    this.#last = this.#totals();
+    this.#cancel = clock.after(intervalMs, () => this.#sample());
+  }
+
+  #totals(): MachineTotals {
+    return {
+      atMs: this.#clock.monotonicMs(),
+      cores: coresTime(this.#cores),
+      quota: quotaTime(),
+      cards: trafficOfCards(),
+    };
+  }
+
+  #sample(): void {
+    this.#cancel = this.#clock.after(intervalMs, () => this.#sample());
+    const now = this.#totals();
+    const { coresBusy, networkBusy } = machineBusy(this.#last, now);
+    this.#last = now;
+    this.#gauges.coresBusy.set(coresBusy);
+    this.#gauges.networkBusy.set(networkBusy);
+  }
+
+  stop(): void {
+    this.#cancel();
+  }
+}

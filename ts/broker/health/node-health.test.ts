@@ -1,0 +1,59 @@
+import { pino } from 'pino';
+import { expect, test } from 'vitest';
+import type { NodeHealth } from '../threads/messages.js';
+import { GroupLags } from './group-lags.js';
+import { HealthMonitor } from './node-health.js';
+
+const logged: string[] = [];
+const log = pino({ level: 'info' }, { write: (line: string) => void logged.push(line) });
+
+function createMonitor(threadsCount: number) {
+  const broadcasts: NodeHealth[] = [];
+  const ports = {
+    log,
+    threadsCount,
+    groupLags: new GroupLags(() => undefined),
+    broadcast: (one: NodeHealth) => void broadcasts.push(one),
+  };
+  return { monitor: new HealthMonitor(ports, 'info'), broadcasts };
+}
+
+const fullDisk = { error: 'disk-full', message: 'full' } as const;
+
+test('an offline log directory rejects writes even when the disk has free space', () => {
+  const { monitor, broadcasts } = createMonitor(1);
+  monitor.setFullDisk(fullDisk);
+  expect([monitor.rejection, broadcasts.at(-1)?.isReady]).toEqual([fullDisk, false]);
+  monitor.onOffline(0, 'EIO');
+  monitor.setFullDisk(undefined);
+  expect(broadcasts.at(-1)).toMatchObject({
+    isReady: false,
+    produceRejection: { error: 'storage-failed' },
+    reasons: ['shard 0: EIO'],
+  });
+});
+
+test('a draining node is not ready but still accepts writes', () => {
+  const { monitor, broadcasts } = createMonitor(1);
+  monitor.drain();
+  expect([broadcasts.at(-1)?.isReady, broadcasts.at(-1)?.produceRejection]).toEqual([false, undefined]);
+});
+
+test('broadcasts usage only after every thread has reported', () => {
+  const { monitor, broadcasts } = createMonitor(2);
+  const usage = { topics: [], commits: [], ends: [] };
+  const [first, second] = [{}, {}];
+  monitor.setUsage(first, usage);
+  expect(broadcasts).toHaveLength(0);
+  monitor.setUsage(second, usage);
+  expect(broadcasts).toHaveLength(1);
+});
+
+test('logs a log level change under the more verbose of the two levels', () => {
+  const { monitor } = createMonitor(1);
+  const changes = () => logged.filter((line) => line.includes('level of logging')).length;
+  monitor.setLogLevel('error');
+  expect(changes()).toBe(1);
+  monitor.setLogLevel('info');
+  expect(changes()).toBe(2);
+});

@@ -1,0 +1,105 @@
+import type { Logger } from 'pino';
+import { isLevelEnabled, type LogLevel } from '../../model/log-level.js';
+import type { Failure } from '../../model/ports.js';
+import type { NodeHealth, ThreadUsage } from '../threads/messages.js';
+import type { DiskHeadroom } from './disk-watch.js';
+import type { GroupLagReport, GroupLags } from './group-lags.js';
+
+export interface HealthMonitorPorts {
+  readonly log: Logger;
+  readonly threadsCount: number;
+  readonly groupLags: GroupLags;
+  /** Sends the node's health to every data thread. Called whenever it changes. */
+  readonly broadcast: (health: NodeHealth) => void;
+}
+
+/** Tracks the node's health: why writes are rejected, thread and disk usage, and the log level. Runs on the cluster thread. */
+export class HealthMonitor {
+  readonly #ports: HealthMonitorPorts;
+  #logLevel: LogLevel;
+  readonly #offlineReasons: string[] = [];
+  #fullDisk: Failure | undefined;
+  #isDraining = false;
+  #space: DiskHeadroom = { freeSize: 0, totalSize: 0, headroomSize: 0 };
+  /** The latest usage report of each thread. */
+  readonly #usage = new Map<object, ThreadUsage>();
+  #reportCount = 0;
+  #groups: GroupLagReport = { lags: [], committed: [] };
+
+  constructor(ports: HealthMonitorPorts, logLevel: LogLevel) {
+    this.#ports = ports;
+    this.#logLevel = logLevel;
+  }
+
+  /** Why writes are rejected, or `undefined` if they are accepted. */
+  get rejection(): Failure | undefined {
+    return this.#storageFailure ?? this.#fullDisk;
+  }
+
+  get #storageFailure(): Failure | undefined {
+    return this.#offlineReasons.length === 0 ? undefined : { error: 'storage-failed', message: this.#offlineReasons.join('; ') };
+  }
+
+  onOffline(shard: number, reason: string): void {
+    this.#ports.log.fatal({ shard, reason }, 'log directory failed and is now offline; writes are rejected, reads continue');
+    this.#offlineReasons.push(`shard ${shard}: ${reason}`);
+    this.broadcast();
+  }
+
+  setFullDisk(rejection: Failure | undefined): void {
+    this.#fullDisk = rejection;
+    if (rejection === undefined) this.#ports.log.info('disk space is available again; accepting produce requests');
+    else this.#ports.log.warn({ reason: rejection.message }, 'rejecting produce requests');
+    this.broadcast();
+  }
+
+  /** Stores the disk usage. It is broadcast with the next thread usage, as both may be a few seconds old. */
+  setSpace(space: DiskHeadroom): void {
+    this.#space = space;
+  }
+
+  /**
+   * Stores a thread's usage report. All threads report at the same interval, so the total is broadcast once per round and
+   * not once per report.
+   */
+  setUsage(thread: object, usage: ThreadUsage): void {
+    this.#usage.set(thread, usage);
+    this.#reportCount += 1;
+    if (this.#reportCount % this.#ports.threadsCount > 0) return;
+    this.#groups = this.#ports.groupLags.compute([...this.#usage.values()]);
+    this.broadcast();
+  }
+
+  /** Changes the log level. The change itself is logged under the more verbose of the old and new levels. */
+  setLogLevel(level: LogLevel): void {
+    const { log } = this.#ports;
+    const change = { from: this.#logLevel, to: level };
+    const logChange = () => log.warn(change, 'log level changed');
+    if (isLevelEnabled(change.from, level)) logChange();
+    log.level = level;
+    if (!isLevelEnabled(change.from, level)) logChange();
+    this.#logLevel = level;
+    this.broadcast();
+  }
+
+  drain(): void {
+    this.#isDraining = true;
+    this.broadcast();
+  }
+
+  broadcast(): void {
+    const { rejection } = this;
+    const reasons = [this.#storageFailure?.message, this.#fullDisk?.message, this.#isDraining ? 'shutting down' : undefined];
+    this.#ports.broadcast({
+      isReady: rejection === undefined && !this.#isDraining,
+      reasons: reasons.filter((reason) => reason !== undefined),
+      usage: [...this.#usage.values()].flatMap(({ topics }) => topics),
+      groups: this.#groups,
+      diskFree: this.#space.freeSize,
+      diskSize: this.#space.totalSize,
+      diskHeadroom: this.#space.headroomSize,
+      logLevel: this.#logLevel,
+      ...(rejection === undefined ? {} : { produceRejection: rejection }),
+    });
+  }
+}

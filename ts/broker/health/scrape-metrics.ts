@@ -1,0 +1,109 @@
+import { counter, gauge, valuesOf } from '../../metrics/definitions.js';
+import type { Collected } from '../../metrics/registry.js';
+import type { TopicId } from '../../model/ids.js';
+import type { ClusterView } from '../../model/ports.js';
+import type { TopicUsage } from '../../native/log.js';
+import type { NodeHealth } from '../threads/messages.js';
+import { loopDelay } from './loop-delay.js';
+
+// Metrics that are computed on each scrape of /metrics: series with dynamic labels, and process statistics.
+
+export const collectedMetrics = {
+  topicSize: gauge('topic_data', 'bytes', 'Total size of the segments of a topic. Updated every few seconds.'),
+  topicSegments: gauge('topic_segments', 'none', 'Number of segment files of a topic. Updated every few seconds.'),
+  topicAppended: counter(
+    'topic_appended',
+    'bytes',
+    'Bytes of record batches appended to a topic since the node started. Updated every few seconds.',
+  ),
+  groupLag: gauge(
+    'group_lag_records',
+    'none',
+    'Consumer group lag in records, summed over the partitions of a topic for which the group has committed offsets. Updated every few seconds. Limited to 1000 series, with priority for groups that have members.',
+  ),
+  offlinePartitions: gauge(
+    'unserved_partitions',
+    'none',
+    'Partitions on this node that are offline or read-only. The node log and the errors sent to clients give the reason.',
+  ),
+  diskFree: gauge('disk_free', 'bytes', 'Free space on the disk of the data directory. Updated every few seconds.'),
+  diskHeadroom: gauge(
+    'disk_room',
+    'bytes',
+    'Disk space left before produce requests are rejected, or 0 while they are. Updated every few seconds.',
+  ),
+  produceRejected: gauge(
+    'produce_refused',
+    'none',
+    '1 while produce requests are rejected for this reason. See /readyz for details.',
+    valuesOf('reason', ['disk-full', 'storage-failed']),
+  ),
+  residentSize: gauge('process_resident_memory', 'bytes', 'Resident memory of the node, including rings.'),
+  heapSize: gauge('process_heap', 'bytes', 'JavaScript heap used by the thread that served this scrape.'),
+  cpuTime: counter('process_cpu', 'seconds', 'User and system CPU time of the node.'),
+  loopDelay: gauge(
+    'event_loop_delay_p99',
+    'seconds',
+    'p99 event loop delay over the last minute, on the thread that served this scrape.',
+  ),
+} as const;
+
+/** A topic's usage, summed over all shards. */
+type TopicSum = Pick<TopicUsage, 'size' | 'segmentsCount' | 'appendedSize'>;
+
+export function topicMetrics(view: ClusterView, usage: readonly TopicUsage[]): readonly Collected[] {
+  const sums = new Map<string, TopicSum>();
+  for (const { topicId, size, segmentsCount, appendedSize } of usage) {
+    const topic = view.topicById(topicId as TopicId)?.name;
+    if (topic === undefined) continue;
+    const sum = sums.get(topic) ?? { size: 0, segmentsCount: 0, appendedSize: 0 };
+    sums.set(topic, {
+      size: sum.size + size,
+      segmentsCount: sum.segmentsCount + segmentsCount,
+      appendedSize: sum.appendedSize + appendedSize,
+    });
+  }
+  const offline = { metric: collectedMetrics.offlinePartitions, samples: [{ labels: {}, value: offlinePartitionCount(view) }] };
+  const samples = (of: (sum: TopicSum) => number) => [...sums].map(([topic, sum]) => ({ labels: { topic }, value: of(sum) }));
+  return [
+    offline,
+    { metric: collectedMetrics.topicSize, samples: samples(({ size }) => size) },
+    { metric: collectedMetrics.topicSegments, samples: samples(({ segmentsCount }) => segmentsCount) },
+    { metric: collectedMetrics.topicAppended, samples: samples(({ appendedSize }) => appendedSize) },
+  ];
+}
+
+export function offlinePartitionCount(view: ClusterView): number {
+  let count = 0;
+  for (const { partitions } of view.topics())
+    for (const { offlineReason, produceRejection } of partitions)
+      if ((offlineReason ?? produceRejection) !== undefined) count += 1;
+  return count;
+}
+
+export function healthMetrics({ diskFree, diskHeadroom, produceRejection, groups }: NodeHealth): readonly Collected[] {
+  const rejectionSamples = collectedMetrics.produceRejected.series.map((labels) => {
+    return { labels, value: labels['reason'] === produceRejection?.error ? 1 : 0 };
+  });
+  return [
+    { metric: collectedMetrics.diskFree, samples: [{ labels: {}, value: diskFree }] },
+    {
+      metric: collectedMetrics.groupLag,
+      samples: groups.lags.map(({ group, topic, lag }) => ({ labels: { group, topic }, value: lag })),
+    },
+    { metric: collectedMetrics.diskHeadroom, samples: [{ labels: {}, value: diskHeadroom }] },
+    { metric: collectedMetrics.produceRejected, samples: rejectionSamples },
+  ];
+}
+
+export function processMetrics(): readonly Collected[] {
+  const { rss, heapUsed } = process.memoryUsage();
+  const { user, system } = process.cpuUsage();
+  const values = [
+    [collectedMetrics.residentSize, rss],
+    [collectedMetrics.heapSize, heapUsed],
+    [collectedMetrics.cpuTime, (user + system) / 1e6],
+    [collectedMetrics.loopDelay, loopDelay()],
+  ] as const;
+  return values.map(([metric, value]) => ({ metric, samples: [{ labels: {}, value }] }));
+}

@@ -1,0 +1,77 @@
+import type { Logger } from 'pino';
+import { type MetricsBuffer, valuesIn } from '../../metrics/buffer.js';
+import type { Clock } from '../../model/ports.js';
+import { shardMetrics } from '../../shard/metrics.js';
+import { threadMetrics } from '../threads/thread-metrics.js';
+
+/** Matches the interval at which data threads update their counters. */
+const intervalMs = 5000;
+/**
+ * A stall is measured in consecutive polls and not in time, so that a process resumed after a pause does not report its own
+ * threads as stalled.
+ */
+const unchangedPollsMax = 4;
+/** Fraction of time with a journal write in flight above which a shard counts as continuously writing. */
+const busyThreshold = 0.9;
+
+interface Sample {
+  readonly value: number | undefined;
+  readonly unchangedCount: number;
+}
+
+/**
+ * Detects stalled data threads and journal writes. A hung disk or thread raises no error: clients wait, the node may still
+ * report ready, and only the log can say why. The MillraceStandsStill alert uses the same metrics. Runs on the cluster
+ * thread until `stop`.
+ */
+export class StallDetector {
+  readonly #clock: Clock;
+  readonly #pages: readonly MetricsBuffer[];
+  readonly #log: Pick<Logger, 'error'>;
+  #threads: readonly Sample[] = [];
+  #journalWrites: readonly Sample[] = [];
+  #cancel: (() => void) | undefined;
+
+  /** `pages` are the metrics buffers of all threads. */
+  constructor(clock: Clock, pages: readonly MetricsBuffer[], log: Pick<Logger, 'error'>) {
+    this.#clock = clock;
+    this.#pages = pages;
+    this.#log = log;
+  }
+
+  /** Call once all threads are running. */
+  start(): void {
+    this.#poll();
+  }
+
+  stop(): void {
+    this.#cancel?.();
+  }
+
+  #poll(): void {
+    this.#cancel = this.#clock.after(intervalMs, () => this.#poll());
+    this.#threads = updateSamples(this.#threads, valuesIn(this.#pages, threadMetrics, 'wakes'));
+    for (const thread of newlyStalled(this.#threads))
+      this.#log.error({ thread }, 'data thread stalled, possibly on disk I/O; its clients are blocked');
+    const busy = valuesIn(this.#pages, shardMetrics, 'commitBusy');
+    const journalWrites = valuesIn(this.#pages, shardMetrics, 'commits');
+    this.#journalWrites = updateSamples(
+      this.#journalWrites,
+      journalWrites.map((count, shard) => ((busy[shard] ?? 0) > busyThreshold ? count : undefined)),
+    );
+    for (const shard of newlyStalled(this.#journalWrites))
+      this.#log.error({ shard }, 'journal write stalled; the disk is not responding and producers are blocked');
+  }
+}
+
+function updateSamples(before: readonly Sample[], values: readonly (number | undefined)[]): readonly Sample[] {
+  return values.map((value, index) => {
+    const previous = before[index];
+    return { value, unchangedCount: value !== undefined && value === previous?.value ? previous.unchangedCount + 1 : 0 };
+  });
+}
+
+/** Returns the indexes whose value has just reached the stall threshold. */
+function newlyStalled(all: readonly Sample[]): readonly number[] {
+  return all.flatMap(({ unchangedCount }, index) => (unchangedCount === unchangedPollsMax ? [index] : []));
+}

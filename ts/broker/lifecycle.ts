@@ -1,0 +1,71 @@
+import type { Worker } from 'node:worker_threads';
+import { type Logger, pino } from 'pino';
+import type { BrokerConfig } from '../model/broker-config.js';
+import { type ExitReason, exitCodes } from '../model/exit-codes.js';
+import { fatal, notifySupervisor } from '../native/process.js';
+import { systemClock } from './clock.js';
+import type { NodeExit } from './log-directory.js';
+import { Node } from './node.js';
+import { writeNodeFile } from './node-file.js';
+
+export interface NodeTerminal {
+  out(text: string): void;
+  onInterrupt(drain: () => void): void;
+}
+
+/** Shutdown timeout, so that a hung drain does not keep the supervisor waiting. */
+const stopWaitMs = 30_000;
+
+/**
+ * Maximum log output to buffer while the log's disk is full. The buffer is written once there is space, and further output
+ * is dropped.
+ */
+const logBacklogMax = 1 << 20;
+
+/** Runs a node from opening the data directory until a signal stops it. */
+export async function runUntilSignal(
+  config: BrokerConfig,
+  workers: readonly Worker[],
+  terminal: NodeTerminal,
+): Promise<ExitReason> {
+  const log = openLog(config);
+  // Install the signal handlers first, so that a node signalled during startup stops as soon as it is ready.
+  const stopping = waitForSignal(terminal);
+  const onFatal = ({ reason, message }: NodeExit) => fatal(reason, message);
+  const started = await Node.start(config, workers, systemClock(), log, onFatal);
+  if (!started.ok) {
+    log.fatal({ exitCode: exitCodes[started.error.reason].code }, started.error.message);
+    return started.error.reason;
+  }
+  const node = started.value;
+  const ready = { ready: true, pid: process.pid, ...node.addresses };
+  writeNodeFile(config.data, ready, log);
+  terminal.out(`${JSON.stringify(ready)}\n`);
+  log.info({ ...ready, clusterId: node.clusterId }, 'ready');
+  notifySupervisor('READY=1');
+  await stopping;
+  log.info('stopping');
+  notifySupervisor('STOPPING=1');
+  setTimeout(() => fatal('failed', `the node did not stop within ${stopWaitMs / 1000} s`), stopWaitMs).unref();
+  const problems = await node.stop('the node is shutting down');
+  for (const problem of problems)
+    log.error({ problem }, 'a shard did not close cleanly; its journal will be replayed on the next start');
+  log.info('stopped');
+  return problems.length === 0 ? 'done' : 'failed';
+}
+
+function openLog(config: BrokerConfig): Logger {
+  const output = pino.destination({ fd: 2, sync: true, maxLength: logBacklogMax });
+  // Without an error listener, a failed write throws in the code that logs, so an unwritable log would crash the node.
+  output.on('error', () => undefined);
+  return pino({ name: 'millrace', level: config['log-level'] }, output);
+}
+
+function waitForSignal(terminal: NodeTerminal): Promise<void> {
+  return new Promise((resolve) => {
+    // Keep the listener installed, or a second SIGTERM would kill the process in the middle of the drain. Two signals are
+    // common: systemd signals every process of a service, including a parent npm, which forwards its signal.
+    process.on('SIGTERM', () => resolve());
+    terminal.onInterrupt(resolve);
+  });
+}

@@ -1,0 +1,101 @@
+import type { CoordinatorSettings } from '../coordinator/settings.js';
+import { ShardGroups } from '../coordinator/shard-groups.js';
+import { assert } from '../model/assert.js';
+import type { Clock, DebugLog } from '../model/ports.js';
+import { LogStore } from '../native/log.js';
+import { fatal } from '../native/process.js';
+import { openDoorbell } from '../native/wakeup.js';
+import { ShardEnd } from '../ring/link/shard-end.js';
+import { RingViews, ringBytes } from '../ring/memory.js';
+import { RingReader } from '../ring/reader.js';
+import { ringWords } from '../ring/words.js';
+import { RingWriter } from '../ring/writer.js';
+import { Shard } from '../shard/shard.js';
+import { systemRandom } from './clock.js';
+import { shardPort } from './threads/link-ports.js';
+import { serveGroups } from './threads/remote-groups.js';
+import type { TickLoop } from './threads/tick-loop.js';
+import type { LinkEndWiring, ShardWiring } from './threads/wiring.js';
+
+/** A shard running on this thread, with its log store, group coordinators and gateway links. */
+export interface ShardSubsystem {
+  readonly shard: Shard;
+  readonly store: LogStore;
+  readonly groups: ShardGroups;
+  /** Drains, checkpoints and closes the log. Never throws, and returns an error message on failure. */
+  close(): string | undefined;
+}
+
+export interface ShardSubsystemOptions {
+  readonly directory: number;
+  readonly clock: Clock;
+  readonly loop: TickLoop;
+  /** This thread's doorbell. */
+  readonly doorbell: number;
+  readonly onOffline: (reason: string) => void;
+  readonly onNoSpace: () => void;
+  readonly coordinators: CoordinatorSettings;
+  /** Receives a message for the operator that says why some groups are currently unavailable. */
+  readonly onGroupsProblem: (problem: string) => void;
+  readonly log: DebugLog;
+}
+
+export function startShard(
+  { shard: number, links, page, groupsPage }: ShardWiring,
+  options: ShardSubsystemOptions,
+): ShardSubsystem {
+  const { directory, clock, loop, onOffline, onNoSpace } = options;
+  const opened = LogStore.open(directory, number, clock);
+  if (!opened.ok) {
+    const { code, message } = opened.error;
+    fatal(code === 'disk-failed' ? 'diskFenced' : 'failed', `could not open shard ${number}: ${message}`);
+  }
+  const store = opened.value;
+  const gateways = links.map((link) => shardEnd(link, options));
+  links.forEach(({ memory, doorbell }, index) => {
+    const attached = store.attachRing(ringBytes(memory.batches), openDoorbell(doorbell));
+    assert(attached.ok && attached.value === index, 'ring indexes must match gateway order');
+  });
+  const rings = links.map(({ memory }) => new RingViews(memory.batches).data);
+  const wake = () => loop.wakeSoon();
+  const shard = new Shard({ store, clock, gateways, rings, metricsBuffer: page, onOffline, onNoSpace, wake });
+  const groups = new ShardGroups({
+    openLog: (handle) => shard.internalLogs.open(handle),
+    clock,
+    random: systemRandom,
+    settings: options.coordinators,
+    page: groupsPage,
+    onProblem: options.onGroupsProblem,
+    debug: options.log,
+  });
+  for (const link of links) serveGroups(link.groups, groups);
+  const completions = store.watch(() => loop.wake());
+  loop.add({ tick: () => shard.tick(), deadlineMs: () => shard.deadlineMs() }, [store, ...gateways]);
+  return {
+    shard,
+    store,
+    groups,
+    close: () => {
+      groups.close();
+      completions.close();
+      return store.close(shard)?.message;
+    },
+  };
+}
+
+function shardEnd({ memory, port, doorbell }: LinkEndWiring, options: ShardSubsystemOptions): ShardEnd {
+  // If the other end of the ring is on this thread, waking it needs no system call.
+  const bell = doorbell === options.doorbell ? options.loop.ownDoorbell : openDoorbell(doorbell);
+  const rings = {
+    requests: new RingReader(memory.requests, bell),
+    requestWords: ringWords(memory.requests),
+    replies: new RingWriter(memory.replies, bell),
+    replyWords: ringWords(memory.replies),
+    replyCapacity: memory.replies.capacity,
+  };
+  return new ShardEnd(
+    rings,
+    shardPort(port, () => options.loop.wakeSoon()),
+    memory.responsesSizeMax,
+  );
+}

@@ -1,0 +1,214 @@
+import type { StaticViewInfo, ViewChange } from '../../cluster/view.js';
+import type { CoordinatorSettings } from '../../coordinator/settings.js';
+import type { GatewaySettings } from '../../gateway/settings.js';
+import { type Counter, type Gauge, MetricsWriter } from '../../metrics/buffer.js';
+import type { TopicId } from '../../model/ids.js';
+import { offsetsTopic } from '../../model/internal-topics.js';
+import type { SystemClock, TopicRoute } from '../../model/ports.js';
+import { openConnectionLimiter } from '../../native/connection-limiter.js';
+import { copierOf } from '../../native/copy.js';
+import { pinToCore, threadCpuMs } from '../../native/process.js';
+import { openDoorbell, watchDoorbell } from '../../native/wakeup.js';
+import { GatewaySubsystem, type StaticNodeInfo } from '../gateway-subsystem.js';
+import { type ShardSubsystem, startShard } from '../shard-subsystem.js';
+import type { CommandCall, FromDataThread, NodeHealth, ToDataThread } from './messages.js';
+import { ThreadLog } from './thread-log.js';
+import { TickLoop } from './tick-loop.js';
+import type { ThreadWiring } from './wiring.js';
+
+/** Startup parameters of a data thread. */
+export interface DataThreadStart {
+  readonly wiring: ThreadWiring;
+  /** ID of the connection limiter shared by all threads. */
+  readonly connectionLimiterId: number;
+  /** The id of the open data directory. */
+  readonly directory: number;
+  readonly facts: StaticViewInfo;
+  readonly gateway: GatewaySettings;
+  readonly node: StaticNodeInfo;
+  readonly coordinators: CoordinatorSettings;
+  /** The core to pin the thread to. If absent, the kernel schedules it freely. */
+  readonly core?: number;
+}
+
+const usageIntervalMs = 5000;
+
+/** A data thread. It hosts shards and gateways, and exchanges control messages with the cluster thread. */
+export class DataThread {
+  readonly gateways: readonly GatewaySubsystem[];
+  readonly #send: (message: FromDataThread) => void;
+  readonly #loop: TickLoop;
+  readonly #log: ThreadLog;
+  readonly #stopWatching: () => void;
+  readonly #shards = new Map<number, ShardSubsystem>();
+  readonly #wakes: Counter;
+  readonly #busy: Gauge;
+  /** Topics with committed offsets. Their end offsets are reported so that group lag can be computed. */
+  #lagTopics: ReadonlySet<TopicId> = new Set();
+  #cpuSample: { readonly cpuMs: number; readonly untilMs: number } | undefined;
+  #stopReporting: () => void = () => undefined;
+
+  constructor(start: DataThreadStart, clock: SystemClock, send: (message: FromDataThread) => void) {
+    const { wiring, facts, gateway, node } = start;
+    this.#send = send;
+    const counts = new MetricsWriter(wiring.page);
+    const copies = counts.counter('copies');
+    this.#wakes = counts.counter('wakes');
+    this.#busy = counts.gauge('busy');
+    this.#loop = new TickLoop(clock, () => this.#wakes.add());
+    this.#log = new ThreadLog(clock, (line) => send({ kind: 'log', line }));
+    const doorbell = watchDoorbell(openDoorbell(wiring.doorbell), () => this.#loop.wake());
+    this.#stopWatching = () => doorbell.close();
+    for (const shard of wiring.shards) this.#openShard(shard, start, clock);
+    if (start.core !== undefined) this.#pinToCore(start.core);
+    const sendCommand = (id: number, call: CommandCall) => send({ kind: 'command', id, call });
+    const common = {
+      pages: wiring.pages,
+      copy: copierOf(() => copies.add()),
+      loop: this.#loop,
+      doorbell: wiring.doorbell,
+      connectionLimiter: openConnectionLimiter(start.connectionLimiterId),
+      clock,
+      facts,
+      node,
+      settings: gateway,
+      localShard: (shard: number) => this.#shards.get(shard),
+      log: this.#log,
+      sendCommand,
+    };
+    this.gateways = wiring.gateways.map((each) => new GatewaySubsystem(each, common));
+    this.#reportUsage(clock);
+    send({ kind: 'opened' });
+  }
+
+  #openShard(shardWiring: ThreadWiring['shards'][number], start: DataThreadStart, clock: SystemClock): void {
+    const { shard } = shardWiring;
+    const { wiring, directory, coordinators } = start;
+    const subsystem = startShard(shardWiring, {
+      directory,
+      clock,
+      loop: this.#loop,
+      doorbell: wiring.doorbell,
+      coordinators,
+      log: this.#log,
+      onOffline: (reason) => this.#send({ kind: 'fenced', shard, reason }),
+      onNoSpace: () => this.#send({ kind: 'no-space' }),
+      onGroupsProblem: (problem) => this.#send({ kind: 'groups-problem', shard, problem }),
+    });
+    this.#shards.set(shard, subsystem);
+  }
+
+  /**
+   * Pins this thread to a core. This must happen after the shards have started their I/O threads, so that those do not
+   * inherit the affinity. It must also happen before the rings are touched, because the kernel allocates their pages on the
+   * NUMA node of the first writer.
+   */
+  #pinToCore(core: number): void {
+    const problem = pinToCore(core);
+    if (problem !== undefined)
+      this.#log.info({ core, problem }, 'could not pin a data thread to its core; it will run on any core');
+  }
+
+  receive(message: ToDataThread): void {
+    switch (message.kind) {
+      case 'assign':
+        this.#assign(message);
+        return;
+      case 'view':
+        this.#applyView(message.change);
+        this.#send({ kind: 'viewed', version: message.change.version });
+        return;
+      case 'listen':
+        return void this.#listen();
+      case 'answer':
+        this.gateways[0]?.commands.onResponse(message.id, message.result);
+        return;
+      case 'condition':
+        this.#setHealth(message.health);
+        return;
+      case 'list-connections':
+        return void this.#listConnections(message.id);
+      case 'drain':
+        return void this.#drain(message.reason, message.reconnectAfterMs);
+      case 'close':
+        return void this.#close();
+    }
+  }
+
+  /** Updates the coordinators before the gateways, so that a request routed to a coordinator always finds it. */
+  #applyView({ changed, removed, ...change }: ViewChange): void {
+    for (const { groups } of this.#shards.values()) for (const { name, topicId } of removed) groups.forgetTopic(name, topicId);
+    const topic = changed.find(({ route }) => route.name === offsetsTopic)?.route;
+    if (topic !== undefined) this.#assignCoordinators(topic);
+    for (const gateway of this.gateways) gateway.watch.apply({ changed, removed, ...change });
+  }
+
+  #assignCoordinators({ partitions, batchSizeMax }: TopicRoute): void {
+    for (const [number, { groups }] of this.#shards) {
+      const own = partitions.filter(({ shard }) => shard === number);
+      groups.lead(own, { partitionsCount: partitions.length, batchSizeMax });
+    }
+  }
+
+  #reportUsage(clock: SystemClock): void {
+    this.#stopReporting = clock.after(usageIntervalMs, () => this.#reportUsage(clock));
+    // Count a wake-up even when the thread is idle, because the stall detector treats an unchanged counter as a stall.
+    this.#wakes.add();
+    // Use CPU time and not event loop utilization: native code waits in place of the event loop, which counts that as busy time.
+    const cpuSample = { cpuMs: threadCpuMs(), untilMs: clock.monotonicMs() };
+    // Skip the first sample, because startup work is not load.
+    if (this.#cpuSample !== undefined)
+      this.#busy.set((cpuSample.cpuMs - this.#cpuSample.cpuMs) / (cpuSample.untilMs - this.#cpuSample.untilMs));
+    this.#cpuSample = cpuSample;
+    for (const { shard, groups } of this.#shards.values()) {
+      shard.metricsSampler.sample(clock.monotonicMs());
+      groups.updateMetrics();
+    }
+    const shards = [...this.#shards.values()];
+    const usage = {
+      topics: shards.flatMap(({ shard }) => shard.metricsSampler.usage),
+      commits: shards.flatMap(({ groups }) => groups.commits()),
+      ends: shards.flatMap(({ shard }) => shard.endsOf(this.#lagTopics)),
+    };
+    this.#send({ kind: 'usage', usage });
+  }
+
+  #assign({ number, assignment }: Extract<ToDataThread, { kind: 'assign' }>): void {
+    const { shard } = assignment;
+    this.#shards
+      .get(shard)
+      ?.shard.assignments.assign(assignment, (answers) => this.#send({ kind: 'assigned', number, shard, results: answers }));
+    this.#loop.wakeSoon();
+  }
+
+  async #listen(): Promise<void> {
+    const addresses = await Promise.all(this.gateways.map((gateway) => gateway.listen()));
+    this.#send({ kind: 'listening', addresses });
+  }
+
+  #setHealth(condition: NodeHealth): void {
+    this.#lagTopics = new Set(condition.groups.committed);
+    for (const gateway of this.gateways) gateway.setHealth(condition);
+  }
+
+  async #listConnections(id: number): Promise<void> {
+    const connections = await Promise.all(this.gateways.map((gateway) => gateway.sampleTraffic()));
+    this.#send({ kind: 'connections', id, connections: connections.flat() });
+  }
+
+  async #drain(reason: string, reconnectAfterMs: number): Promise<void> {
+    for (const { groups } of this.#shards.values()) groups.drain();
+    await Promise.all(this.gateways.map((gateway) => gateway.drain(reason, reconnectAfterMs)));
+    this.#send({ kind: 'drained' });
+  }
+
+  /** Called after every gateway of the node has drained, so no requests are in flight. */
+  async #close(): Promise<void> {
+    this.#stopReporting();
+    await Promise.all(this.gateways.map((gateway) => gateway.close()));
+    this.#loop.stop();
+    this.#stopWatching();
+    const problems = [...this.#shards.values()].flatMap((subsystem) => subsystem.close() ?? []);
+    this.#send({ kind: 'closed', problems });
+  }
+}

@@ -1,0 +1,69 @@
+import type { CopyInto } from '../../model/ports.js';
+import { openDoorbell } from '../../native/wakeup.js';
+import { Lease } from '../../ring/lease.js';
+import { GatewayEnd } from '../../ring/link/gateway-end.js';
+import { HotMemory } from '../../ring/link/hot-memory.js';
+import { LargeBatches } from '../../ring/link/large-batches.js';
+import { RingViews } from '../../ring/memory.js';
+import { MemoryBudget } from '../../ring/memory-budget.js';
+import { RingReader } from '../../ring/reader.js';
+import type { Doorbell } from '../../ring/wakeup.js';
+import { ringWords } from '../../ring/words.js';
+import { RingWriter } from '../../ring/writer.js';
+import { gatewayPort } from './link-ports.js';
+import type { TickLoop } from './tick-loop.js';
+import type { GatewayWiring, LinkEndWiring } from './wiring.js';
+
+export interface GatewayLinkOptions {
+  readonly loop: TickLoop;
+  /** This thread's doorbell. */
+  readonly doorbell: number;
+  /** Maximum bytes in flight to one shard in batches too large for a ring. */
+  readonly largeSizeMax: number;
+  /** Maximum bytes in flight from all shards in read results too large for a ring. */
+  readonly largeReadSizeMax: number;
+  readonly copy: CopyInto;
+  /** Pauses or resumes fast path appends to a shard. While they are paused, native code leaves them to TypeScript. */
+  readonly hold: (shard: number, isHeld: boolean) => void;
+  /** Called before a file lease is returned at the shard's request. All sending from that file must stop. */
+  readonly onRecall: (file: number) => void;
+}
+
+/** Opens a gateway's ends of its shard links, indexed by shard, and adds them to this thread's loop. */
+export function openGatewayLinks(wiring: GatewayWiring, options: GatewayLinkOptions): readonly GatewayEnd[] {
+  const reads = new MemoryBudget(options.largeReadSizeMax);
+  const ends = wiring.links.map((link) => gatewayEnd(wiring, link, options, reads));
+  for (const end of ends) options.loop.add(end, [end]);
+  return ends;
+}
+
+function gatewayEnd(
+  wiring: GatewayWiring,
+  { memory, port, doorbell }: LinkEndWiring,
+  options: GatewayLinkOptions,
+  reads: MemoryBudget,
+): GatewayEnd {
+  const { loop, largeSizeMax } = options;
+  const doorbellOf = (id: number): Doorbell => (id === options.doorbell ? loop.ownDoorbell : openDoorbell(id));
+  const bell = doorbellOf(doorbell);
+  const rings = {
+    // The native fast path also writes to this ring.
+    batches: new RingWriter(memory.batches, bell, true),
+    requests: new RingWriter(memory.requests, bell),
+    requestWords: ringWords(memory.requests),
+    replies: new RingReader(memory.replies, bell),
+    replyWords: ringWords(memory.replies),
+    replyCapacity: memory.replies.capacity,
+    copy: options.copy,
+  };
+  const { onRecall } = options;
+  const hot = (wiring.hotRings[memory.shard] ?? []).map((ring) => {
+    return { data: new RingViews(ring).data, lease: new Lease(ring, wiring.gateway, bell) };
+  });
+  const batches = new LargeBatches(
+    gatewayPort(port, () => loop.wakeSoon()),
+    largeSizeMax,
+    (isHeld) => options.hold(memory.shard, isHeld),
+  );
+  return new GatewayEnd(wiring.gateway, rings, new HotMemory(hot), { batches, reads, onRecall });
+}

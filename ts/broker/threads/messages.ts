@@ -1,0 +1,70 @@
+import type { ViewChange } from '../../cluster/view.js';
+import type { HostResult, ShardAssignment } from '../../model/assignment.js';
+import type { LogLevel } from '../../model/log-level.js';
+import type { ClusterCommands, ConnectionUsage, Failure, NodeCommands } from '../../model/ports.js';
+import type { Result } from '../../model/result.js';
+import type { TopicUsage } from '../../native/log.js';
+import type { GroupLagInput, GroupLagReport } from '../health/group-lags.js';
+import type { LogLine } from './thread-log.js';
+
+// The messages that the cluster thread and the data threads exchange over their message ports.
+
+/** The node's current health and usage. */
+export interface NodeHealth {
+  readonly isReady: boolean;
+  /** Why appends are rejected. Absent if they are accepted. */
+  readonly produceRejection?: Failure;
+  /** Human-readable reasons why the node is not ready, for /readyz, the console and the log. */
+  readonly reasons: readonly string[];
+  /** Topic usage as of the last report, with one entry per topic and shard. */
+  readonly usage: readonly TopicUsage[];
+  readonly diskFree: number;
+  readonly diskSize: number;
+  /** Bytes left before produce requests are rejected. */
+  readonly diskHeadroom: number;
+  readonly logLevel: LogLevel;
+  readonly groups: GroupLagReport;
+}
+
+/** The usage report that a data thread sends every few seconds. */
+export interface ThreadUsage extends GroupLagInput {
+  readonly topics: readonly TopicUsage[];
+}
+
+export type CommandName = keyof ClusterCommands | keyof NodeCommands;
+
+export interface CommandCall {
+  readonly name: CommandName;
+  readonly args: readonly unknown[];
+}
+
+/** The addresses that a gateway listens on. */
+export interface GatewayAddresses {
+  readonly gateway: string;
+  readonly kafka: readonly string[];
+}
+
+export type ToDataThread =
+  | { readonly kind: 'assign'; readonly number: number; readonly assignment: ShardAssignment }
+  | { readonly kind: 'view'; readonly change: ViewChange }
+  | { readonly kind: 'listen' }
+  | { readonly kind: 'answer'; readonly id: number; readonly result: Result<unknown, Failure> }
+  | { readonly kind: 'condition'; readonly health: NodeHealth }
+  | { readonly kind: 'list-connections'; readonly id: number }
+  | { readonly kind: 'drain'; readonly reason: string; readonly reconnectAfterMs: number }
+  | { readonly kind: 'close' };
+
+export type FromDataThread =
+  | { readonly kind: 'opened' }
+  | { readonly kind: 'assigned'; readonly number: number; readonly shard: number; readonly results: readonly HostResult[] }
+  | { readonly kind: 'viewed'; readonly version: number }
+  | { readonly kind: 'listening'; readonly addresses: readonly Result<GatewayAddresses, string>[] }
+  | { readonly kind: 'usage'; readonly usage: ThreadUsage }
+  | { readonly kind: 'connections'; readonly id: number; readonly connections: readonly ConnectionUsage[] }
+  | { readonly kind: 'command'; readonly id: number; readonly call: CommandCall }
+  | { readonly kind: 'fenced'; readonly shard: number; readonly reason: string }
+  | { readonly kind: 'no-space' }
+  | { readonly kind: 'groups-problem'; readonly shard: number; readonly problem: string }
+  | { readonly kind: 'log'; readonly line: LogLine }
+  | { readonly kind: 'drained' }
+  | { readonly kind: 'closed'; readonly problems: readonly string[] };

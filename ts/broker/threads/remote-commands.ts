@@ -1,0 +1,32 @@
+import type { ClusterCommands, Failure, NodeCommands } from '../../model/ports.js';
+import type { Result } from '../../model/result.js';
+import type { CommandCall, CommandName } from './messages.js';
+import { PendingRequests } from './requests.js';
+
+/** Proxy that sends a data thread's commands to the cluster thread over the message port. */
+export class RemoteCommands implements ClusterCommands, NodeCommands {
+  readonly #requests = new PendingRequests<Result<unknown, Failure>>();
+  readonly #send: (id: number, call: CommandCall) => void;
+
+  constructor(send: (id: number, call: CommandCall) => void) {
+    this.#send = send;
+  }
+
+  createTopic: ClusterCommands['createTopic'] = (...args) => this.#call('createTopic', args);
+  createOffsetsTopic: ClusterCommands['createOffsetsTopic'] = (...args) => this.#call('createOffsetsTopic', args);
+  deleteTopic: ClusterCommands['deleteTopic'] = (...args) => this.#call('deleteTopic', args);
+  addPartitions: ClusterCommands['addPartitions'] = (...args) => this.#call('addPartitions', args);
+  alterTopic: ClusterCommands['alterTopic'] = (...args) => this.#call('alterTopic', args);
+  allocateProducer: ClusterCommands['allocateProducer'] = (...args) => this.#call('allocateProducer', args);
+  setLogLevel: NodeCommands['setLogLevel'] = (...args) => this.#call('setLogLevel', args);
+  listConnections: NodeCommands['listConnections'] = () => this.#call('listConnections', []);
+
+  #call<T>(name: CommandName, args: readonly unknown[]): Promise<Result<T, Failure>> {
+    const response = this.#requests.start((id) => this.#send(id, { name, args }));
+    return response as Promise<Result<T, Failure>>;
+  }
+
+  onResponse(id: number, result: Result<unknown, Failure>): void {
+    this.#requests.complete(id, result);
+  }
+}

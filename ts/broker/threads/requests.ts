@@ -1,0 +1,24 @@
+import { assert } from '../../model/assert.js';
+
+/** Matches responses to requests over a message port, by request ID. */
+export class PendingRequests<T> {
+  readonly #pending = new Map<number, (response: T) => void>();
+  #lastId = 0;
+
+  /** Starts a request. `send` receives the ID to include in the message. */
+  start(send: (id: number) => void): Promise<T> {
+    this.#lastId += 1;
+    const id = this.#lastId;
+    return new Promise((resolve) => {
+      this.#pending.set(id, resolve);
+      send(id);
+    });
+  }
+
+  complete(id: number, complete: T): void {
+    const resolve = this.#pending.get(id);
+    assert(resolve !== undefined, `request ${id} received more than one response`);
+    this.#pending.delete(id);
+    resolve(complete);
+  }
+}

@@ -1,0 +1,54 @@
+import { isLevelEnabled, type LogLevel } from '../../model/log-level.js';
+import type { Clock, DebugLog } from '../../model/ports.js';
+
+export interface LogLine {
+  readonly level: 'debug' | 'info';
+  readonly fields: Readonly<Record<string, unknown>>;
+  readonly text: string;
+}
+
+/** Maximum lines per second. Further lines are only counted, so that a connection flood cannot flood the log too. */
+const linesMax = { debug: 500, info: 20 } as const;
+
+/** A data thread's logger. It forwards lines to the cluster thread, which writes the whole log. */
+export class ThreadLog implements DebugLog {
+  readonly #clock: Clock;
+  readonly #send: (line: LogLine) => void;
+  #level: LogLevel = 'info';
+  #second = 0;
+  readonly #counts = { debug: 0, info: 0 };
+
+  constructor(clock: Clock, send: (line: LogLine) => void) {
+    this.#clock = clock;
+    this.#send = send;
+  }
+
+  setLevel(level: LogLevel): void {
+    this.#level = level;
+  }
+
+  debug(fields: LogLine['fields'], text: string): void {
+    this.#write('debug', fields, text);
+  }
+
+  info(fields: LogLine['fields'], text: string): void {
+    this.#write('info', fields, text);
+  }
+
+  #write(level: LogLine['level'], fields: LogLine['fields'], text: string): void {
+    if (!isLevelEnabled(this.#level, level)) return;
+    const second = Math.floor(this.#clock.monotonicMs() / 1000);
+    if (second !== this.#second) this.#startSecond(second);
+    this.#counts[level] += 1;
+    if (this.#counts[level] <= linesMax[level]) this.#send({ level, fields, text });
+  }
+
+  #startSecond(second: number): void {
+    this.#second = second;
+    for (const level of ['debug', 'info'] as const) {
+      const omitted = this.#counts[level] - linesMax[level];
+      this.#counts[level] = 0;
+      if (omitted > 0) this.#send({ level, fields: { omitted }, text: 'log lines dropped: rate limit exceeded' });
+    }
+  }
+}

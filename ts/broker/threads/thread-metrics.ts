@@ -1,0 +1,12 @@
+import { counter, gauge } from '../../metrics/definitions.js';
+
+/** Metrics of every data thread, whatever it hosts: its load and its calls between JavaScript and native code. */
+export const threadMetrics = {
+  wakes: counter(
+    'thread_wakes',
+    'none',
+    'Wake-ups of the thread by the event loop, for a doorbell, I/O completions, sockets or a timer.',
+  ),
+  copies: counter('thread_copies', 'none', 'Calls from JavaScript that copy a batch into shared memory.'),
+  busy: gauge('thread_busy', 'ratio', 'Fraction of one core that the thread used over the last few seconds.'),
+} as const;

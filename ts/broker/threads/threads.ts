@@ -1,0 +1,172 @@
+import { setFlagsFromString } from 'node:v8';
+import { type MessagePort, Worker } from 'node:worker_threads';
+import type { ViewChange } from '../../cluster/view.js';
+import { assert } from '../../model/assert.js';
+import type { HostResult, ShardAssignment } from '../../model/assignment.js';
+import type { ConnectionUsage, Failure } from '../../model/ports.js';
+import type { Result } from '../../model/result.js';
+import { exitOnFailure } from '../fault.js';
+import type { DataThreadStart } from './data-thread.js';
+import type { CommandCall, FromDataThread, GatewayAddresses, NodeHealth, ThreadUsage, ToDataThread } from './messages.js';
+import { PendingRequests } from './requests.js';
+import type { LogLine } from './thread-log.js';
+import type { ThreadWiring } from './wiring.js';
+
+export interface ThreadEvents {
+  command(call: CommandCall): Promise<Result<unknown, Failure>>;
+  assigned(number: number, shard: number, results: readonly HostResult[]): void;
+  viewApplied(version: number): void;
+  offline(shard: number, reason: string): void;
+  noSpace(): void;
+  groupsProblem(shard: number, problem: string): void;
+  log(line: LogLine): void;
+  usage(thread: DataThreadHost, usage: ThreadUsage): void;
+}
+
+type LifecycleStep = Exclude<
+  FromDataThread['kind'],
+  'assigned' | 'viewed' | 'command' | 'fenced' | 'no-space' | 'groups-problem' | 'log' | 'usage' | 'connections'
+>;
+
+/**
+ * One sixth of V8's default. One tick's allocations still fit and collections are no longer, while 10,000 connections no
+ * longer leave 2 KiB each of touched but empty heap.
+ */
+const maxYoungGenerationSizeMb = 8;
+
+/**
+ * Starts the data threads early, so that they load their code while this thread opens the data directory. Loading dominates
+ * startup time. The threads are unreferenced, so they do not keep the process alive if startup fails.
+ */
+export function prepareThreads(count: number): readonly Worker[] {
+  // Applies to heaps created after this call. V8 treats a thread that allocates little as idle, which is true of ours even
+  // under load, and pauses it for 20 ms to free a few MiB. See decision 0046.
+  setFlagsFromString('--no-memory-reducer');
+  return Array.from({ length: count }, () => {
+    const worker = new Worker(new URL('./data-worker.js', import.meta.url), { resourceLimits: { maxYoungGenerationSizeMb } });
+    worker.unref();
+    return worker;
+  });
+}
+
+/** The cluster thread's handle to a data thread. Each lifecycle step is requested once and acknowledged once. */
+export class DataThreadHost {
+  readonly #worker: Worker;
+  readonly #steps = new Map<LifecycleStep, (message: FromDataThread) => void>();
+  readonly #events: ThreadEvents;
+  readonly #connectionRequests = new PendingRequests<readonly ConnectionUsage[]>();
+  #isClosing = false;
+
+  constructor(worker: Worker, start: DataThreadStart, events: ThreadEvents) {
+    this.#events = events;
+    this.#worker = worker;
+    worker.ref();
+    this.#worker.on('message', (message: FromDataThread) => this.#receive(message));
+    this.#worker.on('error', exitOnFailure);
+    this.#worker.on('exit', (code) => {
+      if (!this.#isClosing) exitOnFailure(new Error(`a data thread exited unexpectedly with code ${code}`));
+    });
+    worker.postMessage(start, portsOf(start.wiring));
+  }
+
+  #send(message: ToDataThread): void {
+    this.#worker.postMessage(message);
+  }
+
+  #receive(message: FromDataThread): void {
+    switch (message.kind) {
+      case 'assigned':
+        this.#events.assigned(message.number, message.shard, message.results);
+        return;
+      case 'viewed':
+        this.#events.viewApplied(message.version);
+        return;
+      case 'command':
+        return void this.#command(message.id, message.call);
+      case 'fenced':
+        this.#events.offline(message.shard, message.reason);
+        return;
+      case 'no-space':
+        this.#events.noSpace();
+        return;
+      case 'groups-problem':
+        this.#events.groupsProblem(message.shard, message.problem);
+        return;
+      case 'log':
+        this.#events.log(message.line);
+        return;
+      case 'usage':
+        this.#events.usage(this, message.usage);
+        return;
+      case 'connections':
+        this.#connectionRequests.complete(message.id, message.connections);
+        return;
+      default:
+        this.#stepDone(message);
+        return;
+    }
+  }
+
+  async #command(id: number, call: CommandCall): Promise<void> {
+    this.#send({ kind: 'answer', id, result: await this.#events.command(call) });
+  }
+
+  #stepDone(message: FromDataThread & { kind: LifecycleStep }): void {
+    const resolve = this.#steps.get(message.kind);
+    assert(resolve !== undefined, `unexpected "${message.kind}" message from a data thread`);
+    this.#steps.delete(message.kind);
+    resolve(message);
+  }
+
+  #step<K extends LifecycleStep>(kind: K): Promise<Extract<FromDataThread, { kind: K }>> {
+    return new Promise((resolve) => {
+      this.#steps.set(kind, resolve as (message: FromDataThread) => void);
+    });
+  }
+
+  async opened(): Promise<void> {
+    await this.#step('opened');
+  }
+
+  assign(number: number, assignment: ShardAssignment): void {
+    this.#send({ kind: 'assign', number, assignment });
+  }
+
+  view(change: ViewChange): void {
+    this.#send({ kind: 'view', change });
+  }
+
+  /** Starts listening. Returns the addresses of each of the thread's gateways, or an error message. */
+  async listen(): Promise<readonly Result<GatewayAddresses, string>[]> {
+    this.#send({ kind: 'listen' });
+    return (await this.#step('listening')).addresses;
+  }
+
+  setHealth(health: NodeHealth): void {
+    this.#send({ kind: 'condition', health });
+  }
+
+  /** Returns the thread's busiest connections over the next second. */
+  connections(): Promise<readonly ConnectionUsage[]> {
+    return this.#connectionRequests.start((id) => this.#send({ kind: 'list-connections', id }));
+  }
+
+  async drain(reason: string, reconnectAfterMs: number): Promise<void> {
+    this.#send({ kind: 'drain', reason, reconnectAfterMs });
+    await this.#step('drained');
+  }
+
+  /** Stops the thread. Returns any errors that occurred while closing, for logging. */
+  async close(): Promise<readonly string[]> {
+    this.#isClosing = true;
+    this.#send({ kind: 'close' });
+    const { problems } = await this.#step('closed');
+    await this.#worker.terminate();
+    return problems;
+  }
+}
+
+/** The message ports to transfer along with a thread's wiring. */
+export function portsOf({ shards, gateways }: ThreadWiring): readonly MessagePort[] {
+  return [...shards, ...gateways].flatMap(({ links }) => links.flatMap(({ port, groups }) => [port, groups]));
+}

@@ -1,0 +1,87 @@
+import type { Clock } from '../../model/ports.js';
+import { type Doorbell, type Sleeper, Wakeup } from '../../ring/wakeup.js';
+
+/** A component on a data thread that does a bounded amount of work in each tick. */
+export interface Worker {
+  /** Runs one tick. Returns true if more work is ready immediately. */
+  tick(): boolean;
+  /** The time at which it needs a tick even without a wake-up, or `undefined` if there is none. */
+  deadlineMs?(): number | undefined;
+}
+
+/**
+ * The work loop of a data thread. It is woken by a doorbell, an I/O completion, a timer or one of the thread's own
+ * subsystems. It then ticks every worker until none has work left, and sleeps. Runs on its thread until `stop`.
+ */
+export class TickLoop {
+  /** The doorbell for rings with both ends on this thread. It wakes the thread without a system call. */
+  readonly ownDoorbell: Doorbell = { ring: () => this.wakeSoon() };
+  readonly #clock: Clock;
+  readonly #onWake: () => void;
+  readonly #workers: Worker[] = [];
+  readonly #wakeup = new Wakeup(() => this.#tick());
+  #timer: { readonly deadlineMs: number; readonly cancel: () => void } | undefined;
+
+  /** `onWake` is called on each wake-up from the event loop, for metrics. */
+  constructor(clock: Clock, onWake: () => void) {
+    this.#clock = clock;
+    this.#onWake = onWake;
+  }
+
+  add(worker: Worker, sleepers: readonly Sleeper[]): void {
+    this.#workers.push(worker);
+    for (const sleeper of sleepers) this.#wakeup.consume(sleeper);
+  }
+
+  /** Adds a worker that runs first, so that the others process its input in the same tick. */
+  addFirst(worker: Worker): void {
+    this.#workers.unshift(worker);
+  }
+
+  /** Runs the workers now. Call it from an event loop callback. */
+  wake(): void {
+    this.#onWake();
+    this.#wakeup.wake();
+  }
+
+  /**
+   * Schedules a tick after the pending event loop callbacks. Use it within a tick, or within a call that must return before
+   * its callback runs.
+   */
+  wakeSoon(): void {
+    this.#wakeup.wakeLater();
+  }
+
+  #tick(): boolean {
+    let hasMore = false;
+    for (const worker of this.#workers) hasMore = worker.tick() || hasMore;
+    if (!hasMore) this.#setTimer();
+    return hasMore;
+  }
+
+  /**
+   * Keeps an existing timer that is due earlier. Firing early costs one tick, which sets the next timer, and that is
+   * cheaper than resetting the timer in every tick.
+   */
+  #setTimer(): void {
+    const deadlineMs = this.#deadlineMs();
+    if (deadlineMs === Number.POSITIVE_INFINITY || (this.#timer !== undefined && this.#timer.deadlineMs <= deadlineMs)) return;
+    this.#timer?.cancel();
+    const cancel = this.#clock.after(Math.max(0, deadlineMs - this.#clock.monotonicMs()), () => {
+      this.#timer = undefined;
+      this.wake();
+    });
+    this.#timer = { deadlineMs, cancel };
+  }
+
+  #deadlineMs(): number {
+    let deadlineMs = Number.POSITIVE_INFINITY;
+    for (const worker of this.#workers) deadlineMs = Math.min(deadlineMs, worker.deadlineMs?.() ?? deadlineMs);
+    return deadlineMs;
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    this.#wakeup.stop();
+  }
+}

@@ -1,0 +1,128 @@
+import type { MessagePort } from 'node:worker_threads';
+import { MessageChannel } from 'node:worker_threads';
+import { coordinatorMetrics } from '../../coordinator/metrics.js';
+import { gatewayMetricDefinitions } from '../../gateway/metric-definitions.js';
+import { createMetricsBuffer, type MetricsBuffer } from '../../metrics/buffer.js';
+import { initialiseRing } from '../../native/ring.js';
+import type { BindingDoorbell } from '../../native/ring-binding.js';
+import { createDoorbell } from '../../native/wakeup.js';
+import { allocateRing, type RingMemory } from '../../ring/memory.js';
+import { shardMetrics } from '../../shard/metrics.js';
+import type { MemoryPlan } from '../config/memory.js';
+import { machineMetrics } from '../health/machine-metrics.js';
+import { threadMetrics } from './thread-metrics.js';
+import type { ThreadPlan } from './thread-plan.js';
+
+/** The shared memory between one gateway and one shard. */
+export interface LinkMemory {
+  readonly gateway: number;
+  readonly shard: number;
+  readonly batches: RingMemory;
+  readonly requests: RingMemory;
+  readonly replies: RingMemory;
+  /** Limit on the buffers for responses read from files, which are allocated on demand. */
+  readonly responsesSizeMax: number;
+}
+
+/** One end of a link, as passed to the thread that hosts it. */
+export interface LinkEndWiring {
+  readonly memory: LinkMemory;
+  /** Carries batches and read results that are too large for a ring. */
+  readonly port: MessagePort;
+  /** Carries group requests when the two ends are on different threads. */
+  readonly groups: MessagePort;
+  /** Doorbell of the thread at the other end. */
+  readonly doorbell: number;
+}
+
+export interface ShardWiring {
+  readonly shard: number;
+  readonly page: MetricsBuffer;
+  /** The metrics buffer of the shard's group coordinators. */
+  readonly groupsPage: MetricsBuffer;
+  /** Indexed by gateway. */
+  readonly links: readonly LinkEndWiring[];
+}
+
+export interface GatewayWiring {
+  readonly gateway: number;
+  readonly page: MetricsBuffer;
+  /** Indexed by shard. */
+  readonly links: readonly LinkEndWiring[];
+  /** The batch rings that a shard's read results may point into, indexed by shard and then by gateway. */
+  readonly hotRings: readonly (readonly RingMemory[])[];
+}
+
+export interface ThreadWiring {
+  readonly page: MetricsBuffer;
+  /** The metrics buffers of all threads, because any gateway serves the metrics of the whole node. */
+  readonly pages: readonly MetricsBuffer[];
+  readonly doorbell: number;
+  readonly shards: readonly ShardWiring[];
+  readonly gateways: readonly GatewayWiring[];
+}
+
+export interface Wiring {
+  readonly threads: readonly ThreadWiring[];
+  /** The metrics buffer of the cluster thread. */
+  readonly machinePage: MetricsBuffer;
+  /** The thread that starts the data threads must keep these alive. */
+  readonly doorbells: readonly BindingDoorbell[];
+}
+
+/** Allocates all rings, ports and metrics buffers for a thread plan. Called once, by the thread that outlives all others. */
+export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan): Wiring {
+  const doorbells = plan.map(() => createDoorbell());
+  const doorbellOf = (kind: 'gateways' | 'shards', number: number) => {
+    const thread = plan.findIndex((thread) => thread[kind].includes(number));
+    return doorbells[thread]?.id ?? -1;
+  };
+  const gateways = plan.flatMap((thread) => thread.gateways).sort((one, other) => one - other);
+  const shards = plan.flatMap((thread) => thread.shards).sort((one, other) => one - other);
+  const links = gateways.map((gateway) => shards.map((shard) => createLink(gateway, shard, gateways.length, memory)));
+  const shardPages = shards.map((shard) => createMetricsBuffer(shardMetrics, { shard: String(shard) }));
+  const groupsPages = shards.map((shard) => createMetricsBuffer(coordinatorMetrics, { shard: String(shard) }));
+  const gatewayPages = gateways.map((gateway) => createMetricsBuffer(gatewayMetricDefinitions, { gateway: String(gateway) }));
+  const threadPages = plan.map((_, thread) => createMetricsBuffer(threadMetrics, { thread: String(thread) }));
+  const machinePage = createMetricsBuffer(machineMetrics);
+  const pages = [machinePage, ...threadPages, ...shardPages, ...groupsPages, ...gatewayPages];
+  const threads = plan.map((thread, index) => ({
+    doorbell: doorbells[index]?.id ?? -1,
+    page: threadPages[index] ?? createMetricsBuffer(threadMetrics),
+    pages,
+    shards: thread.shards.map((shard) => ({
+      shard,
+      page: shardPages[shard] ?? createMetricsBuffer(shardMetrics),
+      groupsPage: groupsPages[shard] ?? createMetricsBuffer(coordinatorMetrics),
+      links: links.flatMap((row) => {
+        const link = row[shard];
+        if (link === undefined) return [];
+        const { memory, ports, groups } = link;
+        return [{ memory, port: ports.port2, groups: groups.port2, doorbell: doorbellOf('gateways', memory.gateway) }];
+      }),
+    })),
+    gateways: thread.gateways.map((gateway) => ({
+      gateway,
+      page: gatewayPages[gateway] ?? createMetricsBuffer(gatewayMetricDefinitions),
+      links: (links[gateway] ?? []).map(({ memory, ports, groups }) => {
+        return { memory, port: ports.port1, groups: groups.port1, doorbell: doorbellOf('shards', memory.shard) };
+      }),
+      hotRings: shards.map((shard) => links.flatMap((row) => row[shard]?.memory.batches ?? [])),
+    })),
+  }));
+  return { threads, machinePage, doorbells };
+}
+
+function createLink(gateway: number, shard: number, gatewaysCount: number, memory: MemoryPlan) {
+  const ring = (capacity: number, leaseCount: number) => allocateRing(initialiseRing, { capacity, leaseCount });
+  const link: LinkMemory = {
+    gateway,
+    shard,
+    // Every gateway reads directly from every shard's rings, so each needs a lease.
+    batches: ring(memory.batchRingCapacity, gatewaysCount),
+    requests: ring(memory.requestRingCapacity, 0),
+    replies: ring(memory.replyRingCapacity, 0),
+    responsesSizeMax: memory.responsesSizeMax,
+  };
+  return { memory: link, ports: new MessageChannel(), groups: new MessageChannel() };
+}

@@ -1,0 +1,69 @@
+import { type ReadonlySignal, signal } from '@preact/signals';
+import { type Client, connect } from '../../sdk/browser/index.js';
+import { messageOf } from './loaded.js';
+
+export type ConnectionState = 'connecting' | 'connected' | 'reconnecting';
+
+const pollIntervalMs = 200;
+const attemptTimeoutMs = 3_000;
+const foreverMs = 2 ** 31 - 1;
+
+/**
+ * The connection to the node that served this page. After an interruption, the client and its consumers reconnect
+ * automatically. The client is replaced only if it closes permanently, as when a different cluster appears at the same
+ * address. All views then start over.
+ */
+export class GatewayConnection {
+  readonly #client = signal<Client | undefined>(undefined);
+  readonly #state = signal<ConnectionState>('connecting');
+  readonly #lastError = signal('');
+
+  get client(): ReadonlySignal<Client | undefined> {
+    return this.#client;
+  }
+
+  get state(): ReadonlySignal<ConnectionState> {
+    return this.#state;
+  }
+
+  /** The error message of the last failed attempt. */
+  get lastError(): ReadonlySignal<string> {
+    return this.#lastError;
+  }
+
+  async open(): Promise<never> {
+    for (;;) {
+      try {
+        const client = await connect(undefined, {
+          client: 'console',
+          connectTimeoutMs: attemptTimeoutMs,
+          reconnectMs: { first: 100, most: 1_000 },
+        });
+        this.#client.value = client;
+        await this.#watch(client);
+      } catch (error) {
+        this.#lastError.value = messageOf(error);
+        this.#state.value = this.#client.value === undefined ? 'connecting' : 'reconnecting';
+        await sleep(pollIntervalMs * 5);
+      }
+    }
+  }
+
+  /** Tracks the client's connection state. Throws when the client closes permanently. */
+  async #watch(client: Client): Promise<never> {
+    for (;;) {
+      if (client.isConnected) {
+        this.#state.value = 'connected';
+        this.#lastError.value = '';
+        await sleep(pollIntervalMs);
+      } else {
+        this.#state.value = 'reconnecting';
+        await client.opened(foreverMs);
+      }
+    }
+  }
+}
+
+function sleep(ms: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms));
+}

@@ -1,0 +1,129 @@
+import { type ReadonlySignal, signal } from '@preact/signals';
+import { buckets, parseExposition, total } from '../metrics/exposition.js';
+import { History } from '../metrics/history.js';
+import { bucketsBetween, type CounterSample, quantile, rateBetween } from '../metrics/rates.js';
+import { type Loaded, loadFailure, loading, ready } from './loaded.js';
+import { startPolling } from './polling.js';
+
+/** The fields of GET /api/v1/node that the console shows. */
+export interface NodeInfo {
+  readonly nodeId: number;
+  readonly clusterId: string;
+  readonly version: string;
+  readonly uptimeMs: number;
+  readonly shards: number;
+  readonly connections: number;
+  readonly subscriptions: number;
+  readonly dataSize: number;
+  readonly diskFree: number;
+}
+
+export interface Readiness {
+  readonly isReady: boolean;
+  /** Why the node is not ready, as sentences. */
+  readonly reasons: readonly string[];
+}
+
+/** Counters whose rates are charted: bytes received, and bytes sent to live and to catching-up consumers. */
+const inbound = ['millrace_gateway_received_bytes_total'];
+const outbound = ['millrace_gateway_pushed_bytes_total', 'millrace_gateway_caught_up_bytes_total'];
+const produced = 'millrace_gateway_produce_time_seconds';
+
+const pollIntervalMs = 1_000;
+const timeoutMs = 5_000;
+const pointsMax = 300;
+
+/** Polls the node's health and metrics every second. */
+export class NodeMonitor {
+  readonly #facts = signal<Loaded<NodeInfo>>(loading);
+  readonly #readiness = signal<Loaded<Readiness>>(loading);
+  readonly #throughput = signal(History.of(2, pointsMax));
+  readonly #latency = signal(History.of(2, pointsMax));
+  #inbound: CounterSample | undefined;
+  #outbound: CounterSample | undefined;
+  #produced: ReadonlyMap<number, number> | undefined;
+
+  get facts(): ReadonlySignal<Loaded<NodeInfo>> {
+    return this.#facts;
+  }
+
+  get readiness(): ReadonlySignal<Loaded<Readiness>> {
+    return this.#readiness;
+  }
+
+  /** Bytes per second received from clients and sent to subscribers. */
+  get throughput(): ReadonlySignal<History> {
+    return this.#throughput;
+  }
+
+  /** The p50 and p99 of produce latency in seconds, from request arrival to response. */
+  get latency(): ReadonlySignal<History> {
+    return this.#latency;
+  }
+
+  start(): () => void {
+    return startPolling(pollIntervalMs, async () => {
+      await Promise.all([this.#pollReadiness(), this.#pollInfo(), this.#pollMetrics()]);
+    });
+  }
+
+  async #pollReadiness(): Promise<void> {
+    try {
+      const response = await get('/readyz');
+      const lines = (await response.text()).split('\n').filter((line) => line !== '');
+      this.#readiness.value = ready({ isReady: response.ok, reasons: response.ok ? [] : lines });
+    } catch (error) {
+      this.#readiness.value = loadFailure(error);
+    }
+  }
+
+  async #pollInfo(): Promise<void> {
+    try {
+      const response = await get('/api/v1/node');
+      if (!response.ok) throw new Error(`the node returned HTTP ${response.status}`);
+      this.#facts.value = ready((await response.json()) as NodeInfo);
+    } catch (error) {
+      this.#facts.value = loadFailure(error);
+    }
+  }
+
+  async #pollMetrics(): Promise<void> {
+    try {
+      const response = await get('/metrics');
+      if (response.ok) this.#recordMetrics(await response.text());
+      else this.#recordGap();
+    } catch {
+      this.#recordGap();
+    }
+  }
+
+  #recordMetrics(page: string): void {
+    const metrics = parseExposition(page);
+    const atMs = performance.now();
+    const sum = (names: readonly string[]) => names.reduce((all, name) => all + (total(metrics, name) ?? 0), 0);
+    const [received, sent] = [inbound, outbound].map((names) => ({ atMs, value: sum(names) })) as [CounterSample, CounterSample];
+    const times = buckets(metrics, produced);
+    const isFirst = this.#inbound === undefined;
+    const intervalBuckets = isFirst ? new Map<number, number>() : bucketsBetween(this.#produced, times);
+    const now = Date.now();
+    this.#throughput.value = this.#throughput.value.with(now, [
+      rateBetween(this.#inbound, received),
+      rateBetween(this.#outbound, sent),
+    ]);
+    this.#latency.value = this.#latency.value.with(now, [quantile(0.5, intervalBuckets), quantile(0.99, intervalBuckets)]);
+    this.#inbound = received;
+    this.#outbound = sent;
+    this.#produced = times;
+  }
+
+  /** Records a gap in the charts, for when the node did not respond. */
+  #recordGap(): void {
+    const now = Date.now();
+    this.#throughput.value = this.#throughput.value.with(now, []);
+    this.#latency.value = this.#latency.value.with(now, []);
+  }
+}
+
+function get(path: string): Promise<Response> {
+  return fetch(path, { signal: AbortSignal.timeout(timeoutMs), cache: 'no-store' });
+}

@@ -1,0 +1,81 @@
+import type { GroupError } from '../../model/group-errors.js';
+import type { GroupOperation, GroupOperations, GroupResponse } from '../../model/group-requests.js';
+import { failed, ok } from '../../model/result.js';
+import type { GroupRecord } from '../records/record.js';
+import { type Group, metadataFor, type RequestId } from './group.js';
+import type { Member } from './members.js';
+import type { GroupSettings } from './settings.js';
+
+export interface Now {
+  /** Monotonic time, for deadlines. */
+  readonly monotonicMs: number;
+  /** Wall-clock time in whole milliseconds, for stored timestamps. */
+  readonly wallMs: number;
+}
+
+export interface Reply {
+  readonly requestId: RequestId;
+  readonly response: GroupResponse;
+}
+
+/**
+ * The effects of one event. `records` are appended in order, and no reply is sent until they and all earlier records are
+ * durable.
+ */
+export interface Effects {
+  readonly records: readonly GroupRecord[];
+  readonly replies: readonly Reply[];
+  /** Debug-level notes on what happened to the group and why. */
+  readonly notes: readonly string[];
+}
+
+/** The context in which a group handles one event. It provides the inputs and collects the effects. */
+export class StepContext implements Effects {
+  readonly group: Group;
+  readonly now: Now;
+  readonly settings: GroupSettings;
+  readonly records: GroupRecord[] = [];
+  readonly replies: Reply[] = [];
+  readonly notes: string[] = [];
+
+  constructor(group: Group, now: Now, settings: GroupSettings) {
+    this.group = group;
+    this.now = now;
+    this.settings = settings;
+  }
+
+  respond<V extends GroupOperation>(_operation: V, requestId: RequestId, value: GroupOperations[V]['response']): void {
+    this.replies.push({ requestId, response: ok(value) });
+  }
+
+  reject(requestId: RequestId, error: GroupError, memberId?: string): void {
+    this.replies.push({ requestId, response: failed(memberId === undefined ? { error } : { error, memberId }) });
+  }
+
+  record(record: GroupRecord): void {
+    this.group.stored.apply(record);
+    this.records.push(record);
+  }
+
+  /** Writes a record of the group's current metadata. */
+  recordGroup(): void {
+    this.record({ kind: 'group', groupId: this.group.groupId, metadata: metadataFor(this.group) });
+  }
+
+  /** Restarts a member's session timeout, after a request from it or a response to it. */
+  renewSession(member: Member, timeoutMs = member.sessionTimeoutMs): void {
+    member.sessionDeadlineMs = this.deadline(timeoutMs);
+  }
+
+  /** Returns the deadline after this delay, and schedules a tick of the group for that time. */
+  deadline(delayMs: number): number {
+    const deadlineMs = this.now.monotonicMs + delayMs;
+    this.group.wakeAtMs = Math.min(this.group.wakeAtMs, deadlineMs);
+    return deadlineMs;
+  }
+
+  transitionTo(state: Group['state']): void {
+    this.group.state = state;
+    this.group.changedAtMs = this.now.wallMs;
+  }
+}

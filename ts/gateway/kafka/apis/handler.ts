@@ -1,0 +1,96 @@
+import { errorRow, type Failure } from '../../../model/errors.js';
+import type { Api } from '../../../wire/kafka/api.js';
+import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
+import type { Decoded, Encodable, Fields } from '../../../wire/kafka/field.js';
+import type { Operations } from '../../operations/operations.js';
+import type { ProducerSequenceGuard } from '../../operations/sequence-guard.js';
+import type { Identity } from '../authentication.js';
+import type { FetchSessions } from '../fetch-sessions.js';
+import type { Task } from '../pipeline.js';
+
+/** The address that clients are told to connect to. */
+export interface AdvertisedAddress {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** What a handler needs to serve a request: the client's identity, its connection's state and the broker's operations. */
+export interface RequestContext {
+  readonly operations: Operations;
+  /** The advertised address of the listener that the client connected to. */
+  readonly advertised: AdvertisedAddress;
+  readonly clientId: string | null;
+  /** The client's identity. It is authenticated for every API except ApiVersions and the SASL APIs. */
+  readonly identity: Identity;
+  /**
+   * Defers a task until all earlier responses on this connection have been sent. Use it for responses that hold much memory
+   * until they are sent.
+   */
+  readonly runInOrder: (task: Task) => void;
+  /** The fetch session cache, shared by all connections on this thread. */
+  readonly sessions: FetchSessions;
+  /** This connection's guard against producer sequence gaps. */
+  readonly sequenceGuard: ProducerSequenceGuard;
+  /** The client's address. */
+  readonly clientHost: string;
+  /** Closes the connection and logs the reason. Call it instead of responding, or after the response has been sent. */
+  close(reason: string): void;
+}
+
+/**
+ * Sends the response. Pass `undefined` if there is none, as for a produce with acks=0. `sent` is called once the response's
+ * memory is no longer in use.
+ */
+type Respond<Response extends Fields> = (reply: Encodable<Response> | undefined, sent?: () => void) => void;
+
+/**
+ * Starts handling a request. Requests start in arrival order, and their responses are sent in the same order. `respond`
+ * must be called exactly once, possibly before this returns. The request's byte fields and records are valid only during
+ * the call.
+ */
+type Handle<Request extends Fields, Response extends Fields> = (
+  context: RequestContext,
+  request: Decoded<Request>,
+  respond: Respond<Response>,
+  version: number,
+) => void;
+
+/** The handler for one Kafka API. */
+export interface ApiHandler {
+  readonly api: Api;
+  readonly handle: Handle<Fields, Fields>;
+}
+
+export function apiHandler<Request extends Fields, Response extends Fields>(
+  api: Api<number, Request, Response>,
+  handle: Handle<Request, Response>,
+): ApiHandler {
+  // The cast is safe because `dispatch` decodes requests with this handler's own schema.
+  return { api, handle: handle as unknown as ApiHandler['handle'] } as ApiHandler;
+}
+
+/** Returns the Kafka error code for a Millrace error. */
+export function codeOf({ error }: Failure): number {
+  return errorRow(error).kafka;
+}
+
+/**
+ * Returns the error code for a consumer. Consumers handle only a few codes; on others they fail or reset their position.
+ * Transient failures are therefore reported as NOT_LEADER_OR_FOLLOWER.
+ */
+export function consumerCodeOf(failure: Failure): number {
+  const isTransient = failure.error === 'overloaded' || failure.error === 'shutting-down';
+  return isTransient ? kafkaErrors.NOT_LEADER_OR_FOLLOWER.code : codeOf(failure);
+}
+
+/** Returns the human-readable message, for responses that have a field for it. */
+export function messageOf({ error, message }: Failure): string {
+  const text = message ?? errorRow(error).text;
+  return text.length <= textMax ? text : `${text.slice(0, textMax)}…`;
+}
+
+/**
+ * Maximum length of an error message. A message may echo client input, and strings in older protocol versions are limited
+ * to 32 KiB.
+ */
+const textMax = 1000;

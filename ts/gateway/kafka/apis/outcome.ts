@@ -1,0 +1,28 @@
+import type { Failure } from '../../../model/ports.js';
+import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
+import { codeOf, messageOf } from './handler.js';
+
+/** The error code and message fields of a response. */
+export interface Outcome {
+  readonly errorCode: number;
+  readonly errorMessage: string | null;
+}
+
+export const succeeded: Outcome = { errorCode: 0, errorMessage: null };
+
+export function rejected(name: keyof typeof kafkaErrors, errorMessage: string): Outcome {
+  return { errorCode: kafkaErrors[name].code, errorMessage };
+}
+
+/** Converts the failure of a controller command. For these commands, `not-leader` means NOT_CONTROLLER. */
+export function outcomeOf(failure: Failure): Outcome {
+  const errorCode = failure.error === 'not-leader' ? kafkaErrors.NOT_CONTROLLER.code : codeOf(failure);
+  return { errorCode, errorMessage: messageOf(failure) };
+}
+
+/** Returns the items that occur more than once. */
+export function findDuplicates<T>(items: readonly T[]): ReadonlySet<T> {
+  const [seen, duplicates] = [new Set<T>(), new Set<T>()];
+  for (const item of items) (seen.has(item) ? duplicates : seen).add(item);
+  return duplicates;
+}

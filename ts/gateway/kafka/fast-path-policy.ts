@@ -1,0 +1,29 @@
+import { isInternalTopic } from '../../model/internal-topics.js';
+import type { TopicRoute } from '../../model/ports.js';
+import type { ProducePolicy, TopicPolicy } from '../../native/fast-path.js';
+
+/**
+ * Builds the policy by which the fast path handles requests for a topic. Returns `undefined` if this node serves none of
+ * its partitions.
+ */
+export function topicPolicyOf(topic: TopicRoute, batchSizeMax: number): TopicPolicy | undefined {
+  if (topic.partitions.every(({ handle }) => handle < 0)) return undefined;
+  const partitions = topic.partitions.flatMap(({ shard, handle, leaderEpoch }) => [shard, handle, leaderEpoch]);
+  const policy = { topic: topic.topicId, name: topic.name, partitions };
+  const produce = producePolicyOf(topic, batchSizeMax);
+  return produce === undefined ? policy : { ...policy, produce };
+}
+
+/**
+ * Returns `undefined` if produce requests must take the slow path, because their batches need record-level validation or
+ * will be rejected.
+ */
+function producePolicyOf(topic: TopicRoute, nodeMax: number): ProducePolicy | undefined {
+  const { name, batchSizeMax, isLogAppendTime, rules, partitions } = topic;
+  if (partitions.some(({ produceRejection }) => produceRejection !== undefined)) return undefined;
+  const { needsKeys, timestampBeforeMaxMs, timestampAfterMaxMs, compression } = rules;
+  const inspectsRecords = needsKeys || timestampBeforeMaxMs !== Number.POSITIVE_INFINITY;
+  if (inspectsRecords || isInternalTopic(name)) return undefined;
+  const policy = { batchSizeMax: Math.min(batchSizeMax, nodeMax), timestampAfterMaxMs, isLogAppendTime };
+  return compression === undefined ? policy : { ...policy, compression: compression.id };
+}

@@ -1,0 +1,101 @@
+import type { ErrorName } from '../../model/errors.js';
+import type { ClusterWatch } from '../../model/ports.js';
+import type { FastPathCounters, FastPathRejection } from '../../native/fast-path.js';
+import { encodeResponse, readRequestHeader } from '../../wire/kafka/frames.js';
+import { Reader } from '../../wire/kafka/reader.js';
+import { produce } from '../../wire/kafka/schema/00-produce.js';
+import { type FastPathSockets, resultsOf } from '../sockets/fast-path-results.js';
+import { closeOnError, producedResponse } from './apis/00-produce.js';
+import { topicPolicyOf } from './fast-path-policy.js';
+
+export type { FastPathCounters };
+
+export interface FastPathPorts extends FastPathSockets {
+  readonly cluster: ClusterWatch;
+  readonly batchSizeMax: number;
+  readonly countRejected: (error: ErrorName) => void;
+}
+
+const noBytes = new Uint8Array(0);
+
+/**
+ * The TypeScript side of the Kafka fast path (docs/decisions/0024-express-requests.md). Supplies the topic policies that
+ * let native code handle eligible requests by itself, and builds the error responses for requests that it rejects.
+ */
+export class KafkaFastPath {
+  readonly #ports: FastPathPorts;
+
+  constructor(ports: FastPathPorts) {
+    this.#ports = ports;
+    const { fastPath, cluster, batchSizeMax } = ports;
+    const policiesOf = (names: Iterable<string>) =>
+      [...new Set(names)].flatMap((name) => {
+        const topic = cluster.view.topic(name);
+        return topic === undefined ? [] : (topicPolicyOf(topic, batchSizeMax) ?? []);
+      });
+    fastPath.setPolicies(policiesOf([...cluster.view.topics()].map(({ name }) => name)));
+    cluster.onChange((changed) => {
+      for (const { topicId } of changed) fastPath.removePolicy(topicId);
+      fastPath.setPolicies(policiesOf(changed.map(({ name }) => name)));
+    });
+  }
+
+  /** Enables or disables writes on the fast path, according to the node's health. */
+  setAcceptsWrites(acceptsWrites: boolean): void {
+    this.#ports.fastPath.setAcceptsWrites(acceptsWrites);
+  }
+
+  /** Marks a listener as requiring authentication. Its connections use the fast path only after `admit`. */
+  requireAuthentication(listener: number): void {
+    this.#ports.fastPath.requireAuthentication(listener);
+  }
+
+  admit(connection: number): void {
+    this.#ports.fastPath.admit(connection);
+  }
+
+  /** Routes the connection's produce requests to the slow path until `admit` is called again. */
+  forceSlowPath(connection: number): void {
+    this.#ports.fastPath.forceSlowPath(connection);
+  }
+
+  /**
+   * Sends error responses for the requests that the fast path rejected. With acks=0 there is no response, so the connection
+   * is closed instead.
+   */
+  respondToRejections(close: (connection: number, reason: string) => void): void {
+    const { fastPath } = this.#ports;
+    for (let rejection = fastPath.takeRejection(); rejection !== undefined; rejection = fastPath.takeRejection()) {
+      this.#respond(rejection, close);
+    }
+  }
+
+  #respond(rejection: FastPathRejection, close: (connection: number, reason: string) => void): void {
+    const { fastPath, failureOf, countRejected } = this.#ports;
+    const { connection, outline, outcomes } = rejection;
+    const reader = new Reader(outline);
+    const { version, correlationId, clientId } = readRequestHeader(reader);
+    const request = produce.request.decode(version, reader);
+    const results = resultsOf(outcomes, failureOf, countRejected);
+    const response = producedResponse(request, results);
+    if (request.acks === 0) {
+      closeOnError({ clientId, close: (reason) => close(connection, reason) }, response, () =>
+        fastPath.respondToRejected(rejection, noBytes),
+      );
+    } else fastPath.respondToRejected(rejection, encodeResponse(produce, version, correlationId, response).bytes);
+  }
+
+  counters(): FastPathCounters {
+    return this.#ports.fastPath.counters();
+  }
+
+  /** See `FastPath.stalled`. */
+  stalled(stalledMs: number): number | undefined {
+    return this.#ports.fastPath.stalled(stalledMs);
+  }
+
+  /** Called at shutdown. The fast path starts no more requests, and fetches stop waiting for data. */
+  stop(): void {
+    this.#ports.fastPath.stop();
+  }
+}

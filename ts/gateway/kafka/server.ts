@@ -1,0 +1,464 @@
+import { assert } from '../../model/assert.js';
+import type { Clock, ConnectionUsage, DebugLog, HeldChunk, Random } from '../../model/ports.js';
+import type { Net, NetCounters, NetEvents } from '../../native/net.js';
+import type { RejectCode } from '../../native/net-abi.js';
+import { withLeases } from '../../ring/link/held.js';
+import type { MemoryBudget } from '../../ring/memory-budget.js';
+import type { Operations } from '../operations/operations.js';
+import { ProducerSequenceGuard } from '../operations/sequence-guard.js';
+import type { FastPathSockets } from '../sockets/fast-path-results.js';
+import { OversizeBuffers } from '../sockets/oversize-buffers.js';
+import { busiestMax, type TrafficSource } from '../traffic.js';
+import type { AdvertisedAddress } from './apis/handler.js';
+import { handlers } from './apis/index.js';
+import { type Authentication, Identity } from './authentication.js';
+import {
+  type BrokerCloseReason,
+  type CloseCode,
+  type CloseReason,
+  describeClose,
+  isRoutineClose,
+  type PartialFrame,
+} from './close-reasons.js';
+import { type ConnectionPorts, KafkaConnection } from './connection.js';
+import type { KafkaFastPath } from './fast-path.js';
+import { FetchSessions, type FetchSessionsLimits } from './fetch-sessions.js';
+import { RequestMemoryLimiter } from './request-memory.js';
+
+export type { NetCounters };
+
+export interface KafkaServerMetrics {
+  opened(): void;
+  rejected(code: RejectCode): void;
+  closed(reason: CloseReason): void;
+  request(): void;
+}
+
+/** What the hosting thread provides to a Kafka server. */
+export interface KafkaSockets {
+  readonly net: Net;
+  /** Schedules a tick. Called when responses are ready and no tick is in progress to send them. */
+  readonly wake: () => void;
+  readonly random: Random;
+  /** If absent, every request takes the slow path through this server. */
+  readonly fastPath?: FastPathSockets | undefined;
+}
+
+/** Settings that a listener applies to its connections. */
+interface ListenerConfig {
+  readonly advertised: AdvertisedAddress;
+  /** The initial authentication state of each connection. */
+  readonly authentication: Authentication;
+}
+
+export interface KafkaServerPorts extends Omit<KafkaSockets, 'fastPath'> {
+  readonly operations: Operations;
+  readonly fastPath: KafkaFastPath | undefined;
+  /** Indexed by listener number. */
+  readonly listeners: readonly ListenerConfig[];
+  /** Memory budget for frames that are too large for the receive pool. */
+  readonly oversizeMemoryMax: number;
+  readonly requestMemoryMax: number;
+  readonly fetchSessions: FetchSessionsLimits;
+  /** Memory budget for batches read from files and waiting to be sent. */
+  readonly fetchMemory: MemoryBudget;
+  /** A connection must be stalled for at least this long before it may be closed to free memory. */
+  readonly stallMsMin: number;
+  readonly clock: Clock;
+  readonly log: DebugLog;
+  readonly count: KafkaServerMetrics;
+}
+
+/** How much of a connection's queued output its socket accepted. */
+interface PartialWrite {
+  readonly partsCount: number;
+  /** Bytes accepted of the first incomplete part. */
+  readonly partSize: number;
+  /** Whether that part could not be sent from its file. */
+  readonly isUnreadable: boolean;
+}
+
+/**
+ * The Kafka protocol server, which connects the native sockets to the API handlers. Each tick of its thread starts with
+ * `receive`, which dispatches the incoming frames, and ends with `send`, which writes all ready responses in one native
+ * call.
+ *
+ * Runs on a gateway thread and is owned by its `Gateway`. `close` stops it.
+ */
+export class KafkaServer implements NetEvents, TrafficSource {
+  readonly #ports: KafkaServerPorts;
+  readonly #connections = new Map<number, KafkaConnection>();
+  readonly #connectionPorts: ConnectionPorts;
+  readonly #oversizeBuffers: OversizeBuffers;
+  readonly sessions: FetchSessions;
+  readonly #requestMemory: RequestMemoryLimiter;
+  /** Connections with frames waiting for request memory. */
+  readonly #postponed = new Set<KafkaConnection>();
+  /** Connections with responses ready to send. */
+  #ready = new Set<KafkaConnection>();
+  /** Bytes of records copied into send buffers. */
+  #copiedSize = 0;
+  #isReceiving = false;
+  #isClosed = false;
+
+  constructor(ports: KafkaServerPorts) {
+    this.#ports = ports;
+    this.#oversizeBuffers = new OversizeBuffers(ports.net, ports.oversizeMemoryMax, ports.wake);
+    this.#requestMemory = new RequestMemoryLimiter(ports.requestMemoryMax);
+    this.sessions = new FetchSessions(ports.fetchSessions, ports.random);
+    this.#connectionPorts = {
+      handlers,
+      onResponsesReady: (connection) => this.#onReady(connection),
+      onMustClose: (connection, reason, hasResponded) => this.#onMustClose(connection, reason, hasResponded),
+    };
+    for (const [listener, { authentication }] of ports.listeners.entries()) {
+      if (authentication.principal === undefined) ports.fastPath?.requireAuthentication(listener);
+    }
+  }
+
+  get connectionsCount(): number {
+    return this.#connections.size;
+  }
+
+  get requestMemorySize(): number {
+    return this.#requestMemory.total;
+  }
+
+  get postponedCount(): number {
+    return this.#postponed.size;
+  }
+
+  /** The native fast path, or `undefined` if it is disabled or the server is closed. */
+  get fastPath(): KafkaFastPath | undefined {
+    return this.#isClosed ? undefined : this.#ports.fastPath;
+  }
+
+  /** Socket counters, or `undefined` if the server is closed. */
+  get counters(): NetCounters | undefined {
+    return this.#isClosed ? undefined : this.#ports.net.counters();
+  }
+
+  /** Bytes of records copied while sending: small batches, and data that a full socket did not accept. */
+  get copiedSize(): number {
+    return this.#copiedSize + (this.counters?.keptSize ?? 0);
+  }
+
+  markTraffic(): void {
+    this.#ports.net.markTraffic();
+  }
+
+  busiest(): readonly ConnectionUsage[] {
+    return this.#ports.net.heaviest(busiestMax).map(({ connection, ...use }) => {
+      const client = this.#connections.get(connection)?.context.identity.clientId;
+      return { ...use, protocol: 'kafka', client };
+    });
+  }
+
+  get deadlineMs(): number | undefined {
+    return this.#ports.net.deadlineMs;
+  }
+
+  /** Dispatches socket events. Returns true if more work is ready immediately. */
+  receive(nowMs: number): boolean {
+    this.#isReceiving = true;
+    const { net, fastPath } = this.#ports;
+    const hasMore = net.tick(nowMs, this);
+    if (net.rejectionsCount > 0) fastPath?.respondToRejections((number, reason) => this.#closeRejected(number, reason));
+    return hasMore;
+  }
+
+  /** Sends all ready responses. Returns true if more work is ready immediately. */
+  send(): boolean {
+    this.#isReceiving = false;
+    const ready = this.#ready;
+    this.#ready = new Set();
+    const sending = [...ready].filter((connection) => this.#collect(connection));
+    const unfinished = new Map<number, PartialWrite>();
+    let hasMore = false;
+    withLeases(piecesOf(sending), () => {
+      for (const connection of sending) this.#queue(connection);
+      hasMore = this.#ports.net.flush((number, partsCount, partSize, _kept, isUnreadable) =>
+        unfinished.set(number, { partsCount, partSize, isUnreadable }),
+      );
+    });
+    for (const connection of sending) this.#applyWriteResult(connection, unfinished.get(connection.number));
+    this.#resumePostponed();
+    return hasMore;
+  }
+
+  /** Starts postponed requests, now that sent responses have freed memory. */
+  #resumePostponed(): void {
+    const { net } = this.#ports;
+    for (const connection of this.#postponed) {
+      const { postponed, memory } = connection;
+      let count = 0;
+      for (let next = postponed[0]; next !== undefined && this.#requestMemory.mayStartRequest(memory); next = postponed[count]) {
+        count += 1;
+        if (connection.isClosing) net.responded(connection.number);
+        else connection.onFrame(next.bytes);
+        net.release(next.bufferId);
+      }
+      postponed.splice(0, count);
+      if (postponed.length === 0) this.#postponed.delete(connection);
+      // The socket commands queued above run only on the next tick.
+      if (count > 0) this.#ports.wake();
+    }
+  }
+
+  /** Moves finished responses to the outbox. Returns false if the connection has nothing to send or is blocked. */
+  #collect(connection: KafkaConnection): boolean {
+    if (connection.isBlocked || !this.#connections.has(connection.number)) return false;
+    for (let left = connection.collect(); left > 0; left--) this.#ports.net.responded(connection.number);
+    return !connection.outbox.isEmpty;
+  }
+
+  #queue(connection: KafkaConnection): void {
+    const { net } = this.#ports;
+    const { number, outbox } = connection;
+    connection.isIncomplete = !outbox.queue({
+      send: (bytes) => net.send(number, bytes),
+      sendRecords: (bytes) => {
+        this.#copiedSize += bytes.length;
+        net.send(number, bytes);
+      },
+      sendSpan: (bytes) => net.sendSpan(number, bytes),
+      sendFile: (place, size) => net.sendFile(number, place, size),
+    });
+    // Queue an empty span so that the socket layer tracks this connection and reports as soon as the preceding data has been
+    // sent.
+    if (connection.isIncomplete) net.sendSpan(number, noBytes);
+  }
+
+  #applyWriteResult(connection: KafkaConnection, partial: PartialWrite | undefined): void {
+    // Data that the socket layer copied to send later counts as accepted, because no event reports when it has been sent.
+    const isPartial = partial !== undefined && connection.outbox.hasMoreThan(partial.partsCount);
+    connection.isIncomplete = isPartial ? partial.isUnreadable : connection.isIncomplete;
+    const isBlocked = isPartial || connection.isIncomplete;
+    if (isBlocked && !connection.isBlocked) connection.blockedSinceMs = this.#ports.clock.monotonicMs();
+    connection.isBlocked = isBlocked;
+    if (isPartial) connection.outbox.markSent(partial.partsCount, partial.partSize);
+    else connection.outbox.markAllSent();
+    if (connection.isIncomplete) this.#restore(connection);
+  }
+
+  /**
+   * Re-reads batches of a partly sent response that were evicted from memory, or whose file became unusable, before the
+   * socket accepted them.
+   */
+  #restore(connection: KafkaConnection): void {
+    connection.isRestoring = true;
+    connection.outbox.restore((isRestored) => {
+      connection.isRestoring = false;
+      if (!this.#connections.has(connection.number)) return;
+      if (isRestored) this.#unblock(connection);
+      else {
+        this.#logClose(connection, 'records in a partly sent response were deleted');
+        this.#ports.net.abort(connection.number);
+        this.#ports.wake();
+      }
+    });
+  }
+
+  #onReady(connection: KafkaConnection): void {
+    this.#ready.add(connection);
+    if (!this.#isReceiving) this.#ports.wake();
+  }
+
+  // Socket events.
+
+  accepted(number: number, listener: number): void {
+    const { net, operations, count, clock } = this.#ports;
+    const config = this.#ports.listeners[listener];
+    assert(config !== undefined, () => `connection accepted on unknown listener ${listener}`);
+    const clientHost = net.peer(number)?.replace(/:\d+$/, '') ?? '';
+    const identity = new Identity(config.authentication, () => this.fastPath?.admit(number));
+    const sequenceGuard = new ProducerSequenceGuard(clock, (isBroken) =>
+      isBroken ? this.fastPath?.forceSlowPath(number) : this.fastPath?.admit(number),
+    );
+    const context = { operations, advertised: config.advertised, clientHost, identity, sessions: this.sessions, sequenceGuard };
+    this.#connections.set(number, new KafkaConnection(number, context, this.#requestMemory.open(), this.#connectionPorts));
+    count.opened();
+  }
+
+  frame(number: number, bufferId: number, memory: Uint8Array, position: number, size: number): void {
+    const { net, count } = this.#ports;
+    const connection = this.#connections.get(number);
+    const bytes = memory.subarray(position, position + size);
+    count.request();
+    if (connection === undefined || connection.isClosing) net.responded(number);
+    else if (this.#postponed.has(connection) || !this.#requestMemory.mayStartRequest(connection.memory)) {
+      connection.postponed.push({ bufferId, bytes });
+      this.#postponed.add(connection);
+      return;
+    } else connection.onFrame(bytes);
+    // The handler has copied whatever it needs from the frame. Batches were copied into their ring.
+    net.release(bufferId);
+  }
+
+  #closeRejected(number: number, reason: string): void {
+    const connection = this.#connections.get(number);
+    // The fast path may have served the connection before its accept event reached JavaScript.
+    if (connection === undefined) this.#abort(number, 'refused', reason);
+    else connection.close('refused', reason);
+  }
+
+  #onMustClose(connection: KafkaConnection, reason: string, hasResponded: boolean): void {
+    const { net, wake } = this.#ports;
+    if (!hasResponded) net.responded(connection.number);
+    net.close(connection.number);
+    this.#logClose(connection, reason);
+    wake();
+  }
+
+  oversizeBufferNeeded(_number: number, bufferId: number, size: number): void {
+    this.#oversizeBuffers.onRequested(bufferId, size);
+  }
+
+  oversizeBufferReturned(bufferId: number, size: number): void {
+    this.#oversizeBuffers.onReturned(bufferId, size);
+  }
+
+  progress(number: number, partsCount: number, partSize: number): void {
+    const connection = this.#connections.get(number);
+    if (connection === undefined) return;
+    connection.outbox.markSent(partsCount, partSize);
+    connection.blockedSinceMs = this.#ports.clock.monotonicMs();
+  }
+
+  writable(number: number, isUnreadable: boolean): void {
+    const connection = this.#connections.get(number);
+    if (connection === undefined) return;
+    if (isUnreadable) this.#restore(connection);
+    else this.#unblock(connection);
+  }
+
+  #unblock(connection: KafkaConnection): void {
+    if (connection.isRestoring) return;
+    connection.isBlocked = false;
+    this.#onReady(connection);
+  }
+
+  ended(): void {
+    // The client has only half-closed the connection and can still read, so in-flight responses are still sent.
+  }
+
+  closed(number: number, code: CloseCode, errno: number, first: string | undefined, partial: PartialFrame | undefined): void {
+    const connection = this.#connections.get(number);
+    this.#connections.delete(number);
+    if (connection !== undefined) this.#forget(connection);
+    this.#ports.count.closed(code === 'asked' ? (connection?.closeReason ?? code) : code);
+    if (!isRoutineClose(code, partial)) this.#logClose(connection, describeClose({ code, errno, first, partial }));
+  }
+
+  #forget(connection: KafkaConnection): void {
+    connection.onClosed();
+    this.#postponed.delete(connection);
+    for (const { bufferId } of connection.postponed.splice(0)) this.#ports.net.release(bufferId);
+  }
+
+  rejected(_listener: number, code: RejectCode, errno: number): void {
+    const { net, count, log } = this.#ports;
+    count.rejected(code);
+    if (code === 'io') log.info({ errno }, 'Kafka connection rejected: the system is out of resources');
+    else log.info({ address: net.lastRejected }, `Kafka connection rejected: ${rejectionReasons[code]}`);
+  }
+
+  #logClose(connection: KafkaConnection | undefined, reason: string): void {
+    this.#ports.log.info({ client: connection?.context.clientHost, reason }, 'Kafka connection closed');
+  }
+
+  /**
+   * Called periodically. While connections are waiting for memory, closes one that holds memory, preferring those that have
+   * stopped reading.
+   */
+  closeStalled(): void {
+    const stalled = this.#ports.fastPath?.stalled(this.#ports.stallMsMin);
+    if (stalled !== undefined)
+      this.#abort(
+        stalled,
+        'stalled',
+        'client is not reading responses, and other connections are waiting for its request memory',
+      );
+    if (this.#ports.fetchMemory.hasWaiting) {
+      // The connection that has been blocked longest scores highest.
+      const holding = (connection: KafkaConnection) =>
+        connection.outbox.holdsFetchMemory ? -connection.blockedSinceMs : undefined;
+      this.#evictOne(
+        this.#stalled(),
+        holding,
+        'stalled',
+        'client is not reading fetched data, and other connections are waiting for its fetch memory',
+      );
+    }
+    if (this.#requestMemory.isUnderPressure && this.#postponed.size > 0) {
+      const reason = 'connection holds the most request memory while other connections are waiting for memory';
+      const heaviest = ({ memory }: KafkaConnection) => (memory.size > 0 ? memory.size : undefined);
+      if (!this.#evictOne(this.#stalled(), heaviest, 'stalled', reason))
+        this.#evictOne(this.#connections.values(), heaviest, 'memory', reason);
+    }
+  }
+
+  *#stalled(): Generator<KafkaConnection, void> {
+    const since = this.#ports.clock.monotonicMs() - this.#ports.stallMsMin;
+    for (const connection of this.#connections.values()) {
+      if (connection.isBlocked && connection.blockedSinceMs <= since) yield connection;
+    }
+  }
+
+  /** Closes the connection with the highest score. Returns false if none has a score. */
+  #evictOne(
+    connections: Iterable<KafkaConnection>,
+    scoreOf: (connection: KafkaConnection) => number | undefined,
+    cause: BrokerCloseReason,
+    reason: string,
+  ): boolean {
+    let [victim, highestScore]: [KafkaConnection | undefined, number] = [undefined, Number.NEGATIVE_INFINITY];
+    for (const connection of connections) {
+      const score = scoreOf(connection) ?? Number.NEGATIVE_INFINITY;
+      if (score > highestScore) [victim, highestScore] = [connection, score];
+    }
+    if (victim === undefined) return false;
+    this.#abort(victim.number, cause, reason);
+    return true;
+  }
+
+  #abort(number: number, cause: BrokerCloseReason, reason: string): void {
+    const connection = this.#connections.get(number);
+    if (connection !== undefined) connection.closeReason = cause;
+    this.#logClose(connection, reason);
+    this.#ports.net.abort(number);
+    this.#ports.wake();
+  }
+
+  // Shutdown.
+
+  /**
+   * Stops accepting connections and requests. In-flight requests complete, and each connection closes after its last
+   * response.
+   */
+  drain(): void {
+    this.#ports.fastPath?.stop();
+    this.#ports.net.drain();
+    this.#ports.wake();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const connection of this.#connections.values()) this.#forget(connection);
+    this.#connections.clear();
+    this.#ports.net.shut();
+  }
+}
+
+const noBytes = new Uint8Array(0);
+
+function piecesOf(connections: readonly KafkaConnection[]): readonly HeldChunk[] {
+  const pieces: HeldChunk[] = [];
+  for (const { outbox } of connections) outbox.addPieces(pieces);
+  return pieces;
+}
+
+const rejectionReasons = {
+  'too-many-connections': 'connections-max or the open file limit has been reached',
+  'too-many-of-address': 'connections-per-address-max has been reached for its address',
+} as const;

@@ -1,0 +1,189 @@
+import { counter, gauge, histogram, latencyBounds, valuesOf } from '../metrics/definitions.js';
+import type { ErrorName } from '../model/errors.js';
+import { closeReasons, rejectCodes } from './kafka/close-reasons.js';
+import { rejectionKinds } from './websocket/listener.js';
+import { requestNames } from './websocket/messages/names.js';
+
+/** The places where bytes are copied, in the order in which a record passes through them. */
+export const copySites = ['kafka-receive', 'waiting', 'shard', 'frame', 'library', 'kafka-send'] as const;
+
+/** Values of the `error` label for rejected batches. `other` covers failed topic auto-creation and invalid requests. */
+export const rejectionErrors = [
+  'batch-too-large',
+  'corrupt-batch',
+  'invalid-batch',
+  'invalid-timestamp',
+  'unsupported-compression',
+  'out-of-order-sequence',
+  'producer-fenced',
+  'no-transaction',
+  'not-enough-replicas',
+  'durability-unavailable',
+  'unknown-topic',
+  'unknown-partition',
+  'invalid-topic',
+  'stale-topic-id',
+  'not-leader',
+  'disk-full',
+  'storage-failed',
+  'unconfirmed',
+  'overloaded',
+  'shutting-down',
+  'timed-out',
+  'internal',
+  'other',
+] as const satisfies readonly (ErrorName | 'other')[];
+
+/** Definitions of the metrics that each gateway thread records. */
+export const gatewayMetricDefinitions = {
+  connections: gauge('gateway_connections', 'none', 'Open WebSocket connections.'),
+  connectionsOpened: counter('gateway_connections_opened', 'none', 'WebSocket connections accepted.'),
+  connectionsRefused: counter(
+    'gateway_connections_refused',
+    'none',
+    'WebSocket connections and HTTP requests rejected, by reason: Host or Origin not allowed, unsupported protocol, connection limit reached, or system out of resources. Each rejection is logged.',
+    valuesOf('reason', rejectionKinds),
+  ),
+  connectionsClosed: counter(
+    'gateway_connections_closed',
+    'none',
+    'WebSocket connections closed by the server, by reason. memory: not enough memory for fragmented messages or partially received frames.',
+    valuesOf('reason', ['protocol', 'limit', 'idle', 'stalled', 'restart', 'memory']),
+  ),
+  requests: counter('gateway_requests', 'none', 'WebSocket requests started, by type.', valuesOf('request', requestNames)),
+  requestsFailed: counter(
+    'gateway_requests_failed',
+    'none',
+    'WebSocket requests that failed as a whole. For errors on individual batches, see gateway_batches_refused.',
+  ),
+  batchesRefused: counter(
+    'gateway_batches_refused',
+    'none',
+    'Batches rejected over any protocol, by error. Batches that failed with timed-out or unconfirmed may still have been stored. docs/generated/error-codes.md explains each error.',
+    valuesOf('error', rejectionErrors),
+  ),
+  produceTime: histogram(
+    'gateway_produce_time',
+    'seconds',
+    'Time from the arrival of a produce request to its response, for requests that stored data or timed out.',
+    latencyBounds,
+  ),
+  copied: counter(
+    'gateway_copied',
+    'bytes',
+    'Bytes copied in user space, by location. kafka-receive: requests that cross a receive buffer boundary. waiting: batches queued for ring space. shard: batches sent to shards. frame: batches copied into frames. library: frames copied by the WebSocket library, once per socket. kafka-send: response bytes that a full socket did not accept.',
+    valuesOf('where', copySites),
+  ),
+  kafkaCrossings: counter(
+    'gateway_kafka_crossings',
+    'none',
+    'Calls from JavaScript into the native socket layer for Kafka connections.',
+  ),
+  kafkaReceived: counter('gateway_kafka_received', 'bytes', 'Bytes received from Kafka clients.'),
+  kafkaSent: counter('gateway_kafka_sent', 'bytes', 'Bytes sent to Kafka clients.'),
+  kafkaSentFromFiles: counter(
+    'gateway_kafka_sent_from_files',
+    'bytes',
+    'Bytes sent to Kafka clients zero-copy, directly from the page cache.',
+  ),
+  kafkaSentOn: counter(
+    'gateway_kafka_sent_on',
+    'bytes',
+    'Bytes of zero-copy responses, including their headers, that native code sent to previously full Kafka sockets without waking JavaScript.',
+  ),
+  kafkaFallback: gauge(
+    'gateway_kafka_sockets_fallback',
+    'none',
+    '1 if Kafka sockets use epoll because io_uring is unavailable. The log gives the reason.',
+  ),
+  crossings: counter(
+    'gateway_crossings',
+    'none',
+    'Calls from JavaScript into the native socket layer for WebSocket connections.',
+  ),
+  sentFromFiles: counter(
+    'gateway_sent_from_files',
+    'bytes',
+    'Bytes sent to WebSocket clients zero-copy, directly from the page cache.',
+  ),
+  received: counter('gateway_received', 'bytes', 'Bytes of messages received from WebSocket clients.'),
+  pushed: counter(
+    'gateway_pushed',
+    'bytes',
+    'Bytes of batches framed for live subscribers, counted once regardless of the number of subscribers.',
+  ),
+  publishes: counter(
+    'gateway_publishes',
+    'none',
+    'Frames published to live subscribers, counted once regardless of the number of subscribers.',
+  ),
+  deliveries: counter('gateway_deliveries', 'none', 'Frames delivered to live subscribers, counted once per subscriber.'),
+  caughtUp: counter('gateway_caught_up', 'bytes', 'Bytes of batches sent to lagging subscribers by catch-up reads.'),
+  subscriptions: gauge('gateway_subscriptions', 'none', 'Open subscriptions.'),
+  unsent: gauge(
+    'gateway_unsent',
+    'bytes',
+    'Bytes for subscribers that may still be unsent in socket buffers. A shared budget bounds the total.',
+  ),
+  stalled: gauge('gateway_stalled_connections', 'none', 'WebSocket connections that are not reading the data sent to them.'),
+  unreadSockets: gauge(
+    'gateway_unread_sockets',
+    'none',
+    'Sockets that are full because the client is not reading. If more than 64 sockets are full, this is estimated from a sample of 64.',
+  ),
+  congestedSockets: gauge(
+    'gateway_congested_sockets',
+    'none',
+    'Sockets that are full because their data is still in flight on the network. If more than 64 sockets are full, this is estimated from a sample of 64.',
+  ),
+  waitingCalls: gauge('gateway_waiting_calls', 'none', 'Appends queued for space in a ring.'),
+  waitingSize: gauge('gateway_waiting', 'bytes', 'Bytes of batches queued for space in a ring.'),
+  waitingFetches: gauge('gateway_waiting_fetches', 'none', 'Fetch requests waiting for data.'),
+  httpRequests: counter(
+    'gateway_http_requests',
+    'none',
+    'HTTP requests, by status class.',
+    valuesOf('status', ['2xx', '3xx', '4xx', '5xx']),
+  ),
+  kafkaBurden: gauge(
+    'gateway_kafka_burden',
+    'bytes',
+    'Estimated memory held by in-flight Kafka requests and their responses, excluding record data.',
+  ),
+  kafkaPostponed: gauge(
+    'gateway_kafka_postponed_connections',
+    'none',
+    'Kafka connections whose requests are waiting for request memory.',
+  ),
+  kafkaConnections: gauge('gateway_kafka_connections', 'none', 'Open Kafka connections.'),
+  kafkaOpened: counter('gateway_kafka_connections_opened', 'none', 'Kafka connections accepted.'),
+  kafkaRefused: counter(
+    'gateway_kafka_connections_refused',
+    'none',
+    'Kafka connections rejected, by reason: connections-max, connections-per-address-max or the open file limit was reached, or the system was out of resources. Each rejection is logged.',
+    valuesOf('reason', rejectCodes),
+  ),
+  kafkaClosed: counter(
+    'gateway_kafka_connections_closed',
+    'none',
+    'Kafka connections closed, by reason. Server-side reasons are stalled (not reading while other connections waited for memory), memory (its requests held the most memory), protocol (unsupported or malformed request), refused (an error that no response can carry), drained (shutdown) and asked (any other reason).',
+    valuesOf('reason', closeReasons),
+  ),
+  kafkaRequests: counter('gateway_kafka_requests', 'none', 'Requests received from Kafka clients.'),
+  kafkaExpressRequests: counter(
+    'gateway_kafka_express_requests',
+    'none',
+    'Kafka requests handled on the native fast path, without JavaScript.',
+  ),
+  expressMessages: counter(
+    'gateway_express_messages',
+    'none',
+    'WebSocket produce requests handled on the native fast path, without JavaScript.',
+  ),
+  kafkaFetchSessions: gauge('gateway_kafka_fetch_sessions', 'none', 'Incremental fetch sessions of Kafka clients.'),
+  kafkaFetchSessionsSize: gauge(
+    'gateway_kafka_fetch_sessions_held',
+    'bytes',
+    'Estimated memory held by incremental fetch sessions.',
+  ),
+} as const;

@@ -1,0 +1,194 @@
+import { type Counter, type MetricsBuffer, MetricsWriter } from '../metrics/buffer.js';
+import { closeCodes } from '../wire/websocket/frames.js';
+import { closeReasons, rejectCodes } from './kafka/close-reasons.js';
+import type { FastPathCounters } from './kafka/fast-path.js';
+import type { KafkaServerMetrics, NetCounters } from './kafka/server.js';
+import { copySites, gatewayMetricDefinitions, rejectionErrors } from './metric-definitions.js';
+import type { ProduceCounts } from './operations/produce.js';
+import type { ConnectionCounts } from './websocket/connection.js';
+import { type Rejection, rejectionKinds } from './websocket/listener.js';
+import { type RequestName, requestNames } from './websocket/messages/names.js';
+import { closeCodeOf, tooBig } from './websocket/session.js';
+
+const requestIndex = new Map(requestNames.map((name, index) => [name, index]));
+const reasons = gatewayMetricDefinitions.connectionsClosed.series.map(({ reason }) => reason);
+
+const reasonOf: ReadonlyMap<number, string> = new Map([
+  [closeCodeOf('idle'), 'idle'],
+  [closeCodeOf('shutting-down'), 'restart'],
+  [closeCodeOf('limit-exceeded'), 'limit'],
+  [tooBig, 'limit'],
+  [closeCodes.tryLater, 'memory'],
+]);
+
+/** Records this gateway's metrics in its shared-memory buffer. `gatewayMetricDefinitions` defines the metrics. */
+export class GatewayMetrics implements ConnectionCounts {
+  readonly #page: MetricsWriter;
+  readonly #requests;
+  readonly #closed;
+  readonly #received;
+  readonly #failed;
+  readonly pushed;
+  readonly publishes;
+  readonly deliveries;
+  readonly caughtUp;
+  readonly opened;
+  readonly rejected: (by: Rejection['by']) => void;
+  readonly produce: ProduceCounts;
+  readonly #produceTime;
+  readonly kafka: KafkaServerMetrics;
+  /** Bytes of fast-path messages already added to the `received` counter. */
+  #messagesSize = 0;
+
+  constructor(page: MetricsBuffer) {
+    const writer = new MetricsWriter(page);
+    this.#page = writer;
+    this.#requests = requestNames.map((_, index) => writer.counter('requests', index));
+    this.#closed = reasons.map((_, index) => writer.counter('connectionsClosed', index));
+    this.#received = writer.counter('received');
+    this.#failed = writer.counter('requestsFailed');
+    this.pushed = writer.counter('pushed');
+    this.publishes = writer.counter('publishes');
+    this.deliveries = writer.counter('deliveries');
+    this.caughtUp = writer.counter('caughtUp');
+    this.opened = writer.counter('connectionsOpened');
+    this.rejected = labeledCounter(writer, 'connectionsRefused', rejectionKinds);
+    this.#produceTime = writer.histogram('produceTime');
+    this.produce = { recordLatency: (ms) => this.#produceTime.observe(ms / 1000), rejected: rejectionCounter(writer) };
+    this.kafka = kafkaServerMetrics(writer);
+  }
+
+  received(size: number): void {
+    this.#received.add(size);
+  }
+
+  started(request: RequestName): void {
+    this.#requests[requestIndex.get(request) ?? 0]?.add();
+  }
+
+  failed(): void {
+    this.#failed.add();
+  }
+
+  closed(code: number): void {
+    this.#countClosed(reasonOf.get(code) ?? 'protocol');
+  }
+
+  stalled(count: number): void {
+    for (let index = 0; index < count; index++) this.#countClosed('stalled');
+  }
+
+  http(status: number): void {
+    this.#page.counter('httpRequests', Math.min(3, Math.max(0, Math.floor(status / 100) - 2))).add();
+  }
+
+  set(
+    gauge:
+      | 'connections'
+      | 'subscriptions'
+      | 'unsent'
+      | 'stalled'
+      | 'unreadSockets'
+      | 'congestedSockets'
+      | 'waitingCalls'
+      | 'waitingSize'
+      | 'waitingFetches'
+      | 'kafkaBurden'
+      | 'kafkaPostponed'
+      | 'kafkaFetchSessions'
+      | 'kafkaFetchSessionsSize',
+    value: number,
+  ) {
+    this.#page.gauge(gauge).set(value);
+  }
+
+  /** Updates the copied-bytes counters from running totals since startup. */
+  copied(totals: Readonly<Record<(typeof copySites)[number], number>>): void {
+    for (const [index, site] of copySites.entries()) raiseTo(this.#page.counter('copied', index), totals[site]);
+  }
+
+  /** Sets the full-socket gauges, summed over the Kafka and WebSocket listeners. An absent listener is `undefined`. */
+  fullSockets(all: readonly (NetCounters | undefined)[]): void {
+    const sum = (select: (counters: NetCounters) => number) =>
+      all.reduce((total, counters) => total + (counters === undefined ? 0 : select(counters)), 0);
+    this.set(
+      'unreadSockets',
+      sum(({ unreadSockets }) => unreadSockets),
+    );
+    this.set(
+      'congestedSockets',
+      sum(({ fullSockets, unreadSockets }) => fullSockets - unreadSockets),
+    );
+  }
+
+  sockets({ crossings, fileSize }: NetCounters): void {
+    raiseTo(this.#page.counter('crossings'), crossings);
+    raiseTo(this.#page.counter('sentFromFiles'), fileSize);
+  }
+
+  kafkaSockets({ crossings, receivedSize, sentSize, fileSize, resumedSize }: NetCounters, isFallback: boolean): void {
+    raiseTo(this.#page.counter('kafkaCrossings'), crossings);
+    raiseTo(this.#page.counter('kafkaReceived'), receivedSize);
+    raiseTo(this.#page.counter('kafkaSent'), sentSize);
+    raiseTo(this.#page.counter('kafkaSentFromFiles'), fileSize);
+    raiseTo(this.#page.counter('kafkaSentOn'), resumedSize);
+    this.#page.gauge('kafkaFallback').set(isFallback ? 1 : 0);
+  }
+
+  /** Adds the fast path's counters. `times` covers the period since the previous call; the other values are running totals. */
+  fastPath({ requests, messages, messagesSize, times }: FastPathCounters): void {
+    const messagesCounter = this.#page.counter('expressMessages');
+    this.#requests[requestIndex.get('produce') ?? 0]?.add(Math.max(0, messages - messagesCounter.value));
+    raiseTo(messagesCounter, messages);
+    this.#received.add(messagesSize - this.#messagesSize);
+    this.#messagesSize = messagesSize;
+    const counter = this.#page.counter('kafkaExpressRequests');
+    this.#page.counter('kafkaRequests').add(Math.max(0, requests - counter.value));
+    raiseTo(counter, requests);
+    this.#produceTime.add(times);
+  }
+
+  #countClosed(reason: string): void {
+    this.#closed[reasons.indexOf(reason)]?.add();
+  }
+}
+
+function raiseTo(counter: Counter, total: number): void {
+  // The total can drop, because closed sockets no longer report their counts.
+  counter.add(Math.max(0, total - counter.value));
+}
+
+/** Returns a function that increments the series for a label value. `values` must be in the order of the metric's series. */
+function labeledCounter<Value>(
+  writer: MetricsWriter,
+  key: keyof typeof gatewayMetricDefinitions,
+  values: readonly Value[],
+): (value: Value) => void {
+  const counters = new Map(values.map((value, index) => [value, writer.counter(key, index)]));
+  return (value) => counters.get(value)?.add();
+}
+
+function rejectionCounter(writer: MetricsWriter): ProduceCounts['rejected'] {
+  const count = labeledCounter(writer, 'batchesRefused', rejectionErrors);
+  const known: ReadonlySet<string> = new Set(rejectionErrors);
+  return (error) => count(known.has(error) ? (error as (typeof rejectionErrors)[number]) : 'other');
+}
+
+function kafkaServerMetrics(writer: MetricsWriter): KafkaServerMetrics {
+  const open = writer.gauge('kafkaConnections');
+  const [opened, requests] = [writer.counter('kafkaOpened'), writer.counter('kafkaRequests')];
+  const countClosed = labeledCounter(writer, 'kafkaClosed', closeReasons);
+  let count = 0;
+  return {
+    opened: () => {
+      opened.add();
+      open.set(++count);
+    },
+    rejected: labeledCounter(writer, 'kafkaRefused', rejectCodes),
+    closed: (reason) => {
+      countClosed(reason);
+      open.set(--count);
+    },
+    request: () => requests.add(),
+  };
+}

@@ -1,0 +1,411 @@
+import type { Offset } from '../../model/offset.js';
+import type { Failure, HeldRead, LargerBatch, PartitionDescription, PartitionOffsets, Tail } from '../../model/ports.js';
+import { ok, type Result } from '../../model/result.js';
+import type { Deadline } from '../deadlines.js';
+import { EntryFollower, type OnArrived } from './entry-follower.js';
+import {
+  type FetchEntry,
+  type FetchedPartition,
+  type FetchResult,
+  type MultiFetchPorts,
+  type MultiFetchRequest,
+  releasePieces,
+  reservedSizeOf,
+} from './fetch-types.js';
+
+/** Maximum number of not-yet-read entries whose offsets are looked up concurrently, to find out whether they have data. */
+const concurrentLookupsMax = 256;
+
+/**
+ * Reading stops when less than this fraction of the response is free. A batch would hardly fit, and each attempt costs
+ * another round of reads.
+ */
+const freeFractionMin = 1 / 16;
+
+/**
+ * One multi-partition fetch in progress. It makes passes over all entries, each pass starting from scratch, until one
+ * yields enough bytes or the wait time is over.
+ *
+ * An entry is skipped if its log is known to end at its fetch offset. For watched partitions that is known from `Tails`,
+ * and for others from an earlier read or describe call.
+ */
+export class DelayedFetch implements Deadline {
+  readonly #ports: MultiFetchPorts;
+  /** The shared set of waiting fetches. It includes this one while it waits. */
+  readonly #waiting: Set<DelayedFetch>;
+  readonly #request: MultiFetchRequest;
+  readonly #done: (result: FetchResult) => void;
+  #results: (Result<FetchedPartition, Failure> | undefined)[] = [];
+  /** The last known offsets of each entry's log. */
+  readonly #ends: (PartitionOffsets | undefined)[];
+  /**
+   * Indexes of the entries that this pass must read, in order. `#next` is the position of the first that has not been read,
+   * and `#nextToDescribe` that of the first whose offsets have not been looked up.
+   */
+  #unread: readonly number[] = [];
+  #next = 0;
+  #nextToDescribe = 0;
+  #inFlight = 0;
+  #foundSize = 0;
+  /** Fetch memory reserved for this pass. */
+  #reserved = 0;
+  /** Set when the wait is over. The next pass produces the response, whatever it finds. */
+  #isLast = false;
+  #isPassing = false;
+  /** Entries whose first batch is larger than the size requested for them. */
+  #oversized: { readonly index: number; readonly size: number }[] = [];
+  /** Set when more data is available than fits in the response. */
+  #isFull = false;
+  #isDone = false;
+  #tick: number | undefined;
+  #followers: readonly EntryFollower[] | undefined;
+  #arrivedSize = 0;
+
+  constructor(
+    ports: MultiFetchPorts,
+    waiting: Set<DelayedFetch>,
+    request: MultiFetchRequest,
+    done: (result: FetchResult) => void,
+  ) {
+    this.#ports = ports;
+    this.#waiting = waiting;
+    this.#request = request;
+    this.#done = done;
+    this.#isLast = request.waitMs <= 0;
+    // A fetch that does not wait must see current offsets, so it ignores cached ones.
+    this.#ends = request.entries.map(({ routed }) => (this.#isLast ? undefined : ports.tails.ends(routed)));
+  }
+
+  start(): void {
+    this.#startPass();
+  }
+
+  /** Starts a pass. Its memory is reserved up front and released before the next pass, so a waiting fetch holds none. */
+  #startPass(): void {
+    const { entries, sizeMax } = this.#request;
+    this.#isPassing = true;
+    this.#arrivedSize = 0;
+    this.#releaseResults();
+    this.#next = 0;
+    this.#nextToDescribe = 0;
+    this.#foundSize = 0;
+    this.#oversized = [];
+    this.#isFull = false;
+    const unread: number[] = [];
+    let wanted = 0;
+    for (let index = 0; index < entries.length; index++) {
+      if (this.#isEmpty(index)) continue;
+      unread.push(index);
+      wanted += (entries[index] as FetchEntry).sizeMax;
+    }
+    this.#unread = unread;
+    this.#reserved = Math.min(wanted, sizeMax);
+    if (wanted === 0) this.#startRound();
+    else this.#ports.memory.reserve(this.#reserved, () => this.#startRound());
+  }
+
+  /** Whether the entry is known to have no data. False if unknown. */
+  #isEmpty(index: number): boolean {
+    return this.#ends[index]?.highWatermark === this.#request.entries[index]?.offset;
+  }
+
+  /**
+   * Starts one round: as many reads as fit in the response if each returns its maximum. The next round uses the space they
+   * leave. The round also looks up the offsets of later entries, because in a large fetch most have no data, and because
+   * the client needs its lag even for partitions that do not fit.
+   */
+  #startRound(): void {
+    const { entries, sizeMax } = this.#request;
+    this.#inFlight = 1;
+    let left = this.#hasSpace() ? sizeMax - this.#foundSize : 0;
+    for (; this.#next < this.#unread.length && left > sizeMax * freeFractionMin; this.#next++) {
+      const index = this.#unread[this.#next] as number;
+      if (this.#isEmpty(index)) continue;
+      const entry = entries[index] as FetchEntry;
+      const size = Math.min(entry.sizeMax, left);
+      left -= size;
+      this.#inFlight += 1;
+      this.#read(index, entry, size);
+    }
+    this.#lookUpOffsets();
+    this.#onCallDone();
+  }
+
+  /**
+   * Looks up the offsets of entries that have not been read. A lagging consumer with thousands of partitions gets only a
+   * few per response, and querying all the others each time would cost more than those reads. So a lookup leaves the
+   * partition watched for a while, as it will be anyway once the consumer has caught up.
+   */
+  #lookUpOffsets(): void {
+    this.#nextToDescribe = Math.max(this.#nextToDescribe, this.#next);
+    // Lookups that complete synchronously do not count towards the limit. Otherwise rounds would recurse thousands deep.
+    const inFlightMax = this.#inFlight + concurrentLookupsMax;
+    for (; this.#inFlight < inFlightMax && this.#nextToDescribe < this.#unread.length; this.#nextToDescribe++) {
+      const index = this.#unread[this.#nextToDescribe] as number;
+      const entry = this.#request.entries[index] as FetchEntry;
+      const known = this.#ends[index];
+      if (known !== undefined && known.highWatermark > entry.offset) continue;
+      this.#inFlight += 1;
+      if (known !== undefined || this.#isLast) this.#describe(index, entry);
+      else this.#ports.tails.peek(entry.routed, (result) => this.#onDescribed(index, result));
+    }
+  }
+
+  #read(index: number, { routed, offset }: FetchEntry, size: number): void {
+    routed.calls.call<HeldRead | LargerBatch>(
+      (port, done) =>
+        port.hold(routed.route.handle, { offset, sizeMax: size, allowFileRegion: this.#ports.allowsZeroCopy }, done),
+      (result) => {
+        if (!result.ok) this.#results[index] = result;
+        else if ('sizeNeeded' in result.value) this.#oversized.push({ index, size: result.value.sizeNeeded });
+        else {
+          this.#results[index] = ok(this.#addToResponse(result.value));
+          this.#updateOffsets(index, result.value);
+        }
+        this.#onCallDone();
+      },
+    );
+  }
+
+  #describe(index: number, { routed }: FetchEntry): void {
+    routed.calls.call<PartitionDescription>(
+      (port, done) => port.describe(routed.route.handle, done),
+      (result) => this.#onDescribed(index, result),
+    );
+  }
+
+  #onDescribed(index: number, result: Result<PartitionOffsets, Failure>): void {
+    this.#results[index] = result.ok ? ok(withoutBatches(result.value)) : result;
+    if (result.ok) this.#updateOffsets(index, result.value);
+    this.#onCallDone();
+  }
+
+  // For a followed partition, this may overwrite newer offsets from a tail. That is harmless: the partition was read because
+  // it has data, so it still counts as non-empty.
+  #updateOffsets(index: number, { logStart, highWatermark }: PartitionOffsets): void {
+    this.#ends[index] = { logStart, highWatermark };
+  }
+
+  #addToResponse({ batches, logStart, highWatermark }: HeldRead): FetchedPartition {
+    // A first batch served from ring memory may be larger than the requested size.
+    const fits = batches !== undefined && (this.#foundSize === 0 || this.#foundSize + batches.size <= this.#request.sizeMax);
+    if (fits) {
+      this.#foundSize += batches.size;
+      // Respond regardless of `sizeMin`, because the rest of this partition can only come with the next request.
+      this.#isFull ||= batches.next < highWatermark;
+    } else {
+      this.#isFull ||= batches !== undefined;
+      releasePieces(batches?.chunks);
+    }
+    return { logStart, highWatermark, batches: fits ? batches : undefined };
+  }
+
+  #onCallDone(): void {
+    this.#inFlight -= 1;
+    if (this.#inFlight > 0) return;
+    const count = this.#unread.length;
+    if ((this.#next < count && this.#hasSpace()) || this.#nextToDescribe < count) this.#startRound();
+    else if (this.#oversized.length > 0) this.#readOversized();
+    else this.#onPassDone();
+  }
+
+  #hasSpace(): boolean {
+    // A batch larger than the whole response must be sent alone, as the first data found.
+    if (this.#foundSize === 0 && this.#oversized.length > 0) return false;
+    const { sizeMax } = this.#request;
+    return sizeMax - this.#foundSize > sizeMax * freeFractionMin;
+  }
+
+  /**
+   * Reads a batch that was larger than its requested size. It is read if this pass's reservation covers it. Failing that,
+   * if no earlier entry has data, it is returned alone under a reservation of its own. Without that rule, it would starve
+   * beside partitions that always have data.
+   */
+  #readOversized(): void {
+    this.#oversized.sort((a, b) => a.index - b.index);
+    const { index, size } = this.#oversized.shift() ?? { index: 0, size: 0 };
+    const entry = this.#request.entries[index] as FetchEntry;
+    this.#inFlight = 1;
+    if (this.#foundSize + size <= this.#reserved) this.#read(index, entry, size);
+    else if (!this.#results.slice(0, index).some(hasBatches)) {
+      this.#discardBatches();
+      this.#reserved = size;
+      this.#ports.memory.reserve(size, () => this.#read(index, entry, size));
+    } else {
+      this.#isFull = true;
+      this.#describe(index, entry);
+    }
+  }
+
+  /** Discards the batches read so far, in favor of an oversized one. The next request fetches them again. */
+  #discardBatches(): void {
+    this.#results = this.#results.map((result) => {
+      if (result?.ok !== true || result.value.batches === undefined) return result;
+      releasePieces(result.value.batches.chunks);
+      return ok(withoutBatches(result.value));
+    });
+    // The oversized batch is sent alone, because only its own size is reserved.
+    this.#isFull ||= this.#foundSize > 0 || this.#isAnyLeft;
+    this.#next = this.#unread.length;
+    this.#foundSize = 0;
+    this.#releaseMemory();
+  }
+
+  /** Whether any unread entry may have data. */
+  get #isAnyLeft(): boolean {
+    return this.#unread.slice(this.#next).some((index) => !this.#isEmpty(index));
+  }
+
+  #onPassDone(): void {
+    const hasFailed = this.#results.some((result) => result !== undefined && !result.ok);
+    this.#isFull ||= this.#isAnyLeft;
+    const isEnough = this.#isFull || this.#foundSize >= this.#request.sizeMin;
+    // The pass stays active until its memory is released. Partitions that `#wait` starts to follow may report data before
+    // then, which is added to `#arrivedSize`.
+    if (this.#isLast || hasFailed || isEnough || !this.#wait()) {
+      this.#isPassing = false;
+      this.#respond();
+      return;
+    }
+    this.#releaseMemory();
+    this.#isPassing = false;
+    if (this.#arrivedSize > 0) this.#retryIfEnoughData();
+  }
+
+  /** Starts waiting for data. Returns false if too many fetches are already waiting. */
+  #wait(): boolean {
+    if (this.#followers !== undefined) return true;
+    const { deadlines, tails, waitingMax } = this.#ports;
+    if (this.#waiting.size >= waitingMax) return false;
+    this.#waiting.add(this);
+    this.#tick = deadlines.add(this.#request.waitMs, this);
+    const { entries } = this.#request;
+    const onArrived: OnArrived = (index, size, ends, held) => this.#onArrived(index, size, ends, held);
+    const followers = entries.map((entry, index) => new EntryFollower(index, this.#endOf(index, entry), onArrived));
+    this.#followers = followers;
+    for (const follower of followers) tails.follow((entries[follower.index] as FetchEntry).routed, follower);
+    return true;
+  }
+
+  /** The offset up to which the entry's log has been seen. */
+  #endOf(index: number, { offset }: FetchEntry): Offset {
+    const result = this.#results[index];
+    return result?.ok === true ? result.value.highWatermark : offset;
+  }
+
+  #onArrived(index: number, size: number, ends: PartitionOffsets | undefined, held: Tail['held']): void {
+    this.#ends[index] = ends;
+    if (this.#canRespondFromTail(size)) {
+      const batches = held?.();
+      if (ends !== undefined && batches?.base === this.#request.entries[index]?.offset) {
+        this.#releaseResults();
+        this.#results[index] = ok({ logStart: ends.logStart, highWatermark: ends.highWatermark, batches });
+        this.#respond();
+        return;
+      }
+    }
+    this.#arrivedSize += size;
+    this.#retryIfEnoughData();
+  }
+
+  /**
+   * Whether the batches in a tail notification can be the response, without a read. This applies only to single-partition
+   * fetches. With several partitions, tails for the others are probably about to arrive, and a read picks them all up.
+   */
+  #canRespondFromTail(size: number): boolean {
+    const { entries, sizeMin, sizeMax } = this.#request;
+    const [entry] = entries;
+    if (this.#isPassing || this.#followers === undefined || entries.length !== 1 || entry === undefined) return false;
+    return this.#arrivedSize === 0 && size >= sizeMin && size <= Math.min(entry.sizeMax, sizeMax);
+  }
+
+  #retryIfEnoughData(): void {
+    if (this.#isPassing || this.#followers === undefined) return;
+    if (this.#foundSize + this.#arrivedSize >= this.#request.sizeMin) this.#startPass();
+  }
+
+  onDeadline(): void {
+    this.#tick = undefined;
+    this.completeNow();
+  }
+
+  /** Stops waiting and responds with whatever data is available. */
+  completeNow(): void {
+    if (this.#isDone) return;
+    this.#isLast = true;
+    if (this.#tick !== undefined) this.#ports.deadlines.remove(this.#tick, this);
+    this.#tick = undefined;
+    if (!this.#isPassing) this.#startPass();
+  }
+
+  /** Cancels the fetch because its response is no longer needed. */
+  cancel(): void {
+    if (this.#isDone) return;
+    this.#isLast = true;
+    if (this.#isPassing) return;
+    this.#releaseResults();
+    this.#respond([]);
+  }
+
+  #stopWaiting(): void {
+    const followers = this.#followers;
+    if (followers === undefined) return;
+    this.#followers = undefined;
+    this.#waiting.delete(this);
+    const { tails, deadlines } = this.#ports;
+    const { entries } = this.#request;
+    for (const follower of followers) tails.pause((entries[follower.index] as FetchEntry).routed, follower);
+    if (this.#tick !== undefined) deadlines.remove(this.#tick, this);
+    this.#tick = undefined;
+  }
+
+  /**
+   * Shrinks the reservation to `size`. Batches in ring memory use no fetch memory, so they can wait for their socket
+   * indefinitely.
+   */
+  #shrinkReservation(size: number): void {
+    const spare = Math.max(0, this.#reserved - size);
+    this.#reserved -= spare;
+    if (spare > 0) this.#ports.memory.release(spare);
+  }
+
+  #releaseMemory(): void {
+    this.#shrinkReservation(0);
+  }
+
+  #releaseResults(): void {
+    for (const result of this.#results) if (result?.ok === true) releasePieces(result.value.batches?.chunks);
+    this.#results = [];
+  }
+
+  /** Returns a result for every entry. Entries that were not read get an empty one. */
+  #allResults(): readonly Result<FetchedPartition, Failure>[] {
+    return this.#request.entries.map((_, index) => {
+      const { logStart, highWatermark } = this.#ends[index] ?? none;
+      return this.#results[index] ?? ok({ logStart, highWatermark, batches: undefined });
+    });
+  }
+
+  #respond(results = this.#allResults()): void {
+    this.#isDone = true;
+    this.#stopWaiting();
+    let size = 0;
+    for (const result of results) if (result.ok) size += reservedSizeOf(result.value.batches?.chunks);
+    this.#shrinkReservation(size);
+    const release = () => {
+      for (const result of results) if (result?.ok === true) releasePieces(result.value.batches?.chunks);
+      this.#releaseMemory();
+    };
+    this.#done({ results, release });
+  }
+}
+
+function withoutBatches({ logStart, highWatermark }: PartitionOffsets): FetchedPartition {
+  return { logStart, highWatermark, batches: undefined };
+}
+
+function hasBatches(result: Result<FetchedPartition, Failure> | undefined): boolean {
+  return result?.ok === true && result.value.batches !== undefined;
+}
+
+const none: PartitionOffsets = { logStart: 0 as Offset, highWatermark: 0 as Offset };

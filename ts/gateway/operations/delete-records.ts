@@ -1,0 +1,40 @@
+import { isInternalTopic } from '../../model/internal-topics.js';
+import type { Offset } from '../../model/offset.js';
+import type { Failure } from '../../model/ports.js';
+import { failed, type Result } from '../../model/result.js';
+import { effectiveConfig, listOf } from '../../model/topic-config.js';
+import type { Routing } from '../routing.js';
+
+export interface DeleteRecords {
+  readonly topic: string;
+  readonly partition: number;
+  /** Records below this offset are deleted. `undefined` means the current high watermark. */
+  readonly before: Offset | undefined;
+}
+
+/** Advances the log start offset and returns the new one. `done` is called once, possibly before this returns. */
+export function deleteRecords(
+  routing: Routing,
+  { topic, partition, before }: DeleteRecords,
+  done: (result: Result<Offset, Failure>) => void,
+): void {
+  const found = routing.find(topic, partition);
+  const rejection = found.ok ? checkDeletable(routing, topic) : found.error;
+  if (!found.ok || rejection !== undefined) {
+    done(failed(rejection ?? { error: 'unknown-topic' }));
+    return;
+  }
+  const { calls, route } = found.value;
+  calls.call<Offset>((port, callback) => port.raiseLogStart(route.handle, before, callback), done);
+}
+
+function checkDeletable(routing: Routing, topic: string): Failure | undefined {
+  if (isInternalTopic(topic)) return { error: 'invalid-topic', message: `Cannot delete records of internal topic ${topic}.` };
+  const { view } = routing;
+  const policies = listOf(effectiveConfig(view.configsOf(topic) ?? {}, 'cleanup.policy', view.topicDefaults));
+  if (policies.length === 0 || policies.includes('delete')) return undefined;
+  return {
+    error: 'policy-violation',
+    message: `Cannot delete records of topic ${topic}, because its cleanup.policy is compact.`,
+  };
+}

@@ -1,0 +1,67 @@
+import type { Offset } from '../../model/offset.js';
+import type { Failure, HeldBatches, HeldChunk, PartitionOffsets } from '../../model/ports.js';
+import type { Result } from '../../model/result.js';
+import type { MemoryBudget } from '../../ring/memory-budget.js';
+import type { Deadlines } from '../deadlines.js';
+import type { RoutedPartition } from '../routing.js';
+import type { Tails } from '../tails.js';
+
+/** One partition to read in a multi-partition fetch. */
+export interface FetchEntry {
+  readonly routed: RoutedPartition;
+  readonly offset: Offset;
+  readonly sizeMax: number;
+}
+
+export interface MultiFetchRequest {
+  readonly entries: readonly FetchEntry[];
+  /** Maximum bytes across all entries. At least one batch is returned, even if it is larger. */
+  readonly sizeMax: number;
+  /** The fetch waits until this many bytes are available. */
+  readonly sizeMin: number;
+  readonly waitMs: number;
+}
+
+export interface FetchedPartition extends PartitionOffsets {
+  /** `undefined` if there is no data, or no space left in the response. */
+  readonly batches: HeldBatches | undefined;
+}
+
+export interface FetchResult {
+  /** One result per entry, in request order. */
+  readonly results: readonly Result<FetchedPartition, Failure>[];
+  /** Releases the batches. Call it exactly once, after they have been sent or discarded. */
+  release(): void;
+}
+
+export interface RereadPieces {
+  readonly pieces: readonly HeldChunk[];
+  /** Releases the pieces. Call it exactly once, after they have been sent or discarded. */
+  release(): void;
+}
+
+export interface MultiFetchPorts {
+  readonly tails: Tails;
+  readonly deadlines: Deadlines;
+  readonly memory: MemoryBudget;
+  /**
+   * Maximum bytes per response, regardless of the request's limit, so that several responses fit in the memory budget at
+   * once.
+   */
+  readonly sizeMax: number;
+  /** Maximum number of waiting fetches. Further fetches respond immediately with the available data. */
+  readonly waitingMax: number;
+  /** Whether sockets can send file regions zero-copy (docs/decisions/0018-lent-segments.md). */
+  readonly allowsZeroCopy: boolean;
+}
+
+export function releasePieces(pieces: readonly HeldChunk[] | undefined): void {
+  for (const piece of pieces ?? []) piece.release?.();
+}
+
+/** Total bytes of the pieces that occupy reserved fetch memory. */
+export function reservedSizeOf(pieces: readonly HeldChunk[] | undefined): number {
+  let size = 0;
+  for (const piece of pieces ?? []) if (piece.isOwn) size += piece.size;
+  return size;
+}

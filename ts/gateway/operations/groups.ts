@@ -1,0 +1,85 @@
+import type { Failure } from '../../model/errors.js';
+import type { GroupCoordinator } from '../../model/group-ports.js';
+import type {
+  GroupOperation,
+  GroupOperations,
+  GroupRejection,
+  GroupResponse,
+  ListedGroup,
+  ListRequest,
+} from '../../model/group-requests.js';
+import { offsetsTopic } from '../../model/internal-topics.js';
+import { listGroups } from '../../model/list-groups.js';
+import { partitionOfGroup } from '../../model/partition-of-group.js';
+import type { ClusterCommands, TopicRoute } from '../../model/ports.js';
+import { failed, type Result } from '../../model/result.js';
+import type { Routing } from '../routing.js';
+
+export interface GroupsOptions {
+  readonly routing: Routing;
+  readonly commands: Pick<ClusterCommands, 'createOffsetsTopic'>;
+  /** Indexed by shard number. */
+  readonly coordinators: readonly GroupCoordinator[];
+}
+
+const notAvailable: GroupRejection = { error: 'coordinator-not-available' };
+
+/**
+ * Routes group requests to their coordinators. A group is coordinated by the shard that leads its partition of the offsets
+ * topic. That topic is created on the first group request.
+ */
+export class Groups implements GroupCoordinator {
+  readonly #routing: Routing;
+  readonly #commands: GroupsOptions['commands'];
+  readonly #coordinators: readonly GroupCoordinator[];
+  #creating: Promise<Failure | undefined> | undefined;
+
+  constructor({ routing, commands, coordinators }: GroupsOptions) {
+    this.#routing = routing;
+    this.#commands = commands;
+    this.#coordinators = coordinators;
+  }
+
+  /** Ensures that the offsets topic exists. `done` may be called synchronously. */
+  prepare(done: (failure: Failure | undefined) => void): void {
+    if (this.#topic !== undefined) {
+      done(undefined);
+      return;
+    }
+    this.#creating ??= this.#create();
+    void this.#creating.then(done);
+  }
+
+  get #topic(): TopicRoute | undefined {
+    return this.#routing.topic(offsetsTopic);
+  }
+
+  async #create(): Promise<Failure | undefined> {
+    const created = await this.#commands.createOffsetsTopic();
+    this.#creating = undefined;
+    // `topic-exists` means that another gateway created it first.
+    return created.ok || created.error.error === 'topic-exists' ? undefined : created.error;
+  }
+
+  send<V extends GroupOperation>(
+    operation: V,
+    request: GroupOperations[V]['request'],
+    done: (response: GroupResponse<V>) => void,
+  ): void {
+    this.prepare(() => {
+      const coordinator = this.#coordinatorOf(request.groupId);
+      if (coordinator !== undefined) coordinator.send(operation, request, done);
+      else queueMicrotask(() => done(failed(notAvailable)));
+    });
+  }
+
+  #coordinatorOf(groupId: string): GroupCoordinator | undefined {
+    const partitions = this.#topic?.partitions ?? [];
+    const route = partitions.length === 0 ? undefined : partitions[partitionOfGroup(groupId, partitions.length)];
+    return route === undefined || route.handle < 0 ? undefined : this.#coordinators[route.shard];
+  }
+
+  list(request: ListRequest, done: (response: Result<readonly ListedGroup[], GroupRejection>) => void): void {
+    listGroups(this.#topic === undefined ? [] : this.#coordinators, request, done);
+  }
+}

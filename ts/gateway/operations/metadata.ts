@@ -1,0 +1,42 @@
+import type { Failure, TopicRoute } from '../../model/ports.js';
+import { ok, type Result } from '../../model/result.js';
+import type { Routing } from '../routing.js';
+import type { MissingTopics } from './missing-topics.js';
+
+/**
+ * Returns the requested topics that exist, or all topics if none is named. Missing topics are created first if the request
+ * asks for that and the node allows it.
+ */
+export function findTopics(
+  routing: Routing,
+  missing: MissingTopics,
+  request: { readonly topics: readonly string[]; readonly createsMissing: boolean },
+  done: (result: Result<readonly TopicRoute[], Failure>) => void,
+): void {
+  const names = [...new Set(request.topics)];
+  const finish = () => {
+    const named = names.flatMap((name) => routing.topic(name) ?? []);
+    done(ok(names.length === 0 ? [...routing.view.topics()] : named));
+  };
+  if (!request.createsMissing) {
+    finish();
+    return;
+  }
+  let waiting = 1;
+  let failure: Failure | undefined;
+  const completeOne = (error: Failure | undefined) => {
+    // A topic that may not be auto-created is omitted, like any other that does not exist.
+    if (error !== undefined && error.error !== 'unknown-topic') failure ??= error;
+    waiting -= 1;
+    if (waiting > 0) return;
+    if (failure === undefined) finish();
+    else done({ ok: false, error: failure });
+  };
+  for (const name of names) {
+    if (!missing.isMissing(name)) continue;
+    waiting += 1;
+    const rejection = missing.ensure(name, completeOne);
+    if (rejection !== undefined) completeOne(rejection);
+  }
+  completeOne(undefined);
+}

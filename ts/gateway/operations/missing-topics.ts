@@ -1,0 +1,79 @@
+import type { ClusterCommands, Failure } from '../../model/ports.js';
+import type { Routing } from '../routing.js';
+import { inFlightMax } from './map-bounded.js';
+
+const waitingMax = 10_000;
+
+interface Waiter {
+  readonly size: number;
+  readonly ready: (failure: Failure | undefined) => void;
+}
+
+/**
+ * Auto-creates topics that clients write to. Requests that need such a topic wait here in arrival order, each holding a
+ * copy of its data.
+ */
+export class MissingTopics {
+  readonly #routing: Routing;
+  readonly #commands: ClusterCommands;
+  readonly #sizeMax: number;
+  readonly #waiting = new Map<string, Waiter[]>();
+  /** Topics whose create command has not been sent to the controller yet. */
+  readonly #queued: string[] = [];
+  #inFlight = 0;
+  #count = 0;
+  #size = 0;
+
+  constructor(routing: Routing, commands: ClusterCommands, sizeMax: number) {
+    this.#sizeMax = sizeMax;
+    this.#routing = routing;
+    this.#commands = commands;
+  }
+
+  /** Also true for a topic that now exists while earlier requests are still waiting for it, so that none is overtaken. */
+  isMissing(name: string): boolean {
+    return this.#waiting.has(name) || this.#routing.topic(name) === undefined;
+  }
+
+  /**
+   * Creates the topic and calls `ready` once, asynchronously, with `undefined` if the caller should look the topic up
+   * again. If this returns a failure, `ready` is never called. `size` is the number of bytes that the caller holds while it
+   * waits.
+   */
+  ensure(name: string, ready: (failure: Failure | undefined) => void, size = 0): Failure | undefined {
+    const others = this.#waiting.get(name);
+    if (others === undefined && !this.#routing.view.autoCreateTopics) return { error: 'unknown-topic' };
+    if (this.#count >= waitingMax || this.#size + size > this.#sizeMax) return { error: 'overloaded' };
+    this.#count += 1;
+    this.#size += size;
+    if (others !== undefined) others.push({ size, ready });
+    else {
+      this.#waiting.set(name, [{ size, ready }]);
+      this.#queued.push(name);
+      this.#createNext();
+    }
+    return undefined;
+  }
+
+  /** Creates only a few topics at a time, because other clients share the controller's limited queue. */
+  #createNext(): void {
+    const names = this.#queued.splice(0, inFlightMax - this.#inFlight);
+    this.#inFlight += names.length;
+    for (const name of names) void this.#create(name);
+  }
+
+  async #create(name: string): Promise<void> {
+    const created = await this.#commands.createTopic({ name, configs: {} }, false);
+    this.#inFlight -= 1;
+    this.#createNext();
+    const waiting = this.#waiting.get(name) ?? [];
+    this.#waiting.delete(name);
+    this.#count -= waiting.length;
+    // `topic-exists` means that another request created it first.
+    const failure = created.ok || created.error.error === 'topic-exists' ? undefined : created.error;
+    for (const { size, ready } of waiting) {
+      this.#size -= size;
+      ready(failure);
+    }
+  }
+}

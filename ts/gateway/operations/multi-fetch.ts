@@ -1,0 +1,98 @@
+import type { Offset } from '../../model/offset.js';
+import type { HeldBatches, HeldChunk, HeldRead, LargerBatch } from '../../model/ports.js';
+import type { RoutedPartition } from '../routing.js';
+import { DelayedFetch } from './delayed-fetch.js';
+import {
+  type FetchResult,
+  type MultiFetchPorts,
+  type MultiFetchRequest,
+  type RereadPieces,
+  releasePieces,
+  reservedSizeOf,
+} from './fetch-types.js';
+
+/**
+ * The multi-partition fetch operation for Kafka clients. Reads many partitions concurrently and waits if too little data is
+ * available.
+ */
+export class MultiFetch {
+  readonly ports: MultiFetchPorts;
+  readonly waiting = new Set<DelayedFetch>();
+  #isShuttingDown = false;
+
+  constructor(ports: MultiFetchPorts) {
+    this.ports = ports;
+  }
+
+  /**
+   * Re-reads exactly the same batches after some were evicted from ring memory. Passes `undefined` if they no longer exist,
+   * in which case a partly sent response cannot be completed (DURABILITY.md rule 18).
+   */
+  reread(routed: RoutedPartition, { base, size }: HeldBatches, done: (reread: RereadPieces | undefined) => void): void {
+    const { memory } = this.ports;
+    memory.reserve(size, () =>
+      holdAll(routed, base, size, (pieces) => {
+        const reservedSize = reservedSizeOf(pieces);
+        memory.release(size - reservedSize);
+        const release = () => {
+          releasePieces(pieces);
+          memory.release(reservedSize);
+        };
+        done(pieces && { pieces, release });
+      }),
+    );
+  }
+
+  /** Called at shutdown. Completes all waiting fetches with the available data. */
+  completeAll(): void {
+    this.#isShuttingDown = true;
+    for (const fetch of [...this.waiting]) fetch.completeNow();
+  }
+
+  /**
+   * Starts a fetch. `done` is called once, possibly before this returns. The returned function cancels the fetch, which
+   * then completes without waiting for more data.
+   */
+  start(request: MultiFetchRequest, done: (result: FetchResult) => void): () => void {
+    const { entries } = request;
+    const sizeMax = Math.min(request.sizeMax, this.ports.sizeMax);
+    // Never wait for more bytes than fit in a response.
+    const sizeMin = Math.min(request.sizeMin, sizeMax);
+    const waitMs = this.#isShuttingDown ? 0 : request.waitMs;
+    const fetch = new DelayedFetch(this.ports, this.waiting, { entries, sizeMin, sizeMax, waitMs }, done);
+    fetch.start();
+    return () => fetch.cancel();
+  }
+}
+
+/**
+ * Reads exactly `size` bytes from `base`, using several reads if necessary. Passes `undefined` if the log no longer has
+ * those batches there.
+ */
+function holdAll(
+  routed: RoutedPartition,
+  base: Offset,
+  size: number,
+  done: (pieces: readonly HeldChunk[] | undefined) => void,
+): void {
+  const { calls, route } = routed;
+  const pieces: HeldChunk[] = [];
+  // Do not request file regions, because a re-read may be needed precisely because sending from the file failed.
+  const hold = (from: Offset, left: number) =>
+    calls.call<HeldRead | LargerBatch>(
+      (port, callback) => port.hold(route.handle, { offset: from, sizeMax: left, allowFileRegion: false }, callback),
+      (result) => {
+        const batches = result.ok && 'batches' in result.value ? result.value.batches : undefined;
+        if (batches?.base !== from || batches.size > left) {
+          releasePieces(batches?.chunks);
+          releasePieces(pieces);
+          done(undefined);
+          return;
+        }
+        for (const piece of batches.chunks) pieces.push(piece);
+        if (batches.size === left) done(pieces);
+        else hold(batches.next, left - batches.size);
+      },
+    );
+  hold(base, size);
+}

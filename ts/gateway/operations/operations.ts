@@ -1,0 +1,24 @@
+import type { Clock, ClusterCommands, NodeCommands, NodeView } from '../../model/ports.js';
+import type { Routing } from '../routing.js';
+import type { SessionLimits } from '../websocket/session.js';
+import type { Fetch } from './fetch.js';
+import type { Groups } from './groups.js';
+import type { MissingTopics } from './missing-topics.js';
+import type { MultiFetch } from './multi-fetch.js';
+import type { Produce } from './produce.js';
+
+/** The protocol-independent operations that the Kafka, WebSocket and HTTP handlers share. */
+export interface Operations {
+  readonly routing: Routing;
+  readonly commands: ClusterCommands;
+  readonly nodeCommands: NodeCommands;
+  readonly missing: MissingTopics;
+  readonly produce: Produce;
+  readonly fetch: Fetch;
+  readonly groups: Groups;
+  readonly multiFetch: MultiFetch;
+  readonly node: NodeView;
+  readonly clock: Clock;
+  readonly limits: SessionLimits;
+  readonly counts: () => { readonly connections: number; readonly subscriptions: number };
+}

@@ -1,0 +1,291 @@
+import type { ErrorName } from '../../model/errors.js';
+import { isInternalTopic } from '../../model/internal-topics.js';
+import type { Appended, Durability, Failure, NodeView, RecordProcessor, SystemClock } from '../../model/ports.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import type { CancelHandle } from '../call-queue.js';
+import type { Deadline, Deadlines } from '../deadlines.js';
+import type { RoutedPartition, Routing } from '../routing.js';
+import type { MissingTopics } from './missing-topics.js';
+import { recompressed } from './recompressed.js';
+import { validateRecords } from './record-validation.js';
+import type { SequenceCheck } from './sequence-guard.js';
+import { validateTimestamp } from './timestamps.js';
+
+export type Acks = 'all' | 'leader' | 'none';
+
+export interface ProduceEntry {
+  readonly topic: string;
+  readonly partition: number;
+  /** Valid only during the call. */
+  readonly batch: Uint8Array;
+  /**
+   * Guards against producer sequence gaps. Absent for clients that wait until a producer's first batch is stored before
+   * sending more.
+   */
+  readonly sequenceCheck?: SequenceCheck | undefined;
+}
+
+export interface ProduceRequest {
+  readonly acks: Acks;
+  readonly timeoutMs: number;
+  readonly durabilityMin: Durability | undefined;
+  /** Whether to auto-create a missing topic, if the node allows it. */
+  readonly createsTopics: boolean;
+  readonly entries: readonly ProduceEntry[];
+}
+
+export interface StoredBatch extends Appended {
+  readonly isLogAppendTime: boolean;
+}
+
+/** A value of `undefined` means that the batch was accepted with acks=none, so nothing more is known. */
+export type ProduceResult = Result<StoredBatch | undefined, Failure>;
+
+export interface ProduceOptions {
+  readonly routing: Routing;
+  readonly missing: MissingTopics;
+  readonly node: Pick<NodeView, 'produceRejection'>;
+  readonly deadlines: Deadlines;
+  readonly batchSizeMax: number;
+  readonly clock: SystemClock;
+  readonly recordWork: RecordProcessor;
+  readonly count: ProduceCounts;
+}
+
+export interface ProduceCounts {
+  /** Records the latency of a request that stored something or timed out. */
+  recordLatency(ms: number): void;
+  /** Counts a batch that was not stored, or whose outcome is unknown. */
+  rejected(error: ErrorName): void;
+}
+
+/**
+ * The produce operation. Each entry is validated, sent to its shard and completed independently, and the request completes
+ * when all of its entries have. Entries for the same partition reach the shard in arrival order.
+ */
+export class Produce {
+  readonly routing: Routing;
+  readonly missing: MissingTopics;
+  readonly node: ProduceOptions['node'];
+  readonly deadlines: Deadlines;
+  readonly batchSizeMax: number;
+  readonly clock: SystemClock;
+  readonly recordWork: RecordProcessor;
+  readonly count: ProduceCounts;
+
+  constructor(options: ProduceOptions) {
+    this.routing = options.routing;
+    this.missing = options.missing;
+    this.node = options.node;
+    this.deadlines = options.deadlines;
+    this.batchSizeMax = options.batchSizeMax;
+    this.clock = options.clock;
+    this.recordWork = options.recordWork;
+    this.count = options.count;
+  }
+
+  /** Starts a request. `done` may be called before this returns. */
+  start(request: ProduceRequest, done: (results: readonly ProduceResult[]) => void): void {
+    new PendingProduce(this, request, done).start();
+  }
+}
+
+const notSent: Failure = {
+  error: 'overloaded',
+  message: 'timed out waiting for the shard to accept the batch; it was not stored',
+};
+const timedOut: Failure = { error: 'timed-out', message: 'the batch may or may not have been stored' };
+const internalTopic: Failure = { error: 'invalid-topic', message: 'cannot append to an internal topic' };
+const noBytes = new Uint8Array(0);
+const noBatch: Failure = { error: 'invalid-batch', message: 'the record batch is empty' };
+const durabilityUnavailable: Failure = { error: 'durability-unavailable' };
+
+/** One produce request in progress. Its entries are identified by index. */
+class PendingProduce implements Deadline {
+  readonly #operation: Produce;
+  readonly #request: ProduceRequest;
+  readonly #done: (results: readonly ProduceResult[]) => void;
+  readonly #results: (ProduceResult | undefined)[];
+  /** Cancel handles for the entries that are waiting for ring space. */
+  #cancelHandles: (CancelHandle | undefined)[] | undefined;
+  #pendingCount: number;
+  readonly #startedMs: number;
+  /** Whether to record this request's latency. Requests rejected outright take no time and would skew the histogram. */
+  #recordsLatency = false;
+  #tick: number | undefined;
+
+  constructor(operation: Produce, request: ProduceRequest, done: (results: readonly ProduceResult[]) => void) {
+    this.#operation = operation;
+    this.#request = request;
+    this.#done = done;
+    this.#pendingCount = request.entries.length;
+    this.#startedMs = operation.clock.monotonicMs();
+    this.#results = new Array(request.entries.length);
+  }
+
+  start(): void {
+    const { entries } = this.#request;
+    if (entries.length === 0) {
+      this.#done([]);
+      return;
+    }
+    for (let index = 0; index < entries.length; index++) this.#startEntry(index, entries[index] as ProduceEntry);
+    if (this.#pendingCount > 0) this.#tick = this.#operation.deadlines.add(this.#request.timeoutMs, this);
+  }
+
+  onDeadline(): void {
+    this.#tick = undefined;
+    this.#recordsLatency = true;
+    for (let index = 0; index < this.#results.length; index++) {
+      if (this.#results[index] !== undefined) continue;
+      const neverSent = this.#cancelHandles?.[index]?.cancel() === true;
+      this.#complete(index, failed(neverSent ? notSent : timedOut));
+    }
+  }
+
+  #startEntry(index: number, entry: ProduceEntry): void {
+    const earlyRejection = entry.sequenceCheck?.rejection() ?? (isInternalTopic(entry.topic) ? internalTopic : undefined);
+    if (earlyRejection !== undefined) {
+      this.#complete(index, failed(earlyRejection));
+      return;
+    }
+    if (!this.#request.createsTopics || !this.#operation.missing.isMissing(entry.topic)) {
+      this.#append(index, entry);
+      return;
+    }
+    // Check the node first, to avoid creating a topic that could not accept writes.
+    const blocked = this.#operation.node.produceRejection();
+    if (blocked !== undefined) {
+      this.#complete(index, failed(blocked));
+      return;
+    }
+    const { batch } = entry;
+    if (batch.length > this.#operation.batchSizeMax) {
+      this.#complete(index, failed(tooLarge(batch, 'this node', this.#operation.batchSizeMax)));
+      return;
+    }
+    let held: ProduceEntry = { topic: entry.topic, partition: entry.partition, batch: noBytes };
+    const ready = (failure: Failure | undefined) => {
+      // The entry has already timed out, so it must not be stored.
+      if (this.#results[index] !== undefined) return;
+      if (failure !== undefined) this.#complete(index, failed(failure));
+      else this.#append(index, held);
+    };
+    const rejection = this.#operation.missing.ensure(entry.topic, ready, batch.length);
+    if (rejection !== undefined) this.#complete(index, failed(rejection));
+    // `ready` is never called synchronously, so the batch can be copied after `ensure` succeeds.
+    else held = { ...held, batch: batch.slice() };
+  }
+
+  #append(index: number, { topic, partition, batch }: ProduceEntry): void {
+    const found = this.#operation.routing.find(topic, partition);
+    if (!found.ok) {
+      this.#complete(index, found);
+      return;
+    }
+    const rejection = this.#validate(found.value, batch);
+    if (rejection !== undefined) {
+      this.#complete(index, failed(rejection));
+      return;
+    }
+    const stored = this.#compressed(found.value, batch);
+    if (stored.ok) this.#send(index, found.value, stored.value);
+    else this.#complete(index, stored);
+  }
+
+  #compressed(routed: RoutedPartition, batch: Uint8Array): Result<Uint8Array, Failure> {
+    const { compression } = routed.topic.rules;
+    if (compression === undefined) return ok(batch);
+    const stored = recompressed(batch, compression, this.#operation.recordWork);
+    // Recompression can make the batch larger.
+    const sizeError = stored.ok ? this.#checkSize(routed, stored.value) : undefined;
+    return sizeError === undefined ? stored : failed(sizeError);
+  }
+
+  #checkSize({ topic }: RoutedPartition, batch: Uint8Array): Failure | undefined {
+    if (batch.length > this.#operation.batchSizeMax) return tooLarge(batch, 'this node', this.#operation.batchSizeMax);
+    return batch.length > topic.batchSizeMax ? tooLarge(batch, topic.name, topic.batchSizeMax) : undefined;
+  }
+
+  #validate(routed: RoutedPartition, batch: Uint8Array): Failure | undefined {
+    const { topic, route } = routed;
+    const sizeError = this.#checkSize(routed, batch);
+    if (sizeError !== undefined) return sizeError;
+    if (batch.length === 0) return noBatch;
+    const blocked = this.#operation.node.produceRejection() ?? route.produceRejection;
+    if (blocked !== undefined) return blocked;
+    if (this.#request.durabilityMin === 'fsync' && topic.durability !== 'fsync') return durabilityUnavailable;
+    const { clock, recordWork } = this.#operation;
+    return validateTimestamp(batch, topic.rules, clock) ?? validateRecords(batch, topic.rules, clock, recordWork);
+  }
+
+  #send(index: number, { topic, route, calls }: RoutedPartition, batch: Uint8Array): void {
+    const { acks, durabilityMin, entries } = this.#request;
+    const done = (result: Result<Appended, Failure>) => {
+      if (acks === 'none') this.#onAcksNoneResult(index, result);
+      else this.#complete(index, resultOf(result, topic.isLogAppendTime, durabilityMin));
+    };
+    const submitted = calls.append(route.handle, batch, done, entries[index]?.sequenceCheck);
+    if (submitted === 'overloaded') {
+      this.#complete(index, failed({ error: 'overloaded' }));
+      return;
+    }
+    if (submitted === 'closed') {
+      this.#complete(index, failed({ error: 'shutting-down' }));
+      return;
+    }
+    if (submitted === 'begun') {
+      // With acks=none, complete the entry once it is in the ring. Otherwise wait until it is stored, because the client's
+      // next batch could overtake it on the fast path.
+      if (acks === 'none') this.#complete(index, ok(undefined));
+      return;
+    }
+    if (submitted === 'apart') return;
+    this.#cancelHandles ??= [];
+    this.#cancelHandles[index] = submitted;
+  }
+
+  /** Handles the append result of an acks=none entry, which may already be complete. Failures are only counted. */
+  #onAcksNoneResult(index: number, result: Result<unknown, Failure>): void {
+    if (!result.ok && this.#results[index]?.ok !== false) this.#operation.count.rejected(result.error.error);
+    this.#complete(index, ok(undefined));
+  }
+
+  /** Records a rejection immediately, because later batches may start before the rest of this request completes. */
+  #onRejected(index: number, failure: Failure): void {
+    this.#operation.count.rejected(failure.error);
+    this.#request.entries[index]?.sequenceCheck?.onRejected(failure);
+  }
+
+  #complete(index: number, result: ProduceResult): void {
+    if (this.#results[index] !== undefined) return;
+    this.#results[index] = result;
+    if (result.ok) this.#recordsLatency = true;
+    else this.#onRejected(index, result.error);
+    this.#pendingCount -= 1;
+    if (this.#pendingCount > 0) return;
+    if (this.#tick !== undefined) this.#operation.deadlines.remove(this.#tick, this);
+    if (this.#recordsLatency) this.#operation.count.recordLatency(this.#operation.clock.monotonicMs() - this.#startedMs);
+    this.#done(this.#results as readonly ProduceResult[]);
+  }
+}
+
+function tooLarge(batch: Uint8Array, limitOwner: string, sizeMax: number): Failure {
+  return {
+    error: 'batch-too-large',
+    message: `a batch of ${batch.length} bytes is larger than the maximum for ${limitOwner}, ${sizeMax} bytes`,
+  };
+}
+
+/** Checks durability again, because the topic's may have been lowered between routing and the append. */
+function resultOf(result: Result<Appended, Failure>, isLogAppendTime: boolean, min: Durability | undefined): ProduceResult {
+  if (!result.ok) return result;
+  if (min === 'fsync' && result.value.durability !== 'fsync') {
+    return failed({
+      ...durabilityUnavailable,
+      message: 'the batch was stored, but the topic’s durability has since been lowered below the requested minimum',
+    });
+  }
+  const { base, next, leaderEpoch, logStart, timestampMs, durability, isDuplicate } = result.value;
+  return ok({ base, next, leaderEpoch, logStart, timestampMs, durability, isDuplicate, isLogAppendTime });
+}

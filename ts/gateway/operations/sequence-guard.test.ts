@@ -1,0 +1,72 @@
+import { expect, test } from 'vitest';
+import { BatchPlan } from '../../wire/records/build.js';
+import { crc32c } from '../../wire/records/crc32c.js';
+import { ProducerSequenceGuard } from './sequence-guard.js';
+
+const overloaded = { error: 'overloaded' } as const;
+
+function harness() {
+  const gapChanges: boolean[] = [];
+  const clock = { nowMs: 0, monotonicMs: () => clock.nowMs };
+  const guard = new ProducerSequenceGuard(clock, (hasGap) => gapChanges.push(hasGap));
+  const batch = (baseSequence: number, producerEpoch = 0, partition = 't 0') => {
+    const plan = new BatchPlan([{ timestamp: 0, key: null, value: null }]);
+    const bytes = new Uint8Array(plan.size);
+    plan.write(bytes, crc32c, { producerId: 7n, producerEpoch, baseSequence });
+    const check = guard.checkFor(partition, bytes);
+    if (check === undefined) throw new Error('the batch has no producer id');
+    return check;
+  };
+  const errorFor = (...args: Parameters<typeof batch>) => batch(...args).rejection()?.error;
+  return { gapChanges, clock, guard, batch, errorFor };
+}
+
+test('rejects batches after a rejected one as out of order until that one is retried', () => {
+  const { gapChanges, batch, errorFor } = harness();
+  batch(0).onRejected(overloaded);
+  expect([errorFor(100), errorFor(110)]).toEqual(['out-of-order-sequence', 'out-of-order-sequence']);
+  expect(errorFor(100, 0, 't 1')).toBeUndefined();
+  expect([errorFor(0), errorFor(100)]).toEqual([undefined, undefined]);
+  expect(gapChanges).toEqual([true, false]);
+});
+
+test('tracks the lowest rejected sequence, whatever the order of rejections', () => {
+  const { batch, errorFor } = harness();
+  for (const first of [100, 0, 110]) batch(first).onRejected(overloaded);
+  expect([errorFor(100), errorFor(0), errorFor(100)]).toEqual(['out-of-order-sequence', undefined, undefined]);
+});
+
+test('still rejects a batch that arrived before the retry, even if it is checked after it', () => {
+  const { batch } = harness();
+  const [first, second] = [batch(0), batch(100)];
+  first.onRejected(overloaded);
+  const [retry, next] = [batch(0), batch(100)];
+  const errors = [retry, second, next].map((one) => one.rejection()?.error);
+  expect(errors).toEqual([undefined, 'out-of-order-sequence', undefined]);
+});
+
+test('handles sequence wraparound and accepts batches before the gap', () => {
+  const { batch, errorFor } = harness();
+  batch(2 ** 31 - 10).onRejected(overloaded);
+  expect([errorFor(5), errorFor(2 ** 31 - 20), errorFor(5)]).toEqual([
+    'out-of-order-sequence',
+    undefined,
+    'out-of-order-sequence',
+  ]);
+});
+
+test('forgets a gap when the producer bumps its epoch or the gap expires', () => {
+  const { gapChanges, clock, batch, errorFor } = harness();
+  batch(0).onRejected(overloaded);
+  expect([errorFor(0, 1), errorFor(100)]).toEqual([undefined, undefined]);
+  batch(0).onRejected(overloaded);
+  clock.nowMs += 600_000;
+  expect(errorFor(0, 0, 't 1')).toBeUndefined();
+  expect(gapChanges).toEqual([true, false, true, false]);
+});
+
+test('timeouts and permanent errors do not block later batches', () => {
+  const { gapChanges, guard, batch, errorFor } = harness();
+  for (const error of ['timed-out', 'invalid-batch'] as const) batch(0).onRejected({ error });
+  expect([errorFor(100), gapChanges, guard.checkFor('t 0', new Uint8Array(3))]).toEqual([undefined, [], undefined]);
+});

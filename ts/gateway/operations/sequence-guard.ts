@@ -1,0 +1,148 @@
+import type { ErrorName, Failure } from '../../model/errors.js';
+import type { Clock } from '../../model/ports.js';
+import { BatchHeader, noProducerId } from '../../wire/records/header.js';
+
+/** The sequence check for one batch of an idempotent producer. */
+export interface SequenceCheck {
+  /** Returns an error if an earlier batch must be retried before this one may be stored. */
+  rejection(): Failure | undefined;
+  /** Records that this batch was not stored. */
+  onRejected(failure: Failure): void;
+}
+
+interface SequencedBatch {
+  readonly producerId: bigint;
+  readonly producerEpoch: number;
+  readonly baseSequence: number;
+  /** The batch's arrival number among all batches on the connection. */
+  readonly arrival: number;
+}
+
+interface Gap extends SequencedBatch {
+  readonly sinceMs: number;
+  /** The arrival number of the newest batch at the time of the rejection. */
+  readonly lastArrival: number;
+}
+
+/** How long a gap is remembered. This is longer than clients keep retrying. */
+const gapExpiryMs = 600_000;
+const partitionsMax = 1000;
+const outOfOrder: Failure = {
+  error: 'out-of-order-sequence',
+  message: 'an earlier batch was rejected with a retriable error and must be stored first',
+};
+
+/**
+ * Errors after which the batch is not stored and Kafka clients send it again, splitting it if it was too large. Other
+ * errors are either final or mean that the batch may have been stored. Corrupt batches are excluded because their sequence
+ * numbers cannot be trusted.
+ */
+const retriedErrors: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'overloaded',
+  'shutting-down',
+  'unknown-topic',
+  'unknown-partition',
+  'stale-topic-id',
+  'not-leader',
+  'not-enough-replicas',
+  'batch-too-large',
+  'storage-failed',
+  'disk-full',
+]);
+
+/**
+ * Tracks, per partition, the batches of one connection that were rejected with a retriable error, and rejects later batches
+ * until the missing one is retried.
+ *
+ * Kafka clients keep several batches in flight and rely on this behavior. Without it, a log that does not know the producer
+ * yet would accept the next batch as its first, and librdkafka would then report the rejected batch as delivered. The store
+ * tracks its own rejections separately (native/src/storage/log/rejected_first_batches.rs).
+ */
+export class ProducerSequenceGuard {
+  readonly #clock: Pick<Clock, 'monotonicMs'>;
+  readonly #onGapChange: (hasGap: boolean) => void;
+  /** Open gaps by partition, in order of rejection. */
+  readonly #gaps = new Map<string, Gap>();
+  /**
+   * Gaps whose batch has been retried. Later batches that arrived before the rejection may still be queued. They must be
+   * rejected too, and the client resends them.
+   */
+  readonly #retried = new Map<string, Gap>();
+  #arrivalCount = 0;
+
+  /** `onGapChange` is called with true when the first gap opens and with false when the last one closes. */
+  constructor(clock: Pick<Clock, 'monotonicMs'>, onGapChange: (hasGap: boolean) => void) {
+    this.#clock = clock;
+    this.#onGapChange = onGapChange;
+  }
+
+  /**
+   * Returns the check for a batch, or `undefined` if it has no producer id. `partition` is a key built from how the client
+   * names the partition.
+   */
+  checkFor(partition: string, batch: Uint8Array): SequenceCheck | undefined {
+    const header = BatchHeader.parse(batch);
+    if (!header.ok || header.value.producerId === noProducerId) return undefined;
+    const { producerId, producerEpoch, baseSequence } = header.value;
+    this.#arrivalCount += 1;
+    const sequenced = { producerId, producerEpoch, baseSequence: baseSequence, arrival: this.#arrivalCount };
+    return {
+      rejection: () => this.#rejection(partition, sequenced),
+      onRejected: (failure) => this.#onRejected(partition, sequenced, failure),
+    };
+  }
+
+  #rejection(partition: string, batch: SequencedBatch): Failure | undefined {
+    const retried = this.#retried.get(partition);
+    if (retried !== undefined && batch.arrival <= retried.lastArrival && isBefore(retried, batch)) return outOfOrder;
+    if (this.#gaps.size === 0) return undefined;
+    this.#expireGaps();
+    const gap = this.#gaps.get(partition);
+    if (gap === undefined || isBefore(batch, gap)) return undefined;
+    if (isBefore(gap, batch)) return outOfOrder;
+    // Either this is the retry, or the client has abandoned the missing batch.
+    putLast(this.#retried, partition, gap);
+    this.#forget(partition);
+    return undefined;
+  }
+
+  #onRejected(partition: string, batch: SequencedBatch, { error }: Failure): void {
+    if (!retriedErrors.has(error)) return;
+    const gap = this.#gaps.get(partition);
+    // Keep the gap with the lowest sequence number.
+    if (gap !== undefined && isBefore(gap, batch)) return;
+    if (this.#gaps.size === 0) this.#onGapChange(true);
+    putLast(this.#gaps, partition, { ...batch, sinceMs: this.#clock.monotonicMs(), lastArrival: this.#arrivalCount });
+  }
+
+  #expireGaps(): void {
+    const nowMs = this.#clock.monotonicMs();
+    for (const [partition, { sinceMs }] of this.#gaps) {
+      if (nowMs - sinceMs < gapExpiryMs) return;
+      this.#forget(partition);
+    }
+  }
+
+  #forget(partition: string): void {
+    this.#gaps.delete(partition);
+    if (this.#gaps.size === 0) this.#onGapChange(false);
+  }
+}
+
+/** Inserts an entry as the newest, evicting the oldest if the map is full. */
+function putLast(map: Map<string, Gap>, partition: string, gap: Gap): void {
+  map.delete(partition);
+  const [oldest] = map.keys();
+  if (oldest !== undefined && map.size === partitionsMax) map.delete(oldest);
+  map.set(partition, gap);
+}
+
+/**
+ * Whether both batches have the same producer and epoch, and `one` has the lower sequence number. Sequence numbers wrap to
+ * 0 after 2^31 - 1.
+ */
+function isBefore(one: SequencedBatch, other: SequencedBatch): boolean {
+  const distance = (other.baseSequence - one.baseSequence) & 0x7fff_ffff;
+  const isSameProducer = one.producerId === other.producerId && one.producerEpoch === other.producerEpoch;
+  return isSameProducer && distance > 0 && distance < 2 ** 30;
+}

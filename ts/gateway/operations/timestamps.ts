@@ -1,0 +1,37 @@
+import type { Failure, SystemClock } from '../../model/ports.js';
+import type { ProduceRules } from '../../model/produce-rules.js';
+import { noTimestamp } from '../../wire/records/header.js';
+import { layout } from '../../wire/records/layout.js';
+import { isIntact } from './intact-batch.js';
+
+/**
+ * Returns an error if the batch's largest timestamp is too far in the future. Reads only the header, and allocates nothing
+ * for a valid batch. Timestamps that are too old require reading the records; see record-validation.ts.
+ */
+export function validateTimestamp(
+  batch: Uint8Array,
+  { timestampAfterMaxMs: maxMs }: ProduceRules,
+  clock: Pick<SystemClock, 'rawWallMs'>,
+): Failure | undefined {
+  // The log rejects a batch that is shorter than a header.
+  if (maxMs === Number.POSITIVE_INFINITY || batch.length < layout.headerSize) return undefined;
+  const timestamp = int64(batch, layout.maxTimestamp);
+  if (timestamp === noTimestamp) return undefined;
+  const aheadMs = timestamp - clock.rawWallMs();
+  if (aheadMs <= maxMs || !isIntact(batch)) return undefined;
+  const message = `timestamp ${timestamp} is ${aheadMs} ms ahead of the clock, and message.timestamp.after.max.ms is ${maxMs}`;
+  return { error: 'invalid-timestamp', message };
+}
+
+/** Reads a big-endian int64. Precision is lost beyond 2^53, far above any real timestamp. */
+function int64(bytes: Uint8Array, at: number): number {
+  return int32(bytes, at) * 2 ** 32 + (int32(bytes, at + 4) >>> 0);
+}
+
+function int32(bytes: Uint8Array, at: number): number {
+  return (byte(bytes, at) << 24) | (byte(bytes, at + 1) << 16) | (byte(bytes, at + 2) << 8) | byte(bytes, at + 3);
+}
+
+function byte(bytes: Uint8Array, at: number): number {
+  return bytes[at] ?? 0;
+}

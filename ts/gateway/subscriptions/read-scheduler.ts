@@ -1,0 +1,100 @@
+import type { CatchUpReader, Flow, SendBudget } from './backpressure.js';
+
+/**
+ * Schedules catch-up reads round-robin. Connections take turns, each with at most one read in flight, and a connection's
+ * readers take turns within it. A reader that is far behind therefore delays the others by at most one read per round.
+ */
+export class ReadScheduler {
+  readonly #sendBudget: SendBudget;
+  readonly #readsMax: number;
+  #queue: Flow[] = [];
+  #head = 0;
+  #reads = 0;
+  #isWaiting = false;
+  #isRunning = false;
+
+  constructor(sendBudget: SendBudget, readsMax: number) {
+    this.#sendBudget = sendBudget;
+    this.#readsMax = readsMax;
+  }
+
+  get reads(): number {
+    return this.#reads;
+  }
+
+  request(flow: Flow, reader: CatchUpReader): void {
+    flow.waitingReaders ??= [];
+    flow.waitingReaders.push(reader);
+    this.#enqueue(flow);
+    this.#run();
+  }
+
+  /** Called when a read has completed and its data has been sent or dropped. */
+  readEnded(flow: Flow): void {
+    this.#reads -= 1;
+    flow.isReading = false;
+    this.#enqueue(flow);
+    this.#run();
+  }
+
+  #enqueue(flow: Flow): void {
+    if (flow.isQueued || flow.isReading || flow.waitingReaders === undefined) return;
+    flow.isQueued = true;
+    this.#queue.push(flow);
+  }
+
+  // A rejected read completes synchronously and re-enters this method. `#isRunning` makes the outer loop continue instead of
+  // recursing.
+  #run(): void {
+    if (this.#isRunning || this.#isWaiting) return;
+    this.#isRunning = true;
+    while (this.#reads < this.#readsMax && this.#head < this.#queue.length && this.#startRead(this.#queue[this.#head] as Flow));
+    this.#isRunning = false;
+    if (this.#head < 256 && this.#head < this.#queue.length) return;
+    this.#queue = this.#queue.slice(this.#head);
+    this.#head = 0;
+  }
+
+  /** Returns false if the send budget is exhausted. The connection then waits at the head of the queue. */
+  #startRead(flow: Flow): boolean {
+    const reader = flow.waitingReaders?.[0];
+    if (reader === undefined || flow.isClosed || !reader.needsRead()) {
+      shift(flow);
+      this.#skip(flow);
+      return true;
+    }
+    const wanted = reader.sizeWanted();
+    const size = wanted > 0 ? this.#sendBudget.grantUpTo(flow, wanted, reader.sizeMin) : 0;
+    if (wanted > 0 && size === 0 && !flow.isBlocked) {
+      this.#isWaiting = true;
+      this.#sendBudget.whenCapacity(() => {
+        this.#isWaiting = false;
+        this.#run();
+      });
+      return false;
+    }
+    shift(flow);
+    this.#head += 1;
+    flow.isQueued = false;
+    if (size > 0) {
+      this.#reads += 1;
+      flow.isReading = true;
+    }
+    // A size of 0 tells the reader that it was dequeued without a read. It queues again when it needs one.
+    reader.read(size);
+    this.#enqueue(flow);
+    return true;
+  }
+
+  #skip(flow: Flow): void {
+    this.#head += 1;
+    flow.isQueued = false;
+    if (flow.isClosed) flow.waitingReaders = undefined;
+    this.#enqueue(flow);
+  }
+}
+
+function shift(flow: Flow): void {
+  flow.waitingReaders?.shift();
+  if (flow.waitingReaders?.length === 0) flow.waitingReaders = undefined;
+}

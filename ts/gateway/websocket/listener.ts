@@ -1,0 +1,119 @@
+import { formatAddress } from '../../model/quantities.js';
+import type { Result } from '../../model/result.js';
+import type { Frame } from '../frame.js';
+import type { AdmissionResult } from '../http/admission.js';
+import type { HttpRequest, HttpResponse } from '../http/message.js';
+import type { NetCounters } from '../kafka/server.js';
+import type { Socket } from './connection.js';
+import type { AppendResult } from './messages/produce.js';
+
+export const path = '/v1';
+export const subprotocol = 'millrace.v1';
+
+/** The listener for WebSocket and HTTP clients. Implemented with uWebSockets.js and with native sockets. */
+export interface WebSocketListener {
+  /** Starts listening. Returns the bound port or an error message. */
+  listen(): Promise<Result<number, string>>;
+  /** Sends the frame to every socket subscribed to the channel. */
+  publish(channel: number, frame: Frame): void;
+  /** Bytes copied while sending: into frames, and by the transport. */
+  readonly copied: { readonly frame: number; readonly library: number };
+  /** Socket counters. Present only for native sockets. */
+  readonly counters?: NetCounters | undefined;
+  /** Whether any HTTP or fast-path request is in flight. */
+  readonly hasRequests: boolean;
+  /** Stops accepting connections and requests. In-flight requests continue. */
+  drain(reconnectAfterMs: number): void;
+  /** Called periodically to enforce timeouts. */
+  onTime?(nowMs: number): void;
+  /** Closes all connections. */
+  close(): void;
+  /** Resolves once the responses sent before `close` have been delivered. */
+  waitUntilClosed?(): Promise<void>;
+}
+
+/** The settings and callbacks that a listener needs from the gateway. */
+export interface WebSocketListenerPorts {
+  readonly host: string;
+  readonly port: number;
+  /** A larger message closes its connection without an error message, and no memory is allocated for it. */
+  readonly messageSizeMax: number;
+  /**
+   * Transport idle timeout for a connection that neither sends nor reads. It also applies to one that does not read its
+   * Close frame.
+   */
+  readonly idleMsMax: number;
+  readonly bodySizeMax: number;
+  /** Memory budget for all HTTP request bodies being received. Responses being sent have a separate budget of the same size. */
+  readonly bodiesSizeMax: number;
+  admit(host: string, origin: string): AdmissionResult;
+  /** Registers a new connection. Returns `undefined` if no more connections are accepted. */
+  open(socket: Socket): SocketEvents | undefined;
+  hasCapacity(): boolean;
+  serve(request: HttpRequest): HttpResponse | Promise<HttpResponse>;
+  rejected(rejection: Rejection): void;
+  /** Called when native code, which is publishing for the channel, asks for the feed to be recalled. */
+  onRecallRequested?(channel: number): void;
+  /** Called on an internal error in a callback. The process must not continue. */
+  onFault(error: unknown): void;
+}
+
+export interface SocketEvents {
+  /** The name that the client sent in Hello. Absent until then. */
+  readonly client?: string | undefined;
+  onMessage(bytes: Uint8Array, isBinary: boolean): void;
+  /** Called when the socket has accepted some buffered data. */
+  onDrain(): void;
+  /** Called when the socket did not accept all of a write. */
+  onFull(): void;
+  /** Called when the socket did not accept all of what the fast path sent. */
+  onFastPathBacklog?(): void;
+  /** Called just before the transport closes the connection with this code because of a frame-level error. */
+  onTransportClose?(code: number): void;
+  onClosed(): void;
+  /** Called on activity other than a message, such as a ping. */
+  onActivity(): void;
+  /** Called when the fast path has rejected some or all batches of a produce request. */
+  onFastPathRejection?(requestId: number, results: readonly AppendResult[]): void;
+}
+
+/** Reasons for rejecting a connection or HTTP request. `protocol` means that the client uses an unsupported protocol. */
+export const rejectionKinds = ['host', 'origin', 'protocol', 'too-many-connections', 'io'] as const;
+
+export interface Rejection {
+  readonly by: (typeof rejectionKinds)[number];
+  readonly reason: string;
+  /** The client's address, if known. */
+  readonly address: string | undefined;
+}
+
+/** The error message for a failure to listen. */
+export function listenErrorMessage(wanted: Pick<WebSocketListenerPorts, 'host' | 'port'>): string {
+  return `${formatAddress(wanted)} is in use or is not an address of this machine; choose another with --gateway`;
+}
+
+/** Whether a comma-separated header value contains the token `wanted`, ignoring case. */
+export function hasToken(list: string, wanted: string): boolean {
+  return list.split(',').some((name) => name.trim().toLowerCase() === wanted);
+}
+
+/** Whether this is a WebSocket upgrade request, valid or not. */
+export function isHandshake(method: string, target: string, upgrade: string): boolean {
+  return method === 'GET' && target === path && hasToken(upgrade, 'websocket');
+}
+
+export interface UpgradeRejection extends Omit<Rejection, 'address'> {
+  readonly status: string;
+}
+
+/** Returns the reason to reject a WebSocket upgrade, if any. `header` returns an empty string for an absent header. */
+export function checkUpgrade(header: (name: string) => string, ports: WebSocketListenerPorts): UpgradeRejection | undefined {
+  const verdict = ports.admit(header('host'), header('origin'));
+  if (!verdict.isAdmitted) return { status: '403 Forbidden', by: verdict.by, reason: verdict.reason };
+  const offered = header('sec-websocket-protocol').split(',');
+  if (!offered.some((name) => name.trim() === subprotocol)) {
+    return { status: '400 Bad Request', by: 'protocol', reason: `the WebSocket subprotocol must be ${subprotocol}` };
+  }
+  if (ports.hasCapacity()) return undefined;
+  return { status: '503 Service Unavailable', by: 'too-many-connections', reason: 'the node is not accepting more connections' };
+}

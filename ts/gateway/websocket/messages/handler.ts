@@ -1,0 +1,30 @@
+import type { Batches, Failure } from '../../../model/ports.js';
+import type { ClientMessage, FetchReply, ServerMessage } from '../../../wire/proto/generated/messages.js';
+import type { Draft } from '../../../wire/proto/messages.js';
+import type { Operations } from '../../operations/operations.js';
+import type { ConnectionSubscriptions } from '../../subscriptions/subscriptions.js';
+import type { BodyName } from '../session.js';
+
+/** The connection as seen by a request handler. Each request must get exactly one response. */
+export interface MessageContext {
+  readonly operations: Operations;
+  readonly subscriptions: ConnectionSubscriptions;
+  /** Queues a response. It is sent in a microtask, together with the connection's other responses. */
+  respond(requestId: number, reply: Draft<ServerMessage>): void;
+  /** Sends a response immediately, so that it precedes anything sent later. */
+  respondImmediately(requestId: number, reply: Draft<ServerMessage>): void;
+  fail(requestId: number, failure: Failure): void;
+  /** Sends a fetch response followed by its batches, which are copied before this returns. */
+  respondWithBatches(requestId: number, reply: Draft<FetchReply>, batches: Batches | undefined): void;
+}
+
+/** The body type of the client message with this name. */
+export type BodyOf<Name extends BodyName> =
+  Extract<ClientMessage, { readonly body: Name }> extends infer Message
+    ? Name extends keyof Message
+      ? Message[Name]
+      : never
+    : never;
+
+/** Handles one type of message: calls the operation with the decoded body and responds, possibly before returning. */
+export type MessageHandler<Name extends BodyName> = (context: MessageContext, requestId: number, body: BodyOf<Name>) => void;

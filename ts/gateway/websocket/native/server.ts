@@ -1,0 +1,434 @@
+import { lookup } from 'node:dns/promises';
+import { isIP } from 'node:net';
+import type { ErrorName } from '../../../model/errors.js';
+import { type Offset, offset } from '../../../model/offset.js';
+import type { Clock, ConnectionLimiter, ConnectionUsage, DebugLog } from '../../../model/ports.js';
+import { failed, ok, type Result } from '../../../model/result.js';
+import { type Net, type NetCounters, type NetEvents, parseRequestHead } from '../../../native/net.js';
+import { type CloseCode, handshakeHead, type PartialFrame, type RejectCode } from '../../../native/net-abi.js';
+import { closeCodes } from '../../../wire/websocket/frames.js';
+import type { Frame } from '../../frame.js';
+import type { RoutedPartition } from '../../routing.js';
+import type { SocketBuffers } from '../../settings.js';
+import { type FastPathSockets, resultsOf } from '../../sockets/fast-path-results.js';
+import { OversizeBuffers } from '../../sockets/oversize-buffers.js';
+import type { DelegationProgress } from '../../subscriptions/feed.js';
+import { busiestMax, type TrafficSource } from '../../traffic.js';
+import { listenErrorMessage, type Rejection, type WebSocketListener, type WebSocketListenerPorts } from '../listener.js';
+import { Budget, FragmentMemory, MessageAssembler } from '../message-assembler.js';
+import { evaluateHandshake, type HandshakeRejection, rejectMalformed } from './handshake.js';
+import { Relay } from './relay.js';
+import { Sender } from './sender.js';
+import { NativeSocket, type SocketFastPathPorts, type SocketPorts } from './socket.js';
+
+/** What the hosting thread provides to the native WebSocket server. */
+export interface WebSocketSockets {
+  readonly net: Net;
+  /** Schedules a tick, because socket work is pending. */
+  readonly wake: () => void;
+  /** Whether other gateway threads of this node listen on the same port. */
+  readonly sharesPort: boolean;
+  /** The fast path, if enabled. */
+  readonly fastPath?: FastPathSockets | undefined;
+  readonly socketBuffers: SocketBuffers;
+  /** Path of the Unix socket on which the backend HTTP server listens. */
+  readonly socketPath: string;
+}
+
+export interface NativeWebSocketServerOptions extends WebSocketSockets {
+  /** The backend HTTP server. */
+  readonly http: WebSocketListener;
+  /** Memory budget for messages too large for the receive pool. Fragmented messages have a separate budget of the same size. */
+  readonly oversizeMemoryMax: number;
+  /** Allows batches to be sent zero-copy from files. */
+  readonly allowsZeroCopy: boolean;
+  /** Counts a batch that the fast path rejected. */
+  readonly countRejected: (error: ErrorName) => void;
+  readonly connectionLimiter: ConnectionLimiter;
+  readonly clock: Clock;
+  readonly log: DebugLog;
+}
+
+/** A feed with fewer granted bytes than this is not delegated, or is recalled. */
+export const delegatedSizeMin = 4096;
+/** How long a new connection may take to send its HTTP request head. */
+const handshakeMsMax = 10_000;
+/** How long clients get to read their final responses at shutdown. */
+const lingerMsMax = 5_000;
+/** How many sweeps, at one per second, a closing socket gets to read its final messages. */
+const sweepsMax = 5;
+
+/**
+ * The WebSocket server on native sockets. Messages are decoded in their receive buffers and sent from where they are
+ * stored, including ring memory. Plain HTTP connections are relayed to the backend HTTP server.
+ *
+ * Each tick of the thread starts with `receive`. Sends do not wait for the end of the tick.
+ *
+ * Runs on a gateway thread and is owned by its `Gateway`. `close` stops it.
+ */
+export class NativeWebSocketServer implements WebSocketListener, NetEvents, TrafficSource {
+  readonly #ports: WebSocketListenerPorts;
+  readonly #options: NativeWebSocketServerOptions;
+  readonly #net: Net;
+  readonly #sockets = new Map<number, NativeSocket>();
+  /** Connections that have not sent their request head yet, with the time each was accepted. */
+  readonly #awaitingHandshake = new Map<number, number>();
+  readonly #oversizeBuffers: OversizeBuffers;
+  readonly #fragmentMemory: FragmentMemory;
+  readonly #socketPorts: SocketPorts;
+  readonly #relay: Relay;
+  readonly #sender: Sender;
+  #nowMs = 0;
+  #tickCount = 0;
+  #isWoken = false;
+  #isClosed = false;
+  #onEmpty: (() => void) | undefined;
+
+  constructor(ports: WebSocketListenerPorts, options: NativeWebSocketServerOptions) {
+    this.#ports = ports;
+    this.#options = options;
+    this.#net = options.net;
+    this.#oversizeBuffers = new OversizeBuffers(options.net, options.oversizeMemoryMax, () => this.#scheduleTick());
+    this.#fragmentMemory = new FragmentMemory(options.oversizeMemoryMax);
+    const { clock, connectionLimiter } = options;
+    const { idleMsMax, rejected } = ports;
+    this.#relay = new Relay(options.socketPath, { clock, connectionLimiter, idleMsMax, lingerMsMax, rejected });
+    this.#sender = new Sender({
+      net: options.net,
+      onBuffered: (number, bufferedSize) => this.#onBuffered(number, bufferedSize),
+      scheduleTick: () => this.#scheduleTick(),
+      onFault: ports.onFault,
+    });
+    this.#socketPorts = {
+      sender: this.#sender,
+      closingBudget: new Budget(options.oversizeMemoryMax),
+      allowsZeroCopy: options.allowsZeroCopy,
+      fastPath: this.#fastPath(),
+      addressOf: (number) => options.net.peer(number),
+      lastReceivedMs: (number) => options.net.lastReceivedMs(number),
+    };
+  }
+
+  #fastPath(): SocketFastPathPorts | undefined {
+    const { fastPath } = this.#options;
+    return fastPath && { inFlight: (connection, requestId) => fastPath.fastPath.messagesInFlight(connection, requestId) };
+  }
+
+  async listen(): Promise<Result<number, string>> {
+    const { host, port } = this.#ports;
+    const address = isIP(host) > 0 ? host : await lookup(host).then(({ address }) => address, noop);
+    if (address === undefined) return failed(listenErrorMessage(this.#ports));
+    const http = await this.#options.http.listen();
+    if (!http.ok) return http;
+    this.#relay.open();
+    const { sharesPort, socketBuffers: buffers } = this.#options;
+    const listener = this.#net.listen(address, port, { sharesPort, buffers });
+    return listener.ok ? ok(listener.value.port) : failed(listenErrorMessage(this.#ports));
+  }
+
+  // Thread ticks.
+
+  get deadlineMs(): number | undefined {
+    return this.#isClosed ? undefined : this.#net.deadlineMs;
+  }
+
+  /** Called when the sockets have events pending. */
+  onWoken(): void {
+    this.#isWoken = true;
+  }
+
+  /** Dispatches socket events. Returns true if more work is ready immediately. */
+  receive(nowMs: number): boolean {
+    this.#nowMs = nowMs;
+    // With the fast path enabled, poll on every tick, because whatever woke the thread may have left work for these sockets.
+    const isDue =
+      this.#isWoken || this.#options.fastPath !== undefined || (this.#net.deadlineMs ?? Number.POSITIVE_INFINITY) <= nowMs;
+    if (!isDue || this.#isClosed) return false;
+    this.#isWoken = false;
+    this.#tickCount += 1;
+    // Responses sent during this tick may set `#isWoken` again.
+    if (this.#net.tick(nowMs, this)) this.#isWoken = true;
+    // Defer until after this tick. If the log has failed, it will have reported the cause by then.
+    if (this.#net.rejectionsCount > 0) queueMicrotask(() => this.#respondToRejections());
+    return this.#isWoken;
+  }
+
+  /** Sends the error responses for messages that the fast path started and rejected. */
+  #respondToRejections(): void {
+    const { fastPath, countRejected } = this.#options;
+    if (this.#isClosed) return;
+    for (
+      let next = fastPath?.fastPath.takeMessageRejection();
+      next !== undefined;
+      next = fastPath?.fastPath.takeMessageRejection()
+    ) {
+      const { connection, requestId, outcomes } = next;
+      const results = resultsOf(outcomes, (fastPath as FastPathSockets).failureOf, countRejected);
+      this.#guard(() => this.#sockets.get(connection)?.events?.onFastPathRejection?.(requestId, results));
+    }
+  }
+
+  #scheduleTick(): void {
+    this.#isWoken = true;
+    this.#options.wake();
+  }
+
+  publish(channel: number, frame: Frame): void {
+    this.#sender.publish(channel, frame);
+  }
+
+  // Delegation of feeds to native code.
+
+  delegateFeed({ topic, route }: RoutedPartition, channel: number, next: Offset, grantedSize: number): boolean {
+    const { fastPath } = this.#options;
+    if (fastPath === undefined || route.shard !== fastPath.shard || this.#isClosed) return false;
+    // Flush first, so that native code knows the channel's current subscribers.
+    this.#sender.flush();
+    const { partition, handle } = route;
+    return fastPath.fastPath.delegateFeed({
+      channel,
+      topic: topic.topicId,
+      partition,
+      handle,
+      next,
+      credit: grantedSize,
+      creditMin: delegatedSizeMin,
+    });
+  }
+
+  recall(channel: number): DelegationProgress | undefined {
+    const progress = this.#options.fastPath?.fastPath.recallFeed(channel);
+    if (progress === undefined) return undefined;
+    const { next, highWatermark, logStart } = progress;
+    return { ...progress, next: offset(next), highWatermark: offset(highWatermark), logStart: offset(logStart) };
+  }
+
+  #onBuffered(number: number, bufferedSize: number): void {
+    const socket = this.#sockets.get(number);
+    if (socket === undefined) return;
+    socket.bufferedTick = this.#tickCount;
+    socket.onBuffered(bufferedSize);
+    socket.events?.onFull();
+  }
+
+  get copied(): { readonly frame: number; readonly library: number } {
+    return { frame: this.#net.posts.copiedSize, library: this.counters?.keptSize ?? 0 };
+  }
+
+  markTraffic(): void {
+    this.#net.markTraffic();
+  }
+
+  busiest(): readonly ConnectionUsage[] {
+    return this.#net.heaviest(busiestMax).map(({ connection, ...use }) => {
+      return { ...use, protocol: 'websocket', client: this.#sockets.get(connection)?.events?.client };
+    });
+  }
+
+  get counters(): NetCounters | undefined {
+    return this.#isClosed ? undefined : this.#net.counters();
+  }
+
+  // Socket events.
+
+  accepted(number: number): void {
+    this.#awaitingHandshake.set(number, this.#nowMs);
+  }
+
+  frame(number: number, bufferId: number, memory: Uint8Array, position: number, size: number, head: number): void {
+    const bytes = memory.subarray(position, position + size);
+    this.#guard(() => {
+      if (head === handshakeHead) this.#handleHandshake(number, bytes);
+      else this.#handleFrame(number, head, bytes);
+    });
+    this.#sockets.get(number)?.reportSlowPathState();
+    this.#sender.frameDone(number, bufferId);
+  }
+
+  #handleHandshake(number: number, bytes: Uint8Array): void {
+    this.#awaitingHandshake.delete(number);
+    const outcome = evaluateHandshake(parseRequestHead(bytes), this.#ports);
+    if (outcome.do === 'pass') {
+      const head = bytes.slice();
+      const detached = this.#net.detach(number);
+      if (detached !== undefined) this.#relay.add(head, detached);
+      return;
+    }
+    if (outcome.do === 'accept') this.#open(number, Buffer.from(outcome.response));
+    else this.#reject(number, outcome);
+  }
+
+  #reject(number: number, { response, rejection }: HandshakeRejection): void {
+    this.#ports.rejected({ ...rejection, address: this.#net.peer(number) });
+    this.#sender.send(number, [Buffer.from(response)]);
+    this.#sender.closeConnection(number);
+  }
+
+  #open(number: number, response: Uint8Array): void {
+    const evict = () => socket.closeWithError(closeCodes.tryLater, 'overloaded');
+    const assembler = new MessageAssembler(this.#ports.messageSizeMax, this.#fragmentMemory, evict);
+    const socket: NativeSocket = new NativeSocket(number, assembler, this.#socketPorts);
+    const events = this.#ports.open(socket);
+    if (events === undefined) {
+      this.#sender.abort(number);
+      return;
+    }
+    socket.events = events;
+    this.#sockets.set(number, socket);
+    this.#sender.send(number, [response]);
+  }
+
+  #handleFrame(number: number, head: number, bytes: Uint8Array): void {
+    const socket = this.#sockets.get(number);
+    if (socket?.events === undefined) return;
+    const action = socket.assembler.onFrame(head, bytes, this.#nowMs);
+    switch (action.do) {
+      case 'message':
+        socket.events.onMessage(action.bytes, action.isBinary);
+        return;
+      case 'pong':
+        socket.onPing(action.bytes);
+        return;
+      case 'end':
+        socket.close(action.code === closeCodes.none ? closeCodes.normal : action.code, '');
+        return;
+      case 'fail':
+        socket.closeWithError(action.code, action.reason);
+        return;
+      case 'nothing':
+    }
+  }
+
+  protocolError(number: number, code: CloseCode, first: string | undefined): void {
+    this.#options.log.debug({ code, first }, 'client sent data that is neither HTTP nor a WebSocket frame');
+    const socket = this.#sockets.get(number);
+    if (this.#awaitingHandshake.delete(number)) this.#reject(number, rejectMalformed(code));
+    else if (code === 'too-large') socket?.closeWithError(closeCodes.tooBig, 'limit-exceeded');
+    else socket?.closeWithError(closeCodes.protocolError, 'malformed');
+    this.#sender.frameDone(number);
+  }
+
+  drained(number: number, bufferedSize: number): void {
+    const socket = this.#sockets.get(number);
+    if (socket === undefined || socket.bufferedTick === this.#tickCount) return;
+    const hasMore = bufferedSize > socket.bufferedSize();
+    this.#guard(() => {
+      socket.onBuffered(bufferedSize);
+      // A backlog that grows from fast-path responses is not progress, and the connection may be closed for it.
+      if (hasMore) socket.events?.onFastPathBacklog?.();
+      else socket.events?.onDrain();
+    });
+  }
+
+  sendInterrupted(number: number, leftSize: number): void {
+    this.#guard(() => this.#sockets.get(number)?.onSendInterrupted(leftSize));
+  }
+
+  feedNeedsAttention(channel: number): void {
+    this.#guard(() => this.#ports.onRecallRequested?.(channel));
+  }
+
+  /** Revokes pending zero-copy sends from a file. Must be called before the file is changed. */
+  revokeFile(file: number): void {
+    if (this.#isClosed) return;
+    this.#net.revokeFile(file);
+    this.#scheduleTick();
+  }
+
+  /** The client half-closed without a Close frame, so abort the connection. */
+  ended(number: number): void {
+    if (this.#sockets.get(number)?.events !== undefined) this.#sender.abort(number);
+  }
+
+  closed(number: number, code: CloseCode, _errno: number, _first: string | undefined, _partial: PartialFrame | undefined): void {
+    this.#awaitingHandshake.delete(number);
+    const socket = this.#sockets.get(number);
+    this.#sockets.delete(number);
+    if (code === 'slow-frame') this.#guard(() => socket?.events?.onTransportClose?.(closeCodes.tryLater));
+    this.#guard(() => socket?.onSocketClosed());
+    if (this.#sockets.size === 0) this.#onEmpty?.();
+  }
+
+  rejected(_listener: number, code: RejectCode, errno: number): void {
+    const rejection: Rejection =
+      code === 'io'
+        ? { by: 'io', reason: `the system is out of resources (errno ${errno})`, address: undefined }
+        : { by: 'too-many-connections', reason: 'the open file limit has been reached', address: this.#net.lastRejected };
+    this.#ports.rejected(rejection);
+  }
+
+  oversizeBufferNeeded(_number: number, bufferId: number, size: number): void {
+    this.#oversizeBuffers.onRequested(bufferId, size);
+  }
+
+  oversizeBufferReturned(bufferId: number, size: number): void {
+    this.#oversizeBuffers.onReturned(bufferId, size);
+  }
+
+  progress(): void {
+    // Not used: this event is for file sends made with `flush`, and this server uses buffered sends.
+  }
+
+  writable(): void {
+    // Not used: this event is for data sent with `flush`, and this server uses buffered sends.
+  }
+
+  #guard(callback: () => void): void {
+    try {
+      callback();
+    } catch (error) {
+      this.#ports.onFault(error);
+    }
+  }
+
+  // Timeouts and shutdown.
+
+  onTime(nowMs: number): void {
+    this.#nowMs = nowMs;
+    this.#relay.sweep(nowMs);
+    for (const [number, sinceMs] of this.#awaitingHandshake) if (nowMs - sinceMs > handshakeMsMax) this.#sender.abort(number);
+    for (const socket of this.#sockets.values()) {
+      // The connection has been closing for a while, and the client has not read the final messages.
+      if (socket.events === undefined && ++socket.sweeps > sweepsMax) this.#sender.abort(socket.number);
+    }
+  }
+
+  get hasRequests(): boolean {
+    const { http, fastPath } = this.#options;
+    return http.hasRequests || (fastPath?.fastPath.messagesCount ?? 0) > 0;
+  }
+
+  drain(reconnectAfterMs: number): void {
+    this.#sender.stopListening();
+    this.#options.http.drain(reconnectAfterMs);
+  }
+
+  /**
+   * Call after all connections have been closed. Flushes their final messages; `waitUntilClosed` resolves once those have
+   * been read.
+   */
+  close(): void {
+    this.#sender.stopListening();
+    this.#sender.flush();
+    this.#options.http.close();
+  }
+
+  async waitUntilClosed(): Promise<void> {
+    await Promise.all([this.#relay.waitUntilClosed(lingerMsMax), this.#waitForSockets()]);
+    this.#sender.close();
+    this.#isClosed = true;
+  }
+
+  async #waitForSockets(): Promise<void> {
+    if (this.#sockets.size === 0) return;
+    await new Promise<void>((resolve) => {
+      const cancelTimer = this.#options.clock.after(lingerMsMax, resolve);
+      this.#onEmpty = () => {
+        cancelTimer();
+        resolve();
+      };
+    });
+  }
+}
+
+const noop = () => undefined;

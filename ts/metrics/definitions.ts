@@ -1,0 +1,71 @@
+// Metric definitions. Each subsystem declares its metrics once, next to the code that updates them. The declaration fixes
+// the memory layout, so every thread writes its own buffer and the thread that serves /metrics reads all of them.
+//
+// ```
+//   8-byte words in declaration order, each written by one thread only:
+//   counter, gauge   one word per series
+//   histogram        per series: one word per bound, one for values above the last bound, then the sum
+// ```
+
+export type Unit = 'none' | 'bytes' | 'seconds' | 'ratio';
+export type Kind = 'counter' | 'gauge' | 'histogram';
+
+export interface Metric {
+  readonly kind: Kind;
+  /** The name without prefix, unit or `_total`, which the exposition adds. */
+  readonly name: string;
+  readonly unit: Unit;
+  readonly help: string;
+  /** Every label combination that can occur. They are fixed in advance, so that updates allocate nothing. */
+  readonly series: readonly Readonly<Record<string, string>>[];
+  /** Upper bounds of a histogram's buckets, ascending. */
+  readonly bounds: readonly number[];
+}
+
+const unlabelled = [{}] as const;
+
+export function counter(name: string, unit: Unit, help: string, series: Metric['series'] = unlabelled): Metric {
+  return { kind: 'counter', name, unit, help, series, bounds: [] };
+}
+
+export function gauge(name: string, unit: Unit, help: string, series: Metric['series'] = unlabelled): Metric {
+  return { kind: 'gauge', name, unit, help, series, bounds: [] };
+}
+
+export function histogram(name: string, unit: Unit, help: string, bounds: readonly number[], series = unlabelled): Metric {
+  return { kind: 'histogram', name, unit, help, series, bounds };
+}
+
+/** One series for each value of a label. */
+export function valuesOf(label: string, values: readonly string[]): Metric['series'] {
+  return values.map((value) => ({ [label]: value }));
+}
+
+/** From 100 µs to 10 s, with three buckets per decade. */
+export const latencyBounds = [1e-4, 2e-4, 5e-4, 1e-3, 2e-3, 5e-3, 1e-2, 2e-2, 5e-2, 0.1, 0.2, 0.5, 1, 2, 5, 10] as const;
+
+export type MetricDefinitions = Readonly<Record<string, Metric>>;
+
+export function fullName({ kind, name, unit }: Metric): string {
+  const suffix = unit === 'none' ? '' : `_${unit}`;
+  return `millrace_${name}${suffix}${kind === 'counter' ? '_total' : ''}`;
+}
+
+/** Number of words per series. */
+export function wordsPerSeries(metric: Metric): number {
+  return metric.kind === 'histogram' ? metric.bounds.length + 2 : 1;
+}
+
+/** The start index of each metric's words, and the total number of words. */
+export function layoutOf(definitions: MetricDefinitions): {
+  readonly starts: Readonly<Record<string, number>>;
+  readonly words: number;
+} {
+  const starts: Record<string, number> = {};
+  let words = 0;
+  for (const [key, metric] of Object.entries(definitions)) {
+    starts[key] = words;
+    words += wordsPerSeries(metric) * metric.series.length;
+  }
+  return { starts, words };
+}

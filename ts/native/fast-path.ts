@@ -1,0 +1,197 @@
+import { assert } from '../model/assert.js';
+import type {
+  BindingFastPath,
+  BindingRejection,
+  DelegatedFeed,
+  FastPathCounters,
+  FeedProgress,
+  TopicPolicy,
+} from './fast-path-binding.js';
+import { decodeRejectionReason, type RejectionReason } from './log-events.js';
+import type { BindingWakeup } from './ring-binding.js';
+import { wakeupOrThrow } from './wakeup.js';
+
+export type { FastPathCounters, MessageLimits, ProducePolicy, TopicPolicy } from './fast-path-binding.js';
+
+/** The outcome of one batch of a request. */
+export type FastPathOutcome =
+  | {
+      readonly kind: 'stored';
+      readonly base: number;
+      readonly logStart: number;
+      /** The log append time, or -1 if the batch keeps the producer's timestamps. */
+      readonly timestampMs: number;
+      readonly leaderEpoch: number;
+      readonly isBuffered: boolean;
+      readonly isDuplicate: boolean;
+    }
+  | { readonly kind: 'refused'; readonly reason: RejectionReason }
+  | { readonly kind: 'timed-out' };
+
+/** A request with a batch that was not stored, or may not have been. Supply its response through `respondToRejected`. */
+export interface FastPathRejection {
+  readonly connection: number;
+  readonly request: number;
+  /** The request's frame without its records. */
+  readonly outline: Uint8Array;
+  /** One outcome per partition, in request order. */
+  readonly outcomes: readonly FastPathOutcome[];
+}
+
+/** A WebSocket message with a batch that was not stored, or may not have been. */
+export interface MessageRejection {
+  readonly connection: number;
+  readonly requestId: number;
+  readonly outcomes: readonly FastPathOutcome[];
+}
+
+/** A connection's messages in flight on the fast path, which JavaScript has not seen. */
+export interface MessagesInFlight {
+  readonly count: number;
+  readonly size: number;
+  /** Whether one of them has the queried request id. */
+  readonly hasId: boolean;
+}
+
+const outcomeWords = 6;
+const flagBits = { buffered: 1, duplicate: 2 };
+
+/**
+ * Controls the native fast path (native/src/fast_path), which serves requests between one thread's sockets and the stores of
+ * all threads without JavaScript. It follows the per-topic policies installed here.
+ *
+ * Runs on the thread of its sockets and store, and stops when either is closed.
+ */
+export class FastPath {
+  readonly #native: BindingFastPath;
+
+  constructor(native: BindingFastPath) {
+    this.#native = native;
+  }
+
+  /** Gives `Net.joinFastPath` access to the native object. */
+  withNative(use: (native: BindingFastPath) => void): void {
+    use(this.#native);
+  }
+
+  /** Installs the topics' policies, replacing earlier ones. */
+  setPolicies(policies: readonly TopicPolicy[]): void {
+    const problem = this.#native.setPolicies(policies);
+    assert(problem === null, problem ?? '');
+  }
+
+  removePolicy(topicId: string): void {
+    this.#native.removePolicy(topicId);
+  }
+
+  /** Sets whether the fast path may append. False while a disk is full or has failed. */
+  setAcceptsWrites(acceptsWrites: boolean): void {
+    this.#native.setAcceptsWrites(acceptsWrites);
+  }
+
+  /** Keeps this listener's connections off the fast path until they are admitted. Call before the listener's first tick. */
+  requireAuthentication(listener: number): void {
+    this.#native.requireAuthentication(listener);
+  }
+
+  /**
+   * Sets whether appends to this shard must take the slow path, because an oversize batch is on its way there outside the
+   * ring.
+   */
+  setShardPaused(shard: number, isPaused: boolean): void {
+    this.#native.setShardPaused(shard, isPaused);
+  }
+
+  admit(connection: number): void {
+    this.#native.admit(connection);
+  }
+
+  /** Sends the connection's Produce requests to the slow path until it is admitted again. */
+  forceSlowPath(connection: number): void {
+    this.#native.forceSlowPath(connection);
+  }
+
+  takeRejection(): FastPathRejection | undefined {
+    const taken = this.#native.takeRejection();
+    return taken === null ? undefined : decodeRejection(taken);
+  }
+
+  /** Supplies the complete response frame for a rejected request. */
+  respondToRejected({ connection, request }: FastPathRejection, response: Uint8Array): void {
+    this.#native.respondToRejected(connection, request, response);
+  }
+
+  /** Returns the next rejected WebSocket message. The caller must respond to it. */
+  takeMessageRejection(): MessageRejection | undefined {
+    const taken = this.#native.takeMessageRejection();
+    return taken === null ? undefined : { ...taken, outcomes: decodeOutcomes(taken.outcomes) };
+  }
+
+  /** Returns undefined if the connection has no messages in flight on the fast path. */
+  messagesInFlight(connection: number, requestId: number): MessagesInFlight | undefined {
+    const words = this.#native.messagesInFlight(connection, requestId);
+    if (words === null) return undefined;
+    const [count = 0, size = 0, hasId = 0] = words;
+    return { count, size, hasId: hasId === 1 };
+  }
+
+  /** Number of WebSocket messages in flight on the fast path, across all connections. */
+  get messagesCount(): number {
+    return this.#native.messagesCount;
+  }
+
+  /**
+   * Pushes the partition's new batches natively until the feed is recalled. Returns false if the partition has advanced
+   * beyond `feed.next`, which the reader is notified of separately.
+   */
+  delegateFeed(feed: DelegatedFeed): boolean {
+    return this.#native.delegateFeed(feed);
+  }
+
+  /** Ends the delegation and returns the feed's progress, or undefined if the feed is not delegated. */
+  recallFeed(channel: number): FeedProgress | undefined {
+    return this.#native.recallFeed(channel) ?? undefined;
+  }
+
+  /**
+   * If connections are waiting for receive memory, returns the one that holds the most among those whose socket has been
+   * blocked for `stalledMs`.
+   */
+  stalled(stalledMs: number): number | undefined {
+    return this.#native.stalled(stalledMs) ?? undefined;
+  }
+
+  /** Starts no new requests and completes all delayed fetches immediately. */
+  stop(): void {
+    this.#native.stop();
+  }
+
+  counters(): FastPathCounters {
+    return this.#native.counters();
+  }
+
+  /** Calls back when an expired deadline or a message from another thread needs JavaScript. */
+  watch(callback: () => void): readonly BindingWakeup[] {
+    return [wakeupOrThrow(this.#native.watch(callback)), wakeupOrThrow(this.#native.watchMailbox(callback))];
+  }
+}
+
+function decodeRejection({ connection, request, outline, outcomes }: BindingRejection): FastPathRejection {
+  return { connection, request, outline, outcomes: decodeOutcomes(outcomes) };
+}
+
+function decodeOutcomes(words: readonly number[]): readonly FastPathOutcome[] {
+  const count = words.length / outcomeWords;
+  return Array.from({ length: count }, (_, index) => outcomeAt(words, index * outcomeWords));
+}
+
+function outcomeAt(words: readonly number[], at: number): FastPathOutcome {
+  const [kind, logStart = 0, first = 0, second = 0, leaderEpoch = 0, flags = 0] = words.slice(at, at + outcomeWords);
+  if (kind === 1) {
+    const isBuffered = (flags & flagBits.buffered) !== 0;
+    const isDuplicate = (flags & flagBits.duplicate) !== 0;
+    return { kind: 'stored', base: first, logStart, timestampMs: second, leaderEpoch, isBuffered, isDuplicate };
+  }
+  if (kind === 3) return { kind: 'timed-out' };
+  return { kind: 'refused', reason: decodeRejectionReason(words, at + 2) };
+}

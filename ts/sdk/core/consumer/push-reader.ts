@@ -1,0 +1,99 @@
+import { topicIdOf } from '../../../model/ids.js';
+import type { BatchHeader } from '../../../wire/records/header.js';
+import type { Context } from '../context.js';
+import { CorruptDataError } from '../errors.js';
+import { checkCrc, decompressRecords, parseBatchHeader, StoredRecords } from './batch.js';
+import type { InboxItem } from './inbox.js';
+import type { PartitionReader } from './partition-reader.js';
+import type { Position } from './positions.js';
+
+/** A stored batch with at least one record in the requested range. */
+export interface DecodedBatch {
+  readonly partition: PartitionReader;
+  /** The partition's generation when the batch was read. A later seek makes the batch stale. */
+  readonly generation: number;
+  readonly records: StoredRecords;
+  /** The partition's position after all of these records have been read. */
+  readonly end: Position;
+  readonly highWatermark: number;
+}
+
+/** Reads the batches of one push message, one at a time. */
+export class PushReader {
+  readonly #item: Extract<InboxItem, { readonly kind: 'push' }>;
+  readonly #context: Context;
+  #rest: Uint8Array;
+  /** The value of `#rest` before the last batch was taken, so that the batch can be retried. */
+  #retryFrom: Uint8Array;
+
+  constructor(item: Extract<InboxItem, { readonly kind: 'push' }>, context: Context) {
+    this.#item = item;
+    this.#context = context;
+    this.#rest = item.push.batches;
+    this.#retryFrom = this.#rest;
+  }
+
+  /** Whether all batches have been read, or a seek has made them stale. */
+  get isExhausted(): boolean {
+    return this.#rest.length === 0 || this.#isStale;
+  }
+
+  /** Returns the push's bytes to the server as flow-control credit. */
+  release(): void {
+    this.#item.owner.consumed(this.#item.push.batches.length);
+  }
+
+  /**
+   * Reads the next batch. Returns undefined if it has no records in the requested range. After an error, the next call
+   * skips the batch if it is corrupt and retries it otherwise.
+   */
+  async next(): Promise<DecodedBatch | undefined> {
+    const { partition, push, generation, limit } = this.#item;
+    const header = this.#nextHeader();
+    const bytes = this.#rest.subarray(0, header.size);
+    this.#retryFrom = this.#rest;
+    this.#rest = this.#rest.subarray(header.size);
+    const topicId = topicIdOf(push.topicId);
+    const { delivered } = partition;
+    const from = delivered !== undefined && delivered.topicId === topicId ? delivered.offset : 0;
+    if (topicId === undefined || header.lastOffset < from || header.baseOffset >= limit) return undefined;
+    checkCrc(bytes, header, partition, this.#context);
+    const end: Position = { topicId, offset: Math.min(header.lastOffset + 1, limit), leaderEpoch: header.leaderEpoch };
+    const records = header.isControl ? undefined : await this.#records(bytes, header, from);
+    // The partition may have been moved by a seek during decompression.
+    if (this.#isStale) return undefined;
+    if (records?.isEmpty === false) return { partition, generation, records, end, highWatermark: push.highWatermark };
+    partition.delivered = end;
+    return undefined;
+  }
+
+  get #isStale(): boolean {
+    return this.#item.partition.generation !== this.#item.generation;
+  }
+
+  #nextHeader(): BatchHeader {
+    try {
+      return parseBatchHeader(this.#rest, this.#item.partition);
+    } catch (error) {
+      // Without a valid header the next batch cannot be located, so discard the rest of the push.
+      this.#rest = this.#rest.subarray(this.#rest.length);
+      throw error;
+    }
+  }
+
+  async #records(bytes: Uint8Array, header: BatchHeader, from: number): Promise<StoredRecords> {
+    const { partition, limit } = this.#item;
+    const recordBytes = await this.#decompress(bytes, header);
+    return new StoredRecords(header, recordBytes, from, limit, partition);
+  }
+
+  async #decompress(bytes: Uint8Array, header: BatchHeader): Promise<Uint8Array> {
+    try {
+      return await decompressRecords(bytes, header, this.#item.partition, this.#context);
+    } catch (error) {
+      // The batch itself is intact (for example, its codec failed to load), so keep it for a retry.
+      if (!(error instanceof CorruptDataError)) this.#rest = this.#retryFrom;
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,211 @@
+import { assert } from '../model/assert.js';
+import type { HostedPartition, HostResult, PartitionName, ShardAssignment } from '../model/assignment.js';
+import type { Failure } from '../model/errors.js';
+import type { TopicId } from '../model/ids.js';
+import type { LogStore, PartitionState, StoreFailure } from '../native/log.js';
+import { failureOfStore } from './failures.js';
+import type { Operations } from './operations.js';
+import { Partition } from './partition.js';
+import type { Removals } from './removals.js';
+import type { RequestIds } from './request-ids.js';
+
+const keyOf = (topicId: TopicId, partition: number) => `${topicId}-${partition}`;
+
+const damaged = (partition: number): Failure => ({
+  error: 'storage-failed',
+  message:
+    `the files of partition ${partition} are damaged and were set aside at startup: run millrace log verify to list them. ` +
+    'The other partitions of the topic can still be read by specifying their numbers',
+});
+
+/** An assignment in progress. It completes when the last of its operations has ended. */
+class PendingAssignment {
+  /** Keyed by topic id and partition index. */
+  readonly failures = new Map<string, Failure>();
+  readonly unremoved: HostResult[] = [];
+  readonly #done: () => void;
+  #waiting = 1;
+
+  constructor(done: () => void) {
+    this.#done = done;
+  }
+
+  expect(count: number): void {
+    this.#waiting += count;
+  }
+
+  end(): void {
+    this.#waiting -= 1;
+    if (this.#waiting === 0) this.#done();
+  }
+}
+
+/** The pending creation of an assignment's new partitions. */
+interface Creation {
+  readonly pending: PendingAssignment;
+  /** Number of partitions whose creation has not ended yet. */
+  remaining: number;
+}
+
+export interface AssignmentHandlerPorts {
+  readonly store: LogStore;
+  /** The shard's partition table, which this class maintains. */
+  readonly partitions: Map<number, Partition>;
+  readonly requestIds: RequestIds;
+  readonly operations: Operations;
+  readonly removals: Removals;
+}
+
+/**
+ * Applies partition assignments from the metadata log to a shard: creates, reconfigures and removes partitions. It is the
+ * only way for the control plane to change a shard.
+ */
+export class AssignmentHandler {
+  readonly #store: LogStore;
+  readonly #requestIds: RequestIds;
+  readonly #byHandle: Map<number, Partition>;
+  readonly #byName = new Map<string, Partition>();
+  readonly #creations = new Map<number, Creation>();
+  readonly #operations: Operations;
+  readonly #removals: Removals;
+
+  constructor({ store, partitions, requestIds, operations, removals }: AssignmentHandlerPorts) {
+    this.#store = store;
+    this.#requestIds = requestIds;
+    this.#operations = operations;
+    this.#removals = removals;
+    this.#byHandle = partitions;
+    for (const state of store.partitions()) this.#add(state);
+  }
+
+  #add(state: PartitionState): void {
+    const { handle, index, leaderEpoch, logStart, localDurableOffset } = state;
+    const topicId = state.topic as TopicId;
+    const partition = new Partition({ handle, topicId, index, leaderEpoch, logStart, highWatermark: localDurableOffset });
+    this.#byHandle.set(handle, partition);
+    this.#byName.set(keyOf(topicId, index), partition);
+  }
+
+  /**
+   * Applies an assignment and calls `done` once it is durable, with a handle or a failure for each hosted partition, plus
+   * the partitions that could not be removed.
+   */
+  assign({ host, remove }: ShardAssignment, done: (results: readonly HostResult[]) => void): void {
+    const pending = new PendingAssignment(() => {
+      done([...host.map((name) => this.#resultFor(name, pending)), ...pending.unremoved]);
+    });
+    const isNew = ({ topicId, partition }: PartitionName) => !this.#byName.has(keyOf(topicId, partition));
+    const fresh = host.filter(isNew);
+    const known = host.filter((hosted) => !isNew(hosted));
+    for (const hosted of known) this.#change(hosted, pending);
+    if (fresh.length > 0) this.#create(fresh, pending);
+    for (const name of remove) this.#remove(name, pending);
+    pending.end();
+  }
+
+  #resultFor({ topicId, partition: index }: PartitionName, { failures }: PendingAssignment): HostResult {
+    const partition = this.#byName.get(keyOf(topicId, index));
+    const name = { topicId, partition: index };
+    const failure = failures.get(keyOf(topicId, index));
+    if (partition === undefined) return { ...name, failure: failure ?? { error: 'storage-failed' } };
+    const { handle } = partition;
+    // A damaged partition would read as empty, and consumers at a later offset would start over.
+    if (this.#store.partition(handle)?.isDamaged === true) return { ...name, failure: damaged(index) };
+    return failure === undefined ? { ...name, handle } : { ...name, handle, failure };
+  }
+
+  #create(hosted: readonly HostedPartition[], pending: PendingAssignment): void {
+    const requestId = this.#requestIds.next();
+    pending.expect(hosted.length);
+    this.#creations.set(requestId, { pending, remaining: hosted.length });
+    const created = this.#store.createPartitions(
+      requestId,
+      hosted.map(({ topicId, partition, leaderEpoch, settings }) => {
+        return { topic: topicId, index: partition, leaderEpoch, config: settings };
+      }),
+    );
+    if (!created.ok) {
+      for (const _ of hosted) this.#ended(requestId);
+      return;
+    }
+    for (const handle of created.value) {
+      const state = this.#store.partition(handle);
+      assert(state !== undefined, `partition ${handle} was just created`);
+      this.#add(state);
+    }
+  }
+
+  #change({ topicId, partition: index, leaderEpoch, settings }: HostedPartition, pending: PendingAssignment): void {
+    const partition = this.#byName.get(keyOf(topicId, index));
+    assert(partition !== undefined, 'the partition is known');
+    const { handle } = partition;
+    const leadFailure = leaderEpoch > partition.leaderEpoch ? this.#store.lead(handle, leaderEpoch) : undefined;
+    const failure = leadFailure ?? this.#store.configure(handle, settings);
+    if (failure !== undefined) {
+      pending.failures.set(keyOf(topicId, index), { error: 'storage-failed', message: failure.message });
+      return;
+    }
+    partition.leaderEpoch = Math.max(leaderEpoch, partition.leaderEpoch);
+    if (this.#store.partition(handle)?.durability !== settings.durability) {
+      this.#operate(partition, settings.durability, pending);
+    }
+  }
+
+  #remove({ topicId, partition: index }: PartitionName, pending: PendingAssignment): void {
+    const partition = this.#byName.get(keyOf(topicId, index));
+    // Recovery has already applied the deletion.
+    if (partition === undefined) return;
+    this.#byName.delete(keyOf(topicId, index));
+    this.#byHandle.delete(partition.handle);
+    pending.expect(1);
+    this.#removals.start(partition, (failure) => {
+      if (failure !== undefined) pending.unremoved.push({ topicId, partition: index, isRemoval: true, failure });
+      pending.end();
+    });
+  }
+
+  #operate({ handle, topicId, index }: Partition, operation: 'fsync' | 'replicated', pending: PendingAssignment): void {
+    pending.expect(1);
+    this.#operations.start(handle, operation, 0, (failure) => {
+      if (failure !== undefined) pending.failures.set(keyOf(topicId, index), failureOfStore(failure));
+      pending.end();
+    });
+  }
+
+  done(requestId: number): void {
+    if (!this.#removals.ended(requestId) && !this.#operations.ended(requestId)) this.#ended(requestId);
+  }
+
+  failed(handle: number, requestId: number, failure: StoreFailure): void {
+    if (this.#removals.ended(requestId, failure) || this.#operations.ended(requestId, failure)) return;
+    const partition = this.#byHandle.get(handle);
+    if (partition !== undefined) {
+      const reported = this.#onCreateFailed(partition, failureOfStore(failure));
+      this.#creations.get(requestId)?.pending.failures.set(keyOf(partition.topicId, partition.index), reported);
+    }
+    this.#ended(requestId);
+  }
+
+  /**
+   * Forgets a partition whose creation failed, as the log has. Whatever the cause, creation is retried until it succeeds.
+   * Producers to other partitions are unaffected until one of their own appends runs out of space.
+   */
+  #onCreateFailed({ topicId, index, handle }: Partition, failure: Failure): Failure {
+    this.#byName.delete(keyOf(topicId, index));
+    this.#byHandle.delete(handle);
+    const isFull = failure.error === 'disk-full';
+    const what = isFull ? 'has no disk space for its files' : 'could not be created';
+    const advice = isFull
+      ? 'it will be served once space is available: free disk space or shorten retention'
+      : 'the node keeps retrying';
+    return { ...failure, retry: 'later', message: `partition ${index} of the topic ${what} (${failure.message}): ${advice}` };
+  }
+
+  #ended(requestId: number): void {
+    const creation = this.#creations.get(requestId);
+    assert(creation !== undefined, `creation ${requestId} ended more often than it was started`);
+    creation.remaining -= 1;
+    if (creation.remaining === 0) this.#creations.delete(requestId);
+    creation.pending.end();
+  }
+}

@@ -1,0 +1,88 @@
+import { type Counter, type Gauge, type Histogram, type MetricsBuffer, MetricsWriter } from '../metrics/buffer.js';
+import type { LogStore, TopicUsage } from '../native/log.js';
+import { shardMetrics } from './metrics.js';
+
+const counted = [
+  'turns',
+  'appendedBatches',
+  'appendedSize',
+  'commits',
+  'commitTime',
+  'journalSize',
+  'journalEntries',
+  'segmentWrites',
+  'segmentSize',
+  'stagedSize',
+  'checkpoints',
+  'fileSyncs',
+  'readAheadSize',
+  'systemCalls',
+  'crossings',
+  'takenSize',
+] as const satisfies readonly (keyof typeof shardMetrics)[];
+
+const gauges = [
+  'partitions',
+  'commitBusy',
+  'journalUsed',
+  'dataSize',
+  'segments',
+  'unremoved',
+  'isFenced',
+] as const satisfies readonly (keyof typeof shardMetrics)[];
+
+/** Copies the log's counters into the shard's metrics buffer. Sampling scans every partition, so it runs only periodically. */
+export class MetricsSampler {
+  readonly #store: LogStore;
+  readonly #counters: readonly (readonly [(typeof counted)[number], Counter])[];
+  readonly #gauges: Readonly<Record<(typeof gauges)[number], Gauge>>;
+  readonly #commitLatency: Histogram;
+  #usage: readonly TopicUsage[] = [];
+  #lastSample = { atMs: 0, commitTime: 0 };
+
+  constructor(store: LogStore, buffer: MetricsBuffer) {
+    const writer = new MetricsWriter(buffer);
+    this.#store = store;
+    this.#counters = counted.map((name) => [name, writer.counter(name)]);
+    const bound = gauges.map((name) => [name, writer.gauge(name)]);
+    this.#gauges = Object.fromEntries(bound) as Record<(typeof gauges)[number], Gauge>;
+    this.#commitLatency = writer.histogram('commitLatency');
+    store.timeJournalWrites(shardMetrics.commitLatency.bounds);
+  }
+
+  /** Disk usage by topic, as of the last sample. */
+  get usage(): readonly TopicUsage[] {
+    return this.#usage;
+  }
+
+  setOffline(): void {
+    this.#gauges.isFenced.set(1);
+  }
+
+  /** Sets the number of deleted partitions whose files still exist. */
+  setUnremovedCount(count: number): void {
+    this.#gauges.unremoved.set(count);
+  }
+
+  sample(nowMs: number): void {
+    const counters = this.#store.counters();
+    this.#setCommitBusy(nowMs, counters.commitTime);
+    for (const [name, counter] of this.#counters) counter.add(counters[name] - counter.value);
+    this.#commitLatency.add(this.#store.takeJournalWriteTimes());
+    this.#gauges.journalUsed.set(counters.journalUsed);
+    this.#usage = this.#store.topics();
+    this.#gauges.partitions.set(sumOf(this.#usage, ({ partitionsCount }) => partitionsCount));
+    this.#gauges.dataSize.set(sumOf(this.#usage, ({ size }) => size));
+    this.#gauges.segments.set(sumOf(this.#usage, ({ segmentsCount }) => segmentsCount));
+  }
+
+  #setCommitBusy(atMs: number, commitTime: number): void {
+    const { atMs: beforeMs, commitTime: before } = this.#lastSample;
+    if (atMs > beforeMs) this.#gauges.commitBusy.set(((commitTime - before) * 1000) / (atMs - beforeMs));
+    this.#lastSample = { atMs, commitTime };
+  }
+}
+
+function sumOf(usage: readonly TopicUsage[], of: (usage: TopicUsage) => number): number {
+  return usage.reduce((sum, each) => sum + of(each), 0);
+}

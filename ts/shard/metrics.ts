@@ -1,0 +1,46 @@
+import { counter, gauge, histogram, latencyBounds } from '../metrics/definitions.js';
+
+/** A shard's metrics. The log counts most of them itself, and they are copied here periodically for /metrics. */
+export const shardMetrics = {
+  turns: counter('shard_turns', 'none', 'Ticks of the shard: one per wake-up, plus more while work remains.'),
+  appendedBatches: counter('shard_appended_batches', 'none', 'Batches appended and acknowledged.'),
+  appendedSize: counter('shard_appended', 'bytes', 'Bytes of batches appended and acknowledged.'),
+  commits: counter('shard_commits', 'none', 'Journal writes (group commits), each one synced write.'),
+  commitTime: counter('shard_commit_time', 'seconds', 'Time during which at least one journal write was in flight.'),
+  commitBusy: gauge(
+    'shard_commit_busy',
+    'ratio',
+    'Fraction of the last few seconds during which at least one journal write was in flight.',
+  ),
+  commitLatency: histogram(
+    'shard_commit_latency',
+    'seconds',
+    'Latency of journal writes from submission to acknowledgement: the minimum that a producer waits.',
+    latencyBounds,
+  ),
+  journalUsed: gauge(
+    'shard_journal_used',
+    'ratio',
+    'Fraction of the journal in use, sampled every few seconds. 1 means that a write is waiting for space.',
+  ),
+  journalSize: counter('shard_journal_written', 'bytes', 'Bytes written to the journal.'),
+  journalEntries: counter('shard_journal_entries', 'none', 'Journal entries written, for batches and partition operations.'),
+  segmentWrites: counter('shard_segment_writes', 'none', 'Writes to segment files.'),
+  segmentSize: counter('shard_segment_written', 'bytes', 'Bytes written to segment files.'),
+  stagedSize: counter('shard_segment_staged', 'bytes', 'Segment bytes copied into aligned bounce buffers for direct I/O.'),
+  checkpoints: counter('shard_checkpoints', 'none', 'Checkpoints, each of which syncs segments and frees journal space.'),
+  fileSyncs: counter('shard_file_syncs', 'none', 'Syncs of segment files and directories.'),
+  readAheadSize: counter('shard_read_ahead', 'bytes', 'Segment bytes prefetched and verified by read-ahead.'),
+  systemCalls: counter('shard_system_calls', 'none', 'System calls made by the log.'),
+  crossings: counter('shard_crossings', 'none', 'N-API calls from JavaScript into the log.'),
+  takenSize: counter('shard_read_copied', 'bytes', 'Bytes read from segment files and copied into response buffers.'),
+  partitions: gauge('shard_partitions', 'none', 'Partitions led by this shard.'),
+  dataSize: gauge('shard_data', 'bytes', 'Total size of all segments.'),
+  segments: gauge('shard_segments', 'none', 'Number of segment files.'),
+  unremoved: gauge('shard_unremoved_partitions', 'none', 'Partitions of deleted topics whose files could not be removed.'),
+  isFenced: gauge(
+    'shard_fenced',
+    'none',
+    '1 if the log directory is offline after a disk failure and acknowledges no more writes.',
+  ),
+} as const;
