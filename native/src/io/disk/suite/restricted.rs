@@ -16,7 +16,7 @@ fn uring_runs_without_memory_to_lock() {
         assert!(UringIo::new().is_ok());
         return;
     }
-    let this = "io::disk::suite::restricted::    }";
+    let this = "io::disk::suite::restricted::uring_runs_without_memory_to_lock";
     assert_eq!(run_again::without_locked_memory(&[this, "--exact"]), 1);
 }
 
