@@ -3,12 +3,7 @@ import { configDefaults, defineConfig } from 'vitest/config';
 
 export default defineConfig({
   test: {
-    include: [
-      'ts/**/*.test.ts',
-      'test/**/*.test.ts',
-      'bench/*.test.ts',
-      'bench/{counts,servers,html,kafka,peers,soak}/*.test.ts',
-    ],
+    include: ['ts/**/*.test.ts', 'test/**/*.test.ts', 'bench/{counts,harness,load,peers,report,scenarios,soak}/**/*.test.ts'],
     // Stages of their own: they need a browser, a Python or a namespace, see vitest.browser.config.ts and its likes.
     exclude: [
       ...configDefaults.exclude,

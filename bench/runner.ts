@@ -2,22 +2,22 @@
 // prints the results.
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { withinBudget } from './budget.js';
-import { killChild, runChild } from './child.js';
-import { checkCounters } from './counter-check.js';
-import { readDurations } from './durations.js';
-import { isFailure } from './gate.js';
-import { describeMachine, startSession } from './machine.js';
-import { type BenchPaths, measureAll, percentOf } from './measuring.js';
-import { help, type Options, parseOptions } from './options.js';
-import { type PlannedCase, planCases } from './plan.js';
-import { tableOf } from './report.js';
-import { type Measured, resultsOf } from './results.js';
-import { createValidator, writeResults } from './results-file.js';
+import { withinBudget } from './harness/budget.js';
+import { killChild, runChild } from './harness/child.js';
+import { checkCounters } from './harness/counter-check.js';
+import { readDurations } from './harness/durations.js';
+import { isFailure } from './harness/gate.js';
+import { describeMachine, startSession } from './harness/machine.js';
+import { type BenchPaths, measureAll, percentOf } from './harness/measuring.js';
+import { help, type Options, parseOptions } from './harness/options.js';
+import { type PlannedCase, planCases } from './harness/plan.js';
+import { openScratch, removeScratch } from './harness/scratch.js';
+import { type Measured, resultsOf } from './report/results.js';
+import { createValidator, writeResults } from './report/results-file.js';
+import { baselineOf, type ResultStore, subcommands, writePage } from './report/subcommands.js';
+import { tableOf } from './report/table.js';
 import { scenarios } from './scenarios/table.js';
-import { openScratch, removeScratch } from './scratch.js';
 import { soakCase } from './soak/run.js';
-import { baselineOf, type ResultStore, subcommands, writePage } from './subcommands.js';
 
 // The compiled file is two directories below the repository root.
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -36,7 +36,7 @@ const paths: BenchPaths = {
 const store: ResultStore = {
   latest: join(root, 'bench/results/latest.json'),
   baselines: join(root, 'bench/baselines'),
-  check: createValidator(join(root, 'bench/results.schema.json')),
+  check: createValidator(join(root, 'bench/report/results.schema.json')),
 };
 const buildSecondsMax = 1_200;
 

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { sleep } from '../scenario.js';
+import { sleep } from '../harness/scenario.js';
 
 /**
  * Totals since a thread started: event loop iterations, bytes allocated on the JavaScript heap, and the allocator calls and

@@ -1,8 +1,8 @@
-import { batchOf } from '../batches.js';
-import { KafkaConnection } from '../kafka/connection.js';
-import { createTopic as createKafkaTopic } from '../kafka/topics.js';
-import { createTopic, type Durability, type MillraceNode } from '../node.js';
-import { BatchWriter, fetchApi, produce, sdk } from '../product.js';
+import { createTopic, type Durability, type MillraceNode } from '../harness/node.js';
+import { BatchWriter, fetchApi, produce, sdk } from '../harness/product.js';
+import { batchOf } from '../load/batches.js';
+import { KafkaConnection } from '../load/kafka/connection.js';
+import { createTopic as createKafkaTopic } from '../load/kafka/topics.js';
 
 /** A workload sends each request only after the previous response, so its counts do not depend on speed. */
 export interface Workload {

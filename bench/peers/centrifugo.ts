@@ -1,7 +1,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Server, startServer } from '../child-server.js';
-import { sleep } from '../scenario.js';
+import { type Server, startServer } from '../harness/child-server.js';
+import { sleep } from '../harness/scenario.js';
 import { buildGoProgram } from './go-module.js';
 import { freePort } from './kafka.js';
 import { isAvailable, type Peer } from './outcome.js';

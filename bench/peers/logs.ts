@@ -1,11 +1,11 @@
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
-import { LoadGenerator, type MeteredRun, meterWriteRun } from '../load.js';
-import type { Numbers } from '../measurement.js';
-import type { ScenarioContext } from '../scenario.js';
-import { perRun } from '../statistics.js';
-import { serverSeconds, usageNumbers } from '../usage.js';
-import { type LoadOptions, type LoadSpec, natsWire, redisWire } from '../wires.js';
+import type { Numbers } from '../harness/measurement.js';
+import { serverSeconds, usageNumbers } from '../harness/meters/usage.js';
+import type { ScenarioContext } from '../harness/scenario.js';
+import { perRun } from '../harness/statistics.js';
+import { LoadGenerator, type MeteredRun, meterWriteRun } from '../load/generator.js';
+import { type LoadOptions, type LoadSpec, natsWire, redisWire } from '../load/wires.js';
 import { natsVersion, startNats, stream } from './nats.js';
 import { isAvailable, type Peer } from './outcome.js';
 import { startRedis } from './redis.js';

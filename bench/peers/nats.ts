@@ -2,7 +2,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { type Server, startServer } from '../child-server.js';
+import { type Server, startServer } from '../harness/child-server.js';
 import { buildGoProgram } from './go-module.js';
 import { isAvailable, type Peer } from './outcome.js';
 

@@ -1,5 +1,5 @@
-import type { Server } from '../child-server.js';
-import { centrifugoWire, type LoadOptions, type LoadSpec, natsWire } from '../wires.js';
+import type { Server } from '../harness/child-server.js';
+import { centrifugoWire, type LoadOptions, type LoadSpec, natsWire } from '../load/wires.js';
 import { centrifugoVersion, startCentrifugo } from './centrifugo.js';
 import { natsVersion, startNats } from './nats.js';
 import type { Peer } from './outcome.js';

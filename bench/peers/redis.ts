@@ -1,6 +1,6 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Server, startServer } from '../child-server.js';
+import { type Server, startServer } from '../harness/child-server.js';
 import { type CondaPackage, condaProgram } from './conda.js';
 import { freePort } from './kafka.js';
 import { isAvailable, type Peer } from './outcome.js';

@@ -1,5 +1,5 @@
 import { fileURLToPath } from 'node:url';
-import { type Server, startServer } from '../child-server.js';
+import { type Server, startServer } from '../harness/child-server.js';
 
 export interface UwsServer extends Server {
   readonly port: number;

@@ -3,16 +3,16 @@
 // node dist/bench/scenarios/beside-idle.js --directory DIR --case "10000 partitions" --native PROGRAM [--quick]
 // ```
 import { join } from 'node:path';
-import { batchOf } from '../batches.js';
-import { Groups } from '../kafka/groups.js';
-import { createTopic } from '../kafka/topics.js';
-import { unsynced } from '../kafka/variant.js';
-import { LoadGenerator, type MeteredRun } from '../load.js';
-import { guarantees, type MillraceNode, startMillrace } from '../node.js';
-import { cpuMicrosecondsPerRequest, requestNumbers, sendRequests } from '../request-cost.js';
-import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../scenario.js';
-import { interleave, ratiosPerRun } from '../statistics.js';
-import { kafkaProduceWire, millraceWire } from '../wires.js';
+import { guarantees, type MillraceNode, startMillrace } from '../harness/node.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
+import { interleave, ratiosPerRun } from '../harness/statistics.js';
+import { batchOf } from '../load/batches.js';
+import { LoadGenerator, type MeteredRun } from '../load/generator.js';
+import { Groups } from '../load/kafka/groups.js';
+import { createTopic } from '../load/kafka/topics.js';
+import { unsynced } from '../load/kafka/variant.js';
+import { cpuMicrosecondsPerRequest, requestNumbers, sendRequests } from '../load/request-cost.js';
+import { kafkaProduceWire, millraceWire } from '../load/wires.js';
 
 const busyTopic = 'busy';
 const idleTopic = 'idle';

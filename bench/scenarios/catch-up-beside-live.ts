@@ -4,7 +4,10 @@
 // node dist/bench/scenarios/catch-up-beside-live.js --directory DIR --case WebSocket --native PROGRAM [--quick]
 // ```
 import { join } from 'node:path';
-import { fullBatch } from '../batches.js';
+import { createTopic, guarantees, startMillrace } from '../harness/node.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
+import { perRun } from '../harness/statistics.js';
+import { fullBatch } from '../load/batches.js';
 import {
   type ConcurrentReadResult,
   LoadGenerator,
@@ -13,11 +16,8 @@ import {
   meterRun,
   pacedNumbers,
   readConcurrently,
-} from '../load.js';
-import { createTopic, guarantees, startMillrace } from '../node.js';
-import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../scenario.js';
-import { perRun } from '../statistics.js';
-import { kafkaReadWire, type LoadSpec, millraceProduceWire, millraceReadWire, millraceWire } from '../wires.js';
+} from '../load/generator.js';
+import { kafkaReadWire, type LoadSpec, millraceProduceWire, millraceReadWire, millraceWire } from '../load/wires.js';
 
 const topic = 'old-and-new';
 const recordSize = 100;

@@ -4,8 +4,12 @@
 // node dist/bench/scenarios/catch-up-beside-producer.js --directory DIR --case "Kafka protocol" --native PROGRAM --cache DIR [--quick]
 // ```
 
-import { fullBatch } from '../batches.js';
-import { meterUntilFlushed } from '../kafka/variant.js';
+import type { Numbers } from '../harness/measurement.js';
+import { usageNumbers } from '../harness/meters/usage.js';
+import { guarantees } from '../harness/node.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
+import { interleave, perRun } from '../harness/statistics.js';
+import { fullBatch } from '../load/batches.js';
 import {
   type ConcurrentReadResult,
   LoadGenerator,
@@ -16,16 +20,12 @@ import {
   type ReadResult,
   readConcurrently,
   readOnce,
-} from '../load.js';
-import type { Numbers } from '../measurement.js';
-import { guarantees } from '../node.js';
+} from '../load/generator.js';
+import { meterUntilFlushed } from '../load/kafka/variant.js';
+import { type ServerUnderTest, startKafkaServers, webSocketServer } from '../load/servers/servers.js';
+import { defaultShape } from '../load/servers/shapes.js';
+import { warmUp } from '../load/servers/warm-up.js';
 import { isAvailable } from '../peers/outcome.js';
-import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../scenario.js';
-import { type ServerUnderTest, startKafkaServers, webSocketServer } from '../servers/servers.js';
-import { defaultShape } from '../servers/shapes.js';
-import { warmUp } from '../servers/warm-up.js';
-import { interleave, perRun } from '../statistics.js';
-import { usageNumbers } from '../usage.js';
 
 const topic = 'old-and-new';
 const { batch } = fullBatch(defaultShape.batchSize, defaultShape.recordSize);

@@ -4,22 +4,22 @@
 // ```
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { batchOf } from '../batches.js';
-import type { Server } from '../child-server.js';
-import { produceDurably, startToAck } from '../first-ack.js';
-import { secondsToAck } from '../kafka/first-ack.js';
-import { LoadGenerator } from '../load.js';
-import type { Numbers } from '../measurement.js';
-import { guarantees, startMillrace } from '../node.js';
+import type { Server } from '../harness/child-server.js';
+import type { Numbers } from '../harness/measurement.js';
+import { meter, usageSinceStart } from '../harness/meters/processes.js';
+import { type ResourceUsage, usageNumbers } from '../harness/meters/usage.js';
+import { guarantees, startMillrace } from '../harness/node.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../harness/scenario.js';
+import { interleave, perRun } from '../harness/statistics.js';
+import { batchOf } from '../load/batches.js';
+import { produceDurably, startToAck } from '../load/first-ack.js';
+import { LoadGenerator } from '../load/generator.js';
+import { secondsToAck } from '../load/kafka/first-ack.js';
+import { kafkaProduceWire, type LoadSpec, natsWire } from '../load/wires.js';
 import { startKafka } from '../peers/kafka.js';
 import { startNats, storeOne, stream } from '../peers/nats.js';
 import { isAvailable, type Peer } from '../peers/outcome.js';
 import { startUws } from '../peers/uws.js';
-import { meter, usageSinceStart } from '../processes.js';
-import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../scenario.js';
-import { interleave, perRun } from '../statistics.js';
-import { type ResourceUsage, usageNumbers } from '../usage.js';
-import { kafkaProduceWire, type LoadSpec, natsWire } from '../wires.js';
 
 const idleMs = 1000;
 const recordsCount = 50_000;

@@ -4,19 +4,19 @@
 // node dist/bench/scenarios/connection-storm.js --directory DIR --case 5000 --native PROGRAM [--quick]
 // ```
 import { join } from 'node:path';
-import * as topics from '../kafka/topics.js';
-import { unsynced } from '../kafka/variant.js';
-import { LoadGenerator, type LoadRun } from '../load.js';
-import type { Fields } from '../measurement.js';
-import { createTopic, startMillrace } from '../node.js';
+import type { Fields } from '../harness/measurement.js';
+import { cpuSecondsOf, meter } from '../harness/meters/processes.js';
+import { type ResourceUsage, usageNumbers } from '../harness/meters/usage.js';
+import { createTopic, startMillrace } from '../harness/node.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../harness/scenario.js';
+import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
+import { LoadGenerator, type LoadRun } from '../load/generator.js';
+import * as topics from '../load/kafka/topics.js';
+import { unsynced } from '../load/kafka/variant.js';
+import { kafkaBootstrapWire, type LoadOptions, type LoadSpec, millraceWire, uwsWire } from '../load/wires.js';
 import { startKafka } from '../peers/kafka.js';
 import { isAvailable, type Peer } from '../peers/outcome.js';
 import { startUws } from '../peers/uws.js';
-import { cpuSecondsOf, meter } from '../processes.js';
-import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../scenario.js';
-import { interleave, perRun, ratiosPerRun } from '../statistics.js';
-import { type ResourceUsage, usageNumbers } from '../usage.js';
-import { kafkaBootstrapWire, type LoadOptions, type LoadSpec, millraceWire, uwsWire } from '../wires.js';
 
 const topic = 'storm';
 const recordSize = 100;

@@ -5,20 +5,20 @@
 // ```
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { fullBatch } from '../batches.js';
-import { startToAck } from '../first-ack.js';
-import { secondsToAck } from '../kafka/first-ack.js';
-import { createTopic } from '../kafka/topics.js';
-import { synced } from '../kafka/variant.js';
-import { LoadGenerator } from '../load.js';
-import type { Numbers } from '../measurement.js';
-import { guarantees } from '../node.js';
+import type { Numbers } from '../harness/measurement.js';
+import { meter, usageSinceStart } from '../harness/meters/processes.js';
+import { type ResourceUsage, usageNumbers } from '../harness/meters/usage.js';
+import { guarantees } from '../harness/node.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../harness/scenario.js';
+import { fullBatch } from '../load/batches.js';
+import { startToAck } from '../load/first-ack.js';
+import { LoadGenerator } from '../load/generator.js';
+import { secondsToAck } from '../load/kafka/first-ack.js';
+import { createTopic } from '../load/kafka/topics.js';
+import { synced } from '../load/kafka/variant.js';
+import { kafkaProduceWire, type LoadSpec, millraceProduceWire } from '../load/wires.js';
 import { type KafkaBroker, startKafka } from '../peers/kafka.js';
 import { isAvailable } from '../peers/outcome.js';
-import { meter, usageSinceStart } from '../processes.js';
-import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../scenario.js';
-import { type ResourceUsage, usageNumbers } from '../usage.js';
-import { kafkaProduceWire, type LoadSpec, millraceProduceWire } from '../wires.js';
 
 const topic = 'before';
 const partitions = 8;

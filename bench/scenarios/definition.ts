@@ -1,6 +1,6 @@
 // Types and helpers for defining benchmark scenarios: their cases, targets and reported metrics.
 
-import type { Spinners } from '../measurement.js';
+import type { Spinners } from '../harness/measurement.js';
 
 /** A bound that a metric must meet. A ratio target is exact. An absolute target has twofold slack, because machines vary. */
 export interface Target {

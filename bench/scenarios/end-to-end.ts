@@ -5,18 +5,18 @@
 // ```
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { batchOf } from '../batches.js';
-import { hostPauseNumbers, retryOnHostPause, type WithHostPauses } from '../host-pauses.js';
-import { LoadGenerator, type LoadRun, latenciesOf, type MeteredRun, meterRun, pacedNumbers } from '../load.js';
-import type { Fields, Numbers } from '../measurement.js';
-import { createTopic, type Durability, guarantees, type MillraceNode, startMillrace, syncMethod } from '../node.js';
+import type { Fields, Numbers } from '../harness/measurement.js';
+import { hostPauseNumbers, retryOnHostPause, type WithHostPauses } from '../harness/meters/host-pauses.js';
+import { createTopic, type Durability, guarantees, type MillraceNode, startMillrace, syncMethod } from '../harness/node.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
+import { inEachMode } from '../harness/spinners.js';
+import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
+import { batchOf } from '../load/batches.js';
+import { LoadGenerator, type LoadRun, latenciesOf, type MeteredRun, meterRun, pacedNumbers } from '../load/generator.js';
+import { type LoadSpec, millraceWire, natsWire, uwsWire } from '../load/wires.js';
 import { natsVersion, startNats, stream } from '../peers/nats.js';
 import { isAvailable, type Peer } from '../peers/outcome.js';
 import { startUws } from '../peers/uws.js';
-import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../scenario.js';
-import { inEachMode } from '../spinners.js';
-import { interleave, perRun, ratiosPerRun } from '../statistics.js';
-import { type LoadSpec, millraceWire, natsWire, uwsWire } from '../wires.js';
 
 const ratesScenario = 'end-to-end-rates';
 const topic = 'latency';

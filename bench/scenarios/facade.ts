@@ -6,8 +6,8 @@
 import { existsSync } from 'node:fs';
 import type { LogEvents, LogStore as Store, StoreCounters } from '../../ts/native/log.js';
 import type { RingWriter as Writer } from '../../ts/ring/writer.js';
-import { markers } from '../counters.js';
-import { parseScenarioContext } from '../scenario.js';
+import { markers } from '../harness/counters.js';
+import { parseScenarioContext } from '../harness/scenario.js';
 
 // The compiled file is in dist/bench/scenarios. The modules under test are imported as types and loaded from dist at run time.
 const dist = new URL('../../', import.meta.url);

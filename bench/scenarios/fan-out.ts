@@ -4,17 +4,17 @@
 // node dist/bench/scenarios/fan-out.js --directory DIR --case "1000 at 50" --native PROGRAM [--quick]
 // ```
 import { join } from 'node:path';
-import { LoadGenerator, type LoadRun, latenciesOf, type MeteredRun, meterRun, pacedNumbers } from '../load.js';
-import type { Fields, Numbers } from '../measurement.js';
-import { copiedAt, createTopic, guarantees, metricOf, startMillrace, webSocketsOf } from '../node.js';
+import type { Fields, Numbers } from '../harness/measurement.js';
+import { systemCallsOf } from '../harness/meters/system-calls.js';
+import { copiedAt, createTopic, guarantees, metricOf, startMillrace, webSocketsOf } from '../harness/node.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../harness/scenario.js';
+import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
+import { LoadGenerator, type LoadRun, latenciesOf, type MeteredRun, meterRun, pacedNumbers } from '../load/generator.js';
+import { highestSustained, lowerUntilSustained } from '../load/sustained-rate.js';
+import { millraceWire, uwsWire } from '../load/wires.js';
 import { isAvailable, missingPeersOf, type Peer } from '../peers/outcome.js';
 import { type PubSubPeer, pubSubPeers, pubSubPeersDescription } from '../peers/pushers.js';
 import { startUws } from '../peers/uws.js';
-import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../scenario.js';
-import { interleave, perRun, ratiosPerRun } from '../statistics.js';
-import { highestSustained, lowerUntilSustained } from '../sustained-rate.js';
-import { systemCallsOf } from '../system-calls.js';
-import { millraceWire, uwsWire } from '../wires.js';
 
 const recordSize = 100;
 /** Total delivery rate for cases that name no rate, so that only the number of subscribers varies. */

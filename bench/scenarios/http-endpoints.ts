@@ -5,12 +5,12 @@
 import { join } from 'node:path';
 import { createHistogram } from 'node:perf_hooks';
 import autocannon, { type Client, type Options } from 'autocannon';
-import { createTopic, guarantees, startMillrace } from '../node.js';
+import { meter } from '../harness/meters/processes.js';
+import { type ResourceUsage, usageNumbers } from '../harness/meters/usage.js';
+import { createTopic, guarantees, startMillrace } from '../harness/node.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
+import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
 import { startUws } from '../peers/uws.js';
-import { meter } from '../processes.js';
-import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../scenario.js';
-import { interleave, perRun, ratiosPerRun } from '../statistics.js';
-import { type ResourceUsage, usageNumbers } from '../usage.js';
 
 const topic = 'asked';
 const connections = 32;

@@ -3,16 +3,16 @@
 // node dist/bench/scenarios/idle-subscribers.js --directory DIR --case 10000 --native PROGRAM [--quick]
 // ```
 import { join } from 'node:path';
-import { LoadGenerator } from '../load.js';
-import { createTopic, type MillraceNode, startMillrace } from '../node.js';
+import { cpuSecondsOf, meter, residentKibOf } from '../harness/meters/processes.js';
+import { type ResourceUsage, usageNumbers } from '../harness/meters/usage.js';
+import { createTopic, type MillraceNode, startMillrace } from '../harness/node.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../harness/scenario.js';
+import { interleave, perRun } from '../harness/statistics.js';
+import { LoadGenerator } from '../load/generator.js';
+import { type LoadSpec, millraceWire, uwsWire } from '../load/wires.js';
 import { isAvailable, missingPeersOf, type Peer } from '../peers/outcome.js';
 import { type PubSubPeer, pubSubPeers, pubSubPeersDescription } from '../peers/pushers.js';
 import { startUws } from '../peers/uws.js';
-import { cpuSecondsOf, meter, residentKibOf } from '../processes.js';
-import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../scenario.js';
-import { interleave, perRun } from '../statistics.js';
-import { type ResourceUsage, usageNumbers } from '../usage.js';
-import { type LoadSpec, millraceWire, uwsWire } from '../wires.js';
 
 const topic = 'idle';
 const recordSize = 100;

@@ -3,10 +3,10 @@
 // node dist/bench/scenarios/idle-topics.js --directory DIR --case 1000 [--quick]
 // ```
 import { join } from 'node:path';
-import { createTopic } from '../kafka/topics.js';
-import { startMillrace } from '../node.js';
-import { meter, residentKibOf } from '../processes.js';
-import { parseScenarioContext, printMeasurement, runCountOf, sleep } from '../scenario.js';
+import { meter, residentKibOf } from '../harness/meters/processes.js';
+import { startMillrace } from '../harness/node.js';
+import { parseScenarioContext, printMeasurement, runCountOf, sleep } from '../harness/scenario.js';
+import { createTopic } from '../load/kafka/topics.js';
 
 /** Time for the background work of topic creation to finish. */
 const settleMs = 10_000;

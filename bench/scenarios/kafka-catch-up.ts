@@ -3,14 +3,14 @@
 // node dist/bench/scenarios/kafka-catch-up.js --directory DIR --case "page cache" --native PROGRAM [--quick]
 // ```
 import { join } from 'node:path';
-import { fullBatch } from '../batches.js';
-import { KafkaConnection } from '../kafka/connection.js';
-import { createTopic, type MillraceNode, metricOf, startMillrace } from '../node.js';
-import { meter } from '../processes.js';
-import { fetchApi, produce } from '../product.js';
-import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../scenario.js';
-import { interleave, perRun, ratiosPerRun } from '../statistics.js';
-import { type ResourceUsage, usageNumbers } from '../usage.js';
+import { meter } from '../harness/meters/processes.js';
+import { type ResourceUsage, usageNumbers } from '../harness/meters/usage.js';
+import { createTopic, type MillraceNode, metricOf, startMillrace } from '../harness/node.js';
+import { fetchApi, produce } from '../harness/product.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
+import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
+import { fullBatch } from '../load/batches.js';
+import { KafkaConnection } from '../load/kafka/connection.js';
 
 const topic = 'caught-up';
 const batchSize = 64 << 10;

@@ -4,19 +4,19 @@
 // node dist/bench/scenarios/kafka-consume.js --directory DIR --case "100 B" --cache DIR [--quick]
 // ```
 import { join } from 'node:path';
-import { freeSizeOf, untilFreed } from '../free-space.js';
-import { fetchedNumbers, readWorkCounters } from '../kafka/copies.js';
-import type { PersistentTool } from '../kafka/java.js';
-import { type PerfConsumed, perfConsume, perfProduce, startProducer, writePayloads } from '../kafka/perf-tools.js';
-import { createTopic, deleteTopic } from '../kafka/topics.js';
-import { type BrokerVariant, meterUntilFlushed, rateRatioUnlessBound, synced, unsynced } from '../kafka/variant.js';
-import type { Numbers } from '../measurement.js';
-import { guarantees, startMillrace } from '../node.js';
+import { freeSizeOf, untilFreed } from '../harness/free-space.js';
+import type { Numbers } from '../harness/measurement.js';
+import { type ResourceUsage, serverSeconds, usageNumbers } from '../harness/meters/usage.js';
+import { guarantees, startMillrace } from '../harness/node.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
+import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
+import { fetchedNumbers, readWorkCounters } from '../load/kafka/copies.js';
+import type { PersistentTool } from '../load/kafka/java.js';
+import { type PerfConsumed, perfConsume, perfProduce, startProducer, writePayloads } from '../load/kafka/perf-tools.js';
+import { createTopic, deleteTopic } from '../load/kafka/topics.js';
+import { type BrokerVariant, meterUntilFlushed, rateRatioUnlessBound, synced, unsynced } from '../load/kafka/variant.js';
 import { kafkaJars, startKafka } from '../peers/kafka.js';
 import { isAvailable } from '../peers/outcome.js';
-import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../scenario.js';
-import { interleave, perRun, ratiosPerRun } from '../statistics.js';
-import { type ResourceUsage, serverSeconds, usageNumbers } from '../usage.js';
 
 interface ConsumeRun extends ResourceUsage, Pick<PerfConsumed, 'megabytesPerSecond' | 'busiestThreadShare'> {
   readonly gigabytes: number;

@@ -4,17 +4,17 @@
 // node dist/bench/scenarios/kafka-end-to-end.js --directory DIR --case "1000 replicated" --native PROGRAM --cache DIR [--quick]
 // ```
 import { join } from 'node:path';
-import { hostPauseNumbers, retryOnHostPause, type WithHostPauses } from '../host-pauses.js';
-import { createTopic } from '../kafka/topics.js';
-import { type Broker, type BrokerVariant, synced, unsynced } from '../kafka/variant.js';
-import { LoadGenerator, latenciesOf, type MeteredRun, meterRun, pacedNumbers } from '../load.js';
-import type { Numbers } from '../measurement.js';
-import { guarantees, startMillrace, syncMethod } from '../node.js';
+import type { Numbers } from '../harness/measurement.js';
+import { hostPauseNumbers, retryOnHostPause, type WithHostPauses } from '../harness/meters/host-pauses.js';
+import { guarantees, startMillrace, syncMethod } from '../harness/node.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
+import { inEachMode } from '../harness/spinners.js';
+import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
+import { LoadGenerator, latenciesOf, type MeteredRun, meterRun, pacedNumbers } from '../load/generator.js';
+import { createTopic } from '../load/kafka/topics.js';
+import { type Broker, type BrokerVariant, synced, unsynced } from '../load/kafka/variant.js';
 import { startKafka } from '../peers/kafka.js';
 import { isAvailable } from '../peers/outcome.js';
-import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../scenario.js';
-import { inEachMode } from '../spinners.js';
-import { interleave, perRun, ratiosPerRun } from '../statistics.js';
 
 interface LoadedVariant extends BrokerVariant<WithHostPauses<MeteredRun>> {
   readonly load: LoadGenerator;

@@ -4,7 +4,20 @@
 // node dist/bench/scenarios/kafka-partitions.js --directory DIR --case 2000 --cache DIR [--quick]
 // ```
 import { join } from 'node:path';
-import { perfProduce, startProducer, writePayloads } from '../kafka/perf-tools.js';
+import type { Numbers } from '../harness/measurement.js';
+import { residentKibOf } from '../harness/meters/processes.js';
+import { guarantees, startMillrace, syncMethod } from '../harness/node.js';
+import {
+  parseScenarioContext,
+  printMeasurement,
+  printMissingDependency,
+  runCountOf,
+  type ScenarioContext,
+  sleep,
+} from '../harness/scenario.js';
+import { inEachMode } from '../harness/spinners.js';
+import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
+import { perfProduce, startProducer, writePayloads } from '../load/kafka/perf-tools.js';
 import {
   cpuPerMillion,
   measureProduce,
@@ -14,24 +27,11 @@ import {
   rate,
   roundRobinProperties,
   warmUp,
-} from '../kafka/produce-runs.js';
-import { type Creation, createTopic, deleteTopic, recordCounts } from '../kafka/topics.js';
-import { synced } from '../kafka/variant.js';
-import type { Numbers } from '../measurement.js';
-import { guarantees, startMillrace, syncMethod } from '../node.js';
+} from '../load/kafka/produce-runs.js';
+import { type Creation, createTopic, deleteTopic, recordCounts } from '../load/kafka/topics.js';
+import { synced } from '../load/kafka/variant.js';
 import { kafkaJars, startKafka } from '../peers/kafka.js';
 import { isAvailable } from '../peers/outcome.js';
-import { residentKibOf } from '../processes.js';
-import {
-  parseScenarioContext,
-  printMeasurement,
-  printMissingDependency,
-  runCountOf,
-  type ScenarioContext,
-  sleep,
-} from '../scenario.js';
-import { inEachMode } from '../spinners.js';
-import { interleave, perRun, ratiosPerRun } from '../statistics.js';
 
 const recordSize = 100;
 /** Time for a broker's background work after its response: removing files and releasing memory. */

@@ -4,9 +4,21 @@
 // node dist/bench/scenarios/kafka-produce.js --directory DIR --case "100 B" --cache DIR [--quick]
 // ```
 import { join } from 'node:path';
-import { freeSizeOf } from '../free-space.js';
-import { producedNumbers, readWorkCounters } from '../kafka/copies.js';
-import { startProducer, writePayloads } from '../kafka/perf-tools.js';
+import { freeSizeOf } from '../harness/free-space.js';
+import type { Numbers } from '../harness/measurement.js';
+import { guarantees, startMillrace, syncMethod } from '../harness/node.js';
+import { CacheFiller, emptyPageCache } from '../harness/page-cache.js';
+import {
+  parseScenarioContext,
+  printMeasurement,
+  printMissingDependency,
+  runCountOf,
+  type ScenarioContext,
+} from '../harness/scenario.js';
+import { inEachMode } from '../harness/spinners.js';
+import { ratiosPerRun } from '../harness/statistics.js';
+import { producedNumbers, readWorkCounters } from '../load/kafka/copies.js';
+import { startProducer, writePayloads } from '../load/kafka/perf-tools.js';
 import {
   cpuPerMillion,
   measureProduce,
@@ -16,17 +28,11 @@ import {
   processPerMillion,
   rate,
   warmUp,
-} from '../kafka/produce-runs.js';
-import { rateRatioUnlessBound, synced, unsynced } from '../kafka/variant.js';
-import type { Numbers } from '../measurement.js';
-import { guarantees, startMillrace, syncMethod } from '../node.js';
-import { CacheFiller, emptyPageCache } from '../page-cache.js';
+} from '../load/kafka/produce-runs.js';
+import { rateRatioUnlessBound, synced, unsynced } from '../load/kafka/variant.js';
 import { kafkaJars, startKafka } from '../peers/kafka.js';
 import { noOtherLogs, type OtherLogs, startOtherLogs } from '../peers/logs.js';
 import { isAvailable } from '../peers/outcome.js';
-import { parseScenarioContext, printMeasurement, printMissingDependency, runCountOf, type ScenarioContext } from '../scenario.js';
-import { inEachMode } from '../spinners.js';
-import { ratiosPerRun } from '../statistics.js';
 
 const quickFillSize = 1 << 30;
 const quickFirstSize = 16 << 20;

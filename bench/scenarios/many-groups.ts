@@ -3,19 +3,19 @@
 // node dist/bench/scenarios/many-groups.js --directory DIR --case 1000 --native PROGRAM --cache DIR [--quick]
 // ```
 import { join } from 'node:path';
-import { Groups } from '../kafka/groups.js';
-import { createTopic } from '../kafka/topics.js';
-import { type Broker, type BrokerVariant, meterUntilFlushed, unsynced } from '../kafka/variant.js';
-import type { Numbers } from '../measurement.js';
-import { guarantees, startMillrace, syncMethod } from '../node.js';
+import type { Numbers } from '../harness/measurement.js';
+import { meter, residentKibOf } from '../harness/meters/processes.js';
+import { type ResourceUsage, serverSeconds, usageNumbers } from '../harness/meters/usage.js';
+import { guarantees, startMillrace, syncMethod } from '../harness/node.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
+import { inEachMode } from '../harness/spinners.js';
+import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
+import { Groups } from '../load/kafka/groups.js';
+import { createTopic } from '../load/kafka/topics.js';
+import { type Broker, type BrokerVariant, meterUntilFlushed, unsynced } from '../load/kafka/variant.js';
+import { untilCompiled } from '../load/servers/warm-up.js';
 import { startKafka } from '../peers/kafka.js';
 import { isAvailable } from '../peers/outcome.js';
-import { meter, residentKibOf } from '../processes.js';
-import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../scenario.js';
-import { untilCompiled } from '../servers/warm-up.js';
-import { inEachMode } from '../spinners.js';
-import { interleave, perRun, ratiosPerRun } from '../statistics.js';
-import { type ResourceUsage, serverSeconds, usageNumbers } from '../usage.js';
 
 const topic = 'read-by-many';
 const connections = 8;

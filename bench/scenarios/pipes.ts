@@ -8,18 +8,18 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { defaultEnvironment } from '../child-server.js';
-import type { Numbers } from '../measurement.js';
-import { guarantees, startMillrace } from '../node.js';
+import { defaultEnvironment } from '../harness/child-server.js';
+import type { Numbers } from '../harness/measurement.js';
+import { meter } from '../harness/meters/processes.js';
+import { type ResourceUsage, usageNumbers } from '../harness/meters/usage.js';
+import { guarantees, startMillrace } from '../harness/node.js';
+import { millraceProgram } from '../harness/product.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
+import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
+import { untilCompiled } from '../load/servers/warm-up.js';
 import { startKafka } from '../peers/kafka.js';
 import { isAvailable } from '../peers/outcome.js';
 import { toolVersion } from '../peers/tool.js';
-import { meter } from '../processes.js';
-import { millraceProgram } from '../product.js';
-import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../scenario.js';
-import { untilCompiled } from '../servers/warm-up.js';
-import { interleave, perRun, ratiosPerRun } from '../statistics.js';
-import { type ResourceUsage, usageNumbers } from '../usage.js';
 
 const lines = 1_000_000;
 

@@ -1,5 +1,5 @@
-import type { Durability } from '../node.js';
-import { shapes } from '../servers/shapes.js';
+import type { Durability } from '../harness/node.js';
+import { shapes } from '../load/servers/shapes.js';
 import { atLeast, bothSpinnerModes, cases, otherLogs, type Remark, remark, type Scenario, systemCalls } from './definition.js';
 
 /** The remarks of every produce and read-back scenario, for Millrace and the variant `other`. */

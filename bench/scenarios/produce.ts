@@ -3,22 +3,23 @@
 // ```
 // node dist/bench/scenarios/produce.js --scenario websocket-produce --case "page cache" --directory DIR --native PROGRAM [--quick]
 // ```
-import { type CountedBatch, compressedBatch, fullBatch, keyedBatch } from '../batches.js';
-import { LoadGenerator, latenciesOf, type MeteredRun, meterWriteRun, type ReadResult, readOnce } from '../load.js';
-import type { Fields, Numbers } from '../measurement.js';
-import { guarantees, syncMethod } from '../node.js';
+
+import type { Fields, Numbers } from '../harness/measurement.js';
+import { systemCallsOf } from '../harness/meters/system-calls.js';
+import { serverSeconds, usageNumbers } from '../harness/meters/usage.js';
+import { guarantees, syncMethod } from '../harness/node.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
+import { inEachMode } from '../harness/spinners.js';
+import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
+import { type CountedBatch, compressedBatch, fullBatch, keyedBatch } from '../load/batches.js';
+import { LoadGenerator, latenciesOf, type MeteredRun, meterWriteRun, type ReadResult, readOnce } from '../load/generator.js';
+import { readNumbers } from '../load/servers/read-numbers.js';
+import { type ServerUnderTest, serverStarters } from '../load/servers/servers.js';
+import { type Shape, shapes } from '../load/servers/shapes.js';
+import { warmUp } from '../load/servers/warm-up.js';
+import { syncedOnceRate } from '../load/synced-once.js';
 import { noOtherLogs, type OtherLogs, startOtherLogs } from '../peers/logs.js';
 import { isAvailable } from '../peers/outcome.js';
-import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../scenario.js';
-import { readNumbers } from '../servers/read-numbers.js';
-import { type ServerUnderTest, serverStarters } from '../servers/servers.js';
-import { type Shape, shapes } from '../servers/shapes.js';
-import { warmUp } from '../servers/warm-up.js';
-import { inEachMode } from '../spinners.js';
-import { interleave, perRun, ratiosPerRun } from '../statistics.js';
-import { syncedOnceRate } from '../synced-once.js';
-import { systemCallsOf } from '../system-calls.js';
-import { serverSeconds, usageNumbers } from '../usage.js';
 
 /** Batch bytes in flight. With small batches, the request limit below applies first. */
 const inFlightSize = 2 << 20;

@@ -3,17 +3,17 @@
 // node dist/bench/scenarios/spread.js --directory DIR --scenario many-topics --case "100 by WebSocket" --native PROGRAM [--quick]
 // ```
 import { join } from 'node:path';
-import { type CountedBatch, fullBatch, keyedBatch } from '../batches.js';
-import { createTopic, type NewTopic, recordCounts } from '../kafka/topics.js';
-import { unsynced } from '../kafka/variant.js';
-import type { MeteredRun } from '../load.js';
-import { guarantees, type MillraceNode, startMillrace } from '../node.js';
-import { cpuMicrosecondsPerRequest, requestNumbers, sendRequests } from '../request-cost.js';
-import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../scenario.js';
-import { defaultShape } from '../servers/shapes.js';
-import { warmUp } from '../servers/warm-up.js';
-import { perRun } from '../statistics.js';
-import { kafkaProduceWire, type LoadSpec, millraceProduceWire } from '../wires.js';
+import { guarantees, type MillraceNode, startMillrace } from '../harness/node.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
+import { perRun } from '../harness/statistics.js';
+import { type CountedBatch, fullBatch, keyedBatch } from '../load/batches.js';
+import type { MeteredRun } from '../load/generator.js';
+import { createTopic, type NewTopic, recordCounts } from '../load/kafka/topics.js';
+import { unsynced } from '../load/kafka/variant.js';
+import { cpuMicrosecondsPerRequest, requestNumbers, sendRequests } from '../load/request-cost.js';
+import { defaultShape } from '../load/servers/shapes.js';
+import { warmUp } from '../load/servers/warm-up.js';
+import { kafkaProduceWire, type LoadSpec, millraceProduceWire } from '../load/wires.js';
 
 const window = 32;
 const warmUpRunCount = 2000;

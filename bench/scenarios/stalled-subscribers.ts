@@ -3,13 +3,13 @@
 // node dist/bench/scenarios/stalled-subscribers.js --directory DIR --case 10000 --native PROGRAM [--quick]
 // ```
 import { join } from 'node:path';
-import { LoadGenerator, type LoadRun, latenciesOf, type MeteredRun, meterRun, pacedNumbers } from '../load.js';
-import { createTopic, guarantees, type MillraceNode, metricOf, startMillrace } from '../node.js';
-import { residentKibOf } from '../processes.js';
-import { sdk } from '../product.js';
-import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../scenario.js';
-import { perRun, ratiosPerRun } from '../statistics.js';
-import { millraceWire } from '../wires.js';
+import { residentKibOf } from '../harness/meters/processes.js';
+import { createTopic, guarantees, type MillraceNode, metricOf, startMillrace } from '../harness/node.js';
+import { sdk } from '../harness/product.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../harness/scenario.js';
+import { perRun, ratiosPerRun } from '../harness/statistics.js';
+import { LoadGenerator, type LoadRun, latenciesOf, type MeteredRun, meterRun, pacedNumbers } from '../load/generator.js';
+import { millraceWire } from '../load/wires.js';
 
 const topic = 'stalled';
 const recordSize = 100;

@@ -1,4 +1,4 @@
-import { median } from '../statistics.js';
+import { median } from '../harness/statistics.js';
 
 /** A node's resource usage at one point in a soak test. */
 export interface Sample {

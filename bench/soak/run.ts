@@ -1,4 +1,4 @@
-import type { PlannedCase } from '../plan.js';
+import type { PlannedCase } from '../harness/plan.js';
 import { atMost, remark, type Scenario } from '../scenarios/definition.js';
 
 const graceSeconds = 60;

@@ -4,10 +4,10 @@
 // node dist/bench/soak/soak.js --directory DIR --case "600 s at 1000/s"
 // ```
 import { join } from 'node:path';
-import { type Distribution, mergeDistributions, type TimeSeriesPoint } from '../distribution.js';
-import { guarantees, startMillrace } from '../node.js';
-import { cpuSecondsOf, descriptorsOf, residentKibOf } from '../processes.js';
-import { parseScenarioContext, printMeasurement, type ScenarioContext, sleep } from '../scenario.js';
+import { cpuSecondsOf, descriptorsOf, residentKibOf } from '../harness/meters/processes.js';
+import { guarantees, startMillrace } from '../harness/node.js';
+import { parseScenarioContext, printMeasurement, type ScenarioContext, sleep } from '../harness/scenario.js';
+import { type Distribution, mergeDistributions, type TimeSeriesPoint } from '../load/distribution.js';
 import { flatnessOf, type Sample } from './flatness.js';
 import { parseSoakName } from './run.js';
 import { type Interval, Traffic } from './traffic.js';

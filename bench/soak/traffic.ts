@@ -1,7 +1,7 @@
 import type { Client, Consumer, Producer } from '../../ts/sdk/node/index.js';
-import { type Distribution, histogramOf } from '../distribution.js';
-import { sdk } from '../product.js';
-import { sleep } from '../scenario.js';
+import { sdk } from '../harness/product.js';
+import { sleep } from '../harness/scenario.js';
+import { type Distribution, histogramOf } from '../load/distribution.js';
 import { dueMsOf } from './schedule.js';
 
 const topic = 'soak';

@@ -55,7 +55,7 @@ impl Latencies {
         percentile_of(&self.all, percent)
     }
 
-    /// Formats the histogram and time series as the JSON that bench/distribution.ts reads.
+    /// Formats the histogram and time series as the JSON that bench/load/distribution.ts reads.
     #[must_use]
     pub fn to_json(&self) -> String {
         let time_series = self.finished_intervals.iter().copied().chain(self.current_summary()).collect();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 /// One measurement, as named texts and numbers. A scenario builds it, and the TypeScript harness checks and displays it
-/// (bench/report.ts).
+/// (bench/report/table.ts).
 #[derive(Clone, Debug)]
 pub struct Measurement {
     texts: BTreeMap<&'static str, String>,
@@ -32,7 +32,7 @@ impl Measurement {
         self
     }
 
-    /// Adds a metric with one value per run. bench/measurement.ts takes the median.
+    /// Adds a metric with one value per run. bench/harness/measurement.ts takes the median.
     #[must_use]
     pub fn runs(mut self, name: &str, values: impl IntoIterator<Item = f64>) -> Self {
         self.runs.insert(name.to_owned(), values.into_iter().collect());

@@ -62,7 +62,7 @@ impl AckLatencies {
         }
     }
 
-    /// Formats the latencies of both variants as the JSON that bench/measurement.ts reads.
+    /// Formats the latencies of both variants as the JSON that bench/harness/measurement.ts reads.
     #[must_use]
     pub fn object_of(ours: &Self, bare: &Self) -> String {
         format!("{{\"ours\":{},\"bare\":{}}}", ours.all.to_json(), bare.all.to_json())

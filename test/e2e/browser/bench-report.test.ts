@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { pageOf } from '../../../bench/html/page.js';
-import type { Results } from '../../../bench/results.js';
+import { pageOf } from '../../../bench/report/html/page.js';
+import type { Results } from '../../../bench/report/results.js';
 import { launch } from './chromium.js';
 
 let browser: Browser;
@@ -13,7 +13,7 @@ const directory = mkdtempSync(join(tmpdir(), 'millrace-report-'));
 const file = join(directory, 'latest.html');
 
 beforeAll(async () => {
-  const results = readFileSync(new URL('../../../bench/golden/quick.json', import.meta.url), 'utf8');
+  const results = readFileSync(new URL('../../../bench/report/fixtures/quick.json', import.meta.url), 'utf8');
   writeFileSync(file, pageOf(JSON.parse(results) as Results));
   browser = await launch();
 });

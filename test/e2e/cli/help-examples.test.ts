@@ -29,11 +29,11 @@ const withNode = [
 const withoutNode = ['log append', 'log dump', 'log verify', 'tune', 'bench compare', 'bench report'];
 /**
  * Commands tested elsewhere. `start` does not exit, and the README test runs it. `bench` takes minutes and compiles its
- * clients. `bench keep` writes into the source tree, so bench/subcommands.test.ts runs it with another destination.
+ * clients. `bench keep` writes into the source tree, so bench/report/subcommands.test.ts runs it with another destination.
  */
 const elsewhere = ['start', 'bench', 'bench keep'];
 /** Results of an earlier benchmark run. */
-const results = fileURLToPath(new URL('../../../bench/golden/quick.json', import.meta.url));
+const results = fileURLToPath(new URL('../../../bench/report/fixtures/quick.json', import.meta.url));
 
 test('the example in every --help runs successfully', { timeout: 120_000 }, async () => {
   expect([...withNode, ...withoutNode, ...elsewhere].sort()).toEqual(registry.map(({ commandName }) => commandName).sort());

@@ -1,5 +1,5 @@
 //! The socket load generator. Many subscribers and the publishers share one process, so that both ends of a delivery use one
-//! clock. bench/load.ts starts it and sends one command per line, and it responds with lines of JSON.
+//! clock. bench/load/generator.ts starts it and sends one command per line, and it responds with lines of JSON.
 
 mod batcher;
 mod centrifugo;

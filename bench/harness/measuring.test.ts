@@ -1,0 +1,71 @@
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import type { Scenario } from '../scenarios/definition.js';
+import { readDurations } from './durations.js';
+import { measureAll } from './measuring.js';
+import { parseOptions } from './options.js';
+import { planCases } from './plan.js';
+
+let directory: string;
+
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), 'millrace-measuring-'));
+  vi.spyOn(console, 'log').mockImplementation(() => undefined);
+  vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+});
+
+afterEach(() => {
+  vi.restoreAllMocks();
+  rmSync(directory, { recursive: true, force: true });
+});
+
+/** A stand-in for the native benchmark program, called as: SCENARIO --directory DIR --case CASE. */
+const program = `#!/bin/sh
+echo "{\\"scenario\\":\\"$1\\",\\"case\\":\\"$5\\",\\"ours_s\\":1}"
+`;
+
+const scenario: Scenario = {
+  name: 's',
+  program: 'native',
+  cases: [{ name: 'one' }, { name: 'two' }],
+  spinners: ['none'],
+  shown: { ours: 'ours_s', unit: 's' },
+  targets: [],
+  remarks: [],
+  secondsMax: 60,
+};
+
+function prepare(script: string) {
+  const nativeProgram = join(directory, 'program');
+  writeFileSync(nativeProgram, script, { mode: 0o755 });
+  const places = { nativeProgram, cache: '', durations: join(directory, 'durations.json'), programOf: (name: string) => name };
+  const options = parseOptions(['--quick']);
+  const runs = typeof options === 'string' ? options : planCases([scenario], options);
+  if (typeof options === 'string' || typeof runs === 'string') throw new Error('invalid test options');
+  return { places, options, runs };
+}
+
+test('skips the next case when the previous one overran the time budget', async () => {
+  const { places, options, runs } = prepare(`${program}sleep 0.3\n`);
+  const known = { seconds: 3, date: '' };
+  writeFileSync(places.durations, JSON.stringify({ 'quick s/one': known, 'quick s/two': known }));
+  const budgetSeconds = known.seconds + 0.2;
+  const rows = await measureAll(runs, join(directory, 'scratch'), { ...options, budgetSeconds }, places, () => undefined);
+  expect(rows.map(({ run }) => run.case)).toEqual(['one']);
+});
+
+test('saves the results after each case, before recording the case as measured', async () => {
+  const { places, options, runs } = prepare(program);
+  const saved: unknown[] = [];
+  await measureAll(runs, join(directory, 'scratch'), options, places, (rows) => {
+    const cases = rows.map(({ run, verdict }) => `${run.case}: ${verdict}`);
+    saved.push([cases, Object.keys(readDurations(places.durations))]);
+  });
+  expect(saved).toEqual([
+    [['one: no target'], []],
+    [['one: no target', 'two: no target'], ['quick s/one']],
+  ]);
+  expect(existsSync(join(directory, 'scratch/0'))).toBe(false);
+});

@@ -1,0 +1,170 @@
+// Runs the planned cases one at a time, shows progress and records how disturbed the machine was.
+
+import { mkdirSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Measured, MeasurementConditions } from '../report/results.js';
+import { runChild } from './child.js';
+import { readDurations, rememberDurations } from './durations.js';
+import { judge } from './gate.js';
+import { type Measurement, parseMeasurement } from './measurement.js';
+import { disturbanceMeter, isDisturbedByHostAlone } from './meters/disturbance.js';
+import { idleStealMeter } from './meters/idle-disk-steal.js';
+import type { Options } from './options.js';
+import type { PlannedCase } from './plan.js';
+import { expectedSeconds, formatDuration, progressLine, secondsLeft } from './progress.js';
+import { inEachMode } from './spinners.js';
+import { syncFilesystem } from './sync-filesystem.js';
+
+/** Paths of the programs and files that the harness uses. */
+export interface BenchPaths {
+  readonly nativeProgram: string;
+  /** Directory for peer software that was built or downloaded. */
+  readonly cache: string;
+  /** File with the most recent duration of each case. */
+  readonly durations: string;
+  readonly programOf: (name: string) => string;
+}
+
+/**
+ * Runs the cases sequentially, so that they do not disturb each other. After each case `save` receives all rows so far, so
+ * an interrupted session keeps its results.
+ */
+export async function measureAll(
+  runs: readonly PlannedCase[],
+  directory: string,
+  options: Options,
+  places: BenchPaths,
+  save: (rows: readonly Measured[]) => void,
+): Promise<readonly Measured[]> {
+  const rows: Measured[] = [];
+  const endMs = performance.now() + (options.budgetSeconds ?? Number.POSITIVE_INFINITY) * 1000;
+  for (const [index, run] of runs.entries()) {
+    // Read again each time, to include the durations of the preceding cases.
+    const durations = readDurations(places.durations);
+    const seconds = runs.map((one) => expectedSeconds(one, options.isQuick, durations));
+    const startTime = performance.now();
+    const position = () => ({ index, seconds, elapsed: (performance.now() - startTime) / 1000 });
+    if (index > 0 && startTime + (seconds[index] ?? 0) * 1000 > endMs) {
+      console.log(`earlier cases took longer than expected: skipping the remaining ${runs.length - index}`);
+      break;
+    }
+    const title = `${index + 1}/${runs.length} ${run.scenario.name}, ${run.case}`;
+    const stopShowing = showProgress(
+      () => progressLine(run, position()),
+      `${title}, about ${formatDuration(secondsLeft(position()))} left`,
+    );
+    const { measured, problems } = await measure(run, join(directory, String(index)), options, places);
+    stopShowing(title);
+    console.log([outcomeOf(measured), ...problems].join('\n  '));
+    rows.push(...measured);
+    save(rows);
+    // Record the date only after saving, because a budgeted session will not pick a recently measured case again for a long
+    // time.
+    rememberDurations(places.durations, measured, options.isQuick);
+  }
+  return rows;
+}
+
+const showIntervalMs = 1000;
+const clearLine = '\r\x1b[K';
+
+/** Prints a line above the progress line. */
+function showLine(line: string): void {
+  process.stdout.write(`${process.stdout.isTTY ? clearLine : ''}${line}\n`);
+}
+
+/**
+ * Shows a live progress line on a terminal, or a static line otherwise. The returned function stops it and leaves the
+ * cursor where the outcome can be appended.
+ */
+function showProgress(lineNow: () => string, staticLine: string): (title: string) => void {
+  const { stdout } = process;
+  if (!stdout.isTTY) {
+    stdout.write(`${staticLine}: `);
+    return () => undefined;
+  }
+  const write = (line: string) => stdout.write(`${clearLine}${line.slice(0, stdout.columns - 1)}`);
+  write(lineNow());
+  const timer = setInterval(() => write(lineNow()), showIntervalMs);
+  return (title) => {
+    clearInterval(timer);
+    write(`${title}: `);
+  };
+}
+
+function outcomeOf(measured: readonly Measured[]): string {
+  const verdicts = measured.map(({ verdict }) => verdict).join(', ');
+  const { seconds = 0, stolenShare = 0, stolenAtRestShare, othersShare = 0 } = measured[0]?.taken ?? {};
+  const whileIdle = stolenAtRestShare === undefined ? '' : `, ${percentOf(stolenAtRestShare)} with idle disks`;
+  const shares = `${percentOf(stolenShare)} steal time${whileIdle}, ${percentOf(othersShare)} used by other processes`;
+  return `${verdicts} (${Math.round(seconds)} s, ${shares})`;
+}
+
+export function percentOf(share: number): string {
+  return `${Math.round(share * 100)} %`;
+}
+
+async function measure(run: PlannedCase, directory: string, options: Options, places: BenchPaths) {
+  const measurements: Measurement[] = [];
+  const problems: string[] = [];
+  const finishTracking = startDisturbanceTracking(places.nativeProgram, options.isQuick);
+  mkdirSync(directory, { recursive: true });
+  const failure = await runChild({
+    ...commandOf(run, directory, options, places),
+    secondsMax: run.scenario.secondsMax,
+    onLine: (line) => {
+      const figure = parseMeasurement(line);
+      if (typeof figure !== 'string') measurements.push(figure);
+      else if (run.scenario.showsLines === true) showLine(line);
+      else problems.push(figure);
+    },
+  });
+  if (failure !== undefined) problems.push(failure);
+  const taken = await finishTracking();
+  rmSync(directory, { recursive: true, force: true });
+  // Flush the disk work caused by the removal, so that it does not affect the next case.
+  if (!options.isQuick) syncFilesystem(dirname(directory));
+  const measured = judge(run, measurements, options.isQuick).map(
+    // If the child fails, even after printing its last measurement, none of its measurements can be trusted.
+    (row): Measured => ({ ...row, ...(failure === undefined ? {} : { verdict: 'absent', misses: [failure] }), taken }),
+  );
+  return { measured, problems };
+}
+
+const idleSecondsMax = 10;
+
+/** Starts tracking duration and disturbance. The returned function stops tracking and returns the result. */
+function startDisturbanceTracking(nativeProgram: string, isQuick: boolean): () => Promise<MeasurementConditions> {
+  const [startTime, disturbance, idleSteal] = [performance.now(), disturbanceMeter(), idleStealMeter()];
+  return async () => {
+    const taken = { seconds: (performance.now() - startTime) / 1000, ...disturbance() };
+    // A case that wrote continuously does not show whether its steal time came from our disk I/O or from other VMs. Keeping
+    // the cores busy afterwards, with idle disks, does.
+    if (!isQuick && isDisturbedByHostAlone(taken) && idleSteal.share() === undefined) {
+      await inEachMode(nativeProgram, ['on'], async () => {
+        for (let seconds = 0; seconds < idleSecondsMax && idleSteal.share() === undefined; seconds++) await sleep(1000);
+      });
+    }
+    idleSteal.stop();
+    const stolenAtRestShare = idleSteal.share();
+    return stolenAtRestShare === undefined ? taken : { ...taken, stolenAtRestShare };
+  };
+}
+
+function commandOf(run: PlannedCase, directory: string, options: Options, { nativeProgram, cache, programOf }: BenchPaths) {
+  const { program, name } = run.scenario;
+  const { isQuick, spinners, wantsSystemCalls } = options;
+  const rest = ['--directory', directory, '--case', run.case, '--spinners', spinners, ...(isQuick ? ['--quick'] : [])];
+  return program === 'native'
+    ? { file: nativeProgram, args: [name, ...rest] }
+    : {
+        file: process.execPath,
+        args: [
+          programOf(`scenarios/${program}`),
+          ...['--scenario', name, ...rest, '--native', nativeProgram, '--cache', cache],
+          // The native benchmarks always count their own system calls.
+          ...(wantsSystemCalls ? ['--system-calls'] : []),
+        ],
+      };
+}

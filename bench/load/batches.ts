@@ -1,0 +1,57 @@
+import { BatchPlan, BatchWriter, codecLoaders, crc32c, stampBatch } from '../harness/product.js';
+
+// Builds record batches like those that real producers send.
+
+/** A record batch and its record count. */
+export interface CountedBatch {
+  readonly batch: Uint8Array;
+  readonly count: number;
+}
+
+export function batchOf(count: number, valueSize: number, keyOf: (index: number) => Uint8Array | null = () => null): Uint8Array {
+  const value = new Uint8Array(valueSize);
+  const records = Array.from({ length: count }, (_, index) => ({ timestamp: Date.now(), key: keyOf(index), value }));
+  const plan = new BatchPlan(records);
+  const batch = new Uint8Array(plan.size);
+  plan.write(batch, crc32c);
+  return batch;
+}
+
+/** Builds a batch of at most `batchSize` bytes with as many `valueSize`-byte records as fit, but at least one. */
+export function fullBatch(batchSize: number, valueSize: number): CountedBatch {
+  let count = Math.max(Math.floor(batchSize / (valueSize + 6)), 1);
+  while (count > 1 && batchOf(count, valueSize).length > batchSize) count -= 1;
+  return { batch: batchOf(count, valueSize), count };
+}
+
+/**
+ * Builds a small batch of keyed records, as a producer does when it spreads many keys over many partitions without
+ * lingering.
+ */
+export function keyedBatch(count: number, valueSize: number): CountedBatch {
+  return { batch: batchOf(count, valueSize, (index) => text(`customer-${index}`)), count };
+}
+
+export type Codec = keyof typeof codecLoaders;
+
+/**
+ * Builds a compressed batch of web server log lines of about 100 bytes each. As in a producer, `batchSize` limits the
+ * uncompressed size.
+ */
+export async function compressedBatch(codec: Codec, batchSize: number): Promise<CountedBatch> {
+  const writer = new BatchWriter();
+  for (let line = 0; writer.size < batchSize - 128; line++) {
+    // Random-looking but deterministic values.
+    const [page, user, ms] = [(line * 7919) % 211, (line * 104_729) % 9973, (line * 31) % 997];
+    const value = `{"time":${1_700_000_000_000 + line * 13},"page":"/shop/${page}","user":"user-${user}","status":200,"ms":${ms}}`;
+    writer.append(Date.now(), null, text(value));
+  }
+  const { compress } = await codecLoaders[codec]();
+  const batch = writer.finish(codec, await compress(writer.records()));
+  stampBatch(batch, crc32c);
+  return { batch, count: writer.count };
+}
+
+function text(line: string): Uint8Array {
+  return new TextEncoder().encode(line);
+}

@@ -1,0 +1,201 @@
+// Drives the native load generator and measures the resources that it and the server use.
+
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createInterface } from 'node:readline';
+import type { Numbers } from '../harness/measurement.js';
+import { meter } from '../harness/meters/processes.js';
+import { type ResourceUsage, usageNumbers } from '../harness/meters/usage.js';
+import { perRun } from '../harness/statistics.js';
+import { type Distribution, mergeDistributions } from './distribution.js';
+import { meterUntilFlushed } from './kafka/variant.js';
+import type { LoadSpec } from './wires.js';
+
+/** The result of one run, as the native load generator prints it. */
+export interface LoadRun {
+  readonly published: number;
+  readonly expected: number;
+  readonly delivered: number;
+  readonly p50_ms: number;
+  readonly p99_ms: number;
+  readonly max_ms: number;
+  /** How far the load generator fell behind its own schedule: the maximum and the 99th percentile. */
+  readonly behind_ms: number;
+  readonly behind_p99_ms: number;
+  readonly wall_s: number;
+  /** Deliveries that arrived after the end of the run, and the time spent waiting for them. */
+  readonly drained: number;
+  readonly drained_s: number;
+  readonly latencies: Distribution;
+}
+
+/** A run, with the resources that the server and the clients used during it. */
+export interface MeteredRun extends LoadRun, ResourceUsage {}
+
+export async function meterRun(pid: number, load: LoadGenerator, work: () => Promise<LoadRun>): Promise<MeteredRun> {
+  const [server, client] = [meter(pid), meter(load.pid)];
+  const run = await work();
+  return { ...run, server: server(), client: { ...client(), wallSeconds: run.wall_s + run.drained_s } };
+}
+
+/** Like `meterRun`, for a run that writes. The server's cost is counted until all data is on disk. */
+export async function meterWriteRun(
+  pid: number,
+  directory: string,
+  load: LoadGenerator,
+  work: () => Promise<LoadRun>,
+): Promise<MeteredRun> {
+  const { result, ...spent } = await meterUntilFlushed(pid, directory, () => meterRun(pid, load, work));
+  return { ...result, ...spent };
+}
+
+/**
+ * Metrics of fixed-rate runs: resource usage of both ends, and the client's send delay, which shows whether the client was
+ * the bottleneck.
+ */
+export function pacedNumbers(variant: string, runs: readonly MeteredRun[]): Numbers {
+  return {
+    ...usageNumbers(variant, runs, 'million', ({ delivered, drained }) => (delivered + drained) / 1e6),
+    [`${variant}_behind_ms`]: Math.max(...runs.map(({ behind_ms }) => behind_ms)),
+    [`${variant}_behind_p99_ms`]: perRun(runs, ({ behind_p99_ms }) => behind_p99_ms),
+  };
+}
+
+/** The result of reading existing data with a single-threaded client. */
+export interface ReadResult {
+  readonly seconds: number;
+  readonly megabytesPerSecond: number;
+  readonly serverPerGigabyte: number;
+  readonly clientPerGigabyte: number;
+  /** The client's CPU usage as a share of one core. */
+  readonly clientShare: number;
+}
+
+/** Describes a read: the client program, the server and the amount of data. */
+export interface ReadJob {
+  readonly program: string;
+  /** The server's process id. */
+  readonly pid: number;
+  readonly wire: LoadSpec;
+  /** Bytes to read, starting at the beginning of the log. */
+  readonly size: number;
+}
+
+export async function readOnce({ program, pid, wire, size }: ReadJob): Promise<ReadResult> {
+  const load = await LoadGenerator.start(program, wire.args);
+  const { delivered, wall_s, server, client } = await meterRun(pid, load, () => load.read(size));
+  await load.end();
+  if (delivered < size) throw new Error(`read back only ${delivered} of ${size} bytes`);
+  const gigabytes = size / 1e9;
+  return {
+    seconds: wall_s,
+    megabytesPerSecond: (gigabytes * 1e3) / wall_s,
+    serverPerGigabyte: server.cpuSeconds / gigabytes,
+    clientPerGigabyte: client.cpuSeconds / gigabytes,
+    clientShare: client.cpuSeconds / wall_s,
+  };
+}
+
+export type ConcurrentReadResult = Pick<ReadResult, 'megabytesPerSecond' | 'clientShare'>;
+
+/** Repeats the read for the duration of a run. Returns the mean throughput and client CPU share. */
+export async function readConcurrently(reader: ReadJob, run: Promise<unknown>): Promise<ConcurrentReadResult> {
+  const readings = await repeatDuring(run, () => readOnce(reader));
+  const mean = (number: (reading: ReadResult) => number) =>
+    readings.reduce((sum, reading) => sum + number(reading), 0) / readings.length;
+  return {
+    megabytesPerSecond: mean(({ megabytesPerSecond }) => megabytesPerSecond),
+    clientShare: mean(({ clientShare }) => clientShare),
+  };
+}
+
+/**
+ * Repeats `once` until the run ends. A repetition that outlasts the run had the machine to itself at the end, so it is
+ * dropped unless it is the only one.
+ */
+export async function repeatDuring<Value>(run: Promise<unknown>, once: () => Promise<Value>): Promise<readonly Value[]> {
+  let isOver = false;
+  const end = () => {
+    isOver = true;
+  };
+  void run.then(end, end);
+  const values = [await once()];
+  while (!isOver) {
+    const value = await once();
+    if (!isOver) values.push(value);
+  }
+  await run;
+  return values;
+}
+
+/** Merges the latencies of all runs of a variant. */
+export function latenciesOf(runs: readonly LoadRun[]): Distribution {
+  return mergeDistributions(runs.map(({ latencies }) => latencies));
+}
+
+const responseSecondsMax = 75;
+
+/** The native load generator, a separate process that owns the sockets, the pacing and the clock. */
+export class LoadGenerator {
+  readonly #child: ChildProcess;
+  readonly #lines: AsyncIterator<string>;
+  readonly #exited: Promise<unknown>;
+  #stderrText = '';
+
+  private constructor(program: string, args: readonly string[]) {
+    const child = spawn(program, args, { stdio: ['pipe', 'pipe', 'pipe'] });
+    this.#child = child;
+    this.#exited = once(child, 'exit');
+    child.stderr.setEncoding('utf8').on('data', (text: string) => {
+      this.#stderrText += text;
+    });
+    // A write to an exited process is detected by the missing response.
+    child.stdin.on('error', () => undefined);
+    this.#lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+  }
+
+  /** Resolves when all connections are open and have completed their handshakes. */
+  static async start(program: string, args: readonly string[]): Promise<LoadGenerator> {
+    const load = new LoadGenerator(program, args);
+    await load.#nextLine();
+    return load;
+  }
+
+  get pid(): number {
+    return this.#child.pid ?? 0;
+  }
+
+  /** Publishes at a fixed rate in an open loop. The same seed gives the same send times, and seed 0 spaces them evenly. */
+  deliver(rate: number, seconds: number, seed = 0): Promise<LoadRun> {
+    return this.#runCommand(`deliver ${rate} ${seconds} ${seed}`);
+  }
+
+  /** Sends `count` requests in a closed loop, with up to `window` in flight. */
+  produce(count: number, window: number): Promise<LoadRun> {
+    return this.#runCommand(`produce ${count} ${window}`);
+  }
+
+  /** Reads `size` bytes of existing batches. In the result, `delivered` counts bytes too. */
+  read(size: number): Promise<LoadRun> {
+    return this.#runCommand(`read ${size}`);
+  }
+
+  async end(): Promise<void> {
+    this.#child.stdin?.end();
+    if (this.#child.exitCode === null && this.#child.signalCode === null) await this.#exited;
+  }
+
+  async #runCommand(command: string): Promise<LoadRun> {
+    this.#child.stdin?.write(`${command}\n`);
+    return JSON.parse(await this.#nextLine()) as LoadRun;
+  }
+
+  async #nextLine(): Promise<string> {
+    const timer = setTimeout(() => this.#child.kill('SIGKILL'), responseSecondsMax * 1000);
+    const { value, done } = await this.#lines.next();
+    clearTimeout(timer);
+    if (done !== true) return value;
+    await this.#exited;
+    throw new Error(`the load generator exited: ${this.#stderrText.trim()}`);
+  }
+}

@@ -1,0 +1,85 @@
+import { connect, type Socket } from 'node:net';
+import type { Api } from '../../../ts/wire/kafka/api.js';
+import type { Decoded, Encodable, Fields } from '../../../ts/wire/kafka/field.js';
+import { encodeRequest, Reader, responseHeaderVersion } from '../../harness/product.js';
+
+const responseSecondsMax = 60;
+const prefixSize = 4;
+
+interface PendingRequest {
+  readonly onResponse: (frame: Uint8Array) => void;
+  readonly fail: () => void;
+}
+
+/** A minimal client connection to any Kafka-compatible broker. Responses arrive in request order. */
+export class KafkaConnection {
+  readonly #socket: Socket;
+  readonly #pending: PendingRequest[] = [];
+  #chunks: Buffer[] = [];
+  #size = 0;
+  #correlationId = 0;
+
+  private constructor(socket: Socket) {
+    this.#socket = socket.on('data', (chunk: Buffer) => this.#onChunk(chunk));
+    // Time out only if a request is pending: a connection may be idle for as long as the runs of other variants take.
+    socket.setTimeout(responseSecondsMax * 1000).on('timeout', () => {
+      if (this.#pending.length > 0) socket.destroy();
+    });
+    socket.on('close', () => {
+      for (const { fail } of this.#pending.splice(0)) fail();
+    });
+  }
+
+  static async open(address: string): Promise<KafkaConnection> {
+    const [host = '', port] = address.split(':');
+    const socket = connect({ host, port: Number(port), noDelay: true });
+    await new Promise<void>((resolve, reject) => socket.once('connect', resolve).once('error', reject));
+    // From here on, errors are reported through the close event.
+    socket.on('error', () => undefined);
+    return new KafkaConnection(socket);
+  }
+
+  async request<Request extends Fields, Response extends Fields>(
+    api: Api<number, Request, Response>,
+    version: number,
+    value: Encodable<Request>,
+  ): Promise<Decoded<Response>> {
+    if (this.#socket.destroyed) throw new Error(`cannot send ${api.name}: the connection is closed`);
+    this.#correlationId += 1;
+    const encoded = encodeRequest(api, version, { correlationId: this.#correlationId, clientId: 'bench' }, value);
+    const frame = await new Promise<Uint8Array>((onResponse, reject) => {
+      this.#pending.push({ onResponse, fail: () => reject(new Error(`no response to ${api.name}: the connection was closed`)) });
+      this.#socket.write(encoded.bytes);
+    });
+    const reader = new Reader(frame);
+    reader.int32();
+    if (responseHeaderVersion(api.key, version) === 1) reader.varint();
+    return api.response.decode(version, reader);
+  }
+
+  close(): void {
+    this.#socket.destroy();
+  }
+
+  #onChunk(chunk: Buffer): void {
+    this.#chunks.push(chunk);
+    this.#size += chunk.length;
+    for (let size = this.#nextSize(); size !== undefined && this.#size >= prefixSize + size; size = this.#nextSize())
+      this.#pending.shift()?.onResponse(this.#consume(prefixSize + size).subarray(prefixSize));
+  }
+
+  #nextSize(): number | undefined {
+    if (this.#size < prefixSize) return undefined;
+    // The first chunk almost always contains the whole size prefix.
+    if ((this.#chunks[0] as Buffer).length < prefixSize) this.#chunks = [Buffer.concat(this.#chunks)];
+    return (this.#chunks[0] as Buffer).readInt32BE(0);
+  }
+
+  /** Removes and returns `size` buffered bytes, concatenating the chunks at most once. */
+  #consume(size: number): Uint8Array {
+    const all = this.#chunks.length === 1 ? (this.#chunks[0] as Buffer) : Buffer.concat(this.#chunks);
+    this.#chunks = all.length > size ? [all.subarray(size)] : [];
+    this.#size -= size;
+    return all.subarray(0, size);
+  }
+}

@@ -1,0 +1,111 @@
+import { randomUUID } from 'node:crypto';
+import { freeSizeOf, untilFreed } from '../../harness/free-space.js';
+import type { Numbers } from '../../harness/measurement.js';
+import { type ResourceUsage, serverSeconds, usageNumbers } from '../../harness/meters/usage.js';
+import { interleave, perRun } from '../../harness/statistics.js';
+import type { PersistentTool } from './java.js';
+import { type Counts, type FullRun, Pace, type RunLength } from './pace.js';
+import { perfProduce } from './perf-tools.js';
+import { createTopic, deleteTopic, recordCounts } from './topics.js';
+import { type BrokerVariant, meterUntilFlushed } from './variant.js';
+
+/** One invocation of the producer tool, writing to a fresh topic. */
+interface ProduceAttempt extends ResourceUsage {
+  readonly recordCount: number;
+  /** The rate after ramp-up, and the duration over which it was measured. */
+  readonly recordsPerSecond: number;
+  readonly steadySeconds: number;
+  readonly p99Ms: number;
+  /** CPU share of the client's busiest thread. */
+  readonly busiestThreadShare: number;
+}
+
+export type ProduceRun = FullRun<ProduceAttempt>;
+
+export interface ProduceLoad extends RunLength {
+  /** One producer JVM, shared by all variants. */
+  readonly producer: PersistentTool;
+  /** A directory on the disk being measured. */
+  readonly directory: string;
+  readonly payloads: string;
+  readonly partitions: number;
+  readonly properties?: Readonly<Record<string, string>>;
+  /** Record count of each variant's first run, when its rate is still unknown. */
+  readonly firstCount: number;
+  readonly laps: number;
+  /** Called just before a run to set up the state of the page cache. */
+  prepare?(): void;
+}
+
+export type ProduceVariant = BrokerVariant<ProduceRun>;
+
+/**
+ * Producer settings that spread records round-robin over many partitions. Batch buffers are allocated at full size, so with
+ * more than the default of 16 KiB, 2000 of them would not fit in the producer's memory.
+ */
+export const roundRobinProperties = {
+  'partitioner.class': 'org.apache.kafka.clients.producer.RoundRobinPartitioner',
+  'batch.size': String(16 << 10),
+} as const;
+
+type Paces = ReadonlyMap<ProduceVariant, Pace>;
+
+/** Warms up the JIT compilers of the brokers and the client, and calibrates each variant's rate. */
+export async function warmUp(variants: readonly ProduceVariant[], load: ProduceLoad): Promise<Paces> {
+  const paces = new Map<ProduceVariant, Pace>();
+  for (const variant of variants)
+    paces.set(variant, await Pace.calibrate(load, load.firstCount, (counts) => produceOnce(variant, load, counts)));
+  return paces;
+}
+
+/**
+ * Measures the variants in alternating runs, replacing any earlier runs, and verifies that every acknowledged record is
+ * stored. Each entry of `others` performs one run of a variant that is measured differently and joins the rotation.
+ */
+export async function measureProduce(
+  paces: Paces,
+  load: ProduceLoad,
+  others: readonly (() => Promise<void>)[] = [],
+): Promise<void> {
+  for (const { laps } of paces.keys()) laps.splice(0);
+  const steps = [...paces].map(([variant, pace]) => async () => {
+    variant.laps.push(await pace.fullRun((counts) => produceOnce(variant, load, counts)));
+  });
+  await interleave([...steps, ...others], load.laps, (step) => step());
+}
+
+async function produceOnce(variant: ProduceVariant, load: ProduceLoad, { count, warmUpCount }: Counts): Promise<ProduceAttempt> {
+  const { producer, directory, payloads, partitions, properties = {} } = load;
+  const { address } = variant.broker;
+  const topic = `produced-${variant.name}-${randomUUID()}`;
+  await createTopic(address, { name: topic, partitions, configs: variant.configs });
+  load.prepare?.();
+  const { result, ...spent } = await meterUntilFlushed(variant.broker.pid, directory, () =>
+    perfProduce(producer, { address, topic, count, warmUpCount, payloads, properties }),
+  );
+  const stored = (await recordCounts(address, topic, partitions)).reduce((sum, one) => sum + one, 0);
+  if (stored !== count) throw new Error(`${variant.name} acknowledged ${count} records but stores ${stored}`);
+  await deleteTopic(address, topic);
+  await untilFreed(() => freeSizeOf(directory));
+  const { recordsPerSecond, p99Ms, busiestThreadShare } = result;
+  const steadySeconds = (count - warmUpCount) / recordsPerSecond;
+  return { ...spent, client: result, recordCount: count, recordsPerSecond, steadySeconds, p99Ms, busiestThreadShare };
+}
+
+const millions = ({ recordCount }: ProduceRun) => recordCount / 1e6;
+export const cpuPerMillion = (run: ProduceRun) => serverSeconds(run) / millions(run);
+export const processPerMillion = (run: ProduceRun) => run.server.cpuSeconds / millions(run);
+export const rate = ({ recordsPerSecond }: ProduceRun) => recordsPerSecond;
+
+export function numbersOf({ name, laps }: ProduceVariant): Numbers {
+  return {
+    [`${name}_records_per_s`]: perRun(laps, rate),
+    [`${name}_krecords_per_s`]: perRun(laps, (run) => rate(run) / 1000),
+    [`${name}_steady_s`]: perRun(laps, ({ steadySeconds }) => steadySeconds),
+    [`${name}_laps_too_short`]: laps.reduce((sum, { tooShortCount }) => sum + tooShortCount, 0),
+    [`${name}_cpu_per_million`]: perRun(laps, cpuPerMillion),
+    ...usageNumbers(name, laps, 'million', millions),
+    [`${name}_p99_ms`]: perRun(laps, ({ p99Ms }) => p99Ms),
+    [`${name}_busiest_client_thread`]: perRun(laps, ({ busiestThreadShare }) => busiestThreadShare),
+  };
+}

@@ -1,0 +1,92 @@
+import { createTopics, deleteTopics, listOffsets } from '../../harness/product.js';
+import { sleep } from '../../harness/scenario.js';
+import { KafkaConnection } from './connection.js';
+
+// Topic administration over the Kafka protocol, so that both brokers receive identical requests.
+
+/** Versions that both brokers support. */
+const versions = { createTopics: 5, deleteTopics: 4, listOffsets: 6 } as const;
+const timeoutMs = 60_000;
+const endOfLog = -1;
+const servedSecondsMax = 180;
+/** Querying thousands of partitions is expensive, and must not slow down the creation that it waits for. */
+const pollIntervalMs = 10;
+
+export interface NewTopic {
+  readonly name: string;
+  readonly partitions: number;
+  readonly configs: Readonly<Record<string, string>>;
+}
+
+export interface Creation {
+  /** Time until the CreateTopics response. */
+  readonly responseMs: number;
+  /** Time until every partition responds to ListOffsets without an error. */
+  readonly servedMs: number;
+}
+
+/** Creates a topic and resolves when every partition is served. */
+export async function createTopic(address: string, { name, partitions, configs }: NewTopic): Promise<Creation> {
+  const connection = await KafkaConnection.open(address);
+  const startTime = performance.now();
+  const { topics } = await connection.request(createTopics, versions.createTopics, {
+    topics: [
+      {
+        name,
+        numPartitions: partitions,
+        replicationFactor: 1,
+        assignments: [],
+        configs: Object.entries(configs).map(([key, value]) => ({ name: key, value })),
+      },
+    ],
+    timeoutMs,
+  });
+  const rejected = topics.find(({ errorCode }) => errorCode !== 0);
+  if (rejected !== undefined)
+    throw new Error(`failed to create topic ${name}: ${rejected.errorCode} ${rejected.errorMessage ?? ''}`);
+  const responseMs = performance.now() - startTime;
+  while ((await endOffsetsOf(connection, name, partitions)) === undefined) {
+    if (performance.now() - startTime > servedSecondsMax * 1000)
+      throw new Error(`timed out waiting for the partitions of ${name} to be served`);
+    await sleep(pollIntervalMs);
+  }
+  const servedMs = performance.now() - startTime;
+  connection.close();
+  return { responseMs, servedMs };
+}
+
+export async function deleteTopic(address: string, name: string): Promise<void> {
+  const connection = await KafkaConnection.open(address);
+  const { responses } = await connection.request(deleteTopics, versions.deleteTopics, {
+    topicNames: [name],
+    topics: [],
+    timeoutMs,
+  });
+  connection.close();
+  const rejected = responses.find(({ errorCode }) => errorCode !== 0);
+  if (rejected !== undefined) throw new Error(`failed to delete topic ${name}: ${rejected.errorCode}`);
+}
+
+/** Returns the record count of each partition, assuming that no records were deleted. */
+export async function recordCounts(address: string, name: string, partitions: number): Promise<readonly number[]> {
+  const connection = await KafkaConnection.open(address);
+  const ends = await endOffsetsOf(connection, name, partitions);
+  connection.close();
+  if (ends === undefined) throw new Error(`not all partitions of ${name} reported their end offset`);
+  return ends;
+}
+
+/** Returns the end offsets, or `undefined` while any partition reports an error. */
+async function endOffsetsOf(connection: KafkaConnection, name: string, count: number): Promise<readonly number[] | undefined> {
+  const partitions = Array.from({ length: count }, (_, partitionIndex) => ({ partitionIndex, timestamp: endOfLog }));
+  const { topics } = await connection.request(listOffsets, versions.listOffsets, {
+    replicaId: -1,
+    isolationLevel: 0,
+    topics: [{ name, partitions }],
+    timeoutMs,
+  });
+  const results = topics.flatMap((topic) => topic.partitions);
+  return results.length === count && results.every(({ errorCode }) => errorCode === 0)
+    ? results.map(({ offset }) => Number(offset))
+    : undefined;
+}

@@ -1,0 +1,58 @@
+import type { Durability } from '../../harness/node.js';
+import type { Codec } from '../batches.js';
+import type { Acks } from '../wires.js';
+
+/** The shape of a produce workload: what producers send and where. */
+export interface Shape {
+  readonly durability: Durability;
+  readonly acks: Acks;
+  /** Size of a record's value. Ignored for compressed batches, which contain log lines. */
+  readonly recordSize: number;
+  /** Batch size before compression. A larger record gets a batch to itself. */
+  readonly batchSize: number;
+  readonly codec?: Codec;
+  /** If set, each batch has this many keyed records instead of being full. */
+  readonly keyed?: number;
+  readonly partitions: number;
+  readonly producers: number;
+  /** Maximum requests in flight. The default is enough to keep a server busy. */
+  readonly window?: number;
+}
+
+export const defaultShape: Shape = {
+  durability: 'replicated',
+  acks: 'all',
+  recordSize: 100,
+  batchSize: 64 << 10,
+  partitions: 1,
+  producers: 1,
+};
+
+/** Shapes by case name. Each differs from the default in one respect, and some also in durability. */
+export const shapes: ReadonlyMap<string, Shape> = new Map([
+  ['page cache', defaultShape],
+  ['synced', { ...defaultShape, durability: 'fsync' }],
+  ['100 B records', defaultShape],
+  ['1 KiB records', { ...defaultShape, recordSize: 1 << 10 }],
+  ['64 KiB records', { ...defaultShape, recordSize: 64 << 10 }],
+  ['1 MiB records', { ...defaultShape, recordSize: 1 << 20 }],
+  ['1000 records at a time', { ...defaultShape, recordSize: 1000, batchSize: 1_010_000, window: 1 }],
+  ['1000 synced records at a time', { ...defaultShape, recordSize: 1000, batchSize: 1_010_000, window: 1, durability: 'fsync' }],
+  ['8 partitions', { ...defaultShape, partitions: 8 }],
+  ['256 partitions', { ...defaultShape, partitions: 256 }],
+  ['2000 partitions', { ...defaultShape, partitions: 2000 }],
+  ['small keyed batches', { ...defaultShape, keyed: 5, partitions: 8 }],
+  ['gzip', { ...defaultShape, codec: 'gzip' }],
+  ['snappy', { ...defaultShape, codec: 'snappy' }],
+  ['lz4', { ...defaultShape, codec: 'lz4' }],
+  ['zstd', { ...defaultShape, codec: 'zstd' }],
+  ['acks 1', { ...defaultShape, acks: 'leader' }],
+  ['acks 0', { ...defaultShape, acks: 'none' }],
+  ['8 producers', { ...defaultShape, producers: 8 }],
+  ['64 producers', { ...defaultShape, producers: 64 }],
+  // The cost of durable acknowledgements when a journal write holds a little data from many sources, or a lot from few.
+  ['64 synced producers', { ...defaultShape, producers: 64, durability: 'fsync' }],
+  ['256 synced partitions', { ...defaultShape, partitions: 256, durability: 'fsync' }],
+  ['1 MiB synced records', { ...defaultShape, recordSize: 1 << 20, durability: 'fsync' }],
+  ['small synced batches', { ...defaultShape, keyed: 5, partitions: 8, durability: 'fsync' }],
+]);

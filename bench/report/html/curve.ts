@@ -1,0 +1,45 @@
+import { variantNames, variantOf } from '../../harness/variants.js';
+import { formatNumber, type Result } from '../results.js';
+import { area, type Line, lineChart, type Point } from './lines.js';
+import type { Markup } from './markup.js';
+import { linear, logarithmic } from './scale.js';
+
+/** A measurement as a point on a scaling curve. */
+export interface CurvePoint {
+  readonly count: number;
+  readonly figure: Result;
+}
+
+/** Selects the value to plot for a variant. */
+export type Value = (numbers: Result['numbers'], variant: string) => number | undefined;
+
+/** Draws a line for each variant that has at least two points. Returns no chart if there is no such line. */
+export function curveOf(
+  curvePoints: readonly CurvePoint[],
+  value: Value,
+  units: { readonly x: string; readonly y: string },
+): readonly Markup[] {
+  const sorted = curvePoints.toSorted((a, b) => a.count - b.count);
+  const lines = variantNames.flatMap((variant): readonly Line[] => {
+    const points = sorted.flatMap(({ count, figure }): readonly Point[] => {
+      const height = value(figure.numbers, variant);
+      return height === undefined ? [] : [[count, height]];
+    });
+    const { label, colour } = variantOf(variant);
+    const values = points.map(([count, height]) => `${count}: ${formatNumber(height)}`).join(', ');
+    return points.length < 2 ? [] : [{ colour, title: `${label}: ${values}`, pieces: [points], hasDots: true }];
+  });
+  return lines.length === 0 ? [] : [drawChart(lines, units)];
+}
+
+function drawChart(lines: readonly Line[], units: { readonly x: string; readonly y: string }): Markup {
+  const points = lines.flatMap(({ pieces }) => pieces.flat());
+  const counts = points.map(([count]) => count);
+  const x = logarithmic(Math.min(...counts), Math.max(...counts), area.x);
+  return lineChart(lines, {
+    x,
+    y: linear(Math.max(...points.map(([, value]) => value)), area.y),
+    xUnit: units.x,
+    yUnit: units.y,
+  });
+}

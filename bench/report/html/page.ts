@@ -1,0 +1,239 @@
+import type { Verdict } from '../../harness/gate.js';
+import { foreignShare } from '../../harness/meters/disturbance.js';
+import { formatSpread } from '../../harness/statistics.js';
+import { compareVariants, isVariant, variantOf } from '../../harness/variants.js';
+import { originsOf } from '../origin.js';
+import { formatNumber, type Result, type Results } from '../results.js';
+import { describeTargets, notesOf } from '../table.js';
+import { usageRows } from '../usage-rows.js';
+import { costLegend, costPlots } from './costs.js';
+import { growthPlots } from './growth.js';
+import { latencyPlots } from './latencies.js';
+import { type Markup, tag, textOf } from './markup.js';
+import { caseOf, type Plot } from './plot.js';
+import { shapePlots } from './shapes.js';
+import { style } from './style.js';
+import { systemCallPlots, throughputPlots, usagePlots } from './throughput.js';
+
+interface Section {
+  readonly id: string;
+  readonly title: string;
+  readonly description: string;
+  readonly legend: readonly { readonly label: string; readonly colour: string }[];
+  readonly plots: readonly Plot[];
+}
+
+/** Renders the report as one self-contained HTML file that needs no network access and no scripts. */
+export function pageOf(results: Results): string {
+  const { figures, machine } = results;
+  const sections = sectionsOf(figures).filter(({ plots }) => plots.length > 0);
+  const links = [{ id: 'figures', title: 'Figures' }, ...sections].map(({ id, title }) => tag('a', { href: `#${id}` }, title));
+  const title = `Millrace benchmarks, ${machine.date.slice(0, 10)}`;
+  const head = [
+    tag('meta', { charset: 'utf-8' }),
+    tag('meta', { name: 'viewport', content: 'width=device-width, initial-scale=1' }),
+    tag('title', {}, title),
+    tag('style', {}, { html: style }),
+  ];
+  const body = [
+    tag('h1', {}, title),
+    ...conditionsOf(results),
+    tag('nav', {}, links),
+    measurementTable(figures),
+    sections.map(renderSection),
+  ];
+  return `<!doctype html>\n${textOf(tag('html', { lang: 'en' }, tag('head', {}, head), tag('body', {}, body)))}\n`;
+}
+
+function sectionsOf(figures: readonly Result[]): readonly Section[] {
+  const legendBy = (metric: RegExp, wanted = figures) => {
+    const metrics = wanted.flatMap(({ numbers }) => Object.keys(numbers).filter((name) => metric.test(name)));
+    return legendOf(metrics.map((name) => name.split('_')[0] ?? ''));
+  };
+  return [
+    {
+      id: 'throughput',
+      title: 'Throughput',
+      description:
+        'Bars show medians and marks show individual runs. A difference smaller than the spread of the marks is noise.',
+      legend: legendBy(/_per_s$/),
+      plots: throughputPlots(figures),
+    },
+    {
+      id: 'cpu',
+      title: 'CPU time breakdown',
+      description:
+        'For the same amount of work. Kernel storage threads are measured machine-wide, so they include the writeback of other processes.',
+      legend: costLegend,
+      plots: costPlots(figures),
+    },
+    {
+      id: 'memory',
+      title: 'Server memory',
+      description: 'Resident memory at the end of a run.',
+      legend: legendBy(/_resident_mib$/),
+      plots: usagePlots(figures, 'memory'),
+    },
+    {
+      id: 'switches',
+      title: 'Server context switches',
+      description: 'Voluntary and involuntary context switches for the same amount of work.',
+      legend: legendBy(/_switches_per_/),
+      plots: usagePlots(figures, 'switches'),
+    },
+    {
+      id: 'latency',
+      title: 'Latency',
+      description: 'Left: latency distribution. Right: p50 (solid) and p99 (dashed) over time, run after run.',
+      legend: legendOf(figures.flatMap(({ latencies }) => Object.keys(latencies))),
+      plots: latencyPlots(figures),
+    },
+    {
+      id: 'growth',
+      title: 'Scaling',
+      description:
+        'The same work spread over more partitions or groups, sent to more subscribers, or done alongside more idle resources.',
+      legend: legendBy(
+        /./,
+        figures.filter(({ growsWith }) => growsWith !== undefined),
+      ),
+      plots: growthPlots(figures),
+    },
+    {
+      id: 'shapes',
+      title: 'Produce workloads',
+      description:
+        'Batches of 64 KiB produced over each protocol and then read back, by record size, partition count and producer count.',
+      legend: legendBy(/_batches_per_s$/),
+      plots: shapePlots(figures),
+    },
+    {
+      id: 'system-calls',
+      title: 'System calls',
+      description: 'System calls of the server for the same amount of work.',
+      legend: legendBy(/_system_calls_per_/),
+      plots: systemCallPlots(figures),
+    },
+  ];
+}
+
+/** Builds a legend with one entry per colour among the given variants. */
+function legendOf(names: readonly string[]): Section['legend'] {
+  const variants = [...new Set(names.filter(isVariant))].toSorted(compareVariants).map(variantOf);
+  return variants.filter(({ colour }, index) => variants.findIndex((variant) => variant.colour === colour) === index);
+}
+
+function renderSection({ id, title, description, legend, plots }: Section): readonly Markup[] {
+  const square = (colour: string) =>
+    tag('svg', { viewBox: '0 0 12 12' }, tag('rect', { class: `fill ${colour}`, width: 12, height: 12, x: 0, y: 0 }));
+  return [
+    tag('h2', { id }, title),
+    tag('p', { class: 'soft' }, description),
+    tag(
+      'ul',
+      { class: 'legend' },
+      legend.map(({ label, colour }) => tag('li', {}, square(colour), label)),
+    ),
+    tag('div', { class: 'plots' }, plots.map(renderPlot)),
+  ];
+}
+
+function renderPlot({ title, drawings }: Plot): Markup {
+  const kind = drawings.length > 1 ? 'pair' : undefined;
+  return tag('figure', { class: kind }, tag('h3', {}, title), tag('div', { class: 'drawings' }, drawings));
+}
+
+function conditionsOf(results: Results): readonly Markup[] {
+  const { machine, figures, isQuick } = results;
+  const { cores, processor, memoryGib, kernel, node, filesystem, loadBefore, loadAfter } = machine;
+  const commits = new Set(originsOf(results).map(({ origin }) => origin.commit));
+  const others = Math.max(0, ...figures.map(({ taken }) => foreignShare(taken)));
+  const rows: readonly (readonly [string, string])[] = [
+    ['state', [...commits].join(', ')],
+    ['machine', `${cores} cores, ${processor}, ${memoryGib} GiB`],
+    ['disk', `${filesystem.type} on ${filesystem.device}, ${filesystem.options}`],
+    ['software', `Linux ${kernel}, Node ${node}`],
+    ['load', `${loadBefore} to ${loadAfter}; other load used at most ${(others * 100).toFixed(0)} % of the machine`],
+  ];
+  const terms = rows.flatMap(([name, value]) => [tag('dt', {}, name), tag('dd', {}, value)]);
+  const warning = 'This was a quick run. It is only a smoke test, so do not quote its numbers.';
+  return [...(isQuick ? [tag('p', { class: 'warning' }, warning)] : []), tag('dl', {}, terms)];
+}
+
+const verdictLabels: readonly (readonly [Verdict, string])[] = [
+  ['met', 'met'],
+  ['slack', 'missed within the twofold slack'],
+  ['missed', 'missed'],
+  ['absent', 'absent'],
+  ['no peer', 'without a peer to compare with'],
+  ['no target', 'without a target'],
+];
+
+/** The summary at the top of the report: counts by verdict and the list of misses. */
+function summaryOf(figures: readonly Result[]): readonly Markup[] {
+  const counts = verdictLabels.flatMap(([wanted, description]) => {
+    const count = figures.filter(({ verdict }) => verdict === wanted).length;
+    return count === 0 ? [] : [`${count} ${description}`];
+  });
+  const missed = figures.filter(({ verdict }) => verdict === 'missed' || verdict === 'absent');
+  const rows = missed.map((measurement) =>
+    tag('li', {}, tag('b', {}, measurement.scenario), ` ${caseOf(measurement)}: ${measurement.misses.join(', ')}`),
+  );
+  return [tag('p', {}, `Of ${figures.length}: ${counts.join(', ')}.`), ...(rows.length === 0 ? [] : [tag('ul', {}, rows)])];
+}
+
+const headers = ['scenario', 'ack guarantee', 'ours', 'beside', 'wall', 'CPU', 'target', 'verdict'];
+const numericHeaders = new Set(['ours', 'beside', 'wall', 'CPU']);
+
+function measurementTable(figures: readonly Result[]): readonly Markup[] {
+  const rows = figures.map((measurement) => tag('tr', {}, cellsOf(measurement)));
+  const head = tag(
+    'tr',
+    {},
+    headers.map((title) => tag('th', { class: numericHeaders.has(title) ? 'number' : undefined }, title)),
+  );
+  return [
+    tag('h2', { id: 'figures' }, 'Figures'),
+    ...summaryOf(figures),
+    tag(
+      'p',
+      { class: 'soft' },
+      'Wall and CPU are the time of Millrace divided by that of the other variant, measured in alternating runs. Below 1, Millrace needs less.',
+    ),
+    tag('div', { class: 'wide' }, tag('table', {}, tag('thead', {}, head), tag('tbody', {}, rows))),
+  ];
+}
+
+function cellsOf(measurement: Result): readonly Markup[] {
+  const { scenario, shown, texts, numbers, laps, targets, verdict } = measurement;
+  const number = (name: string | undefined, unit: string) => {
+    const value = name === undefined ? undefined : numbers[name];
+    const spread = tag('div', { class: 'soft' }, formatSpread(laps[name ?? '']));
+    return tag('td', { class: 'number' }, value === undefined ? '–' : [`${formatNumber(value)}${unit}`, spread]);
+  };
+  const notes = [notesOf(measurement), ...usageTable(measurement)].filter((part) => part !== '');
+  const details = notes.length === 0 ? '' : tag('details', {}, tag('summary', {}, 'besides'), notes);
+  const peer = texts['peer'] === undefined ? '' : tag('div', { class: 'soft' }, `compared with ${texts['peer']}`);
+  return [
+    tag('td', {}, tag('b', {}, scenario), ' ', caseOf(measurement), peer, details),
+    tag('td', {}, texts['ack'] ?? '–'),
+    number(shown.ours, ` ${shown.unit}`),
+    number(shown.bare, ''),
+    number('wall_ratio', ''),
+    number('cpu_ratio', ''),
+    tag('td', {}, describeTargets(targets)),
+    tag('td', { class: `verdict ${verdict.replace(' ', '-')}` }, verdict),
+  ];
+}
+
+/** The resource usage of the servers and their clients. */
+function usageTable({ numbers }: Result): readonly Markup[] {
+  const rows = usageRows(numbers).map((row) =>
+    tag(
+      'tr',
+      {},
+      row.map((cell) => tag('td', {}, cell)),
+    ),
+  );
+  return rows.length === 0 ? [] : [tag('table', {}, rows)];
+}
