@@ -2,10 +2,9 @@
 
 use millrace_native::io::{open_io, Io, IoChoice, PageCache};
 use millrace_native::ring::{OwnedRing, RingWriter};
-use millrace_native::storage::journal::entry::Durability;
 use millrace_native::storage::journal::writer::JournalConfig;
 use millrace_native::storage::log::config::LogConfig;
-use millrace_native::storage::log::ids::{PartitionId, TopicId};
+use millrace_native::storage::types::{Durability, PartitionId, TopicId};
 use millrace_native::storage::{recover, Catalog, Event, Now, OpenOptions, RecoveryReport, Store, StoreConfig};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};

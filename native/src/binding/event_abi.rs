@@ -24,7 +24,7 @@
 use super::failure::FAILURE_CODES;
 use super::guarded;
 use crate::protocol::records::batch::BatchError;
-use crate::storage::journal::entry::Durability;
+use crate::storage::types::Durability;
 use crate::storage::{AppendError, Event, FileRegion, OfflineCause, ReadBytes, ReadError, StoreError};
 use napi_derive::napi;
 

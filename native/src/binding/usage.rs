@@ -1,7 +1,7 @@
 //! Disk usage of a store's partitions, summed by topic.
 
 use super::event_abi::exact;
-use crate::storage::log::ids::TopicId;
+use crate::storage::types::TopicId;
 use crate::storage::Store;
 use napi_derive::napi;
 use std::collections::BTreeMap;

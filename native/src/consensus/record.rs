@@ -9,8 +9,8 @@
 //! Kinds below 256 are cluster metadata records, which are opaque to the engine. They normally appear inside `content`. They
 //! appear directly in the journal if `log append` wrote it before the Raft engine existed.
 
-use crate::storage::journal::fields::{FieldReader, FieldWriter};
 use crate::storage::journal::metadata::Record;
+use crate::storage::types::fields::{FieldReader, FieldWriter};
 
 const SNAPSHOT: u16 = 256;
 const HARD_STATE: u16 = 257;

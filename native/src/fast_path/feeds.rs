@@ -14,7 +14,7 @@ use crate::io::socket::Sockets;
 use crate::net::{ChannelNumber, Net, NetEvent};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::websocket::{write_push_head, Push};
-use crate::storage::log::ids::TopicId;
+use crate::storage::types::TopicId;
 use crate::storage::{HotSlice, Store, TryRead};
 use std::collections::HashMap;
 

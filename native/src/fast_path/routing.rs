@@ -4,7 +4,7 @@
 use crate::protocol::kafka::TopicName;
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE, NO_TIMESTAMP};
 use crate::protocol::records::masked::Masked;
-use crate::storage::log::ids::TopicId;
+use crate::storage::types::TopicId;
 use crate::storage::Now;
 use std::collections::HashMap;
 use std::rc::Rc;

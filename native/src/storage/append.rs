@@ -4,10 +4,9 @@
 //! offset is assigned, the append cannot be undone.
 
 use super::{AppendError, Event, JournalTag, OfflineCause, Store, StoreError, TaskResult};
-use crate::io::prefetch;
-use crate::io::{FileId, IoResult, Op, OpenMode, RawSlice, LARGE_PAGE_SIZE};
+use crate::io::{prefetch, FileId, IoResult, Op, OpenMode, RawSlice, LARGE_PAGE_SIZE};
 use crate::protocol::records::batch::{stamp_assigned, stamp_log_append_time, validate, BatchHeader, BatchRules, OFFSET_MAX};
-use crate::storage::journal::entry::{Durability, Entry, EntryKind};
+use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::{
@@ -15,6 +14,7 @@ use crate::storage::log::partition::{
 };
 use crate::storage::log::producer_state::SequenceCheck;
 use crate::storage::log::segment::Segment;
+use crate::storage::types::Durability;
 use std::collections::VecDeque;
 
 /// Minimum preallocation step. Each step is as large as the segment already is, between this value and `reserve_size_max`.

@@ -14,10 +14,11 @@ use super::{Now, OfflineCause, Store, StoreError, TaskResult};
 use crate::io::disk::task::Files;
 use crate::io::{IoError, IoResult, Op, OpenMode};
 use crate::storage::journal::ab_file::AbFile;
-use crate::storage::journal::checkpoint::{Checkpoint, PartitionRecord, SegmentRecord};
+use crate::storage::journal::checkpoint::Checkpoint;
 use crate::storage::journal::header::Incarnation;
-use crate::storage::log::ids::PartitionId;
 use crate::storage::log::partition::{producers_at, LogPosition, Partition};
+use crate::storage::types::partition_record::{PartitionRecord, SegmentRecord};
+use crate::storage::types::PartitionId;
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 

@@ -12,13 +12,13 @@
 //! then both, then only the new shard's. Recovery trusts the highest ownership number, regardless of the order in which it
 //! reads the journals, so a crash at any point leaves the partition with one of the two shards.
 
-use super::replay::Replay;
 use super::{Event, JournalTag, ReadError, Store, StoreError};
-use crate::storage::journal::checkpoint::PartitionRecord;
 use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::log::config::LogConfig;
-use crate::storage::log::ids::PartitionId;
 use crate::storage::log::partition::{LogPosition, Partition};
+use crate::storage::recovery::replay::Replay;
+use crate::storage::types::partition_record::PartitionRecord;
+use crate::storage::types::PartitionId;
 use std::collections::BTreeMap;
 
 /// The partition state that the next owner needs. The files themselves do not move.

@@ -8,47 +8,35 @@
 //! Runs on the shard thread. `close` drains all work. Dropping the store earlier is equivalent to a crash, and is safe.
 
 mod append;
-mod batch_verifier;
 mod checkpointer;
 mod commit_marker;
 mod config;
-mod direct_append;
 mod event;
-mod files;
 mod handover;
-mod index;
-mod index_ends;
 pub mod inspect;
 pub mod journal;
-mod journal_replay;
 pub mod log;
 mod offline;
 mod partition_files;
 mod partition_ops;
 mod partitions;
 mod read;
-mod read_ahead;
-mod recover;
-mod replay;
-mod reverify;
+mod recovery;
 mod rings;
-mod search;
+mod segments;
 pub mod topics;
-mod truncation;
-mod try_read;
-mod walk;
+pub mod types;
 mod writeback;
-mod zero_copy;
 
 pub use append::flags_for_padding;
 pub use config::StoreConfig;
 pub use event::{AppendError, Event, OfflineCause, ReadBytes, ReadError, StoreError, TimestampMatch};
 pub use handover::{Handover, HandoverStep};
 pub use partition_ops::{PartitionOp, NO_REQUEST_ID};
+pub use read::try_read::TryRead;
+pub use read::zero_copy::FileRegion;
 pub use read::{HotSlice, ReadOutcome, Tail};
-pub use recover::{recover, shard_of, Catalog, OpenError, OpenOptions, Recovered, RecoveredShard, RecoveryReport};
-pub use try_read::TryRead;
-pub use zero_copy::FileRegion;
+pub use recovery::{recover, shard_of, Catalog, OpenError, OpenOptions, Recovered, RecoveredShard, RecoveryReport};
 
 use crate::io::disk::task::{block_on, Files, Tasks};
 use crate::io::{AlignedBuffer, Completion, FileId, Io, IoError, IoResult, OpenMode, ReadBuffers, Token};
@@ -57,13 +45,13 @@ use crate::ring::RingReader;
 use crate::storage::journal::space::JOURNAL_START;
 use crate::storage::journal::superblock::Superblock;
 use crate::storage::journal::writer::{Journal, JournalStart};
-use crate::storage::log::ids::PartitionId;
 use crate::storage::log::offset_index::OffsetIndex;
 use crate::storage::log::open_files::{FileKey, OpenFiles};
 use crate::storage::log::partition::{Ack, AppendOrigin, BatchMemory, LogPosition, Partition, PendingAppend};
 use crate::storage::log::read_ahead::ReadAheadId;
 use crate::storage::log::segment::DataPaths;
 use crate::storage::log::verified::{VerifiedRange, VerifiedRanges};
+use crate::storage::types::PartitionId;
 use rings::ShardRing;
 use rustc_hash::FxHashMap;
 use std::collections::{HashMap, VecDeque};
@@ -155,7 +143,7 @@ enum TaskResult {
     },
     Searched {
         key: FileKey,
-        search: search::Search,
+        search: read::search::Search,
         index: Option<OffsetIndex>,
         result: Result<Option<TimestampMatch>, ReadError>,
     },
@@ -205,7 +193,7 @@ pub struct Store {
     files: Files,
     open_files: OpenFiles,
     /// Operations waiting for a file to be opened.
-    opening: HashMap<FileKey, Vec<files::Waiter>>,
+    opening: HashMap<FileKey, Vec<segments::Waiter>>,
     indexes: FxHashMap<FileKey, OffsetIndex>,
     /// Appends read from the rings and not yet offered to their partitions. The allocation is reused across ticks.
     group: Vec<(u32, PendingAppend)>,
@@ -221,7 +209,7 @@ pub struct Store {
     /// Bytes that would have been appended directly if their segments had been checkpointed.
     uncheckpointed_size: usize,
     /// Direct appends in flight.
-    direct_appends: HashMap<Token, direct_append::InFlightDirectAppend>,
+    direct_appends: HashMap<Token, writeback::direct_append::InFlightDirectAppend>,
     unwritten_size: usize,
     /// After running out of file descriptors, no segment is created, written or synced until this time.
     files_retry_at_ms: u64,
@@ -234,8 +222,8 @@ pub struct Store {
     parked_reads: HashMap<u32, Vec<read::Parked>>,
     read_buffers: ReadBuffers,
     verified: VerifiedRanges,
-    file_regions: zero_copy::FileRegions,
-    read_ahead: read_ahead::ReadAheadJobs,
+    file_regions: read::zero_copy::FileRegions,
+    read_ahead: read::read_ahead::ReadAheadJobs,
     /// Tombstones of deleted partitions, each with the journal write after which the journal has no more entries for the
     /// partition.
     tombstones: Vec<(PartitionId, u64)>,
@@ -294,8 +282,8 @@ impl Store {
             parked_reads: HashMap::new(),
             read_buffers: ReadBuffers::new(READ_BUFFERS_SIZE_MAX),
             verified: VerifiedRanges::new(VERIFIED_MARKS_MAX),
-            file_regions: zero_copy::FileRegions::default(),
-            read_ahead: read_ahead::ReadAheadJobs::new(config.read_ahead_stride),
+            file_regions: read::zero_copy::FileRegions::default(),
+            read_ahead: read::read_ahead::ReadAheadJobs::new(config.read_ahead_stride),
             tombstones: Vec::new(),
             offline: None,
             is_journal_lost: false,

@@ -45,7 +45,7 @@ impl Partitions {
 mod tests {
     use super::*;
     use crate::storage::log::config::LogConfig;
-    use crate::storage::log::ids::PartitionId;
+    use crate::storage::types::PartitionId;
 
     #[test]
     fn a_removed_partition_costs_one_word_and_its_handle_is_never_reused() {

@@ -3,15 +3,14 @@
 use crate::arrivals::Arrivals;
 use crate::bare::open_loop::OpenLoopWriter;
 use crate::batches::batch_of;
-use crate::cpu;
 use crate::measurement::Measurement;
 use crate::node::{log_config, partition_ids, store_config, Node};
 use crate::plan::{Plan, Spinning};
 use crate::runs::AckLatencies;
 use crate::scratch_dir::ScratchDir;
-use crate::system;
+use crate::{cpu, system};
 use millrace_native::io::EventFd;
-use millrace_native::storage::journal::entry::Durability;
+use millrace_native::storage::types::Durability;
 use millrace_native::storage::{Catalog, Event};
 use std::time::{Duration, Instant};
 

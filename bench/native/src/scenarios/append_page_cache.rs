@@ -13,7 +13,7 @@ use crate::runs::{write_pairs, Pair, Run};
 use crate::scratch_dir::ScratchDir;
 use crate::system;
 use millrace_native::protocol::records::crc32c::crc32c;
-use millrace_native::storage::journal::entry::Durability;
+use millrace_native::storage::types::Durability;
 use millrace_native::storage::Catalog;
 use std::time::Duration;
 

@@ -9,7 +9,7 @@ use crate::node::{log_config, partition_ids, store_config, Node};
 use crate::plan::Plan;
 use crate::scratch_dir::ScratchDir;
 use crate::system;
-use millrace_native::storage::journal::entry::Durability;
+use millrace_native::storage::types::Durability;
 use millrace_native::storage::Catalog;
 use std::fs;
 use std::path::Path;

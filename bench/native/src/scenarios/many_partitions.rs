@@ -3,15 +3,14 @@
 
 use crate::bare::journaled::{BareJournaledLog, Overhead, Shape};
 use crate::batches::batch_of;
-use crate::cpu;
 use crate::load::ClosedLoopProducer;
 use crate::measurement::Measurement;
 use crate::node::{log_config, partition_ids, store_config, Node};
 use crate::plan::{Plan, Spinning};
 use crate::runs::{write_pairs, Pair};
 use crate::scratch_dir::ScratchDir;
-use crate::system;
-use millrace_native::storage::journal::entry::Durability;
+use crate::{cpu, system};
+use millrace_native::storage::types::Durability;
 use millrace_native::storage::{Catalog, StoreConfig};
 use std::time::{Duration, Instant};
 

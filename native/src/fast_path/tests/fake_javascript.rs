@@ -6,8 +6,8 @@ use crate::protocol::kafka::{
     api_of, write_fetch_response, write_produce_response, FetchPartitionResult, FetchRequest, ProducePartitionResult,
     ProduceRequest,
 };
-use crate::storage::log::ids::PartitionId;
 use crate::storage::log::partition::{Ack, AppendOrigin};
+use crate::storage::types::PartitionId;
 use crate::storage::Event;
 use std::rc::Rc;
 

@@ -12,7 +12,7 @@ use crate::latency_histogram::LatencyHistogram;
 use crate::net::{ChannelNumber, ConnectionNumber, Net, NetEvent, NetSettings, RecvBufferId};
 use crate::ring::{OwnedRing, RingReader};
 use crate::storage::log::config::LogConfig;
-use crate::storage::log::ids::{PartitionId, TopicId};
+use crate::storage::types::{PartitionId, TopicId};
 use crate::storage::{Event, Now, Store};
 use crate::testing::sim::harness::{small_config, small_log, Harness, RunningShard};
 use std::collections::VecDeque;

@@ -2,7 +2,7 @@
 
 use super::fields::FieldWriter;
 use crate::net::frame::websocket::write_header;
-use crate::storage::journal::entry::Durability;
+use crate::storage::types::Durability;
 
 /// The result of appending one entry of a produce message.
 #[derive(Clone, Copy, Debug)]

@@ -4,10 +4,10 @@ use super::{Finding, InspectedBatch};
 use crate::io::disk::task::Files;
 use crate::io::{FileId, OpenMode};
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
-use crate::storage::log::ids::PartitionId;
 use crate::storage::log::partition::Partition;
 use crate::storage::log::segment::{DataPaths, Segment};
-use crate::storage::walk::{is_batch_valid, Chunk};
+use crate::storage::segments::walk::{is_batch_valid, Chunk};
+use crate::storage::types::PartitionId;
 use crate::storage::ReadError;
 
 /// The partition state that the scan needs.

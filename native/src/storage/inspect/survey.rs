@@ -10,8 +10,8 @@ use crate::storage::journal::header::claimed_number;
 use crate::storage::journal::scan::{ScanStart, Scanner};
 use crate::storage::journal::space::JOURNAL_START;
 use crate::storage::journal::superblock::{Superblock, SUPERBLOCK_MAGIC, SUPERBLOCK_NAME};
-use crate::storage::log::ids::PartitionId;
 use crate::storage::log::segment::DataPaths;
+use crate::storage::types::PartitionId;
 use std::collections::BTreeSet;
 use std::path::Path;
 

@@ -5,10 +5,10 @@
 //! magic u32 · format u16 · zero u16 · generation u64 · size u32 · payload · CRC of all before u32
 //! ```
 
-use super::fields::{FieldReader, FieldWriter};
 use crate::io::disk::task::Files;
 use crate::io::{IoResult, OpenMode};
 use crate::protocol::records::crc32c::crc32c;
+use crate::storage::types::fields::{FieldReader, FieldWriter};
 use std::path::{Path, PathBuf};
 
 /// The format version of the whole data directory. An older program sees it here first, before it could mistake data it does

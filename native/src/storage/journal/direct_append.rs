@@ -7,10 +7,10 @@
 //! Direct appends write whole blocks only. The tail of the last batch is therefore stored in its descriptor, and reaches the
 //! segment with the next write.
 
-use super::fields::{FieldReader, FieldWriter};
 use crate::io::RawSlice;
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
 use crate::protocol::records::crc32c::crc32c;
+use crate::storage::types::fields::{FieldReader, FieldWriter};
 use std::ops::Range;
 
 const PREFIX_SIZE: usize = 8 + 8 + 8 + 4 + HEADER_SIZE;

@@ -5,41 +5,15 @@
 //! leader epoch u32 · end before u64 · offset u64 · size u32 · batch CRC u32 · value u64 · timestamp i64 · ownership u64 · CRC of these u32
 //! ```
 
-use super::fields::{FieldReader, FieldWriter};
 use crate::protocol::records::crc32c::crc32c;
-use crate::storage::log::ids::{PartitionId, TopicId};
+use crate::storage::types::fields::{FieldReader, FieldWriter};
+use crate::storage::types::{Durability, PartitionId, TopicId};
 
 pub const ENTRY_SIZE: usize = 92;
 
 /// Flag bits.
 const BEGINS_SEGMENT: u16 = 1;
 const DIRECT_APPEND: u16 = 2;
-
-/// What an acknowledgement from a partition guarantees (DURABILITY.md rule 13).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub enum Durability {
-    /// Acknowledged once the data is on stable storage.
-    #[default]
-    Fsync,
-    /// Acknowledged once the data is in the page cache (and, in a cluster, on the replicas). Survives kill -9 but not a
-    /// power loss.
-    Buffered,
-}
-
-impl Durability {
-    #[must_use]
-    pub fn code(self) -> u8 {
-        match self {
-            Self::Fsync => 0,
-            Self::Buffered => 1,
-        }
-    }
-
-    #[must_use]
-    pub fn from_code(code: u8) -> Option<Self> {
-        [Self::Fsync, Self::Buffered].into_iter().find(|durability| durability.code() == code)
-    }
-}
 
 /// The type of an entry, which determines the meaning of its `offset` and `value` fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -116,7 +116,7 @@ impl<T> Group<T> {
 mod tests {
     use super::*;
     use crate::protocol::records::build::BatchBuilder;
-    use crate::storage::log::ids::{PartitionId, TopicId};
+    use crate::storage::types::{PartitionId, TopicId};
 
     /// Builds a group from adjacent batches of these sizes, and a direct append for every second batch.
     fn group_of(memory: &mut AlignedBuffer, sizes: &[usize]) -> (Group<()>, Vec<(usize, DirectAppend)>) {

@@ -12,9 +12,9 @@
 //! expected header (DURABILITY.md rule 4).
 
 use super::entry::{Entry, ENTRY_SIZE};
-use super::fields::{FieldReader, FieldWriter};
 use crate::io::BLOCK_SIZE;
 use crate::protocol::records::crc32c::Crc32c;
+use crate::storage::types::fields::{FieldReader, FieldWriter};
 
 const MAGIC: u32 = 0x4d52_4a31;
 const FORMAT: u16 = 1;
@@ -164,7 +164,7 @@ pub fn claimed_number(block: &[u8], incarnation: &Incarnation) -> Option<u64> {
 mod tests {
     use super::super::entry::EntryKind;
     use super::*;
-    use crate::storage::log::ids::PartitionId;
+    use crate::storage::types::PartitionId;
 
     fn header(entry_count: u32) -> JournalWriteHeader {
         let incarnation = Incarnation { number: 3, nonce: [7; 16] };

@@ -4,7 +4,6 @@ pub mod ab_file;
 pub mod checkpoint;
 pub mod direct_append;
 pub mod entry;
-pub mod fields;
 pub mod gather;
 pub mod group;
 pub mod header;

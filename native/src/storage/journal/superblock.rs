@@ -3,8 +3,8 @@
 //! Writing it is the atomic step that completes recovery. A crash before that repeats the whole recovery from the old
 //! incarnation's journals and checkpoints. After it, those are obsolete (DURABILITY.md rule 4).
 
-use super::fields::{FieldReader, FieldWriter};
 use super::header::Incarnation;
+use crate::storage::types::fields::{FieldReader, FieldWriter};
 use std::path::PathBuf;
 
 pub const SUPERBLOCK_MAGIC: u32 = 0x4d52_5342;

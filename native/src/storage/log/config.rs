@@ -1,4 +1,4 @@
-use crate::storage::journal::entry::Durability;
+use crate::storage::types::Durability;
 
 /// The topic settings that the data plane applies to one partition's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

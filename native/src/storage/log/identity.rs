@@ -1,9 +1,8 @@
 //! The identity file in a partition directory. It identifies the partition regardless of the directory's name.
 
-use super::ids::{PartitionId, TopicId};
 use crate::protocol::records::crc32c::crc32c;
-use crate::storage::journal::entry::Durability;
-use crate::storage::journal::fields::{FieldReader, FieldWriter};
+use crate::storage::types::fields::{FieldReader, FieldWriter};
+use crate::storage::types::{Durability, PartitionId, TopicId};
 
 const MAGIC: u32 = 0x4d52_4944;
 const FORMAT: u16 = 1;

@@ -7,15 +7,13 @@
 //! ```
 
 use super::config::LogConfig;
-use super::ids::PartitionId;
 use super::leader_epochs::{EpochEnd, LeaderEpochs};
 use super::producer_state::{ProducerState, PRODUCERS_MAX};
 use super::rejected_first_batches::RejectedFirstBatches;
 use super::segment::Segment;
-use crate::io::prefetch;
-use crate::io::{prefetch_next_slot, AlignedBuffer, IoError, RawSlice, BLOCK_SIZE};
-use crate::storage::journal::checkpoint::PartitionRecord;
-use crate::storage::journal::entry::Durability;
+use crate::io::{prefetch, prefetch_next_slot, AlignedBuffer, IoError, RawSlice, BLOCK_SIZE};
+use crate::storage::types::partition_record::PartitionRecord;
+use crate::storage::types::{Durability, PartitionId};
 use std::collections::VecDeque;
 use std::rc::Rc;
 

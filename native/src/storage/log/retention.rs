@@ -58,7 +58,7 @@ pub fn deletable_count(state: &Partition) -> usize {
 mod tests {
     use super::*;
     use crate::storage::log::config::LogConfig;
-    use crate::storage::log::ids::PartitionId;
+    use crate::storage::types::PartitionId;
 
     const END: u64 = 40;
 

@@ -1,5 +1,5 @@
 use crate::io::{IoError, IoResult};
-use crate::storage::log::ids::PartitionId;
+use crate::storage::types::PartitionId;
 use std::path::{Path, PathBuf};
 
 /// In-memory metadata of one segment file. The file contains record batches back to back.

@@ -13,11 +13,10 @@
 //! ```
 
 use super::Topic;
-use crate::storage::journal::entry::Durability;
-use crate::storage::journal::fields::{FieldReader, FieldWriter};
 use crate::storage::journal::metadata::Record;
 use crate::storage::log::config::LogConfig;
-use crate::storage::log::ids::TopicId;
+use crate::storage::types::fields::{FieldReader, FieldWriter};
+use crate::storage::types::{Durability, TopicId};
 use std::collections::{BTreeMap, HashSet};
 
 const CREATED: u16 = 1;

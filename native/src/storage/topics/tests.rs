@@ -2,8 +2,8 @@ use super::*;
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimDisk, SimIo};
 use crate::io::disk::task::block_on;
 use crate::io::IoError;
-use crate::storage::journal::entry::Durability;
 use crate::storage::journal::metadata::{decode_records, MetadataJournal};
+use crate::storage::types::Durability;
 use std::path::PathBuf;
 
 fn disk(seed: u64) -> SimDisk {

@@ -3,11 +3,11 @@
 use super::superblock::read_copies;
 use super::{seed, Seed};
 use crate::storage::journal::ab_file::AbFile;
-use crate::storage::journal::checkpoint::{Checkpoint, PartitionRecord, SegmentRecord, CHECKPOINT_MAGIC};
-use crate::storage::journal::entry::Durability;
+use crate::storage::journal::checkpoint::{Checkpoint, CHECKPOINT_MAGIC};
 use crate::storage::journal::header::Incarnation;
-use crate::storage::log::ids::{PartitionId, TopicId};
 use crate::storage::log::leader_epochs::LeaderEpochs;
+use crate::storage::types::partition_record::{PartitionRecord, SegmentRecord};
+use crate::storage::types::{Durability, PartitionId, TopicId};
 use std::path::Path;
 
 pub fn run(bytes: &[u8]) {

@@ -5,12 +5,11 @@ use super::{seed, Seed};
 use crate::consensus::{Consensus, EngineRecord, HardState, LogEntry, Snapshot, StoredLog};
 use crate::io::disk::sim::{SimDisk, SimIo};
 use crate::io::disk::task::block_on;
-use crate::storage::journal::entry::Durability;
 use crate::storage::journal::metadata::{decode_records, encode_records, MetadataJournal, Record};
 use crate::storage::log::config::LogConfig;
-use crate::storage::log::ids::TopicId;
 use crate::storage::log::segment::DataPaths;
 use crate::storage::topics::{TopicRecord, Topics};
+use crate::storage::types::{Durability, TopicId};
 use std::path::{Path, PathBuf};
 
 pub fn run(bytes: &[u8]) {

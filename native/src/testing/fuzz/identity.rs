@@ -2,9 +2,8 @@
 
 use super::{seed, Seed};
 use crate::protocol::records::crc32c::crc32c;
-use crate::storage::journal::entry::Durability;
 use crate::storage::log::identity::Identity;
-use crate::storage::log::ids::{PartitionId, TopicId};
+use crate::storage::types::{Durability, PartitionId, TopicId};
 
 pub fn run(bytes: &[u8]) {
     check(bytes);

@@ -14,7 +14,7 @@ use crate::storage::journal::header::{
 };
 use crate::storage::journal::scan::{ScanError, ScanStart, Scanner};
 use crate::storage::journal::space::JOURNAL_START;
-use crate::storage::log::ids::{PartitionId, TopicId};
+use crate::storage::types::{PartitionId, TopicId};
 use std::path::Path;
 
 /// Position of a header block's entry count.

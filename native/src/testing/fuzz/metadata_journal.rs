@@ -4,11 +4,11 @@ use super::{seed, Seed};
 use crate::io::disk::sim::{SimDisk, SimIo};
 use crate::io::BLOCK_SIZE;
 use crate::protocol::records::crc32c::crc32c;
-use crate::storage::journal::entry::Durability;
 use crate::storage::journal::metadata::{journal_path, recover};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::DataPaths;
 use crate::storage::topics::{Topic, Topics};
+use crate::storage::types::Durability;
 use std::path::{Path, PathBuf};
 
 pub fn run(bytes: &[u8]) {

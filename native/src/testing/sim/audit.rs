@@ -4,7 +4,7 @@ use super::harness::{drive, Harness, RunningShard};
 use super::model::{ContentId, KnownBatch, PartitionModel};
 use crate::protocol::records::batch::{split_batches, BatchHeader};
 use crate::protocol::records::decode::Records;
-use crate::storage::journal::entry::Durability;
+use crate::storage::types::Durability;
 use crate::storage::{Event, ReadOutcome};
 use std::collections::BTreeMap;
 

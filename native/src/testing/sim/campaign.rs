@@ -158,7 +158,7 @@ fn check_second_open(harness: &mut Harness, disk: &SimDisk, workload: &mut Workl
     Ok(())
 }
 
-type Contents = Vec<(crate::storage::log::ids::PartitionId, Vec<super::audit::ReadBatch>)>;
+type Contents = Vec<(crate::storage::types::PartitionId, Vec<super::audit::ReadBatch>)>;
 
 fn all_batches(harness: &Harness, node: &mut Node) -> Result<Contents, String> {
     let mut contents = Vec::new();

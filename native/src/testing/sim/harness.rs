@@ -5,7 +5,7 @@ use crate::io::Io;
 use crate::ring::{OwnedRing, RingWriter};
 use crate::storage::journal::writer::JournalConfig;
 use crate::storage::log::config::LogConfig;
-use crate::storage::log::ids::PartitionId;
+use crate::storage::types::PartitionId;
 use crate::storage::{
     recover, shard_of, Catalog, Event, Now, OpenError, OpenOptions, RecoveryReport, Store, StoreConfig, StoreError,
 };

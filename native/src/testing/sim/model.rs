@@ -1,7 +1,7 @@
 //! The reference model: a simple in-memory log that tracks what was submitted and acknowledged. It knows nothing about files.
 
-use crate::storage::journal::entry::Durability;
 use crate::storage::log::partition::Ack;
+use crate::storage::types::Durability;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// A unique id for a batch. The workload stores it in the batch's first record.

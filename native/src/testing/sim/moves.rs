@@ -2,7 +2,7 @@
 //! production.
 
 use super::harness::Node;
-use crate::storage::log::ids::PartitionId;
+use crate::storage::types::PartitionId;
 use crate::storage::{Handover, HandoverStep};
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,4 +1,4 @@
-// Writer and reader for consecutive little-endian fields. The encoding matches native/src/storage/journal/fields.rs.
+// Writer and reader for consecutive little-endian fields. The encoding matches native/src/storage/types/fields.rs.
 
 const encoder = new TextEncoder();
 const u32Max = 2 ** 32 - 1;

@@ -13,7 +13,7 @@ use super::records::{decode_records, encode_records};
 use super::Record;
 use crate::io::BLOCK_SIZE;
 use crate::protocol::records::crc32c::crc32c;
-use crate::storage::journal::fields::{FieldReader, FieldWriter};
+use crate::storage::types::fields::{FieldReader, FieldWriter};
 
 const MAGIC: u32 = 0x4d52_4d4a;
 const FORMAT: u16 = 2;

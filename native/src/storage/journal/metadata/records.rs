@@ -6,7 +6,7 @@
 //! ts/cluster/metadata/records/framing.ts is the TypeScript counterpart.
 
 use super::Record;
-use crate::storage::journal::fields::{FieldReader, FieldWriter};
+use crate::storage::types::fields::{FieldReader, FieldWriter};
 
 #[must_use]
 pub fn encode_records(records: &[Record]) -> Vec<u8> {

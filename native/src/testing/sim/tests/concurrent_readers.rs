@@ -1,7 +1,7 @@
 //! Partition operations under a constant stream of reads. The operations must complete, and every read must get a response.
 
 use super::fixture::{batch_of, buffered, contents_of, id, Fixture, Response};
-use crate::storage::journal::entry::Durability;
+use crate::storage::types::Durability;
 use crate::storage::{PartitionOp, ReadError};
 use crate::testing::sim::harness::small_log;
 

@@ -3,8 +3,8 @@
 use super::fixture::{batch_of, buffered, builder_of, id, Fixture, Response};
 use super::full_disk::fill;
 use super::reads::log_files;
-use crate::storage::journal::entry::Durability;
 use crate::storage::log::config::LogConfig;
+use crate::storage::types::Durability;
 use crate::storage::{AppendError, PartitionOp};
 use crate::testing::sim::harness::small_log;
 

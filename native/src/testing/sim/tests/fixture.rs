@@ -5,11 +5,10 @@ use crate::io::AlignedBuffer;
 use crate::protocol::records::batch::{split_batches, BatchHeader};
 use crate::protocol::records::build::BatchBuilder;
 use crate::ring::ClaimError;
-use crate::storage::journal::entry::Durability;
 use crate::storage::log::config::LogConfig;
-use crate::storage::log::ids::{PartitionId, TopicId};
 use crate::storage::log::partition::{Ack, AppendOrigin, Partition};
 use crate::storage::log::segment::DataPaths;
+use crate::storage::types::{Durability, PartitionId, TopicId};
 use crate::storage::{
     AppendError, Event, OfflineCause, OpenError, PartitionOp, ReadError, ReadOutcome, Store, StoreConfig, StoreError,
     TimestampMatch,

@@ -9,8 +9,8 @@ use crate::protocol::records::batch::BatchError;
 use crate::storage::journal::space::{batch_size_max, JournalSpace, JOURNAL_START};
 use crate::storage::journal::writer::JournalConfig;
 use crate::storage::log::config::LogConfig;
-use crate::storage::log::ids::PartitionId;
 use crate::storage::log::partition::AppendOrigin;
+use crate::storage::types::PartitionId;
 use crate::storage::{AppendError, OpenError, PartitionOp, StoreConfig};
 use crate::testing::sim::harness::{small_config, small_log};
 

@@ -4,12 +4,11 @@
 use super::fixture::{batch_of, buffered, contents_of, id};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimDisk};
 use crate::io::IoError;
-use crate::storage::journal::entry::Durability;
 use crate::storage::journal::space::JOURNAL_START;
 use crate::storage::log::config::LogConfig;
-use crate::storage::log::ids::PartitionId;
 use crate::storage::log::partition::Ack;
 use crate::storage::log::segment::DataPaths;
+use crate::storage::types::{Durability, PartitionId};
 use crate::storage::{AppendError, Event, Handover, HandoverStep, OpenError, PartitionOp, StoreError};
 use crate::testing::sim::audit::read_all;
 use crate::testing::sim::harness::{drive, small_config, small_log, Harness, Node};

@@ -4,9 +4,9 @@
 use super::fixture::{batch_of, buffered, contents_of, id, Fixture, Response};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::io::IoError;
-use crate::storage::journal::entry::Durability;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
+use crate::storage::types::Durability;
 use crate::storage::{AppendError, OfflineCause, PartitionOp, ReadError, StoreError};
 use crate::testing::sim::harness::small_log;
 

@@ -2,8 +2,8 @@
 //! appended afterwards is preserved (DURABILITY.md rules 5 and 10).
 
 use super::fixture::{batch_of, buffered, builder_of, id, Fixture, Response};
-use crate::storage::journal::entry::Durability;
 use crate::storage::log::config::LogConfig;
+use crate::storage::types::Durability;
 use crate::storage::{PartitionOp, StoreError};
 use crate::testing::sim::harness::small_log;
 

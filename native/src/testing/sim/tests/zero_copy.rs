@@ -4,9 +4,9 @@
 use super::fixture::{batch_of, contents_of, id};
 use super::real_files::TempDir;
 use crate::io::{open_io, Io, IoChoice, PageCache, SharedFile};
-use crate::storage::journal::entry::Durability;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::DataPaths;
+use crate::storage::types::Durability;
 use crate::storage::{Event, FileRegion, PartitionOp, ReadError, ReadOutcome, StoreConfig, TryRead};
 use crate::testing::sim::harness::{small_config, Harness, RunningShard};
 use crate::testing::sim::scale::Scale;

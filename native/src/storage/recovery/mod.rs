@@ -7,26 +7,31 @@
 //! ```
 //! A crash before the last step leaves the old superblock in place, with its journals and checkpoints untouched.
 
+mod index_ends;
 mod inventory;
+mod journal_replay;
 mod next_incarnation;
+pub mod replay;
+mod tail_scan;
 
 use super::checkpointer::{release_reserve, sync_all};
-use super::index_ends::{index_ends, IndexFile};
-use super::journal_replay::{journal_identity, replay, ReplayContext, ReplayFailure, ReplayStats};
-use super::replay::{Replay, ReplayError};
 use crate::io::disk::task::{block_on, Files};
 use crate::io::{DirEntry, Io, IoError, IoResult, OpenMode, BLOCK_SIZE};
 use crate::protocol::records::crc32c::crc32c;
 use crate::storage::journal::ab_file::AbFile;
-use crate::storage::journal::checkpoint::{Checkpoint, PartitionRecord};
+use crate::storage::journal::checkpoint::Checkpoint;
 use crate::storage::journal::header::Incarnation;
 use crate::storage::journal::scan::ScanStart;
 use crate::storage::journal::superblock::{JournalLocation, Superblock};
 use crate::storage::journal::writer::JournalConfig;
 use crate::storage::log::config::LogConfig;
-use crate::storage::log::ids::{PartitionId, TopicId};
 use crate::storage::log::partition::Partition;
 use crate::storage::log::segment::{base_of_index_name, DataPaths};
+use crate::storage::recovery::index_ends::{index_ends, IndexFile};
+use crate::storage::recovery::journal_replay::{journal_identity, replay, ReplayContext, ReplayFailure, ReplayStats};
+use crate::storage::recovery::replay::{Replay, ReplayError};
+use crate::storage::types::partition_record::PartitionRecord;
+use crate::storage::types::{PartitionId, TopicId};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::PathBuf;
 

@@ -2,16 +2,16 @@
 //! verifies it there. A reader that has caught up with its read-ahead waits for the job, instead of making the kernel read
 //! the same bytes into small pages.
 //!
-//! Read-ahead never reports errors. It stops before the bad data, and the reader then reaches that data through `read.rs`,
+//! Read-ahead never reports errors. It stops before the bad data, and the reader then reaches that data through `mod.rs`,
 //! which reports the error.
 
 use super::batch_verifier::BatchVerifier;
-use super::read::FileRead;
-use super::{Event, ReadBytes, Store, TaskResult};
+use super::FileRead;
 use crate::io::{FileId, Op, ReadAheadOp};
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::read_ahead::{ReadAhead, ReadAheadId};
 use crate::storage::log::verified::{BatchStart, VerifiedRange};
+use crate::storage::{Event, ReadBytes, Store, TaskResult};
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
@@ -20,7 +20,7 @@ use std::sync::{Arc, Mutex};
 const IN_FLIGHT_MAX: usize = 2;
 
 /// One read-ahead job. It holds a lease on its file.
-pub(super) struct ReadAheadJob {
+pub struct ReadAheadJob {
     stream: ReadAheadId,
     file: FileId,
     from: BatchStart,
@@ -29,7 +29,7 @@ pub(super) struct ReadAheadJob {
 }
 
 /// A read to resume when a read-ahead job completes.
-pub(super) enum WaitingRead {
+pub enum WaitingRead {
     Read(FileRead),
     ZeroCopyRead(FileRead),
     /// A non-blocking read. The caller gets an empty result and then tries again.
@@ -39,7 +39,7 @@ pub(super) enum WaitingRead {
     },
 }
 
-pub(super) struct ReadAheadJobs {
+pub struct ReadAheadJobs {
     pub streams: ReadAhead,
     /// Queued jobs, at most one per stream.
     queue: VecDeque<ReadAheadJob>,
@@ -67,14 +67,14 @@ impl ReadAheadJobs {
 
 impl Store {
     /// Records that a reader was served these batches from the page cache with zero-copy.
-    pub(super) fn on_cached_read(&mut self, key: FileKey, range: VerifiedRange) {
+    pub(in crate::storage) fn on_cached_read(&mut self, key: FileKey, range: VerifiedRange) {
         if let Some(stream) = self.read_ahead.streams.record_read(key, range, self.now.monotonic_ms) {
             self.schedule_read_ahead(stream);
         }
     }
 
     /// Records that a reader had to read these batches from the file.
-    pub(super) fn on_file_read(&mut self, key: FileKey, range: VerifiedRange) {
+    pub(in crate::storage) fn on_file_read(&mut self, key: FileKey, range: VerifiedRange) {
         match self.read_ahead.streams.record_read(key, range, self.now.monotonic_ms) {
             Some(stream)
                 if self
@@ -97,7 +97,7 @@ impl Store {
     }
 
     /// Makes a read wait for the in-flight job that starts at this offset. Returns false if there is none.
-    pub(super) fn wait_for_read_ahead_job(&mut self, partition: u32, offset: u64, waiter: WaitingRead) -> bool {
+    pub(in crate::storage) fn wait_for_read_ahead_job(&mut self, partition: u32, offset: u64, waiter: WaitingRead) -> bool {
         let stream = self.key_of(partition, offset).and_then(|key| self.read_ahead.streams.in_flight_for(key, offset));
         self.read_ahead.waiters.extend(stream.map(|stream| (stream, waiter)));
         stream.is_some()
@@ -157,7 +157,7 @@ impl Store {
         }
     }
 
-    pub(super) fn on_read_ahead_done(&mut self, stream: ReadAheadId, verified_ranges: &[VerifiedRange]) {
+    pub(in crate::storage) fn on_read_ahead_done(&mut self, stream: ReadAheadId, verified_ranges: &[VerifiedRange]) {
         let key = stream.key;
         self.open_files.release(key);
         self.read_ahead.in_flight_count -= 1;

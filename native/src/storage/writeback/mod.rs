@@ -7,14 +7,16 @@
 //! Writes that an ack, a reader or a partition operation is waiting for have their own in-flight budget. They never queue
 //! after background writes, which are large, numerous and slow.
 
+pub mod direct_append;
+
 use super::read::VerifiedRangeBuilder;
 use super::rings::ShardRing;
 use super::{Event, OfflineCause, Store, KIND_SHIFT, SEGMENT_WRITE};
 use crate::io::{FileId, IoError, IoResult, Op, RawSlice, Token, BLOCK_SIZE, IOV_MAX};
-use crate::storage::journal::entry::Durability;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::{BatchMemory, Partition, UnwrittenBatch};
 use crate::storage::log::verified::BatchStart;
+use crate::storage::types::Durability;
 use std::collections::VecDeque;
 
 /// Limit on background write bytes in flight, in units of full writes. The I/O layer runs two direct writes at a time, and a
@@ -24,7 +26,7 @@ const BACKGROUND_WRITES_MAX: usize = 4;
 /// How long segment file operations pause after running out of file descriptors.
 const FILES_PAUSE_MS: u64 = 100;
 
-pub(super) struct SegmentWrite {
+pub struct SegmentWrite {
     pub partition: u32,
     pub key: FileKey,
     pub gathered: GatheredWrite,
@@ -34,7 +36,7 @@ pub(super) struct SegmentWrite {
 /// Queues of partitions whose next write may start. `is_write_due` is authoritative: a partition already written through the
 /// other queue is skipped.
 #[derive(Default)]
-pub(super) struct DueQueues {
+pub struct DueQueues {
     awaited: VecDeque<u32>,
     background: VecDeque<u32>,
 }
@@ -50,7 +52,7 @@ impl DueQueues {
 }
 
 impl Store {
-    pub(super) fn add_unwritten(&mut self, handle: u32, size: usize) {
+    pub(in crate::storage) fn add_unwritten(&mut self, handle: u32, size: usize) {
         self.unwritten_size += size;
         let write_size = self.config.write_size;
         let state = self.live(handle);
@@ -64,7 +66,7 @@ impl Store {
         }
     }
 
-    pub(super) fn make_due(&mut self, handle: u32) {
+    pub(in crate::storage) fn make_due(&mut self, handle: u32) {
         let is_awaited = self.is_write_awaited(handle);
         let state = self.live(handle);
         let may_write = !state.unwritten.is_empty() && state.write_error.is_none();
@@ -82,7 +84,7 @@ impl Store {
     }
 
     /// Makes the partition's write due and marks it as awaited.
-    pub(super) fn expedite(&mut self, handle: u32) {
+    pub(in crate::storage) fn expedite(&mut self, handle: u32) {
         self.make_due(handle);
         if self.live(handle).is_write_due && !self.write_due.awaited.contains(&handle) {
             self.write_due.awaited.push_back(handle);
@@ -101,7 +103,7 @@ impl Store {
         }
     }
 
-    pub(super) fn write_segments(&mut self) {
+    pub(in crate::storage) fn write_segments(&mut self) {
         self.make_old_ones_due();
         if self.is_out_of_files() {
             return;
@@ -129,7 +131,7 @@ impl Store {
             }
             let key = FileKey { partition: handle, base: state.unwritten[0].segment };
             state.write_in_flight = true;
-            if let Some((file, _)) = self.lease_or_open(key, super::files::Waiter::Write(handle)) {
+            if let Some((file, _)) = self.lease_or_open(key, super::segments::Waiter::Write(handle)) {
                 self.submit_write(handle, key, file);
             }
         }
@@ -192,7 +194,7 @@ impl Store {
     }
 
     /// Submits the partition's contiguous unwritten data as one write. The file must be open and leased.
-    pub(super) fn submit_write(&mut self, handle: u32, key: FileKey, file: FileId) {
+    pub(in crate::storage) fn submit_write(&mut self, handle: u32, key: FileKey, file: FileId) {
         let size_max = self.config.write_size;
         let is_awaited = self.is_write_awaited(handle);
         let durable_only = self.journal.failed().is_some();
@@ -228,7 +230,7 @@ impl Store {
         self.io.submit(token, Op::BulkWrite { file, position, slices, is_awaited });
     }
 
-    pub(super) fn segment_written(&mut self, token: Token, result: IoResult<u64>) {
+    pub(in crate::storage) fn segment_written(&mut self, token: Token, result: IoResult<u64>) {
         let write = self.writes.remove(&token).expect("the segment write must be in flight");
         self.open_files.release(write.key);
         let state = self.live(write.partition);
@@ -251,7 +253,7 @@ impl Store {
         self.resume_after_write(write.partition);
     }
 
-    pub(super) fn resume_after_write(&mut self, handle: u32) {
+    pub(in crate::storage) fn resume_after_write(&mut self, handle: u32) {
         self.ack_duplicates(handle);
         self.retry_parked_reads(handle);
         // Do this last, because reads that are still parked make the next write awaited.
@@ -259,23 +261,23 @@ impl Store {
     }
 
     /// Retries a write whose segment could not be opened. All its batches are still in memory.
-    pub(super) fn write_later(&mut self, handle: u32) {
+    pub(in crate::storage) fn write_later(&mut self, handle: u32) {
         self.live(handle).write_in_flight = false;
         self.make_due(handle);
         self.pause_files();
     }
 
-    pub(super) fn pause_files(&mut self) {
+    pub(in crate::storage) fn pause_files(&mut self) {
         self.files_retry_at_ms = self.now.monotonic_ms + FILES_PAUSE_MS;
     }
 
     /// Whether file descriptors ran out recently, so that file operations are paused.
-    pub(super) fn is_out_of_files(&self) -> bool {
+    pub(in crate::storage) fn is_out_of_files(&self) -> bool {
         self.now.monotonic_ms < self.files_retry_at_ms
     }
 
     /// Handles a failed segment write. The unwritten batches remain readable only as long as the ring retains them.
-    pub(super) fn write_failed(&mut self, handle: u32, error: IoError) {
+    pub(in crate::storage) fn write_failed(&mut self, handle: u32, error: IoError) {
         let state = self.live(handle);
         state.write_in_flight = false;
         state.write_error = Some(error);
@@ -285,7 +287,7 @@ impl Store {
 
     /// Advances the partition past a completed write and releases its batches. `stays_cached` is true if the data remains in
     /// the page cache.
-    pub(super) fn finish_segment_write(&mut self, write: &SegmentWrite, stays_cached: bool) {
+    pub(in crate::storage) fn finish_segment_write(&mut self, write: &SegmentWrite, stays_cached: bool) {
         let mut builder = VerifiedRangeBuilder::default();
         // Whether the earlier part of a split batch is still cached. Only full-size writes split batches.
         let is_prefix_cached = self.io.caches_bulk_write(self.config.write_size as u64);
@@ -360,7 +362,7 @@ struct WriteLimits {
 
 /// The extent of one segment write.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct GatheredWrite {
+pub struct GatheredWrite {
     pub position: u64,
     pub size: usize,
     /// Number of batches that this write completes.

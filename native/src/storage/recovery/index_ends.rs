@@ -2,8 +2,8 @@
 
 use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId, IoResult, Op, OpenMode};
-use crate::storage::log::ids::PartitionId;
 use crate::storage::log::offset_index::{indexed_end, CHUNK_SIZE};
+use crate::storage::types::PartitionId;
 use std::collections::HashMap;
 use std::path::PathBuf;
 

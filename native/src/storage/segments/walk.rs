@@ -1,10 +1,10 @@
 //! Scans the batch headers of a segment file in chunks, reading as little of the batch contents as possible.
 
-use super::ReadError;
 use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId, OpenMode};
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
 use crate::protocol::records::crc32c::crc32c;
+use crate::storage::ReadError;
 use std::path::Path;
 
 /// Bytes per read. A larger batch is skipped using the size in its header.
@@ -15,7 +15,7 @@ const NEAR_SIZE: usize = 8 << 10;
 
 /// The part of a segment that holds whole batches.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct SegmentFile {
+pub struct SegmentFile {
     pub base: u64,
     pub size: u64,
     /// An upper bound on the offset after its last batch: the next segment's base offset, or the log end.
@@ -24,7 +24,7 @@ pub(super) struct SegmentFile {
 
 /// The position at which a scan starts, and the lowest base offset expected there.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct WalkStart {
+pub struct WalkStart {
     pub position: u64,
     pub offset: u64,
     /// The index says that a batch with exactly this offset starts here. If it does not, the index has diverged from the log.
@@ -38,7 +38,7 @@ impl WalkStart {
 }
 
 /// Calls `visit` for each header in order until it returns false. Fails on an invalid or out-of-order header.
-pub(super) async fn headers(
+pub async fn headers(
     files: &Files,
     path: &Path,
     segment: SegmentFile,
@@ -53,7 +53,7 @@ pub(super) async fn headers(
     walked
 }
 
-pub(super) async fn headers_of(
+pub async fn headers_of(
     files: &Files,
     file: FileId,
     segment: SegmentFile,
@@ -64,7 +64,7 @@ pub(super) async fn headers_of(
 }
 
 /// Like `headers_of`, with smaller reads, for a target close to the start position.
-pub(super) async fn headers_near(
+pub async fn headers_near(
     files: &Files,
     file: FileId,
     segment: SegmentFile,
@@ -129,7 +129,7 @@ fn parse_ordered_header(bytes: &[u8], offset: u64) -> Option<BatchHeader> {
 }
 
 /// A sliding read buffer over a file.
-pub(super) struct Chunk {
+pub struct Chunk {
     file: FileId,
     size: u64,
     buffer: AlignedBuffer,
@@ -164,6 +164,6 @@ impl Chunk {
 }
 
 /// Whether the stored batch is complete and its CRC is valid.
-pub(super) fn is_batch_valid(bytes: &[u8], header: &BatchHeader) -> bool {
+pub fn is_batch_valid(bytes: &[u8], header: &BatchHeader) -> bool {
     bytes.len() == header.size as usize && crc32c(&bytes[21..]) == header.crc
 }

@@ -2,26 +2,26 @@
 //! rebuilt when a read finds it missing, incomplete or wrong.
 
 use super::walk::{self, SegmentFile, WalkStart};
-use super::{ReadError, Store, TaskResult};
 use crate::io::disk::task::Files;
 use crate::io::{FileId, IoResult, OpenMode};
 use crate::protocol::records::batch::BatchHeader;
 use crate::storage::log::offset_index::{OffsetIndex, ScanStart, CHUNK_SIZE, INTERVAL_DEFAULT};
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::Partition;
+use crate::storage::{ReadError, Store, TaskResult};
 use std::path::{Path, PathBuf};
 
 /// Maximum number of indexes of sealed segments kept in memory.
 const SEALED_MAX: usize = 64;
 
 impl Store {
-    pub(super) fn index_path(&mut self, key: FileKey) -> PathBuf {
+    pub(in crate::storage) fn index_path(&mut self, key: FileKey) -> PathBuf {
         let id = self.live(key.partition).id;
         self.paths.index(&id, key.base)
     }
 
     /// Indexes an appended batch if the index covers everything before it. Otherwise a later read completes the index.
-    pub(super) fn add_to_index(&mut self, key: FileKey, header: &BatchHeader, position: u64, interval: u32) {
+    pub(in crate::storage) fn add_to_index(&mut self, key: FileKey, header: &BatchHeader, position: u64, interval: u32) {
         if position == 0 {
             self.indexes.insert(key, OffsetIndex::new(key.base as i64, interval));
         }
@@ -33,7 +33,7 @@ impl Store {
 
     /// Writes the index to its file and frees its saved entries. No sync is needed because the file is validated on load.
     /// Called when a segment is sealed, and when an idle partition has a large index.
-    pub(super) fn save_index(&mut self, key: FileKey) {
+    pub(in crate::storage) fn save_index(&mut self, key: FileKey) {
         let Some(index) = self.indexes.get_mut(&key) else { return };
         let bytes = index.encode_unsaved();
         let position = u64::from(index.first_unsaved_chunk()) * CHUNK_SIZE as u64;
@@ -49,7 +49,7 @@ impl Store {
     }
 
     /// Saves and evicts the active segment's index if it is large. Called for partitions that were idle since their checkpoint.
-    pub(super) fn evict_idle_index(&mut self, partition: u32) {
+    pub(in crate::storage) fn evict_idle_index(&mut self, partition: u32) {
         const IDLE_ENTRIES_MAX: usize = 256;
         let Some(base) = self.partition(partition).and_then(|state| state.active()).map(|segment| segment.base) else { return };
         let key = FileKey { partition, base };
@@ -72,7 +72,7 @@ impl Store {
     /// Prepares an index lookup for a task that reads a segment. If the in-memory index covers the whole file, or enough for
     /// this lookup, the start position is resolved now. Otherwise the task takes the index and completes it, and concurrent
     /// readers find none. `is_sufficient` keeps the readers of a busy segment from doing that in turn.
-    pub(super) fn index_lookup<F: Fn(&OffsetIndex) -> WalkStart>(
+    pub(in crate::storage) fn index_lookup<F: Fn(&OffsetIndex) -> WalkStart>(
         &mut self,
         key: FileKey,
         segment: SegmentFile,
@@ -86,7 +86,7 @@ impl Store {
     }
 
     /// Stores an index that a task completed, if it covers more than the current one.
-    pub(super) fn put_index(&mut self, key: FileKey, index: Option<OffsetIndex>) {
+    pub(in crate::storage) fn put_index(&mut self, key: FileKey, index: Option<OffsetIndex>) {
         let Some(index) = index else { return };
         let is_segment_there =
             self.partition(key.partition).is_some_and(|state| state.segments.iter().any(|segment| segment.base == key.base));
@@ -97,17 +97,17 @@ impl Store {
         }
     }
 
-    pub(super) fn drop_index(&mut self, partition: u32, base: u64) {
+    pub(in crate::storage) fn drop_index(&mut self, partition: u32, base: u64) {
         self.indexes.remove(&FileKey { partition, base });
     }
 
-    pub(super) fn drop_indexes_of(&mut self, partition: u32) {
+    pub(in crate::storage) fn drop_indexes_of(&mut self, partition: u32) {
         self.indexes.retain(|key, _| key.partition != partition);
     }
 }
 
 /// An index lookup for a background task: either a resolved start position, or an index to complete first.
-pub(super) struct IndexLookup<F> {
+pub struct IndexLookup<F> {
     find: F,
     start: Option<WalkStart>,
     index: Option<OffsetIndex>,
@@ -145,12 +145,12 @@ impl<F: Fn(&OffsetIndex) -> WalkStart> IndexLookup<F> {
 }
 
 /// Where to start scanning for the batch that contains `offset`.
-pub(super) fn start_at_offset(index: &OffsetIndex, segment: SegmentFile, offset: u64) -> WalkStart {
+pub fn start_at_offset(index: &OffsetIndex, segment: SegmentFile, offset: u64) -> WalkStart {
     start_of(index.find_offset(offset as i64), segment)
 }
 
 /// Where to start scanning for the first batch at or above `offset` that may have a record at or after `timestamp`.
-pub(super) fn start_at_timestamp(index: &OffsetIndex, segment: SegmentFile, timestamp: i64, offset: u64) -> WalkStart {
+pub fn start_at_timestamp(index: &OffsetIndex, segment: SegmentFile, timestamp: i64, offset: u64) -> WalkStart {
     let by_time = match index.find_timestamp(timestamp) {
         // No indexed batch matches. The index covers the whole segment or ends at a corrupt batch, which must not be skipped.
         ScanStart::Absent => WalkStart { position: u64::from(index.covered_to()), offset: segment.base, is_exact: false },

@@ -1,12 +1,12 @@
 //! Non-blocking reads for callers on the store's thread that send the data immediately. They start no I/O except read-ahead.
 //! The result holds no lease and is valid only until the next `Store` call. Data that is not available this way is read by
-//! `read.rs`.
+//! `mod.rs`.
 
-use super::read::FileRead;
 use super::zero_copy::FileLocation;
-use super::{HotSlice, ReadError, Store};
+use super::FileRead;
 use crate::io::FileSpan;
 use crate::storage::log::verified::VerifiedRange;
+use crate::storage::{HotSlice, ReadError, Store};
 
 /// The result of a non-blocking read.
 #[derive(Debug)]

@@ -8,20 +8,22 @@
 //! `buffered` partitions need the second entry. Their appends are not journaled, so a replay that repeated the truncation
 //! would remove data appended after it.
 
+mod truncation;
+
 use super::checkpointer::{partition_record, release_reserve};
 use super::partition_files::{create_directories, move_to_tombstone, unlink_and_truncate};
-use super::truncation::{find_truncation_point, TruncationPoint, TruncationRequest};
 use super::{Event, JournalTag, OfflineCause, ReadError, Store, StoreError, TaskResult};
 use crate::io::{IoError, IoResult};
-use crate::storage::journal::entry::{Durability, Entry, EntryKind};
+use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::identity::Identity;
-use crate::storage::log::ids::PartitionId;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::{producers_at, LogPosition, Partition};
 use crate::storage::log::producer_state::{ProducerState, PRODUCERS_MAX};
 use crate::storage::log::retention::{deletable_count, expired_start};
 use crate::storage::log::segment::Segment;
+use crate::storage::partition_ops::truncation::{find_truncation_point, TruncationPoint, TruncationRequest};
+use crate::storage::types::{Durability, PartitionId};
 use std::path::PathBuf;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,7 +74,7 @@ enum OpStep {
     Leaving,
 }
 
-pub(super) struct RunningOp {
+pub struct RunningOp {
     partition_op: PartitionOp,
     request_id: u64,
     step: OpStep,
@@ -81,7 +83,7 @@ pub(super) struct RunningOp {
 }
 
 /// The result of a partition operation's background task.
-pub(super) enum OpTaskResult {
+pub enum OpTaskResult {
     Located { truncation: TruncationPoint, producers: Box<ProducerState> },
     Changed(IoResult<()>),
     Unreadable(ReadError),
@@ -110,7 +112,7 @@ impl Store {
         handles
     }
 
-    pub(super) fn created(&mut self, request_id: u64, partitions: &[u32], result: IoResult<()>) {
+    pub(in crate::storage) fn created(&mut self, request_id: u64, partitions: &[u32], result: IoResult<()>) {
         for handle in partitions {
             match result {
                 Ok(()) => {
@@ -180,7 +182,7 @@ impl Store {
 
     /// Advances each operation as far as it can go without waiting for the disk. Every remaining operation must have I/O in
     /// flight or a deadline, because nothing else triggers the next tick.
-    pub(super) fn advance_ops(&mut self) {
+    pub(in crate::storage) fn advance_ops(&mut self) {
         for handle in self.ops_at(|step| matches!(step, OpStep::Draining)) {
             let is_free = !self.running(handle).partition_op.changes_files() || self.has_no_reader(handle);
             if is_free && self.is_drained(handle) {
@@ -227,14 +229,14 @@ impl Store {
     }
 
     /// Fails the operations that are waiting for a checkpoint, because the checkpoint has been delayed.
-    pub(super) fn fail_ops_awaiting_checkpoint(&mut self, error: StoreError) {
+    pub(in crate::storage) fn fail_ops_awaiting_checkpoint(&mut self, error: StoreError) {
         for handle in self.ops_at(|step| matches!(step, OpStep::AwaitingCheckpoint)) {
             self.fail_op(handle, error.clone());
         }
     }
 
     /// Fails the operations that can no longer complete because the store is offline. Running tasks finish on their own.
-    pub(super) fn fail_ops(&mut self) {
+    pub(in crate::storage) fn fail_ops(&mut self) {
         let waits = |step: &OpStep| {
             matches!(step, OpStep::Draining | OpStep::AwaitingCheckpoint | OpStep::Journaling(_) | OpStep::Confirming)
         };
@@ -245,11 +247,11 @@ impl Store {
 
     /// Whether any operation is modifying files, which a checkpoint record must not capture halfway. This phase is short and
     /// never waits for the journal, which may itself be waiting for a checkpoint to free space.
-    pub(super) fn is_changing_files(&self) -> bool {
+    pub(in crate::storage) fn is_changing_files(&self) -> bool {
         self.partition_ops.values().any(|running| matches!(running.step, OpStep::ChangingFiles))
     }
 
-    pub(super) fn is_changing(&self, handle: u32) -> bool {
+    pub(in crate::storage) fn is_changing(&self, handle: u32) -> bool {
         self.partition_ops.get(&handle).is_some_and(|running| matches!(running.step, OpStep::ChangingFiles))
     }
 
@@ -263,7 +265,7 @@ impl Store {
 
     /// Whether new reads must wait until the operation completes. Otherwise a stream of readers could starve the operation,
     /// and its paused appends would fill their ring and block every other partition.
-    pub(super) fn is_closed_to_readers(&self, handle: u32) -> bool {
+    pub(in crate::storage) fn is_closed_to_readers(&self, handle: u32) -> bool {
         self.partition_ops.get(&handle).is_some_and(|running| running.partition_op.changes_files())
     }
 
@@ -375,7 +377,7 @@ impl Store {
         self.running(handle).step = OpStep::Journaling(truncation);
     }
 
-    pub(super) fn on_op_durable(&mut self, handle: u32, after: LogPosition) {
+    pub(in crate::storage) fn on_op_durable(&mut self, handle: u32, after: LogPosition) {
         // The operation was already failed when the store went offline.
         if self.offline.is_some() {
             return;
@@ -399,7 +401,7 @@ impl Store {
     }
 
     /// Records that the control entry with this sequence has been applied to the partition's state.
-    pub(super) fn advance_sequence(&mut self, handle: u32, sequence: u64) {
+    pub(in crate::storage) fn advance_sequence(&mut self, handle: u32, sequence: u64) {
         let state = self.live(handle);
         for log_position in [&mut state.durable, &mut state.written] {
             log_position.sequence = log_position.sequence.max(sequence);
@@ -529,7 +531,7 @@ impl Store {
         });
     }
 
-    pub(super) fn on_op_task_done(&mut self, handle: u32, outcome: OpTaskResult) {
+    pub(in crate::storage) fn on_op_task_done(&mut self, handle: u32, outcome: OpTaskResult) {
         match outcome {
             OpTaskResult::Located { .. } if self.offline.is_some() => self.fail_op(handle, StoreError::Offline),
             OpTaskResult::Located { truncation, producers } => {
@@ -645,7 +647,7 @@ impl Store {
     }
 
     /// Deletes segments below the log start that a checkpoint or a reader still needed when the log start advanced.
-    pub(super) fn remove_all_old_segments(&mut self) {
+    pub(in crate::storage) fn remove_all_old_segments(&mut self) {
         let has_deletable = |state: &Partition| deletable_count(state) > 0;
         let handles: Vec<u32> = self.handles().filter(|handle| self.partition(*handle).is_some_and(has_deletable)).collect();
         for handle in handles {
@@ -654,7 +656,7 @@ impl Store {
     }
 
     /// Unlinks whole segments below the log start that no checkpoint needs and no reader is using (rules 7, 18).
-    pub(super) fn remove_old_segments(&mut self, handle: u32) {
+    pub(in crate::storage) fn remove_old_segments(&mut self, handle: u32) {
         if self.offline.is_some() || self.partition_ops.contains_key(&handle) || self.checkpointer.is_syncing(handle) {
             return;
         }

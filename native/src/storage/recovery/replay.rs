@@ -6,21 +6,22 @@
 //! files.
 
 use super::index_ends::IndexEnd;
-use super::partition_files::{release_preallocated, unlink_and_truncate};
-use super::walk::{self, Chunk, SegmentFile};
-use super::ReadError;
+use super::tail_scan::{scan_batches, TailStart};
 use crate::io::disk::task::Files;
-use crate::io::{AlignedBuffer, DirEntry, FileId, IoError, IoResult, Op, OpenMode, RawSlice};
-use crate::protocol::records::batch::{validate, BatchHeader, BatchRules, HEADER_SIZE};
-use crate::storage::journal::checkpoint::{PartitionRecord, SegmentRecord};
+use crate::io::{AlignedBuffer, DirEntry, IoError, IoResult, Op, OpenMode, RawSlice};
+use crate::protocol::records::batch::BatchHeader;
 use crate::storage::journal::direct_append::DirectAppend;
-use crate::storage::journal::entry::{Durability, Entry, EntryKind};
+use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::log::config::LogConfig;
-use crate::storage::log::ids::PartitionId;
 use crate::storage::log::leader_epochs::LeaderEpochs;
 use crate::storage::log::partition::{producers_at, LogPosition, Partition};
 use crate::storage::log::producer_state::{ProducerState, PRODUCERS_MAX};
 use crate::storage::log::segment::{base_of_index_name, base_of_log_name, DataPaths, Segment};
+use crate::storage::partition_files::{release_preallocated, unlink_and_truncate};
+use crate::storage::segments::walk::{self, SegmentFile};
+use crate::storage::types::partition_record::{PartitionRecord, SegmentRecord};
+use crate::storage::types::{Durability, PartitionId};
+use crate::storage::ReadError;
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -51,7 +52,7 @@ impl From<ReadError> for ReplayError {
 }
 
 /// What the journal stores for a batch.
-pub(super) enum Payload {
+pub enum Payload {
     Inline(RawSlice, Rc<AlignedBuffer>),
     /// The batch was appended directly to its segment, except for the bytes in `rest`.
     DirectAppend {
@@ -63,7 +64,7 @@ pub(super) enum Payload {
     },
 }
 
-pub(super) struct Replay {
+pub struct Replay {
     pub id: PartitionId,
     pub config: LogConfig,
     pub durability: Durability,
@@ -416,7 +417,7 @@ impl Replay {
 
     /// Finishes the replay: adopts or truncates the data that the files hold past the cursor, and removes files that are not
     /// part of the log. `index_end` describes the newest index file.
-    pub async fn finish(
+    pub(super) async fn finish(
         &mut self,
         files: &Files,
         paths: &DataPaths,
@@ -617,85 +618,4 @@ impl Replay {
 
 fn segment_of(record: &SegmentRecord) -> Segment {
     Segment { base: record.base, size: record.size, max_timestamp: record.max_timestamp, created_ms: 0 }
-}
-
-/// Where a tail scan starts, and the offset and minimum leader epoch expected there.
-#[derive(Clone, Copy)]
-struct TailStart {
-    position: u64,
-    offset: u64,
-    leader_epoch: i32,
-}
-
-/// The headers of the batches from `start` on that are complete, have a valid CRC, are contiguous and lie below `limit`.
-async fn scan_batches(files: &Files, path: &std::path::Path, start: TailStart, limit: u64) -> IoResult<Vec<BatchHeader>> {
-    let file = match files.open(path, OpenMode::Read).await {
-        Ok(file) => file,
-        Err(IoError::NOT_FOUND) => return Ok(Vec::new()),
-        Err(error) => return Err(error),
-    };
-    let found = scan_file(files, file, start, limit).await;
-    files.close(file).await?;
-    found
-}
-
-async fn scan_file(files: &Files, file: FileId, start: TailStart, limit: u64) -> IoResult<Vec<BatchHeader>> {
-    let io_error = |error| match error {
-        ReadError::Io(error) => error,
-        _ => IoError::MEDIA,
-    };
-    let mut chunk = Chunk::new(file, u64::MAX / 2);
-    let mut found: Vec<BatchHeader> = Vec::new();
-    let TailStart { mut position, mut offset, mut leader_epoch } = start;
-    loop {
-        let Some(bytes) = chunk.bytes(files, position, HEADER_SIZE).await.map_err(io_error)? else { break };
-        let Ok(header) = BatchHeader::parse(bytes) else { break };
-        let is_next = header.base_offset as u64 == offset && header.leader_epoch >= leader_epoch && header.last_offset_delta >= 0;
-        if !is_next || header.next_offset() as u64 > limit {
-            break;
-        }
-        let Some(bytes) = chunk.bytes(files, position, header.size as usize).await.map_err(io_error)? else { break };
-        // A batch that an append would have rejected was not written by this log, even if its CRC is valid.
-        if validate(&bytes[..header.size as usize], &BatchRules::replica()).is_err() {
-            break;
-        }
-        position += u64::from(header.size);
-        offset = header.next_offset() as u64;
-        leader_epoch = header.leader_epoch;
-        found.push(header);
-    }
-    Ok(found)
-}
-
-/// Reads many small files concurrently and returns their contents in order, with `None` for a missing file.
-pub(super) async fn read_all(files: &Files, paths: Vec<PathBuf>) -> IoResult<Vec<Option<Vec<u8>>>> {
-    const SMALL: usize = 4096;
-    let mut contents = Vec::with_capacity(paths.len());
-    for group in paths.chunks(64) {
-        let opened = files.all(group.iter().map(|path| Op::Open { path: path.clone(), mode: OpenMode::Read }).collect()).await;
-        let buffers: Vec<AlignedBuffer> = group.iter().map(|_| AlignedBuffer::new(SMALL)).collect();
-        let mut reads = Vec::new();
-        let mut closes = Vec::new();
-        for (result, buffer) in opened.iter().zip(&buffers) {
-            match result {
-                Ok(id) => {
-                    let file = FileId(*id as u32);
-                    reads.push(Op::Read { file, position: 0, target: buffer.io_slice(0, SMALL) });
-                    closes.push(Op::Close { file });
-                }
-                Err(IoError::NOT_FOUND) => {}
-                Err(error) => return Err(*error),
-            }
-        }
-        let counts = files.all(reads).await;
-        files.all_ok(closes).await?;
-        let mut counts = counts.into_iter();
-        for (result, buffer) in opened.iter().zip(&buffers) {
-            contents.push(match result {
-                Ok(_) => Some(buffer.bytes()[..counts.next().expect("there is one read per opened file")? as usize].to_vec()),
-                Err(_) => None,
-            });
-        }
-    }
-    Ok(contents)
 }

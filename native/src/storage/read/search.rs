@@ -2,11 +2,7 @@
 //! where the index shows that all earlier batches are older. Timestamps can decrease from batch to batch; the result is the
 //! first record at or after the target time, whatever follows it.
 
-use super::files::Waiter;
-use super::index::start_at_timestamp;
-use super::read::Parked;
-use super::walk::{self, SegmentFile, WalkStart};
-use super::{Event, ReadError, Store, TaskResult, TimestampMatch};
+use super::Parked;
 use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId};
 use crate::protocol::records::batch::BatchHeader;
@@ -14,9 +10,13 @@ use crate::protocol::records::decode::Records;
 use crate::storage::log::offset_index::OffsetIndex;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::Partition;
+use crate::storage::segments::index::start_at_timestamp;
+use crate::storage::segments::walk::{self, SegmentFile, WalkStart};
+use crate::storage::segments::Waiter;
+use crate::storage::{Event, ReadError, Store, TaskResult, TimestampMatch};
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Search {
+pub struct Search {
     pub partition: u32,
     request_id: u64,
     timestamp: i64,
@@ -44,7 +44,7 @@ impl Store {
     }
 
     /// Continues the search in the next segment that may contain a match.
-    pub(super) fn search(&mut self, search: Search) {
+    pub(in crate::storage) fn search(&mut self, search: Search) {
         let Some(state) = self.partition(search.partition).filter(|state| !state.is_leaving) else {
             return self.search_ended(&search, Err(ReadError::UnknownPartition));
         };
@@ -69,7 +69,7 @@ impl Store {
         }
     }
 
-    pub(super) fn start_search(&mut self, search: Search, key: FileKey, file: FileId) {
+    pub(in crate::storage) fn start_search(&mut self, search: Search, key: FileKey, file: FileId) {
         let Some(segment) = self.written_part(key) else {
             self.open_files.release(key);
             return self.search_ended(&search, Err(ReadError::UnknownPartition));
@@ -88,7 +88,7 @@ impl Store {
         });
     }
 
-    pub(super) fn segment_searched(
+    pub(in crate::storage) fn segment_searched(
         &mut self,
         key: FileKey,
         search: Search,
@@ -106,7 +106,7 @@ impl Store {
         }
     }
 
-    pub(super) fn search_ended(&mut self, search: &Search, result: Result<Option<TimestampMatch>, ReadError>) {
+    pub(in crate::storage) fn search_ended(&mut self, search: &Search, result: Result<Option<TimestampMatch>, ReadError>) {
         self.events.push(Event::TimestampFound { partition: search.partition, request_id: search.request_id, result });
     }
 }

@@ -1,15 +1,17 @@
 //! The first phase of recovery: reads the superblock, checkpoints, partition directories and identity files of the previous
 //! run. Unknown directories are quarantined, and those of deleted topics are renamed to tombstones.
 
-use super::super::replay::{read_all, Replay};
 use super::{describe, OpenError, Recovery};
-use crate::io::{Op, OpenMode};
+use crate::io::disk::task::Files;
+use crate::io::{AlignedBuffer, FileId, IoError, IoResult, Op, OpenMode};
 use crate::storage::journal::ab_file::{AbFile, Copies};
-use crate::storage::journal::checkpoint::{Checkpoint, PartitionRecord, CHECKPOINT_MAGIC};
+use crate::storage::journal::checkpoint::{Checkpoint, CHECKPOINT_MAGIC};
 use crate::storage::journal::superblock::{Superblock, SUPERBLOCK_MAGIC};
 use crate::storage::log::identity::{Identity, IdentityError};
-use crate::storage::log::ids::PartitionId;
 use crate::storage::log::segment::{absent_is_empty, TOMBSTONE_SUFFIX};
+use crate::storage::recovery::replay::Replay;
+use crate::storage::types::partition_record::PartitionRecord;
+use crate::storage::types::PartitionId;
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 
@@ -198,4 +200,37 @@ fn reject_newer_format(copies: &Copies, what: &str) -> Result<(), OpenError> {
         Some(format) => Err(OpenError::NewerFormat(format!("{what} has format {format}"))),
         None => Ok(()),
     }
+}
+
+/// Reads many small files concurrently and returns their contents in order, with `None` for a missing file.
+async fn read_all(files: &Files, paths: Vec<PathBuf>) -> IoResult<Vec<Option<Vec<u8>>>> {
+    const SMALL: usize = 4096;
+    let mut contents = Vec::with_capacity(paths.len());
+    for group in paths.chunks(64) {
+        let opened = files.all(group.iter().map(|path| Op::Open { path: path.clone(), mode: OpenMode::Read }).collect()).await;
+        let buffers: Vec<AlignedBuffer> = group.iter().map(|_| AlignedBuffer::new(SMALL)).collect();
+        let mut reads = Vec::new();
+        let mut closes = Vec::new();
+        for (result, buffer) in opened.iter().zip(&buffers) {
+            match result {
+                Ok(id) => {
+                    let file = FileId(*id as u32);
+                    reads.push(Op::Read { file, position: 0, target: buffer.io_slice(0, SMALL) });
+                    closes.push(Op::Close { file });
+                }
+                Err(IoError::NOT_FOUND) => {}
+                Err(error) => return Err(*error),
+            }
+        }
+        let counts = files.all(reads).await;
+        files.all_ok(closes).await?;
+        let mut counts = counts.into_iter();
+        for (result, buffer) in opened.iter().zip(&buffers) {
+            contents.push(match result {
+                Ok(_) => Some(buffer.bytes()[..counts.next().expect("there is one read per opened file")? as usize].to_vec()),
+                Err(_) => None,
+            });
+        }
+    }
+    Ok(contents)
 }

@@ -1,3 +1,9 @@
+//! The types that every part of the storage engine shares. The journal and the log both depend on this module, and not on
+//! each other.
+
+pub mod fields;
+pub mod partition_record;
+
 use std::fmt;
 
 /// A topic's unique id. A topic that is deleted and recreated gets a new id.
@@ -56,6 +62,32 @@ impl fmt::Debug for TopicId {
 impl fmt::Debug for PartitionId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.directory())
+    }
+}
+
+/// What an acknowledgement from a partition guarantees (DURABILITY.md rule 13).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub enum Durability {
+    /// Acknowledged once the data is on stable storage.
+    #[default]
+    Fsync,
+    /// Acknowledged once the data is in the page cache (and, in a cluster, on the replicas). Survives kill -9 but not a
+    /// power loss.
+    Buffered,
+}
+
+impl Durability {
+    #[must_use]
+    pub fn code(self) -> u8 {
+        match self {
+            Self::Fsync => 0,
+            Self::Buffered => 1,
+        }
+    }
+
+    #[must_use]
+    pub fn from_code(code: u8) -> Option<Self> {
+        [Self::Fsync, Self::Buffered].into_iter().find(|durability| durability.code() == code)
     }
 }
 

@@ -1,20 +1,23 @@
 //! Leases segment files from the bounded open-file cache, opening them in a background task if necessary.
 
+pub mod index;
+pub mod walk;
+
 use super::{Store, TaskResult, IGNORED};
 use crate::io::{FileId, IoResult, Op, OpenMode};
 use crate::storage::log::open_files::FileKey;
 use std::cmp::Ordering;
 
 /// An operation to resume once its file is open.
-pub(super) enum Waiter {
+pub enum Waiter {
     Write(u32),
     Read(super::read::FileRead),
-    Search(super::search::Search),
+    Search(crate::storage::read::search::Search),
 }
 
 impl Store {
     /// Leases the file if it is open. Otherwise returns `None` and resumes the waiter once the file has been opened.
-    pub(super) fn lease_or_open(&mut self, key: FileKey, waiter: Waiter) -> Option<(FileId, Waiter)> {
+    pub(in crate::storage) fn lease_or_open(&mut self, key: FileKey, waiter: Waiter) -> Option<(FileId, Waiter)> {
         if let Some(file) = self.open_files.lease(key) {
             return Some((file, waiter));
         }
@@ -31,7 +34,7 @@ impl Store {
         None
     }
 
-    pub(super) fn file_opened(&mut self, key: FileKey, result: IoResult<FileId>) {
+    pub(in crate::storage) fn file_opened(&mut self, key: FileKey, result: IoResult<FileId>) {
         let waiters = self.opening.remove(&key).unwrap_or_default();
         match result {
             Ok(file) => {
@@ -65,13 +68,13 @@ impl Store {
     }
 
     /// Adds a newly opened file to the cache with one lease. A duplicate descriptor is closed.
-    pub(super) fn adopt_file(&mut self, key: FileKey, file: FileId) {
+    pub(in crate::storage) fn adopt_file(&mut self, key: FileKey, file: FileId) {
         if let Some(surplus) = self.open_files.add(key, file) {
             self.close_file(surplus);
         }
     }
 
-    pub(super) fn evict_files(&mut self) {
+    pub(in crate::storage) fn evict_files(&mut self) {
         let (unsynced, clean): (Vec<_>, Vec<_>) =
             self.open_files.evict().into_iter().partition(|(key, _)| self.has_unsynced(*key));
         clean.into_iter().for_each(|(_, file)| self.close_file(file));
@@ -112,7 +115,7 @@ impl Store {
     }
 
     /// Closes all files of a partition. None of them may be leased.
-    pub(super) fn close_files_of(&mut self, handle: u32) {
+    pub(in crate::storage) fn close_files_of(&mut self, handle: u32) {
         for key in self.open_files.keys_of(handle) {
             if let Some(file) = self.open_files.remove(key) {
                 self.close_file(file);
@@ -120,7 +123,7 @@ impl Store {
         }
     }
 
-    pub(super) fn close_file(&mut self, file: FileId) {
+    pub(in crate::storage) fn close_file(&mut self, file: FileId) {
         self.io.submit(IGNORED, Op::Close { file });
     }
 }

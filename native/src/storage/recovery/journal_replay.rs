@@ -7,10 +7,10 @@ use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::crc32c::crc32c;
 use crate::storage::journal::direct_append::DirectAppendDescriptor;
 use crate::storage::journal::entry::{Entry, EntryKind};
-use crate::storage::journal::fields::{FieldReader, FieldWriter};
 use crate::storage::journal::scan::{ScanError, ScanStart, ScannedWrite, Scanner};
-use crate::storage::log::ids::PartitionId;
 use crate::storage::log::segment::DataPaths;
+use crate::storage::types::fields::{FieldReader, FieldWriter};
+use crate::storage::types::PartitionId;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Replay writes out its buffered batches once they exceed this many bytes across all partitions.

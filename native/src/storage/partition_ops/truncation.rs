@@ -1,16 +1,16 @@
 //! Finds the truncation point of a log: the batch boundary at or below an offset.
 
-use super::walk::{self, SegmentFile};
-use super::ReadError;
 use crate::io::disk::task::Files;
 use crate::storage::log::partition::LogPosition;
 use crate::storage::log::producer_state::{ProducerState, PRODUCERS_MAX};
 use crate::storage::log::segment::Segment;
+use crate::storage::segments::walk::{self, SegmentFile};
+use crate::storage::ReadError;
 use std::path::PathBuf;
 
 /// The end of the log after a truncation.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct TruncationPoint {
+pub struct TruncationPoint {
     pub offset: u64,
     pub segment: u64,
     pub position: u64,
@@ -18,14 +18,14 @@ pub(super) struct TruncationPoint {
 }
 /// The parameters of a truncation.
 #[derive(Clone, Copy)]
-pub(super) struct TruncationRequest {
+pub struct TruncationRequest {
     pub to: u64,
     pub log_start: u64,
     pub wall_ms: i64,
 }
 
 /// Returns the batch boundary at or below `to`, and the producer state at that point.
-pub(super) async fn find_truncation_point(
+pub async fn find_truncation_point(
     files: &Files,
     path: impl Fn(u64) -> PathBuf,
     segments: &[Segment],

@@ -9,18 +9,18 @@
 //! The journal write is durable, and can be acknowledged, only when its journal part and all its direct appends are. A batch
 //! counts as written to its segment once its journal write is acknowledged.
 
-use super::checkpointer::UNCHECKPOINTED_WRITES_MAX;
-use super::writeback::{GatheredWrite, SegmentWrite};
-use super::{JournalTag, Store, DIRECT_APPEND, KIND_SHIFT};
+use super::{GatheredWrite, SegmentWrite};
 use crate::io::{FileId, IoError, IoResult, Op, RawSlice, Token, BLOCK_SIZE, IOV_MAX};
+use crate::storage::checkpointer::UNCHECKPOINTED_WRITES_MAX;
 use crate::storage::journal::direct_append::DirectAppend;
 use crate::storage::journal::group::Group;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::Partition;
+use crate::storage::{JournalTag, Store, DIRECT_APPEND, KIND_SHIFT};
 use std::collections::BTreeMap;
 
 /// A direct append that has been submitted to the device.
-pub(super) struct InFlightDirectAppend {
+pub struct InFlightDirectAppend {
     write_number: u64,
     partition: u32,
     key: FileKey,
@@ -28,7 +28,7 @@ pub(super) struct InFlightDirectAppend {
 }
 
 /// A direct append that will be submitted together with its journal write.
-pub(super) struct PlannedDirectAppend {
+pub struct PlannedDirectAppend {
     partition: u32,
     key: FileKey,
     file: FileId,
@@ -47,7 +47,7 @@ struct PartitionShare {
 
 impl Store {
     /// Chooses which batches of the group to append directly, replaces them with descriptors, and returns the segment writes.
-    pub(super) fn plan_direct_appends(&mut self, group: &mut Group<JournalTag>) -> Vec<PlannedDirectAppend> {
+    pub(in crate::storage) fn plan_direct_appends(&mut self, group: &mut Group<JournalTag>) -> Vec<PlannedDirectAppend> {
         let (size_min, write_size) = (self.config.direct_append_size_min, self.config.write_size);
         if group.payload_size() < size_min || !self.io.supports_direct_append() {
             return Vec::new();
@@ -77,7 +77,7 @@ impl Store {
         Vec::new()
     }
 
-    pub(super) fn submit_direct_appends(&mut self, write_number: u64, writes: Vec<PlannedDirectAppend>) {
+    pub(in crate::storage) fn submit_direct_appends(&mut self, write_number: u64, writes: Vec<PlannedDirectAppend>) {
         for PlannedDirectAppend { partition, key, file, position, slices } in writes {
             let size = slices.iter().map(|slice| slice.size() as u64).sum();
             let state = self.live(partition);
@@ -93,7 +93,7 @@ impl Store {
         }
     }
 
-    pub(super) fn on_direct_append_done(&mut self, token: Token, result: IoResult<u64>) {
+    pub(in crate::storage) fn on_direct_append_done(&mut self, token: Token, result: IoResult<u64>) {
         let InFlightDirectAppend { write_number, partition, key, size } =
             self.direct_appends.remove(&token).expect("the direct append must be in flight");
         self.open_files.release(key);
@@ -114,7 +114,7 @@ impl Store {
         }
     }
 
-    pub(super) fn on_direct_append_acknowledged(&mut self, write: &SegmentWrite) {
+    pub(in crate::storage) fn on_direct_append_acknowledged(&mut self, write: &SegmentWrite) {
         self.live(write.partition).direct_appends.unacknowledged -= 1;
         self.finish_segment_write(write, false);
         self.resume_after_write(write.partition);

@@ -1,13 +1,14 @@
 //! The read path. Batches are served from ring memory if they are still there, and otherwise from the segment file;
 //! `ReadOutcome` covers all cases. Nothing at or above the caller's limit or the local durable offset is ever returned.
 
-use super::batch_verifier::has_expected_offset_and_epoch;
-use super::files::Waiter;
-use super::index::start_at_offset;
-use super::read_ahead::WaitingRead;
-use super::search::Search;
-use super::walk::{self, SegmentFile, WalkStart};
-use super::zero_copy::ZeroCopyOutcome;
+mod batch_verifier;
+pub mod read_ahead;
+mod reverify;
+pub mod search;
+pub mod try_read;
+pub mod zero_copy;
+
+use super::segments::Waiter;
 use super::{Event, FileRegion, ReadBytes, ReadError, Store, TaskResult};
 use crate::io::disk::task::Files;
 use crate::io::{FileId, RawSlice, ReadBuffers};
@@ -17,6 +18,12 @@ use crate::storage::log::offset_index::OffsetIndex;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::{HotBatch, Partition};
 use crate::storage::log::verified::{BatchStart, VerifiedRange, MARK_SPACING};
+use crate::storage::read::batch_verifier::has_expected_offset_and_epoch;
+use crate::storage::read::read_ahead::WaitingRead;
+use crate::storage::read::search::Search;
+use crate::storage::read::zero_copy::ZeroCopyOutcome;
+use crate::storage::segments::index::start_at_offset;
+use crate::storage::segments::walk::{self, SegmentFile, WalkStart};
 
 /// A whole batch in ring memory. Readers on other threads must take a lease at `ring_position` to access it (rule 17).
 #[derive(Clone, Copy, Debug)]
@@ -42,7 +49,7 @@ pub enum ReadOutcome {
 
 /// A read from a segment file.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct FileRead {
+pub struct FileRead {
     pub partition: u32,
     pub request_id: u64,
     pub offset: u64,
@@ -60,7 +67,7 @@ struct ReadTask {
 }
 
 /// A request that is waiting for its data to be written to the segment, or for a partition operation to finish with the files.
-pub(super) enum Parked {
+pub enum Parked {
     Read(FileRead),
     Search(Search),
 }
@@ -131,13 +138,13 @@ impl Store {
     }
 
     /// The key of the segment that contains this offset.
-    pub(super) fn key_of(&self, partition: u32, offset: u64) -> Option<FileKey> {
+    pub(in crate::storage) fn key_of(&self, partition: u32, offset: u64) -> Option<FileKey> {
         let state = self.partition(partition)?;
         Some(FileKey { partition, base: state.segments[state.segment_of(offset)?].base })
     }
 
     /// Validates `offset` and returns the offset up to which it may be read, at most `limit`.
-    pub(super) fn readable_until(&self, partition: u32, offset: u64, limit: u64) -> Result<u64, ReadError> {
+    pub(in crate::storage) fn readable_until(&self, partition: u32, offset: u64, limit: u64) -> Result<u64, ReadError> {
         let served = self.partition(partition).filter(|state| !state.is_leaving);
         let state = served.ok_or(ReadError::UnknownPartition)?;
         if state.is_quarantined() {
@@ -150,12 +157,12 @@ impl Store {
     }
 
     /// The requested batches that are in ring memory.
-    pub(super) fn hot(&self, partition: u32, offset: u64, limit: u64, size_max: usize) -> Vec<HotSlice> {
+    pub(in crate::storage) fn hot(&self, partition: u32, offset: u64, limit: u64, size_max: usize) -> Vec<HotSlice> {
         let floor = |ring: u32| self.rings[ring as usize].reader.floor();
         self.partition(partition).map_or_else(Vec::new, |state| hot_slices(state, offset, limit, size_max, floor))
     }
 
-    pub(super) fn read_file(&mut self, read: FileRead) {
+    pub(in crate::storage) fn read_file(&mut self, read: FileRead) {
         if self.is_closed_to_readers(read.partition) {
             return self.park(read.partition, Parked::Read(read));
         }
@@ -180,7 +187,7 @@ impl Store {
     }
 
     /// The part of a segment that has been written to its file.
-    pub(super) fn written_part(&self, key: FileKey) -> Option<SegmentFile> {
+    pub(in crate::storage) fn written_part(&self, key: FileKey) -> Option<SegmentFile> {
         let state = self.partition(key.partition)?;
         let index = state.segments.iter().position(|segment| segment.base == key.base)?;
         let segment = &state.segments[index];
@@ -193,7 +200,7 @@ impl Store {
         Some(SegmentFile { base: key.base, size, next })
     }
 
-    pub(super) fn start_read(&mut self, read: FileRead, key: FileKey, file: FileId) {
+    pub(in crate::storage) fn start_read(&mut self, read: FileRead, key: FileKey, file: FileId) {
         let Some(segment) = self.written_part(key) else {
             self.open_files.release(key);
             return self.read_failed(&read, ReadError::UnknownPartition);
@@ -216,7 +223,7 @@ impl Store {
         });
     }
 
-    pub(super) fn read_done(
+    pub(in crate::storage) fn read_done(
         &mut self,
         key: FileKey,
         read: FileRead,
@@ -255,16 +262,16 @@ impl Store {
         }
     }
 
-    pub(super) fn read_failed(&mut self, read: &FileRead, error: ReadError) {
+    pub(in crate::storage) fn read_failed(&mut self, read: &FileRead, error: ReadError) {
         self.events.push(Event::Read { partition: read.partition, request_id: read.request_id, result: Err(error) });
     }
 
     /// Parks a request. The list needs no limit of its own, because the number of requests is bounded.
-    pub(super) fn park(&mut self, partition: u32, parked: Parked) {
+    pub(in crate::storage) fn park(&mut self, partition: u32, parked: Parked) {
         self.parked_reads.entry(partition).or_default().push(parked);
     }
 
-    pub(super) fn retry_parked_reads(&mut self, partition: u32) {
+    pub(in crate::storage) fn retry_parked_reads(&mut self, partition: u32) {
         for parked in self.parked_reads.remove(&partition).unwrap_or_default() {
             match parked {
                 Parked::Read(read) => self.read_again(read),
@@ -282,7 +289,7 @@ impl Store {
         }
     }
 
-    pub(super) fn fail_parked_reads(&mut self, partition: u32, error: &ReadError) {
+    pub(in crate::storage) fn fail_parked_reads(&mut self, partition: u32, error: &ReadError) {
         for parked in self.parked_reads.remove(&partition).unwrap_or_default() {
             match parked {
                 Parked::Read(read) => self.read_failed(&read, error.clone()),
@@ -294,7 +301,7 @@ impl Store {
 
 /// Merges consecutive batches into ranges that are large enough to get a mark.
 #[derive(Default)]
-pub(super) struct VerifiedRangeBuilder {
+pub struct VerifiedRangeBuilder {
     from: Option<BatchStart>,
 }
 
@@ -366,7 +373,7 @@ async fn read_batches(
 }
 
 /// The size of the longest prefix of valid, contiguous batches below `limit`, and the offset after it.
-pub(super) fn valid_prefix(bytes: &[u8], first: u64, limit: u64, epochs: &LeaderEpochs) -> (usize, u64) {
+pub fn valid_prefix(bytes: &[u8], first: u64, limit: u64, epochs: &LeaderEpochs) -> (usize, u64) {
     let mut at = 0;
     let mut next = first;
     while let Ok(header) = BatchHeader::parse(&bytes[at..]) {

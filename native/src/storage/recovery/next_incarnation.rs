@@ -1,19 +1,20 @@
 //! The last phase of recovery: creates the new incarnation's journals and checkpoints before its superblock is written, and
 //! cleans up afterwards.
 
-use super::super::journal_replay::{journal_identity, owner_of, write_first_step, write_zeros, Owner};
 use super::super::partition_files::{rename_durably, unlink_and_truncate};
 use super::{has_reserve, shard_of, OpenError, OpenOptions, Recovered, RecoveredShard, Recovery};
 use crate::io::disk::task::Files;
 use crate::io::{FileId, IoError, IoResult, Op, OpenMode, BLOCK_SIZE};
 use crate::storage::journal::ab_file::AbFile;
-use crate::storage::journal::checkpoint::{Checkpoint, PartitionRecord, CHECKPOINT_MAGIC};
+use crate::storage::journal::checkpoint::{Checkpoint, CHECKPOINT_MAGIC};
 use crate::storage::journal::header::Incarnation;
 use crate::storage::journal::space::{batch_size_max, journal_size_min, JOURNAL_START};
 use crate::storage::journal::superblock::{JournalLocation, Superblock};
-use crate::storage::log::ids::PartitionId;
 use crate::storage::log::partition::Partition;
 use crate::storage::log::segment::absent_is_empty;
+use crate::storage::recovery::journal_replay::{journal_identity, owner_of, write_first_step, write_zeros, Owner};
+use crate::storage::types::partition_record::PartitionRecord;
+use crate::storage::types::PartitionId;
 use std::collections::HashSet;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};

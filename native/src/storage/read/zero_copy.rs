@@ -2,7 +2,7 @@
 //!
 //! A region must lie between two marks of `storage/log/verified.rs` and be in the page cache. It is then known to be valid, its
 //! batch boundaries are known without reading, and the sender will not block on the device. All other reads go through
-//! `read.rs`, which verifies the data.
+//! `mod.rs`, which verifies the data.
 //!
 //! If only some pages were evicted, they are read and verified again (`reverify.rs`), and then the whole region is leased.
 //!
@@ -10,11 +10,11 @@
 //! recalls the lease, and the holder releases it on its next tick and continues by offset. The number of leases is limited;
 //! at the limit, the oldest one is recalled.
 
-use super::read::FileRead;
-use super::{Event, Store};
+use super::FileRead;
 use crate::io::{FileSpan, SharedFile};
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::verified::{BatchStart, VerifiedRange};
+use crate::storage::{Event, Store};
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
@@ -36,14 +36,14 @@ pub struct FileRegion {
 }
 
 /// The result of trying to serve a read with zero-copy.
-pub(super) enum ZeroCopyOutcome {
+pub enum ZeroCopyOutcome {
     Leased(FileRegion),
     /// Everything is in the page cache except these ranges.
     PartlyEvicted(FileKey, Vec<VerifiedRange>),
 }
 
 /// The location of whole batches in an open segment file.
-pub(super) struct FileLocation {
+pub struct FileLocation {
     pub key: FileKey,
     pub span: FileSpan,
     pub begin: BatchStart,
@@ -63,7 +63,7 @@ struct CachedFile {
 }
 
 #[derive(Default)]
-pub(super) struct FileRegions {
+pub struct FileRegions {
     files: HashMap<FileKey, CachedFile>,
     leases: BTreeMap<u64, Lease>,
     last: u64,
@@ -119,7 +119,7 @@ impl FileRegions {
 
 impl Store {
     /// Tries to serve a read as a zero-copy file region.
-    pub(super) fn try_lease_region(&mut self, read: &FileRead) -> Option<ZeroCopyOutcome> {
+    pub(in crate::storage) fn try_lease_region(&mut self, read: &FileRead) -> Option<ZeroCopyOutcome> {
         if !self.can_lease_region() {
             return None;
         }
@@ -141,7 +141,7 @@ impl Store {
 
     /// Locates the verified range for a read and opens its file. No lease is taken, so the result is valid only until the
     /// next `Store` call.
-    pub(super) fn locate(&mut self, read: &FileRead) -> Option<FileLocation> {
+    pub(in crate::storage) fn locate(&mut self, read: &FileRead) -> Option<FileLocation> {
         // A partition operation may be waiting for the readers of these files to finish.
         if self.partition_ops.contains_key(&read.partition) {
             return None;
@@ -157,12 +157,12 @@ impl Store {
         Some(FileLocation { key, span: FileSpan { file, position: begin.position, size: size as usize }, begin, end })
     }
 
-    pub(super) fn is_resident(&self, locate: &FileLocation) -> bool {
+    pub(in crate::storage) fn is_resident(&self, locate: &FileLocation) -> bool {
         self.file_regions.files.get(&locate.key).is_some_and(|open| open.file.is_resident(locate.span.position, locate.span.size))
     }
 
     /// Whether most of the range has left the page cache. Returns false if that cannot be determined.
-    pub(super) fn is_mostly_evicted(&mut self, key: FileKey, range: Range<u64>) -> bool {
+    pub(in crate::storage) fn is_mostly_evicted(&mut self, key: FileKey, range: Range<u64>) -> bool {
         self.open_for_zero_copy(key)
             && self.file_regions.files[&key].file.is_mostly_evicted(range.start, (range.end - range.start) as usize)
     }
@@ -209,7 +209,7 @@ impl Store {
     }
 
     /// Recalls the leases on all files of the partition, or on the segment `base`. Returns true if there are any.
-    pub(super) fn recall_all_of(&mut self, partition: u32, base: Option<u64>) -> bool {
+    pub(in crate::storage) fn recall_all_of(&mut self, partition: u32, base: Option<u64>) -> bool {
         let is_affected = |key: &FileKey| key.partition == partition && base.is_none_or(|base| base == key.base);
         let wanted: Vec<u64> =
             self.file_regions.leases.iter().filter(|(_, lease)| is_affected(&lease.key)).map(|(lease, _)| *lease).collect();

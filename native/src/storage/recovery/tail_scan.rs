@@ -1,0 +1,55 @@
+//! Finds the valid batches that a `buffered` partition's segment holds past its recovery point.
+
+use crate::io::disk::task::Files;
+use crate::io::{FileId, IoError, IoResult, OpenMode};
+use crate::protocol::records::batch::{validate, BatchHeader, BatchRules, HEADER_SIZE};
+use crate::storage::segments::walk::Chunk;
+use crate::storage::ReadError;
+
+/// Where a tail scan starts, and the offset and minimum leader epoch expected there.
+#[derive(Clone, Copy)]
+pub struct TailStart {
+    pub position: u64,
+    pub offset: u64,
+    pub leader_epoch: i32,
+}
+
+/// The headers of the batches from `start` on that are complete, have a valid CRC, are contiguous and lie below `limit`.
+pub async fn scan_batches(files: &Files, path: &std::path::Path, start: TailStart, limit: u64) -> IoResult<Vec<BatchHeader>> {
+    let file = match files.open(path, OpenMode::Read).await {
+        Ok(file) => file,
+        Err(IoError::NOT_FOUND) => return Ok(Vec::new()),
+        Err(error) => return Err(error),
+    };
+    let found = scan_file(files, file, start, limit).await;
+    files.close(file).await?;
+    found
+}
+
+async fn scan_file(files: &Files, file: FileId, start: TailStart, limit: u64) -> IoResult<Vec<BatchHeader>> {
+    let io_error = |error| match error {
+        ReadError::Io(error) => error,
+        _ => IoError::MEDIA,
+    };
+    let mut chunk = Chunk::new(file, u64::MAX / 2);
+    let mut found: Vec<BatchHeader> = Vec::new();
+    let TailStart { mut position, mut offset, mut leader_epoch } = start;
+    loop {
+        let Some(bytes) = chunk.bytes(files, position, HEADER_SIZE).await.map_err(io_error)? else { break };
+        let Ok(header) = BatchHeader::parse(bytes) else { break };
+        let is_next = header.base_offset as u64 == offset && header.leader_epoch >= leader_epoch && header.last_offset_delta >= 0;
+        if !is_next || header.next_offset() as u64 > limit {
+            break;
+        }
+        let Some(bytes) = chunk.bytes(files, position, header.size as usize).await.map_err(io_error)? else { break };
+        // A batch that an append would have rejected was not written by this log, even if its CRC is valid.
+        if validate(&bytes[..header.size as usize], &BatchRules::replica()).is_err() {
+            break;
+        }
+        position += u64::from(header.size);
+        offset = header.next_offset() as u64;
+        leader_epoch = header.leader_epoch;
+        found.push(header);
+    }
+    Ok(found)
+}

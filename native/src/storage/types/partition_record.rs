@@ -1,0 +1,86 @@
+//! The state of one partition at its recovery point, as stored in a checkpoint and passed between shards in a handover.
+
+use super::fields::{FieldReader, FieldWriter};
+use super::{Durability, PartitionId, TopicId};
+
+/// Partition flag bits.
+const RELEASED: u8 = 1;
+const DAMAGED: u8 = 2;
+
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct PartitionRecord {
+    pub id: PartitionId,
+    pub durability: Durability,
+    pub ownership: u64,
+    /// The partition has moved or is moving to another shard. The record is kept until that shard has checkpointed it (rule 11).
+    pub is_released: bool,
+    /// The partition was found corrupt and quarantined. The other fields keep its last known state, to help with repair.
+    pub is_damaged: bool,
+    pub log_start: u64,
+    /// The offset up to which the segments are synced.
+    pub recovery_point: u64,
+    /// The last shard sequence contained in the segments. Replay skips entries up to and including it.
+    pub last_sequence: u64,
+    /// In ascending order. The last segment contains the recovery point.
+    pub segments: Vec<SegmentRecord>,
+    /// The encoded `LeaderEpochs` and `ProducerState`.
+    pub epochs: Vec<u8>,
+    pub producers: Vec<u8>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub struct SegmentRecord {
+    pub base: u64,
+    /// Segment size in bytes, counted up to the recovery point.
+    pub size: u64,
+    pub max_timestamp: i64,
+}
+
+impl PartitionRecord {
+    pub fn encode(&self, fields: &mut FieldWriter) {
+        fields.raw(&self.id.topic.0);
+        fields.u32(self.id.index);
+        fields.u8(self.durability.code());
+        fields.u64(self.ownership);
+        fields.u8(u8::from(self.is_released) * RELEASED + u8::from(self.is_damaged) * DAMAGED);
+        fields.u64(self.log_start);
+        fields.u64(self.recovery_point);
+        fields.u64(self.last_sequence);
+        fields.u32(self.segments.len() as u32);
+        for segment in &self.segments {
+            fields.u64(segment.base);
+            fields.u64(segment.size);
+            fields.u64(segment.max_timestamp as u64);
+        }
+        fields.sized(&self.epochs);
+        fields.sized(&self.producers);
+    }
+
+    pub fn decode(fields: &mut FieldReader<'_>) -> Option<Self> {
+        let (id, durability, ownership) = (
+            PartitionId { topic: TopicId(fields.array()?), index: fields.u32()? },
+            Durability::from_code(fields.u8()?)?,
+            fields.u64()?,
+        );
+        let flags = Some(fields.u8()?).filter(|flags| flags & !(RELEASED | DAMAGED) == 0)?;
+        let mut record = Self {
+            id,
+            durability,
+            ownership,
+            is_released: flags & RELEASED != 0,
+            is_damaged: flags & DAMAGED != 0,
+            log_start: fields.u64()?,
+            recovery_point: fields.u64()?,
+            last_sequence: fields.u64()?,
+            ..Self::default()
+        };
+        for _ in 0..fields.u32()? {
+            let base = fields.u64()?;
+            let size = fields.u64()?;
+            record.segments.push(SegmentRecord { base, size, max_timestamp: fields.u64()? as i64 });
+        }
+        record.epochs = fields.sized()?.to_vec();
+        record.producers = fields.sized()?.to_vec();
+        Some(record)
+    }
+}
