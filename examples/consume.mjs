@@ -13,8 +13,8 @@ const consumer = client.consumer({
   topics: ['shop-orders'],
   // Other options: 'end' (new records only), { offset } or { time }.
   from: 'beginning',
-  key: text.deserialize,
-  value: json.deserialize,
+  keyDeserializer: text.deserialize,
+  valueDeserializer: json.deserialize,
   signal: stop.signal,
   // Events arrive in order with the records, for example when retention has removed the next records to read.
   onEvent: (event) => console.error('event:', event),

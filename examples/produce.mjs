@@ -5,7 +5,7 @@ import { connect, json } from '@millrace/client';
 
 const count = Number(process.argv[2] ?? 10);
 const client = await connect(process.env['GATEWAY'] ?? '127.0.0.1:9080');
-const producer = client.producer({ value: json.serialize });
+const producer = client.producer({ valueSerializer: json.serialize });
 
 // `write` does not wait for an acknowledgement, so records are batched. It returns a promise only when the producer's buffer
 // is full.

@@ -17,7 +17,7 @@ const remainingEnds = new Map(ends.map(({ partition, offset }) => [partition, of
 for (const { partition, offset } of first) if (offset >= (remainingEnds.get(partition) ?? 0)) remainingEnds.delete(partition);
 
 const topics = [{ topic: 'shop-orders', partitions: first.map(({ partition, offset }) => ({ partition, from: { offset } })) }];
-const consumer = client.consumer({ topics, key: text.deserialize, value: text.deserialize });
+const consumer = client.consumer({ topics, keyDeserializer: text.deserialize, valueDeserializer: text.deserialize });
 if (remainingEnds.size > 0) {
   for await (const { partition, offset, timestamp, key, value } of consumer) {
     console.log(new Date(timestamp).toISOString(), key, value);

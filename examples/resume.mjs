@@ -16,14 +16,14 @@ process.once('SIGINT', () => stop.abort());
 const consumer = client.consumer({
   topics: ['shop-orders'],
   from: 'beginning',
-  ...(state.token === undefined ? {} : { token: state.token }),
-  value: json.deserialize,
+  ...(state.token === undefined ? {} : { resumeToken: state.token }),
+  valueDeserializer: json.deserialize,
   signal: stop.signal,
 });
 
 for await (const { value } of consumer) {
   state.sum += /** @type {{ sum: number }} */ (value).sum;
-  state.token = consumer.token();
+  state.token = consumer.resumeToken();
   // Save the sum and the position atomically, so that a crash leaves both at their previous values.
   writeFileSync(`${file}.new`, JSON.stringify(state));
   renameSync(`${file}.new`, file);

@@ -14,15 +14,15 @@ const toReading: Deserializer<Reading> = (bytes) => JSON.parse(new TextDecoder()
 
 const client = await connect(process.env['GATEWAY'] ?? '127.0.0.1:9080');
 try {
-  const readings = client.producer({ value: toBytes });
+  const readings = client.producer({ valueSerializer: toBytes });
   await readings.send({ topic: 'readings', key: 'roof', value: { sensor: 'roof', celsius: 21.5 } });
-  for await (const { value } of client.consumer({ topics: ['readings'], from: 'beginning', value: toReading })) {
+  for await (const { value } of client.consumer({ topics: ['readings'], from: 'beginning', valueDeserializer: toReading })) {
     console.log(`${value.sensor}: ${value.celsius.toFixed(1)} °C`);
     break;
   }
 } catch (error) {
   // Every client error has a code, a retriable flag and advice on what to do.
-  if (error instanceof MillraceError) console.error(error.code, error.isRetriable, error.advice);
+  if (error instanceof MillraceError) console.error(error.code, error.retriable, error.hint);
   throw error;
 } finally {
   await client.close();

@@ -70,7 +70,7 @@ function fetchByWebSocket(name: string, from: string, records: number, batches: 
       const client = await sdk.connect(node.address);
       const topic = from.replaceAll(' ', '-');
       for (let index = 0; index < batches; index++) {
-        const { next } = await client.fetch({ topic, partition: 0, at: index * records, sizeMax: 1 });
+        const { next } = await client.fetch({ topic, partition: 0, offset: index * records, maxBytes: 1 });
         if (next.offset !== (index + 1) * records) throw new Error(`${name}: no batch at ${index * records}`);
       }
       await client.close();
@@ -88,7 +88,7 @@ function produceByWebSocket(name: string, durability: Durability, records: numbe
       await createTopic(node, topic, durability);
       const client = await sdk.connect(node.address);
       const producer = client.producer();
-      await producer.partitionsOf(topic);
+      await producer.partitionCount(topic);
       const [timestamp, value] = [Date.now(), new Uint8Array(recordSize)];
       let bytes = 0;
       for (let index = 0; index < batches; index++) {

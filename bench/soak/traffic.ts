@@ -41,7 +41,7 @@ export class Traffic {
     this.#rate = rate;
     this.#clients = clients;
     const [producing, consuming] = clients;
-    this.#producer = producing.producer({ bufferSizeMax });
+    this.#producer = producing.producer({ maxBufferedBytes: bufferSizeMax });
     this.#consumer = consuming.consumer({
       topics: [topic],
       from: 'beginning',

@@ -25,7 +25,7 @@ beforeAll(async () => {
   const client = await connect(node.gateway);
   await client.admin.createTopic('kept', { partitions: 2 });
   for (let change = 0; change < changesCount; change += 1) {
-    await client.admin.alterTopic('kept', { 'retention.ms': String(3_600_000 + change) });
+    await client.admin.alterTopicConfigs('kept', { 'retention.ms': String(3_600_000 + change) });
   }
   expect(statSync(join(intactData, journal)).size).toBeLessThan(changesCount * block);
   await client.admin.createTopic('later');

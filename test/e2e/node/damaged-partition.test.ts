@@ -34,7 +34,7 @@ test('a corrupt segment prevents startup, or takes only its partition offline wi
   const expectedError = 'files of partition 0 are damaged';
   await expect(producer.send({ topic: 'broken', partition: 0, value: 'more' })).rejects.toThrow(expectedError);
   const firstOf = async (selection: TopicSelection) => {
-    const consumer = other.consumer({ topics: [selection], from: 'beginning', value: text.deserialize });
+    const consumer = other.consumer({ topics: [selection], from: 'beginning', valueDeserializer: text.deserialize });
     return (await consumer[Symbol.asyncIterator]().next()).value;
   };
   await expect(firstOf({ topic: 'broken' })).rejects.toThrow(expectedError);

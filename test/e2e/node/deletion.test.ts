@@ -24,7 +24,7 @@ test('a topic deletion that cannot remove its files is reported in the error, lo
   mkdirSync(tombstone);
   writeFileSync(join(tombstone, 'in the way'), '');
 
-  const incomplete = { name: 'StorageError', code: 'deletion-incomplete', isRetriable: false };
+  const incomplete = { name: 'StorageError', code: 'deletion-incomplete', retriable: false };
   const reason = expect.stringMatching(
     /topic is deleted, but the files of its partition 0 are not removed: ENOTEMPTY.* next start/,
   );

@@ -44,7 +44,7 @@ async function nodeWithTopic() {
   const node = await startNode(await newDirectory());
   const sdk = await connect(node.gateway);
   await sdk.admin.createTopic(topic, { partitions: 1, configs: { 'max.message.bytes': String(2 * batch.length) } });
-  sdk.abandon();
+  sdk.destroy();
   return { url: node.url, port: Number(node.gateway.split(':')[1]) };
 }
 

@@ -54,7 +54,7 @@ test('the log level can be changed at run time on all threads', async () => {
   const logged = (text: string) => node.log.map((line) => JSON.parse(line)).filter(({ msg }) => msg === text);
   /** Opens several connections, so that both threads get some. */
   const connectSome = async () => {
-    for (let n = 0; n < 12; n++) await (await connect(node.gateway, { client: `client ${n}` })).close();
+    for (let n = 0; n < 12; n++) await (await connect(node.gateway, { clientId: `client ${n}` })).close();
   };
   expect(await out(['cluster', 'log-level'])).toBe('info\n');
   await connectSome();

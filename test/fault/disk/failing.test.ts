@@ -68,10 +68,10 @@ async function expectKafkaRejection(why: RegExp): Promise<void> {
 /** Expects a produce after the failure to be rejected with an error that says nothing was written. */
 async function expectDefiniteRejection(why: RegExp): Promise<void> {
   const rejected = sdk.producer().send({ topic: 'kept', partition: 0, value: '2000000' });
-  const error = { name: 'StorageError', code: 'storage-failed', isRetriable: false, reason: expect.stringMatching(why) };
+  const error = { name: 'StorageError', code: 'storage-failed', retriable: false, reason: expect.stringMatching(why) };
   await expect(rejected).rejects.toMatchObject({
     ...error,
-    advice: expect.stringMatching(/nothing was written.* started again/),
+    hint: expect.stringMatching(/nothing was written.* started again/),
   });
 }
 
@@ -145,10 +145,10 @@ test('when only the journal device fails, topic changes are rejected and reads c
   node = await startNode(rest, options);
   sdk = await connect(node.gateway);
   disk.fail();
-  const failure = { code: 'storage-failed', isRetriable: false };
+  const failure = { code: 'storage-failed', retriable: false };
   const send = () => sdk.producer().send({ topic: 'kept', partition: 0, value: '2000000' });
   await expect(send()).rejects.toThrow(/the journal failed: EIO/);
-  await expect(sdk.admin.alterTopic('kept', { durability: 'replicated' })).rejects.toMatchObject(failure);
+  await expect(sdk.admin.alterTopicConfigs('kept', { durability: 'replicated' })).rejects.toMatchObject(failure);
   expectKept(await numbersIn(node.gateway, 'kept'));
   await expect(send()).rejects.toMatchObject(failure);
 });

@@ -88,7 +88,7 @@ test('shortening retention frees space even when all data of the topic is in act
   const failures = await new Writer(client, 'expired').write(100_000, deliveryTimeoutMs);
   expect(failures[0]).toMatchObject({ code: 'timed-out', reason: expect.stringMatching(diskFullMessage) });
 
-  await client.admin.alterTopic('expired', { 'retention.ms': '1000' });
+  await client.admin.alterTopicConfigs('expired', { 'retention.ms': '1000' });
   await untilReady(node);
   await kept.writeAll(320);
   const { usage } = await client.admin.describeTopic('expired');
@@ -133,7 +133,7 @@ test('partitions created on a full disk report disk-full and are served once spa
   // Leave enough space for the topic's metadata, but not for its partition directories.
   disk.fill(64);
   const why = /partition \d+ of the topic found no room for its files \(ENOSPC: .*\): it is served once there is room/;
-  const diskFull = { code: 'disk-full', isRetriable: true, reason: expect.stringMatching(why) };
+  const diskFull = { code: 'disk-full', retriable: true, reason: expect.stringMatching(why) };
   await expect(client.admin.createTopic('wide', { partitions: 200 })).rejects.toMatchObject(diskFull);
   const raw = await Client.open(Number(node.gateway.split(':')[1]));
   const rejection = { code: 61, retry: 1, text: expect.stringMatching(why) };

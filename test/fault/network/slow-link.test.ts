@@ -30,7 +30,7 @@ test('reports the network as the bottleneck while a consumer saturates a slow li
   const { url, gateway } = await startNode(await newDirectory(), ['--shards', '1']);
   const sdk = await connect(gateway);
   await sdk.admin.createTopic(topic, { partitions: 1, configs: { 'max.message.bytes': String(2 * batch.length) } });
-  sdk.abandon();
+  sdk.destroy();
   const reader = await Client.open(Number(gateway.split(':')[1]));
   for (const baseOffset of offsets) expect(await reader.produce(topic, batch)).toMatchObject({ baseOffset });
 

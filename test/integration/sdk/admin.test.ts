@@ -10,9 +10,9 @@ test('creates, describes, grows, alters and deletes topics', async () => {
     name: 't',
     durability: 'fsync',
   });
-  await expect(admin.createTopic('t')).rejects.toMatchObject({ code: 'topic-exists', isRetriable: false });
-  expect((await admin.addPartitions('t', 5)).partitions).toHaveLength(5);
-  await admin.alterTopic('t', { 'retention.ms': null });
+  await expect(admin.createTopic('t')).rejects.toMatchObject({ code: 'topic-exists', retriable: false });
+  expect((await admin.createPartitions('t', 5)).partitions).toHaveLength(5);
+  await admin.alterTopicConfigs('t', { 'retention.ms': null });
   expect(await admin.describeTopic('t')).toMatchObject({
     usage: expect.any(Array),
     configs: [{ name: 'retention.ms', source: 'default' }],
@@ -44,7 +44,7 @@ test('an unknown topic fails immediately unless this client just created it', as
   const server = new ModelServer();
   const { client } = await connectToModel(server);
   const { admin } = client;
-  const unknown = { code: 'unknown-topic', isRetriable: false, advice: 'create it first' };
+  const unknown = { code: 'unknown-topic', retriable: false, hint: 'create it first' };
   await expect(admin.describeTopic('nowhere')).rejects.toMatchObject(unknown);
   await expect(admin.listOffsets('nowhere', 'end')).rejects.toMatchObject(unknown);
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { From } from '../../../ts/sdk/core/consumer/start.js';
-import type { BatchDelivery } from '../../../ts/sdk/core/producer/open-batch.js';
+import type { StartPosition } from '../../../ts/sdk/core/consumer/start.js';
+import type { BatchMetadata } from '../../../ts/sdk/core/producer/open-batch.js';
 import { BatchWriter } from '../../../ts/wire/records/batch-writer.js';
 import type { CompressionName } from '../../../ts/wire/records/header.js';
 import { connectToModel } from './model-client.js';
@@ -18,14 +18,14 @@ async function setUp(compression: CompressionName = 'none') {
   const server = new ModelServer();
   server.create('t', 2);
   const { client } = await connectToModel(server);
-  const delivered: BatchDelivery[] = [];
+  const delivered: BatchMetadata[] = [];
   const producer = client.producer({ compression, lingerMs: 1000, onDelivery: (delivery) => delivered.push(delivery) });
-  /** Reads the values of partition 0 through `storedBatches`. */
-  const read = async (from: From, count: number) => {
+  /** Reads the values of partition 0 through `rawBatches`. */
+  const read = async (from: StartPosition, count: number) => {
     const consumer = client.consumer({ topics: [{ topic: 't', partitions: [0], from }] });
     const values: string[] = [];
     let nextOffset = 0;
-    for await (const batch of consumer.storedBatches()) {
+    for await (const batch of consumer.rawBatches()) {
       for (let scan = batch.next(); scan !== undefined; scan = batch.next()) {
         values.push(Buffer.from(scan.bytes.subarray(scan.valueFrom, scan.valueEnd)).toString());
       }
@@ -41,7 +41,7 @@ async function setUp(compression: CompressionName = 'none') {
 
 test.each(['none', 'gzip'] as const)('sends caller-built batches in order with single records, compression %s', async (name) => {
   const { producer, delivered, read } = await setUp(name);
-  expect(await producer.partitionsOf('t')).toBe(2);
+  expect(await producer.partitionCount('t')).toBe(2);
   producer.write({ topic: 't', partition: 0, value: '0' });
   producer.writeBatch('t', 0, batchOf(numbers(1, 50)));
   producer.write({ topic: 't', partition: 0, value: '51' });
@@ -53,7 +53,7 @@ test.each(['none', 'gzip'] as const)('sends caller-built batches in order with s
     [51, 1],
     [52, 8],
   ]);
-  expect(producer.bufferSize).toBe(0);
+  expect(producer.bufferedBytes).toBe(0);
   expect(await read('beginning', 60)).toEqual(numbers(0, 60));
   // Starting inside a batch skips the records before the offset.
   expect(await read({ offset: 30 }, 30)).toEqual(numbers(30, 30));
@@ -61,18 +61,18 @@ test.each(['none', 'gzip'] as const)('sends caller-built batches in order with s
 
 test('writeBatch returns a promise when the buffer is full', async () => {
   const { client } = await setUp();
-  const producer = client.producer({ bufferSizeMax: 1000 });
-  await producer.partitionsOf('t');
+  const producer = client.producer({ maxBufferedBytes: 1000 });
+  await producer.partitionCount('t');
   const backpressure = producer.writeBatch('t', 0, batchOf(numbers(0, 500)));
   expect(backpressure).toBeInstanceOf(Promise);
   await backpressure;
-  expect(producer.bufferSize).toBe(0);
+  expect(producer.bufferedBytes).toBe(0);
 });
 
 test('a batch does not overtake records that are waiting for buffer space', async () => {
   const { client, read } = await setUp();
-  const producer = client.producer({ bufferSizeMax: 1000, batchSizeMax: 500 });
-  await producer.partitionsOf('t');
+  const producer = client.producer({ maxBufferedBytes: 1000, maxBatchSize: 500 });
+  await producer.partitionCount('t');
   for (const value of numbers(0, 200)) producer.write({ topic: 't', partition: 0, value });
   producer.writeBatch('t', 0, batchOf(numbers(200, 50)));
   producer.write({ topic: 't', partition: 0, value: '250' });
@@ -83,7 +83,7 @@ test('a batch does not overtake records that are waiting for buffer space', asyn
 test('writeBatch throws immediately for a batch that cannot be sent', async () => {
   const { producer } = await setUp();
   expect(() => producer.writeBatch('t', 0, batchOf(['x']))).toThrow('no partition 0');
-  await producer.partitionsOf('t');
+  await producer.partitionCount('t');
   expect(() => producer.writeBatch('t', 2, batchOf(['x']))).toThrow('topic t has no partition 2');
   expect(() => producer.writeBatch('t', 0, batchOf(['x'.repeat(20_000_000)]))).toThrow('a record of 20000');
   expect(() => producer.writeBatch('t', 0, new BatchWriter())).toThrow('without records');

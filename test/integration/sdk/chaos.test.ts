@@ -39,7 +39,12 @@ for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     server.breaksAfter = () => random() < 0.03;
     server.fault = faults(random);
 
-    const consumer = client.consumer({ topics: ['t'], from: 'beginning', value: text.deserialize, bufferSizeMax: 64 * 1024 });
+    const consumer = client.consumer({
+      topics: ['t'],
+      from: 'beginning',
+      valueDeserializer: text.deserialize,
+      maxBufferedBytes: 64 * 1024,
+    });
     const read: string[][] = Array.from({ length: partitionsCount }, () => []);
     const reading = (async () => {
       let count = 0;
@@ -52,7 +57,7 @@ for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     })();
 
     const compression = seed % 3 === 0 ? 'lz4' : 'none';
-    const producer = client.producer({ lingerMs: 0, compression, batchSizeMax: 256 + Math.floor(random() * 1000) });
+    const producer = client.producer({ lingerMs: 0, compression, maxBatchSize: 256 + Math.floor(random() * 1000) });
     const sent: string[][] = Array.from({ length: partitionsCount }, () => []);
     for (let index = 0; index < recordsCount; index++) {
       const partition = Math.floor(random() * partitionsCount);

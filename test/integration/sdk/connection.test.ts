@@ -61,7 +61,10 @@ test('throws typed errors for an error response and for a response of the wrong 
     body === 'ping' ? [{ requestId, error: wireError('overloaded') }] : [{ requestId, pong: {} }],
   );
   await connection.opened(1000);
-  await expect(connection.request({ ping: {} }, 'pong')).rejects.toMatchObject({ name: 'LimitError', code: 'overloaded' });
+  await expect(connection.request({ ping: {} }, 'pong')).rejects.toMatchObject({
+    name: 'LimitExceededError',
+    code: 'overloaded',
+  });
   await expect(connection.request({ metadata: {} }, 'metadata')).rejects.toMatchObject({ code: 'unexpected-reply' });
   connection.close();
 });
@@ -88,7 +91,7 @@ for (const [what, reply] of [
     let count = 0;
     const { connection, dialed } = scripted((_body, requestId) => (count++ === 0 ? reply : [{ requestId, pong: {} }]));
     await connection.opened(1000);
-    await expect(connection.request({ ping: {} }, 'pong')).rejects.toMatchObject({ code: 'connection-lost', isRetriable: true });
+    await expect(connection.request({ ping: {} }, 'pong')).rejects.toMatchObject({ code: 'connection-lost', retriable: true });
     await connection.call({ ping: {} }, 'pong');
     expect([dialed.length, connection.session]).toEqual([2, 2]);
     connection.close();

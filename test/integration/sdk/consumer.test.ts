@@ -6,7 +6,7 @@ import type { Consumer } from '../../../ts/sdk/core/consumer/consumer.js';
 import type { ConsumerEvent } from '../../../ts/sdk/core/consumer/events.js';
 import type { ConsumerOptions } from '../../../ts/sdk/core/consumer/options.js';
 import type { Position } from '../../../ts/sdk/core/consumer/positions.js';
-import type { From } from '../../../ts/sdk/core/consumer/start.js';
+import type { StartPosition } from '../../../ts/sdk/core/consumer/start.js';
 import { json, text } from '../../../ts/sdk/core/serde.js';
 import { BatchWriter, stampBatch } from '../../../ts/wire/records/batch-writer.js';
 import { crc32c } from '../../../ts/wire/records/crc32c.js';
@@ -14,7 +14,7 @@ import { connectToModel, sleep, until } from './model-client.js';
 import { ModelServer } from './model-server.js';
 
 const numbers = (count: number, from = 0) => Array.from({ length: count }, (_, index) => String(index + from));
-const asText = { value: text.deserialize } as const;
+const asText = { valueDeserializer: text.deserialize } as const;
 
 type TextOptions = Omit<ConsumerOptions<Uint8Array | null, string | null>, 'value'>;
 
@@ -22,7 +22,7 @@ async function setUp(topics: Readonly<Record<string, number>> = { t: 1 }) {
   const server = new ModelServer();
   for (const [name, partitions] of Object.entries(topics)) server.create(name, partitions);
   const { client, observed, wake } = await connectToModel(server);
-  const producer = client.producer({ lingerMs: 0, batchSizeMax: 400 });
+  const producer = client.producer({ lingerMs: 0, maxBatchSize: 400 });
   const produce = async (values: readonly string[], topic = 't', partition = 0) => {
     for (const value of values) await producer.write({ topic, partition, value });
     await producer.flush();
@@ -69,7 +69,12 @@ test('starts from an offset inside a batch or from a time', async () => {
 test('a consumed record has all the fields that were sent', async () => {
   const { client } = await setUp();
   await client.producer().send({ topic: 't', key: 'k', value: '{"a":1}', headers: { h: 'v', none: null }, timestamp: 77 });
-  const consumer = client.consumer({ topics: ['t'], from: 'beginning', key: text.deserialize, value: json.deserialize });
+  const consumer = client.consumer({
+    topics: ['t'],
+    from: 'beginning',
+    keyDeserializer: text.deserialize,
+    valueDeserializer: json.deserialize,
+  });
   const record = await consumer[Symbol.asyncIterator]().next();
   const headers = [
     { name: 'h', value: new TextEncoder().encode('v') },
@@ -95,7 +100,7 @@ test('reads a log larger than its buffer by returning credit', async () => {
   const { server, produce, consume } = await setUp();
   const many = numbers(40_000);
   await produce(many);
-  const consumer = consume({ topics: ['t'], from: 'beginning', bufferSizeMax: 64 * 1024 });
+  const consumer = consume({ topics: ['t'], from: 'beginning', maxBufferedBytes: 64 * 1024 });
   await consumer.ready();
   const size = () => server.topic('t').partitions[0]?.batches.reduce((sum, { bytes }) => sum + bytes.length, 0) ?? 0;
   expect(size()).toBeGreaterThan(5 * 64 * 1024);
@@ -106,7 +111,7 @@ test("keeps reading when its buffer exceeds the server's credit limit", async ()
   const { produce, consume } = await setUp();
   const many = numbers(1500).map((each) => each.padEnd(1000));
   await produce(many);
-  expect(await take(consume({ topics: ['t'], from: 'beginning', bufferSizeMax: 8 << 20 }), 1500)).toEqual(many);
+  expect(await take(consume({ topics: ['t'], from: 'beginning', maxBufferedBytes: 8 << 20 }), 1500)).toEqual(many);
 });
 
 test('unsubscribes and resubscribes after a subscribe request times out', async () => {
@@ -170,12 +175,12 @@ test('a new consumer with a token resumes after the last returned record', async
   await produce(numbers(50), 'u', 0);
   const first = consume({ topics: ['t', 'u'], from: 'beginning' });
   const seen = await take(first, 33);
-  const token = first.token();
+  const token = first.resumeToken();
   await first.close();
-  const second = client.consumer({ ...asText, topics: ['t', 'u'], token });
+  const second = client.consumer({ ...asText, topics: ['t', 'u'], resumeToken: token });
   const rest = await take(second, 67);
   expect([...seen, ...rest].sort()).toEqual([...numbers(50), ...numbers(50)].sort());
-  expect(() => consume({ topics: ['t'], token: 'x' })).toThrow('no resume token');
+  expect(() => consume({ topics: ['t'], resumeToken: 'x' })).toThrow('no resume token');
 });
 
 test('a token taken right after a seek resumes at the seek target', async () => {
@@ -183,20 +188,20 @@ test('a token taken right after a seek resumes at the seek target', async () => 
   await produce(numbers(100));
   const consumer = consume({ topics: ['t'], from: 'beginning' });
   const nextOf = async (token: string) => {
-    const later = consume({ topics: ['t'], token });
+    const later = consume({ topics: ['t'], resumeToken: token });
     // This also holds for a token taken before that consumer has read anything.
-    const again = consume({ topics: ['t'], token: later.token() });
+    const again = consume({ topics: ['t'], resumeToken: later.resumeToken() });
     const first = await Promise.all([take(later, 1), take(again, 1)]);
     await Promise.all([later.close(), again.close()]);
     return first.flat();
   };
   expect(await take(consumer, 50)).toEqual(numbers(50));
   consumer.seek('t', 0, { offset: 7 });
-  expect(await nextOf(consumer.token())).toEqual(['7', '7']);
+  expect(await nextOf(consumer.resumeToken())).toEqual(['7', '7']);
   consumer.pause('t');
   consumer.seek('t', 0, 'beginning');
   await sleep(20);
-  expect(await nextOf(consumer.token())).toEqual(['0', '0']);
+  expect(await nextOf(consumer.resumeToken())).toEqual(['0', '0']);
 });
 
 test('seek discards buffered records and continues at the new position', async () => {
@@ -215,7 +220,7 @@ test('a seek takes effect while a subscribe request is in flight', async () => {
   const { server, produce, consume } = await setUp();
   await produce(numbers(100));
   const consumer = consume({ topics: ['t'], from: 'beginning' });
-  const seekAtMessage = (number: number, from: From | Position) => {
+  const seekAtMessage = (number: number, from: StartPosition | Position) => {
     let left = number;
     server.onMessage = () => {
       if (--left === 0) consumer.seek('t', 0, from);
@@ -340,11 +345,11 @@ test('abandon does not wait for the server, and loops end without an error', asy
   await consumer.ready();
   const reading = take(consumer, 1);
   server.isMute = true;
-  await client.abandon();
+  await client.destroy();
   expect(await reading).toEqual([]);
 });
 
-test('delivers history-lost, truncation, recreation and deletion events in order with the records', async () => {
+test('delivers offset-out-of-range, truncation, recreation and deletion events in order with the records', async () => {
   const { server, produce } = await setUp();
   const { client } = await connectToModel(server);
   await produce(numbers(300));
@@ -361,7 +366,7 @@ test('delivers history-lost, truncation, recreation and deletion events in order
   server.isUp = true;
   await produce(['after the cut']);
   expect(await take(consumer, 1)).toEqual(['after the cut']);
-  expect(events).toEqual([{ type: 'truncated', topic: 't', partition: 0, wantedOffset: 300, offset: cutAt }]);
+  expect(events).toEqual([{ type: 'truncated', topic: 't', partition: 0, requestedOffset: 300, offset: cutAt }]);
 
   server.isUp = false;
   server.dropAllConnections();
@@ -369,7 +374,7 @@ test('delivers history-lost, truncation, recreation and deletion events in order
   partition.trim(partition.end - 1);
   server.isUp = true;
   expect(await take(consumer, 1)).toEqual(['direct 9']);
-  expect(events.at(-1)).toMatchObject({ type: 'history-lost', wantedOffset: cutAt + 1 });
+  expect(events.at(-1)).toMatchObject({ type: 'offset-out-of-range', requestedOffset: cutAt + 1 });
 
   server.replace('t', 1);
   await produce(['of the new one']);
@@ -448,14 +453,14 @@ test('throws on a corrupt batch and can read the following ones', async () => {
 test('throws corrupt-data for a value that cannot be deserialized', async () => {
   const { client, produce } = await setUp();
   await produce(['not json']);
-  const consumer = client.consumer({ topics: ['t'], from: 'beginning', value: json.deserialize });
+  const consumer = client.consumer({ topics: ['t'], from: 'beginning', valueDeserializer: json.deserialize });
   await expect(consumer[Symbol.asyncIterator]().next()).rejects.toMatchObject({ code: 'corrupt-data' });
 });
 
 test('skips only the record that cannot be deserialized', async () => {
   const { client, produce } = await setUp();
   await produce(['1', 'x', '3']);
-  const consumer = client.consumer({ topics: ['t'], from: 'beginning', value: json.deserialize });
+  const consumer = client.consumer({ topics: ['t'], from: 'beginning', valueDeserializer: json.deserialize });
   const records = consumer[Symbol.asyncIterator]();
   expect((await records.next()).value).toMatchObject({ value: 1 });
   await expect(records.next()).rejects.toMatchObject({ code: 'corrupt-data' });

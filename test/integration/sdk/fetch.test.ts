@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { ConsumerEvent } from '../../../ts/sdk/core/consumer/events.js';
-import type { Fetched } from '../../../ts/sdk/core/consumer/fetch.js';
+import type { FetchResult } from '../../../ts/sdk/core/consumer/fetch.js';
 import type { Position } from '../../../ts/sdk/core/consumer/positions.js';
 import { json, text } from '../../../ts/sdk/core/serde.js';
 import type { CompressionName } from '../../../ts/wire/records/header.js';
@@ -8,13 +8,13 @@ import { connectToModel, sleep } from './model-client.js';
 import { ModelServer } from './model-server.js';
 
 const numbers = (count: number, from = 0) => Array.from({ length: count }, (_, index) => String(index + from));
-const asText = { topic: 't', partition: 0, value: text.deserialize } as const;
+const asText = { topic: 't', partition: 0, valueDeserializer: text.deserialize } as const;
 
 async function setUp(count: number, compression: CompressionName = 'none') {
   const server = new ModelServer();
   server.create('t', 1);
   const { client } = await connectToModel(server);
-  const producer = client.producer({ lingerMs: 0, batchSizeMax: 400, compression });
+  const producer = client.producer({ lingerMs: 0, maxBatchSize: 400, compression });
   for (const value of numbers(count)) await producer.write({ topic: 't', partition: 0, value });
   await producer.flush();
   const [partition] = server.topic('t').partitions;
@@ -34,7 +34,7 @@ for (const compression of ['none', 'gzip'] as const) {
     const values: (string | null)[] = [];
     let fetches = 0;
     for (let at: number | Position = 37; ; fetches++) {
-      const fetched: Fetched<unknown, string | null> = await client.fetch({ ...asText, at, sizeMax: 500 });
+      const fetched: FetchResult<unknown, string | null> = await client.fetch({ ...asText, offset: at, maxBytes: 500 });
       const got = Array.from(fetched.records, ({ value }) => value);
       expect([...fetched.records].length).toBe(got.length);
       expect(fetched).toMatchObject({ logStartOffset: 0, highWatermark: 100, event: undefined });
@@ -49,28 +49,31 @@ for (const compression of ['none', 'gzip'] as const) {
 
 test('rejects invalid fetches, and reports positions that are no longer in the log as events', async () => {
   const { server, client, partition } = await setUp(50);
-  await expect(client.fetch({ ...asText, at: -1 })).rejects.toMatchObject({ code: 'invalid-argument' });
-  await expect(client.fetch({ ...asText, at: 0, sizeMax: 0 })).rejects.toMatchObject({ code: 'invalid-argument' });
-  await expect(client.fetch({ ...asText, at: 99 })).rejects.toMatchObject({ code: 'offset-out-of-range' });
-  await expect(client.fetch({ ...asText, topic: 'no', at: 0 })).rejects.toMatchObject({
+  await expect(client.fetch({ ...asText, offset: -1 })).rejects.toMatchObject({ code: 'invalid-argument' });
+  await expect(client.fetch({ ...asText, offset: 0, maxBytes: 0 })).rejects.toMatchObject({ code: 'invalid-argument' });
+  await expect(client.fetch({ ...asText, offset: 99 })).rejects.toMatchObject({ code: 'offset-out-of-range' });
+  await expect(client.fetch({ ...asText, topic: 'no', offset: 0 })).rejects.toMatchObject({
     code: 'unknown-topic',
-    isRetriable: false,
+    retriable: false,
   });
 
-  const end = (await client.fetch({ ...asText, at: 0 })).next;
+  const end = (await client.fetch({ ...asText, offset: 0 })).next;
   partition.trim(20);
-  const lost = await client.fetch({ ...asText, at: 3 });
-  expect(lost).toMatchObject({ event: { type: 'history-lost', wantedOffset: 3 }, next: { offset: partition.logStart } });
+  const lost = await client.fetch({ ...asText, offset: 3 });
+  expect(lost).toMatchObject({
+    event: { type: 'offset-out-of-range', requestedOffset: 3 },
+    next: { offset: partition.logStart },
+  });
   partition.truncate(partition.batches.at(-1)?.base ?? 0);
   const cutAt = partition.end;
-  expect((await client.fetch({ ...asText, at: end })).event).toMatchObject({
+  expect((await client.fetch({ ...asText, offset: end })).event).toMatchObject({
     type: 'truncated',
-    wantedOffset: 50,
+    requestedOffset: 50,
     offset: cutAt,
   });
   server.replace('t', 1);
   const { topicId } = server.topic('t');
-  const recreated = await client.fetch({ ...asText, at: end });
+  const recreated = await client.fetch({ ...asText, offset: end });
   expect(recreated).toMatchObject({ event: { type: 'topic-recreated', topicId }, next: { topicId, offset: 0 } });
   expect([...recreated.records]).toEqual([]);
 });
@@ -79,14 +82,14 @@ test('retries a fetch after reconnecting, and rejects it when aborted', async ()
   const { server, client } = await setUp(3);
   let messages = 0;
   server.breaksAfter = () => ++messages === 1;
-  expect(Array.from((await client.fetch({ ...asText, at: 0 })).records, ({ value }) => value)).toEqual(numbers(3));
+  expect(Array.from((await client.fetch({ ...asText, offset: 0 })).records, ({ value }) => value)).toEqual(numbers(3));
   server.isUp = false;
   server.dropAllConnections();
   const stop = new AbortController();
-  const waiting = client.fetch({ ...asText, at: 0, signal: stop.signal });
+  const waiting = client.fetch({ ...asText, offset: 0, signal: stop.signal });
   stop.abort(new Error('enough'));
   await expect(waiting).rejects.toThrow('enough');
-  await expect(client.fetch({ ...asText, at: 0, signal: stop.signal })).rejects.toThrow('enough');
+  await expect(client.fetch({ ...asText, offset: 0, signal: stop.signal })).rejects.toThrow('enough');
 });
 
 for (const from of ['beginning', { offset: 0 }] as const) {
@@ -107,35 +110,37 @@ test('returns the batches before a corrupt one', async () => {
   await producer.send({ topic: 't', partition: 0, value: 'bad' });
   const bytes = partition.batches[1]?.bytes;
   bytes?.set([0x7a], bytes.length - 2);
-  const { records, next } = await client.fetch({ ...asText, at: 0 });
+  const { records, next } = await client.fetch({ ...asText, offset: 0 });
   expect([Array.from(records, ({ value }) => value), next.offset]).toEqual([['0'], 1]);
-  await expect(client.fetch({ ...asText, at: next })).rejects.toMatchObject({ code: 'corrupt-data' });
+  await expect(client.fetch({ ...asText, offset: next })).rejects.toMatchObject({ code: 'corrupt-data' });
 });
 
 test('reads a range up to the initial end of the log or to a given offset', async () => {
   const { server, client, producer, partition } = await setUp(100);
   const values: (string | null)[] = [];
-  for await (const { value } of client.read({ ...asText, sizeMax: 500 })) {
+  for await (const { value } of client.read({ ...asText, maxBytes: 500 })) {
     // Records produced during the read are outside the range.
     if (values.length === 0) await producer.send({ topic: 't', partition: 0, value: 'later' });
     values.push(value);
   }
   expect(values).toEqual(numbers(100));
-  expect(await all(client.read({ ...asText, from: { offset: 41 }, until: 44 }))).toEqual(['41', '42', '43']);
-  expect(await all(client.read({ ...asText, from: { offset: 99 }, until: 5000 }))).toEqual(['99', 'later']);
+  expect(await all(client.read({ ...asText, from: { offset: 41 }, endOffset: 44 }))).toEqual(['41', '42', '43']);
+  expect(await all(client.read({ ...asText, from: { offset: 99 }, endOffset: 5000 }))).toEqual(['99', 'later']);
   expect(await all(client.read({ ...asText, from: 'end' }))).toEqual([]);
-  expect(await all(client.read({ ...asText, from: { offset: 7 }, until: 7 }))).toEqual([]);
+  expect(await all(client.read({ ...asText, from: { offset: 7 }, endOffset: 7 }))).toEqual([]);
 
   const events: ConsumerEvent[] = [];
   const onEvent = (event: ConsumerEvent) => events.push(event);
   partition.trim(90);
-  const kept = await all(client.read({ ...asText, from: { offset: 0 }, until: 95, onEvent }));
+  const kept = await all(client.read({ ...asText, from: { offset: 0 }, endOffset: 95, onEvent }));
   expect(kept).toEqual(numbers(95 - partition.logStart, partition.logStart));
-  expect(events).toMatchObject([{ type: 'history-lost', wantedOffset: 0, offset: partition.logStart }]);
+  expect(events).toMatchObject([{ type: 'offset-out-of-range', requestedOffset: 0, offset: partition.logStart }]);
 
-  const position = (await client.fetch({ ...asText, at: 95 })).next;
+  const position = (await client.fetch({ ...asText, offset: 95 })).next;
   server.replace('t', 1);
-  await expect(all(client.read({ ...asText, from: position, until: 5000 }))).rejects.toMatchObject({ code: 'stale-topic-id' });
+  await expect(all(client.read({ ...asText, from: position, endOffset: 5000 }))).rejects.toMatchObject({
+    code: 'stale-topic-id',
+  });
 });
 
 test('an abort ends a range read without an error, and a deserializer failure throws', async () => {
@@ -149,6 +154,6 @@ test('an abort ends a range read without an error, and a deserializer failure th
   expect(values).toEqual(numbers(3));
   expect(await all(client.read({ ...asText, signal: stop.signal }))).toEqual([]);
   await client.producer().send({ topic: 't', partition: 0, value: '{' });
-  const reading = client.read({ topic: 't', partition: 0, from: { offset: 10 }, value: json.deserialize });
+  const reading = client.read({ topic: 't', partition: 0, from: { offset: 10 }, valueDeserializer: json.deserialize });
   await expect(reading.next()).rejects.toMatchObject({ code: 'corrupt-data' });
 });

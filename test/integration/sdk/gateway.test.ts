@@ -12,7 +12,7 @@ let client: Client;
 
 async function start(): Promise<void> {
   server = await new TestGateway().start();
-  client = await connect(server.url, { reconnectMs: { first: 2, most: 10 } });
+  client = await connect(server.url, { reconnect: { initialMs: 2, maxMs: 10 } });
 }
 
 afterEach(async () => {
@@ -25,7 +25,7 @@ test('a whole-topic consumer still discovers new partitions after a seek', async
   server.cluster.add('t', 1);
   const producer = client.producer();
   await producer.send({ topic: 't', partition: 0, value: 'first' });
-  const consumer = client.consumer({ topics: ['t'], value: text.deserialize });
+  const consumer = client.consumer({ topics: ['t'], valueDeserializer: text.deserialize });
   await consumer.ready();
   consumer.seek('t', 0, 'beginning');
   const records = consumer[Symbol.asyncIterator]();
@@ -38,7 +38,7 @@ test('a whole-topic consumer still discovers new partitions after a seek', async
 test('a partition paused from the start keeps its start position', async () => {
   await start();
   server.cluster.add('t', 2);
-  const consumer = client.consumer({ topics: ['t'], value: text.deserialize });
+  const consumer = client.consumer({ topics: ['t'], valueDeserializer: text.deserialize });
   consumer.pause('t', [0]);
   await consumer.ready();
   const producer = client.producer();
@@ -56,7 +56,7 @@ test('throws on every read of a batch that is corrupt on the node, until a seek 
   const producer = client.producer();
   for (const value of ['whole', 'damaged', 'behind it']) await producer.send({ topic: 't', value });
   server.shard.partition(partitions[0]?.handle ?? 0).damaged = 1;
-  const consumer = client.consumer({ topics: ['t'], from: 'beginning', value: text.deserialize });
+  const consumer = client.consumer({ topics: ['t'], from: 'beginning', valueDeserializer: text.deserialize });
   const next = async () => (await consumer[Symbol.asyncIterator]().next()).value;
   expect(await next()).toMatchObject({ value: 'whole' });
   const expectedError = { code: 'corrupt-log', message: 't-0: the batch of offset 1 is damaged' };
@@ -72,7 +72,7 @@ test('keeps reading a topic that was recreated with fewer partitions', async () 
   const events: string[] = [];
   const consumer = client.consumer({
     topics: ['t'],
-    value: text.deserialize,
+    valueDeserializer: text.deserialize,
     onEvent: ({ type, partition }) => events.push(`${type} ${partition}`),
   });
   await consumer.ready();

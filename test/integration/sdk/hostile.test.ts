@@ -69,7 +69,7 @@ test('no server message causes an uncaught exception or a foreign error type', a
       await new Promise((resolve) => setImmediate(resolve));
     }
     await consumer.close();
-    await client.abandon();
+    await client.destroy();
     for (const outcome of [await reading, await sending]) {
       if (outcome instanceof Error) expect(outcome).toBeInstanceOf(MillraceError);
     }

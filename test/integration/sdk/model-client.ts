@@ -3,7 +3,7 @@ import type { Clock } from '../../../ts/model/ports.js';
 import { Client, type ConnectOptions, type Runtime } from '../../../ts/sdk/core/client.js';
 import { systemClock } from '../../../ts/sdk/core/clock.js';
 import { codecLoaders } from '../../../ts/sdk/core/compression/loaders.js';
-import type { Observed } from '../../../ts/sdk/core/observer.js';
+import type { InstrumentationEvents } from '../../../ts/sdk/core/observer.js';
 import type { ModelServer } from './model-server.js';
 
 const clients: Client[] = [];
@@ -19,7 +19,7 @@ export function sleep(delayMs: number): Promise<void> {
 
 export interface ModelClient {
   readonly client: Client;
-  readonly observed: (readonly [keyof Observed, unknown])[];
+  readonly observed: (readonly [keyof InstrumentationEvents, unknown])[];
   wake(): void;
 }
 
@@ -30,7 +30,7 @@ export async function connectToModel(
   clock: Clock = systemClock,
   codecs = codecLoaders,
 ): Promise<ModelClient> {
-  const observed: [keyof Observed, unknown][] = [];
+  const observed: [keyof InstrumentationEvents, unknown][] = [];
   let wake: () => void = () => undefined;
   const runtime: Runtime = {
     name: 'test',
@@ -44,9 +44,9 @@ export async function connectToModel(
       return () => undefined;
     },
   };
-  const client = new Client('model:1', { reconnectMs: { first: 2, most: 10 }, ...options }, runtime);
+  const client = new Client('model:1', { reconnect: { initialMs: 2, maxMs: 10 }, ...options }, runtime);
   clients.push(client);
-  await client.opened(5000);
+  await client.waitUntilConnected(5000);
   return { client, observed, wake: () => wake() };
 }
 

@@ -20,12 +20,12 @@ const read = (path: string) => JSON.parse(readFileSync(path, 'utf8')) as Manifes
 const run = (command: string, args: readonly string[], cwd: string) => execFileSync(command, args, { cwd, encoding: 'utf8' });
 
 const program = `
-import { connect, json, text, MillraceError, type Delivery, version } from '@millrace/client';
-export async function roundTrip(url: string): Promise<readonly [Delivery, string | null]> {
+import { connect, json, text, MillraceError, type RecordMetadata, version } from '@millrace/client';
+export async function roundTrip(url: string): Promise<readonly [RecordMetadata, string | null]> {
   const client = await connect(url, { connectTimeoutMs: 1 });
-  const producer = client.producer({ value: json.serialize, compression: 'zstd' });
+  const producer = client.producer({ valueSerializer: json.serialize, compression: 'zstd' });
   const delivery = await producer.send({ topic: 't', value: { a: 1 } });
-  const consumer = client.consumer({ topics: ['t'], from: 'beginning', value: text.deserialize });
+  const consumer = client.consumer({ topics: ['t'], from: 'beginning', valueDeserializer: text.deserialize });
   for await (const { value } of consumer) return [delivery, value];
   throw new MillraceError('closed', version);
 }

@@ -35,7 +35,7 @@ test('does not linger when nothing is in flight', async () => {
 test('partitions by key, spreads keyless records batch by batch, and supports a custom partitioner', async () => {
   const server = new ModelServer();
   const { client } = await connectToModel(server);
-  const producer = client.producer({ batchSizeMax: 1024 });
+  const producer = client.producer({ maxBatchSize: 1024 });
   for (const value of numbers(1000)) producer.write({ topic: 'sticky', value });
   await producer.flush();
   expect([0, 1, 2].map((partition) => server.values('sticky', partition).length).every((count) => count > 100)).toBe(true);
@@ -52,7 +52,7 @@ for (const compression of ['gzip', 'snappy', 'lz4', 'zstd'] as const) {
   test(`${compression} batches are sent in order`, async () => {
     const server = new ModelServer();
     const { client } = await connectToModel(server);
-    const producer = client.producer({ compression, batchSizeMax: 512 });
+    const producer = client.producer({ compression, maxBatchSize: 512 });
     for (const value of numbers(500)) producer.write({ topic: 't', partition: 0, value });
     await producer.flush();
     const consumer = client.consumer({ topics: ['t'], from: 'beginning' });
@@ -68,7 +68,7 @@ for (const compression of ['gzip', 'snappy', 'lz4', 'zstd'] as const) {
 test('serializers turn values into bytes', async () => {
   const server = new ModelServer();
   const { client } = await connectToModel(server);
-  const producer = client.producer({ value: json.serialize });
+  const producer = client.producer({ valueSerializer: json.serialize });
   await producer.send({ topic: 't', partition: 0, value: { a: [1] } });
   expect(server.values('t', 0)).toEqual(['{"a":[1]}']);
 });
@@ -76,7 +76,7 @@ test('serializers turn values into bytes', async () => {
 test('sends an undefined key or value as null without serializing it', async () => {
   const server = new ModelServer();
   const { client } = await connectToModel(server);
-  const producer = client.producer({ key: text.serialize, value: text.serialize });
+  const producer = client.producer({ keySerializer: text.serialize, valueSerializer: text.serialize });
   await producer.send({ topic: 't', partition: 0 });
   const consumer = client.consumer({ topics: ['t'], from: 'beginning' });
   expect((await consumer[Symbol.asyncIterator]().next()).value).toMatchObject({ key: null, value: null });
@@ -93,11 +93,11 @@ test('accepts a full buffer of records before the topic metadata is loaded', asy
 test('a full buffer applies back-pressure and limits the waiting records', async () => {
   const server = new ModelServer();
   const { client } = await connectToModel(server);
-  const producer = client.producer({ bufferSizeMax: 4096, batchSizeMax: 512 });
+  const producer = client.producer({ maxBufferedBytes: 4096, maxBatchSize: 512 });
   let peak = 0;
   for (const value of numbers(3000)) {
     const backpressure = producer.write({ topic: 't', partition: 0, value });
-    peak = Math.max(peak, producer.bufferSize);
+    peak = Math.max(peak, producer.bufferedBytes);
     if (backpressure !== undefined) await backpressure;
   }
   await producer.flush();
@@ -117,7 +117,7 @@ test('rejects records that cannot be sent, with a specific error code', async ()
   server.create('t');
   const { client } = await connectToModel(server);
   const producer = client.producer({ deliveryTimeoutMs: 300 });
-  await expect(producer.send({ topic: 'none', value: 'x' })).rejects.toMatchObject({ code: 'unknown-topic', isRetriable: true });
+  await expect(producer.send({ topic: 'none', value: 'x' })).rejects.toMatchObject({ code: 'unknown-topic', retriable: true });
   await expect(producer.send({ topic: 't', partition: 9, value: 'x' })).rejects.toMatchObject({ code: 'invalid-argument' });
   await expect(producer.send({ topic: 't', value: 5 as never })).rejects.toMatchObject({ code: 'invalid-argument' });
   await expect(producer.send({ topic: 't', value: 'x'.repeat(300_000) })).rejects.toMatchObject({ code: 'batch-too-large' });
@@ -130,7 +130,7 @@ test('a permanent failure fails only its own batch', async () => {
   const server = new ModelServer();
   const { client } = await connectToModel(server);
   const failures: unknown[] = [];
-  const producer = client.producer({ batchSizeMax: 256, onFailure: ({ error }) => failures.push(error.code) });
+  const producer = client.producer({ maxBatchSize: 256, onError: ({ error }) => failures.push(error.code) });
   let entries = 0;
   server.fault = () => (++entries === 3 ? { error: 'invalid-timestamp', isStored: false } : undefined);
   for (const value of numbers(400)) producer.write({ topic: 't', partition: 0, value });
@@ -141,7 +141,7 @@ test('a permanent failure fails only its own batch', async () => {
   expect(stored.length).toBeGreaterThan(300);
 });
 
-test('reports failures before batching to onFailure, and the promise from write can be ignored', async () => {
+test('reports failures before batching to onError, and the promise from write can be ignored', async () => {
   const server = new ModelServer();
   server.isAutoCreating = false;
   server.create('t');
@@ -149,7 +149,7 @@ test('reports failures before batching to onFailure, and the promise from write 
   const failures: unknown[] = [];
   const producer = client.producer({
     deliveryTimeoutMs: 100,
-    onFailure: ({ topic, partition, count, error }) => failures.push([topic, partition, count, error.code]),
+    onError: ({ topic, partition, count, error }) => failures.push([topic, partition, count, error.code]),
   });
   // The promise is ignored on purpose. An unhandled rejection would terminate the process.
   producer.write({ topic: 'none', value: 'x' });
@@ -173,7 +173,7 @@ test('a callback that throws does not affect other batches', async () => {
   const fail = () => {
     throw new Error('of the application');
   };
-  const producer = client.producer({ onDelivery: fail, onFailure: fail });
+  const producer = client.producer({ onDelivery: fail, onError: fail });
   server.fault = (_topic, partition) => (partition === 0 ? { error: 'invalid-timestamp', isStored: false } : undefined);
   for (const partition of [0, 1, 2]) producer.write({ topic: 't', partition, value: 'x' });
   await expect(producer.flush()).rejects.toMatchObject({ code: 'invalid-timestamp' });
@@ -198,7 +198,7 @@ test('survives disconnects, rejections and lost responses without loss, duplicat
     if (roll < 0.05) return { error: 'overloaded', isStored: false };
     return roll < 0.1 ? { error: 'timed-out', isStored: roll < 0.075 } : undefined;
   };
-  const producer = client.producer({ batchSizeMax: 300, lingerMs: 0 });
+  const producer = client.producer({ maxBatchSize: 300, lingerMs: 0 });
   const sent = numbers(3000).map(async (value, index) => {
     const delivery = await producer.send({ topic: 't', partition: index % 3, value });
     return [value, delivery.partition, delivery.offset] as const;
@@ -238,7 +238,7 @@ test('fails an in-flight batch as delivery-uncertain when the server never respo
 test('loses no records on an announced restart, and reconnects afterwards', async () => {
   const server = new ModelServer();
   const { client } = await connectToModel(server);
-  const producer = client.producer({ isIdempotent: false });
+  const producer = client.producer({ idempotent: false });
   const sent = numbers(50).map((value) => producer.send({ topic: 't', partition: 0, value }));
   await sleep(1);
   server.goodbye(5);
@@ -254,7 +254,7 @@ test('acks none returns no offset and is incompatible with idempotence', async (
   const producer = client.producer({ acks: 'none' });
   const delivery = await producer.send({ topic: 't', partition: 0, value: 'x' });
   expect(delivery.offset).toBeUndefined();
-  expect(() => client.producer({ acks: 'none', isIdempotent: true })).toThrow('acks is none');
+  expect(() => client.producer({ acks: 'none', idempotent: true })).toThrow('acks is none');
 });
 
 test('abandon fails pending records immediately', async () => {
@@ -270,7 +270,7 @@ test('abandon fails pending records immediately', async () => {
   await sleep(10);
   // This record lingers while the first batch is pending.
   const second = send('2');
-  await client.abandon();
+  await client.destroy();
   expect([await first, await second]).toEqual(['closed', 'closed']);
 });
 
@@ -279,11 +279,11 @@ test('ignores responses that arrive after the producer was abandoned', async () 
   const { client } = await connectToModel(server);
   const producer = client.producer();
   await producer.send({ topic: 't', partition: 0, value: '0' });
-  server.fault = () => void producer.abandon();
+  server.fault = () => void producer.destroy();
   await expect(producer.send({ topic: 't', partition: 0, value: '1' })).rejects.toMatchObject({ code: 'delivery-uncertain' });
   server.fault = () => undefined;
   // All three batches share one request, and the first delivery callback abandons the producer.
-  const abandoning: Producer = client.producer({ onDelivery: () => abandoning.abandon(), lingerMs: 5 });
+  const abandoning: Producer = client.producer({ onDelivery: () => abandoning.destroy(), lingerMs: 5 });
   const sent = [0, 1, 2].map((partition) => abandoning.send({ topic: 't', partition, value: 'x' }).catch((error) => error.code));
   expect((await Promise.all(sent)).filter((each) => each === 'delivery-uncertain')).toHaveLength(2);
   expect((await client.producer().send({ topic: 't', partition: 1, value: 'y' })).partition).toBe(1);
@@ -297,30 +297,30 @@ test('closing the client flushes one producer even if another has failed', async
   const failing = client.producer();
   await expect(failing.send({ topic: 'refused', value: 'x' })).rejects.toThrow();
   failing.write({ topic: 'refused', value: 'x' });
-  await until(() => failing.bufferSize === 0);
-  const producer = client.producer({ batchSizeMax: 256 });
+  await until(() => failing.bufferedBytes === 0);
+  const producer = client.producer({ maxBatchSize: 256 });
   await producer.send({ topic: 't', partition: 0, value: '0' });
   for (const value of numbers(500).slice(1)) producer.write({ topic: 't', partition: 0, value });
   await expect(client.close()).rejects.toMatchObject({ code: 'invalid-timestamp' });
   expect(server.values('t', 0)).toEqual(numbers(500));
 });
 
-test('close waits closeWaitMs for a connection, then fails the remaining records', async () => {
+test('close waits closeTimeoutMs for a connection, then fails the remaining records', async () => {
   const server = new ModelServer();
-  const { client } = await connectToModel(server, { closeWaitMs: 20 });
+  const { client } = await connectToModel(server, { closeTimeoutMs: 20 });
   const producer = client.producer();
   await producer.send({ topic: 't', value: 'there' });
   server.isUp = false;
   server.dropAllConnections();
   await until(() => !client.isConnected);
   const left = producer.send({ topic: 't', value: 'left' }).catch((error: unknown) => error);
-  await expect(client.close()).rejects.toMatchObject({ code: 'connection-failed', advice: expect.stringContaining('anew') });
+  await expect(client.close()).rejects.toMatchObject({ code: 'connection-failed', hint: expect.stringContaining('anew') });
   expect(await left).toMatchObject({ code: 'connection-failed' });
 });
 
 test('close while disconnected does not advise resending records that may be stored', async () => {
   const server = new ModelServer();
-  const { client } = await connectToModel(server, { closeWaitMs: 20 });
+  const { client } = await connectToModel(server, { closeTimeoutMs: 20 });
   const producer = client.producer();
   await producer.send({ topic: 't', partition: 0, value: 'there' });
   server.isMute = true;
@@ -330,15 +330,15 @@ test('close while disconnected does not advise resending records that may be sto
   server.dropAllConnections();
   await until(() => !client.isConnected);
   producer.write({ topic: 't', partition: 1, value: 'surely not stored' });
-  const uncertain = { code: 'delivery-uncertain', isRetriable: false, message: expect.not.stringMatching(/anew|repeat/) };
+  const uncertain = { code: 'delivery-uncertain', retriable: false, message: expect.not.stringMatching(/anew|repeat/) };
   await expect(client.close()).rejects.toMatchObject(uncertain);
   expect(await inFlight).toMatchObject(uncertain);
 });
 
 test('close while disconnected finishes even if records are waiting for buffer space', async () => {
   const server = new ModelServer();
-  const { client } = await connectToModel(server, { closeWaitMs: 20 });
-  const producer = client.producer({ bufferSizeMax: 2_000, batchSizeMax: 500 });
+  const { client } = await connectToModel(server, { closeTimeoutMs: 20 });
+  const producer = client.producer({ maxBufferedBytes: 2_000, maxBatchSize: 500 });
   await producer.send({ topic: 't', partition: 0, value: 'there' });
   server.isUp = false;
   server.dropAllConnections();
@@ -427,7 +427,7 @@ test('serves many partitions fairly and in order', async () => {
   const server = new ModelServer();
   server.create('many', 500);
   const { client } = await connectToModel(server);
-  const producer = client.producer({ batchSizeMax: 256 });
+  const producer = client.producer({ maxBatchSize: 256 });
   for (let round = 0; round < 20; round++) {
     for (let partition = 0; partition < 500; partition++) await producer.write({ topic: 'many', partition, value: `${round}` });
   }
@@ -443,7 +443,7 @@ test("keeps requests within the server's message size limit", async () => {
   server.onMessage = (size) => {
     largest = Math.max(largest, size);
   };
-  const producer = client.producer({ batchSizeMax: 200 * 1024 });
+  const producer = client.producer({ maxBatchSize: 200 * 1024 });
   const value = 'x'.repeat(150_000);
   await Promise.all(numbers(64).map((number) => producer.send({ topic: 't', partition: Number(number) % 8, value })));
   expect(largest).toBeGreaterThan(300_000);

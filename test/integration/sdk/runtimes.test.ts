@@ -21,7 +21,7 @@ type Sdk = Pick<typeof node, 'connect' | 'text'>;
 async function roundTrip({ connect, text }: Sdk, topic: string, compression: node.CompressionName): Promise<void> {
   const client = await connect(listener.url);
   const producer = client.producer({ compression });
-  const consumer = client.consumer({ topics: [topic], from: 'beginning', value: text.deserialize });
+  const consumer = client.consumer({ topics: [topic], from: 'beginning', valueDeserializer: text.deserialize });
   const sent = Array.from({ length: 300 }, (_, index) => producer.send({ topic, partition: 0, value: `line ${index}` }));
   await Promise.all(sent);
   server.dropAllConnections();

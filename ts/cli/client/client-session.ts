@@ -10,7 +10,7 @@ import { probe } from './probe.js';
 
 const connectTimeoutMs = 10_000;
 /** Kept short so that Ctrl-C does not wait long for an unreachable node. */
-const closeWaitMs = 2_000;
+const closeTimeoutMs = 2_000;
 
 /** Server errors caused by an invalid argument. They exit as usage errors. */
 const usageCodes: ReadonlySet<string> = new Set([
@@ -48,7 +48,7 @@ export function withClient(
   use: (client: Client) => Promise<ExitReason>,
 ): Promise<ExitReason> {
   return withGateway(bootstrap, terminal, async (address) => {
-    const client = await connect(formatAddress(address), { client: 'millrace-cli', connectTimeoutMs, closeWaitMs });
+    const client = await connect(formatAddress(address), { clientId: 'millrace-cli', connectTimeoutMs, closeTimeoutMs });
     const stopReporting = reportConnectionChanges(terminal);
     try {
       return await use(client);

@@ -1,5 +1,5 @@
 import type { ExitReason } from '../../model/exit-codes.js';
-import type { Client, Consumer, ConsumerEvent, From, StoredBatch, TopicDescription } from '../../sdk/node/index.js';
+import type { Client, Consumer, ConsumerEvent, RawBatch, StartPosition, TopicDescription } from '../../sdk/node/index.js';
 import { clientOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { Progress } from '../client/progress.js';
@@ -29,7 +29,7 @@ const options = {
 type Options = Invocation<typeof options>['options'];
 
 interface ConsumeSettings {
-  readonly from: From;
+  readonly from: StartPosition;
   readonly partition: number | undefined;
   readonly max: number;
   readonly idleMs: number | undefined;
@@ -74,7 +74,7 @@ async function consume(client: Client, name: string, settings: ConsumeSettings, 
   const tracker: ConsumeTracker = new ConsumeTracker(max, settings.idleMs, () => isAtEnd(client, consumer, name, partition));
   const consumer = client.consumer({
     topics: [{ topic: name, from, ...partitions }],
-    bufferSizeMax: 8 << 20,
+    maxBufferedBytes: 8 << 20,
     signal: tracker.signal,
     onEvent: (event) => events.print(event),
   });
@@ -87,7 +87,7 @@ async function consume(client: Client, name: string, settings: ConsumeSettings, 
   const output = new Output(terminal);
   const progress = new Progress(terminal, () => tracker.snapshot(total), { prints: true });
   try {
-    await printAll(consumer.storedBatches(), new Printer(output, settings.json), tracker, output);
+    await printAll(consumer.rawBatches(), new Printer(output, settings.json), tracker, output);
   } finally {
     tracker.end();
     output.flush();
@@ -108,7 +108,7 @@ async function isAtEnd(client: Client, consumer: Consumer, topic: string, partit
 }
 
 async function printAll(
-  batches: AsyncIterable<StoredBatch>,
+  batches: AsyncIterable<RawBatch>,
   printer: Printer,
   tracker: ConsumeTracker,
   output: Output,
@@ -161,8 +161,8 @@ class EventPrinter {
 
   #describe(event: ConsumerEvent): string | undefined {
     switch (event.type) {
-      case 'history-lost':
-        return `offset ${event.wantedOffset} was removed by retention or deletion; continuing at offset ${event.offset}`;
+      case 'offset-out-of-range':
+        return `offset ${event.requestedOffset} was removed by retention or deletion; continuing at offset ${event.offset}`;
       case 'truncated':
         return `the log was truncated to offset ${event.offset}; records printed at or after it no longer exist`;
       case 'topic-recreated':

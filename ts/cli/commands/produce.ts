@@ -77,8 +77,8 @@ async function produce(
   if (format.partition !== undefined) checkedPartition(topic, format.partition);
   const input: Readable = process.stdin;
   const tally = new Tally(name, () => input.destroy());
-  const producer = client.producer({ acks: acksNames[flags.acks] ?? 'all', bufferSizeMax, ...tally.callbacks });
-  const partitions = await producer.partitionsOf(name);
+  const producer = client.producer({ acks: acksNames[flags.acks] ?? 'all', maxBufferedBytes: bufferSizeMax, ...tally.callbacks });
+  const partitions = await producer.partitionCount(name);
   const batchSizeMax = Math.min(defaultBatchSize, await maxMessageBytes(client, name));
   const onRejected = tally.recordFailure.bind(tally);
   const outbox = new RecordBatcher(producer, { topic: name, partitions, batchSizeMax, onRejected });

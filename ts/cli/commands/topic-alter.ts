@@ -35,9 +35,9 @@ export const command = defineCommand({
     return withClient(options.bootstrap, terminal, (client) =>
       withTopicSuggestion(client, name, async () => {
         // Validate the partition count first, so that an invalid request changes nothing.
-        if (partitions !== undefined) await client.admin.addPartitions(name, partitions, { validateOnly: true });
-        if (changed.length > 0) await client.admin.alterTopic(name, changes);
-        if (partitions !== undefined) await client.admin.addPartitions(name, partitions);
+        if (partitions !== undefined) await client.admin.createPartitions(name, partitions, { validateOnly: true });
+        if (changed.length > 0) await client.admin.alterTopicConfigs(name, changes);
+        if (partitions !== undefined) await client.admin.createPartitions(name, partitions);
         const [topic] = await client.admin.listTopics([name]);
         const done = [...changed, ...(partitions === undefined ? [] : [`${partitions} partitions`])].join(', ');
         terminal.out(options.json ? `${JSON.stringify(topic ?? null)}\n` : `altered ${name}: ${done}\n`);

@@ -1,11 +1,11 @@
 import { parseCount } from '../../model/quantities.js';
-import type { From } from '../../sdk/node/index.js';
+import type { StartPosition } from '../../sdk/node/index.js';
 import { UsageError } from '../usage-error.js';
 
 const forms = 'beginning, end, an offset, @MILLISECONDS or @ISO8601';
 
 /** Parses the value of `--from`. */
-export function parseFrom(text: string): From {
+export function parseFrom(text: string): StartPosition {
   if (text === 'beginning' || text === 'end') return text;
   const offset = parseCount(text);
   if (offset !== undefined) return { offset };

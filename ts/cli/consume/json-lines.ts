@@ -1,4 +1,4 @@
-import { absent, type RecordScan } from '../../sdk/node/index.js';
+import { nullLength, type RecordScan } from '../../sdk/node/index.js';
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
@@ -18,7 +18,7 @@ interface JsonHeader {
 
 /** Formats bytes as a JSON string if they are valid UTF-8, otherwise as `{"base64": …}`. Absent bytes become null. */
 function jsonBytes(bytes: Uint8Array, from: number, end: number): string {
-  if (end === absent) return 'null';
+  if (end === nullLength) return 'null';
   const part = bytes.subarray(from, end);
   try {
     return JSON.stringify(utf8.decode(part));

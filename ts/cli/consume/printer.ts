@@ -1,4 +1,4 @@
-import { headersAt, type StoredBatch } from '../../sdk/node/index.js';
+import { type RawBatch, readHeaders } from '../../sdk/node/index.js';
 import { jsonLine } from './json-lines.js';
 import type { Output } from './output.js';
 
@@ -13,11 +13,11 @@ export class Printer {
   }
 
   /** Prints at most `limit` records and returns how many were printed. */
-  print(batch: StoredBatch, limit: number): number {
+  print(batch: RawBatch, limit: number): number {
     return this.#json ? this.#printJson(batch, limit) : this.#printValues(batch, limit);
   }
 
-  #printValues(batch: StoredBatch, limit: number): number {
+  #printValues(batch: RawBatch, limit: number): number {
     const output = this.#output;
     let count = 0;
     for (let scan = batch.next(); scan !== undefined; scan = batch.next()) {
@@ -28,11 +28,11 @@ export class Printer {
     return count;
   }
 
-  #printJson(batch: StoredBatch, limit: number): number {
+  #printJson(batch: RawBatch, limit: number): number {
     const { topic, partition } = batch;
     let count = 0;
     for (let scan = batch.next(); scan !== undefined; scan = batch.next()) {
-      this.#output.text(jsonLine(topic, partition, scan, headersAt(scan)));
+      this.#output.text(jsonLine(topic, partition, scan, readHeaders(scan)));
       if (++count === limit) break;
     }
     return count;

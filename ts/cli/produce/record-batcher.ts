@@ -1,4 +1,4 @@
-import { BatchWriter, MillraceError, type Producer, partitionOfKey, recordSizeMax } from '../../sdk/node/index.js';
+import { BatchWriter, MillraceError, maxRecordSize, type Producer, partitionForKey } from '../../sdk/node/index.js';
 import { InputError } from '../input.js';
 
 export type OutgoingHeaders = readonly { readonly name: Uint8Array; readonly value: Uint8Array | null }[];
@@ -78,8 +78,8 @@ export class RecordBatcher {
   }
 
   #batch(requested: number | undefined, valueSize: number, key: Uint8Array | null, headers: OutgoingHeaders): BatchWriter {
-    const size = valueSize + recordSizeMax(key, null, headers);
-    const partition = requested ?? (key === null ? this.#stickyPartition : partitionOfKey(key, this.#batches.length));
+    const size = valueSize + maxRecordSize(key, null, headers);
+    const partition = requested ?? (key === null ? this.#stickyPartition : partitionForKey(key, this.#batches.length));
     const open = this.#batches[partition];
     if (open !== undefined && open.size + size <= this.#options.batchSizeMax) return open;
     if (open === undefined) return this.#open(partition);

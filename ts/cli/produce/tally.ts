@@ -1,4 +1,4 @@
-import type { AckedDurability, BatchDelivery, BatchFailure, MillraceError, ProducerCallbacks } from '../../sdk/node/index.js';
+import type { AckedDurability, BatchFailure, BatchMetadata, MillraceError, ProducerCallbacks } from '../../sdk/node/index.js';
 import type { ProgressSnapshot } from '../client/progress.js';
 
 const durabilityDescriptions: Readonly<Record<AckedDurability, string>> = {
@@ -25,7 +25,7 @@ export class Tally {
     this.#onFailure = onFailure;
     this.callbacks = {
       onDelivery: (delivery) => this.#recordDelivery(delivery),
-      onFailure: ({ error, count }: BatchFailure) => this.recordFailure(error, count),
+      onError: ({ error, count }: BatchFailure) => this.recordFailure(error, count),
     };
   }
 
@@ -74,7 +74,7 @@ export class Tally {
     this.#onFailure();
   }
 
-  #recordDelivery({ count, durability }: BatchDelivery): void {
+  #recordDelivery({ count, durability }: BatchMetadata): void {
     this.#acknowledged += count;
     if (this.#durability === undefined || rank(durability) < rank(this.#durability)) this.#durability = durability;
   }

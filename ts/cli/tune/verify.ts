@@ -48,7 +48,7 @@ async function runTrials(
   durationMs: number,
   onProgress: (what: string) => void,
 ): Promise<readonly Trial[]> {
-  const client = await connect(node.gateway, { client: 'millrace-tune' });
+  const client = await connect(node.gateway, { clientId: 'millrace-tune' });
   const trials: Trial[] = [];
   try {
     for (const predicted of predictions) {
@@ -57,7 +57,7 @@ async function runTrials(
     }
     return trials;
   } finally {
-    client.abandon();
+    client.destroy();
   }
 }
 

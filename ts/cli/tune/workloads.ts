@@ -103,7 +103,7 @@ export async function runIngest(client: Client, durationMs: number): Promise<Wor
   const latencies: number[] = [];
   let [warmUntil, acknowledged] = [Number.POSITIVE_INFINITY, 0];
   const producer = client.producer({
-    bufferSizeMax: inFlightSizeMax,
+    maxBufferedBytes: inFlightSizeMax,
     onDelivery: ({ partition, count }) => {
       const before = sentAt[partition]?.shift() ?? 0;
       const now = performance.now();
@@ -112,7 +112,7 @@ export async function runIngest(client: Client, durationMs: number): Promise<Wor
       acknowledged += count;
     },
   });
-  await producer.partitionsOf(topic);
+  await producer.partitionCount(topic);
   const begin = performance.now();
   warmUntil = begin + warmupMs;
   for (
@@ -164,7 +164,7 @@ async function readToEnd(
   const consumer = client.consumer({ topics: [{ topic, partitions }], from: 'beginning' });
   const marks: number[] = [];
   let [count, size, begin, last] = [0, 0, 0, 0];
-  for await (const batch of consumer.storedBatches()) {
+  for await (const batch of consumer.rawBatches()) {
     if (count === 0) begin = last = performance.now();
     const before = count;
     while (batch.next() !== undefined) count += 1;

@@ -35,9 +35,9 @@ export class GatewayConnection {
     for (;;) {
       try {
         const client = await connect(undefined, {
-          client: 'console',
+          clientId: 'console',
           connectTimeoutMs: attemptTimeoutMs,
-          reconnectMs: { first: 100, most: 1_000 },
+          reconnect: { initialMs: 100, maxMs: 1_000 },
         });
         this.#client.value = client;
         await this.#watch(client);
@@ -58,7 +58,7 @@ export class GatewayConnection {
         await sleep(pollIntervalMs);
       } else {
         this.#state.value = 'reconnecting';
-        await client.opened(foreverMs);
+        await client.waitUntilConnected(foreverMs);
       }
     }
   }

@@ -1,5 +1,5 @@
 import { batch, type ReadonlySignal, signal } from '@preact/signals';
-import type { Client, ConsumedBatch, ConsumedRecord, Consumer, ConsumerEvent } from '../../sdk/browser/index.js';
+import type { Client, Consumer, ConsumerBatch, ConsumerEvent, ConsumerRecord } from '../../sdk/browser/index.js';
 import { eventText } from '../tail/event-text.js';
 import { type Filter, parseFilter } from '../tail/filter.js';
 import type { From } from '../tail/jump.js';
@@ -150,7 +150,7 @@ export class Tail {
     const partitions = places.partitions ?? (partition === undefined ? undefined : [partition]);
     const consumer = this.#client.consumer({
       topics: [{ topic: this.topic, from: places.from, ...(partitions === undefined ? {} : { partitions }) }],
-      bufferSizeMax,
+      maxBufferedBytes: bufferSizeMax,
       onEvent: (event) => this.#handleEvent(generation, event),
     });
     this.#consumer = consumer;
@@ -181,7 +181,7 @@ export class Tail {
 
   async #processBatch(
     generation: number,
-    { partition, records: iterable, nextOffset, highWatermark }: ConsumedBatch,
+    { partition, records: iterable, nextOffset, highWatermark }: ConsumerBatch,
   ): Promise<void> {
     const records = [...iterable];
     for (let from = 0; from < records.length; ) {
@@ -199,7 +199,7 @@ export class Tail {
   }
 
   /** Adds records starting at index `from` to the list: up to `capacity` of them, or a sample if `capacity` is undefined. */
-  #show(records: readonly ConsumedRecord[], from: number, capacity: number | undefined) {
+  #show(records: readonly ConsumerRecord[], from: number, capacity: number | undefined) {
     const matching: number[] = [];
     let end = from;
     const limit = Math.min(records.length, from + chunkMax);
@@ -277,7 +277,7 @@ export class Tail {
  */
 function offsetSkippedTo(event: ConsumerEvent): number | undefined {
   switch (event.type) {
-    case 'history-lost':
+    case 'offset-out-of-range':
       return event.offset;
     case 'truncated':
     case 'topic-recreated':

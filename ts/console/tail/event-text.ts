@@ -3,9 +3,9 @@ import { count } from '../format/numbers.js';
 /** The fields of the SDK's consumer events that the console displays. */
 export type TailEvent =
   | {
-      readonly type: 'history-lost' | 'truncated';
+      readonly type: 'offset-out-of-range' | 'truncated';
       readonly partition: number;
-      readonly wantedOffset: number;
+      readonly requestedOffset: number;
       readonly offset: number;
     }
   | { readonly type: 'topic-recreated' | 'partition-added'; readonly partition: number; readonly offset: number }
@@ -16,8 +16,8 @@ export type TailEvent =
 export function eventText(event: TailEvent): string {
   const at = `Partition ${event.partition}`;
   switch (event.type) {
-    case 'history-lost':
-      return `${at}: offsets ${count(event.wantedOffset)} to ${count(event.offset - 1)} were removed by retention or deletion. Continuing at ${count(event.offset)}.`;
+    case 'offset-out-of-range':
+      return `${at}: offsets ${count(event.requestedOffset)} to ${count(event.offset - 1)} were removed by retention or deletion. Continuing at ${count(event.offset)}.`;
     case 'truncated':
       return `${at}: the log was truncated to offset ${count(event.offset)}. Records shown at or after it no longer exist.`;
     case 'topic-recreated':

@@ -23,7 +23,7 @@ test('shows how many records were received, matched and displayed', () => {
 });
 
 test('describes log events with their details', () => {
-  expect(eventText({ type: 'history-lost', partition: 1, wantedOffset: 5, offset: 1_000 })).toContain(
+  expect(eventText({ type: 'offset-out-of-range', partition: 1, requestedOffset: 5, offset: 1_000 })).toContain(
     'offsets 5 to 999 are gone',
   );
   expect(eventText({ type: 'partition-failed', partition: 1, error: { message: 'the disk failed' } })).toContain(

@@ -25,7 +25,7 @@ export function ChangeSetting({ client, topic, setting, onClose, onChanged }: Ch
   const change = async (newValue: string | null) => {
     isBusy.value = true;
     try {
-      await client.admin.alterTopic(topic, { [name]: newValue });
+      await client.admin.alterTopicConfigs(topic, { [name]: newValue });
       onClose();
       app.notify(newValue === null ? `Reset ${name} of ${topic} to its default.` : `Set ${name} of ${topic} to ${newValue}.`);
       onChanged();

@@ -5,9 +5,9 @@ import type {
   PartitionDescription as WirePartition,
   TopicDescription as WireTopic,
 } from '../../wire/proto/generated/messages.js';
-import { type From, startAt } from './consumer/start.js';
+import { type StartPosition, startAt } from './consumer/start.js';
 import { type Context, withRetries } from './context.js';
-import { errorOf, type MillraceError, ProtocolError } from './errors.js';
+import { fromWireError, type MillraceError, ProtocolError } from './errors.js';
 
 export interface PartitionDescription {
   readonly partition: number;
@@ -151,14 +151,18 @@ export class Admin {
   }
 
   /** Increases a topic's partition count. `partitions` is the new total, not the number to add. */
-  async addPartitions(name: string, partitions: number, { validateOnly = false } = {}): Promise<TopicDescription> {
+  async createPartitions(name: string, partitions: number, { validateOnly = false } = {}): Promise<TopicDescription> {
     const body = { addPartitions: { name, partitions, validateOnly } };
     const reply = await this.#context.connection.call(body, 'addPartitions', this.#timeoutMs);
     return topicOf(requireTopic(reply.topic));
   }
 
   /** Changes topic configs, given under their Kafka names. A null value resets that config to its default. */
-  async alterTopic(name: string, configs: Readonly<Record<string, string | null>>, { validateOnly = false } = {}): Promise<void> {
+  async alterTopicConfigs(
+    name: string,
+    configs: Readonly<Record<string, string | null>>,
+    { validateOnly = false } = {},
+  ): Promise<void> {
     const rows = Object.entries(configs);
     const set = Object.fromEntries(rows.filter((row): row is [string, string] => row[1] !== null));
     const reset = rows.flatMap(([config, value]) => (value === null ? [config] : []));
@@ -166,14 +170,14 @@ export class Admin {
   }
 
   /** Resolves `from` to an offset in each of the given partitions, or in all partitions if none are given. */
-  async listOffsets(topic: string, from: From, partitions: readonly number[] = []): Promise<readonly ListedOffset[]> {
+  async listOffsets(topic: string, from: StartPosition, partitions: readonly number[] = []): Promise<readonly ListedOffset[]> {
     const body = { listOffsets: { topic, partitions, at: startAt(from) } };
     const { offsets } = await this.#queryTopic(topic, (ms) => this.#context.connection.call(body, 'listOffsets', ms));
     return offsets.map(({ partition, offset, timestampMs, error }) => ({
       partition,
       offset,
       timestamp: timestampMs ?? undefined,
-      error: error === null ? undefined : errorOf(error),
+      error: error === null ? undefined : fromWireError(error),
     }));
   }
 

@@ -5,14 +5,14 @@ import type { Random } from './clock.js';
 import { type CodecLoaders, Codecs } from './compression/codec.js';
 import { Connection, type KnownCluster } from './connection/connection.js';
 import type { Dial } from './connection/transport.js';
-import type { ConsumedRecord } from './consumer/batch.js';
+import type { ConsumerRecord } from './consumer/batch.js';
 import { ConnectionPool } from './consumer/connection-pool.js';
 import { Consumer } from './consumer/consumer.js';
-import { type Fetched, type FetchOptions, fetchOnce } from './consumer/fetch.js';
+import { type FetchOptions, type FetchResult, fetchOnce } from './consumer/fetch.js';
 import type { ConsumerOptions } from './consumer/options.js';
 import { type RangeOptions, readRange } from './consumer/range.js';
 import type { Context } from './context.js';
-import { ConnectionError, graver, invalidArgument, knownError, MillraceError, ProtocolError } from './errors.js';
+import { ConnectionError, invalidArgument, MillraceError, moreSevere, ProtocolError, toMillraceError } from './errors.js';
 import type { Observer } from './observer.js';
 import { checkRange, type ProducerOptions, requestTimeoutMsMax, timerMsMax } from './producer/options.js';
 import { Producer, type ProducerCallbacks } from './producer/producer.js';
@@ -21,7 +21,7 @@ import type { Bytes } from './serde.js';
 
 export interface ConnectOptions {
   /** Client id, shown in the server's log. */
-  readonly client?: string;
+  readonly clientId?: string;
   /** How long `connect` keeps trying before it rejects. Default: 10 s. */
   readonly connectTimeoutMs?: number;
   /** Timeout for requests that do not set their own. Default: 30 s. */
@@ -30,9 +30,9 @@ export interface ConnectOptions {
    * How long `close` waits for a lost connection to come back so that producers can send their buffered records. Default: 5
    * s.
    */
-  readonly closeWaitMs?: number;
-  /** Backoff between connection attempts. It starts at `first` and doubles up to `most`. Default: 100 ms to 5 s. */
-  readonly reconnectMs?: { readonly first: number; readonly most: number };
+  readonly closeTimeoutMs?: number;
+  /** Backoff between connection attempts. It starts at `initialMs` and doubles up to `maxMs`. Default: 100 ms to 5 s. */
+  readonly reconnect?: { readonly initialMs: number; readonly maxMs: number };
 }
 
 /** Platform services that the SDK depends on. The Node and browser entry points each supply an implementation. */
@@ -79,7 +79,7 @@ export class Client {
   readonly #requestTimeoutMs: number;
   readonly #connectionPool: ConnectionPool;
   readonly #removeWakeListener: () => void;
-  readonly #producers = new Set<{ close(): Promise<void>; abandon(): void }>();
+  readonly #producers = new Set<{ close(): Promise<void>; destroy(): void }>();
   readonly #consumers = new Set<{ close(): Promise<void> }>();
 
   /** Internal. Use `connect` to create a client. */
@@ -88,9 +88,9 @@ export class Client {
     this.#requestTimeoutMs = requestTimeoutMs;
     const settings = {
       url: gatewayUrl(url),
-      client: options.client ?? runtime.name,
+      client: options.clientId ?? runtime.name,
       requestTimeoutMs,
-      backoff: { initialMs: options.reconnectMs?.first ?? 100, maxMs: options.reconnectMs?.most ?? 5_000 },
+      backoff: { initialMs: options.reconnect?.initialMs ?? 100, maxMs: options.reconnect?.maxMs ?? 5_000 },
       connectTimeoutMs: attemptTimeoutMs,
       pingTimeoutMs,
     };
@@ -99,10 +99,10 @@ export class Client {
     const connection = connect();
     this.#connectionPool = new ConnectionPool(connection, connect);
     const { clock, random, observe } = runtime;
-    const closeWaitMs = checkRange('closeWaitMs', options.closeWaitMs ?? 5_000, 0, timerMsMax);
+    const closeTimeoutMs = checkRange('closeTimeoutMs', options.closeTimeoutMs ?? 5_000, 0, timerMsMax);
     const codecs = new Codecs(runtime.codecs);
     const recentTopics = new RecentTopics(clock);
-    this.#context = { connection, clock, random, codecs, recentTopics, crc32c, observe, retryBackoff, closeWaitMs };
+    this.#context = { connection, clock, random, codecs, recentTopics, crc32c, observe, retryBackoff, closeTimeoutMs };
     this.admin = new Admin(this.#context, requestTimeoutMs);
     this.#removeWakeListener = runtime.onWake(() => this.#connectionPool.wake());
   }
@@ -117,7 +117,7 @@ export class Client {
   }
 
   /** Resolves once the client is connected. Rejects with a `ConnectionError` after `timeoutMs`. */
-  async opened(timeoutMs: number): Promise<void> {
+  async waitUntilConnected(timeoutMs: number): Promise<void> {
     try {
       await this.#context.connection.opened(timeoutMs);
     } catch (error) {
@@ -147,7 +147,7 @@ export class Client {
   }
 
   /** Fetches records from one partition with a single request, without subscribing. Use it for pull-style reads. */
-  fetch<Key = Uint8Array | null, Value = Uint8Array | null>(options: FetchOptions<Key, Value>): Promise<Fetched<Key, Value>> {
+  fetch<Key = Uint8Array | null, Value = Uint8Array | null>(options: FetchOptions<Key, Value>): Promise<FetchResult<Key, Value>> {
     return fetchOnce(this.#context, this.#requestTimeoutMs, options);
   }
 
@@ -157,7 +157,7 @@ export class Client {
    */
   read<Key = Uint8Array | null, Value = Uint8Array | null>(
     options: RangeOptions<Key, Value>,
-  ): AsyncIterableIterator<ConsumedRecord<Key, Value>> {
+  ): AsyncIterableIterator<ConsumerRecord<Key, Value>> {
     const { topic, partition } = options;
     return readRange(options, {
       fetch: (one) => this.fetch(one),
@@ -177,13 +177,13 @@ export class Client {
     const results = await Promise.allSettled([...this.#consumers, ...this.#producers].map((one) => one.close()));
     this.#disconnect();
     let failure: MillraceError | undefined;
-    for (const result of results) if (result.status === 'rejected') failure = graver(failure, knownError(result.reason));
+    for (const result of results) if (result.status === 'rejected') failure = moreSevere(failure, toMillraceError(result.reason));
     if (failure !== undefined) throw failure;
   }
 
   /** Closes immediately without flushing. Sends that are still pending fail. */
-  async abandon(): Promise<void> {
-    for (const producer of [...this.#producers]) producer.abandon();
+  async destroy(): Promise<void> {
+    for (const producer of [...this.#producers]) producer.destroy();
     // Close consumers before the connection, so that loops iterating over them finish without an error.
     const consumers = [...this.#consumers].map((consumer) => consumer.close());
     this.#disconnect();
@@ -199,7 +199,7 @@ export class Client {
 export async function connectWith(url: string, options: ConnectOptions, runtime: Runtime): Promise<Client> {
   const client = new Client(url, options, runtime);
   try {
-    await client.opened(checkRange('connectTimeoutMs', options.connectTimeoutMs ?? 10_000, 1, timerMsMax));
+    await client.waitUntilConnected(checkRange('connectTimeoutMs', options.connectTimeoutMs ?? 10_000, 1, timerMsMax));
     return client;
   } catch (error) {
     await client.close();

@@ -19,7 +19,7 @@ export interface Context {
   readonly observe: Observer;
   readonly retryBackoff: Backoff;
   /** How long `close` waits for a lost connection to come back. */
-  readonly closeWaitMs: number;
+  readonly closeTimeoutMs: number;
 }
 
 export function sleep(clock: Clock, delayMs: number): Promise<void> {
@@ -38,7 +38,7 @@ export async function withRetries<T>(
     try {
       return await attempt(Math.max(1, deadline - clock.monotonicMs()));
     } catch (error) {
-      if (!(error instanceof MillraceError) || !error.isRetriable) throw error;
+      if (!(error instanceof MillraceError) || !error.retriable) throw error;
       const delay = Math.max(error.retryAfterMs, backoffMs(retryBackoff, attempts, random));
       if (clock.monotonicMs() + delay >= deadline) throw error;
       await sleep(clock, delay);

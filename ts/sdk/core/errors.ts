@@ -22,19 +22,19 @@ export class MillraceError extends Error {
   override readonly name: string = 'MillraceError';
   readonly code: ErrorCode;
   /** Whether the same call may succeed if retried. */
-  readonly isRetriable: boolean;
+  readonly retriable: boolean;
   /** A one-sentence suggestion of what to do. Empty if the message needs none. */
-  readonly advice: string;
-  /** The message without the advice. */
+  readonly hint: string;
+  /** The message without the hint. */
   readonly reason: string;
   /** How long the server asks the client to wait before retrying. 0 if it gave no hint. */
   retryAfterMs = 0;
 
-  constructor(code: ErrorCode, message: string, isRetriable = false, advice = '') {
-    super(advice === '' ? message : `${message} (${advice})`);
+  constructor(code: ErrorCode, message: string, retriable = false, hint = '') {
+    super(hint === '' ? message : `${message} (${hint})`);
     this.code = code;
-    this.isRetriable = isRetriable;
-    this.advice = advice;
+    this.retriable = retriable;
+    this.hint = hint;
     this.reason = message;
   }
 }
@@ -58,8 +58,8 @@ export class ProtocolError extends MillraceError {
 }
 
 /** A limit of the server, or the capacity of the client's buffer, was exceeded. */
-export class LimitError extends MillraceError {
-  override readonly name = 'LimitError';
+export class LimitExceededError extends MillraceError {
+  override readonly name = 'LimitExceededError';
 }
 
 /** An argument is invalid. Retrying with the same argument will fail again. */
@@ -73,8 +73,8 @@ export class UnknownTopicError extends MillraceError {
 }
 
 /** The server rejected a batch. None of its records were stored. */
-export class BatchRefusedError extends MillraceError {
-  override readonly name = 'BatchRefusedError';
+export class BatchRejectedError extends MillraceError {
+  override readonly name = 'BatchRejectedError';
 }
 
 /** The server has lost this producer's state, or another producer has fenced it. */
@@ -117,19 +117,19 @@ export class ServerError extends MillraceError {
   override readonly name = 'ServerError';
 }
 
-type ErrorClass = new (code: ErrorCode, message: string, isRetriable?: boolean, advice?: string) => MillraceError;
+type ErrorClass = new (code: ErrorCode, message: string, retriable?: boolean, hint?: string) => MillraceError;
 
 const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
   malformed: ProtocolError,
   'unsupported-version': ProtocolError,
   'out-of-order': ProtocolError,
-  'limit-exceeded': LimitError,
+  'limit-exceeded': LimitExceededError,
   idle: ConnectionError,
   'shutting-down': ConnectionError,
   'invalid-request': InvalidArgumentError,
   'timed-out': TimeoutError,
   internal: ServerError,
-  overloaded: LimitError,
+  overloaded: LimitExceededError,
   'unknown-topic': UnknownTopicError,
   'unknown-partition': UnknownTopicError,
   'topic-exists': InvalidArgumentError,
@@ -142,62 +142,62 @@ const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
   'stale-topic-id': UnknownTopicError,
   'not-leader': UnknownTopicError,
   'deletion-incomplete': StorageError,
-  'corrupt-batch': BatchRefusedError,
-  'batch-too-large': BatchRefusedError,
-  'invalid-timestamp': BatchRefusedError,
+  'corrupt-batch': BatchRejectedError,
+  'batch-too-large': BatchRejectedError,
+  'invalid-timestamp': BatchRejectedError,
   'out-of-order-sequence': ProducerStateError,
   'unknown-producer': ProducerStateError,
   'producer-fenced': ProducerStateError,
   'duplicate-sequence': ProducerStateError,
-  'invalid-batch': BatchRefusedError,
-  'unsupported-compression': BatchRefusedError,
-  'no-transaction': BatchRefusedError,
-  'not-enough-replicas': BatchRefusedError,
+  'invalid-batch': BatchRejectedError,
+  'unsupported-compression': BatchRejectedError,
+  'no-transaction': BatchRejectedError,
+  'not-enough-replicas': BatchRejectedError,
   'storage-failed': StorageError,
   'disk-full': StorageError,
   'offset-out-of-range': OffsetOutOfRangeError,
   'corrupt-log': CorruptDataError,
-  'durability-unavailable': BatchRefusedError,
+  'durability-unavailable': BatchRejectedError,
   unconfirmed: StorageError,
 };
 
-const adviceByRetry: Readonly<Record<Retry, string>> = {
+const hintByRetry: Readonly<Record<Retry, string>> = {
   never: '',
   later: 'retry after a short delay',
   reconnect: 'reconnect and retry',
   refresh: 'refresh the topic metadata and retry',
 };
 
-/** Specific advice for errors where the generic advice of the retry class is not enough. */
-const adviceByError: Readonly<Partial<Record<ErrorName, string>>> = {
+/** Specific hint for errors where the generic hint of the retry class is not enough. */
+const hintByError: Readonly<Partial<Record<ErrorName, string>>> = {
   'storage-failed':
     'nothing was written; do not retry on this node until it has been restarted with a working disk; its existing data can still be read',
   unconfirmed: 'after the node restarts, check whether the records were stored before resending them',
 };
 
-function getAdvice(name: ErrorName, retry: Retry): string {
-  return adviceByError[name] ?? adviceByRetry[retry];
+function hintFor(name: ErrorName, retry: Retry): string {
+  return hintByError[name] ?? hintByRetry[retry];
 }
 
 /**
  * Converts an error returned by the server to a `MillraceError`. `resource` is a prefix naming the affected resource, for
  * server messages that omit it.
  */
-export function errorOf(wire: WireError, resource?: string): MillraceError {
+export function fromWireError(wire: WireError, resource?: string): MillraceError {
   const name = errorNameOf(wire.code);
   const retry = retryNameOf(wire.retry) ?? 'never';
   const serverMessage = wire.text || (name === undefined ? `error ${wire.code}` : errors[name].text);
   const text = resource === undefined ? serverMessage : `${resource}: ${serverMessage}`;
   if (name === undefined)
     return new ServerError('unknown-error', text, retry !== 'never', 'unrecognized error code; upgrade the client');
-  const error = new errorClasses[name](name, text, retry !== 'never', getAdvice(name, retry));
+  const error = new errorClasses[name](name, text, retry !== 'never', hintFor(name, retry));
   error.retryAfterMs = wire.retryAfterMs;
   return error;
 }
 
-export function errorNamedAs(name: ErrorName, message: string = errors[name].text): MillraceError {
+export function errorForName(name: ErrorName, message: string = errors[name].text): MillraceError {
   const { retry } = errors[name];
-  return new errorClasses[name](name, message, retry !== 'never', getAdvice(name, retry));
+  return new errorClasses[name](name, message, retry !== 'never', hintFor(name, retry));
 }
 
 export const connectionLost = (why: string) =>
@@ -215,13 +215,13 @@ export const timedOut = (what: string, timeoutMs: number) =>
  * Wraps a failure whose outcome is unknown. The result is never retriable, even if its cause is, because a retry could
  * store duplicates.
  */
-export function uncertain({ reason }: MillraceError): DeliveryUncertainError {
+export function deliveryUncertain({ reason }: MillraceError): DeliveryUncertainError {
   const message = `the records were sent but may or may not have been stored: ${reason}`;
   return new DeliveryUncertainError('delivery-uncertain', message, false, 'check whether they were stored before resending them');
 }
 
 /** Picks which of two failures to report: the first, unless only the second is a `DeliveryUncertainError`. */
-export function graver(first: MillraceError | undefined, second: MillraceError | undefined): MillraceError | undefined {
+export function moreSevere(first: MillraceError | undefined, second: MillraceError | undefined): MillraceError | undefined {
   const isMoreSevere = second instanceof DeliveryUncertainError && !(first instanceof DeliveryUncertainError);
   return first === undefined || isMoreSevere ? second : first;
 }
@@ -231,6 +231,6 @@ export const closedError = (what: string) => new ClosedError('closed', `${what} 
 export const invalidArgument = (message: string) => new InvalidArgumentError('invalid-argument', message);
 
 /** Converts any thrown value to a `MillraceError`. */
-export function knownError(thrown: unknown): MillraceError {
+export function toMillraceError(thrown: unknown): MillraceError {
   return thrown instanceof MillraceError ? thrown : new MillraceError('unknown-error', String(thrown));
 }

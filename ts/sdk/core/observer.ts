@@ -2,8 +2,8 @@
  * Instrumentation events for tracing and metrics. Event names are stable, but payloads may gain fields. Observers are
  * called synchronously.
  */
-export interface Observed {
-  readonly 'connection.dial': { readonly url: string };
+export interface InstrumentationEvents {
+  readonly 'connection.connecting': { readonly url: string };
   readonly 'connection.open': { readonly url: string; readonly nodeId: number; readonly clusterId: string };
   readonly 'connection.lost': { readonly url: string; readonly code: number; readonly reason: string };
   readonly 'request.end': { readonly body: string; readonly durationMs: number; readonly error?: string };
@@ -24,4 +24,4 @@ export interface Observed {
   readonly 'consumer.subscribe': { readonly topic: string; readonly partitions: number };
 }
 
-export type Observer = <Name extends keyof Observed>(name: Name, detail: Observed[Name]) => void;
+export type Observer = <Name extends keyof InstrumentationEvents>(name: Name, detail: InstrumentationEvents[Name]) => void;

@@ -12,7 +12,7 @@ const decoder = new TextDecoder('utf-8', { fatal: true });
 export type Bytes = Uint8Array | string | null | undefined;
 
 /** The default serializer: passes bytes through, encodes strings as UTF-8, and maps null and undefined to null. */
-export const plain: Serializer<Bytes> = (value) => {
+export const defaultSerializer: Serializer<Bytes> = (value) => {
   if (typeof value === 'string') return encoder.encode(value);
   if (value instanceof Uint8Array) return value;
   if (value === null || value === undefined) return null;
@@ -23,7 +23,7 @@ export const plain: Serializer<Bytes> = (value) => {
  * The default deserializer: returns a view into the batch. Copy values that you keep for long, because a view keeps the
  * whole batch in memory.
  */
-export const bytes: Deserializer<Uint8Array | null> = (value) => value;
+export const defaultDeserializer: Deserializer<Uint8Array | null> = (value) => value;
 
 interface Serde<T> {
   readonly serialize: Serializer<T>;

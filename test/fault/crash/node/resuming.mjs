@@ -40,11 +40,11 @@ export class ResumingConsumer {
   /** @param {AbortSignal} signal */
   async #read(signal) {
     const client = await connect(this.#address);
-    const startPosition = this.#token === undefined ? { from: /** @type {const} */ ('beginning') } : { token: this.#token };
+    const startPosition = this.#token === undefined ? { from: /** @type {const} */ ('beginning') } : { resumeToken: this.#token };
     const consumer = client.consumer({ topics: [this.#topic], ...startPosition, signal });
     for await (const record of consumer) {
       this.#take(record);
-      this.#token = consumer.token();
+      this.#token = consumer.resumeToken();
     }
     await client.close();
   }

@@ -28,7 +28,7 @@ const inFlightMax = 2000;
 export async function runKills({ data, rounds, partitions, lifeMs, configs }) {
   let node = await startNode(data);
   const address = node.gateway;
-  const client = await connect(address, { reconnectMs: { first: 10, most: 100 } });
+  const client = await connect(address, { reconnect: { initialMs: 10, maxMs: 100 } });
   await client.admin.createTopic(topic, { partitions, configs });
   const live = emptyLogs(partitions);
   const resumed = emptyLogs(partitions);
@@ -101,7 +101,7 @@ class Load {
 
   /** @param {Client} client @param {number} partitions */
   constructor(client, partitions) {
-    this.#producer = client.producer({ lingerMs: 1, batchSizeMax: 4096 });
+    this.#producer = client.producer({ lingerMs: 1, maxBatchSize: 4096 });
     this.acknowledged = Array.from({ length: partitions }, () => []);
   }
 

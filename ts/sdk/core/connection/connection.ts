@@ -9,7 +9,15 @@ import type {
 } from '../../../wire/proto/generated/messages.js';
 import { type Draft, decodeServerMessage, encodeClientMessage } from '../../../wire/proto/messages.js';
 import type { Random } from '../clock.js';
-import { ClusterChangedError, closedError, connectionLost, errorOf, LimitError, ProtocolError, timedOut } from '../errors.js';
+import {
+  ClusterChangedError,
+  closedError,
+  connectionLost,
+  fromWireError,
+  LimitExceededError,
+  ProtocolError,
+  timedOut,
+} from '../errors.js';
 import type { Observer } from '../observer.js';
 import {
   type Decision,
@@ -145,7 +153,7 @@ export class Connection {
     if (this.welcome !== undefined) return Promise.resolve();
     if (this.#waiters.size >= waitersMax) {
       return Promise.reject(
-        new LimitError('buffer-full', `too many calls are waiting for the connection (limit: ${waitersMax})`, true),
+        new LimitExceededError('buffer-full', `too many calls are waiting for the connection (limit: ${waitersMax})`, true),
       );
     }
     return new Promise((resolve, reject) => {
@@ -282,7 +290,7 @@ export class Connection {
       case 'dial':
         this.#dial();
         return;
-      case 'greet':
+      case 'handshake':
         this.#sendHello();
         return;
       case 'ping':
@@ -298,7 +306,7 @@ export class Connection {
 
   #dial(): void {
     const { url } = this.#settings;
-    this.#runtime.observe('connection.dial', { url });
+    this.#runtime.observe('connection.connecting', { url });
     // Ignore events from transports that have been replaced.
     const isCurrent = () => this.#transport === transport;
     const transport = this.#runtime.dial(url, {
@@ -325,7 +333,7 @@ export class Connection {
   }
 
   #open(welcome: Welcome): void {
-    if (this.#phase.name !== 'greeting') return;
+    if (this.#phase.name !== 'handshaking') return;
     if (welcome.version !== protocolVersion) {
       this.close(new ProtocolError('unsupported-version', `the server uses unsupported protocol version ${welcome.version}`));
       return;
@@ -340,7 +348,7 @@ export class Connection {
     this.#welcome = welcome;
     this.#limits = welcome.limits ?? undefined;
     this.#session++;
-    this.#handleEvent({ type: 'welcomed', idleMsMax: welcome.limits?.idleMsMax ?? 0 });
+    this.#handleEvent({ type: 'handshake-complete', idleMsMax: welcome.limits?.idleMsMax ?? 0 });
     const { url } = this.#settings;
     this.#runtime.observe('connection.open', { url, nodeId: welcome.nodeId, clusterId: welcome.clusterId });
     for (const waiter of [...this.#waiters]) waiter.resolve();
@@ -349,7 +357,7 @@ export class Connection {
 
   #handleMessage(bytes: Uint8Array): void {
     // Update the state without rescheduling the timer for every message. The next tick re-evaluates the deadline.
-    this.#phase = this.#decide({ type: 'heard' }).phase;
+    this.#phase = this.#decide({ type: 'received' }).phase;
     const decoded = decodeServerMessage(bytes);
     if (!decoded.ok) this.reset(`invalid message from the server: ${decoded.error}`);
     else if (decoded.value.requestId === 0) this.#handleNotification(decoded.value);
@@ -383,7 +391,7 @@ export class Connection {
         if (this.#pending.count === 0) this.#finishDraining();
         return;
       case 'error': {
-        const error = errorOf(message.error);
+        const error = fromWireError(message.error);
         this.#lastFailure = error.message;
         // The server closes the connection next. The client reconnects after a backoff unless the error is fatal.
         if (fatalCodes.has(error.code)) this.close(error);
@@ -421,7 +429,7 @@ export class Connection {
 }
 
 function extractResponse(message: ServerMessage, responseType: Body): unknown {
-  if (message.body === 'error') return errorOf(message.error);
+  if (message.body === 'error') return fromWireError(message.error);
   if (message.body === responseType) return (message as unknown as Record<string, unknown>)[responseType];
   return new ProtocolError(
     'unexpected-reply',

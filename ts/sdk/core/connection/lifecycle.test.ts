@@ -20,12 +20,12 @@ function runEvents(events: readonly (readonly [number, LifecycleEvent])[], from 
 }
 
 const opened = [0, { type: 'opened' }] as const;
-const welcomed = [0, { type: 'welcomed', idleMsMax: 30_000 }] as const;
+const welcomed = [0, { type: 'handshake-complete', idleMsMax: 30_000 }] as const;
 const lost = [0, { type: 'lost' }] as const;
 
 test('opens after dialing and completing the handshake', () => {
   const { phase, actions } = runEvents([opened, welcomed]);
-  expect([phase.name, actions]).toEqual(['open', ['dial', 'greet']]);
+  expect([phase.name, actions]).toEqual(['open', ['dial', 'handshake']]);
 });
 
 test('backs off exponentially and resets the backoff after a successful connection', () => {
@@ -42,35 +42,35 @@ test('backs off exponentially and resets the backoff after a successful connecti
 
 test('drops the connection when dialing or the handshake times out', () => {
   expect(runEvents([[1000, { type: 'tick' }]]).actions).toEqual(['dial', 'drop']);
-  expect(runEvents([opened, [1000, { type: 'tick' }]]).actions).toEqual(['dial', 'greet', 'drop']);
-  expect(runEvents([opened, [999, { type: 'tick' }]]).actions).toEqual(['dial', 'greet']);
+  expect(runEvents([opened, [1000, { type: 'tick' }]]).actions).toEqual(['dial', 'handshake', 'drop']);
+  expect(runEvents([opened, [999, { type: 'tick' }]]).actions).toEqual(['dial', 'handshake']);
 });
 
 test('pings an idle connection and drops it if the server does not respond', () => {
   const tick: LifecycleEvent = { type: 'tick' };
-  expect(runEvents([opened, welcomed, [10_000, tick]]).actions).toEqual(['dial', 'greet', 'ping']);
+  expect(runEvents([opened, welcomed, [10_000, tick]]).actions).toEqual(['dial', 'handshake', 'ping']);
   expect(runEvents([opened, welcomed, [10_000, tick], [20_000, tick], [10_000, tick]]).actions.at(-1)).toBe('drop');
-  const heard: LifecycleEvent = { type: 'heard' };
+  const heard: LifecycleEvent = { type: 'received' };
   expect(runEvents([opened, welcomed, [10_000, tick], [0, heard], [30_000, tick]]).actions.at(-1)).toBe('ping');
 });
 
 test('does not drop a silent connection when no ping is outstanding', () => {
   const tick: LifecycleEvent = { type: 'tick' };
-  const heard: LifecycleEvent = { type: 'heard' };
+  const heard: LifecycleEvent = { type: 'received' };
   // A hidden page gets one timer per minute, and a suspended page gets none.
   for (const late of [60_000, 10 * 3_600_000]) {
     const { phase, actions, now } = runEvents([opened, welcomed, [late, tick], [10, heard], [late, tick], [10, heard]]);
-    expect(actions).toEqual(['dial', 'greet', 'ping', 'ping']);
+    expect(actions).toEqual(['dial', 'handshake', 'ping', 'ping']);
     expect(tickAt(phase)).toBeGreaterThan(now);
   }
   const woken = runEvents([opened, welcomed, [60_000, { type: 'wake' }], [10, tick], [10, heard], [10_000, tick]]);
-  expect(woken.actions).toEqual(['dial', 'greet', 'ping', 'ping']);
+  expect(woken.actions).toEqual(['dial', 'handshake', 'ping', 'ping']);
 });
 
 test('after a goodbye, drops the connection once drained and reconnects after the requested delay', () => {
   const goodbye: LifecycleEvent = { type: 'goodbye', reconnectAfterMs: 2000 };
   const { phase, actions } = runEvents([opened, welcomed, [0, goodbye], [0, { type: 'drained' }]]);
-  expect([phase.name, actions.at(-1), tickAt(phase)]).toEqual(['waiting', 'drop', 2075]);
+  expect([phase.name, actions.at(-1), tickAt(phase)]).toEqual(['backoff', 'drop', 2075]);
   expect(runEvents([opened, welcomed, [0, goodbye], [10_000, { type: 'tick' }]]).actions.at(-1)).toBe('drop');
 });
 
@@ -82,8 +82,8 @@ test('a wake event skips the backoff, or pings a connection that appears open', 
 
 const anyEvent: fc.Arbitrary<LifecycleEvent> = fc.oneof(
   fc.constantFrom<LifecycleEvent>(
-    ...(['opened', 'drained', 'tick', 'heard', 'wake', 'lost'] as const).map((type) => ({ type })),
-    { type: 'welcomed', idleMsMax: 9000 },
+    ...(['opened', 'drained', 'tick', 'received', 'wake', 'lost'] as const).map((type) => ({ type })),
+    { type: 'handshake-complete', idleMsMax: 9000 },
     { type: 'goodbye', reconnectAfterMs: 700 },
   ),
 );
@@ -95,7 +95,8 @@ test('for any event sequence, has at most one transport, always has a next tick,
     let phase: Phase = initialDecision(0, settings).phase;
     for (const [afterMs, event] of events) {
       // A closed transport emits no events.
-      if (!hasTransport && ['opened', 'welcomed', 'goodbye', 'lost', 'heard', 'drained'].includes(event.type)) continue;
+      if (!hasTransport && ['opened', 'handshake-complete', 'goodbye', 'lost', 'received', 'drained'].includes(event.type))
+        continue;
       now += afterMs;
       const decision = decide(phase, event, now, settings, half);
       phase = decision.phase;
@@ -105,7 +106,7 @@ test('for any event sequence, has at most one transport, always has a next tick,
         else expect(hasTransport).toBe(true);
         if (action === 'dial' || action === 'drop') hasTransport = action === 'dial';
       }
-      expect(hasTransport).toBe(phase.name !== 'waiting');
+      expect(hasTransport).toBe(phase.name !== 'backoff');
       expect(tickAt(phase)).toBeTypeOf('number');
     }
     const closed = decide(phase, { type: 'close' }, now, settings, half).phase;

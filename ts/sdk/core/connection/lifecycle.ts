@@ -4,9 +4,9 @@ import type { Random } from '../clock.js';
 // Pure state machine that decides when to dial, handshake, ping and drop a connection. connection.ts performs the actions.
 //
 // ```
-// dialing ─opened─► greeting ─welcomed─► open ─goodbye─► draining
-//    ▲                  │                 │                 │
-//    └──── waiting ◄────┴───── lost ──────┴─────────────────┘        closed: terminal
+// dialing ─opened─► handshaking ─handshake-complete─► open ─goodbye─► draining
+//    ▲                   │                             │                 │
+//    └──── backoff ◄─────┴──────────── lost ───────────┴─────────────────┘        closed: terminal
 // ```
 
 export interface LifecycleSettings {
@@ -26,22 +26,22 @@ interface Open {
 }
 
 export type Phase =
-  | { readonly name: 'dialing' | 'greeting'; readonly attempt: number; readonly until: number }
+  | { readonly name: 'dialing' | 'handshaking'; readonly attempt: number; readonly until: number }
   | Open
   | { readonly name: 'draining'; readonly reconnectAfterMs: number; readonly until: number }
-  | { readonly name: 'waiting'; readonly attempt: number; readonly until: number }
+  | { readonly name: 'backoff'; readonly attempt: number; readonly until: number }
   | { readonly name: 'closed' };
 
 export type LifecycleEvent =
-  | { readonly type: 'opened' | 'drained' | 'tick' | 'heard' | 'close' }
+  | { readonly type: 'opened' | 'drained' | 'tick' | 'received' | 'close' }
   /** The network may be available again: skip the backoff, or ping a connection that appears open. */
   | { readonly type: 'wake' }
-  | { readonly type: 'welcomed'; readonly idleMsMax: number }
+  | { readonly type: 'handshake-complete'; readonly idleMsMax: number }
   | { readonly type: 'goodbye'; readonly reconnectAfterMs: number }
   | { readonly type: 'lost' };
 
 /** Actions that connection.ts performs in order. `drop` closes the transport without producing a `lost` event. */
-export type LifecycleAction = 'dial' | 'greet' | 'ping' | 'drop';
+export type LifecycleAction = 'dial' | 'handshake' | 'ping' | 'drop';
 
 export interface Decision {
   readonly phase: Phase;
@@ -65,8 +65,8 @@ export function decide(phase: Phase, event: LifecycleEvent, now: number, setting
       return wait(phase, now, settings, random);
     case 'opened':
       if (phase.name !== 'dialing') return { phase, actions: noActions };
-      return { phase: { ...phase, name: 'greeting', until: now + settings.connectTimeoutMs }, actions: ['greet'] };
-    case 'welcomed':
+      return { phase: { ...phase, name: 'handshaking', until: now + settings.connectTimeoutMs }, actions: ['handshake'] };
+    case 'handshake-complete':
       return welcome(phase, event.idleMsMax, now);
     case 'goodbye':
       if (phase.name !== 'open') return { phase, actions: noActions };
@@ -76,7 +76,7 @@ export function decide(phase: Phase, event: LifecycleEvent, now: number, setting
       };
     case 'drained':
       return phase.name === 'draining' ? dropAndWait(phase, now, settings, random) : { phase, actions: noActions };
-    case 'heard':
+    case 'received':
       return {
         phase: phase.name === 'open' ? { ...phase, responseDeadline: Number.POSITIVE_INFINITY } : phase,
         actions: noActions,
@@ -100,7 +100,7 @@ function dial(attempt: number, now: number, { connectTimeoutMs }: LifecycleSetti
 }
 
 function welcome(phase: Phase, idleMsMax: number, now: number): Decision {
-  if (phase.name !== 'greeting') return { phase, actions: noActions };
+  if (phase.name !== 'handshaking') return { phase, actions: noActions };
   // Ping three times within the server's idle timeout, and at least every 10 s to detect a dead network.
   const pingEveryMs = Math.min(idleMsMax > 0 ? idleMsMax / 3 : Number.POSITIVE_INFINITY, 10_000);
   const responseDeadline = Number.POSITIVE_INFINITY;
@@ -112,11 +112,11 @@ function ping(phase: Open, now: number, responseDeadline: number): Decision {
 }
 
 function wait(phase: Phase, now: number, settings: LifecycleSettings, random: Random): Decision {
-  if (phase.name === 'waiting') return { phase, actions: noActions };
+  if (phase.name === 'backoff') return { phase, actions: noActions };
   const attempt = 'attempt' in phase ? phase.attempt + 1 : 0;
   const delay = phase.name === 'draining' ? phase.reconnectAfterMs : 0;
   const until = now + delay + backoffMs(settings.backoff, attempt, random);
-  return { phase: { name: 'waiting', attempt, until }, actions: noActions };
+  return { phase: { name: 'backoff', attempt, until }, actions: noActions };
 }
 
 function dropAndWait(phase: Phase, now: number, settings: LifecycleSettings, random: Random): Decision {
@@ -124,7 +124,7 @@ function dropAndWait(phase: Phase, now: number, settings: LifecycleSettings, ran
 }
 
 function wake(phase: Phase, now: number, settings: LifecycleSettings): Decision {
-  if (phase.name === 'waiting') return dial(phase.attempt, now, settings);
+  if (phase.name === 'backoff') return dial(phase.attempt, now, settings);
   // After a suspend the socket may be dead without having been closed, so this ping gets the shorter connect timeout.
   return phase.name === 'open' ? ping(phase, now, now + settings.connectTimeoutMs) : { phase, actions: noActions };
 }
@@ -132,7 +132,7 @@ function wake(phase: Phase, now: number, settings: LifecycleSettings): Decision 
 function tick(phase: Phase, now: number, settings: LifecycleSettings, random: Random): Decision {
   const due = tickAt(phase);
   if (due === undefined || now < due) return { phase, actions: noActions };
-  if (phase.name === 'waiting') return dial(phase.attempt, now, settings);
+  if (phase.name === 'backoff') return dial(phase.attempt, now, settings);
   // An open connection is dropped only if a ping went unanswered. Silence alone proves nothing: timers in a hidden page fire
   // late, so no ping may have been sent.
   if (phase.name !== 'open' || now >= phase.responseDeadline) return dropAndWait(phase, now, settings, random);

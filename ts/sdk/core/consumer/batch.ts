@@ -8,12 +8,12 @@ import type { ConsumerSettings } from './options.js';
 /** The key and value deserializers. */
 type Deserializers = Pick<ConsumerSettings, 'key' | 'value'>;
 
-export interface ConsumedHeader {
+export interface ConsumerHeader {
   readonly name: string;
   readonly value: Uint8Array | null;
 }
 
-export interface ConsumedRecord<Key = Uint8Array | null, Value = Uint8Array | null> {
+export interface ConsumerRecord<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
@@ -21,11 +21,11 @@ export interface ConsumedRecord<Key = Uint8Array | null, Value = Uint8Array | nu
   readonly timestamp: number;
   readonly key: Key;
   readonly value: Value;
-  readonly headers: readonly ConsumedHeader[];
+  readonly headers: readonly ConsumerHeader[];
 }
 
 /** A record batch as it is stored in the log. */
-export interface ConsumedBatch<Key = Uint8Array | null, Value = Uint8Array | null> {
+export interface ConsumerBatch<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly topic: string;
   readonly partition: number;
   /** The next offset to read in this partition. */
@@ -37,11 +37,11 @@ export interface ConsumedBatch<Key = Uint8Array | null, Value = Uint8Array | nul
    * The batch's records within the requested range. They are decoded lazily and not cached, and can be iterated more than
    * once.
    */
-  readonly records: Iterable<ConsumedRecord<Key, Value>>;
+  readonly records: Iterable<ConsumerRecord<Key, Value>>;
 }
 
 /** A stored batch whose records are read in place, without allocating an object per record. */
-export class StoredBatch {
+export class RawBatch {
   readonly topic: string;
   readonly partition: number;
   /** The next offset to read in this partition. */
@@ -50,7 +50,7 @@ export class StoredBatch {
   readonly highWatermark: number;
   readonly #scan: () => RecordScan | undefined;
 
-  /** Internal. Use `Consumer.storedBatches`. */
+  /** Internal. Use `Consumer.rawBatches`. */
   constructor({ topic, partition }: TopicPartition, records: StoredRecords, nextOffset: number, highWatermark: number) {
     this.topic = topic;
     this.partition = partition;
@@ -72,7 +72,7 @@ interface TopicPartition {
 }
 
 const nameDecoder = new TextDecoder();
-const noHeaders: readonly ConsumedHeader[] = [];
+const noHeaders: readonly ConsumerHeader[] = [];
 
 /** Parses the header of the first batch in `bytes` and checks that the batch is complete. */
 export function parseBatchHeader(bytes: Uint8Array, topicPartition: TopicPartition): BatchHeader {
@@ -151,11 +151,11 @@ export class StoredRecords {
   }
 
   /** Returns the records deserialized for the application. */
-  deserialized(settings: Deserializers): Iterable<ConsumedRecord<unknown, unknown>> {
+  deserialized(settings: Deserializers): Iterable<ConsumerRecord<unknown, unknown>> {
     return { [Symbol.iterator]: () => this.#iterator(settings) };
   }
 
-  #iterator(settings: Deserializers): Iterator<ConsumedRecord<unknown, unknown>, undefined> {
+  #iterator(settings: Deserializers): Iterator<ConsumerRecord<unknown, unknown>, undefined> {
     const read = this.reader();
     return {
       next: () => {
@@ -172,13 +172,13 @@ export function deserializeRecord(
   record: BatchRecord,
   { topic, partition }: TopicPartition,
   { key, value }: Deserializers,
-): ConsumedRecord<unknown, unknown> {
+): ConsumerRecord<unknown, unknown> {
   const { offset, timestamp } = record;
   const headers = headersOf(record);
   return { topic, partition, offset, timestamp, key: key(record.key, topic), value: value(record.value, topic), headers };
 }
 
-function headersOf({ headers }: BatchRecord): readonly ConsumedHeader[] {
+function headersOf({ headers }: BatchRecord): readonly ConsumerHeader[] {
   if (headers.length === 0) return noHeaders;
   return headers.map(({ name, value }: RecordHeader) => ({ name: nameDecoder.decode(name), value }));
 }

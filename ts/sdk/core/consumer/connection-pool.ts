@@ -1,5 +1,5 @@
 import type { Connection } from '../connection/connection.js';
-import { closedError, LimitError } from '../errors.js';
+import { closedError, LimitExceededError } from '../errors.js';
 
 // A push identifies its topic and partition but not its subscription, because the server sends the same bytes to every
 // reader of a partition. A connection can therefore subscribe to a partition only once, and consumers of the same topic need
@@ -73,12 +73,12 @@ export class ConnectionPool {
 
   #openConnection(): Connection {
     if (this.#leases.size < connectionsMax) return this.#connect();
-    const advice = 'close unused consumers, or create another client';
-    throw new LimitError(
+    const hint = 'close unused consumers, or create another client';
+    throw new LimitExceededError(
       'buffer-full',
       `too many consumers of the same topic on one client (limit: ${connectionsMax})`,
       false,
-      advice,
+      hint,
     );
   }
 }

@@ -3,7 +3,7 @@ import type { Push, SubscriptionEvent } from '../../../wire/proto/generated/mess
 import type { BatchRecord } from '../../../wire/records/iterate.js';
 import type { Context } from '../context.js';
 import { closedError, invalidArgument, type MillraceError } from '../errors.js';
-import { type ConsumedBatch, type ConsumedRecord, deserializeRecord, StoredBatch } from './batch.js';
+import { type ConsumerBatch, type ConsumerRecord, deserializeRecord, RawBatch } from './batch.js';
 import type { ConnectionLease, ConnectionPool } from './connection-pool.js';
 import { Inbox } from './inbox.js';
 import {
@@ -15,9 +15,9 @@ import {
   type TopicSelection,
 } from './options.js';
 import type { PartitionReader } from './partition-reader.js';
-import { encodeToken, type Position, type PositionVector } from './positions.js';
+import { encodeToken, type Position, type Positions } from './positions.js';
 import { type DecodedBatch, PushReader } from './push-reader.js';
-import type { From } from './start.js';
+import type { StartPosition } from './start.js';
 import { TopicReader } from './topic-reader.js';
 
 const windowMin = 64 * 1024;
@@ -25,7 +25,7 @@ const windowMin = 64 * 1024;
 /**
  * Consumes topics. Use `for await` on the consumer to read records, or on `batches()` to read batches.
  *
- * A partition's position advances when a record is returned. A `token()` taken after processing a record therefore resumes
+ * A partition's position advances when a record is returned. A `resumeToken()` taken after processing a record therefore resumes
  * after that record, on any node and in any process.
  */
 export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
@@ -53,7 +53,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     this.#connectionPool = connectionPool;
     this.#onClosed = onClosed;
     this.#settings = consumerSettings(options);
-    const selections = selectionsOf(options.topics, options.from, options.token);
+    const selections = selectionsOf(options.topics, options.from, options.resumeToken);
     this.#lease = connectionPool.acquire(topicsOf(selections));
     this.#createReaders(selections);
     this.#stopListening = this.#listen();
@@ -81,9 +81,9 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
    */
   assign(
     topics: readonly (string | TopicSelection)[],
-    { from, token }: { readonly from?: From; readonly token?: string } = {},
+    { from, resumeToken }: { readonly from?: StartPosition; readonly resumeToken?: string } = {},
   ): void {
-    const selections = selectionsOf(topics, from, token);
+    const selections = selectionsOf(topics, from, resumeToken);
     if (this.#isClosed) throw closedError('the consumer');
     const previousLease = this.#lease;
     this.#lease = this.#connectionPool.acquire(topicsOf(selections), previousLease);
@@ -103,7 +103,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   /** Moves a partition to a new position and discards its buffered records. */
-  seek(topic: string, partition: number, from: From | Position): void {
+  seek(topic: string, partition: number, from: StartPosition | Position): void {
     this.#getReader(topic).seek(partition, from);
   }
 
@@ -127,15 +127,15 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     return this.#readers.find(({ selection }) => selection.topic === topic)?.partitions.get(partition)?.delivered;
   }
 
-  positions(): PositionVector {
+  positions(): Positions {
     return this.#mapPartitions(({ delivered }) => delivered);
   }
 
   /**
-   * Encodes all positions as a resume token, including seeks that are not yet resolved. Pass it as the `token` option of a
+   * Encodes all positions as a resume token, including seeks that are not yet resolved. Pass it as the `resumeToken` option of a
    * later consumer.
    */
-  token(): string {
+  resumeToken(): string {
     return encodeToken(this.#mapPartitions(({ delivered, from }) => delivered ?? from));
   }
 
@@ -166,12 +166,12 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
    * Iterates over batches as they are stored, skipping empty ones. This is faster than per-record iteration when records
    * are small.
    */
-  batches(): AsyncIterableIterator<ConsumedBatch<Key, Value>> {
+  batches(): AsyncIterableIterator<ConsumerBatch<Key, Value>> {
     return this.#batchesAs(({ partition: { topic, partition }, end, highWatermark, records: stored }) => {
       const { offset: nextOffset, leaderEpoch = -1 } = end;
       const records = stored.deserialized(this.#settings);
       const batch = { topic, partition, nextOffset, leaderEpoch, highWatermark, records };
-      return batch as ConsumedBatch<Key, Value>;
+      return batch as ConsumerBatch<Key, Value>;
     });
   }
 
@@ -179,13 +179,13 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
    * Iterates over batches whose records are read in place. Use it at very high record rates to avoid allocating an object
    * per record.
    */
-  storedBatches(): AsyncIterableIterator<StoredBatch> {
+  rawBatches(): AsyncIterableIterator<RawBatch> {
     return this.#batchesAs(
-      ({ partition, records, end, highWatermark }) => new StoredBatch(partition, records, end.offset, highWatermark),
+      ({ partition, records, end, highWatermark }) => new RawBatch(partition, records, end.offset, highWatermark),
     );
   }
 
-  [Symbol.asyncIterator](): AsyncIterableIterator<ConsumedRecord<Key, Value>> {
+  [Symbol.asyncIterator](): AsyncIterableIterator<ConsumerRecord<Key, Value>> {
     return this.#iterator(() => this.#next());
   }
 
@@ -208,7 +208,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     return iterator;
   }
 
-  #next(): Promise<IteratorResult<ConsumedRecord<Key, Value>, undefined>> {
+  #next(): Promise<IteratorResult<ConsumerRecord<Key, Value>, undefined>> {
     try {
       const record = this.#nextFromCurrentBatch();
       return record === undefined ? this.#nextFromNewBatch() : Promise.resolve({ done: false, value: record });
@@ -217,7 +217,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     }
   }
 
-  async #nextFromNewBatch(): Promise<IteratorResult<ConsumedRecord<Key, Value>, undefined>> {
+  async #nextFromNewBatch(): Promise<IteratorResult<ConsumerRecord<Key, Value>, undefined>> {
     for (;;) {
       const current = await this.#nextBatch();
       if (current === undefined) return { done: true, value: undefined };
@@ -232,7 +232,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
    * Returns the next record of the current batch. The position advances before deserialization, so if a deserializer
    * throws, the next call skips that record.
    */
-  #nextFromCurrentBatch(): ConsumedRecord<Key, Value> | undefined {
+  #nextFromCurrentBatch(): ConsumerRecord<Key, Value> | undefined {
     const current = this.#current;
     if (current === undefined) return undefined;
     const { partition, end, generation } = current;
@@ -243,7 +243,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
       return undefined;
     }
     partition.delivered = { topicId: end.topicId, offset: record.offset + 1, leaderEpoch: end.leaderEpoch };
-    return deserializeRecord(record, partition, this.#settings) as ConsumedRecord<Key, Value>;
+    return deserializeRecord(record, partition, this.#settings) as ConsumerRecord<Key, Value>;
   }
 
   /**
@@ -299,7 +299,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   #createReaders(selections: readonly Selection[]): void {
     const { connection } = this.#lease;
     const context = { ...this.#context, connection };
-    const window = Math.max(windowMin, Math.floor(this.#settings.bufferSizeMax / selections.length));
+    const window = Math.max(windowMin, Math.floor(this.#settings.maxBufferedBytes / selections.length));
     const newId = () => nextSubscriptionId(connection);
     this.#readers = selections.map((selection) => new TopicReader(selection, window, context, this.#inbox, newId));
     this.#isStarted = false;

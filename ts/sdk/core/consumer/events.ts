@@ -7,13 +7,13 @@ interface PartitionEvent {
 
 /** A change that affects a consumer. Events are delivered in order with the partition's records. */
 export type ConsumerEvent =
-  /** The records from `wantedOffset` up to `offset` were removed by retention or deletion. */
-  | (PartitionEvent & { readonly type: 'history-lost'; readonly wantedOffset: number; readonly offset: number })
+  /** The records from `requestedOffset` up to `offset` were removed by retention or deletion. */
+  | (PartitionEvent & { readonly type: 'offset-out-of-range'; readonly requestedOffset: number; readonly offset: number })
   /**
    * The log was truncated below the consumer's position and has diverged. Records read at or after `offset` no longer
    * exist.
    */
-  | (PartitionEvent & { readonly type: 'truncated'; readonly wantedOffset: number; readonly offset: number })
+  | (PartitionEvent & { readonly type: 'truncated'; readonly requestedOffset: number; readonly offset: number })
   /** The topic was deleted and recreated. The following records are unrelated to the earlier ones. */
   | (PartitionEvent & { readonly type: 'topic-recreated'; readonly topicId: string; readonly offset: number })
   /** The topic was deleted. No more records will arrive from it. */

@@ -4,8 +4,8 @@ import type { FetchReply } from '../../../wire/proto/generated/messages.js';
 import { type Context, withRetries } from '../context.js';
 import { CorruptDataError, invalidArgument, ProtocolError } from '../errors.js';
 import { checkRange } from '../producer/options.js';
-import { bytes, type Deserializer } from '../serde.js';
-import { type ConsumedRecord, checkCrc, decompressRecords, parseBatchHeader, StoredRecords } from './batch.js';
+import { type Deserializer, defaultDeserializer } from '../serde.js';
+import { type ConsumerRecord, checkCrc, decompressRecords, parseBatchHeader, StoredRecords } from './batch.js';
 import type { ConsumerEvent } from './events.js';
 import type { Position } from './positions.js';
 
@@ -16,30 +16,30 @@ export interface FetchOptions<Key = Uint8Array | null, Value = Uint8Array | null
    * The offset or position to fetch from. Passing the previous fetch's `next` position also detects log truncation and
    * topic recreation.
    */
-  readonly at: number | Position;
+  readonly offset: number | Position;
   /**
    * Maximum size of the stored batches to return, in bytes. The first batch is returned even if it is larger. Default: 1
    * MiB, capped at the server's limit.
    */
-  readonly sizeMax?: number;
-  /** Waits until this many bytes are available, for at most `waitMs`. Default: 0 (no wait). */
-  readonly sizeMin?: number;
-  readonly waitMs?: number;
-  readonly key?: Deserializer<Key>;
-  readonly value?: Deserializer<Value>;
+  readonly maxBytes?: number;
+  /** Waits until this many bytes are available, for at most `maxWaitMs`. Default: 0 (no wait). */
+  readonly minBytes?: number;
+  readonly maxWaitMs?: number;
+  readonly keyDeserializer?: Deserializer<Key>;
+  readonly valueDeserializer?: Deserializer<Value>;
   /** Aborting rejects the fetch with the signal's reason. */
   readonly signal?: AbortSignal;
 }
 
-export interface Fetched<Key = Uint8Array | null, Value = Uint8Array | null> {
+export interface FetchResult<Key = Uint8Array | null, Value = Uint8Array | null> {
   /** The fetched records, decoded lazily from the response. */
-  readonly records: Iterable<ConsumedRecord<Key, Value>>;
+  readonly records: Iterable<ConsumerRecord<Key, Value>>;
   /** The position to pass to the next fetch. */
   readonly next: Position;
   readonly logStartOffset: number;
   readonly highWatermark: number;
   /** Set if the requested position is not in the log. `records` is then empty, and `next` is the position to resume from. */
-  readonly event: Extract<ConsumerEvent, { readonly type: 'history-lost' | 'truncated' | 'topic-recreated' }> | undefined;
+  readonly event: Extract<ConsumerEvent, { readonly type: 'offset-out-of-range' | 'truncated' | 'topic-recreated' }> | undefined;
 }
 
 const waitMsMax = 60_000;
@@ -49,17 +49,17 @@ export async function fetchOnce<Key, Value>(
   context: Context,
   timeoutMs: number,
   options: FetchOptions<Key, Value>,
-): Promise<Fetched<Key, Value>> {
-  const { topic, partition, at, signal } = options;
+): Promise<FetchResult<Key, Value>> {
+  const { topic, partition, offset: at, signal } = options;
   const position: Partial<Position> & { readonly offset: number } = typeof at === 'number' ? { offset: at } : at;
   if (!isOffset(position.offset)) throw invalidArgument(`invalid offset: ${position.offset}`);
-  const waitMs = checkRange('waitMs', options.waitMs ?? 0, 0, waitMsMax);
+  const waitMs = checkRange('maxWaitMs', options.maxWaitMs ?? 0, 0, waitMsMax);
   const fetch = {
     topic,
     partition,
     offset: position.offset,
-    sizeMax: checkRange('sizeMax', options.sizeMax ?? 1024 * 1024, 1, 2 ** 31),
-    sizeMin: checkRange('sizeMin', options.sizeMin ?? 0, 0, 2 ** 31),
+    sizeMax: checkRange('maxBytes', options.maxBytes ?? 1024 * 1024, 1, 2 ** 31),
+    sizeMin: checkRange('minBytes', options.minBytes ?? 0, 0, 2 ** 31),
     waitMs,
     leaderEpoch: position.leaderEpoch,
     topicId: position.topicId === undefined ? new Uint8Array(0) : topicIdBytes(position.topicId),
@@ -102,14 +102,14 @@ class FetchDecoder<Key, Value> {
     this.#topicId = topicId;
   }
 
-  async decode(): Promise<Fetched<Key, Value>> {
+  async decode(): Promise<FetchResult<Key, Value>> {
     const { logStartOffset, highWatermark, nextOffset: offset, leaderEpoch } = this.#reply;
     const topicId = this.#topicId;
     const event = this.#event();
     if (event !== undefined || this.#reply.batches.length === 0) {
       // A position's epoch comes from the last batch read. None was read here, so keep the previous epoch unless the log has
       // diverged.
-      const at = this.#options.at;
+      const at = this.#options.offset;
       const epoch = event === undefined && typeof at === 'object' ? at.leaderEpoch : undefined;
       return { records: [], next: { topicId, offset, leaderEpoch: epoch }, logStartOffset, highWatermark, event };
     }
@@ -143,24 +143,24 @@ class FetchDecoder<Key, Value> {
     return batches;
   }
 
-  *#recordsOf(batches: readonly DecodedBatch[]): Generator<ConsumedRecord<Key, Value>, void> {
-    const { key = bytes, value = bytes } = this.#options;
+  *#recordsOf(batches: readonly DecodedBatch[]): Generator<ConsumerRecord<Key, Value>, void> {
+    const { keyDeserializer: key = defaultDeserializer, valueDeserializer: value = defaultDeserializer } = this.#options;
     for (const { records } of batches) {
-      if (records !== undefined) yield* records.deserialized({ key, value }) as Iterable<ConsumedRecord<Key, Value>>;
+      if (records !== undefined) yield* records.deserialized({ key, value }) as Iterable<ConsumerRecord<Key, Value>>;
     }
   }
 
-  #event(): Fetched['event'] {
+  #event(): FetchResult['event'] {
     const { topic, partition } = this.#options;
     const reply = this.#reply;
     switch (reply.diverged) {
       case 'historyLost': {
         const { wantedOffset, offset } = reply.historyLost;
-        return { type: 'history-lost', topic, partition, wantedOffset, offset };
+        return { type: 'offset-out-of-range', topic, partition, requestedOffset: wantedOffset, offset };
       }
       case 'truncated': {
         const { wantedOffset, offset } = reply.truncated;
-        return { type: 'truncated', topic, partition, wantedOffset, offset };
+        return { type: 'truncated', topic, partition, requestedOffset: wantedOffset, offset };
       }
       case 'recreated':
         return { type: 'topic-recreated', topic, partition, topicId: this.#topicId, offset: reply.recreated.offset };

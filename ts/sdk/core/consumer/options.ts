@@ -1,28 +1,28 @@
 import { invalidArgument } from '../errors.js';
 import { checkRange } from '../producer/options.js';
-import { bytes, type Deserializer } from '../serde.js';
+import { type Deserializer, defaultDeserializer } from '../serde.js';
 import type { ConsumerEvent } from './events.js';
 import { decodeToken, type Position } from './positions.js';
-import { type From, startAt } from './start.js';
+import { type StartPosition, startAt } from './start.js';
 
 export interface TopicSelection {
   readonly topic: string;
   /** The partitions to read. Defaults to all, including partitions added later. */
-  readonly partitions?: readonly (number | { readonly partition: number; readonly from: From })[];
+  readonly partitions?: readonly (number | { readonly partition: number; readonly from: StartPosition })[];
   /** Start position for partitions that do not set their own. */
-  readonly from?: From;
+  readonly from?: StartPosition;
 }
 
 export interface ConsumerOptions<Key, Value> {
   readonly topics: readonly (string | TopicSelection)[];
   /** Start position for topics that do not set their own. Default: `end` (new records only). */
-  readonly from?: From;
+  readonly from?: StartPosition;
   /** A resume token from an earlier consumer. Topics that it does not cover start at `from`. */
-  readonly token?: string;
-  readonly key?: Deserializer<Key>;
-  readonly value?: Deserializer<Value>;
+  readonly resumeToken?: string;
+  readonly keyDeserializer?: Deserializer<Key>;
+  readonly valueDeserializer?: Deserializer<Value>;
   /** Maximum bytes of unread records to buffer before the server stops pushing. Default: 4 MiB. */
-  readonly bufferSizeMax?: number;
+  readonly maxBufferedBytes?: number;
   readonly onEvent?: (event: ConsumerEvent) => void;
   /** Aborting closes the consumer without an error. */
   readonly signal?: AbortSignal;
@@ -32,31 +32,31 @@ export interface ConsumerOptions<Key, Value> {
 export interface Selection {
   readonly topic: string;
   /** The start position of each selected partition. Undefined selects all partitions. */
-  readonly partitions: ReadonlyMap<number, From> | undefined;
-  readonly from: From;
+  readonly partitions: ReadonlyMap<number, StartPosition> | undefined;
+  readonly from: StartPosition;
   /** Positions and unresolved seeks restored from the resume token. */
-  readonly positions: ReadonlyMap<number, Position | From>;
+  readonly positions: ReadonlyMap<number, Position | StartPosition>;
 }
 
 export interface ConsumerSettings {
   readonly key: Deserializer<unknown>;
   readonly value: Deserializer<unknown>;
-  readonly bufferSizeMax: number;
+  readonly maxBufferedBytes: number;
   readonly onEvent: (event: ConsumerEvent) => void;
 }
 
 export function consumerSettings<Key, Value>(options: ConsumerOptions<Key, Value>): ConsumerSettings {
   return {
-    key: options.key ?? bytes,
-    value: options.value ?? bytes,
-    bufferSizeMax: checkRange('bufferSizeMax', options.bufferSizeMax ?? 4 * 1024 * 1024, 1, 2 ** 31),
+    key: options.keyDeserializer ?? defaultDeserializer,
+    value: options.valueDeserializer ?? defaultDeserializer,
+    maxBufferedBytes: checkRange('maxBufferedBytes', options.maxBufferedBytes ?? 4 * 1024 * 1024, 1, 2 ** 31),
     onEvent: options.onEvent ?? (() => undefined),
   };
 }
 
 export function selectionsOf(
   topics: readonly (string | TopicSelection)[],
-  from: From = 'end',
+  from: StartPosition = 'end',
   token?: string,
 ): readonly Selection[] {
   const vector = token === undefined ? undefined : decodeToken(token);
@@ -77,7 +77,7 @@ export function selectionsOf(
       topic: requested.topic,
       partitions: partitions === undefined ? undefined : new Map(partitions),
       from: fallback,
-      positions: vector?.get(requested.topic) ?? new Map<number, Position | From>(),
+      positions: vector?.get(requested.topic) ?? new Map<number, Position | StartPosition>(),
     };
   });
 }

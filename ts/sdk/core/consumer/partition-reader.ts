@@ -1,12 +1,12 @@
 import { isPosition, type Position } from './positions.js';
-import type { From } from './start.js';
+import type { StartPosition } from './start.js';
 
 /** A consumer's state for one partition: how far records have been received, and how far they have been delivered. */
 export class PartitionReader {
   readonly topic: string;
   readonly partition: number;
   /** The start position, used until it has been resolved to an offset. */
-  from: From = 'beginning';
+  from: StartPosition = 'beginning';
   /** The position after the last received batch. A new subscription resumes here. */
   received: Position | undefined;
   /** The position after the last record returned to the application. */
@@ -16,13 +16,13 @@ export class PartitionReader {
   /** The generation for which the current subscription was requested. */
   subscribedGeneration = 0;
 
-  constructor(topic: string, partition: number, at: From | Position) {
+  constructor(topic: string, partition: number, at: StartPosition | Position) {
     this.topic = topic;
     this.partition = partition;
     this.moveTo(at);
   }
 
-  moveTo(at: From | Position): void {
+  moveTo(at: StartPosition | Position): void {
     const position = isPosition(at) ? at : undefined;
     this.received = position;
     this.delivered = position;

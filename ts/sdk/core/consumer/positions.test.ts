@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { TopicId } from '../../../model/ids.js';
 import { decodeToken, encodeToken, type Position } from './positions.js';
-import type { From } from './start.js';
+import type { StartPosition } from './start.js';
 
 const topicId = '0123456789abcdef0123456789abcdef' as TopicId;
 const position: fc.Arbitrary<Position> = fc.record({
@@ -11,7 +11,7 @@ const position: fc.Arbitrary<Position> = fc.record({
   leaderEpoch: fc.option(fc.nat(), { nil: undefined }),
 });
 
-const from: fc.Arbitrary<From> = fc.oneof(
+const from: fc.Arbitrary<StartPosition> = fc.oneof(
   fc.constantFrom('beginning' as const, 'end' as const),
   fc.record({ offset: fc.maxSafeNat() }),
   fc.record({ time: fc.maxSafeNat() }),

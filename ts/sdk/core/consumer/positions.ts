@@ -3,7 +3,7 @@ import { isOffset } from '../../../model/offset.js';
 import type { Position as WirePosition } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
 import { invalidArgument } from '../errors.js';
-import { type From, startAt } from './start.js';
+import { type StartPosition, startAt } from './start.js';
 
 /** A consumer's position in a partition. `offset` is the next offset to read. */
 export interface Position {
@@ -14,15 +14,15 @@ export interface Position {
 }
 
 /** All positions of a consumer, by topic and then by partition. */
-export type PositionVector = ReadonlyMap<string, ReadonlyMap<number, Position>>;
+export type Positions = ReadonlyMap<string, ReadonlyMap<number, Position>>;
 
 /**
  * The contents of a resume token: for each partition, a position or a start position that was not yet resolved to an
  * offset.
  */
-type ResumePositions = ReadonlyMap<string, ReadonlyMap<number, Position | From>>;
+type ResumePositions = ReadonlyMap<string, ReadonlyMap<number, Position | StartPosition>>;
 
-export function isPosition(at: Position | From): at is Position {
+export function isPosition(at: Position | StartPosition): at is Position {
   return typeof at === 'object' && 'topicId' in at;
 }
 
@@ -36,7 +36,7 @@ export function wirePosition({ topicId, offset, leaderEpoch }: Position): Draft<
 const version = '1.';
 type Row =
   | readonly [topic: string, partition: number, topicId: string, offset: number, leaderEpoch?: number]
-  | readonly [topic: string, partition: number, from: From];
+  | readonly [topic: string, partition: number, from: StartPosition];
 
 export function encodeToken(vector: ResumePositions): string {
   const rows: Row[] = [];
@@ -46,7 +46,7 @@ export function encodeToken(vector: ResumePositions): string {
   return version + base64url(JSON.stringify(rows));
 }
 
-function toRow(topic: string, partition: number, at: Position | From): Row {
+function toRow(topic: string, partition: number, at: Position | StartPosition): Row {
   if (!isPosition(at)) return [topic, partition, typeof at === 'object' && 'time' in at ? { time: Number(at.time) } : at];
   const { topicId, offset, leaderEpoch } = at;
   return leaderEpoch === undefined ? [topic, partition, topicId, offset] : [topic, partition, topicId, offset, leaderEpoch];
@@ -59,12 +59,15 @@ function base64url(text: string): string {
 }
 
 export function decodeToken(token: string): ResumePositions {
-  const vector = new Map<string, Map<number, Position | From>>();
+  const vector = new Map<string, Map<number, Position | StartPosition>>();
   for (const row of parseRows(token)) {
     const [topic, partition, start, offset, leaderEpoch] = row;
-    const partitions = vector.get(topic) ?? new Map<number, Position | From>();
+    const partitions = vector.get(topic) ?? new Map<number, Position | StartPosition>();
     vector.set(topic, partitions);
-    partitions.set(partition, offset === undefined ? (start as From) : { topicId: start as TopicId, offset, leaderEpoch });
+    partitions.set(
+      partition,
+      offset === undefined ? (start as StartPosition) : { topicId: start as TopicId, offset, leaderEpoch },
+    );
   }
   return vector;
 }
@@ -86,7 +89,8 @@ function isRow(row: unknown): row is Row {
   if (!Array.isArray(row) || row.length < 3 || row.length > 5) return false;
   const [topic, partition, start, offset = 0, leaderEpoch = 0] = row as readonly unknown[];
   // `startAt` throws on an invalid start position, which the caller also treats as an invalid token.
-  const isValidStart = row.length === 3 ? startAt(start as From) !== undefined : typeof start === 'string' && isTopicId(start);
+  const isValidStart =
+    row.length === 3 ? startAt(start as StartPosition) !== undefined : typeof start === 'string' && isTopicId(start);
   const areNumbers = [partition, offset, leaderEpoch].every((value) => typeof value === 'number' && isOffset(value));
   return typeof topic === 'string' && isValidStart && areNumbers;
 }

@@ -1,16 +1,16 @@
 import { UnknownTopicError } from '../errors.js';
-import type { ConsumedRecord } from './batch.js';
+import type { ConsumerRecord } from './batch.js';
 import type { ConsumerEvent } from './events.js';
-import { type Fetched, type FetchOptions, unlessAborted } from './fetch.js';
+import { type FetchOptions, type FetchResult, unlessAborted } from './fetch.js';
 import { isPosition, type Position } from './positions.js';
-import type { From } from './start.js';
+import type { StartPosition } from './start.js';
 
 export interface RangeOptions<Key = Uint8Array | null, Value = Uint8Array | null>
-  extends Omit<FetchOptions<Key, Value>, 'at' | 'sizeMin' | 'waitMs'> {
+  extends Omit<FetchOptions<Key, Value>, 'offset' | 'minBytes' | 'maxWaitMs'> {
   /** Where the range starts. Default: `beginning`. */
-  readonly from?: From | Position;
+  readonly from?: StartPosition | Position;
   /** Exclusive end offset. Defaults to the high watermark when reading starts. */
-  readonly until?: number;
+  readonly endOffset?: number;
   /** Called if records in the range were deleted, or the log was truncated while reading. */
   readonly onEvent?: (event: ConsumerEvent) => void;
   /** Aborting ends the iteration without an error. */
@@ -19,23 +19,23 @@ export interface RangeOptions<Key = Uint8Array | null, Value = Uint8Array | null
 
 /** The client operations that `readRange` depends on. */
 export interface RangePorts<Key, Value> {
-  fetch(options: FetchOptions<Key, Value>): Promise<Fetched<Key, Value>>;
+  fetch(options: FetchOptions<Key, Value>): Promise<FetchResult<Key, Value>>;
   /** Resolves a start position to an offset. */
-  offsetOf(from: From): Promise<number>;
+  offsetOf(from: StartPosition): Promise<number>;
 }
 
 /** Yields the records in a range of one partition, using one fetch at a time. */
 export async function* readRange<Key, Value>(
   options: RangeOptions<Key, Value>,
   ports: RangePorts<Key, Value>,
-): AsyncGenerator<ConsumedRecord<Key, Value>, void> {
-  const { from = 'beginning', until, onEvent, ...rest } = options;
+): AsyncGenerator<ConsumerRecord<Key, Value>, void> {
+  const { from = 'beginning', endOffset, onEvent, ...rest } = options;
   const { signal } = rest;
-  let limit = until;
+  let limit = endOffset;
   try {
     let at = await unlessAborted(startOf(from, ports), signal);
     while (limit === undefined || offsetOf(at) < limit) {
-      const { records, next, highWatermark, event } = await ports.fetch({ ...rest, at });
+      const { records, next, highWatermark, event } = await ports.fetch({ ...rest, offset: at });
       limit ??= highWatermark;
       if (event?.type === 'topic-recreated') {
         const message = `topic '${event.topic}' was deleted and recreated while it was being read`;
@@ -55,7 +55,7 @@ export async function* readRange<Key, Value>(
   }
 }
 
-async function startOf<Key, Value>(from: From | Position, ports: RangePorts<Key, Value>): Promise<number | Position> {
+async function startOf<Key, Value>(from: StartPosition | Position, ports: RangePorts<Key, Value>): Promise<number | Position> {
   if (typeof from !== 'object') return ports.offsetOf(from);
   if (isPosition(from)) return from;
   return 'offset' in from ? from.offset : ports.offsetOf(from);

@@ -4,9 +4,9 @@ import type { Draft } from '../../../wire/proto/messages.js';
 import { invalidArgument } from '../errors.js';
 
 /** Where to start reading. `time` selects the first record whose timestamp is at or after that time. */
-export type From = 'beginning' | 'end' | { readonly offset: number } | { readonly time: Date | number };
+export type StartPosition = 'beginning' | 'end' | { readonly offset: number } | { readonly time: Date | number };
 
-export function startAt(from: From): Draft<StartAt> {
+export function startAt(from: StartPosition): Draft<StartAt> {
   if (from === 'beginning') return { beginning: {} };
   if (from === 'end') return { end: {} };
   if (typeof from === 'object' && 'offset' in from && isOffset(from.offset)) return { offset: from.offset };

@@ -2,14 +2,14 @@ import { type TopicId, topicIdOf } from '../../../model/ids.js';
 import type { Push, SubscribeReply, SubscriptionEvent, Error as WireError } from '../../../wire/proto/generated/messages.js';
 import { backoffMs } from '../backoff.js';
 import { type Context, sleep } from '../context.js';
-import { errorOf, knownError, type MillraceError } from '../errors.js';
+import { fromWireError, type MillraceError, toMillraceError } from '../errors.js';
 import type { ConsumerEvent } from './events.js';
 import type { Inbox } from './inbox.js';
 import type { Selection } from './options.js';
 import { PartitionReader } from './partition-reader.js';
 import { PausedPartitions } from './pauses.js';
 import { type Position, wirePosition } from './positions.js';
-import { type From, startAt } from './start.js';
+import { type StartPosition, startAt } from './start.js';
 
 /** How long retriable subscribe errors (such as an unknown topic) are retried before the application sees them. */
 const retryTimeoutMs = 15_000;
@@ -67,7 +67,7 @@ export class TopicReader {
     this.#closing = new Promise((resolve) => {
       this.#resolveClosing = resolve;
     });
-    const starts = selection.partitions ?? new Map<number, From>();
+    const starts = selection.partitions ?? new Map<number, StartPosition>();
     for (const partition of new Set([...starts.keys(), ...selection.positions.keys()])) {
       if (selection.partitions !== undefined && !starts.has(partition)) continue;
       const at = selection.positions.get(partition) ?? starts.get(partition) ?? selection.from;
@@ -175,7 +175,7 @@ export class TopicReader {
     else this.#handlePositionChange(partition, event);
   }
 
-  seek(number: number, from: From | Position): void {
+  seek(number: number, from: StartPosition | Position): void {
     const partition = this.partitions.get(number) ?? new PartitionReader(this.selection.topic, number, from);
     this.partitions.set(number, partition);
     partition.generation++;
@@ -256,7 +256,7 @@ export class TopicReader {
       .catch((error: unknown) => {
         // The server may have created the subscription despite the timeout, and would reject a second one. The next run
         // unsubscribes it.
-        if (knownError(error).code === 'timed-out') this.#subscriptionId = subscriptionId;
+        if (toMillraceError(error).code === 'timed-out') this.#subscriptionId = subscriptionId;
         throw error;
       });
     this.#needsSync ||= isPositionLookup;
@@ -266,7 +266,7 @@ export class TopicReader {
    * The start position for partitions that are not listed explicitly. Once positions are known, any other partition must be
    * new, so it is read from the beginning.
    */
-  get #defaultStart(): From {
+  get #defaultStart(): StartPosition {
     return this.#hasPositions || this.selection.positions.size > 0 ? 'beginning' : this.selection.from;
   }
 
@@ -301,7 +301,7 @@ export class TopicReader {
 
   async #handleSubscribeError(error: unknown): Promise<void> {
     const { clock, random, retryBackoff, connection } = this.#context;
-    const failure = knownError(error);
+    const failure = toMillraceError(error);
     // Reconnecting triggers another sync.
     if (failure.code === 'connection-lost' || connection.welcome === undefined || this.#isClosed) return;
     if (failure.code === 'unknown-partition' && (await this.#dropRemovedPartitions())) {
@@ -310,7 +310,7 @@ export class TopicReader {
     }
     const now = clock.monotonicMs();
     this.#failingSince ??= now;
-    if (!failure.isRetriable || now - this.#failingSince > retryTimeoutMs) {
+    if (!failure.retriable || now - this.#failingSince > retryTimeoutMs) {
       this.#queueError(failure, () => true);
       this.#failingSince = undefined;
       this.#resolveReady();
@@ -358,10 +358,10 @@ export class TopicReader {
       case 'historyLost': {
         const { wantedOffset, offset } = event.historyLost;
         this.#resumeAt(reader, topicIdOf(event.topicId), offset, {
-          type: 'history-lost',
+          type: 'offset-out-of-range',
           topic,
           partition,
-          wantedOffset,
+          requestedOffset: wantedOffset,
           offset,
         });
         return;
@@ -369,7 +369,13 @@ export class TopicReader {
       case 'truncated': {
         const { wantedOffset, offset } = event.truncated;
         this.#truncateBuffered(reader, offset);
-        this.#resumeAt(reader, topicIdOf(event.topicId), offset, { type: 'truncated', topic, partition, wantedOffset, offset });
+        this.#resumeAt(reader, topicIdOf(event.topicId), offset, {
+          type: 'truncated',
+          topic,
+          partition,
+          requestedOffset: wantedOffset,
+          offset,
+        });
         return;
       }
       case 'recreated': {
@@ -408,9 +414,9 @@ export class TopicReader {
   #handlePartitionError(reader: PartitionReader, wire: WireError | null): void {
     if (wire === null) return;
     const { topic, partition, generation } = reader;
-    const error = errorOf(wire);
-    if (!error.isRetriable) {
-      this.#queueError(errorOf(wire, `${topic}-${partition}`), () => reader.generation === generation);
+    const error = fromWireError(wire);
+    if (!error.retriable) {
+      this.#queueError(fromWireError(wire, `${topic}-${partition}`), () => reader.generation === generation);
       return;
     }
     this.#queueEvent({ type: 'partition-failed', topic, partition, error }, () => true);

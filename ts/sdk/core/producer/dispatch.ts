@@ -2,7 +2,7 @@ import { acks, durabilities } from '../../../wire/proto/enums.js';
 import type { Limits, ProduceReply } from '../../../wire/proto/generated/messages.js';
 import { backoffMs } from '../backoff.js';
 import type { Context } from '../context.js';
-import { knownError, MillraceError, ProtocolError } from '../errors.js';
+import { MillraceError, ProtocolError, toMillraceError } from '../errors.js';
 import type { OpenBatch } from './open-batch.js';
 import type { ProducerSettings } from './options.js';
 import { type Outcome, outcomeOf, outcomeOfError } from './outcome.js';
@@ -173,7 +173,7 @@ export class ProduceDispatcher {
     const produce = {
       acks: acks[this.#settings.acks],
       timeoutMs: this.#settings.requestTimeoutMs,
-      durabilityMin: durabilities[this.#settings.durabilityMin],
+      durabilityMin: durabilities[this.#settings.minDurability],
       entries: sent.map(({ queue: { topic, partition }, bytes }) => ({ topic, partition, batch: bytes })),
     };
     const onResponse = (handle: () => void) => {
@@ -204,7 +204,7 @@ export class ProduceDispatcher {
       this.#context.connection.reset(error.message);
       return;
     }
-    const outcome = outcomeOfError(knownError(error));
+    const outcome = outcomeOfError(toMillraceError(error));
     this.#applyOutcomes(
       sent,
       sent.map(() => outcome),
@@ -229,7 +229,7 @@ export class ProduceDispatcher {
     if (outcome.kind === 'stored') queue.attempts = 0;
     else {
       const delay = Math.max(backoffMs(retryBackoff, queue.attempts++, random), outcome.error.retryAfterMs);
-      retryAt = outcome.kind === 'again' ? clock.monotonicMs() + delay : 0;
+      retryAt = outcome.kind === 'retry' ? clock.monotonicMs() + delay : 0;
       observe('producer.retry', { topic: queue.topic, partition: queue.partition, reason: outcome.error.code });
       if (refreshCodes.has(outcome.error.code)) this.#onUnknownTopic(queue.topic);
     }

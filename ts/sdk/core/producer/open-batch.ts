@@ -2,18 +2,18 @@ import { BatchWriter } from '../../../wire/records/batch-writer.js';
 import type { RecordHeader } from '../../../wire/records/iterate.js';
 import type { MillraceError } from '../errors.js';
 import type { SentBatch } from './partition-sender.js';
-import type { Delivery } from './record.js';
+import type { RecordMetadata } from './record.js';
 
 /** A pending `send` promise for one record of a batch. */
 interface Waiter {
   readonly index: number;
   readonly timestamp: number;
-  resolve(delivery: Delivery): void;
+  resolve(delivery: RecordMetadata): void;
   reject(error: Error): void;
 }
 
 /** The acknowledgement of a whole batch. */
-export interface BatchDelivery extends Omit<Delivery, 'offset' | 'timestamp'> {
+export interface BatchMetadata extends Omit<RecordMetadata, 'offset' | 'timestamp'> {
   readonly baseOffset: number | undefined;
   readonly count: number;
   readonly appendTimeMs: number | undefined;
@@ -51,7 +51,7 @@ export class OpenBatch implements SentBatch {
   }
 
   /** Returns a promise for the delivery of the most recently appended record. */
-  awaitDelivery(timestamp: number): Promise<Delivery> {
+  awaitDelivery(timestamp: number): Promise<RecordMetadata> {
     return new Promise((resolve, reject) => this.#waiters.push({ index: this.count - 1, timestamp, resolve, reject }));
   }
 
@@ -60,7 +60,7 @@ export class OpenBatch implements SentBatch {
     return this.#waiters.length < this.count;
   }
 
-  settle(delivery: BatchDelivery): void {
+  settle(delivery: BatchMetadata): void {
     const { topic, partition, durability, isDuplicate, baseOffset, appendTimeMs } = delivery;
     for (const { index, timestamp, resolve } of this.#waiters) {
       const offset = baseOffset === undefined ? undefined : baseOffset + index;

@@ -1,7 +1,7 @@
 import type { AckedDurability, Acks } from '../../../wire/proto/enums.js';
 import type { CompressionName } from '../../../wire/records/header.js';
 import { invalidArgument } from '../errors.js';
-import { type Bytes, plain, type Serializer } from '../serde.js';
+import { type Bytes, defaultSerializer, type Serializer } from '../serde.js';
 import type { Partitioner } from './partitioner.js';
 
 export interface ProducerOptions<Key = Bytes, Value = Bytes> {
@@ -11,17 +11,17 @@ export interface ProducerOptions<Key = Bytes, Value = Bytes> {
    */
   readonly lingerMs?: number;
   /** Maximum uncompressed batch size in bytes. A larger record is sent in a batch of its own. Default: 64 KiB. */
-  readonly batchSizeMax?: number;
+  readonly maxBatchSize?: number;
   /** Maximum bytes of unacknowledged records. When the buffer is full, `send` and `write` wait. Default: 32 MiB. */
-  readonly bufferSizeMax?: number;
+  readonly maxBufferedBytes?: number;
   /** The acknowledgement to wait for. Default: `all`. With `none`, there is no confirmation that a record was stored. */
   readonly acks?: Acks;
   /** Prevents duplicates and reordering across retries. Default: true, unless `acks` is `none`. */
-  readonly isIdempotent?: boolean;
+  readonly idempotent?: boolean;
   readonly compression?: CompressionName;
   readonly partitioner?: Partitioner;
-  readonly key?: Serializer<Key>;
-  readonly value?: Serializer<Value>;
+  readonly keySerializer?: Serializer<Key>;
+  readonly valueSerializer?: Serializer<Value>;
   /**
    * Maximum time from `send` to the acknowledgement, including retries. A request that is in flight at the deadline is
    * still awaited. Default: 120 s.
@@ -33,13 +33,13 @@ export interface ProducerOptions<Key = Bytes, Value = Bytes> {
    */
   readonly requestTimeoutMs?: number;
   /** Minimum durability that the topic must provide. If it provides less, batches are rejected before anything is stored. */
-  readonly durabilityMin?: Exclude<AckedDurability, 'none'>;
+  readonly minDurability?: Exclude<AckedDurability, 'none'>;
 }
 
 export interface ProducerSettings {
   readonly lingerMs: number;
-  readonly batchSizeMax: number;
-  readonly bufferSizeMax: number;
+  readonly maxBatchSize: number;
+  readonly maxBufferedBytes: number;
   readonly acks: Acks;
   readonly isIdempotent: boolean;
   readonly compression: CompressionName;
@@ -48,28 +48,27 @@ export interface ProducerSettings {
   readonly value: Serializer<unknown>;
   readonly deliveryTimeoutMs: number;
   readonly requestTimeoutMs: number;
-  readonly durabilityMin: AckedDurability;
+  readonly minDurability: AckedDurability;
 }
 
 export function producerSettings<Key, Value>(options: ProducerOptions<Key, Value>): ProducerSettings {
   const acks = options.acks ?? 'all';
-  if (acks === 'none' && options.isIdempotent === true)
-    throw invalidArgument("isIdempotent cannot be enabled when acks is 'none'");
+  if (acks === 'none' && options.idempotent === true) throw invalidArgument("idempotent cannot be enabled when acks is 'none'");
   const deliveryTimeoutMs = checkRange('deliveryTimeoutMs', options.deliveryTimeoutMs ?? 120_000, 1, timerMsMax);
   const requestTimeoutMs = checkRange('requestTimeoutMs', options.requestTimeoutMs ?? 30_000, 1, requestTimeoutMsMax);
   return {
     lingerMs: checkRange('lingerMs', options.lingerMs ?? 5, 0, 60_000),
-    batchSizeMax: checkRange('batchSizeMax', options.batchSizeMax ?? 64 * 1024, 256, 2 ** 30),
-    bufferSizeMax: checkRange('bufferSizeMax', options.bufferSizeMax ?? 32 * 1024 * 1024, 256, 2 ** 40),
+    maxBatchSize: checkRange('maxBatchSize', options.maxBatchSize ?? 64 * 1024, 256, 2 ** 30),
+    maxBufferedBytes: checkRange('maxBufferedBytes', options.maxBufferedBytes ?? 32 * 1024 * 1024, 256, 2 ** 40),
     acks,
-    isIdempotent: options.isIdempotent ?? acks !== 'none',
+    isIdempotent: options.idempotent ?? acks !== 'none',
     compression: options.compression ?? 'none',
     partitioner: options.partitioner,
-    key: (options.key ?? plain) as Serializer<unknown>,
-    value: (options.value ?? plain) as Serializer<unknown>,
+    key: (options.keySerializer ?? defaultSerializer) as Serializer<unknown>,
+    value: (options.valueSerializer ?? defaultSerializer) as Serializer<unknown>,
     deliveryTimeoutMs,
     requestTimeoutMs: Math.min(requestTimeoutMs, deliveryTimeoutMs),
-    durabilityMin: options.durabilityMin ?? 'none',
+    minDurability: options.minDurability ?? 'none',
   };
 }
 

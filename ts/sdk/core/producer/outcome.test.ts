@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { type ErrorName, errors } from '../../../model/errors.js';
 import { retries } from '../../../wire/proto/enums.js';
 import type { ProduceResult } from '../../../wire/proto/generated/messages.js';
-import { errorNamedAs, errorOf, MillraceError } from '../errors.js';
+import { errorForName, fromWireError, MillraceError } from '../errors.js';
 import { outcomeOf, outcomeOfError } from './outcome.js';
 
 const names = Object.keys(errors) as ErrorName[];
@@ -10,38 +10,38 @@ const names = Object.keys(errors) as ErrorName[];
 test('a batch is retried exactly when its error is retriable', () => {
   const special: readonly string[] = ['duplicate-sequence', 'out-of-order-sequence', 'unknown-producer'];
   for (const name of names.filter((one) => !special.includes(one))) {
-    const isRetried = outcomeOfError(errorNamedAs(name)).kind === 'again';
+    const isRetried = outcomeOfError(errorForName(name)).kind === 'retry';
     expect([name, isRetried]).toEqual([name, errors[name].retry !== 'never']);
   }
-  expect(special.map((name) => outcomeOfError(errorNamedAs(name as ErrorName)).kind)).toEqual([
+  expect(special.map((name) => outcomeOfError(errorForName(name as ErrorName)).kind)).toEqual([
     'stored',
-    'gap',
+    'sequence-gap',
     'unknown-producer',
   ]);
 });
 
 test('an unknown error code follows the retry hint and counts as possibly stored', () => {
   const wire = (retry: number) => ({ code: 999, text: 'new', retry, retryAfterMs: 7 });
-  expect(outcomeOfError(errorOf(wire(retries.later)))).toMatchObject({ kind: 'again', isMaybeStored: true });
-  expect(outcomeOfError(errorOf(wire(retries.never)))).toMatchObject({ kind: 'refused', isMaybeStored: true });
-  expect(outcomeOfError(errorOf(wire(77)))).toMatchObject({ kind: 'refused' });
+  expect(outcomeOfError(fromWireError(wire(retries.later)))).toMatchObject({ kind: 'retry', isMaybeStored: true });
+  expect(outcomeOfError(fromWireError(wire(retries.never)))).toMatchObject({ kind: 'rejected', isMaybeStored: true });
+  expect(outcomeOfError(fromWireError(wire(77)))).toMatchObject({ kind: 'rejected' });
 });
 
 test('the retry hint decides whether limit-exceeded is retried', () => {
   const { code } = errors['limit-exceeded'];
   const wire = (retry: number) => ({ code, text: 'too many', retry, retryAfterMs: 70 });
-  expect(outcomeOfError(errorOf(wire(retries.never)))).toMatchObject({ kind: 'refused', isMaybeStored: false });
-  const later = outcomeOfError(errorOf(wire(retries.later)));
-  expect(later).toMatchObject({ kind: 'again', isMaybeStored: false, error: { retryAfterMs: 70 } });
+  expect(outcomeOfError(fromWireError(wire(retries.never)))).toMatchObject({ kind: 'rejected', isMaybeStored: false });
+  const later = outcomeOfError(fromWireError(wire(retries.later)));
+  expect(later).toMatchObject({ kind: 'retry', isMaybeStored: false, error: { retryAfterMs: 70 } });
 });
 
-test('an error carries its class name, code and advice', () => {
+test('an error carries its class name, code and hint', () => {
   const { code } = errors['disk-full'];
-  const error = errorOf({ code, text: 'full', retry: retries.later, retryAfterMs: 50 });
+  const error = fromWireError({ code, text: 'full', retry: retries.later, retryAfterMs: 50 });
   expect(error).toBeInstanceOf(MillraceError);
-  expect(error).toMatchObject({ name: 'StorageError', code: 'disk-full', isRetriable: true, retryAfterMs: 50 });
-  expect(error.message).toContain(error.advice);
-  for (const name of names) expect(errorNamedAs(name).name).not.toBe('MillraceError');
+  expect(error).toMatchObject({ name: 'StorageError', code: 'disk-full', retriable: true, retryAfterMs: 50 });
+  expect(error.message).toContain(error.hint);
+  for (const name of names) expect(errorForName(name).name).not.toBe('MillraceError');
 });
 
 test('a result without an error counts as stored', () => {

@@ -1,21 +1,21 @@
 import type { ErrorName } from '../../../model/errors.js';
 import type { ProduceResult } from '../../../wire/proto/generated/messages.js';
-import { errorOf, type MillraceError } from '../errors.js';
+import { fromWireError, type MillraceError } from '../errors.js';
 
 /** The result of one attempt to send a batch, classified for the sender. */
 export type Outcome =
   | { readonly kind: 'stored'; readonly result: ProduceResult | undefined }
   /** The batch should be retried. `isMaybeStored` means that this attempt may have been stored despite the error. */
-  | { readonly kind: 'again'; readonly isMaybeStored: boolean; readonly error: MillraceError }
+  | { readonly kind: 'retry'; readonly isMaybeStored: boolean; readonly error: MillraceError }
   /** The batch must not be retried. */
-  | { readonly kind: 'refused'; readonly isMaybeStored: boolean; readonly error: MillraceError }
+  | { readonly kind: 'rejected'; readonly isMaybeStored: boolean; readonly error: MillraceError }
   /** The log expected a different sequence number from this producer. Nothing was stored. */
-  | { readonly kind: 'gap'; readonly error: MillraceError }
+  | { readonly kind: 'sequence-gap'; readonly error: MillraceError }
   /** The log does not know this producer id. Nothing was stored. */
   | { readonly kind: 'unknown-producer'; readonly error: MillraceError };
 
 /** What an error code implies about whether the batch was stored. Whether to retry comes from the server's retry hint. */
-type StorageEffect = 'stored' | 'not-stored' | 'maybe-stored' | 'gap' | 'unknown-producer';
+type StorageEffect = 'stored' | 'not-stored' | 'maybe-stored' | 'sequence-gap' | 'unknown-producer';
 
 const storageEffects: Readonly<Record<ErrorName, StorageEffect>> = {
   malformed: 'not-stored',
@@ -43,7 +43,7 @@ const storageEffects: Readonly<Record<ErrorName, StorageEffect>> = {
   'corrupt-batch': 'not-stored',
   'batch-too-large': 'not-stored',
   'invalid-timestamp': 'not-stored',
-  'out-of-order-sequence': 'gap',
+  'out-of-order-sequence': 'sequence-gap',
   'unknown-producer': 'unknown-producer',
   'producer-fenced': 'not-stored',
   'duplicate-sequence': 'stored',
@@ -60,7 +60,7 @@ const storageEffects: Readonly<Record<ErrorName, StorageEffect>> = {
 };
 
 export function outcomeOf(result: ProduceResult): Outcome {
-  return result.error === null ? { kind: 'stored', result } : outcomeOfError(errorOf(result.error));
+  return result.error === null ? { kind: 'stored', result } : outcomeOfError(fromWireError(result.error));
 }
 
 /** Classifies the error of one batch or of a whole request. */
@@ -68,6 +68,6 @@ export function outcomeOfError(error: MillraceError): Outcome {
   // An unknown error code from a newer server may have stored the batch.
   const effect = Object.hasOwn(storageEffects, error.code) ? storageEffects[error.code as ErrorName] : 'maybe-stored';
   if (effect === 'stored') return { kind: 'stored', result: undefined };
-  if (effect === 'gap' || effect === 'unknown-producer') return { kind: effect, error };
-  return { kind: error.isRetriable ? 'again' : 'refused', isMaybeStored: effect === 'maybe-stored', error };
+  if (effect === 'sequence-gap' || effect === 'unknown-producer') return { kind: effect, error };
+  return { kind: error.retriable ? 'retry' : 'rejected', isMaybeStored: effect === 'maybe-stored', error };
 }

@@ -1,7 +1,7 @@
 import { stampBatch } from '../../../wire/records/batch-writer.js';
 import type { CompressionName } from '../../../wire/records/header.js';
 import type { Context } from '../context.js';
-import { knownError, MillraceError } from '../errors.js';
+import { MillraceError, toMillraceError } from '../errors.js';
 import type { OpenBatch } from './open-batch.js';
 import type { ProducerSettings } from './options.js';
 import { deduplicationWindow, type Entry, PartitionSender, type Settled } from './partition-sender.js';
@@ -52,7 +52,7 @@ export class PartitionQueue {
     const previous = this.#compressionTail;
     this.#compressionTail = this.#compress(batch, previous).then(onReady, (error: unknown) => {
       this.#compressing = this.#compressing.filter((other) => other !== batch);
-      onFailed([{ batch, error: knownError(error) }]);
+      onFailed([{ batch, error: toMillraceError(error) }]);
     });
   }
 

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { ProduceResult } from '../../../wire/proto/generated/messages.js';
-import { errorNamedAs } from '../errors.js';
+import { errorForName } from '../errors.js';
 import type { Outcome } from './outcome.js';
 import { type Entry, PartitionSender, type SentBatch, type Settled } from './partition-sender.js';
 
@@ -11,12 +11,12 @@ interface Numbered extends SentBatch {
 
 const batch = (number: number, count = 1, deadline = 1e9): Numbered => ({ number, count, deadline });
 const stored = (baseOffset = 0): Outcome => ({ kind: 'stored', result: { baseOffset } as ProduceResult });
-const overloaded: Outcome = { kind: 'again', isMaybeStored: false, error: errorNamedAs('overloaded') };
-const timedOut: Outcome = { kind: 'again', isMaybeStored: true, error: errorNamedAs('timed-out') };
-const rejected: Outcome = { kind: 'refused', isMaybeStored: false, error: errorNamedAs('batch-too-large') };
-const internalError: Outcome = { kind: 'refused', isMaybeStored: true, error: errorNamedAs('internal') };
-const gap: Outcome = { kind: 'gap', error: errorNamedAs('out-of-order-sequence') };
-const unknown: Outcome = { kind: 'unknown-producer', error: errorNamedAs('unknown-producer') };
+const overloaded: Outcome = { kind: 'retry', isMaybeStored: false, error: errorForName('overloaded') };
+const timedOut: Outcome = { kind: 'retry', isMaybeStored: true, error: errorForName('timed-out') };
+const rejected: Outcome = { kind: 'rejected', isMaybeStored: false, error: errorForName('batch-too-large') };
+const internalError: Outcome = { kind: 'rejected', isMaybeStored: true, error: errorForName('internal') };
+const gap: Outcome = { kind: 'sequence-gap', error: errorForName('out-of-order-sequence') };
+const unknown: Outcome = { kind: 'unknown-producer', error: errorForName('unknown-producer') };
 
 /** Creates a sender whose producer id is already known to the log, with `count` batches queued. */
 function createEstablishedSender(count: number): PartitionSender<Numbered> {
@@ -206,7 +206,7 @@ test('expires overdue batches, sent or unsent, without leaving a sequence gap', 
 test('closing the sender settles every batch', () => {
   const sender = createEstablishedSender(2);
   takeNext(sender);
-  expect(codes(sender.failAll(errorNamedAs('shutting-down')))).toEqual([
+  expect(codes(sender.failAll(errorForName('shutting-down')))).toEqual([
     [0, 'delivery-uncertain'],
     [1, 'shutting-down'],
   ]);

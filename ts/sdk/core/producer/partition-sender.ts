@@ -1,6 +1,6 @@
 import { assert } from '../../../model/assert.js';
 import type { ProduceResult } from '../../../wire/proto/generated/messages.js';
-import { connectionLost, errorNamedAs, type MillraceError, uncertain } from '../errors.js';
+import { connectionLost, deliveryUncertain, errorForName, type MillraceError } from '../errors.js';
 import type { Outcome } from './outcome.js';
 
 // The send and retry state machine for one partition. It is pure, so partition-sender.test.ts can run it against an
@@ -206,7 +206,7 @@ export class PartitionSender<Batch extends SentBatch> {
     const inFlight = this.#entries.filter(({ isInFlight }) => isInFlight);
     this.#entries = this.#entries.filter(({ isInFlight }) => !isInFlight);
     this.#inFlightCount = 0;
-    return inFlight.map(({ batch }) => ({ batch, error: uncertain(connectionLost('the batch was in flight')) }));
+    return inFlight.map(({ batch }) => ({ batch, error: deliveryUncertain(connectionLost('the batch was in flight')) }));
   }
 
   /** Fails batches that are past their deadline and not in flight. */
@@ -214,7 +214,7 @@ export class PartitionSender<Batch extends SentBatch> {
     const expired = this.#entries.filter(({ batch, isInFlight }) => !isInFlight && batch.deadline <= now);
     if (expired.length === 0) return [];
     const why = this.#lastFailure === undefined ? '' : `: ${this.#lastFailure.reason}`;
-    const error = errorNamedAs('timed-out', `delivery timed out${why}`);
+    const error = errorForName('timed-out', `delivery timed out${why}`);
     const settled = expired.flatMap((entry) => [...this.#reject(entry, entry.isMaybeStored, error)]);
     this.#isRecovering = this.#recoveryAction !== 'none' || this.#isRecovering;
     return [...settled, ...this.#finishRecovery()];
@@ -224,7 +224,7 @@ export class PartitionSender<Batch extends SentBatch> {
   failAll(error: MillraceError): readonly Settled<Batch>[] {
     const settled = this.#entries.map(({ batch, isMaybeStored, isInFlight }) => ({
       batch,
-      error: isMaybeStored || isInFlight ? uncertain(error) : error,
+      error: isMaybeStored || isInFlight ? deliveryUncertain(error) : error,
     }));
     this.#entries = [];
     this.#inFlightCount = 0;
@@ -253,14 +253,14 @@ export class PartitionSender<Batch extends SentBatch> {
     switch (outcome.kind) {
       case 'stored':
         return this.#handleStored(entry, index, outcome.result);
-      case 'again':
+      case 'retry':
         if (outcome.isMaybeStored && !this.#settings.canRetry) return this.#reject(entry, true, outcome.error);
         entry.isMaybeStored ||= outcome.isMaybeStored;
         this.#lastFailure = outcome.error;
         return this.#wouldReorder(entry) ? this.#failOvertaken(entry) : [];
-      case 'refused':
+      case 'rejected':
         return this.#reject(entry, entry.isMaybeStored || outcome.isMaybeStored, outcome.error);
-      case 'gap':
+      case 'sequence-gap':
         if (this.#wouldReorder(entry)) return this.#failOvertaken(entry);
         // An earlier batch failed. Retry that one first, then this one.
         if (index > 0 || entry.followsRejected) return [];
@@ -299,7 +299,7 @@ export class PartitionSender<Batch extends SentBatch> {
     this.#isRecovering = true;
     this.#recoveryAction = 'new-identity';
     this.#remove(entry);
-    return [{ batch: entry.batch, error: errorNamedAs('out-of-order-sequence', 'a later batch was stored before this one') }];
+    return [{ batch: entry.batch, error: errorForName('out-of-order-sequence', 'a later batch was stored before this one') }];
   }
 
   /** Handles a log that has lost producer state it had acknowledged. */
@@ -307,7 +307,7 @@ export class PartitionSender<Batch extends SentBatch> {
     this.#recoveryAction = 'new-identity';
     if (!entry.isMaybeStored && this.#consecutiveIdentities < identitiesMax) return [];
     this.#remove(entry);
-    return [{ batch: entry.batch, error: entry.isMaybeStored ? uncertain(error) : error }];
+    return [{ batch: entry.batch, error: entry.isMaybeStored ? deliveryUncertain(error) : error }];
   }
 
   #reject(entry: MutableEntry<Batch>, isMaybeStored: boolean, error: MillraceError): readonly Settled<Batch>[] {
@@ -319,7 +319,7 @@ export class PartitionSender<Batch extends SentBatch> {
       if (this.#gapStart === undefined || precedes(entry.sequence, this.#gapStart)) this.#gapStart = entry.sequence;
       for (const other of later) other.followsRejected = other.isInFlight;
     }
-    return [{ batch: entry.batch, error: isMaybeStored ? uncertain(error) : error }];
+    return [{ batch: entry.batch, error: isMaybeStored ? deliveryUncertain(error) : error }];
   }
 
   #remove(entry: MutableEntry<Batch>): void {
@@ -353,7 +353,7 @@ export class PartitionSender<Batch extends SentBatch> {
 
   #resetIdentity(numbered: readonly MutableEntry<Batch>[]): readonly Settled<Batch>[] {
     const ambiguous = numbered.filter(({ isMaybeStored }) => isMaybeStored);
-    const error = errorNamedAs('out-of-order-sequence', 'an earlier batch failed');
+    const error = errorForName('out-of-order-sequence', 'an earlier batch failed');
     for (const entry of ambiguous) this.#remove(entry);
     for (const entry of this.#entries) {
       entry.sequence = undefined;
@@ -361,7 +361,7 @@ export class PartitionSender<Batch extends SentBatch> {
     }
     this.#identity = undefined;
     this.#consecutiveIdentities++;
-    return ambiguous.map(({ batch }) => ({ batch, error: uncertain(error) }));
+    return ambiguous.map(({ batch }) => ({ batch, error: deliveryUncertain(error) }));
   }
 }
 

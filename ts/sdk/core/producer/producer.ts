@@ -6,23 +6,23 @@ import type { Context } from '../context.js';
 import {
   ConnectionError,
   closedError,
-  errorNamedAs,
-  graver,
+  deliveryUncertain,
+  errorForName,
   invalidArgument,
-  knownError,
-  LimitError,
+  LimitExceededError,
   MillraceError,
-  uncertain,
+  moreSevere,
+  toMillraceError,
 } from '../errors.js';
 import type { Bytes } from '../serde.js';
 import { ProduceDispatcher } from './dispatch.js';
 import { Linger } from './linger.js';
-import { type BatchDelivery, OpenBatch } from './open-batch.js';
+import { type BatchMetadata, OpenBatch } from './open-batch.js';
 import { type ProducerOptions, type ProducerSettings, producerSettings } from './options.js';
 import type { PartitionQueue } from './partition-queue.js';
 import type { Settled } from './partition-sender.js';
 import { checkedPartition, StickyPartitioner } from './partitioner.js';
-import { type Delivery, type EncodedRecord, headersOf, type OutgoingRecord, timestampOf } from './record.js';
+import { type EncodedRecord, headersOf, type ProducerRecord, type RecordMetadata, timestampOf } from './record.js';
 import { type DeferredWrite, type PendingWrite, TopicQueues } from './topics.js';
 import { UnsettledBatches } from './unsettled.js';
 
@@ -44,9 +44,9 @@ export interface BatchFailure {
 
 export interface ProducerCallbacks {
   /** Called for each acknowledged batch. */
-  readonly onDelivery?: (delivery: BatchDelivery) => void;
+  readonly onDelivery?: (delivery: BatchMetadata) => void;
   /** Called for each batch that failed permanently, and for each `write` that failed before it was added to a batch. */
-  readonly onFailure?: (failure: BatchFailure) => void;
+  readonly onError?: (failure: BatchFailure) => void;
 }
 
 /**
@@ -100,7 +100,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
   }
 
   /** Bytes of buffered records that have not been acknowledged. */
-  get bufferSize(): number {
+  get bufferedBytes(): number {
     return this.#bufferSize;
   }
 
@@ -109,26 +109,26 @@ export class Producer<Key = Bytes, Value = Bytes> {
    * time. For throughput, collect the promises or use `write`. When the buffer is full, up to 10,000 more records wait for
    * space, and further calls are rejected.
    */
-  async send(record: OutgoingRecord<Key, Value>): Promise<Delivery> {
+  async send(record: ProducerRecord<Key, Value>): Promise<RecordMetadata> {
     const delivery = this.#enqueue(record, true);
-    return (await delivery) as Delivery;
+    return (await delivery) as RecordMetadata;
   }
 
   /**
    * Sends a record without creating a promise for its delivery. Returns undefined, or a promise to await before the next
    * write if the buffer is full.
    *
-   * Serialization errors are thrown synchronously. Later failures are reported to `onFailure` and by the next `flush`, so
+   * Serialization errors are thrown synchronously. Later failures are reported to `onError` and by the next `flush`, so
    * the returned promise can safely be ignored.
    */
-  write(record: OutgoingRecord<Key, Value>): Promise<void> | undefined {
+  write(record: ProducerRecord<Key, Value>): Promise<void> | undefined {
     const waiting = this.#enqueue(record, false);
     if (waiting !== undefined) return markHandled(waiting);
     return this.#isFull ? this.#waitForSpace() : undefined;
   }
 
   /** Returns a topic's partition count, creating the topic if the server allows auto-creation. The result is cached. */
-  async partitionsOf(name: string): Promise<number> {
+  async partitionCount(name: string): Promise<number> {
     this.#throwIfClosed();
     const topic = this.#topic(name);
     if (!topic.isKnown) await topic.refresh();
@@ -137,7 +137,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
 
   /**
    * Sends a batch built by the caller to one partition, after any records already passed to `send` or `write` for it.
-   * Intended for very high record rates. The return value is the same as for `write`. Call `partitionsOf` first to load the
+   * Intended for very high record rates. The return value is the same as for `write`. Call `partitionCount` first to load the
    * topic's metadata.
    */
   writeBatch(name: string, partition: number, records: BatchWriter): Promise<void> | undefined {
@@ -184,21 +184,21 @@ export class Producer<Key = Bytes, Value = Bytes> {
   }
 
   /**
-   * Stops accepting records and flushes. If disconnected, waits up to `closeWaitMs` (an option of `connect`) to reconnect.
+   * Stops accepting records and flushes. If disconnected, waits up to `closeTimeoutMs` (an option of `connect`) to reconnect.
    * After that, unacknowledged records fail and this call rejects.
    */
   async close(): Promise<void> {
     if (this.#terminalError !== undefined) return;
     this.#closingError ??= closedError('the producer');
-    const { connection, clock, closeWaitMs } = this.#context;
+    const { connection, clock, closeTimeoutMs } = this.#context;
     let disconnectError: MillraceError | undefined;
-    const cancelWatch = whenDisconnectedFor(connection, clock, closeWaitMs, () => {
-      const cause = unsentAtClose(closeWaitMs, connection.lastFailure);
-      disconnectError = this.#dispatch.isUncertain ? uncertain(cause) : cause;
+    const cancelWatch = whenDisconnectedFor(connection, clock, closeTimeoutMs, () => {
+      const cause = unsentAtClose(closeTimeoutMs, connection.lastFailure);
+      disconnectError = this.#dispatch.isUncertain ? deliveryUncertain(cause) : cause;
       this.#shutDown(cause);
     });
     try {
-      const failure = graver(await this.#runFlush(), disconnectError);
+      const failure = moreSevere(await this.#runFlush(), disconnectError);
       if (failure !== undefined) throw failure;
     } finally {
       cancelWatch();
@@ -207,12 +207,12 @@ export class Producer<Key = Bytes, Value = Bytes> {
   }
 
   /** Closes immediately. Unacknowledged records fail. */
-  abandon(): void {
+  destroy(): void {
     this.#shutDown(closedError('the producer'));
   }
 
   get #isFull(): boolean {
-    return this.#bufferSize >= this.#settings.bufferSizeMax;
+    return this.#bufferSize >= this.#settings.maxBufferedBytes;
   }
 
   get #isIdle(): boolean {
@@ -220,7 +220,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
   }
 
   /** Accepts a record. Returns undefined if it was appended immediately and the caller does not want a delivery promise. */
-  #enqueue(record: OutgoingRecord<Key, Value>, isDeliveryWanted: boolean): Promise<Delivery | undefined> | undefined {
+  #enqueue(record: ProducerRecord<Key, Value>, isDeliveryWanted: boolean): Promise<RecordMetadata | undefined> | undefined {
     this.#throwIfClosed();
     const topic = this.#topic(record.topic);
     if (!topic.isKnown || this.#isFull || topic.waiting.size > 0) return this.#deferRecord(topic, record, isDeliveryWanted);
@@ -233,7 +233,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
   }
 
   /** Serializes a record. An undefined key or value becomes null without calling the serializer. */
-  #encode(record: OutgoingRecord<Key, Value>): EncodedRecord {
+  #encode(record: ProducerRecord<Key, Value>): EncodedRecord {
     const key = record.key === undefined ? null : this.#settings.key(record.key, record.topic);
     const value = record.value === undefined ? null : this.#settings.value(record.value, record.topic);
     const headers = headersOf(record.headers);
@@ -270,29 +270,33 @@ export class Producer<Key = Bytes, Value = Bytes> {
     );
   }
 
-  #deferRecord(topic: TopicQueues, record: OutgoingRecord<Key, Value>, isDeliveryWanted: boolean): Promise<Delivery | undefined> {
+  #deferRecord(
+    topic: TopicQueues,
+    record: ProducerRecord<Key, Value>,
+    isDeliveryWanted: boolean,
+  ): Promise<RecordMetadata | undefined> {
     const { partition } = record;
     const encoded = this.#encode(record);
     const append = () => this.#append(topic, partition, encoded, isDeliveryWanted);
     return this.#defer(topic, { partition, count: 1, size: encoded.size + waitingRecordOverhead, isDeliveryWanted, append });
   }
 
-  #defer(topic: TopicQueues, waiting: DeferredWrite): Promise<Delivery | undefined> {
+  #defer(topic: TopicQueues, waiting: DeferredWrite): Promise<RecordMetadata | undefined> {
     // Until a topic's metadata is loaded, all its records wait even if the buffer is empty. The count limit applies only
     // once they would fill the buffer.
-    const hasSpace = this.#bufferSize + this.#waitingSize < this.#settings.bufferSizeMax;
+    const hasSpace = this.#bufferSize + this.#waitingSize < this.#settings.maxBufferedBytes;
     if (this.#waitingCount >= waitingMax && !hasSpace) {
-      const advice = 'await send() or write() before sending more records';
-      throw new LimitError(
+      const hint = 'await send() or write() before sending more records';
+      throw new LimitExceededError(
         'buffer-full',
         `the producer buffer is full and ${this.#waitingCount} records are already waiting`,
         true,
-        advice,
+        hint,
       );
     }
     this.#waitingCount++;
     this.#waitingSize += waiting.size;
-    const result = new Promise<Delivery | undefined>((resolve, reject) => {
+    const result = new Promise<RecordMetadata | undefined>((resolve, reject) => {
       topic.waiting.add({ ...waiting, resolve, reject });
     });
     topic.lastWaiting = result;
@@ -331,9 +335,9 @@ export class Producer<Key = Bytes, Value = Bytes> {
   #rejectItem({ name: topic }: TopicQueues, { partition, count, isDeliveryWanted, reject }: PendingWrite, thrown: unknown): void {
     reject(thrown);
     if (isDeliveryWanted) return;
-    const error = knownError(thrown);
-    this.#failure = graver(this.#failure, error);
-    invokeCallback(this.#callbacks.onFailure, { topic, partition, count, error });
+    const error = toMillraceError(thrown);
+    this.#failure = moreSevere(this.#failure, error);
+    invokeCallback(this.#callbacks.onError, { topic, partition, count, error });
   }
 
   #append(
@@ -341,7 +345,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
     partition: number | undefined,
     { key, value, headers, timestamp, size }: EncodedRecord,
     isDeliveryWanted: boolean,
-  ): Promise<Delivery> | undefined {
+  ): Promise<RecordMetadata> | undefined {
     const queue = this.#queueFor(topic, partition, key);
     const batch = this.#batchFor(queue, topic, size);
     const before = batch.writer.size;
@@ -350,7 +354,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
     batch.reserved += added;
     this.#bufferSize += added;
     const delivered = isDeliveryWanted ? batch.awaitDelivery(timestamp) : undefined;
-    if (batch.writer.size >= this.#settings.batchSizeMax || this.#isFull) this.#closeBatch(queue);
+    if (batch.writer.size >= this.#settings.maxBatchSize || this.#isFull) this.#closeBatch(queue);
     return delivered;
   }
 
@@ -375,7 +379,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
   #batchFor(queue: PartitionQueue, topic: TopicQueues, size: number): OpenBatch {
     const limit = this.#checkBatchSize(size, 'a record');
     const { open } = queue;
-    if (open !== undefined && open.writer.size + size <= Math.min(this.#settings.batchSizeMax, limit)) return open;
+    if (open !== undefined && open.writer.size + size <= Math.min(this.#settings.maxBatchSize, limit)) return open;
     if (open !== undefined) this.#closeBatch(queue);
     const batch = this.#openBatch(queue, topic);
     this.#linger.onOpened(queue);
@@ -385,7 +389,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
   #checkBatchSize(size: number, what: string): number {
     const limit = this.#batchSizeLimit;
     if (size > limit)
-      throw errorNamedAs('batch-too-large', `${what} of ${size} bytes exceeds the maximum batch size of ${limit} bytes`);
+      throw errorForName('batch-too-large', `${what} of ${size} bytes exceeds the maximum batch size of ${limit} bytes`);
     return limit;
   }
 
@@ -428,7 +432,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
 
   #handleDelivered({ topic, partition }: PartitionQueue, batch: OpenBatch, result: ProduceResult | undefined): void {
     const hasOffset = result !== undefined && this.#settings.acks !== 'none';
-    const delivery: BatchDelivery = {
+    const delivery: BatchMetadata = {
       topic,
       partition,
       count: batch.count,
@@ -443,10 +447,10 @@ export class Producer<Key = Bytes, Value = Bytes> {
   }
 
   #handleFailed({ topic, partition }: PartitionQueue, batch: OpenBatch, error: MillraceError): void {
-    if (batch.hasUnawaitedRecords) this.#failure = graver(this.#failure, error);
+    if (batch.hasUnawaitedRecords) this.#failure = moreSevere(this.#failure, error);
     this.#context.observe('producer.failed', { topic, partition, records: batch.count, code: error.code });
     batch.fail(error);
-    invokeCallback(this.#callbacks.onFailure, { topic, partition, count: batch.count, error });
+    invokeCallback(this.#callbacks.onError, { topic, partition, count: batch.count, error });
   }
 
   #waitForSpace(): Promise<void> {

@@ -1,9 +1,9 @@
 import type { AckedDurability } from '../../../wire/proto/enums.js';
 import type { RecordHeader } from '../../../wire/records/iterate.js';
 import { invalidArgument } from '../errors.js';
-import { type Bytes, plain } from '../serde.js';
+import { type Bytes, defaultSerializer } from '../serde.js';
 
-export interface OutgoingRecord<Key = Bytes, Value = Bytes> {
+export interface ProducerRecord<Key = Bytes, Value = Bytes> {
   readonly topic: string;
   readonly key?: Key;
   readonly value?: Value;
@@ -24,7 +24,7 @@ export interface EncodedRecord {
 }
 
 /** Metadata of an acknowledged record. */
-export interface Delivery {
+export interface RecordMetadata {
   readonly topic: string;
   readonly partition: number;
   /** Undefined if the server did not report it: with acks `none`, or for a duplicate whose original is too old to be found. */
@@ -40,10 +40,10 @@ export interface Delivery {
 const noHeaders: readonly RecordHeader[] = [];
 const encoder = new TextEncoder();
 
-export function headersOf(headers: OutgoingRecord['headers']): readonly RecordHeader[] {
+export function headersOf(headers: ProducerRecord['headers']): readonly RecordHeader[] {
   if (headers === undefined) return noHeaders;
   const rows = Array.isArray(headers) ? (headers as readonly (readonly [string, Bytes])[]) : Object.entries(headers);
-  return rows.map(([name, value]) => ({ name: encoder.encode(name), value: plain(value, '') }));
+  return rows.map(([name, value]) => ({ name: encoder.encode(name), value: defaultSerializer(value, '') }));
 }
 
 export function timestampOf(timestamp: number | Date | undefined, now: number): number {

@@ -1,9 +1,9 @@
 import type { TopicDescription } from '../../../wire/proto/generated/messages.js';
 import { type Context, withRetries } from '../context.js';
-import { errorNamedAs, UnknownTopicError } from '../errors.js';
+import { errorForName, UnknownTopicError } from '../errors.js';
 import type { ProducerSettings } from './options.js';
 import { PartitionQueue } from './partition-queue.js';
-import type { Delivery } from './record.js';
+import type { RecordMetadata } from './record.js';
 
 /** A record waiting for topic metadata or buffer space, or a prebuilt batch queued after such records. */
 export interface DeferredWrite {
@@ -14,11 +14,11 @@ export interface DeferredWrite {
   /** Estimated memory use in bytes. */
   readonly size: number;
   readonly isDeliveryWanted: boolean;
-  append(): Promise<Delivery> | undefined;
+  append(): Promise<RecordMetadata> | undefined;
 }
 
 export interface PendingWrite extends DeferredWrite {
-  resolve(delivery: Delivery | Promise<Delivery> | undefined): void;
+  resolve(delivery: RecordMetadata | Promise<RecordMetadata> | undefined): void;
   reject(error: unknown): void;
 }
 
@@ -99,6 +99,6 @@ async function describeTopic(
 ): Promise<TopicDescription> {
   const { topics } = await context.connection.call({ metadata: { topics: [name], createMissing } }, 'metadata', timeoutMs);
   const topic = topics.find((one) => one.name === name);
-  if (topic === undefined || topic.partitions.length === 0) throw errorNamedAs('unknown-topic', `topic '${name}' does not exist`);
+  if (topic === undefined || topic.partitions.length === 0) throw errorForName('unknown-topic', `topic '${name}' does not exist`);
   return topic;
 }
