@@ -1,21 +1,39 @@
 import { availableParallelism } from 'node:os';
-import { configDefaults, defineConfig } from 'vitest/config';
+import { configDefaults, defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
+
+// One project per kind of test. `npx vitest run FILE` finds the project of any file. The stages of `npm test` select projects
+// by name (ts/tools/stages/table.ts), and table.test.ts checks that every test file belongs to exactly one.
+
+type Options = NonNullable<TestProjectInlineConfiguration['test']>;
+
+const longTests = '**/*.long.test.ts';
+
+function project(name: string, include: readonly string[], options: Options = {}): TestProjectInlineConfiguration {
+  const exclude = [...configDefaults.exclude, '**/target/**', 'dist/**', ...(name === 'long' ? [] : [longTests])];
+  // Time limits are generous: they end a hang, and do not judge speed on a busy machine.
+  return { test: { name, include: [...include], exclude, testTimeout: 60_000, hookTimeout: 60_000, ...options } };
+}
+
+const testsIn = (...folders: readonly string[]) => folders.map((folder) => `${folder}/**/*.test.ts`);
 
 export default defineConfig({
   test: {
-    include: ['ts/**/*.test.ts', 'test/**/*.test.ts', 'bench/{counts,harness,load,peers,report,scenarios,soak}/**/*.test.ts'],
-    // Stages of their own: they need a browser, a Python or a namespace, see vitest.browser.config.ts and its likes.
-    exclude: [
-      ...configDefaults.exclude,
-      'test/e2e/browser/**',
-      'test/conformance/**',
-      'test/fault/disk/**',
-      'test/fault/network/**',
-    ],
-    // One for each core: the default leaves one of two idle while commands and nodes are waited for.
+    // The default leaves one core free, which is half of a two-core machine.
     maxWorkers: availableParallelism(),
-    // Generous: a limit is there to end a hang, not to judge speed on a machine that does other work.
-    testTimeout: 60_000,
-    hookTimeout: 60_000,
+    projects: [
+      project('unit', testsIn('ts', 'bench', 'test/support')),
+      project('integration', testsIn('test/integration')),
+      project('e2e', testsIn('test/e2e/!(browser)')),
+      project('crash', testsIn('test/fault/crash')),
+      // Only `npm run test:all` runs these.
+      project('long', [`{ts,bench,test}/${longTests}`]),
+      project('browser', testsIn('test/e2e/browser'), { fileParallelism: false, expect: { poll: { timeout: 30_000 } } }),
+      // Needs root. Its stage runs in a private mount namespace.
+      project('disk', testsIn('test/fault/disk')),
+      // Needs an empty network namespace, whose one throttled interface all files share.
+      project('network', testsIn('test/fault/network'), { fileParallelism: false }),
+      // The first run installs the third-party clients in a hook.
+      project('conformance', testsIn('test/conformance'), { testTimeout: 180_000, hookTimeout: 300_000 }),
+    ],
   },
 });

@@ -11,7 +11,7 @@ const generated = 'wire/proto/generated';
 rmSync(target, { recursive: true, force: true });
 mkdirSync(target, { recursive: true });
 const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
-execFileSync(process.execPath, [compiler, '-p', join(root, 'tsconfig.client.json'), '--outDir', join(target, 'lib')], {
+execFileSync(process.execPath, [compiler, '-p', join(root, 'config/tsconfig.client.json'), '--outDir', join(target, 'lib')], {
   stdio: 'inherit',
 });
 for (const file of ['messages.js', 'messages.d.ts']) {

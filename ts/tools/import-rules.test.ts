@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -11,15 +11,15 @@ const root = fileURLToPath(new URL('../..', import.meta.url));
 function brokenRules(files: Readonly<Record<string, string>>): readonly string[] {
   const tree = mkdtempSync(join(tmpdir(), 'millrace-imports-'));
   try {
-    for (const name of ['.dependency-cruiser.mjs', 'tsconfig.json', 'tsconfig.base.json', 'package.json']) {
-      copyFileSync(join(root, name), join(tree, name));
+    for (const name of ['config', 'tsconfig.json', 'package.json']) {
+      cpSync(join(root, name), join(tree, name), { recursive: true });
     }
     symlinkSync(join(root, 'node_modules'), join(tree, 'node_modules'));
     for (const [path, content] of Object.entries(files)) {
       mkdirSync(dirname(join(tree, path)), { recursive: true });
       writeFileSync(join(tree, path), content);
     }
-    const args = ['--config', '.dependency-cruiser.mjs', 'ts'];
+    const args = ['--config', 'config/dependency-cruiser.mjs', 'ts'];
     const { stdout, status } = spawnSync(join(root, 'node_modules/.bin/depcruise'), args, { cwd: tree, encoding: 'utf8' });
     const names = [...stdout.matchAll(/^\s*error ([\w-]+): /gm)].map(([, name = '']) => name);
     // The exit status must agree, because a rule that only warns would be printed without failing the check.

@@ -28,14 +28,18 @@ async function buildAddon(): Promise<string> {
   return join(target, triple, 'release', 'libmillrace_native.so');
 }
 
-/** Some tests read the protocol documentation or build the client package, so those files are copied too. */
-const configs = ['package.json', 'tsconfig.base.json', 'tsconfig.client.json', 'tsconfig.json', 'vitest.config.ts'];
-const copied = ['dist', 'docs', 'test', 'ts', ...configs, 'LICENSE'];
+/** Some tests read documents and examples or build the client package, so those files are copied too. */
+const documents = ['docs', 'examples', 'proto', 'bench/golden', 'README.md', 'LICENSE'];
+const copied = ['dist', 'test', 'ts', 'config', 'package.json', 'tsconfig.json', 'vitest.config.ts', ...documents];
+
+/** These tests run shell scripts whose programs (curl) hang with the sanitizer runtime preloaded. */
+const shellTests = ['test/e2e/examples', 'test/e2e/cli/readme.test.ts'];
 
 function createTestTree(addon: string): void {
   rmSync(tree, { recursive: true, force: true });
   mkdirSync(join(tree, 'native', 'target'), { recursive: true });
   for (const name of copied) cpSync(join(root, name), join(tree, name), { recursive: true });
+  for (const name of shellTests) rmSync(join(tree, name), { recursive: true });
   symlinkSync(join(root, 'node_modules'), join(tree, 'node_modules'));
   copyFileSync(addon, join(tree, 'dist', 'millrace.node'));
 }
@@ -66,20 +70,24 @@ const byReport: ResultParser = ({ exitCode, output }) => {
   return byExitCode({ exitCode: isFound ? 0 : 1, output });
 };
 
-/** These tests run shell scripts whose programs (curl) hang with the sanitizer runtime preloaded. */
-const excludeShellTests = ['--exclude', 'test/e2e/examples/**', '--exclude', 'test/e2e/cli/readme.test.ts'];
+const projects = ['unit', 'integration', 'e2e', 'crash', 'long'].map((name) => `--project=${name}`);
 
 /** The first stage is a positive control, which proves that the sanitizer detects errors. */
 function stages(): readonly Stage[] {
   const errors = environment(false);
   const leaks = environment(true);
   return [
-    { name: 'control', command: script('sanitize/workers/use-after-free.mjs'), count: byReport, env: errors },
-    { name: 'leaks-workers', command: script('log/workers/closing.mjs', '2'), count: byExitCode, env: leaks },
-    { name: 'leaks-reopening', command: script('log/workers/repeating.mjs', '2', '20'), count: byExitCode, env: leaks },
+    { name: 'control', command: script('fault/sanitize/workers/use-after-free.mjs'), count: byReport, env: errors },
+    { name: 'leaks-workers', command: script('integration/storage/workers/closing.mjs', '2'), count: byExitCode, env: leaks },
+    {
+      name: 'leaks-reopening',
+      command: script('integration/storage/workers/repeating.mjs', '2', '20'),
+      count: byExitCode,
+      env: leaks,
+    },
     {
       name: 'tests',
-      command: ['node_modules/.bin/vitest', 'run', '--root', tree, 'test/', 'ts/cli/', ...excludeShellTests],
+      command: ['node_modules/.bin/vitest', 'run', '--root', tree, ...projects, 'test/', 'ts/cli/'],
       count: byVitest,
       env: errors,
     },

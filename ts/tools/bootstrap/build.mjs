@@ -41,12 +41,12 @@ const consoleSources = join(root, 'ts', 'console', '/');
 
 /** The TypeScript projects to compile, each with its own configuration. */
 const projects = [
-  { name: 'TypeScript', folder: 'ts', output: dist, configuration: 'tsconfig.build.json', record: 'build.tsbuildinfo' },
+  { name: 'TypeScript', folder: 'ts', output: dist, configuration: 'config/tsconfig.build.json', record: 'build.tsbuildinfo' },
   {
     name: 'the benchmarks',
     folder: 'bench',
     output: join(dist, 'bench'),
-    configuration: 'tsconfig.bench.json',
+    configuration: 'config/tsconfig.bench.json',
     record: 'bench.tsbuildinfo',
   },
 ];
@@ -68,7 +68,7 @@ function generatedSources(folder) {
 }
 
 function typescriptInputs() {
-  const configuration = ['tsconfig.base.json', ...projects.map((project) => project.configuration)].map((name) =>
+  const configuration = ['config/tsconfig.base.json', ...projects.map((project) => project.configuration)].map((name) =>
     join(root, name),
   );
   const sources = projects.flatMap(({ folder }) => [...typescriptSources(folder), ...generatedSources(folder)]);

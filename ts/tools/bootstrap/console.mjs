@@ -6,12 +6,12 @@ import { dist, packageLock, root } from './paths.mjs';
 export const consoleOutput = join(dist, 'console', '/');
 const page = join(consoleOutput, 'index.html');
 const stampFile = join(dist, '.console-stamp');
-const configuration = join(root, 'vite.config.ts');
+const configuration = join(root, 'ts', 'console', 'vite.config.ts');
 
 function inputs() {
   const folders = ['console', 'sdk', 'model', 'wire'].map((name) => join(root, 'ts', name));
   const sources = folders.flatMap((folder) => filesUnder(folder, (path) => !path.endsWith('.test.ts')));
-  return fingerprint(root, [...sources, configuration, packageLock]);
+  return fingerprint(root, [...sources, packageLock]);
 }
 
 export function isConsoleFresh() {

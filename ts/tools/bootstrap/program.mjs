@@ -9,7 +9,7 @@ import { cliMain, dist, root } from './paths.mjs';
 export const programFolder = join(dist, 'program', '/');
 
 /**
- * Entry points of the threads and processes that the command starts. tsconfig.build.json excludes them, so that only the
+ * Entry points of the threads and processes that the command starts. config/tsconfig.build.json excludes them, so that only the
  * bundled copy exists.
  */
 const entryPoints = {

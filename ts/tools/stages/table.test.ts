@@ -1,6 +1,8 @@
+import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import { expect, test } from 'vitest';
+import { readTree } from '../tidy/tree.js';
 import { root } from './spawn-stage.js';
 import { allStages, conformanceStages } from './table.js';
 
@@ -9,7 +11,16 @@ test('every conformance test is in exactly one stage, and npm run conformance in
   const inStages = conformanceStages.flatMap(({ command }) => command.filter((word) => word.startsWith('test/conformance/')));
   expect([...inStages].sort()).toEqual(files.map((name) => `test/conformance/${name}`).sort());
   const named = new Set(conformanceStages.map(({ name }) => name));
-  const inNpmTest = allStages.filter(({ command }) => command.includes('vitest.conformance.config.ts'));
+  const inNpmTest = allStages.filter(({ command }) => command.includes('--project=conformance'));
   expect(inNpmTest.length).toBeGreaterThan(0);
   expect(inNpmTest.filter(({ name }) => !named.has(name))).toEqual([]);
+});
+
+test('every test file belongs to exactly one Vitest project, and a stage runs each project', () => {
+  const output = execFileSync('node_modules/.bin/vitest', ['list', '--filesOnly', '--json'], { cwd: root, encoding: 'utf8' });
+  const listed = JSON.parse(output) as readonly { readonly file: string; readonly projectName: string }[];
+  const inRepository = [...readTree(root).keys()].filter((path) => /\.test\.(tsx?|m?js)$/.test(path));
+  expect(listed.map(({ file }) => relative(root, file)).sort()).toEqual(inRepository);
+  const words = allStages.flatMap(({ command }) => command);
+  expect(listed.filter(({ projectName }) => !words.includes(`--project=${projectName}`))).toEqual([]);
 });

@@ -9,6 +9,7 @@ import { byCargo, byExitCode, byMutants, byRuns, byVitest } from './tally.js';
 const sourceFolders = ['ts', 'test', 'bench'].filter((folder) => existsSync(join(root, folder)));
 
 const bin = (name: string) => `node_modules/.bin/${name}`;
+const vitest = (...projects: string[]) => [bin('vitest'), 'run', ...projects.map((name) => `--project=${name}`)] as const;
 const cargo = (subcommand: string, ...args: string[]): readonly [string, ...string[]] => [
   'cargo',
   subcommand,
@@ -25,9 +26,13 @@ export const checkStages: readonly Stage[] = [
   { name: 'format', command: [bin('biome'), 'ci', '--error-on-warnings', '.'], count: byExitCode },
   { name: 'types', command: [bin('tsc'), '-p', 'tsconfig.json'], count: byExitCode },
   // The console is checked separately, because a browser has different globals from Node.
-  { name: 'types-console', command: [bin('tsc'), '-p', 'tsconfig.console.json'], count: byExitCode },
-  { name: 'imports', command: [bin('depcruise'), '--config', '.dependency-cruiser.mjs', ...sourceFolders], count: byExitCode },
-  { name: 'dead-exports', command: [bin('knip')], count: byExitCode },
+  { name: 'types-console', command: [bin('tsc'), '-p', 'config/tsconfig.console.json'], count: byExitCode },
+  {
+    name: 'imports',
+    command: [bin('depcruise'), '--config', 'config/dependency-cruiser.mjs', ...sourceFolders],
+    count: byExitCode,
+  },
+  { name: 'dead-exports', command: [bin('knip'), '--config', 'config/knip.json'], count: byExitCode },
   { name: 'tidy', command: [process.execPath, 'dist/tools/tidy.js'], count: byExitCode },
   { name: 'mutant-table', command: [process.execPath, 'dist/tools/mutants.js', '--check'], count: byExitCode },
   // The benchmark is a separate crate that no other stage builds. Its lock file must keep up with the core's dependencies.
@@ -81,13 +86,13 @@ const testStages: readonly Stage[] = [
   },
   {
     name: 'typescript',
-    command: [bin('vitest'), 'run'],
+    command: vitest('unit', 'integration', 'e2e', 'crash', 'long'),
     count: byVitest,
     filter: (pattern) => ['--passWithNoTests', '-t', pattern],
   },
   {
     name: 'browser',
-    command: [bin('vitest'), 'run', '--config', 'vitest.browser.config.ts'],
+    command: vitest('browser'),
     count: byVitest,
     filter: (pattern) => ['--passWithNoTests', '-t', pattern],
     needs: 'chromium',
@@ -96,7 +101,7 @@ const testStages: readonly Stage[] = [
   {
     name: 'disk',
     // A private mount namespace removes its mounts however the stage ends.
-    command: ['unshare', '--mount', bin('vitest'), 'run', '--config', 'vitest.disk.config.ts'],
+    command: ['unshare', '--mount', ...vitest('disk')],
     count: byVitest,
     filter: (pattern) => ['--passWithNoTests', '-t', pattern],
     needs: 'disks',
@@ -104,7 +109,7 @@ const testStages: readonly Stage[] = [
   },
   {
     name: 'network',
-    command: ['unshare', '--net', bin('vitest'), 'run', '--config', 'vitest.network.config.ts'],
+    command: ['unshare', '--net', ...vitest('network')],
     count: byVitest,
     filter: (pattern) => ['--passWithNoTests', '-t', pattern],
     needs: 'lines',
@@ -112,9 +117,8 @@ const testStages: readonly Stage[] = [
   },
 ];
 
-const vitestConformance = [bin('vitest'), 'run', '--config', 'vitest.conformance.config.ts'] as const;
 /** Tests of Kafka clients other than the Java client. */
-const kafkaClients = ['kcat', 'kafkajs', 'platformatic', 'both-doors', 'broken-input', 'anomalies'].map(testFile);
+const kafkaClients = ['kcat', 'kafkajs', 'platformatic', 'both-protocols', 'broken-input', 'anomalies'].map(testFile);
 const javaClients = ['kafka-codec', 'java', 'authentication'].map(testFile);
 const pythonClients = ['confluent-kafka', 'aiokafka', 'kafka-python'].map(testFile);
 const goClients = ['franz-go', 'sarama', 'kafka-go', 'kafka-exporter'].map(testFile);
@@ -127,7 +131,7 @@ function testFile(name: string): string {
 function conformanceStage(name: string, files: readonly string[], needs: OptionalTool): Stage {
   return {
     name,
-    command: [...vitestConformance, ...files],
+    command: [...vitest('conformance'), ...files],
     count: byVitest,
     filter: (pattern) => ['--passWithNoTests', '-t', pattern],
     needs,
@@ -148,7 +152,7 @@ export const conformanceStages: readonly Stage[] = [
   conformanceStage('kafka-python', pythonClients, 'python311'),
   conformanceStage('kafka-go', goClients, 'go'),
   conformanceStage('kafka-tools', kafkaTools, 'jvm'),
-  conformanceStage('beside-kafka', [testFile('beside-kafka')], 'jvm'),
+  conformanceStage('differential', [testFile('differential')], 'jvm'),
   conformanceStage('kafka-static-members', [testFile('static-members')], 'jvm'),
   conformanceStage('kafka-frameworks', ['kafka-streams', 'kafka-connect', 'mirror-maker'].map(testFile), 'jvm'),
   conformanceStage('prometheus', [testFile('prometheus')], 'prometheus'),

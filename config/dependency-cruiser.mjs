@@ -59,7 +59,7 @@ const rules = [
   { name: 'resolvable', from: {}, to: { couldNotResolve: true } },
   {
     name: 'runs-in-a-browser',
-    from: { path: '^ts/(model|wire|sdk/core|sdk/browser|console)/', pathNot: '\\.test\\.ts$' },
+    from: { path: '^ts/(model|wire|sdk/core|sdk/browser|console)/', pathNot: '\\.(test|config)\\.ts$' },
     to: { dependencyTypes: ['core'] },
   },
   {

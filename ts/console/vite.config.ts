@@ -3,20 +3,20 @@ import { defineConfig } from 'vite';
 
 const at = (path: string) => fileURLToPath(new URL(path, import.meta.url));
 
-/** The console: a page of a few files, served by the gateway from where the build puts them. */
+/** Builds the console into dist/console, from where the gateway serves it. */
 export default defineConfig({
-  root: at('ts/console'),
-  publicDir: at('ts/console/public'),
+  root: at('.'),
+  publicDir: at('public'),
   build: {
-    outDir: at('dist/console'),
+    outDir: at('../../dist/console'),
     emptyOutDir: true,
     target: 'es2022',
     sourcemap: true,
-    // Its one script begins all there is to load.
+    // There is a single script, so nothing needs preloading.
     modulePreload: { polyfill: false },
-    // Nothing in the address of a data: URL, which the page's content policy would have to allow.
+    // Do not inline assets as data: URLs, which the Content-Security-Policy would have to allow.
     assetsInlineLimit: 0,
-    // How long plugins took on a busy machine is no warning.
+    // Do not warn about slow plugins on a busy machine.
     rolldownOptions: { checks: { pluginTimings: false } },
   },
   oxc: { jsx: { runtime: 'automatic', importSource: 'preact' } },
