@@ -21,7 +21,7 @@ const baselineFile = fileURLToPath(new URL('../../../bench/counts/kept.json', im
 /** The node's threads publish their counters every five seconds. */
 const metricsDelayMs = 5500;
 
-type Totals = Readonly<Record<'copied' | 'staged' | 'journal' | 'segments' | 'systemCalls' | 'crossings' | 'wakes', number>>;
+type Totals = Readonly<Record<'copied' | 'journal' | 'segments' | 'systemCalls' | 'crossings' | 'wakes', number>>;
 
 async function totalsOf(node: MillraceNode): Promise<Totals> {
   await sleep(metricsDelayMs);
@@ -33,7 +33,6 @@ async function totalsOf(node: MillraceNode): Promise<Totals> {
   };
   return {
     copied: copied.reduce((all, size) => all + size, await sum('shard_read_copied_bytes')),
-    staged: await sum('shard_segment_staged_bytes'),
     journal: await sum('shard_journal_written_bytes'),
     segments: await sum('shard_segment_written_bytes'),
     systemCalls: await sum('shard_system_calls'),
@@ -48,12 +47,10 @@ function countsBetween(before: All, after: All, { batches, bytes }: WorkDone): C
   const increase = (name: keyof All) => after[name] - before[name];
   const counts = {
     copies_per_byte: increase('copied') / bytes,
-    staged_per_byte: increase('staged') / bytes,
     written_per_byte: (increase('journal') + increase('segments')) / bytes,
     system_calls_per_batch: increase('systemCalls') / batches,
     crossings_per_batch: increase('crossings') / batches,
     wakes_per_batch: increase('wakes') / batches,
-    turns_per_batch: increase('turns') / batches,
     heap_kib_per_batch: increase('heap') / 1024 / batches,
     native_allocations_per_batch: increase('calls') / batches,
     native_kib_per_batch: increase('bytes') / 1024 / batches,

@@ -1,5 +1,5 @@
-// Loaded into every thread of a node by bench/counts/threads.ts. For each data thread it reports the event loop iterations
-// and the memory allocated on the JavaScript heap and by Millrace's native code.
+// Loaded into every thread of a node by bench/counts/threads.ts. For each data thread it reports the memory allocated on
+// the JavaScript heap and by Millrace's native code.
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { GCProfiler, getHeapStatistics } from 'node:v8';
@@ -60,8 +60,7 @@ function reportCounts(directory: string, nativeMeter: string): void {
     // Report nothing until a call has been counted. Otherwise a broken meter would look like an improvement.
     if (calls === 0) return native.set(addonAddressRange(), 2);
     // Write and rename, so that a reader never sees a partial file.
-    const { loopCount: turns } = performance.nodeTiming.uvMetricsInfo;
-    writeFileSync(`${file}.new`, JSON.stringify({ time, turns, heap: heap(), calls, bytes }));
+    writeFileSync(`${file}.new`, JSON.stringify({ time, heap: heap(), calls, bytes }));
     renameSync(`${file}.new`, file);
   }, reportIntervalMs).unref();
 }

@@ -5,10 +5,10 @@ import { fileURLToPath } from 'node:url';
 import { sleep } from '../harness/scenario.js';
 
 /**
- * Totals since a thread started: event loop iterations, bytes allocated on the JavaScript heap, and the allocator calls and
- * bytes of Millrace's native code.
+ * Totals since a thread started: bytes allocated on the JavaScript heap, and the allocator calls and bytes of
+ * Millrace's native code.
  */
-export type ThreadCounts = Readonly<Record<'turns' | 'heap' | 'calls' | 'bytes', number>>;
+export type ThreadCounts = Readonly<Record<'heap' | 'calls' | 'bytes', number>>;
 
 /** A thread's counts and the time at which it reported them. */
 type ThreadReport = ThreadCounts & { readonly time: number };
@@ -49,5 +49,5 @@ function readReports(pid: number, directory: string): readonly ThreadReport[] {
 
 function sumOf(threads: readonly ThreadCounts[]): ThreadCounts {
   const sum = (name: keyof ThreadCounts) => threads.reduce((all, thread) => all + thread[name], 0);
-  return { turns: sum('turns'), heap: sum('heap'), calls: sum('calls'), bytes: sum('bytes') };
+  return { heap: sum('heap'), calls: sum('calls'), bytes: sum('bytes') };
 }

@@ -3,6 +3,5 @@ export interface ProcessBinding {
   endProcess(code: number): void;
   returnLargeMemory(): void;
   pinToCore(core: number): string | null;
-  threadCpuMs(): number;
   notifySystemd(socket: string, message: string): string | null;
 }

@@ -29,11 +29,6 @@ export function pinToCore(core: number): string | undefined {
   return loadAddon().pinToCore(core) ?? undefined;
 }
 
-/** CPU time used by this thread so far, in milliseconds. */
-export function threadCpuMs(): number {
-  return loadAddon().threadCpuMs();
-}
-
 /** Notifies systemd if it started this process. Returns an error message on failure. */
 export function notifySupervisor(message: string): string | undefined {
   const socket = process.env['NOTIFY_SOCKET'];

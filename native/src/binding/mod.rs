@@ -25,7 +25,6 @@ pub mod trace;
 pub mod tuning;
 mod typed_array;
 mod usage;
-mod vigil;
 pub mod wakeup;
 pub mod websocket;
 

@@ -9,7 +9,7 @@
 //! ends with an open handle aborts the process. The cleanup hook is therefore asynchronous: Node keeps running the loop
 //! until the hook is removed.
 
-use super::{guarded, vigil};
+use super::guarded;
 use crate::io::{Doorbell, EventFd};
 use napi::sys;
 use std::ffi::{c_int, c_void};
@@ -58,8 +58,7 @@ impl Source {
         }
     }
 
-    /// Resets the source and runs its handler. Returns true if JavaScript must be called. libuv may report an event that the
-    /// nested poll loop has already served.
+    /// Resets the source and runs its handler. Returns true if JavaScript must be called.
     fn reset(&self) -> bool {
         match self {
             Self::Doorbell(doorbell) => doorbell.acknowledge(),
@@ -120,7 +119,6 @@ impl Poll {
                 (*own).close();
                 return Err("failed to start polling on the event loop");
             }
-            vigil::add(self.source.fd(), own);
         }
         Ok(())
     }
@@ -141,16 +139,15 @@ impl Poll {
     pub fn close(&mut self) {
         if !self.is_closing {
             self.is_closing = true;
-            vigil::remove(self);
             // SAFETY: the handle is initialised and is closed only once.
             unsafe { uv_close(self.handle(), poll_on_closed) };
         }
     }
 
-    /// Handles one wake-up. Returns true if JavaScript was called.
-    pub(super) fn wake(&self) -> bool {
+    /// Handles one wake-up.
+    fn wake(&self) {
         if !self.source.reset() {
-            return false;
+            return;
         }
         // SAFETY: this runs on the environment's thread while no JavaScript is running, and all values live in the handle
         // scope opened here.
@@ -161,7 +158,6 @@ impl Poll {
                 sys::napi_close_handle_scope(self.env, scope);
             }
         }
-        true
     }
 
     unsafe fn call(&self) {
@@ -218,12 +214,7 @@ fn reference(env: sys::napi_env, value: sys::napi_value) -> Result<sys::napi_ref
 extern "C" fn poll_on_readable(handle: *mut c_void, _status: c_int, _events: c_int) {
     // SAFETY: the data pointer was set in `register` and is freed only in `poll_on_closed`, which never runs during this
     // callback.
-    guarded(|| unsafe {
-        let has_run_javascript = (*uv_handle_get_data(handle).cast::<Poll>()).wake();
-        if !has_run_javascript {
-            vigil::keep(handle);
-        }
-    });
+    guarded(|| unsafe { (*uv_handle_get_data(handle).cast::<Poll>()).wake() });
 }
 
 extern "C" fn poll_on_closed(handle: *mut c_void) {

@@ -1,7 +1,7 @@
 //! Process-level functions: exit, supervisor notification, allocator settings and CPU affinity.
 
 use super::guarded;
-use crate::io::{exit_immediately, notify_supervisor, pin_thread_to_core, thread_cpu_time};
+use crate::io::{exit_immediately, notify_supervisor, pin_thread_to_core};
 use napi_derive::napi;
 
 /// Exits immediately, without flushing or waiting for threads. Acknowledged data is safe at any moment.
@@ -26,10 +26,4 @@ pub fn return_large_memory() {
 #[napi]
 pub fn pin_to_core(core: u32) -> Option<String> {
     guarded(|| pin_thread_to_core(core as usize).err().map(|error| error.to_string()))
-}
-
-/// CPU time used by the calling thread, in milliseconds.
-#[napi]
-pub fn thread_cpu_ms() -> f64 {
-    thread_cpu_time().as_secs_f64() * 1e3
 }

@@ -3,19 +3,15 @@
 
 use super::mailbox::{AppendResult, Mailbox};
 use super::pending_ops::origin_shard_of;
-use super::steps::{Sent, Steps};
 use crate::io::prefetch;
 use crate::protocol::records::masked::Masked;
-use crate::ring::layout::payload_size_max;
 use crate::ring::{Claim, RingWriter};
-use crate::storage::flags_for_padding;
 use std::sync::Arc;
 
 /// The channel to one thread: its shard's batch ring and its mailbox.
 pub struct Link {
     /// The ring into the shard. This thread's JavaScript also writes to it, and the two writers alternate.
     ring: RingWriter,
-    pub(super) alignment: Steps,
     mailbox: Arc<Mailbox>,
     /// Append results to deliver to that thread's mailbox at the next wake-up.
     results: Vec<AppendResult>,
@@ -28,7 +24,7 @@ pub struct Link {
 impl Link {
     #[must_use]
     pub fn new(ring: RingWriter, mailbox: Arc<Mailbox>) -> Self {
-        Self { ring, alignment: Steps::default(), mailbox, results: Vec::new(), needs_wakeup: false, is_paused: false }
+        Self { ring, mailbox, results: Vec::new(), needs_wakeup: false, is_paused: false }
     }
 
     pub fn set_paused(&mut self, is_paused: bool) {
@@ -36,14 +32,11 @@ impl Link {
     }
 
     /// Claims a ring slot. Returns `None` if the ring is full, or if JavaScript is waiting for space and so has priority.
-    pub fn claim(&mut self, handle: u32, size: usize) -> Option<Claim> {
+    pub fn claim(&mut self, size: usize) -> Option<Claim> {
         if self.is_paused || !self.ring.resume() {
             return None;
         }
-        let padding =
-            self.alignment.place_of(handle, size).map_or(0, |block_offset| self.ring.align_padding_for(size, block_offset));
-        let fits = padding + size <= payload_size_max(self.ring.memory().capacity() as usize);
-        let claim = self.ring.claim(if fits { padding + size } else { size });
+        let claim = self.ring.claim(size);
         if claim.is_err() {
             // Only JavaScript's writer waits for free space.
             self.ring.stop_waiting();
@@ -55,12 +48,10 @@ impl Link {
         self.ring.abort(claim);
     }
 
-    /// Copies the batch to the end of the claimed slot, after any alignment padding, and publishes it.
-    pub fn publish(&mut self, claim: Claim, batch: Masked, handle: u32, request_id: u64) -> Sent {
-        let padding = claim.payload().size() - batch.size();
-        claim.payload().sub_slice(padding, batch.size()).modify(|slot| copy_to_cold(batch, slot));
-        self.needs_wakeup |= self.ring.publish(claim, handle, flags_for_padding(padding), request_id);
-        self.alignment.send(handle, batch.size())
+    /// Copies the batch into the claimed slot and publishes it.
+    pub fn publish(&mut self, claim: Claim, batch: Masked, handle: u32, request_id: u64) {
+        claim.payload().modify(|slot| copy_to_cold(batch, slot));
+        self.needs_wakeup |= self.ring.publish(claim, handle, 0, request_id);
     }
 }
 

@@ -12,8 +12,6 @@ pub struct AppendResult {
     pub outcome: Outcome,
     /// The log start offset at the time of the result.
     pub log_start: u64,
-    /// The segment position at which the batch ends, if it is the partition's last durable batch.
-    pub end_position: Option<u64>,
 }
 
 /// Any thread may put results, and only the owning thread takes them. The size is bounded by the owner's in-flight requests.

@@ -318,11 +318,11 @@ impl FastPath {
         if size > self.messages.limits.size_max || !self.messages.is_within_limits(connection, message.request_id, size) {
             return None;
         }
-        let mut entries = self.eligible_entries(bytes, message)?;
+        let entries = self.eligible_entries(bytes, message)?;
         let reservation = self.request_budget.reserve(entries.len() * size_of::<Entry>())?;
         let key = self.messages.next;
         let batches = message.entries.iter().map(|entry| bytes.slice(entry.batch.clone()));
-        self.append_batches(&mut entries, batches, |fast_path, entry| {
+        self.append_batches(&entries, batches, |fast_path, entry| {
             fast_path.messages.pending_ops.register(PendingOp { connection, request: key, entry })
         })?;
         let timeout_ms = if message.timeout_ms == 0 { TIMEOUT_MS_DEFAULT } else { message.timeout_ms.min(TIMEOUT_MS_MAX) };
@@ -367,7 +367,7 @@ impl FastPath {
     pub(super) fn on_message_appended(&mut self, result: AppendResult) {
         let PendingOp { request: key, entry, .. } = self.messages.pending_ops.complete(result.request_id);
         let Some(pending) = self.messages.in_flight.get_mut(&key) else { return };
-        pending.pending_count -= usize::from(pending.entries[entry].apply_result(&mut self.links, result));
+        pending.pending_count -= usize::from(pending.entries[entry].apply_result(result));
         if pending.pending_count == 0 {
             self.messages.done.push(key);
         }

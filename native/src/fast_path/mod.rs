@@ -35,7 +35,6 @@ mod rejection;
 mod response;
 pub mod routing;
 mod sending;
-mod steps;
 #[cfg(test)]
 mod tests;
 mod wait_queue;
@@ -51,7 +50,6 @@ use crate::io::socket::Sockets;
 use crate::latency_histogram::LatencyHistogram;
 use crate::net::{ConnectionNumber, Net, NetEvent};
 use crate::protocol::kafka::{FetchRequest, ProduceRequest};
-use crate::storage::log::partition::LogPosition;
 use crate::storage::{Event, Now, ReadError, Store};
 use budget::{Budget, Reservation};
 use client::Client;
@@ -286,12 +284,8 @@ impl FastPath {
     }
 
     fn deliver_result(&mut self, store: &Store, partition: u32, request_id: u64, outcome: Outcome) {
-        let state = store.partition(partition);
-        let log_start = state.map_or(0, |state| state.log_start);
-        let is_last =
-            |durable: &LogPosition| matches!(&outcome, Outcome::Stored(ack) if !ack.is_duplicate && ack.next == durable.offset);
-        let end_position = state.map(|state| state.durable).filter(is_last).map(|durable| durable.position);
-        let result = AppendResult { request_id, outcome, log_start, end_position };
+        let log_start = store.partition(partition).map_or(0, |state| state.log_start);
+        let result = AppendResult { request_id, outcome, log_start };
         if origin_shard_of(request_id) == self.links.local_shard {
             self.on_appended(result);
         } else {

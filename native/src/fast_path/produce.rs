@@ -2,13 +2,11 @@
 
 use super::budget::Reservation;
 use super::client::{Client, Request};
-use super::links::Links;
 use super::mailbox::AppendResult;
 use super::pending_ops::{is_websocket_op, PendingOp};
 use super::rejection::{Outcome, Rejection};
 use super::response::Response;
 use super::routing::{PartitionRoute, ProducePolicy};
-use super::steps::Sent;
 use super::FastPath;
 use crate::net::ConnectionNumber;
 use crate::protocol::kafka::{write_produce_response, ProducePartitionResult, ProduceRequest};
@@ -45,19 +43,11 @@ pub struct Entry {
     is_log_append_time: bool,
     pub outcome: Option<Outcome>,
     pub log_start: u64,
-    sent: Sent,
 }
 
 impl Entry {
     /// Records the batch's append result. Returns false if the batch had already timed out.
-    pub(super) fn apply_result(
-        &mut self,
-        links: &mut Links,
-        AppendResult { outcome, log_start, end_position, .. }: AppendResult,
-    ) -> bool {
-        if let Some(position) = end_position {
-            links.to(self.shard).alignment.ended(self.handle, self.sent, position);
-        }
+    pub(super) fn apply_result(&mut self, AppendResult { outcome, log_start, .. }: AppendResult) -> bool {
         let is_first_outcome = self.outcome.is_none();
         if is_first_outcome {
             (self.outcome, self.log_start) = (Some(outcome), log_start);
@@ -131,7 +121,7 @@ impl FastPath {
         frame: &[u8],
         request: &ProduceRequest,
     ) -> Option<(Produce, Reservation)> {
-        let mut entries = self.entries_of(frame, request)?;
+        let entries = self.entries_of(frame, request)?;
         let records_size: usize = request.partitions.iter().filter_map(|one| one.records.as_ref().map(Range::len)).sum();
         let outline_size = frame.len() - records_size;
         let reservation = self.request_budget.reserve(outline_size + entries.len() * size_of::<Entry>())?;
@@ -140,7 +130,7 @@ impl FastPath {
             .iter()
             .map(|partition| Masked::unmasked(&frame[partition.records.clone().expect("checked by entries_of")]));
         let op = |entry| PendingOp { connection: number, request: request_number, entry };
-        self.append_batches(&mut entries, batches, |fast_path, entry| fast_path.pending_ops.register(op(entry)))?;
+        self.append_batches(&entries, batches, |fast_path, entry| fast_path.pending_ops.register(op(entry)))?;
         let mut outline = Vec::with_capacity(outline_size);
         request.write_outline(frame, &mut outline);
         let produce = Produce {
@@ -180,14 +170,14 @@ impl FastPath {
     /// Publishes all batches to their shards' rings. Publishes none and returns `None` if any ring lacks space.
     pub(super) fn append_batches<'frame>(
         &mut self,
-        entries: &mut [Entry],
+        entries: &[Entry],
         batches: impl Iterator<Item = Masked<'frame>> + Clone,
         register: impl Fn(&mut Self, usize) -> u64,
     ) -> Option<()> {
         let claims = self.claim_all(entries, batches.clone().map(Masked::size))?;
         for (index, ((batch, claim), entry)) in batches.zip(claims).zip(entries).enumerate() {
             let request_id = register(self, index);
-            entry.sent = self.links.to(entry.shard).publish(claim, batch, entry.handle, request_id);
+            self.links.to(entry.shard).publish(claim, batch, entry.handle, request_id);
             self.has_appended |= entry.shard == self.links.local_shard;
             self.counters.copied_size += batch.size() as u64;
         }
@@ -198,7 +188,7 @@ impl FastPath {
     fn claim_all(&mut self, entries: &[Entry], sizes: impl Iterator<Item = usize>) -> Option<Vec<Claim>> {
         let mut claims = Vec::with_capacity(entries.len());
         for (entry, size) in entries.iter().zip(sizes) {
-            let Some(claim) = self.links.to(entry.shard).claim(entry.handle, size) else {
+            let Some(claim) = self.links.to(entry.shard).claim(size) else {
                 entries.iter().zip(claims).for_each(|(entry, claim)| self.links.to(entry.shard).abort(claim));
                 return None;
             };
@@ -215,7 +205,7 @@ impl FastPath {
         let PendingOp { connection, request, entry } = self.pending_ops.complete(result.request_id);
         let Some(client) = self.clients.get_mut(&connection) else { return };
         let Some(Request::Produce(produce)) = client.request(request) else { return };
-        produce.pending_count -= usize::from(produce.entries[entry].apply_result(&mut self.links, result));
+        produce.pending_count -= usize::from(produce.entries[entry].apply_result(result));
         if produce.pending_count == 0 {
             self.schedule(connection);
         }
@@ -288,7 +278,6 @@ pub(super) fn entry_of(route: PartitionRoute, rules: ProducePolicy, batch: Maske
         is_log_append_time: rules.is_log_append_time,
         outcome: None,
         log_start: 0,
-        sent: Sent::default(),
     };
     rules.accepts(batch, now).then_some(entry)
 }

@@ -35,8 +35,7 @@
 //!  slot:  0 size u32 │ 4 state u32 │ 8 target u32 │ 12 flags u32 │ 16 request id u64 │ 24 reserved u64 │ 32 payload … │ padding to 32
 //! ```
 //!
-//! The producer and consumer agree on the meaning of `flags`. storage/append.rs defines the flags for batches, which may start
-//! at an offset within the payload.
+//! The producer and consumer agree on the meaning of `flags`. storage/append.rs defines the flags for batches.
 //!
 //! `size` counts payload bytes. Slots are contiguous and never wrap around the end of the data area: a slot in state PAD
 //! fills the remainder. HOLE marks an aborted claim. The producer may write a slot until it moves `tail` past it. The

@@ -5,7 +5,7 @@ use super::layout::{
 use super::memory::RingMemory;
 use super::sync::full_fence;
 use super::{ClaimError, RingError};
-use crate::io::{Doorbell, RawSlice, BLOCK_SIZE};
+use crate::io::{Doorbell, RawSlice};
 use std::sync::Arc;
 
 /// The producer of a ring.
@@ -111,14 +111,6 @@ impl RingWriter {
         }
         let position = self.allocate_slot(payload_size, STATE_CLAIMED);
         Ok(Claim { position, payload: self.memory.slice_at(position + SLOT_HEADER_SIZE as u64, payload_size) })
-    }
-
-    /// Returns the padding to add to the next claim so that its last `size` bytes start at offset `block_offset` within a block.
-    #[must_use]
-    pub fn align_padding_for(&self, size: usize, block_offset: usize) -> usize {
-        let padding_at = |position: u64| block_offset.wrapping_sub(position as usize + SLOT_HEADER_SIZE) % BLOCK_SIZE;
-        let padding = padding_at(self.claimed);
-        padding_at(self.claimed + self.pad_before(slot_size(padding + size) as u64))
     }
 
     /// The padding needed before a slot of `size` bytes: the rest of the data area if the slot would cross its end, otherwise 0.

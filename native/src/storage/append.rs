@@ -31,14 +31,6 @@ const GROUP_MAX: usize = 16;
 /// The low bits of a ring slot's flags give the origin of the append.
 const FLAG_COORDINATOR: u32 = 1;
 const FLAG_FOLLOWER: u32 = 2;
-/// The upper 16 bits give the alignment padding: the number of unused payload bytes before the batch.
-const PADDING_SHIFT: u32 = 16;
-
-/// The slot flags for a leader append with `align_padding` bytes of alignment padding.
-#[must_use]
-pub fn flags_for_padding(align_padding: usize) -> u32 {
-    u32::from(u16::try_from(align_padding).expect("alignment padding must be smaller than a block")) << PADDING_SHIFT
-}
 
 /// Segment preallocations that are queued, and the number in flight.
 #[derive(Default)]
@@ -97,11 +89,9 @@ impl Store {
                 FLAG_FOLLOWER => AppendOrigin::Follower,
                 _ => AppendOrigin::Leader,
             };
-            let align_padding = (slot.flags >> PADDING_SHIFT) as usize;
-            let slice = slot.payload.sub_slice(align_padding, slot.payload.size() - align_padding);
             group.push((
                 slot.target,
-                PendingAppend { request_id: slot.request_id, slice, align_padding, memory, origin, since_ms },
+                PendingAppend { request_id: slot.request_id, slice: slot.payload, memory, origin, since_ms },
             ));
         }
         let count = group.len();
@@ -285,7 +275,7 @@ impl Store {
             };
             after.sequence = self.journal.sequence_next();
             let tag = JournalTag::Batch { partition: handle, ack, after, memory: append.memory.clone() };
-            self.journal.stage_batch(entry, append.slice, append.align_padding, tag);
+            self.journal.stage(entry, Some(append.slice), tag);
         }
         let is_assigned = state.epochs.assign(plan.leader_epoch, plan.base as i64).is_ok();
         assert!(is_assigned, "a decreasing leader epoch must have been rejected earlier");

@@ -28,7 +28,6 @@ pub mod topics;
 pub mod types;
 mod writeback;
 
-pub use append::flags_for_padding;
 pub use config::StoreConfig;
 pub use event::{AppendError, Event, OfflineCause, ReadBytes, ReadError, StoreError, TimestampMatch};
 pub use handover::{Handover, HandoverStep};
@@ -364,10 +363,7 @@ impl Store {
     pub fn append(&mut self, partition: u32, request_id: u64, buffer: Rc<AlignedBuffer>, size: usize, origin: AppendOrigin) {
         let slice = buffer.io_slice(0, size);
         let since_ms = self.now.monotonic_ms;
-        self.offer(
-            partition,
-            PendingAppend { request_id, slice, align_padding: 0, memory: BatchMemory::Owned(buffer), origin, since_ms },
-        );
+        self.offer(partition, PendingAppend { request_id, slice, memory: BatchMemory::Owned(buffer), origin, since_ms });
     }
 
     /// Runs one tick: handles I/O completions, reads new batches from the rings and submits the I/O that is due. Returns

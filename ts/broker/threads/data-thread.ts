@@ -7,7 +7,7 @@ import { offsetsTopic } from '../../model/internal-topics.js';
 import type { SystemClock, TopicRoute } from '../../model/ports.js';
 import { openConnectionLimiter } from '../../native/connection-limiter.js';
 import { copierOf } from '../../native/copy.js';
-import { pinToCore, threadCpuMs } from '../../native/process.js';
+import { pinToCore } from '../../native/process.js';
 import { openDoorbell, watchDoorbell } from '../../native/wakeup.js';
 import { GatewaySubsystem, type StaticNodeInfo } from '../gateway-subsystem.js';
 import { type ShardSubsystem, startShard } from '../shard-subsystem.js';
@@ -45,7 +45,7 @@ export class DataThread {
   readonly #busy: Gauge;
   /** Topics with committed offsets. Their end offsets are reported so that group lag can be computed. */
   #lagTopics: ReadonlySet<TopicId> = new Set();
-  #cpuSample: { readonly cpuMs: number; readonly untilMs: number } | undefined;
+  #utilization: ReturnType<typeof performance.eventLoopUtilization> | undefined;
   #stopReporting: () => void = () => undefined;
 
   constructor(start: DataThreadStart, clock: SystemClock, send: (message: FromDataThread) => void) {
@@ -154,12 +154,11 @@ export class DataThread {
     this.#stopReporting = clock.after(usageIntervalMs, () => this.#reportUsage(clock));
     // Count a wake-up even when the thread is idle, because the stall detector treats an unchanged counter as a stall.
     this.#wakes.add();
-    // Use CPU time and not event loop utilization: native code waits in place of the event loop, which counts that as busy time.
-    const cpuSample = { cpuMs: threadCpuMs(), untilMs: clock.monotonicMs() };
+    const utilization = performance.eventLoopUtilization();
     // Skip the first sample, because startup work is not load.
-    if (this.#cpuSample !== undefined)
-      this.#busy.set((cpuSample.cpuMs - this.#cpuSample.cpuMs) / (cpuSample.untilMs - this.#cpuSample.untilMs));
-    this.#cpuSample = cpuSample;
+    if (this.#utilization !== undefined)
+      this.#busy.set(performance.eventLoopUtilization(utilization, this.#utilization).utilization);
+    this.#utilization = utilization;
     for (const { shard, groups } of this.#shards.values()) {
       shard.metricsSampler.sample(clock.monotonicMs());
       groups.updateMetrics();

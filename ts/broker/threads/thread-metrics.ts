@@ -8,5 +8,5 @@ export const threadMetrics = {
     'Wake-ups of the thread by the event loop, for a doorbell, I/O completions, sockets or a timer.',
   ),
   copies: counter('thread_copies', 'none', 'Calls from JavaScript that copy a batch into shared memory.'),
-  busy: gauge('thread_busy', 'ratio', 'Fraction of one core that the thread used over the last few seconds.'),
+  busy: gauge('thread_busy', 'ratio', 'Event loop utilization of the thread over the last few seconds.'),
 } as const;

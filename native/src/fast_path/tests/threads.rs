@@ -6,11 +6,9 @@ use super::frames::{decode_produce_response, fetch, produce, FetchOptions, Produ
 use crate::fast_path::routing::PartitionRoute;
 use crate::fast_path::{Link, Links, Mailbox, Outcome};
 use crate::io::disk::sim::{Random, SimDisk};
-use crate::io::BLOCK_SIZE;
 use crate::protocol::records::batch::BatchError;
 use crate::ring::OwnedRing;
-use crate::storage::log::config::LogConfig;
-use crate::storage::{AppendError, TryRead};
+use crate::storage::AppendError;
 use crate::testing::sim::harness::{small_config, small_log, Harness};
 use crate::testing::sim::tests::fixture::{batch_of, contents_of};
 use std::collections::VecDeque;
@@ -24,15 +22,11 @@ struct Pair([Fixture; 2]);
 
 impl Pair {
     fn seeded(seed: u64) -> Self {
-        Self::sized(seed, RING, small_log())
-    }
-
-    fn sized(seed: u64, ring_size: usize, config: LogConfig) -> Self {
         let mailboxes = [0, 1].map(|_| Arc::new(Mailbox::new().expect("an eventfd can be created")));
         let mut readers = [Vec::new(), Vec::new()];
         let links = [0, 1].map(|own| {
             let by_shard = mailboxes.iter().zip(&mut readers).map(|(mailbox, readers)| {
-                let (ring, reader) = OwnedRing::new(ring_size, 1).expect("the ring capacity is valid").split();
+                let (ring, reader) = OwnedRing::new(RING, 1).expect("the ring capacity is valid").split();
                 readers.push(reader);
                 Link::new(ring, Arc::clone(mailbox))
             });
@@ -42,7 +36,7 @@ impl Pair {
         let fixtures = links.map(|links| {
             let harness = Harness::on_sim_disk(&SimDisk::seeded(seed), small_config());
             Fixture::linked(harness, seed, SETTINGS, links, inboxes.next().expect("each thread has an inbox"))
-                .with_topic(PARTITIONS as u32, config)
+                .with_topic(PARTITIONS as u32, small_log())
         });
         let mut pair = Self(fixtures);
         let handles = pair.0.each_ref().map(|fixture| fixture.handles.clone());
@@ -92,28 +86,6 @@ impl Pair {
             contents.extend(more);
         }
     }
-}
-
-#[test]
-fn large_batches_are_block_aligned_from_either_thread_and_realign_after_foreign_writes() {
-    let mut pair = Pair::sized(1, 2 << 20, LogConfig { segment_size_max: 4 << 20, ..small_log() });
-    let mut clients = pair.0.each_mut().map(Fixture::connect);
-    // Sending thread, batch size, and whether the batch is block-aligned. Only a thread's first large batch after another
-    // thread's write cannot be aligned.
-    let steps =
-        [(0, 50_001, true), (0, 300, false), (0, 60_003, true), (1, 55_555, false), (1, 52_000, true), (0, 51_000, false)];
-    let mut position = 0;
-    for ((thread, size, is_aligned), offset) in steps.into_iter().chain([(0, 53_000, true)]).zip(0..) {
-        clients[thread].send(&produce(1, -1, "t", &[(0, batch_of(offset, size))]));
-        pair.produced(&mut clients[thread]);
-        let handle = pair.0[0].handles[0];
-        let TryRead::Hot(slices) = pair.0[0].store().try_read(handle, offset, u64::MAX, 1, false) else {
-            panic!("the batch is still in its ring")
-        };
-        assert_eq!(slices[0].slice.address() % BLOCK_SIZE == position % BLOCK_SIZE, is_aligned, "{offset}");
-        position += slices[0].slice.size();
-    }
-    assert_eq!(pair.contents(0), (0..7).collect::<Vec<_>>());
 }
 
 #[test]

@@ -1,28 +1,11 @@
 //! Direct I/O for whole blocks of a buffered file, through a second descriptor opened with O_DIRECT. Worker threads write
-//! either from their own bounce buffers (docs/decisions/0023-whole-blocks-go-around-the-page-cache.md) or, if the data is
-//! block-aligned in memory, from its original location (decision 0042).
+//! from their own bounce buffers (docs/decisions/0023-whole-blocks-go-around-the-page-cache.md).
 
 use super::calls::c_string;
-use crate::io::{FileId, RawSlice, BLOCK_SIZE};
+use crate::io::{FileId, RawSlice};
 use std::collections::{HashMap, HashSet};
-use std::ops::Range;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::path::Path;
-
-/// Smaller ranges are copied instead, because every additional iovec has a cost in the kernel and the device.
-const IN_PLACE_SIZE_MIN: usize = 16 << 10;
-
-/// The range of a slice that the device can read without a copy, when the slice is written `at` bytes after a block
-/// boundary. Returns an empty range at the end of the slice if there is none.
-pub(in crate::io) fn in_place(slice: RawSlice, at: usize) -> Range<usize> {
-    let from = at.next_multiple_of(BLOCK_SIZE) - at;
-    let size = slice.size().saturating_sub(from) / BLOCK_SIZE * BLOCK_SIZE;
-    if slice.address() % BLOCK_SIZE == at % BLOCK_SIZE && size >= IN_PLACE_SIZE_MIN {
-        from..from + size
-    } else {
-        slice.size()..slice.size()
-    }
-}
 
 /// The O_DIRECT descriptors of buffered files. Used on the `Io`'s thread. A descriptor is opened on the file's first direct
 /// write and stays open until the file is closed.
@@ -39,11 +22,7 @@ impl DirectDescriptors {
     /// direct writes.
     pub fn descriptor_for(&mut self, file: FileId, descriptor: RawFd, slices: &[RawSlice]) -> Option<RawFd> {
         let descriptor = self.get_or_open(file, descriptor).filter(|_| !self.unsupported.contains(&file))?;
-        let mut at = 0;
-        for slice in slices {
-            self.bounced_size += (slice.size() - in_place(*slice, at).len()) as u64;
-            at += slice.size();
-        }
+        self.bounced_size += slices.iter().map(|slice| slice.size() as u64).sum::<u64>();
         Some(descriptor)
     }
 

@@ -1,6 +1,5 @@
 use crate::io::{IoError, IoResult};
 use std::mem;
-use std::time::Duration;
 
 /// Pins the calling thread to one core. Threads that it spawns afterwards inherit the affinity.
 ///
@@ -35,16 +34,6 @@ pub fn unpin_from_core() {
             libc::sched_setaffinity(0, size, &raw const set);
         }
     }
-}
-
-/// CPU time used by the calling thread so far.
-#[must_use]
-pub fn thread_cpu_time() -> Duration {
-    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-    // SAFETY: `time` is a writable timespec, and this clock exists for every thread.
-    let status = unsafe { libc::clock_gettime(libc::CLOCK_THREAD_CPUTIME_ID, &raw mut time) };
-    assert_eq!(status, 0, "cannot read the thread CPU clock");
-    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
 #[cfg(test)]

@@ -6,7 +6,6 @@ pub(super) mod descriptors;
 pub(super) mod doorbell;
 pub(super) mod exit;
 pub(super) mod large_pages;
-pub(super) mod loop_epoll;
 pub(super) mod prefetch;
 pub(super) mod supervisor;
 pub(super) mod timer;

@@ -31,25 +31,6 @@ fn slot_round_trips_all_its_fields() {
 }
 
 #[test]
-fn padding_aligns_the_payload_to_the_block_offset_across_wraparound() {
-    let (mut writer, mut reader) = ring();
-    for round in 0..500 {
-        let (size, block_offset) = (5000 + round * 7, round * 977 % BLOCK_SIZE);
-        let (padding, before) = (writer.align_padding_for(size, block_offset), reader.read_position());
-        let claim = writer.claim(padding + size).unwrap();
-        // The padding computed for the start of the ring can be so much shorter that the slot fits before the end after all.
-        let fits_before_end = claim.position() == before && CAPACITY - (before as usize % CAPACITY) < size + BLOCK_SIZE + 64;
-        assert!(
-            padding < BLOCK_SIZE && (fits_before_end || (claim.payload().address() + padding) % BLOCK_SIZE == block_offset),
-            "{round}"
-        );
-        writer.publish(claim, 0, 0, 0);
-        reader.next().unwrap();
-        free_all(&mut reader);
-    }
-}
-
-#[test]
 fn empty_payload_occupies_a_slot() {
     let (mut writer, mut reader) = ring();
     put(&mut writer, 0, 5);

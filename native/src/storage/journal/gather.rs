@@ -11,8 +11,7 @@
 
 use crate::io::{AlignedBuffer, RawSlice, BLOCK_SIZE};
 
-/// Batches further apart than this start a new run. Adjacent batches are separated only by a slot header, slot padding and
-/// the second batch's alignment padding.
+/// Batches further apart than this start a new run. Adjacent batches are separated only by a slot header and slot padding.
 const NEIGHBOUR_GAP: usize = 64;
 
 /// A contiguous memory range that holds adjacent batches of one journal write.
@@ -20,8 +19,6 @@ const NEIGHBOUR_GAP: usize = 64;
 struct Run {
     start: RawSlice,
     size: usize,
-    /// The alignment padding of the run's first batch.
-    align_padding: usize,
 }
 
 impl Run {
@@ -37,10 +34,9 @@ impl Run {
         self.end().div_ceil(BLOCK_SIZE) - self.address() / BLOCK_SIZE
     }
 
-    /// Whether `next`, at a higher address, belongs to the same run. A block that would hold only padding is never written.
+    /// Whether `next`, at a higher address, belongs to the same run.
     fn reaches(&self, next: &Self) -> bool {
-        let is_near = next.address() >= self.end() && next.address() - self.end() <= NEIGHBOUR_GAP + next.align_padding;
-        is_near && next.address() / BLOCK_SIZE <= self.end().div_ceil(BLOCK_SIZE)
+        next.address() >= self.end() && next.address() - self.end() <= NEIGHBOUR_GAP
     }
 }
 
@@ -52,23 +48,18 @@ pub struct Gather {
     runs: Vec<Run>,
     /// Index of the last payload's run, which the next payload usually extends.
     last: usize,
-    /// The alignment padding and the bytes of each payload, in entry order.
-    payloads: Vec<(usize, RawSlice)>,
+    /// The payloads, in entry order.
+    payloads: Vec<RawSlice>,
     payload_size: usize,
     block_count: usize,
 }
 
 impl Gather {
     pub fn add(&mut self, payload: RawSlice) {
-        self.add_padded(0, payload);
-    }
-
-    /// Adds a payload preceded by `align_padding` bytes of padding that no thread modifies.
-    pub fn add_padded(&mut self, align_padding: usize, payload: RawSlice) {
-        self.payloads.push((align_padding, payload));
+        self.payloads.push(payload);
         self.payload_size += payload.size();
         let at = self.insertion_index(payload.address());
-        let run = Run { start: payload, size: payload.size(), align_padding };
+        let run = Run { start: payload, size: payload.size() };
         if at > 0 && self.runs[at - 1].reaches(&run) {
             self.last = at - 1;
             self.join(run);
@@ -101,9 +92,9 @@ impl Gather {
         self.block_count += run.block_count();
     }
 
-    /// The alignment padding and the bytes of each payload, in entry order.
+    /// The payloads, in entry order.
     #[must_use]
-    pub fn payloads(&self) -> &[(usize, RawSlice)] {
+    pub fn payloads(&self) -> &[RawSlice] {
         &self.payloads
     }
 
@@ -151,7 +142,7 @@ impl Gather {
     /// from `at` on.
     pub fn pack(&self, at: usize, out: &mut [u8]) -> Vec<u32> {
         let mut end = at;
-        let place = |(_, payload): &(usize, RawSlice)| {
+        let place = |payload: &RawSlice| {
             let position = end;
             end += payload.size();
             out[position..end].copy_from_slice(payload.bytes());
@@ -164,7 +155,7 @@ impl Gather {
 
     fn payload_positions(&self, run_positions: &[usize]) -> Vec<u32> {
         let mut at = 0;
-        let position_of = |(_, payload): &(usize, RawSlice)| {
+        let position_of = |payload: &RawSlice| {
             let address = payload.address();
             let is_inside = self.runs[at].address() <= address && address < self.runs[at].end();
             if !is_inside {
@@ -255,24 +246,6 @@ mod tests {
         // 64 slots of 352 bytes, one after the other.
         assert_eq!(gather.size(), (64usize * 352).div_ceil(BLOCK_SIZE) * BLOCK_SIZE);
         assert_eq!(gather.slice_count_max(), 3);
-    }
-
-    #[test]
-    fn padding_joins_runs_unless_it_spans_a_block_and_an_equal_gap_does_not() {
-        let memory = AlignedBuffer::new(64 << 10);
-        let runs = |end: usize, gap: usize, align_padding: usize| {
-            let (lower, upper) = (memory.io_slice(32, end - 32), memory.io_slice(end + gap, 9000));
-            let (mut up, mut down) = (Gather::default(), Gather::default());
-            up.add(lower);
-            up.add_padded(align_padding, upper);
-            down.add_padded(align_padding, upper);
-            down.add(lower);
-            assert_eq!((up.size(), up.slice_count_max()), (down.size(), down.slice_count_max()));
-            up.slice_count_max() / 3
-        };
-        assert_eq!(runs(9000, 4096, 4040), 1);
-        assert_eq!(runs(9000, 4096, 4000), 2, "another slot may lie between");
-        assert_eq!(runs(8192, 4096, 4064), 2);
     }
 
     proptest! {

@@ -32,10 +32,10 @@ impl<T> Default for Group<T> {
 }
 
 impl<T> Group<T> {
-    pub fn add(&mut self, entry: Entry, payload: Option<RawSlice>, align_padding: usize, tag: T) {
+    pub fn add(&mut self, entry: Entry, payload: Option<RawSlice>, tag: T) {
         debug_assert_eq!(payload.is_some(), entry.kind == EntryKind::Batch);
         if let Some(payload) = payload {
-            self.gather.add_padded(align_padding, payload);
+            self.gather.add(payload);
         }
         self.entries.push(entry);
         self.tags.push(tag);
@@ -58,9 +58,9 @@ impl<T> Group<T> {
         let batches = self.entries.iter().enumerate().filter(|(_, entry)| entry.kind == EntryKind::Batch);
         let mut left = direct_appends.iter().peekable();
         let (mut gather, mut at) = (Gather::default(), 0);
-        for ((index, _), (align_padding, batch)) in batches.zip(self.gather.payloads()) {
+        for ((index, _), batch) in batches.zip(self.gather.payloads()) {
             let Some((_, direct_append)) = left.next_if(|(entry, _)| *entry == index) else {
-                gather.add_padded(*align_padding, *batch);
+                gather.add(*batch);
                 continue;
             };
             let size = direct_append.descriptor_size(batch.size());
@@ -126,7 +126,7 @@ mod tests {
             memory.bytes_mut()[at..at + batch.len()].copy_from_slice(&batch);
             let id = PartitionId { topic: TopicId([1; 16]), index: index as u32 % 2 };
             let entry = Entry { size: batch.len() as u32, ..Entry::control(EntryKind::Batch, id, 0, 0) };
-            group.add(entry, Some(memory.io_slice(at, batch.len())), 0, ());
+            group.add(entry, Some(memory.io_slice(at, batch.len())), ());
             if index % 2 == 0 {
                 direct_appends.push((index, DirectAppend { segment: 0, written_from: 0, position: 0, size: batch.len() as u32 }));
             }
@@ -145,17 +145,6 @@ mod tests {
             assert_eq!(group.entries[0].is_direct_append, is_smaller);
             assert!(group.size() <= before.0 && (is_smaller || group.gather.slice_count_max() == before.1));
         }
-    }
-
-    #[test]
-    fn padded_neighbors_stay_one_run_next_to_a_direct_append() {
-        let mut memory = AlignedBuffer::new(1 << 20);
-        let (mut group, direct_appends) = group_of(&mut memory, &[400_000]);
-        for index in 0..5 {
-            group.add(group.entries[0], Some(memory.io_slice(500_000 + index * 53_000, 50_000)), 2990, ());
-        }
-        assert!(group.use_direct_appends(&direct_appends));
-        assert_eq!(group.gather.slice_count_max(), 2 * 3, "one run for the batches and one for the descriptor");
     }
 
     #[test]

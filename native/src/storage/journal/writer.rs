@@ -176,16 +176,7 @@ impl<T> Journal<T> {
     }
 
     /// Queues an entry and returns its newly assigned sequence. The payload must not be modified until the tag is returned.
-    pub fn stage(&mut self, entry: Entry, payload: Option<RawSlice>, tag: T) -> u64 {
-        self.stage_entry(entry, payload, 0, tag)
-    }
-
-    /// Like `stage`, for a batch. The `align_padding` bytes of padding before it must not be modified either.
-    pub fn stage_batch(&mut self, entry: Entry, batch: RawSlice, align_padding: usize, tag: T) -> u64 {
-        self.stage_entry(entry, Some(batch), align_padding, tag)
-    }
-
-    fn stage_entry(&mut self, mut entry: Entry, payload: Option<RawSlice>, align_padding: usize, tag: T) -> u64 {
+    pub fn stage(&mut self, mut entry: Entry, payload: Option<RawSlice>, tag: T) -> u64 {
         let sequence = self.sequence_next;
         self.sequence_next += 1;
         entry.sequence = sequence;
@@ -196,7 +187,7 @@ impl<T> Journal<T> {
             }
             self.groups.push_back(std::mem::take(&mut self.spare));
         }
-        self.groups.back_mut().expect("a group was just added").add(entry, payload, align_padding, tag);
+        self.groups.back_mut().expect("a group was just added").add(entry, payload, tag);
         sequence
     }
 

@@ -2,7 +2,6 @@
 
 pub mod config;
 pub mod identity;
-mod last_apart;
 pub mod leader_epochs;
 pub mod offset_index;
 pub mod open_files;

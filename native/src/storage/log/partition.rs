@@ -102,8 +102,6 @@ pub struct HotBatch {
 pub struct PendingAppend {
     pub request_id: u64,
     pub slice: RawSlice,
-    /// Number of bytes directly before the batch that no other data uses, available as alignment padding.
-    pub align_padding: usize,
     pub memory: BatchMemory,
     pub origin: AppendOrigin,
     pub since_ms: u64,

@@ -16,10 +16,10 @@
 //!   never displace durable ones, so a snapshot plus a replay of the rest reproduces the uninterrupted state.
 //! - **Bounded**: at most `count_max` producers are kept. Adding another evicts the one that wrote least recently.
 
-use super::last_apart::LastApart;
 use crate::io::prefetch;
 use crate::protocol::records::batch::{BatchHeader, OFFSET_MAX};
 use crate::protocol::records::sealed::{open, seal, Fields, FormatError};
+use std::collections::BTreeMap;
 
 /// Number of recent batches per producer that can be recognized as duplicates.
 pub const BATCHES_RETAINED: usize = 5;
@@ -185,9 +185,9 @@ impl Producer {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProducerState {
     /// Keyed by producer id.
-    producers: LastApart<Producer>,
+    producers: BTreeMap<i64, Producer>,
     /// Producer ids, keyed by the last offset of each producer's last batch.
-    by_last_offset: LastApart<i64>,
+    by_last_offset: BTreeMap<i64, i64>,
     count_max: usize,
     /// The state covers the log up to this offset.
     end_offset: i64,
@@ -207,8 +207,8 @@ impl ProducerState {
     pub fn new(log_start: i64, count_max: usize) -> Self {
         assert!(count_max > 0, "the producer limit must be at least 1");
         Self {
-            producers: LastApart::new(),
-            by_last_offset: LastApart::new(),
+            producers: BTreeMap::new(),
+            by_last_offset: BTreeMap::new(),
             count_max,
             end_offset: log_start,
             durable_offset: log_start,
@@ -217,8 +217,8 @@ impl ProducerState {
 
     /// Iterates over the producers, most recent writer first.
     pub fn latest(&self) -> impl Iterator<Item = KnownProducer> + '_ {
-        self.by_last_offset.descending().map(|(_, &producer_id)| {
-            let last = self.producers.get(producer_id).expect("both maps hold the same producers").last();
+        self.by_last_offset.values().rev().map(|&producer_id| {
+            let last = self.producers[&producer_id].last();
             KnownProducer {
                 producer_id,
                 producer_epoch: last.producer_epoch,
@@ -230,7 +230,7 @@ impl ProducerState {
 
     #[must_use]
     pub fn contains(&self, producer_id: i64) -> bool {
-        self.producers.get(producer_id).is_some()
+        self.producers.contains_key(&producer_id)
     }
 
     #[must_use]
@@ -246,7 +246,7 @@ impl ProducerState {
 
     /// Prefetches into the CPU cache what `check` and `append` will most likely read.
     pub fn prefetch(&self) {
-        if let Some((_, Producer { batches, .. })) = self.producers.last() {
+        if let Some((_, Producer { batches, .. })) = self.producers.last_key_value() {
             prefetch(&batches[batches.len().saturating_sub(BATCHES_RETAINED)..]);
             batches.get(BATCHES_RETAINED).into_iter().for_each(prefetch);
         }
@@ -256,7 +256,7 @@ impl ProducerState {
     /// batches without a producer id, or for batches written by a leader or a coordinator.
     #[must_use]
     pub fn check(&self, header: &BatchHeader) -> SequenceCheck {
-        match self.producers.get(header.producer_id) {
+        match self.producers.get(&header.producer_id) {
             Some(producer) => producer.check(header.producer_epoch, header.base_sequence, header.last_offset_delta),
             None => SequenceCheck::Accept,
         }
@@ -284,14 +284,15 @@ impl ProducerState {
     fn record_batch(&mut self, header: &BatchHeader, now: i64) {
         let durable_offset = self.durable_offset;
         let batch = BatchMetadata::from_header(header);
-        if let Some(producer) = self.producers.get_mut(header.producer_id) {
+        if let Some(producer) = self.producers.get_mut(&header.producer_id) {
             producer.last_write_ms = producer.last_write_ms.max(now);
             let raises_epoch = batch.producer_epoch > producer.last().producer_epoch;
             // A transaction marker in the current epoch does not change the sequence.
             if batch.base_sequence == NO_SEQUENCE && !raises_epoch {
                 return;
             }
-            self.by_last_offset.replace(producer.last().last_offset(), batch.last_offset(), header.producer_id);
+            self.by_last_offset.remove(&producer.last().last_offset());
+            self.by_last_offset.insert(batch.last_offset(), header.producer_id);
             producer.push(batch, durable_offset);
         } else {
             self.evict_to(self.count_max - 1);
@@ -303,8 +304,8 @@ impl ProducerState {
 
     fn evict_to(&mut self, count: usize) {
         while self.producers.len() > count {
-            let producer_id = self.by_last_offset.pop_first().expect("every producer has a last offset");
-            self.producers.remove(producer_id);
+            let (_, producer_id) = self.by_last_offset.pop_first().expect("every producer has a last offset");
+            self.producers.remove(&producer_id);
         }
     }
 
@@ -312,10 +313,10 @@ impl ProducerState {
     /// visits every producer, so call it only periodically.
     pub fn expire(&mut self, now: i64, expiration_ms: i64) {
         let Self { producers, by_last_offset, .. } = self;
-        producers.retain(|producer| {
+        producers.retain(|_, producer| {
             let is_kept = now.saturating_sub(producer.last_write_ms) < expiration_ms;
             if !is_kept {
-                by_last_offset.remove(producer.last().last_offset());
+                by_last_offset.remove(&producer.last().last_offset());
             }
             is_kept
         });
@@ -324,19 +325,17 @@ impl ProducerState {
     /// Removes the batches at or after `offset`, the new log end.
     pub fn truncate_to(&mut self, offset: i64) -> Truncated {
         let mut truncated = Truncated::Exact;
-        let newest_first = self.by_last_offset.descending().map(|(last, producer_id)| (last, *producer_id));
-        let affected: Vec<(i64, i64)> = newest_first.take_while(|(last, _)| *last >= offset).collect();
-        for (last_offset, producer_id) in affected {
-            self.by_last_offset.remove(last_offset);
-            let producer = self.producers.get_mut(producer_id).expect("both maps hold the same producers");
+        for (_, producer_id) in self.by_last_offset.split_off(&offset) {
+            let producer = self.producers.get_mut(&producer_id).expect("both maps hold the same producers");
             let kept = producer.batches.partition_point(|batch| batch.last_offset() < offset);
             producer.batches.truncate(kept);
             if producer.has_dropped_batches {
                 truncated = Truncated::NeedsReplay;
             }
-            match producer.batches.last() {
-                Some(last) => self.by_last_offset.insert(last.last_offset(), producer_id),
-                None => self.producers.remove(producer_id),
+            if let Some(last) = producer.batches.last() {
+                self.by_last_offset.insert(last.last_offset(), producer_id);
+            } else {
+                self.producers.remove(&producer_id);
             }
         }
         self.end_offset = self.end_offset.min(offset);
@@ -356,7 +355,7 @@ impl ProducerState {
         assert!(offset <= self.end_offset, "snapshot at {offset} is beyond the end offset {}", self.end_offset);
         self.durable_offset = offset;
         let mut body = offset.to_le_bytes().to_vec();
-        for (producer_id, producer) in self.producers.ascending_mut() {
+        for (&producer_id, producer) in &mut self.producers {
             producer.drop_old_batches(offset);
             producer.batches.shrink_to(BATCHES_RETAINED + 1);
             let durable_count = producer.batches.partition_point(|batch| batch.last_offset() < offset);
@@ -380,7 +379,7 @@ impl ProducerState {
         let mut claimed: Vec<(i64, i64)> = Vec::new();
         while fields.remaining() > 0 {
             let (producer_id, producer) = decode_producer(&mut fields, state.end_offset)?;
-            let ascends = state.producers.last().is_none_or(|(last, _)| last < producer_id);
+            let ascends = state.producers.last_key_value().is_none_or(|(&last, _)| last < producer_id);
             if producer_id < 0 || !ascends {
                 return Err(FormatError::Invalid("order of producer ids"));
             }

@@ -6,13 +6,13 @@ use super::model::{ContentId, PartitionModel, PendingOp};
 use super::moves::{Move, Moves};
 use super::scale::Scale;
 use crate::io::disk::sim::Random;
-use crate::io::{AlignedBuffer, BLOCK_SIZE};
+use crate::io::AlignedBuffer;
 use crate::protocol::records::batch::{split_batches, BatchHeader};
 use crate::protocol::records::build::BatchBuilder;
 use crate::ring::ClaimError;
 use crate::storage::log::partition::{Ack, AppendOrigin};
 use crate::storage::types::{Durability, PartitionId, TopicId};
-use crate::storage::{flags_for_padding, AppendError, Event, HandoverStep, OpenError, PartitionOp};
+use crate::storage::{AppendError, Event, HandoverStep, OpenError, PartitionOp};
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
@@ -303,12 +303,10 @@ impl Workload {
 
     fn submit(&mut self, shard: &mut RunningShard, id: PartitionId, handle: u32, content: ContentId, bytes: &[u8]) {
         let request_id = self.register_request(Request::Append { id, content });
-        // Pad some batches, as is done for block-aligned ones.
-        let padding = if request_id.is_multiple_of(4) { request_id as usize * 977 % BLOCK_SIZE } else { 0 };
-        match shard.ring.claim(padding + bytes.len()) {
+        match shard.ring.claim(bytes.len()) {
             Ok(claim) => {
-                claim.payload().write(padding, bytes);
-                shard.ring.publish(claim, handle, flags_for_padding(padding), request_id);
+                claim.payload().write(0, bytes);
+                shard.ring.publish(claim, handle, 0, request_id);
             }
             Err(ClaimError::TooLarge) => {
                 let mut buffer = AlignedBuffer::new(bytes.len());

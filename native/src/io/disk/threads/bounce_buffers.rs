@@ -1,6 +1,4 @@
-use crate::io::disk::calls::iovec;
-use crate::io::disk::direct_io::in_place;
-use crate::io::{AlignedBuffer, IoResult, RawSlice, BLOCK_SIZE, IOV_MAX};
+use crate::io::{AlignedBuffer, IoResult, RawSlice};
 use std::os::fd::RawFd;
 use std::sync::{Condvar, Mutex};
 
@@ -43,7 +41,7 @@ impl BounceBuffers {
     }
 }
 
-/// Writes whole blocks through an O_DIRECT descriptor, copying unaligned data through a bounce buffer. Returns the bytes
+/// Writes whole blocks through an O_DIRECT descriptor, copying them through a bounce buffer. Returns the bytes
 /// written, which are fewer than requested after a short write.
 pub(super) fn write_direct(
     buffers: &BounceBuffers,
@@ -53,19 +51,18 @@ pub(super) fn write_direct(
     call: &mut dyn FnMut(&dyn Fn() -> libc::ssize_t) -> IoResult<u64>,
 ) -> IoResult<u64> {
     buffers.with_buffer(|bounce| {
-        let mut source = Source { slices, at: 0, taken: 0 };
+        let mut source = Source { slices, taken: 0 };
         let mut written = 0;
         loop {
-            let iovecs = source.next_write(bounce);
-            if iovecs.is_empty() {
+            let size = source.copy_into(bounce.bytes_mut());
+            if size == 0 {
                 return Ok(written);
             }
-            let (vectors, at) = (iovecs.as_ptr(), (position + written) as libc::off_t);
-            // SAFETY: the descriptor stays open until the file's last operation completes. Until then, we hold the bounce
-            // buffer and the submitter guarantees the slices.
-            let count = call(&|| unsafe { libc::pwritev(descriptor, vectors, iovecs.len() as libc::c_int, at) })?;
+            let (memory, at) = (bounce.bytes().as_ptr(), (position + written) as libc::off_t);
+            // SAFETY: the descriptor stays open until the file's last operation completes, and we hold the bounce buffer.
+            let count = call(&|| unsafe { libc::pwrite(descriptor, memory.cast(), size, at) })?;
             written += count;
-            if count < iovecs.iter().map(|vector| vector.iov_len as u64).sum() {
+            if count < size as u64 {
                 return Ok(written);
             }
         }
@@ -75,38 +72,24 @@ pub(super) fn write_direct(
 /// The unwritten remainder of a vectored write.
 struct Source<'a> {
     slices: &'a [RawSlice],
-    /// `at` is the first slice's offset within the write, and `taken` is how many of its bytes are consumed.
-    at: usize,
+    /// Bytes of the first slice that are already copied.
     taken: usize,
 }
 
 impl Source<'_> {
-    /// Builds the iovecs for the next system call, limited by the bounce buffer and IOV_MAX. Each iovec covers whole blocks.
-    /// Block-aligned ranges are referenced in place, and everything between them is copied.
-    fn next_write(&mut self, bounce: &mut AlignedBuffer) -> Vec<libc::iovec> {
-        let mut iovecs = Vec::new();
-        let (mut emitted, mut filled) = (0, 0);
-        let bounce_size = bounce.size() / BLOCK_SIZE * BLOCK_SIZE;
-        // One more round can add up to three iovecs: copied bytes, blocks in place, and copied bytes again.
-        while let Some(&slice) = self.slices.first().filter(|_| filled < bounce_size && iovecs.len() + 3 <= IOV_MAX) {
-            let blocks = in_place(slice, self.at);
-            if self.taken == blocks.start && !blocks.is_empty() {
-                iovecs.extend((filled > emitted).then(|| iovec(&bounce.io_slice(emitted, filled - emitted))));
-                iovecs.push(iovec(&slice.sub_slice(blocks.start, blocks.len())));
-                (emitted, self.taken) = (filled, blocks.end);
-            } else {
-                let until = if self.taken < blocks.start { blocks.start } else { slice.size() };
-                let size = (until - self.taken).min(bounce_size - filled);
-                bounce.bytes_mut()[filled..filled + size].copy_from_slice(slice.sub_slice(self.taken, size).bytes());
-                filled += size;
-                self.taken += size;
-            }
+    /// Copies the next bytes until `target` is full or none are left. Returns the number copied.
+    fn copy_into(&mut self, target: &mut [u8]) -> usize {
+        let mut filled = 0;
+        while let Some(slice) = self.slices.first().filter(|_| filled < target.len()) {
+            let size = (slice.size() - self.taken).min(target.len() - filled);
+            target[filled..filled + size].copy_from_slice(slice.sub_slice(self.taken, size).bytes());
+            filled += size;
+            self.taken += size;
             if self.taken == slice.size() {
-                (self.slices, self.at, self.taken) = (&self.slices[1..], self.at + slice.size(), 0);
+                (self.slices, self.taken) = (&self.slices[1..], 0);
             }
         }
-        iovecs.extend((filled > emitted).then(|| iovec(&bounce.io_slice(emitted, filled - emitted))));
-        iovecs
+        filled
     }
 }
 
@@ -117,59 +100,20 @@ mod tests {
     use proptest::prelude::*;
     use std::collections::BTreeSet;
 
-    /// The bytes that a write's system calls would transfer, and the number of calls.
-    fn written_of(slices: &[RawSlice], bounce_size: usize) -> (Vec<u8>, usize) {
-        let (mut source, mut bounce) = (Source { slices, at: 0, taken: 0 }, AlignedBuffer::new(bounce_size));
-        let (mut written, mut calls) = (Vec::new(), 0);
-        loop {
-            let iovecs = source.next_write(&mut bounce);
-            if iovecs.is_empty() {
-                return (written, calls);
-            }
-            calls += 1;
-            assert!(iovecs.len() <= IOV_MAX);
-            for vector in iovecs {
-                assert!(vector.iov_len > 0 && (vector.iov_base.addr() | vector.iov_len).is_multiple_of(BLOCK_SIZE));
-                // SAFETY: the iovec points into the bounce buffer or the slices, which are both alive.
-                written.extend_from_slice(unsafe { std::slice::from_raw_parts(vector.iov_base.cast(), vector.iov_len) });
-            }
-        }
-    }
-
-    /// Builds slices from (size, misalignment) pairs. The last slice is extended to end on a block boundary.
-    fn slices_of(memory: &AlignedBuffer, shapes: &[(usize, usize)]) -> Vec<RawSlice> {
-        let mut at = 0;
-        let slice_of = |(index, (size, misalignment)): (usize, &(usize, usize))| {
-            let end = if index + 1 == shapes.len() { (at + size).next_multiple_of(BLOCK_SIZE) } else { at + size };
-            let slice = memory.io_slice(at % BLOCK_SIZE + index % 7 * BLOCK_SIZE + misalignment, end - at);
-            at = end;
-            slice
-        };
-        shapes.iter().enumerate().map(slice_of).collect()
-    }
-
-    fn bytes_of(slices: &[RawSlice]) -> Vec<u8> {
-        slices.iter().map(RawSlice::bytes).collect::<Vec<_>>().concat()
-    }
-
     proptest! {
         #[test]
-        fn all_bytes_are_written_in_order_from_aligned_blocks(
-            shapes in prop::collection::vec((prop_oneof![1usize..50_000, Just(8 * BLOCK_SIZE)], prop_oneof![Just(0), 1usize..4096]), 1..12),
-            bounce_blocks in 1usize..20,
+        fn all_bytes_are_copied_in_order_whatever_the_bounce_buffer_size(
+            ranges in prop::collection::vec((0usize..50_000, 1usize..50_000), 1..12),
+            bounce_size in 1000usize..80_000,
         ) {
             let memory = patterned(128 << 10, 3);
-            let slices = slices_of(&memory, &shapes);
-            prop_assert!(written_of(&slices, bounce_blocks * BLOCK_SIZE).0 == bytes_of(&slices));
+            let slices: Vec<RawSlice> = ranges.iter().map(|(at, size)| memory.io_slice(*at, *size)).collect();
+            let (mut source, mut bounce, mut copied) = (Source { slices: &slices, taken: 0 }, vec![0; bounce_size], Vec::new());
+            while let size @ 1.. = source.copy_into(&mut bounce) {
+                copied.extend_from_slice(&bounce[..size]);
+            }
+            prop_assert!(copied == slices.iter().map(RawSlice::bytes).collect::<Vec<_>>().concat());
         }
-    }
-
-    #[test]
-    fn aligned_ranges_beyond_iov_max_go_into_the_next_call() {
-        let memory = patterned(128 << 10, 3);
-        let slices = slices_of(&memory, &[(25_001, 0); 600]);
-        let (written, calls) = written_of(&slices, 4 << 20);
-        assert!(written == bytes_of(&slices) && calls == 2, "{calls}");
     }
 
     #[test]
