@@ -8,34 +8,34 @@ groups:
         for: 1m
         labels: { severity: page }
         annotations: { summary: "The node is not responding. Check the last line of its log for the cause." }
-      - alert: MillraceFenced
-        expr: max by (instance) (millrace_shard_fenced) > 0
+      - alert: MillraceDiskFailed
+        expr: max by (instance) (millrace_shard_log_directory_offline) > 0
         labels: { severity: page }
         annotations: { summary: "A disk has failed and its shard is offline. Writes are no longer acknowledged." }
-      - alert: MillraceStandsStill
+      - alert: MillraceStalled
         expr: >-
-          (changes(millrace_thread_wakes_total[2m]) == 0 and count_over_time(millrace_thread_wakes_total[2m]) > 1)
-          or (millrace_shard_commits_total == millrace_shard_commits_total offset 2m
-          and min_over_time(millrace_shard_commit_busy_ratio[2m]) > 0.9)
+          (changes(millrace_thread_wakeups_total[2m]) == 0 and count_over_time(millrace_thread_wakeups_total[2m]) > 1)
+          or (millrace_shard_journal_writes_total == millrace_shard_journal_writes_total offset 2m
+          and min_over_time(millrace_shard_journal_busy_ratio[2m]) > 0.9)
         labels: { severity: page }
         annotations:
           { summary: "A data thread or a journal write has been stalled for two minutes, blocking clients. Check the disk." }
-      - alert: MillraceProduceRefused
-        expr: max by (instance, reason) (millrace_produce_refused) > 0
+      - alert: MillraceProduceBlocked
+        expr: max by (instance, reason) (millrace_produce_blocked) > 0
         labels: { severity: page }
         annotations: { summary: "Produce requests are being rejected: {{ $labels.reason }}." }
       - alert: MillraceDiskFullSoon
-        expr: predict_linear(millrace_disk_room_bytes[6h], 24 * 3600) < 0
+        expr: predict_linear(millrace_disk_headroom_bytes[6h], 24 * 3600) < 0
         for: 30m
         labels: { severity: ticket }
         annotations: { summary: "At the current rate, the disk will be full within a day and produce requests will be rejected." }
-      - alert: MillraceUnserved
-        expr: millrace_unserved_partitions > 0 or sum by (instance) (millrace_coordinator_unserved_partitions) > 0
+      - alert: MillraceOfflinePartitions
+        expr: millrace_offline_partitions > 0 or sum by (instance) (millrace_coordinator_offline_partitions) > 0
         for: 2m
         labels: { severity: page }
         annotations: { summary: "Some partitions or consumer groups are offline." }
       - alert: MillraceSlowProduce
-        expr: histogram_quantile(0.99, sum by (instance, le) (rate(millrace_gateway_produce_time_seconds_bucket[5m]))) > 0.5
+        expr: histogram_quantile(0.99, sum by (instance, le) (rate(millrace_gateway_produce_duration_seconds_bucket[5m]))) > 0.5
         for: 10m
         labels: { severity: ticket }
         annotations: { summary: "The p99 produce latency is above 500 ms." }
@@ -44,12 +44,12 @@ groups:
         for: 5m
         labels: { severity: ticket }
         annotations: { summary: "A journal is nearly full because segment writes cannot keep up with incoming records." }
-      - alert: MillraceBatchesRefused
-        expr: sum by (instance, error) (rate(millrace_gateway_batches_refused_total[5m])) > 1
+      - alert: MillraceBatchesRejected
+        expr: sum by (instance, error) (rate(millrace_gateway_batches_rejected_total[5m])) > 1
         for: 10m
         labels: { severity: ticket }
         annotations: { summary: "Producer batches are being rejected: {{ $labels.error }}." }
-      - alert: MillraceGroupBehind
+      - alert: MillraceConsumerLag
         expr: min_over_time(millrace_group_lag_records[15m]) > 100000
         for: 5m
         labels: { severity: ticket }
@@ -61,14 +61,14 @@ groups:
         annotations: { summary: "A data thread is saturated. Add shards or reduce the client load." }
       - alert: MillraceStalledReaders
         expr: >-
-          sum by (instance) (rate(millrace_gateway_connections_closed_total{reason="stalled"}[10m])) > 0
+          sum by (instance) (rate(millrace_gateway_websocket_connections_closed_total{reason="stalled"}[10m])) > 0
           or sum by (instance) (rate(millrace_gateway_kafka_connections_closed_total{reason="stalled"}[10m])) > 0
         for: 30m
         labels: { severity: ticket }
         annotations:
           { summary: "Clients are being disconnected because they do not read their responses. The node's log identifies them." }
-      - alert: MillraceFilesLeft
-        expr: sum by (instance) (millrace_shard_unremoved_partitions) > 0
+      - alert: MillraceOrphanedFiles
+        expr: sum by (instance) (millrace_shard_orphaned_partitions) > 0
         for: 1h
         labels: { severity: ticket }
         annotations: { summary: "Files of deleted topics could not be removed and will use disk space until the next restart." }

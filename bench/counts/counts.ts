@@ -36,8 +36,13 @@ async function totalsOf(node: MillraceNode): Promise<Totals> {
     journal: await sum('shard_journal_written_bytes'),
     segments: await sum('shard_segment_written_bytes'),
     systemCalls: await sum('shard_system_calls'),
-    crossings: await sum('shard_crossings', 'gateway_crossings', 'gateway_kafka_crossings', 'thread_copies'),
-    wakes: await sum('thread_wakes'),
+    crossings: await sum(
+      'shard_native_calls',
+      'gateway_websocket_native_calls',
+      'gateway_kafka_native_calls',
+      'thread_copy_calls',
+    ),
+    wakes: await sum('thread_wakeups'),
   };
 }
 

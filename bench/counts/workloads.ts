@@ -110,7 +110,7 @@ function publishByWebSocket(name: string, count: number): Workload {
     name,
     run: async (node) => {
       const topic = name.replaceAll(' ', '-');
-      await createTopic(node, topic, 'replicated');
+      await createTopic(node, topic, 'buffered');
       const [sender, reader] = [await sdk.connect(node.address), await sdk.connect(node.address)];
       const producer = sender.producer({ lingerMs: 0 });
       const arrivals = reader.consumer({ topics: [topic], from: 'beginning' })[Symbol.asyncIterator]();
@@ -132,9 +132,9 @@ const fullBatchCount = 400;
 /** The order matters: some workloads read what the first one wrote. */
 export const workloads: readonly Workload[] = [
   produceByKafka('produce full batches', 'fsync', recordsPerFullBatch, fullBatchCount),
-  produceByKafka('produce single records', 'replicated', 1, 2000),
+  produceByKafka('produce single records', 'buffered', 1, 2000),
   fetchByKafka('fetch full batches', 'produce full batches', recordsPerFullBatch),
   fetchByWebSocket('fetch single batches', 'produce full batches', recordsPerFullBatch, fullBatchCount),
   publishByWebSocket('publish single records', 2000),
-  produceByWebSocket('produce full batches by WebSocket', 'replicated', recordsPerFullBatch, fullBatchCount),
+  produceByWebSocket('produce full batches by WebSocket', 'buffered', recordsPerFullBatch, fullBatchCount),
 ];

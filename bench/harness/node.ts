@@ -25,14 +25,14 @@ export async function startMillrace(data: string, ...options: string[]): Promise
 }
 
 /** Flags that select the WebSocket implementation (decision 0031). */
-export const webSocketsOf = (sockets: 'native' | 'library') => ['--websocket-sockets', sockets] as const;
+export const webSocketsOf = (sockets: 'native' | 'library') => ['--websocket-implementation', sockets] as const;
 
-export type Durability = 'fsync' | 'replicated';
+export type Durability = 'fsync' | 'buffered';
 
 /** What an acknowledgement guarantees at each durability, as shown in the report. */
 export const guarantees: Readonly<Record<Durability, string>> = {
   fsync: 'stable media, 1 of 1 replicas',
-  replicated: 'page cache, 1 of 1 replicas',
+  buffered: 'page cache, 1 of 1 replicas',
 };
 
 /** How a node started here syncs data before it sends a durable acknowledgement. */

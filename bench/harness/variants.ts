@@ -10,7 +10,7 @@ interface Variant {
 
 const variants: Readonly<Record<string, Variant>> = {
   ours: { label: 'Millrace', colour: 'ours' },
-  replicated: { label: 'Millrace, not synced', colour: 'unsynced' },
+  buffered: { label: 'Millrace, not synced', colour: 'unsynced' },
   unsynced: { label: 'Millrace, not synced', colour: 'unsynced' },
   synced: { label: 'Millrace, synced', colour: 'unsynced' },
   library: { label: 'Millrace, library WebSockets', colour: 'unsynced' },

@@ -87,7 +87,7 @@ async function measure(context: ScenarioContext, addIdle: IdleResource, count: n
   // Discard each variant's first run, which was JIT warm-up.
   for (const { laps } of [ours, without]) laps.shift();
   printMeasurement('beside-idle', context.case, {
-    ack: guarantees.replicated,
+    ack: guarantees.buffered,
     peer: 'a node without idle resources',
     laps: ours.laps.length,
     ...requestNumbers('ours', ours.laps),

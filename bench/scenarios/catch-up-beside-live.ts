@@ -28,7 +28,7 @@ const window = 32;
 async function measure(context: ScenarioContext, readWire: (port: number, kafkaPort: number) => LoadSpec): Promise<void> {
   const { directory, native, isQuick } = context;
   const node = await startMillrace(join(directory, 'data'), '--shards', '1');
-  await createTopic(node, topic, 'replicated');
+  await createTopic(node, topic, 'buffered');
   const target = { directory: join(directory, 'wires'), port: node.port, topic };
   const filling = await LoadGenerator.start(native, millraceProduceWire(target, batch).args);
   const count = Math.floor((isQuick ? 128 << 20 : 1 << 30) / batch.length);
@@ -52,7 +52,7 @@ async function measure(context: ScenarioContext, readWire: (port: number, kafkaP
   }
   const missing = [...without, ...withReader].reduce((sum, { expected, delivered }) => sum + expected - delivered, 0);
   printMeasurement('catch-up-beside-live', context.case, {
-    ack: guarantees.replicated,
+    ack: guarantees.buffered,
     peer: 'the same without a catch-up consumer',
     laps: withReader.length,
     ours_read_mb_per_s: perRun(readings, ({ megabytesPerSecond }) => megabytesPerSecond),

@@ -112,7 +112,7 @@ const variants: Variant[] = [];
 for (const server of servers) variants.push(await createVariant(context, server));
 await interleave(variants, runCountOf(context), async (variant) => void variant.laps.push(await runOnce(context, variant)));
 printMeasurement(context.scenario, context.case, {
-  ack: guarantees.replicated,
+  ack: guarantees.buffered,
   ...texts,
   laps: variants[0]?.laps.length ?? 0,
   ...Object.assign({}, ...variants.map(numbersOf)),

@@ -146,7 +146,7 @@ interface Variants {
 
 async function startWebSockets(context: ScenarioContext, count: number): Promise<Variants> {
   const node = await startMillrace(join(context.directory, 'data'), '--connections-max', '20000');
-  await createTopic(node, topic, 'replicated');
+  await createTopic(node, topic, 'buffered');
   const ours = await webSocketVariant(context, 'ours', node, count, millraceWire);
   const bare = await webSocketVariant(context, 'bare', await startUws('publish', context.directory), count, uwsWire);
   return { peer: 'uWebSockets.js', ours, theirs: { value: bare } };

@@ -1,7 +1,7 @@
 // End-to-end latency over WebSocket, from a record's scheduled send time to its arrival at a subscriber. Records have 100
 // bytes and are sent in an open loop at 1000 per second, or at other rates.
 // ```
-// node dist/bench/scenarios/end-to-end.js --directory DIR --case replicated --native PROGRAM --cache DIR [--quick]
+// node dist/bench/scenarios/end-to-end.js --directory DIR --case buffered --native PROGRAM --cache DIR [--quick]
 // ```
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -62,7 +62,7 @@ async function startOurs(context: ScenarioContext, durability: Durability): Prom
 async function startBoth(context: ScenarioContext): Promise<readonly Variant[]> {
   const node = await startNode(context);
   const variants: Variant[] = [];
-  for (const [name, durability] of [['ours', 'replicated'] as const, ['synced', 'fsync'] as const]) {
+  for (const [name, durability] of [['ours', 'buffered'] as const, ['synced', 'fsync'] as const]) {
     await createTopic(node, durability, durability);
     const server = { pid: node.pid, end: async () => (name === 'ours' ? node.end() : undefined) };
     variants.push(
@@ -135,7 +135,7 @@ function allFields(variants: readonly Variant[]): Fields {
 }
 
 async function measureBuffered(context: ScenarioContext): Promise<void> {
-  const ours = await startOurs(context, 'replicated');
+  const ours = await startOurs(context, 'buffered');
   const bare = await startBare(context);
   const nats = await startNatsVariants(context);
   const variants = [ours, bare, ...(isAvailable(nats) ? nats.value : [])];
@@ -143,7 +143,7 @@ async function measureBuffered(context: ScenarioContext): Promise<void> {
   const ratioTo = (name: string, number: (run: MeteredRun) => number) =>
     ratiosPerRun(ours.laps, variants.find((variant) => variant.name === name)?.laps ?? [], number);
   printMeasurement('end-to-end', context.case, {
-    ack: guarantees.replicated,
+    ack: guarantees.buffered,
     peer: 'NATS core and uWebSockets.js: memory; JetStream: page cache, file storage',
     ...allFields(variants),
     p50_to_uws: ratioTo('uws', p50),
@@ -157,7 +157,7 @@ async function measureAtRate(context: ScenarioContext): Promise<void> {
   const variants = [...(await startBoth(context)), ...(isAvailable(nats) ? nats.value : [])];
   await measure(context, variants, Number(context.case));
   printMeasurement(context.scenario, context.case, {
-    ack: guarantees.replicated,
+    ack: guarantees.buffered,
     peer: `the same on an fsync topic; NATS core ${natsVersion}: memory; JetStream: page cache, file storage`,
     ...allFields(variants),
     ...(isAvailable(nats) ? {} : nats),
@@ -187,6 +187,6 @@ async function measureSynced(context: ScenarioContext): Promise<void> {
 
 const context = parseScenarioContext();
 if (context.scenario === ratesScenario) await measureAtRate(context);
-else if (context.case === 'replicated') await measureBuffered(context);
+else if (context.case === 'buffered') await measureBuffered(context);
 else if (context.case === 'fsync') await measureSynced(context);
-else throw new Error(`unknown case "${context.case}": expected replicated or fsync`);
+else throw new Error(`unknown case "${context.case}": expected buffered or fsync`);

@@ -59,7 +59,7 @@ async function startNode(
 ): Promise<Variant> {
   const limits = ['--connections-max', '20000', '--idle-seconds-max', '3600', '--requests-max', '65536'];
   const node = await startMillrace(join(directory, `data-${name}`), ...limits, ...options);
-  await createTopic(node, topic, 'replicated');
+  await createTopic(node, topic, 'buffered');
   const wire = millraceWire({ directory: join(directory, name), port: node.port, subscribers, topic, recordSize });
   const load = await LoadGenerator.start(native, wire.args);
   const copies = async () => {
@@ -204,7 +204,7 @@ for (const { name, pid, load } of variants)
   );
 const copies = await ours.copies?.();
 printMeasurement(context.scenario, context.case, {
-  ack: guarantees.replicated,
+  ack: guarantees.buffered,
   peer: comparison.peer,
   rate_per_s: rate,
   ...highest,

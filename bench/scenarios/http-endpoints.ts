@@ -72,7 +72,7 @@ interface Variant {
 async function measure(context: ScenarioContext, endpoint: HttpRequest): Promise<void> {
   const seconds = context.isQuick ? 1 : 5;
   const node = await startMillrace(join(context.directory, 'data'));
-  await createTopic(node, topic, 'replicated');
+  await createTopic(node, topic, 'buffered');
   const uws = await startUws('publish', context.directory);
   const ours: Variant = { name: 'ours', pid: node.pid, port: node.port, endpoint, laps: [] };
   const bare: Variant = { name: 'bare', pid: uws.pid, port: uws.port, endpoint: { path: '/' }, laps: [] };
@@ -91,7 +91,7 @@ async function measure(context: ScenarioContext, endpoint: HttpRequest): Promise
     ...usageNumbers(name, laps, 'million', ({ requests }) => requests / 1e6),
   }));
   printMeasurement('http-endpoints', context.case, {
-    ...(endpoint === produced ? { ack: guarantees.replicated } : {}),
+    ...(endpoint === produced ? { ack: guarantees.buffered } : {}),
     peer: 'uWebSockets.js, a five-byte response',
     laps: ours.laps.length,
     connections,

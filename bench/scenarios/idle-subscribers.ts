@@ -56,7 +56,7 @@ type Variant = Omit<PubSubPeer, 'name'> & { readonly name: 'ours' | 'bare' | Pub
 
 async function startNode(_: string, directory: string): Promise<Peer<MillraceNode>> {
   const node = await startMillrace(directory, '--connections-max', '20000', '--idle-seconds-max', '3600');
-  await createTopic(node, topic, 'replicated');
+  await createTopic(node, topic, 'buffered');
   return { value: node };
 }
 

@@ -73,9 +73,9 @@ async function measure(context: ScenarioContext): Promise<void> {
   const variants = ['sendfile', 'buffer'] as const;
   const nodes = new Map<string, { readonly node: MillraceNode; readonly laps: Measured[] }>();
   for (const variant of variants) {
-    const options = ['--shards', '1', '--memory', '128MiB', '--fetch-strategy', variant, '--page-cache', 'keep'];
+    const options = ['--shards', '1', '--memory', '128MiB', '--fetch-strategy', variant, '--page-cache', 'buffered'];
     const node = await startMillrace(join(context.directory, variant), ...options);
-    await createTopic(node, topic, 'replicated');
+    await createTopic(node, topic, 'buffered');
     const client = await KafkaConnection.open(node.kafka);
     // Write extra data, because the tail of the log is still in memory and must not be part of the read.
     await fill(client, size + (96 << 20));
@@ -87,7 +87,7 @@ async function measure(context: ScenarioContext): Promise<void> {
     if (known !== undefined) known.laps.push(await runOnce(known.node, size));
   });
   const [ours, bare] = variants.map((variant) => nodes.get(variant)?.laps.slice(1) ?? []) as [Measured[], Measured[]];
-  const sent = await metricOf(nodes.get('sendfile')?.node as MillraceNode, 'millrace_gateway_kafka_sent_from_files_bytes_total');
+  const sent = await metricOf(nodes.get('sendfile')?.node as MillraceNode, 'millrace_gateway_kafka_zero_copy_bytes_total');
   printMeasurement('kafka-catch-up', context.case, {
     peer: '--fetch-strategy buffer',
     laps: ours.length,

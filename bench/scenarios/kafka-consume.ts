@@ -129,8 +129,8 @@ async function measure(context: ScenarioContext, written: TopicContents): Promis
   const after = await readWorkCounters(node);
   producer.stop();
   printMeasurement('kafka-consume', context.case, {
-    ack: isFirstRead ? guarantees.fsync : guarantees.replicated,
-    peer: `Apache Kafka: ${guarantees.replicated}`,
+    ack: isFirstRead ? guarantees.fsync : guarantees.buffered,
+    peer: `Apache Kafka: ${guarantees.buffered}`,
     laps: ours.laps.length,
     ...numbersOf(ours),
     ...numbersOf(kafkaVariant),

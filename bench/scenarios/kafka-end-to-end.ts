@@ -1,7 +1,7 @@
 // End-to-end latency over the Kafka protocol, from a record's scheduled send time to its arrival at a consumer. Records have
 // 100 bytes and are sent in an open loop.
 // ```
-// node dist/bench/scenarios/kafka-end-to-end.js --directory DIR --case "1000 replicated" --native PROGRAM --cache DIR [--quick]
+// node dist/bench/scenarios/kafka-end-to-end.js --directory DIR --case "1000 buffered" --native PROGRAM --cache DIR [--quick]
 // ```
 import { join } from 'node:path';
 import type { Numbers } from '../harness/measurement.js';
@@ -24,7 +24,7 @@ const topic = 'latency';
 const recordSize = 100;
 const warmUps = 3;
 const settings = {
-  replicated: {
+  buffered: {
     scenario: 'kafka-end-to-end',
     ours: unsynced,
     theirs: {},
@@ -112,7 +112,7 @@ async function measureAll(context: ScenarioContext, rate: number, durability: ke
 }
 
 const context = parseScenarioContext();
-const [, rate = '', durability = ''] = /^(\d+) (replicated|fsync)$/.exec(context.case) ?? [];
-if (durability !== 'replicated' && durability !== 'fsync')
-  throw new Error(`unknown case "${context.case}": expected a form like "1000 replicated" or "50000 fsync"`);
+const [, rate = '', durability = ''] = /^(\d+) (buffered|fsync)$/.exec(context.case) ?? [];
+if (durability !== 'buffered' && durability !== 'fsync')
+  throw new Error(`unknown case "${context.case}": expected a form like "1000 buffered" or "50000 fsync"`);
 await measureAll(context, Number(rate), durability);

@@ -107,7 +107,7 @@ async function measure(context: ScenarioContext, load: Workload): Promise<void> 
   if (!isAvailable(kafka)) throw new Error(kafka.lacks);
   const broker = { pid: node.pid, address: node.kafka };
   const ours: ProduceVariant = { name: 'ours', broker, configs: synced, laps: [] };
-  const unsyncedVariant: ProduceVariant = { name: 'replicated', broker, configs: unsynced, laps: [] };
+  const unsyncedVariant: ProduceVariant = { name: 'buffered', broker, configs: unsynced, laps: [] };
   const kafkaVariant: ProduceVariant = { name: 'kafka', broker: kafka.value, configs: load.theirs, laps: [] };
   const variants = [ours, unsyncedVariant, kafkaVariant] as const;
   const produceLoad: ProduceLoad = {
@@ -152,8 +152,8 @@ function compared(variants: readonly [ProduceVariant, ProduceVariant, ProduceVar
     cpu_ratio: ratiosPerRun(ours.laps, kafkaVariant.laps, cpuPerMillion),
     process_cpu_ratio: ratiosPerRun(ours.laps, kafkaVariant.laps, processPerMillion),
     rate_to_unsynced: ratiosPerRun(ours.laps, unsyncedVariant.laps, rate),
-    replicated_rate_ratio: ratiosPerRun(unsyncedVariant.laps, kafkaVariant.laps, rate),
-    replicated_cpu_ratio: ratiosPerRun(unsyncedVariant.laps, kafkaVariant.laps, cpuPerMillion),
+    buffered_rate_ratio: ratiosPerRun(unsyncedVariant.laps, kafkaVariant.laps, rate),
+    buffered_cpu_ratio: ratiosPerRun(unsyncedVariant.laps, kafkaVariant.laps, cpuPerMillion),
   };
 }
 

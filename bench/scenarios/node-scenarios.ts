@@ -203,7 +203,7 @@ export const nodeScenarios: readonly Scenario[] = [
   {
     name: 'end-to-end',
     program: 'end-to-end.js',
-    cases: cases('replicated'),
+    cases: cases('buffered'),
     spinners: ['none'],
     shown: { ours: 'ours_p50_ms', bare: 'nats_p50_ms', unit: 'ms p50' },
     targets: [atMost('p50_to_nats', 1.2), atMost('p99_to_jetstream', 1), atMost('ours_missing', 0)],

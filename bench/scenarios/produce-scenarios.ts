@@ -38,7 +38,7 @@ function inEveryShape(scenario: string, other: string, otherName: string): reado
     secondsMax: 900,
   };
   return [
-    { ...definition, cases: casesOf('replicated'), spinners: ['none'] },
+    { ...definition, cases: casesOf('buffered'), spinners: ['none'] },
     { ...definition, cases: casesOf('fsync'), spinners: bothSpinnerModes, remarks: [...definition.remarks, diskRateRemark] },
   ];
 }

@@ -84,7 +84,7 @@ async function measure(context: ScenarioContext, { node, topic, wire, filled }: 
   const counts = await recordCounts(node.kafka, topic.name, topic.partitions);
   if (counts.includes(0)) throw new Error('some partitions received no records');
   printMeasurement(context.scenario, context.case, {
-    ack: guarantees.replicated,
+    ack: guarantees.buffered,
     laps: runCount,
     ...requestNumbers('ours', laps),
     ours_krecords_per_s: perRun(laps, ({ delivered, wall_s }) => (delivered * filled.count) / wall_s / 1000),

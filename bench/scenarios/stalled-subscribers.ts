@@ -46,12 +46,12 @@ async function stall(node: MillraceNode, count: number): Promise<Stalled> {
   let stalled = 0;
   let isAccepting = true;
   for (let round = 0; round < roundsMax && (isAccepting || stalled < count * stalledShareMin); round++) {
-    const before = await metricOf(node, 'millrace_gateway_caught_up_bytes_total');
+    const before = await metricOf(node, 'millrace_gateway_catch_up_bytes_total');
     for (let index = 0; index < fillersAtOnce; index++) await producer.send({ topic, value: filler });
     await sleep(500);
-    const accepted = (await metricOf(node, 'millrace_gateway_caught_up_bytes_total')) - before;
+    const accepted = (await metricOf(node, 'millrace_gateway_catch_up_bytes_total')) - before;
     isAccepting = accepted > count * fillersAtOnce * filler.length * acceptedShareMax;
-    stalled = await metricOf(node, 'millrace_gateway_stalled_connections');
+    stalled = await metricOf(node, 'millrace_gateway_websocket_stalled_connections');
   }
   await client.close();
   const unsentBytes = await metricOf(node, 'millrace_gateway_unsent_bytes');
@@ -63,7 +63,7 @@ async function measure(context: ScenarioContext, count: number): Promise<void> {
   const seconds = isQuick ? 1 : 3;
   const limits = ['--connections-max', '20000', '--idle-seconds-max', '3600', '--requests-max', '65536'];
   const node = await startMillrace(join(directory, 'data'), ...limits);
-  await createTopic(node, topic, 'replicated');
+  await createTopic(node, topic, 'buffered');
   const wire = (subscribers: number, publishes: boolean) =>
     millraceWire({ directory: join(directory, `${publishes}`), port: node.port, subscribers, topic, recordSize, publishes });
   const healthy = await LoadGenerator.start(native, wire(healthyCount, true).args);
@@ -86,7 +86,7 @@ async function measure(context: ScenarioContext, count: number): Promise<void> {
   const p99 = ({ p99_ms }: LoadRun) => p99_ms;
   const missing = [...without, ...withStalled].reduce((sum, { expected, delivered }) => sum + expected - delivered, 0);
   printMeasurement('stalled-subscribers', context.case, {
-    ack: guarantees.replicated,
+    ack: guarantees.buffered,
     peer: 'the same without stalled subscribers',
     laps: withStalled.length,
     stalled_seen: most.count,

@@ -6,7 +6,7 @@
 //! --images-in DIR                   where images are opened; default: /dev/shm if O_DIRECT works there
 //! --binary FILE                     the millrace command: it records the scenarios and also opens every image
 //! --without journal-sync|segment-sync|directory-sync   run only this negative control; by default all three run first
-//! --trace FILE --data DIR [--point P] [--replicated TOPIC]   use an existing trace; --seed then selects the image
+//! --trace FILE --data DIR [--point P] [--buffered TOPIC]   use an existing trace; --seed then selects the image
 //! ```
 //! Failing images are saved and printed with the arguments that reproduce them. The last line of output is `N run, N
 //! failed`.
@@ -25,7 +25,7 @@ use std::time::{Duration, Instant};
 
 const USAGE: &str =
     "usage: images [--seed S] [--seconds N] [--images N] [--per-story N] [--on DIR] [--images-in DIR] [--binary FILE]
-  [--without journal-sync|segment-sync|directory-sync] [--trace FILE --data DIR [--point P] [--replicated TOPIC]]
+  [--without journal-sync|segment-sync|directory-sync] [--trace FILE --data DIR [--point P] [--buffered TOPIC]]
 example: images --seed 1 --images 60";
 
 /// The subcommand with which this program re-executes itself to record a scenario in a child process.
@@ -277,7 +277,7 @@ fn parse(mut args: impl Iterator<Item = String>) -> Result<Options, String> {
             "--trace" => options.trace = Some(value.into()),
             "--data" => options.data = value.into(),
             "--point" => options.point = Some(number()? as usize),
-            "--replicated" => options.buffered.push(value),
+            "--buffered" => options.buffered.push(value),
             "--target" if value == "images" => {}
             _ => return Err(format!("unknown option {flag} {value}")),
         }

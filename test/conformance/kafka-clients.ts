@@ -26,7 +26,7 @@ export async function createTopic(gateway: string, name: string, configs: Readon
 /** Fetches a partition's batches over WebSocket, as views on the response frame. */
 export async function webSocketBatches(gateway: string, topic: string): Promise<readonly Uint8Array[]> {
   const client = await Client.open(Number(gateway.split(':')[1]));
-  const reply = await client.request({ fetch: { topic, partition: 0, offset: 0, sizeMax: 16 << 20 } });
+  const reply = await client.request({ fetch: { topic, partition: 0, offset: 0, maxBytes: 16 << 20 } });
   client.close();
   if (reply.body !== 'fetch') throw new Error(JSON.stringify(reply));
   return batchesIn(reply.fetch.batches);
@@ -52,7 +52,7 @@ function asText(bytes: Uint8Array | null): string | null {
 /** Returns the number of fetches that are waiting for data. */
 export async function waitingFetches({ url }: RunningNode): Promise<number> {
   const metrics = await (await fetch(`${url}/metrics`)).text();
-  const samples = [...metrics.matchAll(/^millrace_gateway_waiting_fetches\S* (\d+)$/gm)];
+  const samples = [...metrics.matchAll(/^millrace_gateway_delayed_fetches\S* (\d+)$/gm)];
   return samples.reduce((sum, [, value]) => sum + Number(value), 0);
 }
 

@@ -84,20 +84,20 @@ test('the stall alert fires for a stalled thread or journal write, but not for a
   const file = join(await newDirectory(), 'rules.json');
   const series = (name: string, values: string) => ({ series: `millrace_${name}`, values });
   const alert = (label: string) => ({
-    labels: `ALERTS{alertname="MillraceStandsStill", alertstate="firing", severity="page", ${label}}`,
+    labels: `ALERTS{alertname="MillraceStalled", alertstate="firing", severity="page", ${label}}`,
     value: 1,
   });
   const stallTest = {
     interval: '15s',
     input_series: [
-      series('thread_wakes_total{thread="0"}', '0+3x40'),
-      series('thread_wakes_total{thread="1"}', '0+3x20 60x20'),
-      series('shard_commits_total{shard="0"}', '9x40'),
-      series('shard_commit_busy_ratio{shard="0"}', '0x40'),
-      series('shard_commits_total{shard="1"}', '9x40'),
-      series('shard_commit_busy_ratio{shard="1"}', '0x20 1x20'),
-      series('shard_commits_total{shard="2"}', '0+100x40'),
-      series('shard_commit_busy_ratio{shard="2"}', '1x40'),
+      series('thread_wakeups_total{thread="0"}', '0+3x40'),
+      series('thread_wakeups_total{thread="1"}', '0+3x20 60x20'),
+      series('shard_journal_writes_total{shard="0"}', '9x40'),
+      series('shard_journal_busy_ratio{shard="0"}', '0x40'),
+      series('shard_journal_writes_total{shard="1"}', '9x40'),
+      series('shard_journal_busy_ratio{shard="1"}', '0x20 1x20'),
+      series('shard_journal_writes_total{shard="2"}', '0+100x40'),
+      series('shard_journal_busy_ratio{shard="2"}', '1x40'),
     ],
     promql_expr_test: [
       { expr: 'ALERTS', eval_time: '5m', exp_samples: [] },

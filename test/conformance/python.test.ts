@@ -56,7 +56,7 @@ test('creates, describes and deletes a topic, and its subscription ends with one
 test('acks report their durability, and the entries of a request fail independently', async () => {
   expect(await runScenario('acks')).toEqual({
     all: 'DURABILITY_FSYNC',
-    leader: 'DURABILITY_REPLICATED',
+    leader: 'DURABILITY_BUFFERED',
     none: 'DURABILITY_UNSPECIFIED',
     tooWeak: { error: 'DURABILITY_UNAVAILABLE', retry: 'RETRY_NEVER' },
     entries: [0, 'CORRUPT_BATCH', 1],
@@ -128,13 +128,13 @@ test('errors arrive in a response, or in a final message followed by a close cod
       sameSubscriptionId: { error: 'INVALID_REQUEST', retry: 'RETRY_NEVER' },
     },
     closing: {
-      noHello: [4003, 'OUT_OF_ORDER'],
+      noHello: [4003, 'UNEXPECTED_MESSAGE'],
       oldVersion: [4002, 'UNSUPPORTED_VERSION'],
-      secondHello: [4003, 'OUT_OF_ORDER'],
-      idInUse: [4003, 'OUT_OF_ORDER'],
-      noId: [4003, 'OUT_OF_ORDER'],
+      secondHello: [4003, 'UNEXPECTED_MESSAGE'],
+      idInUse: [4003, 'UNEXPECTED_MESSAGE'],
+      noId: [4003, 'UNEXPECTED_MESSAGE'],
       malformed: [4001, 'MALFORMED'],
-      empty: [4003, 'OUT_OF_ORDER'],
+      empty: [4003, 'UNEXPECTED_MESSAGE'],
       text: [4001, 'MALFORMED'],
       hugeNumber: [4001, 'MALFORMED'],
       tooLarge: [1009, 'LIMIT_EXCEEDED'],

@@ -30,14 +30,14 @@ export function openLogDirectory(
     pageCache: config['page-cache'],
     sync: config.sync,
     tuning: {
-      commitsMax: config['commits-max'],
-      commitSizeMin: config['commit-size-min'],
-      depositSizeMin: config['deposit-size-min'],
+      commitsMax: config['journal-writes-max'],
+      commitSizeMin: config['journal-write-size-min'],
+      depositSizeMin: config['direct-append-size-min'],
       segmentWritesMax: config['segment-writes-max'],
-      segmentReserveMax: config['segment-reserve-max'],
+      segmentReserveMax: config['segment-preallocate-max'],
     },
     mustExist: config['data-must-exist'],
-    setAsideCorrupt: config['set-aside-corrupt'],
+    setAsideCorrupt: config['quarantine-corrupt'],
     nodeId: config['node-id'],
   });
   if (!opened.ok) return failed(exitForOpenError(opened.error));
@@ -76,7 +76,7 @@ function exitForOpenError({ code, message }: { readonly code: string; readonly m
   const reasons: Readonly<Record<string, ExitReason>> = {
     'in-use': 'directoryInUse',
     corrupt: 'corruption',
-    'disk-failed': 'diskFenced',
+    'disk-failed': 'diskOffline',
     'wrong-setting': 'wrongUsage',
   };
   return { reason: reasons[code] ?? 'failed', message };

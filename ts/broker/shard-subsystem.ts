@@ -48,7 +48,7 @@ export function startShard(
   const opened = LogStore.open(directory, number, clock);
   if (!opened.ok) {
     const { code, message } = opened.error;
-    fatal(code === 'disk-failed' ? 'diskFenced' : 'failed', `could not open shard ${number}: ${message}`);
+    fatal(code === 'disk-failed' ? 'diskOffline' : 'failed', `could not open shard ${number}: ${message}`);
   }
   const store = opened.value;
   const gateways = links.map((link) => shardEnd(link, options));

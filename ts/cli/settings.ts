@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
-import { type BrokerConfig, readBrokerConfig, type SettingSources } from '../model/broker-config.js';
+import type { BrokerConfig } from '../model/broker-config.js';
+import { readBrokerConfig, type SettingSources } from '../model/broker-config-reader.js';
 import { UsageError } from './usage-error.js';
 
 export const configFile = 'millrace.config.json';

@@ -5,11 +5,11 @@ export const coordinatorMetrics = {
   groups: gauge('coordinator_groups', 'none', 'Groups coordinated by this shard. Updated every few seconds.'),
   members: gauge('coordinator_members', 'none', 'Members of the groups coordinated by this shard.'),
   unserved: gauge(
-    'coordinator_unserved_partitions',
+    'coordinator_offline_partitions',
     'none',
     'Partitions of __consumer_offsets that are unavailable because they are loading or failed to load. Updated every few seconds.',
   ),
-  commits: counter('coordinator_commits', 'none', 'Committed offsets, counted per partition.'),
+  commits: counter('coordinator_offset_commits', 'none', 'Committed offsets, counted per partition.'),
   rebalances: counter('coordinator_rebalances', 'none', 'Group generations started.'),
   loads: counter('coordinator_loads', 'none', 'Completed loads of a __consumer_offsets partition.'),
   failures: counter('coordinator_failures', 'none', 'Failures of a __consumer_offsets partition that caused a reload.'),

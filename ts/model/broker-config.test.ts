@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
-import { describeSettings, readBrokerConfig, settingsConflict } from './broker-config.js';
+import { describeSettings } from './broker-config.js';
+import { settingsConflict } from './broker-config-conflicts.js';
+import { readBrokerConfig } from './broker-config-reader.js';
 
 const read = (sources: Parameters<typeof readBrokerConfig>[0]) => readBrokerConfig(sources);
 
@@ -13,11 +15,11 @@ test('defaults to a durable node on loopback', () => {
 });
 
 test('options override the environment, which overrides the file', () => {
-  const file = { name: 'f.json', content: { shards: 1, memory: '128MiB', 'num.partitions': 3, setAsideCorrupt: true } };
+  const file = { name: 'f.json', content: { shards: 1, memory: '128MiB', 'num.partitions': 3, quarantineCorrupt: true } };
   const environment = { MILLRACE_SHARDS: '2', MILLRACE_MEMORY: '256MiB', MILLRACE_NO_SKIP: '1', PATH: '/bin' };
   expect(read({ file, environment, options: { shards: '3' } })).toMatchObject({
     ok: true,
-    value: { shards: 3, memory: 2 ** 28, 'num.partitions': 3, 'set-aside-corrupt': true },
+    value: { shards: 3, memory: 2 ** 28, 'num.partitions': 3, 'quarantine-corrupt': true },
   });
 });
 
@@ -38,10 +40,13 @@ test('ignores Kubernetes service variables and variables used by builds and test
 });
 
 test('a hardware profile overrides defaults, and every other source overrides the profile', () => {
-  const profile = { name: 'p.json', settings: { shards: 5, memory: '512MiB', 'commits-max': 2, cores: '2-3' } };
+  const profile = { name: 'p.json', settings: { shards: 5, memory: '512MiB', 'journal-writes-max': 2, cores: '2-3' } };
   const file = { name: 'f.json', content: { memory: '128MiB', shards: 4 } };
   const sources = { profile, file, environment: { MILLRACE_SHARDS: '3' } };
-  expect(read(sources)).toMatchObject({ ok: true, value: { shards: 3, memory: 2 ** 27, 'commits-max': 2, cores: [2, 3] } });
+  expect(read(sources)).toMatchObject({
+    ok: true,
+    value: { shards: 3, memory: 2 ** 27, 'journal-writes-max': 2, cores: [2, 3] },
+  });
   expect(read({ ...sources, options: { shards: '2' } })).toMatchObject({ ok: true, value: { shards: 2 } });
 });
 

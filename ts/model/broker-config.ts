@@ -1,13 +1,10 @@
-// The table of all broker settings, and their parser. Each setting can be given as `millrace start --NAME`, as MILLRACE_NAME
+// The table of all broker settings. Each setting can be given as `millrace start --NAME`, as MILLRACE_NAME
 // in the environment, or by name in millrace.config.json. Later sources override earlier ones: hardware profile, file,
 // environment, options. docs/generated/broker-configs.md is generated from this table.
 
-import { parseCores } from './core-list.js';
 import { logLevels } from './log-level.js';
-import { nearest, suggestion } from './nearest.js';
-import { type Address, formatAddress, isWildcard, parseAddress, parseCount, parseSize } from './quantities.js';
-import { failed, ok, type Result } from './result.js';
-import { checkTopicDefault, type TopicDefaultRow, topicDefaultSettings, topicDefaultsConflict } from './topic-defaults.js';
+import type { Address } from './quantities.js';
+import { type TopicDefaultRow, topicDefaultSettings } from './topic-defaults.js';
 
 interface WithHelp {
   readonly help: string;
@@ -40,7 +37,7 @@ export type SettingRow =
   | (WithHelp & { readonly kind: 'origins' })
   | TopicDefaultRow;
 
-const nodeIdMax = 2 ** 31 - 1;
+export const nodeIdMax = 2 ** 31 - 1;
 
 export const brokerSettings = {
   'node-id': {
@@ -105,7 +102,7 @@ export const brokerSettings = {
     min: 2 ** 20,
     help: 'Maximum size of the write-ahead journal of each shard.',
   },
-  'commits-max': {
+  'journal-writes-max': {
     kind: 'count',
     value: 'N',
     default: 3,
@@ -113,14 +110,14 @@ export const brokerSettings = {
     max: 4,
     help: 'Maximum number of writes in flight per journal.',
   },
-  'commit-size-min': {
+  'journal-write-size-min': {
     kind: 'size',
     value: 'SIZE',
     default: '128KiB',
     max: 8 * 2 ** 20,
     help: 'Minimum size of a journal write while others are in flight. A smaller write waits until it reaches this size or another write completes.',
   },
-  'deposit-size-min': {
+  'direct-append-size-min': {
     kind: 'size',
     value: 'SIZE',
     default: '384KiB',
@@ -135,7 +132,7 @@ export const brokerSettings = {
     max: 256,
     help: 'Maximum number of segment writes in flight per shard.',
   },
-  'segment-reserve-max': {
+  'segment-preallocate-max': {
     kind: 'size',
     value: 'SIZE',
     default: '16MiB',
@@ -146,9 +143,9 @@ export const brokerSettings = {
   io: { kind: 'choice', choices: ['auto', 'uring', 'fallback'], default: 'auto', help: 'File I/O backend.' },
   'page-cache': {
     kind: 'choice',
-    choices: ['auto', 'direct', 'pass', 'keep'],
+    choices: ['auto', 'direct', 'dontcache', 'buffered'],
     default: 'auto',
-    help: 'Page cache mode for segment writes of 128 KiB or more. direct writes whole blocks with direct I/O. pass writes to disk at once and then drops the pages. keep leaves the pages cached until the kernel reclaims them. auto picks the first of these that the kernel (6.14) and the filesystem support.',
+    help: 'Page cache mode for segment writes of 128 KiB or more. direct writes whole blocks with direct I/O. dontcache writes to disk at once and then drops the pages. buffered leaves the pages cached until the kernel reclaims them. auto picks the first of these that the kernel (6.14) and the filesystem support.',
   },
   'fetch-strategy': {
     kind: 'choice',
@@ -156,13 +153,13 @@ export const brokerSettings = {
     default: 'auto',
     help: 'How data on disk is sent to Kafka clients. buffer reads it into memory first. sendfile sends already verified data straight from the page cache. auto means sendfile.',
   },
-  'websocket-sockets': {
+  'websocket-implementation': {
     kind: 'choice',
     choices: ['auto', 'native', 'library'],
     default: 'auto',
     help: 'WebSocket implementation. native uses the same socket layer as Kafka clients, library uses uWebSockets.js, and auto means native. HTTP always uses uWebSockets.js.',
   },
-  'express-requests': {
+  'fast-path': {
     kind: 'flag',
     default: true,
     help: 'Serve routine requests on the native fast path. It handles Kafka produce and fetch requests and WebSocket messages without entering JavaScript. Turn it off to compare performance or to isolate a bug.',
@@ -173,7 +170,7 @@ export const brokerSettings = {
     default: 'linked',
     help: 'How journal writes are synced. linked follows each write with fdatasync, and dsync writes with RWF_DSYNC.',
   },
-  'set-aside-corrupt': {
+  'quarantine-corrupt': {
     kind: 'flag',
     default: false,
     help: 'Start even if some data is corrupt. Intact data is served, and requests for corrupt data are rejected.',
@@ -428,198 +425,17 @@ export type BrokerSettingName = keyof typeof brokerSettings;
 
 export type BrokerConfig = { readonly [K in BrokerSettingName]: ValueOf<(typeof brokerSettings)[K]> };
 
-export interface SettingSources {
-  /** The settings of a hardware profile, and its name for error messages. Every other source overrides them. */
-  readonly profile?: { readonly name: string; readonly settings: Readonly<Record<string, string | number>> };
-  /** The parsed content of the config file, and its name for error messages. */
-  readonly file?: { readonly name: string; readonly content: unknown };
-  readonly environment?: Readonly<Record<string, string | undefined>>;
-  /** Command-line options without their leading dashes. A flag that was passed has the value "true". */
-  readonly options?: Readonly<Record<string, string>>;
-}
-
-/** MILLRACE_ variables that are not settings: the config file path, and variables read by this repository's tests. */
-const nonSettingVariables: ReadonlySet<string> = new Set([
-  'MILLRACE_CONFIG',
-  'MILLRACE_CHROMIUM',
-  'MILLRACE_MAY_SKIP',
-  'MILLRACE_NO_SKIP',
-  'MILLRACE_WRITE_GOLDEN',
-]);
-const environmentPrefix = 'MILLRACE_';
-
-// Kubernetes injects variables for every service in the namespace into each container. For a service named millrace or
-// millrace-kafka, they look like settings:
-//
-// ```
-// MILLRACE_SERVICE_HOST=10.0.0.11     MILLRACE_SERVICE_PORT=9092     MILLRACE_SERVICE_PORT_KAFKA=9092
-// MILLRACE_PORT=tcp://10.0.0.11:9092  MILLRACE_PORT_9092_TCP=tcp://10.0.0.11:9092 (also with _ADDR, _PORT and _PROTO)
-// ```
-const kubernetesServicePattern =
-  /^MILLRACE_(\w+_)?(SERVICE_(HOST|PORT(_\w+)?)|PORT_\d+_(TCP|UDP|SCTP)(_(ADDR|PORT|PROTO))?)=|_PORT=(tcp|udp|sctp):/;
-
-function isSetting(name: string, text: string): boolean {
-  return (
-    name.startsWith(environmentPrefix) && !nonSettingVariables.has(name) && !kubernetesServicePattern.test(`${name}=${text}`)
-  );
-}
-
-interface RawSetting {
-  readonly setting: BrokerSettingName;
-  /** The setting's name as its source spells it, for error messages. */
-  readonly as: string;
-  readonly text: string;
-}
-
-/** Merges and parses all sources. Returns the complete configuration, or an error message for the first invalid setting. */
-export function readBrokerConfig(sources: SettingSources): Result<BrokerConfig, string> {
-  const values: Record<string, unknown> = {};
-  for (const [name, row] of Object.entries<SettingRow>(brokerSettings)) values[name] = defaultOf(row);
-  const given = collect(sources);
-  if (!given.ok) return given;
-  for (const { setting, as, text } of given.value) {
-    const parsed = parseSetting(brokerSettings[setting], text.trim());
-    if (!parsed.ok) return failed(`${as} ${parsed.error}`);
-    values[setting] = parsed.value;
-  }
-  // Every row has produced a value of its own kind, which the compiler cannot prove.
-  return ok(values as BrokerConfig);
-}
-
-function collect({ profile, file, environment = {}, options = {} }: SettingSources): Result<readonly RawSetting[], string> {
-  const fromProfile = profile === undefined ? ok([]) : fileEntries(profile.name, profile.settings);
-  if (!fromProfile.ok) return fromProfile;
-  const fromFile = file === undefined ? ok([]) : fileEntries(file.name, file.content);
-  if (!fromFile.ok) return fromFile;
-  const fromEnvironment = Object.entries(environment)
-    .filter(([name, text]) => text !== undefined && isSetting(name, text))
-    .map(([name, text]) =>
-      resolveSetting(
-        name.slice(environmentPrefix.length),
-        name,
-        text ?? '',
-        (known) => environmentPrefix + toUpperSnakeCase(known),
-      ),
-    );
-  const fromOptions = Object.entries(options).map(([name, text]) =>
-    resolveSetting(name, `--${name}`, text, (known) => `--${toKebabCase(known)}`),
-  );
-  const given: RawSetting[] = [];
-  for (const entry of [...fromProfile.value, ...fromFile.value, ...fromEnvironment, ...fromOptions]) {
-    if (!entry.ok) return entry;
-    given.push(entry.value);
-  }
-  return ok(given);
-}
-
-function fileEntries(name: string, content: unknown): Result<readonly Result<RawSetting, string>[], string> {
-  if (typeof content !== 'object' || content === null || Array.isArray(content))
-    return failed(`${name} must contain a single JSON object of settings`);
-  const entries = Object.entries(content).map(([key, value]) => {
-    const as = `"${key}" in ${name}`;
-    if (!['string', 'number', 'boolean'].includes(typeof value)) return failed(`${as} must be a string, a number or a boolean`);
-    return resolveSetting(key, as, String(value), (known) => `"${known}"`);
-  });
-  return ok(entries);
-}
-
-function resolveSetting(name: string, as: string, text: string, spell: (known: string) => string): Result<RawSetting, string> {
-  const setting = settingByKebabName.get(toKebabCase(name));
-  if (setting !== undefined) return ok({ setting, as, text });
-  const closest = nearest(toKebabCase(name), [...settingByKebabName.keys()]);
-  const known = closest === undefined ? undefined : settingByKebabName.get(closest);
-  return failed(`${as} is not a known setting${known === undefined ? '' : `; did you mean ${spell(known)}?`}`);
-}
-
 /** Normalizes a name to kebab case: "nodeId" and "NODE_ID" become node-id, and "num.partitions" becomes num-partitions. */
-function toKebabCase(name: string): string {
+export function toKebabCase(name: string): string {
   const words = /[a-z]/.test(name) ? name.replace(/([a-z0-9])([A-Z])/g, '$1-$2') : name;
   return words.toLowerCase().replace(/[._]/g, '-');
 }
 
-function toUpperSnakeCase(name: string): string {
-  return toKebabCase(name).toUpperCase().replaceAll('-', '_');
-}
+export const environmentPrefix = 'MILLRACE_';
 
-const settingByKebabName: ReadonlyMap<string, BrokerSettingName> = new Map(
-  Object.keys(brokerSettings).map((name) => [toKebabCase(name), name as BrokerSettingName]),
-);
-
-function defaultOf(row: SettingRow): unknown {
-  if (!('default' in row) || row.default === undefined) return undefined;
-  if (typeof row.default !== 'string') return row.default;
-  const parsed = parseSetting(row, row.default);
-  return parsed.ok ? parsed.value : undefined;
-}
-
-type Value = string | number | boolean | Address | readonly Address[] | readonly Voter[] | readonly string[] | readonly number[];
-
-function parseSetting(row: SettingRow, text: string): Result<Value, string> {
-  switch (row.kind) {
-    case 'flag':
-      return text === 'true' || text === 'false' ? ok(text === 'true') : failed(`must be true or false, not "${text}"`);
-    case 'text':
-      return text === '' ? failed('requires a value') : ok(text);
-    case 'choice':
-      return row.choices.includes(text)
-        ? ok(text)
-        : failed(`must be one of ${row.choices.join(', ')}, not "${text}"${suggestion(text, row.choices)}`);
-    case 'count':
-      return requireInRange(row, text, parseCount(text), 'a number');
-    case 'size':
-      return requireInRange(row, text, parseSize(text), 'a size such as 64MiB');
-    case 'address':
-      return requireParsed(parseAddress(text), 'HOST:PORT', text);
-    case 'addresses':
-      return requireParsed(parseAddresses(text), 'HOST:PORT,HOST:PORT', text);
-    case 'voters':
-      return requireParsed(parseVoters(text), 'a list of voters such as 1@HOST:PORT,2@HOST:PORT', text);
-    case 'cores':
-      return requireParsed(parseCores(text), 'a list of cores such as 0-3,8', text);
-    case 'origins':
-      return requireParsed(parseOrigins(text), 'a list of origins such as https://dashboard.example,http://localhost:8000', text);
-    case 'topic-default':
-      return checkTopicDefault(row, text);
-  }
-}
-
-function requireParsed<T extends Value>(value: T | undefined, what: string, text: string): Result<T, string> {
-  return value === undefined ? failed(`must be ${what}, not "${text}"`) : ok(value);
-}
-
-function requireInRange(
-  row: { min?: number; max?: number },
-  text: string,
-  value: number | undefined,
-  what: string,
-): Result<number, string> {
-  const { min = 0, max = Number.MAX_SAFE_INTEGER } = row;
-  if (value === undefined) return failed(`must be ${what}, not "${text}"`);
-  return value < min || value > max ? failed(`must be between ${min} and ${max}, not ${text}`) : ok(value);
-}
-
-function parseAddresses(text: string): readonly Address[] | undefined {
-  const addresses = text.split(',').map((part) => parseAddress(part.trim()));
-  return addresses.every((address) => address !== undefined) ? addresses : undefined;
-}
-
-function parseVoters(text: string): readonly Voter[] | undefined {
-  const voters: Voter[] = [];
-  for (const part of text.split(',')) {
-    const [id = '', at = ''] = part.trim().split('@');
-    const nodeId = parseCount(id);
-    const address = parseAddress(at);
-    if (nodeId === undefined || nodeId < 1 || nodeId > nodeIdMax || address === undefined) return undefined;
-    if (voters.some((voter) => voter.nodeId === nodeId)) return undefined;
-    voters.push({ nodeId, address });
-  }
-  return voters;
-}
-
-/** Origins must be written as browsers send them, without a path, because they are compared as plain strings. */
-function parseOrigins(text: string): readonly string[] | undefined {
-  const origins = text.split(',').map((each) => each.trim());
-  return origins.every((origin) => /^https?:\/\/[^\s/?#@]+$/.test(origin)) ? origins : undefined;
+/** The environment variable for a setting. */
+export function variableName(name: string): string {
+  return environmentPrefix + toKebabCase(name).toUpperCase().replaceAll('-', '_');
 }
 
 export interface SettingDescription {
@@ -638,7 +454,7 @@ export function describeSettings(): readonly SettingDescription[] {
   return Object.entries<SettingRow>(brokerSettings).map(([name, row]) => ({
     name,
     option: `--${toKebabCase(name)}`,
-    variable: environmentPrefix + toUpperSnakeCase(name),
+    variable: variableName(name),
     value: valueName(row),
     default: displayedDefault(row),
     isFlag: row.kind === 'flag' && !row.default,
@@ -670,42 +486,4 @@ function valueName(row: SettingRow): string {
     default:
       return row.value;
   }
-}
-
-/** Returns an error message if settings contradict each other, or `undefined` if they are consistent. */
-export function settingsConflict(config: BrokerConfig): string | undefined {
-  const { quorum, peer, insecure } = config;
-  const nodeId = config['node-id'];
-  if (quorum !== undefined && !quorum.some((voter) => voter.nodeId === nodeId)) {
-    return `quorum must include this node (${nodeId}), but it lists only ${quorum.map((voter) => voter.nodeId).join(', ')}`;
-  }
-  if (quorum !== undefined && quorum.length > 1 && peer === undefined)
-    return 'a quorum with more than one voter requires the peer setting';
-  if (config['group.min.session.timeout.ms'] > config['group.max.session.timeout.ms'])
-    return 'group.min.session.timeout.ms must not exceed group.max.session.timeout.ms';
-  const exposed = [...config.kafka, config.gateway, peer].find((address) => address !== undefined && !isLoopback(address.host));
-  if (exposed !== undefined && !insecure)
-    return `${formatAddress(exposed)} is not a loopback address and no security is configured: bind to 127.0.0.1, or pass --insecure`;
-  return advertisedConflict(config) ?? topicDefaultsConflict(config, config['message-size-max']);
-}
-
-/** Checks that advertised addresses are usable. Clients connect to the advertised address, so it cannot be a wildcard. */
-function advertisedConflict(config: BrokerConfig): string | undefined {
-  const { kafka, 'kafka-advertised': advertised } = config;
-  if (advertised !== undefined && advertised.length !== kafka.length)
-    return `kafka has ${kafka.length} addresses but kafka-advertised has ${advertised.length}: give one advertised address per listener, in the same order`;
-  const wildcard = kafka.find(isWildcard);
-  if (advertised === undefined && wildcard !== undefined)
-    return `kafka is bound to a wildcard address (${formatAddress(wildcard)}): set kafka-advertised to the address that clients should connect to`;
-  return wildcardConflict('kafka-advertised', advertised) ?? wildcardConflict('gateway-advertised', config['gateway-advertised']);
-}
-
-function wildcardConflict(setting: BrokerSettingName, addresses: readonly Address[] = []): string | undefined {
-  const wildcard = addresses.find(isWildcard);
-  if (wildcard === undefined) return undefined;
-  return `${setting} contains the wildcard address ${formatAddress(wildcard)}, which clients cannot connect to: use an address of this host`;
-}
-
-function isLoopback(host: string): boolean {
-  return host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){3}$/.test(host);
 }

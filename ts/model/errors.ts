@@ -16,7 +16,12 @@ interface ErrorRow {
 export const errors = {
   malformed: { code: 1, kafka: 42, retry: 'never', text: 'the message is malformed' },
   'unsupported-version': { code: 2, kafka: 35, retry: 'never', text: 'the protocol version is not supported' },
-  'out-of-order': { code: 3, kafka: 42, retry: 'never', text: 'the message is not valid in the current state of the connection' },
+  'unexpected-message': {
+    code: 3,
+    kafka: 42,
+    retry: 'never',
+    text: 'the message is not valid in the current state of the connection',
+  },
   'limit-exceeded': { code: 4, kafka: 42, retry: 'never', text: 'a connection limit was exceeded' },
   idle: { code: 5, kafka: 13, retry: 'reconnect', text: 'the connection was idle for too long' },
   'shutting-down': { code: 6, kafka: 13, retry: 'reconnect', text: 'the node is shutting down' },

@@ -9,7 +9,7 @@ export const exitCodes = {
   verifyCorrupt: { code: 4, meaning: '`log verify`: the log is corrupt' },
   directoryInUse: { code: 10, meaning: 'another process has locked the data directory' },
   corruption: { code: 11, meaning: 'acknowledged data is corrupt, so the node did not start' },
-  diskFenced: { code: 12, meaning: 'the disk failed and all log directories are offline' },
+  diskOffline: { code: 12, meaning: 'the disk failed and all log directories are offline' },
   invariantBroken: { code: 13, meaning: 'internal error: an invariant was violated' },
   interrupted: { code: 130, meaning: 'interrupted by Ctrl-C' },
 } as const;

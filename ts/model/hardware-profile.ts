@@ -1,8 +1,10 @@
 // Hardware profiles: recommended broker settings for a class of machine or for one measured machine.
 // hardware-profiles/schema.json is generated from this file.
 
-import { type BrokerSettingName, readBrokerConfig } from './broker-config.js';
+import type { BrokerSettingName } from './broker-config.js';
+import { readBrokerConfig } from './broker-config-reader.js';
 import { nearest } from './nearest.js';
+import { renamedSettings } from './renamed-settings.js';
 import { failed, ok, type Result } from './result.js';
 
 /** The settings that depend only on the hardware. The broker treats them the same whichever source they come from. */
@@ -12,15 +14,15 @@ export const profileSettings = [
   'memory',
   'journal',
   'sync',
-  'commits-max',
-  'commit-size-min',
-  'deposit-size-min',
+  'journal-writes-max',
+  'journal-write-size-min',
+  'direct-append-size-min',
   'segment-writes-max',
-  'segment-reserve-max',
+  'segment-preallocate-max',
   'io',
   'page-cache',
   'fetch-strategy',
-  'websocket-sockets',
+  'websocket-implementation',
   'socket.receive.buffer.bytes',
   'socket.send.buffer.bytes',
 ] as const satisfies readonly BrokerSettingName[];
@@ -66,6 +68,11 @@ export function readProfile(source: string, content: unknown): Result<HardwarePr
 function checkSettings(source: string, settings: Readonly<Record<string, unknown>>): Result<ProfileSettings, string> {
   const unknownKey = Object.keys(settings).find((name) => !known.has(name));
   if (unknownKey !== undefined) {
+    const renamed = renamedSettings.get(unknownKey);
+    if (renamed !== undefined)
+      return failed(
+        `"${unknownKey}" in ${source} was renamed to "${renamed}": edit the file, or delete it and run millrace tune`,
+      );
     const closest = nearest(unknownKey, profileSettings);
     return failed(
       `"${unknownKey}" in ${source} cannot be set by a hardware profile${closest === undefined ? '' : `; did you mean "${closest}"?`}`,

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { readBrokerConfig } from './broker-config.js';
+import { readBrokerConfig } from './broker-config-reader.js';
 import { nodeSettings } from './node-settings.js';
 
 function settingsOf(options: Record<string, string>) {

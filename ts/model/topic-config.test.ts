@@ -20,12 +20,12 @@ test('every default value is valid', () => {
 });
 
 test('durability is an alias for flush.messages', () => {
-  expect(check({ durability: 'replicated' })).toEqual({ ok: true, value: { 'flush.messages': String(longMax) } });
+  expect(check({ durability: 'buffered' })).toEqual({ ok: true, value: { 'flush.messages': String(longMax) } });
   expect(check({ durability: 'fsync', 'flush.messages': '1' })).toEqual({ ok: true, value: { 'flush.messages': '1' } });
   expect(check({ durability: 'fsync', 'flush.messages': '2' })).toMatchObject({ ok: false });
   const described = (configs: Record<string, string>) => describeConfigs(configs, {}).find(({ name }) => name === 'durability');
   expect(described({})).toMatchObject({ value: 'fsync', source: 'default' });
-  expect(described({ 'flush.messages': '10000' })).toMatchObject({ value: 'replicated', source: 'topic' });
+  expect(described({ 'flush.messages': '10000' })).toMatchObject({ value: 'buffered', source: 'topic' });
 });
 
 test.each([
@@ -47,7 +47,7 @@ test.each([
     { 'remote.storage.enable': 'true' },
     'remote.storage.enable cannot be true: there is no remote storage, and the records would fill this disk',
   ],
-  [{ durability: 'always' }, 'durability is one of fsync, replicated, not "always"'],
+  [{ durability: 'always' }, 'durability is one of fsync, buffered, not "always"'],
   [{ 'min.cleanable.dirty.ratio': '2' }, 'min.cleanable.dirty.ratio is a number from 0 to 1, not "2"'],
 ])('rejects %j', (configs, error) => {
   expect(check(configs)).toEqual({ ok: false, error });
@@ -80,7 +80,7 @@ test('logDefaults matches LogConfig::default', () => {
 });
 
 const settings: fc.Arbitrary<CompleteSettings> = fc.record({
-  durability: fc.constantFrom('fsync', 'replicated'),
+  durability: fc.constantFrom('fsync', 'buffered'),
   batchSizeMax: fc.nat(2 ** 31 - 1),
   segmentSizeMax: fc.integer({ min: 14, max: 2 ** 31 - 1 }),
   segmentAgeMaxMs: fc.maxSafeNat().map((value) => Math.max(1, value)),

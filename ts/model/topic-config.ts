@@ -364,7 +364,7 @@ function isTopicConfigKey(key: string): key is TopicConfigKey {
 /** An alias for `flush.messages`. It is never stored under its own name. */
 const durabilityAlias = 'durability';
 
-const flushByDurability: Readonly<Record<string, string>> = { fsync: '1', replicated: unlimited };
+const flushByDurability: Readonly<Record<string, string>> = { fsync: '1', buffered: unlimited };
 
 /** Values are limited because every node keeps the configs of all topics in memory. */
 const valueLengthMax = 4096;
@@ -523,7 +523,7 @@ export function describeConfigs(configs: TopicConfigs, defaults: TopicDefaults):
     return { name, value: effectiveConfig(configs, key, defaults), source, doc: documentationOf(row) };
   });
   const flush = described.find(({ name }) => name === 'flush.messages');
-  const value = flush?.value === '1' ? 'fsync' : 'replicated';
+  const value = flush?.value === '1' ? 'fsync' : 'buffered';
   const alias = {
     name: durabilityAlias,
     value,

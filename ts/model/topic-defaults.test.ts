@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
-import { describeSettings, readBrokerConfig, settingsConflict } from './broker-config.js';
+import { describeSettings } from './broker-config.js';
+import { settingsConflict } from './broker-config-conflicts.js';
+import { readBrokerConfig } from './broker-config-reader.js';
 import { effectiveConfig, type TopicConfigKey, type TopicConfigRow, topicConfigs } from './topic-config.js';
 import { type TopicDefaultName, topicDefaultSettings, topicDefaultsOf } from './topic-defaults.js';
 

@@ -1,6 +1,6 @@
 import { effectiveConfig, listOf, longMax, type TopicConfigKey, type TopicConfigs, type TopicDefaults } from './topic-config.js';
 
-export type Durability = 'fsync' | 'replicated';
+export type Durability = 'fsync' | 'buffered';
 
 /**
  * A topic's configuration in the form that the data plane uses. An absent field keeps its current value, or takes its
@@ -38,7 +38,7 @@ export function settingsOf(configs: TopicConfigs, defaults: TopicDefaults): Comp
   const number = (key: TopicConfigKey) => numberOf(text(key));
   const deletes = text('cleanup.policy').split(',').includes('delete');
   return {
-    durability: text('flush.messages') === '1' ? 'fsync' : 'replicated',
+    durability: text('flush.messages') === '1' ? 'fsync' : 'buffered',
     batchSizeMax: number('max.message.bytes'),
     segmentSizeMax: number('segment.bytes'),
     segmentAgeMaxMs: number('segment.ms'),

@@ -37,7 +37,7 @@ export interface BindingDirectory {
   /** Whether the kernel reports which pages are in the page cache. */
   readonly tellsResidency: boolean;
   /** The default page cache mode for large writes. Empty if `error` is set. */
-  readonly pageCache: 'direct' | 'pass' | 'keep' | '';
+  readonly pageCache: 'direct' | 'dontcache' | 'buffered' | '';
 }
 
 export interface BindingSpace {
@@ -55,7 +55,7 @@ export interface BindingDiskWorkload {
    * preallocation (`reserved`).
    */
   readonly way:
-    | ('linked' | 'dsync' | 'direct' | 'pass' | 'keep' | 'read')
+    | ('linked' | 'dsync' | 'direct' | 'dontcache' | 'buffered' | 'read')
     | ('stored-linked' | 'stored-dsync' | 'deposited' | 'reserved');
   readonly areCoresAwake: boolean;
   readonly size: number;

@@ -18,7 +18,7 @@ const measure = (io: BindingDiskWorkload['io'], way: BindingDiskWorkload['way'])
 
 test('measures every disk workload and leaves no files behind', () => {
   const io = probeUring().error === '' ? 'uring' : 'fallback';
-  for (const way of ['linked', 'dsync', 'keep', 'stored-linked', 'stored-dsync', 'reserved', 'read'] as const)
+  for (const way of ['linked', 'dsync', 'buffered', 'stored-linked', 'stored-dsync', 'reserved', 'read'] as const)
     expect([way, measure(io, way)]).toEqual([way, 5]);
   expect(readdirSync(folder)).toEqual([]);
 });

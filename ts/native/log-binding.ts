@@ -21,7 +21,7 @@ export interface LogBinding {
 
 export type IoName = 'auto' | 'uring' | 'fallback';
 /** Page cache mode for large segment writes. `auto` avoids the page cache where the kernel and the filesystem allow it. */
-export type PageCacheUse = 'auto' | 'direct' | 'pass' | 'keep';
+export type PageCacheUse = 'auto' | 'direct' | 'dontcache' | 'buffered';
 
 /** Hardware-specific settings for each shard's log. An absent field keeps its default. */
 export interface LogTuning {
@@ -84,7 +84,7 @@ export interface RecoveryReport {
   /** Why "auto" did not choose io_uring, or empty. */
   readonly whyNotUring: string;
   /** The mode in use for large segment writes: direct I/O, dropped from the page cache once on disk, or buffered. */
-  readonly pageCache: 'direct' | 'pass' | 'keep';
+  readonly pageCache: 'direct' | 'dontcache' | 'buffered';
   /** The requested maximum batch size, reduced if a journal cannot hold a batch that large. */
   readonly batchSizeMax: number;
 }

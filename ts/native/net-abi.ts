@@ -5,18 +5,18 @@ import { assert } from '../model/assert.js';
 /** Reasons why a connection closed. */
 export const closeCodes = [
   'peer-closed',
-  'cut-frame',
+  'truncated-frame',
   'peer-reset',
   'io',
   'negative-size',
   'too-large',
   'http',
   'tls',
-  'breach',
+  'framing-violation',
   'idle',
   'slow-frame',
-  'room-refused',
-  'asked',
+  'out-of-memory',
+  'requested',
   'drained',
 ] as const;
 
@@ -30,7 +30,7 @@ export interface PartialFrame {
 }
 
 /** Reasons for rejecting an incoming connection. */
-export const rejectCodes = ['too-many-connections', 'too-many-of-address', 'io'] as const;
+export const rejectCodes = ['too-many-connections', 'too-many-per-address', 'io'] as const;
 
 export type RejectCode = (typeof rejectCodes)[number];
 
@@ -153,5 +153,5 @@ export function partialFrame(receivedSize: number, size: number): PartialFrame |
 
 /** Whether the code means malformed input, in which case its first bytes are kept for the log line. */
 export function isMalformed(code: CloseCode): boolean {
-  return code === 'negative-size' || code === 'too-large' || code === 'http' || code === 'tls' || code === 'breach';
+  return code === 'negative-size' || code === 'too-large' || code === 'http' || code === 'tls' || code === 'framing-violation';
 }

@@ -49,7 +49,7 @@ function setUp(...handles: readonly number[]) {
 
 test('keeps hosting a partition whose durability change failed, and reports the failure', () => {
   const { control, host, responses, takeRequestId } = setUp(0);
-  host(hosted({ durability: 'replicated' }));
+  host(hosted({ durability: 'buffered' }));
   control.failed(0, takeRequestId(), { code: 'fenced', message: 'the journal failed' });
   const failure = { error: 'storage-failed', message: 'the journal failed' };
   expect(responses).toEqual([[{ ...name, handle: 0, failure }]]);

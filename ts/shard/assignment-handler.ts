@@ -164,7 +164,7 @@ export class AssignmentHandler {
     });
   }
 
-  #operate({ handle, topicId, index }: Partition, operation: 'fsync' | 'replicated', pending: PendingAssignment): void {
+  #operate({ handle, topicId, index }: Partition, operation: 'fsync' | 'buffered', pending: PendingAssignment): void {
     pending.expect(1);
     this.#operations.start(handle, operation, 0, (failure) => {
       if (failure !== undefined) pending.failures.set(keyOf(topicId, index), failureOfStore(failure));

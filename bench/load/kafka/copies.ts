@@ -33,12 +33,12 @@ export async function readWorkCounters(node: MillraceNode): Promise<WorkCounters
     copied,
     received: await metricOf(node, 'millrace_gateway_kafka_received_bytes_total'),
     sent: await metricOf(node, 'millrace_gateway_kafka_sent_bytes_total'),
-    socketCrossings: await metricOf(node, 'millrace_gateway_kafka_crossings_total'),
-    logCrossings: await metricOf(node, 'millrace_shard_crossings_total'),
-    copyCrossings: await metricOf(node, 'millrace_thread_copies_total'),
-    wakes: await metricOf(node, 'millrace_thread_wakes_total'),
+    socketCrossings: await metricOf(node, 'millrace_gateway_kafka_native_calls_total'),
+    logCrossings: await metricOf(node, 'millrace_shard_native_calls_total'),
+    copyCrossings: await metricOf(node, 'millrace_thread_copy_calls_total'),
+    wakes: await metricOf(node, 'millrace_thread_wakeups_total'),
     readCopied: await metricOf(node, 'millrace_shard_read_copied_bytes_total'),
-    staged: await metricOf(node, 'millrace_shard_segment_staged_bytes_total'),
+    staged: await metricOf(node, 'millrace_shard_bounce_buffer_copied_bytes_total'),
   };
 }
 

@@ -22,7 +22,7 @@ export interface BrokerVariant<Run> {
 /** Data is synced before it is acknowledged. Both brokers accept this setting. */
 export const synced = { 'flush.messages': '1' } as const;
 /** Data is written to the page cache before it is acknowledged, which is Kafka's default. */
-export const unsynced = { durability: 'replicated' } as const;
+export const unsynced = { durability: 'buffered' } as const;
 
 /**
  * Measures the usage of a server and of the kernel's storage threads during `work`, until everything written is on disk.

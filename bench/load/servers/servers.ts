@@ -180,7 +180,7 @@ async function webSocketWork(node: MillraceNode, batches: number, size: number):
   const sumOf = (name: string) => metricOf(node, `millrace_shard_${name}_total`);
   return {
     copies_per_byte: (toShard + waiting) / size,
-    crossings_per_batch: (await sumOf('crossings')) / batches,
+    crossings_per_batch: (await sumOf('native_calls')) / batches,
     // The write size determines the size of the page cache's folios.
     segment_write_kib: (await sumOf('segment_written_bytes')) / (await sumOf('segment_writes')) / 1024,
   };

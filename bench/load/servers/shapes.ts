@@ -20,7 +20,7 @@ export interface Shape {
 }
 
 export const defaultShape: Shape = {
-  durability: 'replicated',
+  durability: 'buffered',
   acks: 'all',
   recordSize: 100,
   batchSize: 64 << 10,

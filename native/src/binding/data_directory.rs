@@ -49,7 +49,7 @@ pub struct BindingOpenOptions {
     pub node_id: Option<u32>,
     /// "auto", "uring" or "fallback".
     pub io: String,
-    /// "auto", "direct", "pass" or "keep".
+    /// "auto", "direct", "dontcache" or "buffered".
     pub page_cache: String,
     pub tuning: Option<BindingTuning>,
     /// 16 fresh random bytes.
@@ -61,7 +61,7 @@ pub struct BindingOpenOptions {
 #[napi(object)]
 #[derive(Default)]
 pub struct BindingTopicConfig {
-    /// "fsync" or "replicated".
+    /// "fsync" or "buffered".
     pub durability: Option<String>,
     pub batch_size_max: Option<f64>,
     pub segment_size_max: Option<f64>,
@@ -101,7 +101,7 @@ pub struct BindingRecoveryReport {
     pub io: String,
     /// Why "auto" did not choose io_uring, or empty.
     pub why_not_uring: String,
-    /// "direct", "pass" or "keep".
+    /// "direct", "dontcache" or "buffered".
     pub page_cache: String,
     /// The requested maximum batch size, reduced if a journal cannot hold a batch that large.
     pub batch_size_max: f64,
@@ -301,25 +301,25 @@ pub(super) fn open_traced(
 fn page_cache_of(name: &str, data: &Path) -> Result<PageCache, BindingFailure> {
     let wanted = match name {
         "auto" => return Ok(PageCache::best_in(data)),
-        "keep" => PageCache::Buffered,
-        "pass" => PageCache::DontCache,
+        "buffered" => PageCache::Buffered,
+        "dontcache" => PageCache::DontCache,
         "direct" => PageCache::Direct,
         other => {
-            let why = format!("page-cache must be auto, direct, pass or keep, not {other}");
+            let why = format!("page-cache must be auto, direct, dontcache or buffered, not {other}");
             return Err(BindingFailure::new("wrong-setting", why));
         }
     };
     if wanted.is_supported_in(data) {
         return Ok(wanted);
     }
-    let why = "this mode is not supported in the data directory: 'pass' requires Linux 6.14 and filesystem support for uncached writes, and 'direct' also requires O_DIRECT";
+    let why = "this mode is not supported in the data directory: 'dontcache' requires Linux 6.14 and filesystem support for uncached writes, and 'direct' also requires O_DIRECT";
     Err(BindingFailure::new("wrong-setting", format!("page-cache {name}: {why}; use 'auto' to select the best supported mode")))
 }
 
 pub(super) fn page_cache_name(page_cache: PageCache) -> String {
     match page_cache {
-        PageCache::Buffered => "keep",
-        PageCache::DontCache => "pass",
+        PageCache::Buffered => "buffered",
+        PageCache::DontCache => "dontcache",
         PageCache::Direct => "direct",
     }
     .to_owned()
@@ -510,14 +510,14 @@ pub(super) fn partition_id(topic: &str, index: u32) -> Result<PartitionId, Bindi
 pub(super) fn durability_name(durability: Durability) -> &'static str {
     match durability {
         Durability::Fsync => "fsync",
-        Durability::Buffered => "replicated",
+        Durability::Buffered => "buffered",
     }
 }
 
 pub(super) fn durability(name: &str) -> Result<Durability, BindingFailure> {
     match name {
         "fsync" => Ok(Durability::Fsync),
-        "replicated" => Ok(Durability::Buffered),
+        "buffered" => Ok(Durability::Buffered),
         other => Err(BindingFailure::new("wrong-setting", format!("unknown durability {other}"))),
     }
 }

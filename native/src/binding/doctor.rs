@@ -42,7 +42,7 @@ pub struct BindingDirectory {
     pub direct_memory_alignment: u32,
     pub direct_position_alignment: u32,
     pub tells_residency: bool,
-    /// The default page cache mode for large writes: "direct", "pass" or "keep".
+    /// The default page cache mode for large writes: "direct", "dontcache" or "buffered".
     pub page_cache: String,
 }
 
@@ -53,7 +53,7 @@ pub struct BindingDiskWorkload {
     /// The workload to measure:
     ///
     /// - "linked" or "dsync": synced journal writes.
-    /// - "direct", "pass" or "keep": segment writes with this page cache mode.
+    /// - "direct", "dontcache" or "buffered": segment writes with this page cache mode.
     /// - "stored-linked" or "stored-dsync": the same bytes written to both the journal and a segment.
     /// - "deposited": direct appends to a segment, bypassing the journal.
     /// - "reserved": preallocation of segment space.
@@ -201,8 +201,8 @@ fn measure(directory: &Path, workload: &BindingDiskWorkload) -> Result<DiskMeasu
         "deposited" => (DiskWorkload::DirectAppend, PageCache::best_in(directory)),
         "reserved" => (DiskWorkload::Preallocate, PageCache::Buffered),
         "direct" => (DiskWorkload::SequentialWrite, PageCache::Direct),
-        "pass" => (DiskWorkload::SequentialWrite, PageCache::DontCache),
-        "keep" => (DiskWorkload::SequentialWrite, PageCache::Buffered),
+        "dontcache" => (DiskWorkload::SequentialWrite, PageCache::DontCache),
+        "buffered" => (DiskWorkload::SequentialWrite, PageCache::Buffered),
         "read" => (DiskWorkload::RandomRead, PageCache::Buffered),
         other => return Err(format!("unknown disk workload {other}")),
     };

@@ -64,22 +64,22 @@ pub const PART_OF_FILE: f64 = 2.0;
 
 pub const CLOSE_CODES: [&str; 14] = [
     "peer-closed",
-    "cut-frame",
+    "truncated-frame",
     "peer-reset",
     "io",
     "negative-size",
     "too-large",
     "http",
     "tls",
-    "breach",
+    "framing-violation",
     "idle",
     "slow-frame",
-    "room-refused",
-    "asked",
+    "out-of-memory",
+    "requested",
     "drained",
 ];
 
-pub const REJECT_CODES: [&str; 3] = ["too-many-connections", "too-many-of-address", "io"];
+pub const REJECT_CODES: [&str; 3] = ["too-many-connections", "too-many-per-address", "io"];
 
 /// Returns both code lists as JSON, so that tests can compare them with those in ts/native.
 #[napi]
@@ -118,7 +118,7 @@ pub(super) fn encode(event: NetEvent, words: &mut [f64]) {
         NetEvent::Rejected { listener, reason } => {
             let (code, errno) = match reason {
                 RejectReason::TooManyConnections => ("too-many-connections", 0),
-                RejectReason::TooManyFromAddress => ("too-many-of-address", 0),
+                RejectReason::TooManyFromAddress => ("too-many-per-address", 0),
                 RejectReason::Io(error) => ("io", error.0.unsigned_abs().into()),
             };
             put(8, 0, &[u64::from(listener), index_of(&REJECT_CODES, code) as u64, errno]);
@@ -135,21 +135,21 @@ fn malformed_code(broken: FrameError) -> &'static str {
         FrameError::TooLarge => "too-large",
         FrameError::Http => "http",
         FrameError::Tls => "tls",
-        FrameError::ProtocolViolation => "breach",
+        FrameError::ProtocolViolation => "framing-violation",
     }
 }
 
 fn close_code(reason: CloseReason) -> (&'static str, u64) {
     let code = match reason {
         CloseReason::PeerClosed => "peer-closed",
-        CloseReason::TruncatedFrame => "cut-frame",
+        CloseReason::TruncatedFrame => "truncated-frame",
         CloseReason::PeerReset => "peer-reset",
         CloseReason::Io(error) => return ("io", error.0.unsigned_abs().into()),
         CloseReason::Malformed(broken) => malformed_code(broken),
         CloseReason::Idle => "idle",
         CloseReason::SlowFrame => "slow-frame",
-        CloseReason::OversizeRejected => "room-refused",
-        CloseReason::Requested => "asked",
+        CloseReason::OversizeRejected => "out-of-memory",
+        CloseReason::Requested => "requested",
         CloseReason::Drained => "drained",
     };
     (code, 0)

@@ -278,7 +278,7 @@ impl BindingStore {
     }
 
     /// Starts a partition operation: "truncate", "log-start" or "reset" to the offset `to`, a change of durability to
-    /// "fsync" or "replicated", or "delete".
+    /// "fsync" or "buffered", or "delete".
     #[napi]
     pub fn control(&mut self, partition: u32, request_id: f64, operation: String, to: f64) -> Option<BindingFailure> {
         guarded(|| {

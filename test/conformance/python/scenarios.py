@@ -40,7 +40,7 @@ def named(error: error_pb2.Error) -> str:
     return error_pb2.ErrorCode.Name(error.code).replace("ERROR_CODE_", "")
 
 
-def fetch(connection: Connection, topic: str, **options: Any) -> consume_pb2.FetchReply:
+def fetch(connection: Connection, topic: str, **options: Any) -> consume_pb2.FetchResponse:
     return connection.ask(fetch=consume_pb2.FetchRequest(topic=topic, **options))
 
 
@@ -82,7 +82,7 @@ def topics(address: str) -> Report:
 def acks(address: str) -> Report:
     connection = Connection(address)
     create(connection, "synced")
-    create(connection, "cached", durability="replicated")
+    create(connection, "cached", durability="buffered")
 
     def durability(topic: str, **options: Any) -> str:
         return produce_pb2.Durability.Name(connection.produce(topic, 0, one("x"), **options).durability)
@@ -94,7 +94,7 @@ def acks(address: str) -> Report:
         "all": durability("synced"),
         "leader": durability("cached", acks=produce_pb2.ACKS_LEADER),
         "none": durability("synced", acks=produce_pb2.ACKS_NONE),
-        "tooWeak": attempt(lambda: durability("cached", durability_min=produce_pb2.DURABILITY_FSYNC)),
+        "tooWeak": attempt(lambda: durability("cached", min_durability=produce_pb2.DURABILITY_FSYNC)),
         "entries": [named(row.error) if row.HasField("error") else row.base_offset for row in results],
     }
 
@@ -152,7 +152,7 @@ def too_far(address: str, topic: str) -> Report:
     return {
         "offset": attempt(lambda: Subscription(Connection(address), topic, start=consume_pb2.StartAt(offset=100))),
         "fetch": attempt(lambda: fetch(connection, topic, offset=100)),
-        "position": [event.WhichOneof("what"), event.truncated.wanted_offset, event.truncated.offset],
+        "position": [event.WhichOneof("what"), event.truncated.requested_offset, event.truncated.offset],
     }
 
 
@@ -188,14 +188,14 @@ def credits(address: str) -> Report:
 def fetches(address: str) -> Report:
     connection, writer = Connection(address), Connection(address)
     create(connection, "fetches")
-    empty = fetch(connection, "fetches", wait_ms=20, size_min=1)
-    waiting = connection.send(fetch=consume_pb2.FetchRequest(topic="fetches", size_min=1, wait_ms=30_000))
+    empty = fetch(connection, "fetches", max_wait_ms=20, min_bytes=1)
+    waiting = connection.send(fetch=consume_pb2.FetchRequest(topic="fetches", min_bytes=1, max_wait_ms=30_000))
     # The ping overtakes the fetch, which shows that the fetch is waiting at the server without blocking other requests.
     connection.ask(ping=session_pb2.Ping())
     for n in range(3):
         writer.produce("fetches", 0, one(f"{n}", timestamp=1000 * n))
     waited = connection.answer(waiting)
-    small = fetch(connection, "fetches", offset=1, size_max=1)
+    small = fetch(connection, "fetches", offset=1, max_bytes=1)
     listed = {
         "beginning": BEGINNING,
         "end": END,
@@ -285,7 +285,7 @@ def errors(address: str) -> Report:
     }
     message = session_pb2.ClientMessage
     ping, credit = session_pb2.Ping(), consume_pb2.Credit(subscription_id=1, size=2**60)
-    waiting = message(request_id=7, fetch=consume_pb2.FetchRequest(topic="errors", size_min=1, wait_ms=30_000))
+    waiting = message(request_id=7, fetch=consume_pb2.FetchRequest(topic="errors", min_bytes=1, max_wait_ms=30_000))
     closing = {
         "noHello": closing_after(address, message(request_id=1, ping=ping), is_greeting=False),
         "oldVersion": closing_after(address, message(request_id=1, hello=session_pb2.Hello()), is_greeting=False),

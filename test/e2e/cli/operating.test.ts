@@ -82,9 +82,9 @@ test('docs/OPERATING.md documents every exit code', () => {
 test('the systemd unit restarts a node unless the exit code needs operator action', () => {
   const unit = readFileSync(join(root, 'examples/millrace.service'), 'utf8');
   const [, codes = ''] = /^RestartPreventExitStatus=(.*)$/m.exec(unit) ?? [];
-  const { wrongUsage, corruption, diskFenced } = exitCodes;
+  const { wrongUsage, corruption, diskOffline } = exitCodes;
   // directoryInUse is not listed: a node may crash while an operator is running `millrace log verify`.
-  expect(codes.split(' ').map(Number)).toEqual([wrongUsage, corruption, diskFenced].map(({ code }) => code));
+  expect(codes.split(' ').map(Number)).toEqual([wrongUsage, corruption, diskOffline].map(({ code }) => code));
 });
 
 test('the alert rules refer only to existing metrics', () => {

@@ -32,8 +32,8 @@ test('consume returns the produced lines in order, and produce reports the durab
 });
 
 test('the summary reflects a weaker durability or acks setting', async () => {
-  await cli.out(['topic', 'create', 'less', '--config', 'durability=replicated']);
-  expect((await cli.run(['produce', 'less'], 'x\n')).stderr).toContain('durability replicated');
+  await cli.out(['topic', 'create', 'less', '--config', 'durability=buffered']);
+  expect((await cli.run(['produce', 'less'], 'x\n')).stderr).toContain('durability buffered');
   expect((await cli.run(['produce', 'less', '--acks', '0'], 'x\n')).stderr).toContain('1 record sent to less');
   expect((await cli.run(['produce', 'less', '--acks', '1'], 'x\n')).stderr).toContain('1 record acknowledged by less');
 });

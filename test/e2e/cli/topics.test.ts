@@ -44,10 +44,10 @@ test('creates, lists, describes, alters and deletes a topic', async () => {
   expect(page).not.toContain('segment.bytes');
   expect(await cli.out(['topic', 'describe', 'orders', '--all'])).toContain('segment.bytes');
 
-  const change = ['--config', 'durability=replicated', '--reset', 'retention.ms', '--partitions', '5'];
+  const change = ['--config', 'durability=buffered', '--reset', 'retention.ms', '--partitions', '5'];
   expect(await cli.out(['topic', 'alter', 'orders', ...change])).toBe('altered orders: durability, retention.ms, 5 partitions\n');
   const altered = await describeTopic('orders');
-  expect([altered.durability, altered.partitions.length, altered.topicId]).toEqual(['replicated', 5, topic.topicId]);
+  expect([altered.durability, altered.partitions.length, altered.topicId]).toEqual(['buffered', 5, topic.topicId]);
   expect(altered.configs).toContainEqual(
     expect.objectContaining({ name: 'retention.ms', value: '604800000', source: 'default' }),
   );
@@ -121,7 +121,7 @@ test.each([
 
 test('an alter that is partly invalid changes nothing', async () => {
   await cli.out(['topic', 'create', 'half', '--partitions', '2']);
-  const result = await cli.run(['topic', 'alter', 'half', '--partitions', '1', '--config', 'durability=replicated']);
+  const result = await cli.run(['topic', 'alter', 'half', '--partitions', '1', '--config', 'durability=buffered']);
   expect(result.status).toBe(2);
   expect((await describeTopic('half')).durability).toBe('fsync');
 });

@@ -56,7 +56,7 @@ test.each([
   ['native', 'and is sent without another copy'],
   ['library', 'once into the subscriber frame, and once by the library'],
 ])('with %s sockets, each batch is copied once to its shard, %s', async (implementation) => {
-  const node = await startNode(join(await newDirectory(), 'data'), ['--websocket-sockets', implementation]);
+  const node = await startNode(join(await newDirectory(), 'data'), ['--websocket-implementation', implementation]);
   const client = await connect(node.url);
   await client.admin.createTopic('copied', { partitions: 1 });
   const consumer = client.consumer({ topics: ['copied'], from: 'beginning' });
@@ -82,12 +82,12 @@ test.each([
   expect(metric('gateway_kafka_received_bytes_total')).toBeGreaterThan(size);
   // A frame split at the end of a receive chunk is copied to the next buffer, at most once.
   expect(copied('kafka-receive')).toBeLessThan(size);
-  expect(metric('gateway_kafka_crossings_total')).toBeGreaterThan(0);
+  expect(metric('gateway_kafka_native_calls_total')).toBeGreaterThan(0);
   await client.close();
 });
 
 test('on the slow path, a produced batch is copied with one call, and only small fetched batches are copied out of ring memory', async () => {
-  const node = await startNode(join(await newDirectory(), 'data'), ['--express-requests', 'false']);
+  const node = await startNode(join(await newDirectory(), 'data'), ['--fast-path', 'false']);
   const client = await connect(node.url);
   await client.admin.createTopic('large', { partitions: 1 });
   await client.admin.createTopic('small', { partitions: 1 });
@@ -99,8 +99,8 @@ test('on the slow path, a produced batch is copied with one call, and only small
     Array.from({ length: count }, (_, number) => batchOf(number)),
   );
   const produced = await metricsOf(node.url);
-  expect(produced('thread_copies_total') - before('thread_copies_total')).toBe(count);
-  expect(produced('thread_wakes_total') - before('thread_wakes_total')).toBeGreaterThan(0);
+  expect(produced('thread_copy_calls_total') - before('thread_copy_calls_total')).toBe(count);
+  expect(produced('thread_wakeups_total') - before('thread_wakeups_total')).toBeGreaterThan(0);
   const copied = (metric: typeof before) => metric('gateway_copied_bytes_total', 'where="kafka-send"');
   const size = batchOf(0).length;
   for (let offset = 0; offset < count; offset++) expect(await fetchedSize(socket, 'large', offset, size)).toBe(size);
@@ -126,7 +126,7 @@ test('on the fast path, produced batches are copied once and fetched batches not
   const metric = await metricsOf(node.url);
   expect(metric('gateway_copied_bytes_total', 'where="shard"')).toBe(size * count);
   expect(metric('gateway_copied_bytes_total', 'where="kafka-send"')).toBe(0);
-  expect(metric('thread_copies_total')).toBe(0);
-  expect(metric('gateway_kafka_express_requests_total')).toBe(count + 1);
+  expect(metric('thread_copy_calls_total')).toBe(0);
+  expect(metric('gateway_kafka_fast_path_requests_total')).toBe(count + 1);
   await client.close();
 });

@@ -8,7 +8,7 @@ import { killAll, startFailingNode, startNode } from '../../support/node-process
 removeDirectoriesAfterwards();
 afterEach(killAll);
 
-test('a corrupt segment prevents startup, or takes only its partition offline with --set-aside-corrupt', async () => {
+test('a corrupt segment prevents startup, or takes only its partition offline with --quarantine-corrupt', async () => {
   const data = join(await newDirectory(), 'data');
   const first = await startNode(data);
   const client = await connect(first.gateway);
@@ -23,11 +23,11 @@ test('a corrupt segment prevents startup, or takes only its partition offline wi
 
   expect(await startFailingNode(data)).toMatchObject({ code: 11, log: expect.stringContaining(topicId) });
 
-  const restarted = await startNode(data, ['--set-aside-corrupt']);
+  const restarted = await startNode(data, ['--quarantine-corrupt']);
   const get = async (path: string) => (await fetch(`${restarted.url}${path}`)).text();
   expect(await get('/readyz')).toBe('ready\n');
-  expect(JSON.parse(await get('/api/v1/node'))).toMatchObject({ unserved: { partitions: 1, coordinators: 0 } });
-  expect(await get('/metrics')).toContain('millrace_unserved_partitions 1\n');
+  expect(JSON.parse(await get('/api/v1/node'))).toMatchObject({ offline: { partitions: 1, coordinators: 0 } });
+  expect(await get('/metrics')).toContain('millrace_offline_partitions 1\n');
   const other = await connect(restarted.gateway);
   const producer = other.producer();
   await producer.send({ topic: 'whole', value: 'more' });

@@ -37,7 +37,7 @@ test('a topic deletion that cannot remove its files is reported in the error, lo
     { level: 50, topic: 'gone', partitions: [0], failure: { error: 'deletion-incomplete', message: reason } },
   ]);
   const metrics = await (await fetch(`${node.url}/metrics`)).text();
-  expect(metrics).toContain('millrace_shard_unremoved_partitions{shard="0"} 1\n');
+  expect(metrics).toContain('millrace_shard_orphaned_partitions{shard="0"} 1\n');
 
   await node.kill('SIGTERM');
   rmSync(tombstone, { recursive: true });

@@ -31,7 +31,7 @@ class Variant {
   }
 
   static async open(isFastPath: boolean): Promise<Variant> {
-    const options = ['--shards', '1', '--express-requests', String(isFastPath)];
+    const options = ['--shards', '1', '--fast-path', String(isFastPath)];
     const node = await startNode(join(await newDirectory(), 'data'), options);
     const port = Number(new URL(node.url).port);
     const [writer, reader] = await Promise.all([RawWebSocket.open(port), RawWebSocket.open(port)]);
@@ -46,7 +46,7 @@ class Variant {
 
 const topics: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   usual: {},
-  replicated: { durability: 'replicated' },
+  buffered: { durability: 'buffered' },
   stamped: { 'message.timestamp.type': 'LogAppendTime' },
   small: { 'max.message.bytes': '200' },
   keyed: { 'cleanup.policy': 'compact' },
@@ -75,7 +75,7 @@ async function metric(url: string, name: string): Promise<number> {
   return Number(line.slice(line.lastIndexOf(' ')));
 }
 
-const fastPathCount = (url: string) => metric(url, 'millrace_gateway_express_messages_total');
+const fastPathCount = (url: string) => metric(url, 'millrace_gateway_websocket_fast_path_requests_total');
 
 /**
  * Sends the messages to both nodes and asserts identical responses. Also returns how many messages the first node handled
@@ -129,7 +129,7 @@ test('valid batches take the fast path and get identical responses', async () =>
   for (let round = 0; round < 3; round++) {
     expect(await expectSameResponses(produceMessage([['usual', 0, batchOf(['a', 'b'])]]))).toMatchObject({ express: 1 });
     expect(
-      await expectSameResponses(produceMessage([['replicated', 1, batchOf(['c'])]], { acks: 1, timeoutMs: 5000 })),
+      await expectSameResponses(produceMessage([['buffered', 1, batchOf(['c'])]], { acks: 1, timeoutMs: 5000 })),
     ).toMatchObject({
       express: 1,
     });
@@ -137,7 +137,7 @@ test('valid batches take the fast path and get identical responses', async () =>
   const several = produceMessage([
     ['usual', 0, batchOf(['d'])],
     ['usual', 1, batchOf(['e'])],
-    ['replicated', 0, batchOf(['f'])],
+    ['buffered', 0, batchOf(['f'])],
   ]);
   expect(await expectSameResponses(several)).toMatchObject({ express: 1 });
   const pipelined = [1, 2, 3, 4, 5].map((requestId) => produceMessage([['usual', 0, batchOf([`${requestId}`])]], {}, requestId));
@@ -149,7 +149,7 @@ test('rejected batches, alone or next to valid ones, get identical responses', a
     await expectSameResponses(
       produceMessage([
         ['usual', 0, corruptBatch()],
-        ['replicated', 1, batchOf(['stored beside it'])],
+        ['buffered', 1, batchOf(['stored beside it'])],
       ]),
     ),
   ).toMatchObject({ express: 1 });
@@ -168,7 +168,7 @@ test('messages that need a decision take the slow path and get identical respons
     produceMessage([['usual', 0, new Uint8Array(20)]]),
     produceMessage([['small', 0, batchOf(['x'.repeat(500)])]]),
     produceMessage([['keyed', 0, batchOf(['without a key'])]]),
-    produceMessage([['replicated', 0, batchOf(['a'])]], { durabilityMin: 2 }),
+    produceMessage([['buffered', 0, batchOf(['a'])]], { minDurability: 2 }),
     produceMessage([['usual', 0, batchOf(['a'])]], { acks: 2 }),
     produceMessage([['usual', 0, batchOf(['a'])]], { acks: 9 }),
     produceMessage([['__consumer_offsets', 0, batchOf(['a'])]]),
@@ -181,7 +181,7 @@ test('messages that need a decision take the slow path and get identical respons
 test('pushes to live subscribers are identical on both paths', async () => {
   const subscribe: Message = {
     requestId: 2,
-    subscribe: { subscriptionId: 1, topic: 'replicated', partitions: [{ partition: 0 }], credit: 1 << 20 },
+    subscribe: { subscriptionId: 1, topic: 'buffered', partitions: [{ partition: 0 }], credit: 1 << 20 },
   };
   const topicIds = await Promise.all(
     variants.map(async ({ reader }) => {
@@ -192,7 +192,7 @@ test('pushes to live subscribers are identical on both paths', async () => {
     }),
   );
   for (let number = 0; number < 200; number++) {
-    const message = produceMessage([['replicated', 0, batchOf([`${number}`.repeat(1 + (number % 90))])]]);
+    const message = produceMessage([['buffered', 0, batchOf([`${number}`.repeat(1 + (number % 90))])]]);
     const pushed = await Promise.all(
       variants.map(async ({ writer, reader }, index) => {
         await exchange(writer, message);
@@ -252,8 +252,8 @@ test('a producer that never reads its responses is disconnected', async () => {
   const entries = Array.from({ length: partitions }, (_, partition) => ['wide', partition, batchOf(['a'])] as const);
   const messages = Array.from({ length: count }, (_, index) => produceMessage(entries, {}, index + 1));
   const frames = messages.map((message) => frame(binary, encodeClientMessage(message)));
-  const closed = () => metric(url, 'millrace_gateway_connections_closed_total{gateway="0",reason="limit"}');
-  const completedCount = () => metric(url, 'millrace_gateway_produce_time_seconds_count{gateway="0"}');
+  const closed = () => metric(url, 'millrace_gateway_websocket_connections_closed_total{gateway="0",reason="limit"}');
+  const completedCount = () => metric(url, 'millrace_gateway_produce_duration_seconds_count{gateway="0"}');
   let sent = 0;
   // Send few enough at a time that JavaScript never has to reject any, because that would make it notice the connection.
   for (; sent < 8000 && (await closed()) === 0; sent += count) {

@@ -32,7 +32,7 @@ interface Variant {
 
 const topics: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   usual: {},
-  replicated: { 'flush.messages': '100' },
+  buffered: { 'flush.messages': '100' },
   small: { 'max.message.bytes': '200' },
   keyed: { 'cleanup.policy': 'compact' },
   packed: { 'compression.type': 'zstd' },
@@ -47,7 +47,7 @@ let variants: Variants;
 let twoShardVariants: Variants;
 beforeAll(async () => {
   const open = async (shards: string, isFastPath: boolean): Promise<Variant> => {
-    const options = ['--shards', shards, '--express-requests', String(isFastPath)];
+    const options = ['--shards', shards, '--fast-path', String(isFastPath)];
     const node = await startNode(join(await newDirectory(), 'data'), options);
     const client = await KafkaSocket.open(node.kafka);
     const wanted = Object.entries(topics).map(([name, configs]) => ({
@@ -68,7 +68,7 @@ afterAll(killAll);
 
 async function fastPathCount(url: string): Promise<number> {
   const lines = (await (await fetch(`${url}/metrics`)).text()).split('\n');
-  const counts = lines.filter((each) => each.startsWith('millrace_gateway_kafka_express_requests_total'));
+  const counts = lines.filter((each) => each.startsWith('millrace_gateway_kafka_fast_path_requests_total'));
   return counts.reduce((sum, line) => sum + Number(line.slice(line.lastIndexOf(' '))), 0);
 }
 
@@ -199,7 +199,7 @@ test.each([7, 8, 9, 10, 11, 12, 13])('Produce v%i: stored and rejected batches g
       1,
     ),
   ).toMatchObject({ isFastPath: true });
-  expect(await producing('replicated', [[1, batchOf(['c'])]], version)).toMatchObject({ isFastPath: true });
+  expect(await producing('buffered', [[1, batchOf(['c'])]], version)).toMatchObject({ isFastPath: true });
   expect(
     await producing(
       'usual',
@@ -278,7 +278,7 @@ test('a rejected acks=0 batch closes the connection with the same log message on
 
 test('a request for partitions on two data threads gets identical responses', async () => {
   const everywhere = (batchAt: (index: number) => Uint8Array): Batches => [0, 1, 2].map((index) => [index, batchAt(index)]);
-  const topicNames = ['usual', 'replicated', 'small', 'silent'];
+  const topicNames = ['usual', 'buffered', 'small', 'silent'];
   const roundsCount = 20;
   for (let round = 0; round < roundsCount; round++) {
     const batches = everywhere((index) => batchOf([`${round}`, `${index}`]));
@@ -363,7 +363,7 @@ test.each([10, 11, 12, 13, 14, 15, 16, 17, 18])('Fetch %i', async (version) => {
     expect(await fetching('usual', { version, sizeMax, partitions: [0, 1, 2] })).toMatchObject({ isFastPath: true });
   }
   expect(await fetching('usual', { version, offset: 1 })).toMatchObject({ isFastPath: true });
-  expect(await fetching('replicated', { version, partitions: [0, 1] })).toMatchObject({ isFastPath: true });
+  expect(await fetching('buffered', { version, partitions: [0, 1] })).toMatchObject({ isFastPath: true });
   expect(await fetching('small', { version, waitMs: 20 })).toMatchObject({ isFastPath: true });
   expect(await fetching('usual', { version, offset: 1_000_000 })).toMatchObject({ isFastPath: false });
   expect(await fetching('usual', { version, partitions: [0, partitionsCount] })).toMatchObject({ isFastPath: false });

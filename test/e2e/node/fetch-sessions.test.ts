@@ -29,7 +29,7 @@ beforeAll(async () => {
 
 /** Starts a node with one data thread, so that all connections share one session cache. */
 async function newNode(options: readonly string[] = []): Promise<RunningNode> {
-  return startNode(join(await newDirectory(), 'data'), ['--shards', '1', '--express-requests', 'false', ...options]);
+  return startNode(join(await newDirectory(), 'data'), ['--shards', '1', '--fast-path', 'false', ...options]);
 }
 
 async function withTopic(name: string, on = node) {

@@ -20,7 +20,8 @@ function longRequest(number: number): Uint8Array {
 
 test('clients that send many requests without reading use bounded memory, are disconnected, and do not block others', async () => {
   const node = await startNode(await newDirectory(), ['--memory', '64MiB']);
-  const requestMemory = async () => (await metricsOf(node.url)).get('millrace_gateway_kafka_burden_bytes{gateway="0"}') ?? 0;
+  const requestMemory = async () =>
+    (await metricsOf(node.url)).get('millrace_gateway_kafka_request_memory_bytes{gateway="0"}') ?? 0;
   const wellBehaved = await KafkaSocket.open(node.kafka);
   const frame = longRequest(1);
   const greedy = await Promise.all(Array.from({ length: 6 }, () => KafkaSocket.open(node.kafka)));

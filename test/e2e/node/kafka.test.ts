@@ -61,7 +61,7 @@ function checkBatches(records: Uint8Array, from: number, size: number): number {
 }
 
 test('responses keep request order when the first request is a long poll', async () => {
-  const node = await startNode(await newData(), ['--express-requests', 'false']);
+  const node = await startNode(await newData(), ['--fast-path', 'false']);
   const [client, other] = [await KafkaSocket.open(node.kafka), await KafkaSocket.open(node.kafka)];
   await append(other, 'late', batchOf(0, 100));
   const order: string[] = [];

@@ -29,7 +29,7 @@ test('anomaly 14: a reader gets past the largest allowed batch, however small it
   await sdk.close();
   const client = await Client.open(Number(node.gateway.split(':')[1]));
   const closed = new Promise<'closed'>((resolve) => void client.socket.once('close', () => resolve('closed')));
-  const reply = await Promise.race([closed, client.request({ fetch: { topic: 't', partition: 0, offset: 0, sizeMax: 1 } })]);
+  const reply = await Promise.race([closed, client.request({ fetch: { topic: 't', partition: 0, offset: 0, maxBytes: 1 } })]);
   expect(reply).toMatchObject({ body: 'fetch', fetch: { nextOffset: 1 } });
   client.socket.terminate();
 });

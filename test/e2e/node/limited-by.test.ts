@@ -20,7 +20,7 @@ const MiB = 2 ** 20;
 const topic = 'load';
 const batch = batchOf(['x'.repeat(4 * MiB)]);
 
-const isLimitedBy = (metrics: Metrics, resource: string) => metrics.get(`millrace_limited_by{resource="${resource}"}`) === 1;
+const isLimitedBy = (metrics: Metrics, resource: string) => metrics.get(`millrace_bottleneck{resource="${resource}"}`) === 1;
 
 /**
  * Waits until the node reports `resource` as its bottleneck. On another machine the bottleneck may differ, for example CPU
@@ -64,7 +64,7 @@ test('with one produce request in flight, the bottleneck is the disk', async () 
   };
   const shares = new Set<number>();
   const isElsewhere = (metrics: Metrics) => {
-    const share = metrics.get('millrace_shard_commit_busy_ratio{shard="0"}') ?? 0;
+    const share = metrics.get('millrace_shard_journal_busy_ratio{shard="0"}') ?? 0;
     if (share > 0) shares.add(share);
     return shares.size === samplesMax;
   };

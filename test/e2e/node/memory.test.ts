@@ -81,7 +81,7 @@ async function stalledFetchers(port: number, topic: string): Promise<readonly Cl
   for (const client of clients) {
     client.stall();
     for (let count = 0; count < 16; count += 1) {
-      client.send({ fetch: { topic, partition: 0, offset: count % large.count, sizeMax: 1 }, requestId: count + 1 });
+      client.send({ fetch: { topic, partition: 0, offset: count % large.count, maxBytes: 1 }, requestId: count + 1 });
     }
   }
   return clients;
@@ -91,7 +91,7 @@ test('memory stays within --memory under a produce flood, stalled subscribers an
   const node = await startNode(await newDirectory(), ['--memory', `${memory / MiB}MiB`]);
   const port = Number(node.gateway.split(':')[1]);
   const sdk = await connect(node.gateway);
-  await sdk.admin.createTopic('flood', { partitions: 4, configs: { durability: 'replicated' } });
+  await sdk.admin.createTopic('flood', { partitions: 4, configs: { durability: 'buffered' } });
   await sdk.admin.createTopic('large', { partitions: 1, configs: { 'max.message.bytes': String(2 * large.size) } });
   await sdk.close();
   // The baseline: Node, its threads, their heaps and the code. Rings count against --memory once they are touched.
@@ -112,7 +112,7 @@ test('memory stays within --memory under a produce flood, stalled subscribers an
   expect(withFetches, 'MiB above idle under fetches').toBeLessThanOrEqual(memory / MiB);
   // The node still serves requests.
   const reader = await Client.open(port);
-  expect(await reader.request({ fetch: { topic: 'large', partition: 0, offset: 0, sizeMax: 1 } })).toMatchObject({
+  expect(await reader.request({ fetch: { topic: 'large', partition: 0, offset: 0, maxBytes: 1 } })).toMatchObject({
     body: 'fetch',
   });
   reader.close();

@@ -130,7 +130,7 @@ test('above the disk usage limit, rejects produce requests, fails /readyz and st
   await expect(producer.send({ topic: 'full', value: 'beyond' })).rejects.toThrow(/disk is .* % full/);
   const ready = await fetch(`${full.url}/readyz`);
   expect([ready.status, await ready.text()]).toEqual([503, expect.stringContaining('% full')]);
-  expect(await (await fetch(`${full.url}/metrics`)).text()).toContain('millrace_produce_refused{reason="disk-full"} 1\n');
+  expect(await (await fetch(`${full.url}/metrics`)).text()).toContain('millrace_produce_blocked{reason="disk-full"} 1\n');
   // Operations that would create files are also rejected, before any metadata is changed.
   await expect(fullClient.admin.createTopic('other')).rejects.toMatchObject({ code: 'disk-full' });
   expect(await fullClient.admin.listTopics(['other'])).toEqual([]);

@@ -51,9 +51,9 @@ test('rejected batches are counted by reason for both protocols, and excluded fr
   await client.produce('orders', batchOf(['nowhere']), missingPartition);
   expect(await produceByKafka(0, corruptBatch())).not.toBe(0);
   expect(await produceByKafka(missingPartition, batchOf(['nowhere']))).not.toBe(0);
-  const rejected = async () => valuesBy('error', 'millrace_gateway_batches_refused_total', await metrics());
+  const rejected = async () => valuesBy('error', 'millrace_gateway_batches_rejected_total', await metrics());
   await expect.poll(rejected, soon).toEqual({ 'corrupt-batch': 2, 'unknown-partition': 2 });
-  const timed = async () => valuesBy('gateway', 'millrace_gateway_produce_time_seconds_count', await metrics());
+  const timed = async () => valuesBy('gateway', 'millrace_gateway_produce_duration_seconds_count', await metrics());
   expect(await timed()).toEqual({});
   expect(await produceByKafka(0, batchOf(['stored']))).toBe(0);
   await expect.poll(async () => Object.values(await timed()), soon).toEqual([1]);
@@ -68,9 +68,11 @@ test('reports load per topic, journal write latency, and journal and disk usage'
   const snapshot = await metrics();
   expect(await appended()).not.toHaveProperty('quiet');
   const sumOf = (name: string) => Object.values(valuesBy('shard', name, snapshot)).reduce((sum, value) => sum + value, 0);
-  expect(sumOf('millrace_shard_commit_latency_seconds_count')).toBeGreaterThan(0);
-  expect(sumOf('millrace_shard_commit_latency_seconds_count')).toBeLessThanOrEqual(sumOf('millrace_shard_commits_total'));
-  expect(sumOf('millrace_shard_commit_latency_seconds_sum')).toBeGreaterThan(0);
+  expect(sumOf('millrace_shard_journal_write_duration_seconds_count')).toBeGreaterThan(0);
+  expect(sumOf('millrace_shard_journal_write_duration_seconds_count')).toBeLessThanOrEqual(
+    sumOf('millrace_shard_journal_writes_total'),
+  );
+  expect(sumOf('millrace_shard_journal_write_duration_seconds_sum')).toBeGreaterThan(0);
   expect(sumOf('millrace_shard_journal_used_ratio')).toBeLessThan(0.5);
   const [room = 0, free = 0] = ['room', 'free'].map((name) => snapshot.get(`millrace_disk_${name}_bytes`));
   expect(room).toBeLessThan(free);
@@ -83,7 +85,7 @@ test('rejected connections are counted by reason and logged with their address',
   expect(wrongHost.response).toContain('403 Forbidden');
   const wrongProtocol = await RawWebSocket.open(Number(port), { 'sec-websocket-protocol': 'chat' });
   expect(wrongProtocol.response).toContain('400 Bad Request');
-  const rejected = async () => valuesBy('reason', 'millrace_gateway_connections_refused_total', await metrics());
+  const rejected = async () => valuesBy('reason', 'millrace_gateway_websocket_connections_rejected_total', await metrics());
   await expect.poll(rejected, soon).toEqual({ host: 1, origin: 1, protocol: 1 });
   const addresses = () => node.log.filter((line) => line.includes('is refused')).map((line) => JSON.parse(line).address);
   // A plain HTTP request is logged without an address, because the listener relays it over its own socket.
@@ -102,9 +104,9 @@ test('Kafka connections that are rejected or closed are counted by reason', asyn
   const counted = async () => {
     const values = await metricsOf(strict.url);
     const by = (what: string) => valuesBy('reason', `millrace_gateway_kafka_connections_${what}_total`, values);
-    return { refused: by('refused'), closed: by('closed') };
+    return { rejected: by('rejected'), closed: by('closed') };
   };
-  await expect.poll(counted, soon).toEqual({ refused: { 'too-many-of-address': 1 }, closed: { protocol: 1 } });
+  await expect.poll(counted, soon).toEqual({ rejected: { 'too-many-per-address': 1 }, closed: { protocol: 1 } });
 });
 
 test('reports consumer group lag', async () => {

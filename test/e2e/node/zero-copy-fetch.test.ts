@@ -90,7 +90,7 @@ async function byteCounter(url: string, name: string): Promise<number> {
   return Number(line?.slice(line.lastIndexOf(' ')));
 }
 
-const sentFromFiles = (url: string) => byteCounter(url, 'sent_from_files');
+const sentFromFiles = (url: string) => byteCounter(url, 'zero_copy');
 
 const segmentsIn = (data: string) => {
   const topics = join(data, 'topics');
@@ -99,9 +99,9 @@ const segmentsIn = (data: string) => {
 };
 
 test.each([
-  ['sendfile', 'keep', 10_000_000, Number.POSITIVE_INFINITY],
-  ['sendfile', 'pass', 0, Number.POSITIVE_INFINITY],
-  ['buffer', 'keep', 0, 0],
+  ['sendfile', 'buffered', 10_000_000, Number.POSITIVE_INFINITY],
+  ['sendfile', 'dontcache', 0, Number.POSITIVE_INFINITY],
+  ['buffer', 'buffered', 0, 0],
 ])('with --fetch-strategy %s and --page-cache %s, a reader gets every byte unchanged', async (strategy, pages, least, most) => {
   const { node, client } = await filledNode(['--fetch-strategy', strategy, '--page-cache', pages]);
   let next = 0;
@@ -127,7 +127,7 @@ function dropPages(path: string): void {
 }
 
 test('scattered evicted pages are read and verified again, and the fetch still uses sendfile', async () => {
-  const { node, client, data } = await filledNode(['--page-cache', 'keep']);
+  const { node, client, data } = await filledNode(['--page-cache', 'buffered']);
   const readAll = async () => {
     for (let next = 0; next < count; ) next = checkBatches((await fetched(client, next)).records, next);
     return sentFromFiles(node.url);
@@ -180,7 +180,7 @@ test.each([
 ])(
   'a cold reader with a fetch size of %i bytes gets nearly everything with sendfile (fast path: %s)',
   async (size, isFastPath) => {
-    const { node, client } = await coldNode(['--express-requests', isFastPath]);
+    const { node, client } = await coldNode(['--fast-path', isFastPath]);
     for (let next = 0; next < count; ) next = checkBatches((await fetched(client, next, size)).records, next);
     // The exceptions are the two reads that establish sequential access, and the end of the active segment.
     expect(await sentFromFiles(node.url)).toBeGreaterThan(count * batchSize - 4 * mebibyte);
@@ -188,9 +188,9 @@ test.each([
 );
 
 test.each([
-  ['pass', 1, true],
-  ['pass', 2, false],
-  ['keep', 1, false],
+  ['dontcache', 1, true],
+  ['dontcache', 2, false],
+  ['buffered', 1, false],
 ])('with --page-cache %s, data read %i times is evicted: %s', async (pages, times, isEvicted) => {
   const { client, path } = await coldNode(['--page-cache', pages]);
   for (let next = 0; next < times * count; ) {
@@ -222,12 +222,12 @@ async function expectAllButCorruptBatch(client: KafkaSocket): Promise<void> {
 }
 
 test.each(['true', 'false'])('a corrupt batch found by read-ahead is never sent (fast path: %s)', async (isFastPath) => {
-  const { client } = await coldNode(['--express-requests', isFastPath], corrupt);
+  const { client } = await coldNode(['--fast-path', isFastPath], corrupt);
   await expectAllButCorruptBatch(client);
 });
 
 test('a batch corrupted after it was verified and evicted is never sent', async () => {
-  const { client, path } = await coldNode(['--page-cache', 'keep']);
+  const { client, path } = await coldNode(['--page-cache', 'buffered']);
   for (let next = 0; next < count; ) next = checkBatches((await fetched(client, next)).records, next);
   corrupt(path);
   dropAllPages(path);
@@ -235,7 +235,7 @@ test('a batch corrupted after it was verified and evicted is never sent', async 
 });
 
 test('DeleteRecords removes files that a stalled reader holds, and that reader never gets wrong data', async () => {
-  const { node, client, data } = await filledNode(['--page-cache', 'keep']);
+  const { node, client, data } = await filledNode(['--page-cache', 'buffered']);
   const slow = await KafkaSocket.open(node.kafka);
   slow.socket.pause();
   // More than the socket buffers hold, so file regions stay queued with their leases.
@@ -259,7 +259,7 @@ test('DeleteRecords removes files that a stalled reader holds, and that reader n
 });
 
 test('output that a full socket did not accept is resumed without JavaScript, and later responses follow it', async () => {
-  const { node } = await filledNode(['--page-cache', 'keep', '--express-requests', 'false']);
+  const { node } = await filledNode(['--page-cache', 'buffered', '--fast-path', 'false']);
   const slow = await KafkaSocket.open(node.kafka);
   slow.socket.pause();
   const offsets = Array.from({ length: 40 }, (_, index) => (index % 15) * 10);
@@ -270,11 +270,11 @@ test('output that a full socket did not accept is resumed without JavaScript, an
     const offset = offsets[index] ?? 0;
     expect(checkBatches(records, offset)).toBeGreaterThan(offset);
   }
-  await expect.poll(() => byteCounter(node.url, 'sent_on'), { timeout: 20_000 }).toBeGreaterThan(100_000);
+  await expect.poll(() => byteCounter(node.url, 'resumed_send'), { timeout: 20_000 }).toBeGreaterThan(100_000);
 });
 
 test('a closed connection releases its leases, so a concurrent shutdown completes', async () => {
-  const { node } = await filledNode(['--page-cache', 'keep']);
+  const { node } = await filledNode(['--page-cache', 'buffered']);
   const slow = await KafkaSocket.open(node.kafka);
   slow.socket.pause();
   const ends = Array.from({ length: 40 }, (_, index) => fetched(slow, (index % 10) * 10).catch(() => undefined));

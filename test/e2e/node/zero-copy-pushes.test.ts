@@ -21,7 +21,7 @@ afterEach(() => {
 const mebibyte = 1 << 20;
 const count = 200;
 const topic = 'lent';
-const options = ['--memory', '64MiB', '--journal', '8MiB', '--page-cache', 'keep'];
+const options = ['--memory', '64MiB', '--journal', '8MiB', '--page-cache', 'buffered'];
 const textOf = (number: number) => `${number}:${String.fromCharCode(97 + (number % 26)).repeat(100_000)}`;
 
 interface Address {
@@ -71,7 +71,7 @@ function expectAllRecords({ records }: Client): void {
 
 async function sentFromFiles({ url }: Address): Promise<number> {
   const text = await (await fetch(`${url}/metrics`)).text();
-  return Number(/^millrace_gateway_sent_from_files_bytes_total\{.*\} (\d+)$/m.exec(text)?.[1]);
+  return Number(/^millrace_gateway_websocket_zero_copy_bytes_total\{.*\} (\d+)$/m.exec(text)?.[1]);
 }
 
 const segmentsIn = (data: string) => {

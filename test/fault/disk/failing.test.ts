@@ -49,8 +49,8 @@ async function expectOffline(why: RegExp): Promise<void> {
   const ready = await fetch(`${node.url}/readyz`);
   expect([ready.status, await ready.text()]).toEqual([503, expect.stringMatching(why)]);
   const metrics = await (await fetch(`${node.url}/metrics`)).text();
-  expect(metrics).toContain('millrace_shard_fenced{shard="0"} 1\n');
-  expect(metrics).toContain('millrace_produce_refused{reason="storage-failed"} 1\n');
+  expect(metrics).toContain('millrace_shard_log_directory_offline{shard="0"} 1\n');
+  expect(metrics).toContain('millrace_produce_blocked{reason="storage-failed"} 1\n');
   await expectKafkaRejection(why);
   expect(node.log.join('\n')).toMatch(/the log directory has failed: nothing more is acknowledged, reads go on/);
   expectKept(await numbersIn(node.gateway, 'kept'));
@@ -148,7 +148,7 @@ test('when only the journal device fails, topic changes are rejected and reads c
   const failure = { code: 'storage-failed', retriable: false };
   const send = () => sdk.producer().send({ topic: 'kept', partition: 0, value: '2000000' });
   await expect(send()).rejects.toThrow(/the journal failed: EIO/);
-  await expect(sdk.admin.alterTopicConfigs('kept', { durability: 'replicated' })).rejects.toMatchObject(failure);
+  await expect(sdk.admin.alterTopicConfigs('kept', { durability: 'buffered' })).rejects.toMatchObject(failure);
   expectKept(await numbersIn(node.gateway, 'kept'));
   await expect(send()).rejects.toMatchObject(failure);
 });

@@ -51,8 +51,8 @@ async function expectRejections(node: RunningNode): Promise<void> {
   client.close();
   expect(await readyz(node)).toEqual([503, expect.stringMatching(diskFullMessage)]);
   const metrics = await (await fetch(`${node.url}/metrics`)).text();
-  expect(metrics).toContain('millrace_produce_refused{reason="disk-full"} 1\n');
-  expect(metrics).toContain('millrace_shard_fenced{shard="0"} 0\n');
+  expect(metrics).toContain('millrace_produce_blocked{reason="disk-full"} 1\n');
+  expect(metrics).toContain('millrace_shard_log_directory_offline{shard="0"} 0\n');
 }
 
 test('a node with a full disk rejects produce requests, serves reads, and recovers when a topic is deleted', async () => {
@@ -138,7 +138,7 @@ test('partitions created on a full disk report disk-full and are served once spa
   const raw = await Client.open(Number(node.gateway.split(':')[1]));
   const rejection = { code: 61, retry: 1, text: expect.stringMatching(why) };
   expect(await raw.produce('wide', batchOf(['one']))).toMatchObject({ error: rejection });
-  const fetched = await raw.request({ fetch: { topic: 'wide', partition: 0, offset: 0, sizeMax: 1000 } });
+  const fetched = await raw.request({ fetch: { topic: 'wide', partition: 0, offset: 0, maxBytes: 1000 } });
   expect(fetched).toMatchObject({ body: 'error', error: rejection });
   raw.close();
   // Other topics keep working until the node itself detects that the disk is full.
@@ -171,7 +171,7 @@ test('a node starts on a disk with no free inodes and can delete a topic there',
 });
 
 test('a journal that cannot grow on a full disk grows once space is freed', async () => {
-  const sizes = ['--journal', '12MiB', '--message-size-max', '1MiB', '--segment-reserve-max', '64KiB'];
+  const sizes = ['--journal', '12MiB', '--message-size-max', '1MiB', '--segment-preallocate-max', '64KiB'];
   const node = await startNode(data, ['--disk-full-percent', '100', '--shards', '1', ...sizes]);
   const journalSize = () => statSync(join(data, 'journal', '00000.journal')).size;
   const client = await connect(node.gateway);

@@ -19,7 +19,7 @@ const topic = 'load';
 const batch = batchOf(['x'.repeat(4 << 20)]);
 const offsets = [0, 1, 2, 3, 4, 5, 6, 7];
 
-const limitOf = (metrics: Metrics) => Object.keys(valuesBy('resource', 'millrace_limited_by', metrics))[0];
+const limitOf = (metrics: Metrics) => Object.keys(valuesBy('resource', 'millrace_bottleneck', metrics))[0];
 const isCongested = (metrics: Metrics) => (metrics.get('millrace_gateway_congested_sockets{gateway="0"}') ?? 0) > 0;
 
 async function until(url: string, condition: (metrics: Metrics) => boolean): Promise<void> {

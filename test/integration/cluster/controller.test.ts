@@ -130,7 +130,7 @@ test('topics, configs and partitions survive a restart, and leader epochs follow
   const data = join(await newDirectory(), 'data');
   const first = new BrokerRun(data);
   await first.ready;
-  const id = await created(first, 'clicks', { durability: 'replicated', 'retention.ms': '5000' });
+  const id = await created(first, 'clicks', { durability: 'buffered', 'retention.ms': '5000' });
   await created(first, 'gone');
   accepted(await first.controller.addPartitions('clicks', 4, false));
   accepted(await first.controller.deleteTopic('gone'));
@@ -142,7 +142,7 @@ test('topics, configs and partitions survive a restart, and leader epochs follow
   const second = new BrokerRun(data);
   await second.ready;
   expect(second.directory.topics()).toMatchObject([
-    { id, name: 'clicks', partitions: 4, settings: { durability: 'replicated', retentionMs: 5000 } },
+    { id, name: 'clicks', partitions: 4, settings: { durability: 'buffered', retentionMs: 5000 } },
   ]);
   expect(second.directory.report).toMatchObject({ incarnation: 2, setAside: [] });
   expect(second.view.topic('clicks')).toMatchObject({
@@ -164,13 +164,13 @@ test('log append and a broker can alternate on one data directory', async () => 
     expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
     return parseAcks(stdout);
   };
-  const acked = [...append('mine', '--partitions', '3', '--durability', 'replicated')];
+  const acked = [...append('mine', '--partitions', '3', '--durability', 'buffered')];
   // The configs that log append sets on a topic that it creates.
   const appendDefaults = { 'max.message.bytes': '16777216', 'retention.ms': '-1' };
   const first = new BrokerRun(data);
   await first.ready;
   expect(first.view.topic('mine')).toMatchObject({
-    durability: 'replicated',
+    durability: 'buffered',
     partitions: [{ leaderEpoch: 2 }, { leaderEpoch: 2 }, { leaderEpoch: 2 }],
   });
   expect(first.view.configsOf('mine')).toEqual({ ...appendDefaults, 'flush.messages': '9223372036854775807' });

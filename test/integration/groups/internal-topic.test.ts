@@ -58,7 +58,7 @@ test('rejects creating, deleting or growing the offsets topic, and unsafe config
   const fixed = { ok: false, error: { error: 'invalid-config' } };
   expect(await alter({ 'cleanup.policy': 'delete' })).toMatchObject(fixed);
   expect(await alter({}, ['max.message.bytes'])).toMatchObject(fixed);
-  expect(await alter({ 'segment.bytes': '1048576', durability: 'replicated' })).toMatchObject({ ok: true });
+  expect(await alter({ 'segment.bytes': '1048576', durability: 'buffered' })).toMatchObject({ ok: true });
 });
 
 test('broker-wide topic defaults do not cause group data to be lost', async () => {

@@ -38,7 +38,7 @@ test('serves health, readiness with reasons, and metrics', async () => {
   const unready = await get('/readyz');
   expect([unready.status, await unready.text()]).toEqual([503, 'the disk is full\n']);
   const metrics = await (await get('/metrics')).text();
-  expect(metrics).toMatch(/^millrace_gateway_connections 0$/m);
+  expect(metrics).toMatch(/^millrace_gateway_websocket_connections 0$/m);
   expect(metrics).toMatch(/^millrace_gateway_http_requests_total\{status="2xx"\} [1-9]/m);
 });
 
@@ -260,7 +260,7 @@ test('describes the node', async () => {
     isReady: true,
     shards: 1,
     diskFree: 8,
-    unserved: { partitions: 2, coordinators: 1 },
+    offline: { partitions: 2, coordinators: 1 },
   });
 });
 

@@ -118,7 +118,7 @@ test('applies broker-level defaults to topics without overrides, and lists them 
   const response = topics[0]?.configs?.find(({ name }) => name === 'retention.ms');
   expect(response).toMatchObject({ value: '7200000', configSource: 4 });
   await own.ask(metadata, 9, { topics: [{ name: 'by-itself' }], allowAutoTopicCreation: true });
-  await vi.waitFor(() => expect(own.operations.routing.topic('by-itself')?.durability).toBe('replicated'));
+  await vi.waitFor(() => expect(own.operations.routing.topic('by-itself')?.durability).toBe('buffered'));
 
   const entries = async (harness: KafkaHarness, resourceName: string, type = topic) => {
     const resources = [{ resourceType: type, resourceName, configurationKeys: null }];
@@ -271,14 +271,14 @@ test('setting flush.messages to Kafka’s default selects buffered durability', 
   const durability = () => harness.operations.routing.topic('flushed')?.durability;
   expect(durability()).toBe('fsync');
   expect(await replace('flushed', { 'flush.messages': String(longMax) })).toMatchObject({ errorCode: 0 });
-  expect(durability()).toBe('replicated');
-  expect(await configValue('flushed', 'durability')).toBe('replicated');
+  expect(durability()).toBe('buffered');
+  expect(await configValue('flushed', 'durability')).toBe('buffered');
   expect(await replace('flushed', {})).toMatchObject({ errorCode: 0 });
   expect(durability()).toBe('fsync');
 });
 
 test('accepts described configs written back unchanged', async () => {
-  await create('written-back', { durability: 'replicated', 'retention.ms': '5', 'compression.gzip.level': '-1' });
+  await create('written-back', { durability: 'buffered', 'retention.ms': '5', 'compression.gzip.level': '-1' });
   const read = await describe('written-back');
   const values = Object.fromEntries(read?.configs.map(({ name, value }) => [name, value]) ?? []);
   expect(await replace('written-back', { ...values, 'retention.ms': '9' })).toMatchObject({ errorCode: 0 });

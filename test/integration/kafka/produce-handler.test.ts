@@ -111,7 +111,7 @@ test('does not store a batch before an earlier one that was rejected as overload
   const send = (first: number, size: number) => {
     const batch = batchOf(first, size);
     const entries = [{ topic: 't', partition: 0, batch, sequenceCheck: sequenceGuard.checkFor('t 0', batch) }];
-    const request = { acks: 'all', timeoutMs: 1000, durabilityMin: undefined, createsTopics: false, entries } as const;
+    const request = { acks: 'all', timeoutMs: 1000, minDurability: undefined, createsTopics: false, entries } as const;
     produce.start(request, ([result]) => outcomes.push(`${first} ${result?.ok === true ? 'stored' : result?.error.error}`));
   };
   shard.isFull = true;

@@ -44,7 +44,7 @@ function append(topic: string, values: readonly string[], partition = 0, produce
   return new Promise((resolve, reject) => {
     const entries = [{ topic, partition, batch: producedBatch(values, producer) }];
     harness.operations.produce.start(
-      { acks: 'all', timeoutMs: 10_000, durabilityMin: undefined, createsTopics: true, entries },
+      { acks: 'all', timeoutMs: 10_000, minDurability: undefined, createsTopics: true, entries },
       ([result]) => {
         if (result?.ok) resolve();
         else reject(new Error(JSON.stringify(result)));
@@ -113,13 +113,13 @@ test('concurrent DeleteRecords requests on one partition all succeed', async () 
 test('DeleteRecords and a concurrent durability change both succeed', async () => {
   await create('busy');
   await append('busy', ['a', 'b', 'c']);
-  const change = { set: { durability: 'replicated' }, reset: [] };
+  const change = { set: { durability: 'buffered' }, reset: [] };
   const results = Array.from({ length: 3 }, (_, index) => remove('busy', index + 1));
   const altered = await harness.operations.commands.alterTopic('busy', change, false);
   expect(altered.ok).toBe(true);
   expect((await Promise.all(results)).map(([errorCode]) => errorCode)).toEqual([0, 0, 0]);
   await append('busy', ['d']);
-  expect(harness.operations.routing.topic('busy')?.durability).toBe('replicated');
+  expect(harness.operations.routing.topic('busy')?.durability).toBe('buffered');
 });
 
 test('DeleteRecords rejects compact-only topics and unknown partitions', async () => {

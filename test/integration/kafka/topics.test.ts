@@ -102,7 +102,7 @@ test('CreateTopics returns the topic’s settings from version 5 and its id from
   expect(entry('segment.ms')).toMatchObject({ value: '604800000', configSource: 5 });
   expect(entry('flush.messages')).toMatchObject({ value: '9223372036854775807', configSource: 1 });
   expect(entry('durability')).toBeUndefined();
-  expect(harness.operations.routing.topic('told-5')?.durability).toBe('replicated');
+  expect(harness.operations.routing.topic('told-5')?.durability).toBe('buffered');
   expect((await create('told-7', options, 7))?.topicId).toBe(harness.operations.routing.topic('told-7')?.topicId);
 });
 

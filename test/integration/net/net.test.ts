@@ -52,7 +52,7 @@ describe.each(['epoll', 'uring'] as const)('Kafka listener sockets with %s', (so
     server.onOversizeBufferNeeded = () => undefined;
     client.socket.write(sent.subarray(0, 1 << 20));
     await until(() => server.closed.size === 1);
-    expect([...server.closed.values()]).toMatchObject([{ code: 'room-refused', partial: { size: sent.length } }]);
+    expect([...server.closed.values()]).toMatchObject([{ code: 'out-of-memory', partial: { size: sent.length } }]);
   });
 
   it('resumes sending to a slow reader without losing or repeating bytes', async () => {

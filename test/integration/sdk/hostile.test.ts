@@ -18,11 +18,11 @@ const small = fc.nat(5);
 const batches = fc.uint8Array({ maxLength: 200 });
 const event: fc.Arbitrary<Draft<SubscriptionEvent>> = fc
   .tuple(small, topicIdBytes, small, fc.nat(5), fc.nat(300), fc.nat(300), topicIdBytes)
-  .map(([subscriptionId, topicId, partition, variant, wantedOffset, offset, newTopicId]) => {
+  .map(([subscriptionId, topicId, partition, variant, requestedOffset, offset, newTopicId]) => {
     const base = { subscriptionId, topicId, partition };
     const variants: readonly Draft<SubscriptionEvent>[] = [
-      { ...base, historyLost: { wantedOffset, offset } },
-      { ...base, truncated: { wantedOffset, offset } },
+      { ...base, offsetOutOfRange: { requestedOffset, offset } },
+      { ...base, truncated: { requestedOffset, offset } },
       { ...base, recreated: { newTopicId, offset } },
       { ...base, added: { offset } },
       { ...base, failed: { error: { code: offset, retry: partition, text: '' } } },

@@ -3,8 +3,8 @@ import { topicIdOf } from '../../../ts/model/ids.js';
 import { durabilities, retries } from '../../../ts/wire/proto/enums.js';
 import type {
   ClientMessage,
-  FetchReply,
   FetchRequest,
+  FetchResponse,
   Position,
   ServerMessage,
   StartAt,
@@ -109,9 +109,9 @@ export class ModelSession {
     const partition = one.topic.partitions[one.partition];
     if (partition === undefined) return;
     if (one.offset < partition.logStart) {
-      const historyLost = { wantedOffset: one.offset, offset: partition.logStart };
+      const offsetOutOfRange = { requestedOffset: one.offset, offset: partition.logStart };
       const base = { subscriptionId: subscription.id, topicId: one.topic.topicIdBytes, partition: one.partition };
-      this.send({ event: { ...base, historyLost } });
+      this.send({ event: { ...base, offsetOutOfRange } });
       one.offset = partition.logStart;
     }
     while (subscription.credit > 0 && one.offset < partition.end) {
@@ -188,7 +188,7 @@ export class ModelSession {
     return { baseOffset: base, leaderEpoch: partition.leaderEpoch, durability: durabilities.fsync, isDuplicate };
   }
 
-  #fetch({ topic: name, partition: number, offset, sizeMax, leaderEpoch, topicId }: FetchRequest): Draft<ServerMessage> {
+  #fetch({ topic: name, partition: number, offset, maxBytes, leaderEpoch, topicId }: FetchRequest): Draft<ServerMessage> {
     const topic = this.#server.topics.get(name);
     const partition = topic?.partitions[number];
     if (topic === undefined || partition === undefined) return { error: wireError('unknown-topic') };
@@ -196,17 +196,19 @@ export class ModelSession {
     const ends = { topicId: topic.topicIdBytes, logStartOffset, highWatermark, leaderEpoch: epoch };
     if (topicId.length > 0) {
       const { offset: resumeOffset, event } = resolvePosition({ topicId, offset, leaderEpoch }, topic, partition);
-      if (event !== undefined) return { fetch: { ...ends, nextOffset: resumeOffset, ...event } as Draft<FetchReply> };
+      if (event !== undefined) return { fetch: { ...ends, nextOffset: resumeOffset, ...event } as Draft<FetchResponse> };
     }
     if (offset < logStartOffset) {
-      return { fetch: { ...ends, nextOffset: logStartOffset, historyLost: { wantedOffset: offset, offset: logStartOffset } } };
+      return {
+        fetch: { ...ends, nextOffset: logStartOffset, offsetOutOfRange: { requestedOffset: offset, offset: logStartOffset } },
+      };
     }
     if (offset > highWatermark) return { error: wireError('offset-out-of-range') };
     const selected: Uint8Array[] = [];
     let size = 0;
     let nextOffset = offset;
     for (const { next, bytes } of partition.batches.filter((batch) => batch.next > offset)) {
-      if (selected.length > 0 && size + bytes.length > sizeMax) break;
+      if (selected.length > 0 && size + bytes.length > maxBytes) break;
       selected.push(bytes);
       size += bytes.length;
       nextOffset = next;
@@ -290,5 +292,5 @@ function resolvePosition(
   if (!isTruncated) return { offset };
   const valid = partition.batches.findLast(({ leaderEpoch: epoch, next }) => epoch <= (leaderEpoch ?? 0) && next <= offset)?.next;
   const resumeOffset = valid ?? partition.logStart;
-  return { offset: resumeOffset, event: { truncated: { wantedOffset: offset, offset: resumeOffset } } };
+  return { offset: resumeOffset, event: { truncated: { requestedOffset: offset, offset: resumeOffset } } };
 }

@@ -88,7 +88,7 @@ test('reopening raises the epoch and works with other shard counts, a moved jour
 test('the dump contains every acknowledged batch after durability changes in both directions', async () => {
   const data = await newDirectory();
   let count = 0;
-  for (const durability of ['replicated', 'fsync', 'replicated', 'replicated']) {
+  for (const durability of ['buffered', 'fsync', 'buffered', 'buffered']) {
     const { status, stdout, stderr } = append(
       data,
       numbered(30),
@@ -318,7 +318,7 @@ test('a segment truncated below the recovery point makes verify exit with 4 and 
 
 test.each([
   [['append', '--topic', 'a b'], 'a name has 1 to 249 letters'],
-  [['append', '--durability', 'all'], '--durability is one of fsync, replicated'],
+  [['append', '--durability', 'all'], '--durability is one of fsync, buffered'],
   [['append', '--journal', '1KiB'], '--journal 1KiB is outside of'],
   [['append', '--partitions', '0'], '--partitions 0 is outside of'],
   [['dump'], 'DIR/FILE is missing'],

@@ -83,7 +83,7 @@ test('a retried batch is acknowledged as a duplicate', async () => {
 
 test('new settings apply from the next batch, and absent ones stay unchanged', async () => {
   const { directory, store, events, handle } = openLog(await newDirectory());
-  expect(store.configure(handle, { batchSizeMax: 100, durability: 'replicated' })).toBeUndefined();
+  expect(store.configure(handle, { batchSizeMax: 100, durability: 'buffered' })).toBeUndefined();
   expect(store.configure(handle, { isLogAppendTime: true, segmentSizeMax: 120 })).toBeUndefined();
   expect(store.configure(handle + 1, {})).toMatchObject({ code: 'unknown-partition' });
   store.appendLarge(handle, 1, batchOf(['x'.repeat(200)]));

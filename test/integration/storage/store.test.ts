@@ -144,8 +144,8 @@ test('partition operations succeed or report why they failed', async () => {
   expect(store.extent(handle)).toMatchObject({ logStart: 2, segmentsCount: 1 });
   control(12, 'truncate', 1);
   expect(events.failures).toEqual([{ code: 'out-of-range', message: 'the log reaches from 2 to 6' }]);
-  control(13, 'replicated');
-  expect(store.partition(handle)?.durability).toBe('replicated');
+  control(13, 'buffered');
+  expect(store.partition(handle)?.durability).toBe('buffered');
   expect(store.read(handle, 1, 0, 6, 100)).toEqual({
     ok: false,
     error: { code: 'out-of-range', message: 'the log reaches from 2 to 6' },
@@ -209,9 +209,9 @@ test.each([
 test('ensureTopic keeps the settings that are not specified again', async () => {
   const data = await newDirectory();
   const directory = openDirectory(data);
-  const requested = { durability: 'replicated', batchSizeMax: 12345, segmentSizeMax: 54321, retentionMs: -1 } as const;
+  const requested = { durability: 'buffered', batchSizeMax: 12345, segmentSizeMax: 54321, retentionMs: -1 } as const;
   const created = opened(directory.ensureTopic('t', 2, requested));
-  const expected = { durability: 'replicated', batchSizeMax: 12345, segmentSizeMax: 54321, retentionMs: -1 };
+  const expected = { durability: 'buffered', batchSizeMax: 12345, segmentSizeMax: 54321, retentionMs: -1 };
   expect(created).toMatchObject({ name: 't', partitions: 2, settings: { ...expected, isLogAppendTime: false } });
   expect(opened(directory.ensureTopic('t', 1, {}))).toEqual(created);
   const changed = { ...created, partitions: 5, settings: { ...created.settings, durability: 'fsync' } };

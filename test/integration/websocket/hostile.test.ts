@@ -226,7 +226,7 @@ const body: fc.Arbitrary<Draft<ClientMessage>> = fc.oneof(
     .record({
       acks: fc.nat(3),
       timeoutMs: number,
-      durabilityMin: fc.nat(3),
+      minDurability: fc.nat(3),
       entries: fc.array(fc.record({ topic: name, partition: number, batch }), { maxLength: 3 }),
     })
     .map((produce) => ({ produce })),
@@ -246,9 +246,9 @@ const body: fc.Arbitrary<Draft<ClientMessage>> = fc.oneof(
       topic: name,
       partition: number,
       offset: offsets,
-      sizeMax: number,
-      sizeMin: number,
-      waitMs: number,
+      maxBytes: number,
+      minBytes: number,
+      maxWaitMs: number,
       leaderEpoch: number,
       topicId: id,
     })

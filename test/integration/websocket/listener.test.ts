@@ -85,7 +85,7 @@ test('evicts a client that holds fragment memory for too long when another needs
   await slow.until(() => slow.isEnded);
   expect([slow.frames[1]?.head, slow.frames[1]?.content.readUInt16BE(0)]).toEqual([closeFrame, 1013]);
   const metrics = await (await fetch(`${server.url}/metrics`)).text();
-  expect(metrics).toContain('millrace_gateway_connections_closed_total{reason="memory"} 1\n');
+  expect(metrics).toContain('millrace_gateway_websocket_connections_closed_total{reason="memory"} 1\n');
   expect(server.logged).toContainEqual([
     { address: expect.stringContaining('127.0.0.1') },
     expect.stringContaining('not enough memory for fragmented messages'),
@@ -108,7 +108,7 @@ test('closes, counts and logs a client that stalls mid-frame while others wait f
   await Promise.race(slow.map((one) => one.until(() => one.isEnded)));
   for (const one of slow) one.destroy();
   const metrics = await (await fetch(`${server.url}/metrics`)).text();
-  expect(metrics).toMatch(/millrace_gateway_connections_closed_total\{reason="memory"\} [1-9]/);
+  expect(metrics).toMatch(/millrace_gateway_websocket_connections_closed_total\{reason="memory"\} [1-9]/);
   expect(server.logged).toContainEqual([expect.anything(), expect.stringContaining('partially received frames')]);
 });
 
@@ -144,7 +144,7 @@ test('rejects HTTP connections over the limit with 503 and counts them', async (
   expect(rejected).toMatch(/^HTTP\/1\.1 503 [\s\S]*\r\nretry-after: 1\r\n[\s\S]*no more HTTP connections/);
   hasSockets = true;
   const metrics = await (await fetch(`${server.url}/metrics`)).text();
-  expect(metrics).toContain('millrace_gateway_connections_refused_total{reason="too-many-connections"} 1\n');
+  expect(metrics).toContain('millrace_gateway_websocket_connections_rejected_total{reason="too-many-connections"} 1\n');
 });
 
 test.each(transports)('unread responses use bounded memory and do not block health checks (%s sockets)', async (transport) => {

@@ -133,13 +133,13 @@ describe.each<Transport>(['library', 'native'])('%s sockets', (transport) => {
 
   test('responds to acks=none immediately, and rejects unavailable durability before storing anything', async () => {
     const server = await start();
-    server.cluster.add('t', 1, 'replicated');
-    server.shard.partition(0).durability = 'replicated';
+    server.cluster.add('t', 1, 'buffered');
+    server.shard.partition(0).durability = 'buffered';
     const client = await open(server);
     const none = await client.request({ produce: { acks: 2, entries: [{ topic: 't', partition: 0, batch: batchOf(['a']) }] } });
     expect(none).toMatchObject({ produce: { results: [{ error: null, durability: 0 }] } });
     const strict = await client.request({
-      produce: { durabilityMin: 2, entries: [{ topic: 't', partition: 0, batch: batchOf(['b']) }] },
+      produce: { minDurability: 2, entries: [{ topic: 't', partition: 0, batch: batchOf(['b']) }] },
     });
     expect(strict.body === 'produce' && errorNameOf(strict.produce.results[0]?.error?.code ?? 0)).toBe('durability-unavailable');
     await subscribe(client, {});
@@ -192,7 +192,7 @@ describe.each<Transport>(['library', 'native'])('%s sockets', (transport) => {
     const text = await (await fetch(`${server.url}/metrics`)).text();
     const unsent = Number(/^millrace_gateway_unsent_bytes (\d+)$/m.exec(text)?.[1]);
     expect(unsent).toBeLessThanOrEqual(4 << 20);
-    expect(text).toMatch(/^millrace_gateway_stalled_connections 1$/m);
+    expect(text).toMatch(/^millrace_gateway_websocket_stalled_connections 1$/m);
     slow.resume();
     await slow.until(() => slow.records.length === 600);
     expect(slow.values.map((each) => Number(each.split(':')[0]))).toEqual(Array.from({ length: 600 }, (_, index) => index));
@@ -226,7 +226,7 @@ describe.each<Transport>(['library', 'native'])('%s sockets', (transport) => {
     log.logStart = 1;
     await subscribe(client, { start: { offset: 0 }, includeNewPartitions: true });
     await client.until(() => client.records.length === 2);
-    expect(client.events()).toEqual(['historyLost']);
+    expect(client.events()).toEqual(['offsetOutOfRange']);
     server.cluster.grow('t', 2);
     await client.until(() => client.events().length === 2);
     expect(client.events()[1]).toBe('added');
@@ -279,12 +279,12 @@ describe.each<Transport>(['library', 'native'])('%s sockets', (transport) => {
     expect(await client.request({ fetch: { topic: 't', offset: 0 } })).toMatchObject({
       fetch: { nextOffset: 1, highWatermark: 1 },
     });
-    const waiting = client.request({ fetch: { topic: 't', offset: 1, sizeMin: size * 2, waitMs: 50_000 } });
+    const waiting = client.request({ fetch: { topic: 't', offset: 1, minBytes: size * 2, maxWaitMs: 50_000 } });
     await client.produce('t', batchOf(['b']));
     await client.request({ ping: {} });
     await client.produce('t', batchOf(['c']));
     expect(await waiting).toMatchObject({ fetch: { nextOffset: 3 } });
-    expect(await client.request({ fetch: { topic: 't', offset: 3, sizeMin: 1, waitMs: 30 } })).toMatchObject({
+    expect(await client.request({ fetch: { topic: 't', offset: 3, minBytes: 1, maxWaitMs: 30 } })).toMatchObject({
       fetch: { nextOffset: 3 },
     });
     expect(errorOf(await client.request({ fetch: { topic: 't', offset: 9 } }))).toBe('offset-out-of-range');
@@ -298,7 +298,7 @@ describe.each<Transport>(['library', 'native'])('%s sockets', (transport) => {
     });
     server.shard.partition(0).logStart = 2;
     expect(await client.request({ fetch: { topic: 't', offset: 0 } })).toMatchObject({
-      fetch: { diverged: 'historyLost', historyLost: { offset: 2 } },
+      fetch: { diverged: 'offsetOutOfRange', offsetOutOfRange: { offset: 2 } },
     });
     expect(errorOf(await client.request({ fetch: { topic: 'none', offset: 0 } }))).toBe('unknown-topic');
     expect(errorOf(await client.request({ fetch: { topic: 't', partition: 4, offset: 0 } }))).toBe('unknown-partition');
@@ -342,9 +342,9 @@ describe.each<Transport>(['library', 'native'])('%s sockets', (transport) => {
   test.each([
     ['text', (client: Client) => client.socket.send('hello'), 4001, 'malformed'],
     ['random bytes', (client: Client) => client.socket.send(Uint8Array.of(255, 255, 255, 1)), 4001, 'malformed'],
-    ['nothing', (client: Client) => client.socket.send(new Uint8Array(0)), 4003, 'out-of-order'],
-    ['a second hello', (client: Client) => client.send({ requestId: 9, hello: { version: 1 } }), 4003, 'out-of-order'],
-    ['a request without an id', (client: Client) => client.send({ ping: {} }), 4003, 'out-of-order'],
+    ['nothing', (client: Client) => client.socket.send(new Uint8Array(0)), 4003, 'unexpected-message'],
+    ['a second hello', (client: Client) => client.send({ requestId: 9, hello: { version: 1 } }), 4003, 'unexpected-message'],
+    ['a request without an id', (client: Client) => client.send({ ping: {} }), 4003, 'unexpected-message'],
     [
       'a message that is too large',
       (client: Client) => client.socket.send(new Uint8Array((8 << 20) + 1)),
@@ -455,7 +455,7 @@ describe.each<Transport>(['library', 'native'])('%s sockets', (transport) => {
     await expect(open(server)).rejects.toThrow();
     // New requests would delay the shutdown, so they are rejected immediately. The connection stays open until the close.
     const rejected = { error: { code: errors['shutting-down'].code, retry: retries.reconnect } };
-    expect(await client.request({ fetch: { topic: 't', offset: 1, sizeMin: 1, waitMs: 50_000 } })).toMatchObject(rejected);
+    expect(await client.request({ fetch: { topic: 't', offset: 1, minBytes: 1, maxWaitMs: 50_000 } })).toMatchObject(rejected);
     expect(await client.request({ produce: { entries: [{ topic: 't', partition: 0, batch: batchOf(['b']) }] } })).toMatchObject(
       rejected,
     );
@@ -472,7 +472,7 @@ describe.each<Transport>(['library', 'native'])('%s sockets', (transport) => {
     const server = await start();
     server.cluster.add('t', 1);
     const client = await open(server);
-    const waiting = client.request({ fetch: { topic: 't', sizeMin: 1, waitMs: 50_000 } });
+    const waiting = client.request({ fetch: { topic: 't', minBytes: 1, maxWaitMs: 50_000 } });
     await client.request({ ping: {} });
     await client.request({ listOffsets: { topic: 't' } });
     expect(await server.gateway.drain('stop', { reconnectAfterMs: 0, waitMs: 40_000 })).toBe(true);

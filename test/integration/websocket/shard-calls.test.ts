@@ -97,7 +97,7 @@ test('fails queued appends when the node stops accepting writes', async () => {
   running.shard.isFull = true;
   const entries = [0, 1, 0].map((partition) => ({ topic: 't', partition, batch: batchOf(['a']) }));
   const answers: unknown[] = [];
-  const request = { acks: 'all', timeoutMs: 1e9, durabilityMin: undefined, createsTopics: false, entries } as const;
+  const request = { acks: 'all', timeoutMs: 1e9, minDurability: undefined, createsTopics: false, entries } as const;
   running.gateway.operations.produce.start(request, (results) => answers.push(...results));
   running.gateway.onHealthChanged();
   expect(answers).toEqual([]);

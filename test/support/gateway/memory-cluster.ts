@@ -119,7 +119,7 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
     const created = this.add(
       topic.name,
       topic.partitions ?? 1,
-      topic.configs['durability'] === 'replicated' ? 'replicated' : 'fsync',
+      topic.configs['durability'] === 'buffered' ? 'buffered' : 'fsync',
       topic.configs,
     );
     return ok(created);

@@ -14,7 +14,7 @@ export function gatewaySettings(
   batchSizeMax = config['message-size-max'],
 ): GatewaySettings {
   const { gateway } = config;
-  const usesNativeSockets = config['websocket-sockets'] !== 'library';
+  const usesNativeSockets = config['websocket-implementation'] !== 'library';
   const socketBuffers = { receive: config['socket.receive.buffer.bytes'], send: config['socket.send.buffer.bytes'] };
   const webSockets = { poolSize: memory.messagesPoolSize, sharesPort: gatewaysCount > 1, socketBuffers };
   const inFlightMax = Math.min(config['in-flight-size-max'], memory.receiveSizeMax);
@@ -27,17 +27,17 @@ export function gatewaySettings(
       sharesPort: gatewaysCount > 1,
       poolSize: memory.kafkaPoolSize,
       oversizeMemoryMax: memory.kafkaPoolSize,
-      requestMemoryMax: config['express-requests'] ? memory.kafkaRequestMemoryMax / 2 : memory.kafkaRequestMemoryMax,
+      requestMemoryMax: config['fast-path'] ? memory.kafkaRequestMemoryMax / 2 : memory.kafkaRequestMemoryMax,
       fastPathMemoryMax: memory.kafkaRequestMemoryMax / 2,
       fetchSessions: {
         countMax: Math.ceil(config['max.incremental.fetch.session.cache.slots'] / gatewaysCount),
         sizeMax: memory.fetchSessionsSize,
-        partitionsMin: config['express-requests'] ? fastPathPartitionsMax + 1 : 1,
+        partitionsMin: config['fast-path'] ? fastPathPartitionsMax + 1 : 1,
       },
       requestSizeMax: config['socket.request.max.bytes'],
       idleMs: config['connections.max.idle.ms'],
       socketBuffers,
-      hasFastPath: config['express-requests'],
+      hasFastPath: config['fast-path'],
     },
     host: gateway.host,
     port: gateway.port,

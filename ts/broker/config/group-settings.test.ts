@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { createInternalTopic } from '../../cluster/commands/create-topic.js';
 import { emptyImage } from '../../cluster/metadata/image.js';
-import { readBrokerConfig } from '../../model/broker-config.js';
+import { readBrokerConfig } from '../../model/broker-config-reader.js';
 import type { TopicId } from '../../model/ids.js';
 import { offsetsTopic } from '../../model/internal-topics.js';
 import { offsetsTopicSettings } from './group-settings.js';

@@ -61,7 +61,7 @@ function isWaitingForJournal({ journalBusy, threadBusy }: LoadIndicators): boole
 }
 
 export const limitMetric = gauge(
-  'limited_by',
+  'bottleneck',
   'none',
   '1 for the resource that is currently the bottleneck, or all 0 if none is saturated. The value clients means that many clients are not reading the data they requested.',
   valuesOf('resource', resources),

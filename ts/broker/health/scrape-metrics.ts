@@ -22,18 +22,18 @@ export const collectedMetrics = {
     'Consumer group lag in records, summed over the partitions of a topic for which the group has committed offsets. Updated every few seconds. Limited to 1000 series, with priority for groups that have members.',
   ),
   offlinePartitions: gauge(
-    'unserved_partitions',
+    'offline_partitions',
     'none',
     'Partitions on this node that are offline or read-only. The node log and the errors sent to clients give the reason.',
   ),
   diskFree: gauge('disk_free', 'bytes', 'Free space on the disk of the data directory. Updated every few seconds.'),
   diskHeadroom: gauge(
-    'disk_room',
+    'disk_headroom',
     'bytes',
     'Disk space left before produce requests are rejected, or 0 while they are. Updated every few seconds.',
   ),
   produceRejected: gauge(
-    'produce_refused',
+    'produce_blocked',
     'none',
     '1 while produce requests are rejected for this reason. See /readyz for details.',
     valuesOf('reason', ['disk-full', 'storage-failed']),

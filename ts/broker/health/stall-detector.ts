@@ -21,7 +21,7 @@ interface Sample {
 
 /**
  * Detects stalled data threads and journal writes. A hung disk or thread raises no error: clients wait, the node may still
- * report ready, and only the log can say why. The MillraceStandsStill alert uses the same metrics. Runs on the cluster
+ * report ready, and only the log can say why. The MillraceStalled alert uses the same metrics. Runs on the cluster
  * thread until `stop`.
  */
 export class StallDetector {

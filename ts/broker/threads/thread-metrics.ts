@@ -3,10 +3,10 @@ import { counter, gauge } from '../../metrics/definitions.js';
 /** Metrics of every data thread, whatever it hosts: its load and its calls between JavaScript and native code. */
 export const threadMetrics = {
   wakes: counter(
-    'thread_wakes',
+    'thread_wakeups',
     'none',
     'Wake-ups of the thread by the event loop, for a doorbell, I/O completions, sockets or a timer.',
   ),
-  copies: counter('thread_copies', 'none', 'Calls from JavaScript that copy a batch into shared memory.'),
+  copies: counter('thread_copy_calls', 'none', 'Calls from JavaScript that copy a batch into shared memory.'),
   busy: gauge('thread_busy', 'ratio', 'Event loop utilization of the thread over the last few seconds.'),
 } as const;

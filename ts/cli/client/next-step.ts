@@ -9,7 +9,7 @@ const steps: Readonly<Record<string, string>> = {
     "check the node's log for the cause, then restart the node; other data is still readable (use --partition N if only one partition of a topic is damaged)",
   'corrupt-log':
     'skip the damaged batch with --partition N --from OFFSET; to find the next offset, stop the node and run millrace log dump',
-  'deletion-incomplete': "millrace_shard_unremoved_partitions in the node's /metrics shows whether the files still exist",
+  'deletion-incomplete': "millrace_shard_orphaned_partitions in the node's /metrics shows whether the files still exist",
   'disk-full': 'free up disk space, or shorten retention: millrace topic alter NAME --config retention.ms=…',
   'timed-out': 'check whether it took effect with millrace topic describe or millrace cluster status before retrying',
   overloaded: "retry shortly; the node's /metrics shows which resource is exhausted",

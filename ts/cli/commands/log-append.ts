@@ -48,7 +48,7 @@ const options = {
   },
   durability: {
     kind: 'choice',
-    choices: ['fsync', 'replicated'],
+    choices: ['fsync', 'buffered'],
     help: "durability guaranteed by an ack (default: the topic's setting, or fsync)",
   },
   io: { kind: 'choice', choices: ['auto', 'uring', 'fallback'], default: 'auto', help: 'disk I/O backend' },
@@ -183,7 +183,7 @@ async function runSession(
   if (stop !== undefined) terminal.error(`millrace: ${stop.message}\n`);
   if (flags.counters) terminal.error(`${JSON.stringify(session.counters())}\n`);
   // After a disk failure, skip the final checkpoint so that the failed write is not retried.
-  const failure = stop?.reason === 'diskFenced' ? session.release() : session.close();
+  const failure = stop?.reason === 'diskOffline' ? session.release() : session.close();
   if (failure !== undefined) return failWith(terminal, flags.data, failure);
   if (stop !== undefined) return stop.reason;
   if (!isInterrupted) return 'done';

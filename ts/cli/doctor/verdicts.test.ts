@@ -88,7 +88,7 @@ test.each<[string, Partial<Facts>, string, string]>([
   ],
   [
     'writes that cannot bypass the page cache',
-    { directory: { ...healthy.directory, pageCache: 'keep' } },
+    { directory: { ...healthy.directory, pageCache: 'buffered' } },
     'large writes',
     '6.14 or newer',
   ],

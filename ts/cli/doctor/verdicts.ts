@@ -65,7 +65,7 @@ function fetchRow({ directory }: Facts): Row {
 function pageCacheRow({ directory }: Facts): Row {
   const check = 'large writes';
   if (directory.error !== '' || directory.pageCache === 'direct') return row(check, 'direct I/O (bypass the page cache)');
-  if (directory.pageCache === 'pass') return row(check, 'dontcache (dropped from the page cache after writeback)');
+  if (directory.pageCache === 'dontcache') return row(check, 'dontcache (dropped from the page cache after writeback)');
   const advice = 'buffered writes use more CPU; Linux 6.14 or newer supports dontcache writes on ext4 and xfs';
   return row(check, 'buffered (through the page cache)', 'warn', advice);
 }

@@ -5,8 +5,8 @@ import type { Terminal } from '../command.js';
 const reasons: Readonly<Partial<Record<Failure['code'], ExitReason>>> = {
   'in-use': 'directoryInUse',
   corrupt: 'corruption',
-  fenced: 'diskFenced',
-  'disk-failed': 'diskFenced',
+  fenced: 'diskOffline',
+  'disk-failed': 'diskOffline',
   'wrong-setting': 'wrongUsage',
 };
 

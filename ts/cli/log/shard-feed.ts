@@ -184,7 +184,7 @@ export class ShardFeed implements LogEvents {
 
   offline(by: 'journal' | 'segment' | 'checkpoint', reason: string): void {
     this.#owner.onStop({
-      reason: 'diskFenced',
+      reason: 'diskOffline',
       message: `a ${by} write or sync failed on disk (${reason}); no more appends are accepted`,
     });
   }

@@ -3,7 +3,7 @@ import type { ProgressSnapshot } from '../client/progress.js';
 
 const durabilityDescriptions: Readonly<Record<AckedDurability, string>> = {
   fsync: 'on stable media',
-  replicated: "in the replicas' memory",
+  buffered: 'in the page cache, not yet synced to disk',
   none: 'no guarantee',
 };
 
@@ -81,7 +81,7 @@ export class Tally {
 }
 
 function rank(durability: AckedDurability): number {
-  return ['none', 'replicated', 'fsync'].indexOf(durability);
+  return ['none', 'buffered', 'fsync'].indexOf(durability);
 }
 
 /** Formats the summary line that `millrace produce` prints last. */

@@ -24,7 +24,7 @@ const effectivelyDisabled = '8MiB';
 
 /** Chooses the smallest write size at which bypassing the journal pays off. */
 export function directAppendChoice(points: readonly DirectAppendPoint[]): readonly Choice[] {
-  const setting = 'deposit-size-min';
+  const setting = 'direct-append-size-min';
   const rateOf = (size: number, way: DirectAppendPoint['way']) =>
     points.find((point) => point.size === size && point.way === way)?.rate;
   const variants = directAppendSizes.flatMap((size) => {
@@ -55,9 +55,9 @@ export function reserveChoice({ reserving, fills }: Pick<Measurements, 'reservin
   if (reserving === undefined || rate === 0) return [];
   // 1 MB/s is one byte per microsecond.
   const growth = rate * reserving.p99Us;
-  const setting = 'segment-reserve-max';
+  const setting = 'segment-preallocate-max';
   const why = `preallocation takes ${Math.round(reserving.p99Us)} µs at p99, during which a segment grows by up to ${Math.ceil(growth / KiB)} KiB`;
   if (growth * 4 <= defaultReserve) return [{ setting, why: `${why}; a quarter of the default covers that` }];
-  const size = Math.min(2 ** Math.ceil(Math.log2(growth * 4)), brokerSettings['segment-reserve-max'].max);
+  const size = Math.min(2 ** Math.ceil(Math.log2(growth * 4)), brokerSettings['segment-preallocate-max'].max);
   return [{ setting, value: `${size / MiB}MiB`, why: `${why}; a quarter of this size must cover that` }];
 }

@@ -29,7 +29,7 @@ const server: Measurements = {
   ],
   fills: [
     { use: 'direct', rate: 900, cpu: 0.3 },
-    { use: 'keep', rate: 1500, cpu: 0.5 },
+    { use: 'buffered', rate: 1500, cpu: 0.5 },
   ],
   stores: [
     { io: 'uring', rate: 500, cpu: 0.4 },
@@ -64,7 +64,7 @@ test('produces a valid profile for a typical server', () => {
     memory: '2048MiB',
     journal: '1024MiB',
     sync: 'linked',
-    'commits-max': 3,
+    'journal-writes-max': 3,
     'page-cache': 'direct',
     'segment-writes-max': 16,
     'fetch-strategy': 'sendfile',
@@ -110,8 +110,8 @@ test('keeps the default number of concurrent journal writes unless another is si
   const commits = (...counts: readonly number[]) => {
     return { syncs: counts.map((count, index) => sync('linked', index + 2, 256 * 1024, 500, count)) };
   };
-  expect(chosen(commits(2000, 1900, 2100))).toMatchObject({ 'commits-max': 3 });
-  expect(chosen(commits(1000, 1100, 2000))).toMatchObject({ 'commits-max': 4 });
+  expect(chosen(commits(2000, 1900, 2100))).toMatchObject({ 'journal-writes-max': 3 });
+  expect(chosen(commits(1000, 1100, 2000))).toMatchObject({ 'journal-writes-max': 4 });
 });
 
 test('changes the write depth and the I/O backend when that is significantly faster', () => {
@@ -126,9 +126,9 @@ test('raises the minimum group commit size when the fixed cost per sync is high'
   const commits = (small: number, large: number) => {
     return chosen({ syncs: [sync('linked', 1, 4096, small), sync('linked', 1, 256 * 1024, large)] });
   };
-  expect(commits(140, 680)).not.toHaveProperty('commit-size-min');
-  expect(commits(8000, 10_000)).toMatchObject({ 'commit-size-min': '1024KiB' });
-  expect(commits(20, 700)).toMatchObject({ 'commit-size-min': '16KiB' });
+  expect(commits(140, 680)).not.toHaveProperty('journal-write-size-min');
+  expect(commits(8000, 10_000)).toMatchObject({ 'journal-write-size-min': '1024KiB' });
+  expect(commits(20, 700)).toMatchObject({ 'journal-write-size-min': '16KiB' });
 });
 
 test('sets the direct append threshold to the smallest size that pays off, or very high if none does', () => {
@@ -140,7 +140,7 @@ test('sets the direct append threshold to the smallest size that pays off, or ve
         { way: 'segment', size: size * 1024, rate: segment },
       ];
     });
-    return chosen({ deposits })['deposit-size-min'];
+    return chosen({ deposits })['direct-append-size-min'];
   };
   expect(chosenBy([100, 110], [200, 190], [300, 500])).toBeUndefined();
   expect(chosenBy([100, 150], [200, 300], [300, 500])).toBe('128KiB');
@@ -149,7 +149,7 @@ test('sets the direct append threshold to the smallest size that pays off, or ve
 });
 
 test('preallocates enough to last until the next preallocation completes', () => {
-  const slow = (p99Us: number) => chosen({ reserving: { size: 2 ** 24, p50Us: 100, p99Us } })['segment-reserve-max'];
+  const slow = (p99Us: number) => chosen({ reserving: { size: 2 ** 24, p50Us: 100, p99Us } })['segment-preallocate-max'];
   // At 1500 MB/s, 4 MiB takes 2.8 ms.
   expect([2700, 2900, 1e9].map(slow)).toEqual([undefined, '32MiB', '1024MiB']);
 });
@@ -166,7 +166,7 @@ test('keeps the default for anything that could not be measured', () => {
 
 test('ignores a page cache mode that uses little CPU but is far too slow', () => {
   const slow = { use: 'direct', rate: 100, cpu: 0.1 } as const;
-  expect(chosen({ fills: [slow, { use: 'pass', rate: 1500, cpu: 0.4 }] })).toMatchObject({ 'page-cache': 'pass' });
+  expect(chosen({ fills: [slow, { use: 'dontcache', rate: 1500, cpu: 0.4 }] })).toMatchObject({ 'page-cache': 'dontcache' });
 });
 
 test('produces a valid profile for a very large machine', () => {

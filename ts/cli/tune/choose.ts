@@ -141,11 +141,15 @@ function journalWritesChoice(syncs: readonly SyncPoint[], method: SyncMethod): r
   );
   const best = Math.max(0, ...points.map(({ countPerSecond }) => countPerSecond));
   const good = points.filter(({ countPerSecond }) => countPerSecond >= best * significanceRatio);
-  const chosen = good.find(({ depth }) => depth === brokerSettings['commits-max'].default) ?? good[0];
+  const chosen = good.find(({ depth }) => depth === brokerSettings['journal-writes-max'].default) ?? good[0];
   if (chosen === undefined) return [];
   const rates = points.map(({ depth, countPerSecond, size }) => `${depth}: ${Math.round((countPerSecond * size) / million)}`);
   return [
-    { setting: 'commits-max', value: chosen.depth, why: `MB/s for 256 KiB journal writes, by queue depth: ${rates.join(', ')}` },
+    {
+      setting: 'journal-writes-max',
+      value: chosen.depth,
+      why: `MB/s for 256 KiB journal writes, by queue depth: ${rates.join(', ')}`,
+    },
   ];
 }
 
@@ -164,8 +168,8 @@ function groupCommitSizeChoice(syncs: readonly SyncPoint[], method: SyncMethod):
   const why = `the fixed cost of a journal write equals that of ${Math.round(fixedCostBytes / 1024)} KiB of data`;
   // The curve is flat, so anything from half to double the default performs the same.
   if (size >= defaultSize / 2 && size <= defaultSize * 2)
-    return [{ setting: 'commit-size-min', why: `${why}; the default of 128 KiB fits` }];
-  return [{ setting: 'commit-size-min', value: `${Math.min(Math.max(size, 16 * 1024), MiB) / 1024}KiB`, why }];
+    return [{ setting: 'journal-write-size-min', why: `${why}; the default of 128 KiB fits` }];
+  return [{ setting: 'journal-write-size-min', value: `${Math.min(Math.max(size, 16 * 1024), MiB) / 1024}KiB`, why }];
 }
 
 function ioChoice(stores: readonly StorePoint[]): readonly Choice[] {
@@ -182,7 +186,7 @@ function ioChoice(stores: readonly StorePoint[]): readonly Choice[] {
 
 /** Settings whose default is best on every machine measured so far (docs/decisions/0027-hardware-profiles.md). */
 const socketChoices: readonly Choice[] = [
-  { setting: 'websocket-sockets', why: 'the native implementation used less CPU in every comparison' },
+  { setting: 'websocket-implementation', why: 'the native implementation used less CPU in every comparison' },
   {
     setting: 'socket.receive.buffer.bytes',
     why: 'the kernel autotunes the buffer of each connection, and setting a size disables that',

@@ -145,7 +145,7 @@ export class MachineProbe {
   }
 
   #fills(): Promise<readonly SegmentWritePoint[]> {
-    const uses = ['direct', 'pass', 'keep'] as const;
+    const uses = ['direct', 'dontcache', 'buffered'] as const;
     return this.#bestOfRuns(
       uses,
       (use) => `segments, ${use}`,
@@ -174,7 +174,7 @@ export class MachineProbe {
   }
 
   #store(io: StorePoint['io']): StorePoint | undefined {
-    const depth = brokerSettings['commits-max'].default;
+    const depth = brokerSettings['journal-writes-max'].default;
     const params = { io, way: 'stored-linked', areCoresAwake: false, size: MiB, depth, budgetMs: this.#budgetMs } as const;
     const before = process.cpuUsage();
     const { error, count, elapsedMs } = measureDisk(this.#directory, { ...params, countMax: fillSizeMax / MiB });
@@ -232,7 +232,7 @@ export class MachineProbe {
     const depthPoint = (depth: number): DepthPoint | undefined => {
       const params = {
         io: this.#io,
-        way: pageCache || 'keep',
+        way: pageCache || 'buffered',
         areCoresAwake: false,
         size,
         depth,

@@ -4,7 +4,7 @@ import type { Topology } from './topology.js';
 // milliseconds per MB.
 
 export type SyncMethod = 'linked' | 'dsync';
-export type PageCacheMode = 'direct' | 'pass' | 'keep';
+export type PageCacheMode = 'direct' | 'dontcache' | 'buffered';
 
 /** Synced journal writes. */
 export interface SyncPoint {

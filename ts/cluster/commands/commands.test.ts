@@ -20,7 +20,7 @@ const defaults: ClusterDefaults = {
   topicDefaults: {},
 };
 const topicId = '1'.repeat(32) as TopicId;
-const request: CreateTopic = { name: 'clicks', configs: { durability: 'replicated' }, topicId };
+const request: CreateTopic = { name: 'clicks', configs: { durability: 'buffered' }, topicId };
 
 function after(image: Image, decision: Decision<unknown>): Image {
   const result = decision.ok ? reduce(image, decision.value.records) : decision;
@@ -33,7 +33,7 @@ const image = after(emptyImage, createTopic(emptyImage, request, defaults));
 test('a new topic gets the broker defaults for everything it does not set', () => {
   expect(image.byName.get('clicks')).toMatchObject({
     configs: { 'flush.messages': '9223372036854775807' },
-    settings: { durability: 'replicated', batchSizeMax: 1_048_588 },
+    settings: { durability: 'buffered', batchSizeMax: 1_048_588 },
     partitions: [{ leader: 1, leaderEpoch: 0 }, {}, {}],
   });
 });
@@ -55,7 +55,7 @@ test('broker defaults affect log settings but not topic configs, and changed def
   const start = { nodeId: 1, startCount: 1, freshClusterId: 'x' };
   const others = defaultsWith({ 'retention.ms': '8', 'flush.messages': '2' });
   const started = after(created, startNode(created, start, others));
-  const settings = { retentionMs: 8, segmentAgeMaxMs: 7, durability: 'replicated' };
+  const settings = { retentionMs: 8, segmentAgeMaxMs: 7, durability: 'buffered' };
   expect(topicIn(started)).toMatchObject({ configs: { 'segment.ms': '7' }, settings });
   expect(topicIn(started)?.configs).toEqual({ 'segment.ms': '7' });
   const again = startNode(started, { ...start, startCount: 2 }, others);

@@ -254,7 +254,7 @@ test('concurrent commands share one log entry, and each sees the effects of thos
     node.controller.createTopic(topic('a'), false),
     node.controller.createTopic(topic('a'), false),
     node.controller.addPartitions('a', 5, false),
-    node.controller.alterTopic('a', { set: { durability: 'replicated' }, reset: [] }, false),
+    node.controller.alterTopic('a', { set: { durability: 'buffered' }, reset: [] }, false),
     node.controller.deleteTopic('b'),
   ]);
   const [created, again, grown, altered, deleted] = await settleAndAwait(node, results);
@@ -262,7 +262,7 @@ test('concurrent commands share one log entry, and each sees the effects of thos
   expect([created.ok, grown.ok, altered.ok]).toEqual([true, true, true]);
   expect(again).toMatchObject({ ok: false, error: { error: 'topic-exists' } });
   expect(deleted).toMatchObject({ ok: false, error: { error: 'unknown-topic' } });
-  expect(node.view.topic('a')).toMatchObject({ durability: 'replicated', partitions: { length: 5 } });
+  expect(node.view.topic('a')).toMatchObject({ durability: 'buffered', partitions: { length: 5 } });
   expect(node.view.configsOf('a')).toEqual({ 'flush.messages': '9223372036854775807' });
 });
 
@@ -284,7 +284,7 @@ test('sends each shard one assignment at a time, in log order', async () => {
   const node = started(new TestDisk(), 1);
   const first = node.controller.createTopic({ ...topic('a'), partitions: 8 }, false);
   node.clock.advance(1);
-  const second = node.controller.alterTopic('a', { set: { durability: 'replicated' }, reset: [] }, false);
+  const second = node.controller.alterTopic('a', { set: { durability: 'buffered' }, reset: [] }, false);
   node.clock.advance(1);
   const third = node.controller.deleteTopic('a');
   node.clock.advance(1);
@@ -329,7 +329,7 @@ test('a partition whose change failed stays readable and rejects appends until a
   const node = started(new TestDisk(), 1);
   await settleAndAwait(node, node.controller.createTopic({ ...topic('a'), partitions: 1 }, false));
   const failure = { error: 'storage-failed', message: 'the journal failed' } as const;
-  const altered = node.controller.alterTopic('a', { set: { durability: 'replicated' }, reset: [] }, false);
+  const altered = node.controller.alterTopic('a', { set: { durability: 'buffered' }, reset: [] }, false);
   node.clock.advance(1);
   for (const { number, assignment } of node.recorded.assignments.splice(0)) {
     const results = assignment.host.map(({ topicId, partition }) => ({ topicId, partition, handle: 7, failure }));
@@ -394,7 +394,7 @@ test('a journal failure stops the node, and no command reports success', async (
   disk.writesLeft = 0;
   const pending = node.controller.createTopic(topic('a'), false);
   expect(await settleAndAwait(node, pending)).toEqual({ ok: false, error: { error: 'timed-out' } });
-  expect(node.recorded.fatal).toEqual([['diskFenced', 'the disk is gone']]);
+  expect(node.recorded.fatal).toEqual([['diskOffline', 'the disk is gone']]);
   expect(await node.controller.createTopic(topic('b'), false)).toMatchObject({ error: { error: 'shutting-down' } });
 });
 

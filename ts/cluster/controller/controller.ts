@@ -413,7 +413,7 @@ export class Controller implements ClusterCommands {
   }
 
   #fail({ code, message }: LogFailure): void {
-    this.#fatal(code === 'io' ? 'diskFenced' : 'failed', message);
+    this.#fatal(code === 'io' ? 'diskOffline' : 'failed', message);
   }
 
   #fatal(reason: ExitReason, message: string): void {

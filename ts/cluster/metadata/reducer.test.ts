@@ -34,7 +34,7 @@ type Step =
 const name = fc.constantFrom('a', 'b', 'c.d', 'c_d');
 const configs = fc.constantFrom<Record<string, string>>(
   {},
-  { durability: 'replicated' },
+  { durability: 'buffered' },
   { 'retention.ms': '5' },
   { 'retention.m': '5' },
 );
@@ -184,7 +184,7 @@ const created: MetadataRecord = {
   topicId,
   name: 'a',
   partitions: 2,
-  settings: { ...logDefaults, durability: 'replicated' },
+  settings: { ...logDefaults, durability: 'buffered' },
 };
 
 test.each<[string, readonly MetadataRecord[]]>([
@@ -260,6 +260,6 @@ test('a change by log append becomes a topic config, but broker defaults do not'
   const image = reduced(emptyImage, result.ok ? result.value.records : []).after;
   const settings = image.topics.get(topicId)?.settings ?? logDefaults;
   expect(settings.retentionMs).toBe(5);
-  const changed = reduced(image, [{ type: 'topic-configured', topicId, settings: { ...settings, durability: 'replicated' } }]);
+  const changed = reduced(image, [{ type: 'topic-configured', topicId, settings: { ...settings, durability: 'buffered' } }]);
   expect(changed.after.topics.get(topicId)?.configs).toEqual({ 'flush.messages': '9223372036854775807' });
 });

@@ -11,8 +11,8 @@ test('parses a valid topic form', () => {
     isValid: true,
     request: { name: 'orders', partitions: 3, configs: {} },
   });
-  expect(parseTopicForm({ ...topic, durability: 'replicated', settings: 'retention.ms = 1000\n\na=b=c' })).toMatchObject({
-    request: { configs: { durability: 'replicated', 'retention.ms': '1000', a: 'b=c' } },
+  expect(parseTopicForm({ ...topic, durability: 'buffered', settings: 'retention.ms = 1000\n\na=b=c' })).toMatchObject({
+    request: { configs: { durability: 'buffered', 'retention.ms': '1000', a: 'b=c' } },
   });
 });
 

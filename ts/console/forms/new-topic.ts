@@ -2,7 +2,7 @@
 export interface TopicForm {
   readonly name: string;
   readonly partitions: string;
-  readonly durability: 'fsync' | 'replicated';
+  readonly durability: 'fsync' | 'buffered';
   /** One name=value config per line. */
   readonly settings: string;
 }
@@ -41,6 +41,6 @@ export function parseTopicForm({ name, partitions, durability, settings }: Topic
     configs[line.slice(0, at).trim()] = line.slice(at + 1).trim();
   }
   // Omit the default, so that the node reports it as a default rather than an override.
-  if (durability === 'replicated') configs['durability'] = durability;
+  if (durability === 'buffered') configs['durability'] = durability;
   return { isValid: true, request: { name: topicName, partitions: number, configs } };
 }

@@ -25,9 +25,9 @@ export interface Readiness {
 }
 
 /** Counters whose rates are charted: bytes received, and bytes sent to live and to catching-up consumers. */
-const inbound = ['millrace_gateway_received_bytes_total'];
-const outbound = ['millrace_gateway_pushed_bytes_total', 'millrace_gateway_caught_up_bytes_total'];
-const produced = 'millrace_gateway_produce_time_seconds';
+const inbound = ['millrace_gateway_websocket_received_bytes_total'];
+const outbound = ['millrace_gateway_pushed_bytes_total', 'millrace_gateway_catch_up_bytes_total'];
+const produced = 'millrace_gateway_produce_duration_seconds';
 
 const pollIntervalMs = 1_000;
 const timeoutMs = 5_000;

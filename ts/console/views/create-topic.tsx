@@ -72,10 +72,10 @@ export function CreateTopic() {
         >
           <select
             value={form.value.durability}
-            onChange={(event) => set({ durability: event.currentTarget.value === 'replicated' ? 'replicated' : 'fsync' })}
+            onChange={(event) => set({ durability: event.currentTarget.value === 'buffered' ? 'buffered' : 'fsync' })}
           >
             <option value="fsync">fsync</option>
-            <option value="replicated">buffered</option>
+            <option value="buffered">buffered</option>
           </select>
         </Field>
         <Field

@@ -48,7 +48,7 @@ export const node: Route = {
       uptimeMs: Math.floor(operations.node.uptimeMs()),
       isReady: reasons.length === 0,
       reasons,
-      unserved: operations.node.offlineCounts(),
+      offline: operations.node.offlineCounts(),
       shards: operations.routing.shards.length,
       ...operations.counts(),
       dataSize: operations.node.dataSize(),

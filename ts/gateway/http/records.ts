@@ -122,7 +122,7 @@ function store(context: RouteContext, { topic, acks, records, partitions }: Stor
   const byPartition = [...assignPartitions(records, partitions, context.rotation())];
   const entries = byPartition.map(([partition, { records: group }]) => ({ topic, partition, batch: batchOf(group) }));
   return new Promise((resolve) => {
-    context.operations.produce.start({ acks, timeoutMs, durabilityMin: undefined, createsTopics: true, entries }, (results) => {
+    context.operations.produce.start({ acks, timeoutMs, minDurability: undefined, createsTopics: true, entries }, (results) => {
       const recordResults = new Array<object>(records.length);
       for (const [at, [partition, { indexes }]] of byPartition.entries()) {
         for (const [delta, index] of indexes.entries())

@@ -13,7 +13,7 @@ const summarySchema = {
   properties: {
     name: { type: 'string' },
     topicId: { type: 'string' },
-    durability: { enum: ['fsync', 'replicated'] },
+    durability: { enum: ['fsync', 'buffered'] },
     partitions: { type: 'integer' },
   },
 };
@@ -99,7 +99,7 @@ export const getTopic: Route = {
         properties: {
           name: { type: 'string' },
           topicId: { type: 'string' },
-          durability: { enum: ['fsync', 'replicated'] },
+          durability: { enum: ['fsync', 'buffered'] },
           partitions: {
             type: 'array',
             items: {

@@ -6,9 +6,9 @@ const loggedCodes = (partialFrame: typeof partial | undefined) =>
   closeCodes.filter((code) => !isRoutineClose(code, partialFrame));
 
 test('a disconnect is logged only on a protocol error or mid-request, and not if the broker closed it', () => {
-  const broken = ['cut-frame', 'io', 'negative-size', 'too-large', 'http', 'tls', 'slow-frame', 'room-refused'];
+  const broken = ['truncated-frame', 'io', 'negative-size', 'too-large', 'http', 'tls', 'slow-frame', 'out-of-memory'];
   expect(loggedCodes(undefined)).toEqual(broken);
-  expect(loggedCodes(partial)).toEqual(closeCodes.filter((code) => code !== 'asked' && code !== 'drained'));
+  expect(loggedCodes(partial)).toEqual(closeCodes.filter((code) => code !== 'requested' && code !== 'drained'));
 });
 
 const end = { code: 'idle', errno: 0, first: undefined, partial } as const;

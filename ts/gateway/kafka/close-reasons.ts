@@ -6,11 +6,11 @@ import { type CloseCode, type PartialFrame, closeCodes as reasons } from '../../
 export { rejectCodes } from '../../native/net-abi.js';
 export type { CloseCode, PartialFrame };
 
-/** Kafka framing has no `breach` (framing violation), because any four bytes are a size prefix. */
-export const closeCodes: readonly CloseCode[] = reasons.filter((code) => code !== 'breach');
+/** Kafka framing has no `framing-violation` (framing violation), because any four bytes are a size prefix. */
+export const closeCodes: readonly CloseCode[] = reasons.filter((code) => code !== 'framing-violation');
 
 /** Reasons for which the broker closes a connection. The socket layer only knows that a close was requested. */
-const brokerCloseReasons = ['stalled', 'memory', 'protocol', 'refused'] as const;
+const brokerCloseReasons = ['stalled', 'memory', 'protocol', 'rejected'] as const;
 export type BrokerCloseReason = (typeof brokerCloseReasons)[number];
 
 /** The values of the `reason` metric label. */
@@ -18,7 +18,7 @@ export type CloseReason = CloseCode | BrokerCloseReason;
 export const closeReasons: readonly CloseReason[] = [...closeCodes, ...brokerCloseReasons];
 
 /** Closes requested by the broker. The code that requested one has already logged the reason. */
-const brokerCloseCodes: ReadonlySet<CloseCode> = new Set(['asked', 'drained']);
+const brokerCloseCodes: ReadonlySet<CloseCode> = new Set(['requested', 'drained']);
 /**
  * Normal ways for a client to disconnect between requests. In the middle of a request, they indicate a broken client or
  * network and are logged.
@@ -31,7 +31,7 @@ export function isRoutineClose(code: CloseCode, partial: PartialFrame | undefine
 }
 
 const messages: Readonly<Partial<Record<CloseCode, string>>> = {
-  'cut-frame': 'client disconnected in the middle of a request',
+  'truncated-frame': 'client disconnected in the middle of a request',
   'peer-reset': 'connection reset in the middle of a request',
   idle: 'idle timeout in the middle of a request',
   'negative-size': 'negative request size; the client is not using the Kafka protocol',
@@ -39,7 +39,7 @@ const messages: Readonly<Partial<Record<CloseCode, string>>> = {
   http: 'received HTTP on the Kafka port; use the gateway port',
   tls: 'received a TLS handshake on a plaintext listener',
   'slow-frame': 'request arrived too slowly while other connections were waiting for receive memory',
-  'room-refused': 'not enough memory to receive the request',
+  'out-of-memory': 'not enough memory to receive the request',
 };
 
 export interface CloseInfo {

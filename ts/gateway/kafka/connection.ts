@@ -74,7 +74,7 @@ export class KafkaConnection {
       else finish(this.#chargeUntilSent(finished));
     };
     const problem = dispatch(this.#ports.handlers, this.context, reader, reply, (reason) =>
-      this.close('refused', reason, hasResponded),
+      this.close('rejected', reason, hasResponded),
     );
     if (problem !== undefined) {
       this.close('protocol', problem);

@@ -298,8 +298,8 @@ export class KafkaServer implements NetEvents, TrafficSource {
   #closeRejected(number: number, reason: string): void {
     const connection = this.#connections.get(number);
     // The fast path may have served the connection before its accept event reached JavaScript.
-    if (connection === undefined) this.#abort(number, 'refused', reason);
-    else connection.close('refused', reason);
+    if (connection === undefined) this.#abort(number, 'rejected', reason);
+    else connection.close('rejected', reason);
   }
 
   #onMustClose(connection: KafkaConnection, reason: string, hasResponded: boolean): void {
@@ -346,7 +346,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
     const connection = this.#connections.get(number);
     this.#connections.delete(number);
     if (connection !== undefined) this.#forget(connection);
-    this.#ports.count.closed(code === 'asked' ? (connection?.closeReason ?? code) : code);
+    this.#ports.count.closed(code === 'requested' ? (connection?.closeReason ?? code) : code);
     if (!isRoutineClose(code, partial)) this.#logClose(connection, describeClose({ code, errno, first, partial }));
   }
 
@@ -460,5 +460,5 @@ function piecesOf(connections: readonly KafkaConnection[]): readonly HeldChunk[]
 
 const rejectionReasons = {
   'too-many-connections': 'connections-max or the open file limit has been reached',
-  'too-many-of-address': 'connections-per-address-max has been reached for its address',
+  'too-many-per-address': 'connections-per-address-max has been reached for its address',
 } as const;

@@ -28,7 +28,7 @@ export interface ProduceEntry {
 export interface ProduceRequest {
   readonly acks: Acks;
   readonly timeoutMs: number;
-  readonly durabilityMin: Durability | undefined;
+  readonly minDurability: Durability | undefined;
   /** Whether to auto-create a missing topic, if the node allows it. */
   readonly createsTopics: boolean;
   readonly entries: readonly ProduceEntry[];
@@ -214,16 +214,16 @@ class PendingProduce implements Deadline {
     if (batch.length === 0) return noBatch;
     const blocked = this.#operation.node.produceRejection() ?? route.produceRejection;
     if (blocked !== undefined) return blocked;
-    if (this.#request.durabilityMin === 'fsync' && topic.durability !== 'fsync') return durabilityUnavailable;
+    if (this.#request.minDurability === 'fsync' && topic.durability !== 'fsync') return durabilityUnavailable;
     const { clock, recordWork } = this.#operation;
     return validateTimestamp(batch, topic.rules, clock) ?? validateRecords(batch, topic.rules, clock, recordWork);
   }
 
   #send(index: number, { topic, route, calls }: RoutedPartition, batch: Uint8Array): void {
-    const { acks, durabilityMin, entries } = this.#request;
+    const { acks, minDurability, entries } = this.#request;
     const done = (result: Result<Appended, Failure>) => {
       if (acks === 'none') this.#onAcksNoneResult(index, result);
-      else this.#complete(index, resultOf(result, topic.isLogAppendTime, durabilityMin));
+      else this.#complete(index, resultOf(result, topic.isLogAppendTime, minDurability));
     };
     const submitted = calls.append(route.handle, batch, done, entries[index]?.sequenceCheck);
     if (submitted === 'overloaded') {

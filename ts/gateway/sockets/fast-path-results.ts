@@ -43,7 +43,7 @@ function resultOf(outcome: FastPathOutcome, failureOf: FastPathSockets['failureO
     timestampMs,
     isLogAppendTime: timestampMs >= 0,
     leaderEpoch,
-    durability: isBuffered ? 'replicated' : 'fsync',
+    durability: isBuffered ? 'buffered' : 'fsync',
     isDuplicate,
   });
 }

@@ -1,5 +1,5 @@
 import type { Batches, DebugLog, Failure } from '../../model/ports.js';
-import type { ClientMessage, FetchReply, ServerMessage } from '../../wire/proto/generated/messages.js';
+import type { ClientMessage, FetchResponse, ServerMessage } from '../../wire/proto/generated/messages.js';
 import { type Draft, decodeClientMessage, encodeReply, encodeServerMessage, fetchReplyFrame } from '../../wire/proto/messages.js';
 import { closeCodes } from '../../wire/websocket/frames.js';
 import { clientName } from '../client-name.js';
@@ -250,7 +250,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     this.respond(requestId, { error: wireError(failure) });
   }
 
-  respondWithBatches(requestId: number, reply: Draft<FetchReply>, batches: Batches | undefined): void {
+  respondWithBatches(requestId: number, reply: Draft<FetchResponse>, batches: Batches | undefined): void {
     if (batches === undefined) {
       this.respond(requestId, { fetch: reply });
       return;

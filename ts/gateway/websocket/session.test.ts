@@ -26,18 +26,20 @@ function opened(): Session {
 test('requires exactly one hello, first, with a supported version', () => {
   expect(new Session(limits, 0).onMessage(message(1, 'ping'), 0)).toMatchObject({
     code: 4003,
-    failure: { error: 'out-of-order' },
+    failure: { error: 'unexpected-message' },
   });
   expect(new Session(limits, 0).onMessage({ ...hello, version: 0 }, 0)).toMatchObject({
     failure: { error: 'unsupported-version' },
   });
   expect(new Session(limits, 0).onMessage({ ...hello, version: 9 }, 0)).toEqual({ do: 'welcome' });
-  expect(new Session(limits, 0).onMessage({ ...hello, requestId: 0 }, 0)).toMatchObject({ failure: { error: 'out-of-order' } });
-  expect(opened().onMessage(hello, 0)).toMatchObject({ do: 'close', failure: { error: 'out-of-order' } });
+  expect(new Session(limits, 0).onMessage({ ...hello, requestId: 0 }, 0)).toMatchObject({
+    failure: { error: 'unexpected-message' },
+  });
+  expect(opened().onMessage(hello, 0)).toMatchObject({ do: 'close', failure: { error: 'unexpected-message' } });
 });
 
 test('closes on request id 0 or an id in flight, and allows reuse after the response', () => {
-  expect(opened().onMessage(message(0, 'ping'), 0)).toMatchObject({ do: 'close', failure: { error: 'out-of-order' } });
+  expect(opened().onMessage(message(0, 'ping'), 0)).toMatchObject({ do: 'close', failure: { error: 'unexpected-message' } });
   const session = opened();
   expect(session.onMessage(message(7, 'fetch'), 0)).toEqual({ do: 'begin' });
   session.onResponded(7);
@@ -94,7 +96,7 @@ test('after goodbye, accepts only credit and lets in-flight requests finish', ()
   expect(session.requestsCount).toBe(1);
   session.onResponded(1);
   expect(session.requestsCount).toBe(0);
-  expect(session.onMessage(message(0, 'ping'), 0)).toMatchObject({ do: 'close', failure: { error: 'out-of-order' } });
+  expect(session.onMessage(message(0, 'ping'), 0)).toMatchObject({ do: 'close', failure: { error: 'unexpected-message' } });
 });
 
 test('closes a connection that sends hello after shutdown has started', () => {

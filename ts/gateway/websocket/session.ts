@@ -212,7 +212,7 @@ export class Session {
   }
 
   #outOfOrder(message: string): Verdict {
-    return this.#close({ error: 'out-of-order', message });
+    return this.#close({ error: 'unexpected-message', message });
   }
 
   #close(failure: Failure, code = closeCodeOf(failure.error)): Verdict {

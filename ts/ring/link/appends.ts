@@ -106,7 +106,7 @@ function appendedAt(words: Float64Array, at: number): Appended {
     timestampMs: words[at + 3] ?? 0,
     leaderEpoch: words[at + 4] ?? 0,
     logStart: offsetOf(words[at + 5] ?? 0),
-    durability: (flags & appendedFlag.buffered) === 0 ? 'fsync' : 'replicated',
+    durability: (flags & appendedFlag.buffered) === 0 ? 'fsync' : 'buffered',
     isDuplicate: (flags & appendedFlag.duplicate) !== 0,
   };
 }

@@ -1,7 +1,7 @@
 import { topicIdOf } from '../../model/ids.js';
 import { type AckedDurability, type ConfigSourceName, configSourceNameOf, durabilityNameOf } from '../../wire/proto/enums.js';
 import type {
-  DescribeNodeReply,
+  DescribeNodeResponse,
   PartitionDescription as WirePartition,
   TopicDescription as WireTopic,
 } from '../../wire/proto/generated/messages.js';
@@ -224,7 +224,7 @@ function partitionOf({ partition, leaderId, leaderEpoch, replicas, inSyncReplica
   return { partition, leaderId, leaderEpoch, replicas, inSyncReplicas };
 }
 
-function nodeOf(reply: DescribeNodeReply): NodeDescription {
+function nodeOf(reply: DescribeNodeResponse): NodeDescription {
   const { nodeId, version, uptimeMs, isReady, reasons, shards, connections, subscriptions, dataSize, diskFree } = reply;
   return { nodeId, version, uptimeMs, isReady, reasons, shards, connections, subscriptions, dataSize, diskFree };
 }

@@ -122,7 +122,7 @@ type ErrorClass = new (code: ErrorCode, message: string, retriable?: boolean, hi
 const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
   malformed: ProtocolError,
   'unsupported-version': ProtocolError,
-  'out-of-order': ProtocolError,
+  'unexpected-message': ProtocolError,
   'limit-exceeded': LimitExceededError,
   idle: ConnectionError,
   'shutting-down': ConnectionError,

@@ -11,7 +11,7 @@ export type Acks = keyof typeof acks;
 
 export const durabilities = {
   none: v1.Durability.DURABILITY_UNSPECIFIED,
-  replicated: v1.Durability.DURABILITY_REPLICATED,
+  buffered: v1.Durability.DURABILITY_BUFFERED,
   fsync: v1.Durability.DURABILITY_FSYNC,
 } as const;
 export type AckedDurability = keyof typeof durabilities;

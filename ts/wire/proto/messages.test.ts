@@ -143,8 +143,8 @@ test('a fetch reply prefix followed by its batches decodes as one message', () =
     expect(Uint8Array.from(message.fetch.batches)).toEqual(batches);
   });
   fc.assert(property);
-  const diverged = decodeServer(fetchReplyFrame(9, { historyLost: { wantedOffset: 1, offset: 5 } }, 0));
-  expect(diverged.body === 'fetch' && diverged.fetch.diverged).toBe('historyLost');
+  const diverged = decodeServer(fetchReplyFrame(9, { offsetOutOfRange: { requestedOffset: 1, offset: 5 } }, 0));
+  expect(diverged.body === 'fetch' && diverged.fetch.diverged).toBe('offsetOutOfRange');
 });
 
 const samples = [

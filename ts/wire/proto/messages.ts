@@ -2,7 +2,7 @@ import protobuf from 'protobufjs/minimal.js';
 import { assert } from '../../model/assert.js';
 import { isOffset } from '../../model/offset.js';
 import { failed, ok, type Result } from '../../model/result.js';
-import { type ClientMessage, type FetchReply, millrace, type Push, type ServerMessage } from './generated/messages.js';
+import { type ClientMessage, type FetchResponse, millrace, type Push, type ServerMessage } from './generated/messages.js';
 
 // The only entry point to the generated protobuf code. Decoding never throws. The protocol requires 64-bit numbers to be
 // below 2^53, so a larger one is reported as an error and never rounded.
@@ -108,8 +108,8 @@ export function pushFrame(push: Draft<Push>, batchesSize: number): Uint8Array {
 }
 
 /** Like `pushFrame`, for a fetch response. If `batchesSize` is 0, the result is already a complete message. */
-export function fetchReplyFrame(requestId: number, reply: Draft<FetchReply>, batchesSize: number): Uint8Array {
-  const fields = v1.FetchReply.encode(reply, new ExactWriter()).finish();
+export function fetchReplyFrame(requestId: number, reply: Draft<FetchResponse>, batchesSize: number): Uint8Array {
+  const fields = v1.FetchResponse.encode(reply, new ExactWriter()).finish();
   return frame(replyHead(requestId), fetchTag, fields, batchesSize);
 }
 

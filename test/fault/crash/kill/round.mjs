@@ -51,7 +51,7 @@ function randomArguments(data, random) {
     partitions: random.pick([1, 3, 8, 40]),
     batch: random.pick([1, 7, 50, 400]),
     shards: random.pick([1, 1, 2, 3]),
-    durability: random.pick(['fsync', 'fsync', 'fsync', 'replicated']),
+    durability: random.pick(['fsync', 'fsync', 'fsync', 'buffered']),
     io: random.pick(['uring', 'uring', 'fallback']),
     journal,
   };

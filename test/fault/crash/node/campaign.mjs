@@ -43,7 +43,7 @@ async function runSeed(seed) {
     rounds: killsPerDirectory,
     partitions: random.between(1, 8),
     lifeMs: () => random.between(50, 750),
-    configs: random.chance(0.5) ? {} : { durability: 'replicated' },
+    configs: random.chance(0.5) ? {} : { durability: 'buffered' },
   };
   run += killsPerDirectory;
   const report = await runKills(options);

@@ -9,7 +9,7 @@ afterEach(killAll);
 
 test.each([
   ['fsync topics', {}],
-  ['buffered topics', { durability: 'replicated' }],
+  ['buffered topics', { durability: 'buffered' }],
 ])(
   'anomalies 1, 2, 3, 21: a node killed under load neither loses nor duplicates records, and consumers resume correctly: %s',
   async (_, configs) => {

@@ -14,7 +14,7 @@ const examples: Readonly<Record<string, MetadataRecord>> = {
     type: 'topic-configured',
     topicId,
     settings: {
-      durability: 'replicated',
+      durability: 'buffered',
       batchSizeMax: 1_048_588,
       segmentSizeMax: 2 ** 32 + 1,
       segmentAgeMaxMs: Number.MAX_SAFE_INTEGER,

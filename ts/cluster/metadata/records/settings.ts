@@ -10,7 +10,7 @@ import { BadField, type FieldReader, type FieldWriter } from './fields.js';
 
 const unlimited = 2n ** 64n - 1n;
 const producerExpirationMs = 86_400_000;
-const durabilities = ['fsync', 'replicated'] as const;
+const durabilities = ['fsync', 'buffered'] as const;
 
 export function encodeSettings(settings: CompleteSettings, fields: FieldWriter): void {
   fields

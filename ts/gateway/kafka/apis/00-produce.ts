@@ -41,7 +41,7 @@ export const produceHandler = apiHandler(produce, (context, request, respond, ve
     // acks=0 runs as acks=1, so that a rejection can still be reported by closing the connection.
     acks: acks === 'all' ? 'all' : 'leader',
     timeoutMs: Math.max(request.timeoutMs, produceTimeoutMsMin),
-    durabilityMin: undefined,
+    minDurability: undefined,
     // Clients trigger auto-creation through Metadata. A produce must not recreate a deleted topic.
     createsTopics: false,
     entries: plan.entries,

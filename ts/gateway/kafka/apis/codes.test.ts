@@ -8,7 +8,7 @@ import { outcomeOf } from './outcome.js';
 const expected: Readonly<Record<ErrorName, keyof typeof kafkaErrors>> = {
   malformed: 'INVALID_REQUEST',
   'unsupported-version': 'UNSUPPORTED_VERSION',
-  'out-of-order': 'INVALID_REQUEST',
+  'unexpected-message': 'INVALID_REQUEST',
   'limit-exceeded': 'INVALID_REQUEST',
   idle: 'NETWORK_EXCEPTION',
   'shutting-down': 'NETWORK_EXCEPTION',

@@ -1,6 +1,6 @@
 import { topicIdBytes, topicIdOf } from '../../../model/ids.js';
 import type { Offset } from '../../../model/offset.js';
-import type { FetchReply, FetchRequest } from '../../../wire/proto/generated/messages.js';
+import type { FetchRequest, FetchResponse } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
 import type { Fetched } from '../../operations/fetch.js';
 import type { MessageHandler } from './handler.js';
@@ -17,9 +17,9 @@ export const fetch: MessageHandler<'fetch'> = (context, requestId, body) => {
     topic: body.topic,
     partition: body.partition,
     offset: body.offset as Offset,
-    sizeMax: Math.min(body.sizeMax || operations.limits.fetchSizeMax, operations.limits.fetchSizeMax),
-    sizeMin: body.sizeMin,
-    waitMs: Math.min(body.waitMs, waitMsMax),
+    sizeMax: Math.min(body.maxBytes || operations.limits.fetchSizeMax, operations.limits.fetchSizeMax),
+    sizeMin: body.minBytes,
+    waitMs: Math.min(body.maxWaitMs, waitMsMax),
     topicId,
     leaderEpoch: body.leaderEpoch ?? undefined,
   };
@@ -29,7 +29,10 @@ export const fetch: MessageHandler<'fetch'> = (context, requestId, body) => {
   });
 };
 
-function replyTo({ offset }: FetchRequest, { routed, logStart, highWatermark, batches, divergence }: Fetched): Draft<FetchReply> {
+function replyTo(
+  { offset }: FetchRequest,
+  { routed, logStart, highWatermark, batches, divergence }: Fetched,
+): Draft<FetchResponse> {
   const topicId = topicIdBytes(routed.topic.topicId);
   const reply = {
     topicId,
@@ -39,8 +42,8 @@ function replyTo({ offset }: FetchRequest, { routed, logStart, highWatermark, ba
     leaderEpoch: batches?.leaderEpoch ?? routed.route.leaderEpoch,
   };
   if (divergence === undefined) return reply;
-  const lost = { wantedOffset: divergence.wanted, offset: divergence.offset };
-  if (divergence.kind === 'history-lost') return { ...reply, historyLost: lost };
+  const lost = { requestedOffset: divergence.wanted, offset: divergence.offset };
+  if (divergence.kind === 'history-lost') return { ...reply, offsetOutOfRange: lost };
   if (divergence.kind === 'truncated') return { ...reply, truncated: lost };
   return { ...reply, recreated: { newTopicId: topicId, offset: divergence.offset } };
 }

@@ -1,5 +1,5 @@
 import type { Batches, Failure } from '../../../model/ports.js';
-import type { ClientMessage, FetchReply, ServerMessage } from '../../../wire/proto/generated/messages.js';
+import type { ClientMessage, FetchResponse, ServerMessage } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
 import type { Operations } from '../../operations/operations.js';
 import type { ConnectionSubscriptions } from '../../subscriptions/subscriptions.js';
@@ -15,7 +15,7 @@ export interface MessageContext {
   respondImmediately(requestId: number, reply: Draft<ServerMessage>): void;
   fail(requestId: number, failure: Failure): void;
   /** Sends a fetch response followed by its batches, which are copied before this returns. */
-  respondWithBatches(requestId: number, reply: Draft<FetchReply>, batches: Batches | undefined): void;
+  respondWithBatches(requestId: number, reply: Draft<FetchResponse>, batches: Batches | undefined): void;
 }
 
 /** The body type of the client message with this name. */

@@ -15,7 +15,7 @@ const entriesMax = 10_000;
 
 export const produce: MessageHandler<'produce'> = (context, requestId, body) => {
   const acks = acksNameOf(body.acks);
-  const durability = durabilityNameOf(body.durabilityMin);
+  const durability = durabilityNameOf(body.minDurability);
   if (acks === undefined || durability === undefined) {
     return context.fail(requestId, { error: 'invalid-request', message: 'unknown value for acks or durability_min' });
   }
@@ -23,8 +23,8 @@ export const produce: MessageHandler<'produce'> = (context, requestId, body) => 
     return context.fail(requestId, { error: 'limit-exceeded', message: `a request may contain at most ${entriesMax} batches` });
   }
   const timeoutMs = Math.min(body.timeoutMs || timeoutMsDefault, timeoutMsMax);
-  const durabilityMin = durability === 'none' ? undefined : durability;
-  context.operations.produce.start({ acks, timeoutMs, durabilityMin, createsTopics: true, entries: body.entries }, (results) => {
+  const minDurability = durability === 'none' ? undefined : durability;
+  context.operations.produce.start({ acks, timeoutMs, minDurability, createsTopics: true, entries: body.entries }, (results) => {
     context.respond(requestId, { produce: { results: results.map(wireResult) } });
   });
 };

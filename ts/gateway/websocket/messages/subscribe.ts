@@ -1,7 +1,7 @@
 import { topicIdBytes } from '../../../model/ids.js';
 import type { Failure } from '../../../model/ports.js';
 import { ok, type Result } from '../../../model/result.js';
-import type { SubscribeReply, SubscribeRequest as WireRequest } from '../../../wire/proto/generated/messages.js';
+import type { SubscribeResponse, SubscribeRequest as WireRequest } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
 import type { Subscribed, SubscribeRequest } from '../../subscriptions/subscription.js';
 import type { MessageHandler } from './handler.js';
@@ -35,7 +35,7 @@ function requestOf(body: WireRequest): Result<SubscribeRequest, Failure> {
   });
 }
 
-function wireReply(subscriptionId: number, { topicId, partitions }: Subscribed): Draft<SubscribeReply> {
+function wireReply(subscriptionId: number, { topicId, partitions }: Subscribed): Draft<SubscribeResponse> {
   return {
     subscriptionId,
     topicId: topicIdBytes(topicId),

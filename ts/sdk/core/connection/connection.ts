@@ -76,7 +76,7 @@ const protocolVersion = 1;
 const waitersMax = 10_000;
 
 /** Error codes that reconnecting cannot fix. */
-const fatalCodes: ReadonlySet<string> = new Set(['unsupported-version', 'out-of-order', 'malformed']);
+const fatalCodes: ReadonlySet<string> = new Set(['unsupported-version', 'unexpected-message', 'malformed']);
 
 /**
  * A connection to one node that reconnects automatically. Each request ends with a response, a typed error or

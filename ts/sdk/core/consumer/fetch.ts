@@ -1,6 +1,6 @@
 import { topicIdBytes, topicIdOf } from '../../../model/ids.js';
 import { isOffset } from '../../../model/offset.js';
-import type { FetchReply } from '../../../wire/proto/generated/messages.js';
+import type { FetchResponse } from '../../../wire/proto/generated/messages.js';
 import { type Context, withRetries } from '../context.js';
 import { CorruptDataError, invalidArgument, ProtocolError } from '../errors.js';
 import { checkRange } from '../producer/options.js';
@@ -58,9 +58,9 @@ export async function fetchOnce<Key, Value>(
     topic,
     partition,
     offset: position.offset,
-    sizeMax: checkRange('maxBytes', options.maxBytes ?? 1024 * 1024, 1, 2 ** 31),
-    sizeMin: checkRange('minBytes', options.minBytes ?? 0, 0, 2 ** 31),
-    waitMs,
+    maxBytes: checkRange('maxBytes', options.maxBytes ?? 1024 * 1024, 1, 2 ** 31),
+    minBytes: checkRange('minBytes', options.minBytes ?? 0, 0, 2 ** 31),
+    maxWaitMs: waitMs,
     leaderEpoch: position.leaderEpoch,
     topicId: position.topicId === undefined ? new Uint8Array(0) : topicIdBytes(position.topicId),
   };
@@ -89,10 +89,10 @@ class FetchDecoder<Key, Value> {
   readonly #context: Context;
   readonly #options: FetchOptions<Key, Value>;
   readonly #from: number;
-  readonly #reply: FetchReply;
+  readonly #reply: FetchResponse;
   readonly #topicId: Position['topicId'];
 
-  constructor(context: Context, options: FetchOptions<Key, Value>, from: number, reply: FetchReply) {
+  constructor(context: Context, options: FetchOptions<Key, Value>, from: number, reply: FetchResponse) {
     const topicId = topicIdOf(reply.topicId);
     if (topicId === undefined) throw new ProtocolError('unexpected-reply', 'the fetch response has no topic id');
     this.#context = context;
@@ -154,13 +154,13 @@ class FetchDecoder<Key, Value> {
     const { topic, partition } = this.#options;
     const reply = this.#reply;
     switch (reply.diverged) {
-      case 'historyLost': {
-        const { wantedOffset, offset } = reply.historyLost;
-        return { type: 'offset-out-of-range', topic, partition, requestedOffset: wantedOffset, offset };
+      case 'offsetOutOfRange': {
+        const { requestedOffset, offset } = reply.offsetOutOfRange;
+        return { type: 'offset-out-of-range', topic, partition, requestedOffset: requestedOffset, offset };
       }
       case 'truncated': {
-        const { wantedOffset, offset } = reply.truncated;
-        return { type: 'truncated', topic, partition, requestedOffset: wantedOffset, offset };
+        const { requestedOffset, offset } = reply.truncated;
+        return { type: 'truncated', topic, partition, requestedOffset: requestedOffset, offset };
       }
       case 'recreated':
         return { type: 'topic-recreated', topic, partition, topicId: this.#topicId, offset: reply.recreated.offset };

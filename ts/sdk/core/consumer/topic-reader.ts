@@ -1,5 +1,5 @@
 import { type TopicId, topicIdOf } from '../../../model/ids.js';
-import type { Push, SubscribeReply, SubscriptionEvent, Error as WireError } from '../../../wire/proto/generated/messages.js';
+import type { Push, SubscribeResponse, SubscriptionEvent, Error as WireError } from '../../../wire/proto/generated/messages.js';
 import { backoffMs } from '../backoff.js';
 import { type Context, sleep } from '../context.js';
 import { fromWireError, type MillraceError, toMillraceError } from '../errors.js';
@@ -273,7 +273,7 @@ export class TopicReader {
   /** Applies a subscribe response. `generations` holds each partition's generation at the time the request was sent. */
   #handleSubscribed(
     subscriptionId: number,
-    { topicId: bytes, partitions }: SubscribeReply,
+    { topicId: bytes, partitions }: SubscribeResponse,
     generations: ReadonlyMap<number, number>,
   ): void {
     const topicId = topicIdOf(bytes);
@@ -355,25 +355,25 @@ export class TopicReader {
   #handlePositionChange(reader: PartitionReader, event: SubscriptionEvent): void {
     const { topic, partition } = reader;
     switch (event.what) {
-      case 'historyLost': {
-        const { wantedOffset, offset } = event.historyLost;
+      case 'offsetOutOfRange': {
+        const { requestedOffset, offset } = event.offsetOutOfRange;
         this.#resumeAt(reader, topicIdOf(event.topicId), offset, {
           type: 'offset-out-of-range',
           topic,
           partition,
-          requestedOffset: wantedOffset,
+          requestedOffset: requestedOffset,
           offset,
         });
         return;
       }
       case 'truncated': {
-        const { wantedOffset, offset } = event.truncated;
+        const { requestedOffset, offset } = event.truncated;
         this.#truncateBuffered(reader, offset);
         this.#resumeAt(reader, topicIdOf(event.topicId), offset, {
           type: 'truncated',
           topic,
           partition,
-          requestedOffset: wantedOffset,
+          requestedOffset: requestedOffset,
           offset,
         });
         return;

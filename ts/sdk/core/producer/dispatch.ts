@@ -1,5 +1,5 @@
 import { acks, durabilities } from '../../../wire/proto/enums.js';
-import type { Limits, ProduceReply } from '../../../wire/proto/generated/messages.js';
+import type { Limits, ProduceResponse } from '../../../wire/proto/generated/messages.js';
 import { backoffMs } from '../backoff.js';
 import type { Context } from '../context.js';
 import { MillraceError, ProtocolError, toMillraceError } from '../errors.js';
@@ -173,7 +173,7 @@ export class ProduceDispatcher {
     const produce = {
       acks: acks[this.#settings.acks],
       timeoutMs: this.#settings.requestTimeoutMs,
-      durabilityMin: durabilities[this.#settings.minDurability],
+      minDurability: durabilities[this.#settings.minDurability],
       entries: sent.map(({ queue: { topic, partition }, bytes }) => ({ topic, partition, batch: bytes })),
     };
     const onResponse = (handle: () => void) => {
@@ -189,7 +189,7 @@ export class ProduceDispatcher {
     );
   }
 
-  #handleResponse(sent: readonly RequestBatch[], { results }: ProduceReply): void {
+  #handleResponse(sent: readonly RequestBatch[], { results }: ProduceResponse): void {
     if (results.length !== sent.length) {
       this.#context.connection.reset(`the produce response has ${results.length} results for ${sent.length} batches`);
       return;

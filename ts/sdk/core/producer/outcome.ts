@@ -20,7 +20,7 @@ type StorageEffect = 'stored' | 'not-stored' | 'maybe-stored' | 'sequence-gap' |
 const storageEffects: Readonly<Record<ErrorName, StorageEffect>> = {
   malformed: 'not-stored',
   'unsupported-version': 'not-stored',
-  'out-of-order': 'not-stored',
+  'unexpected-message': 'not-stored',
   'limit-exceeded': 'not-stored',
   idle: 'maybe-stored',
   'shutting-down': 'not-stored',

@@ -18,30 +18,30 @@ export declare const millrace: {
     readonly Pong: Codec<Pong>;
     readonly Goodbye: Codec<Goodbye>;
     readonly MetadataRequest: Codec<MetadataRequest>;
-    readonly MetadataReply: Codec<MetadataReply>;
+    readonly MetadataResponse: Codec<MetadataResponse>;
     readonly NodeDescription: Codec<NodeDescription>;
     readonly TopicDescription: Codec<TopicDescription>;
     readonly PartitionDescription: Codec<PartitionDescription>;
     readonly CreateTopicRequest: Codec<CreateTopicRequest>;
-    readonly CreateTopicReply: Codec<CreateTopicReply>;
+    readonly CreateTopicResponse: Codec<CreateTopicResponse>;
     readonly DeleteTopicRequest: Codec<DeleteTopicRequest>;
-    readonly DeleteTopicReply: Codec<DeleteTopicReply>;
+    readonly DeleteTopicResponse: Codec<DeleteTopicResponse>;
     readonly AddPartitionsRequest: Codec<AddPartitionsRequest>;
-    readonly AddPartitionsReply: Codec<AddPartitionsReply>;
+    readonly AddPartitionsResponse: Codec<AddPartitionsResponse>;
     readonly AlterTopicRequest: Codec<AlterTopicRequest>;
-    readonly AlterTopicReply: Codec<AlterTopicReply>;
+    readonly AlterTopicResponse: Codec<AlterTopicResponse>;
     readonly DescribeTopicRequest: Codec<DescribeTopicRequest>;
-    readonly DescribeTopicReply: Codec<DescribeTopicReply>;
+    readonly DescribeTopicResponse: Codec<DescribeTopicResponse>;
     readonly ConfigDescription: Codec<ConfigDescription>;
     readonly PartitionUsage: Codec<PartitionUsage>;
     readonly DescribeNodeRequest: Codec<DescribeNodeRequest>;
-    readonly DescribeNodeReply: Codec<DescribeNodeReply>;
+    readonly DescribeNodeResponse: Codec<DescribeNodeResponse>;
     readonly ProduceRequest: Codec<ProduceRequest>;
     readonly ProduceEntry: Codec<ProduceEntry>;
-    readonly ProduceReply: Codec<ProduceReply>;
+    readonly ProduceResponse: Codec<ProduceResponse>;
     readonly ProduceResult: Codec<ProduceResult>;
     readonly AllocateProducerRequest: Codec<AllocateProducerRequest>;
-    readonly AllocateProducerReply: Codec<AllocateProducerReply>;
+    readonly AllocateProducerResponse: Codec<AllocateProducerResponse>;
     readonly Error: Codec<Error>;
     readonly StartAt: Codec<StartAt>;
     readonly Beginning: Codec<Beginning>;
@@ -49,28 +49,28 @@ export declare const millrace: {
     readonly Position: Codec<Position>;
     readonly SubscribeRequest: Codec<SubscribeRequest>;
     readonly PartitionStart: Codec<PartitionStart>;
-    readonly SubscribeReply: Codec<SubscribeReply>;
+    readonly SubscribeResponse: Codec<SubscribeResponse>;
     readonly SubscribedPartition: Codec<SubscribedPartition>;
     readonly UnsubscribeRequest: Codec<UnsubscribeRequest>;
-    readonly UnsubscribeReply: Codec<UnsubscribeReply>;
+    readonly UnsubscribeResponse: Codec<UnsubscribeResponse>;
     readonly Credit: Codec<Credit>;
     readonly Push: Codec<Push>;
     readonly SubscriptionEvent: Codec<SubscriptionEvent>;
-    readonly HistoryLost: Codec<HistoryLost>;
+    readonly OffsetOutOfRange: Codec<OffsetOutOfRange>;
     readonly Truncated: Codec<Truncated>;
     readonly TopicRecreated: Codec<TopicRecreated>;
     readonly TopicDeleted: Codec<TopicDeleted>;
     readonly PartitionAdded: Codec<PartitionAdded>;
     readonly PartitionFailed: Codec<PartitionFailed>;
     readonly FetchRequest: Codec<FetchRequest>;
-    readonly FetchReply: Codec<FetchReply>;
+    readonly FetchResponse: Codec<FetchResponse>;
     readonly ListOffsetsRequest: Codec<ListOffsetsRequest>;
-    readonly ListOffsetsReply: Codec<ListOffsetsReply>;
+    readonly ListOffsetsResponse: Codec<ListOffsetsResponse>;
     readonly ListedOffset: Codec<ListedOffset>;
     readonly ConfigSource: { readonly CONFIG_SOURCE_DEFAULT: 0; readonly CONFIG_SOURCE_NODE: 1; readonly CONFIG_SOURCE_TOPIC: 2 };
-    readonly Durability: { readonly DURABILITY_UNSPECIFIED: 0; readonly DURABILITY_REPLICATED: 1; readonly DURABILITY_FSYNC: 2 };
+    readonly Durability: { readonly DURABILITY_UNSPECIFIED: 0; readonly DURABILITY_BUFFERED: 1; readonly DURABILITY_FSYNC: 2 };
     readonly Acks: { readonly ACKS_ALL: 0; readonly ACKS_LEADER: 1; readonly ACKS_NONE: 2 };
-    readonly ErrorCode: { readonly ERROR_CODE_NONE: 0; readonly ERROR_CODE_MALFORMED: 1; readonly ERROR_CODE_UNSUPPORTED_VERSION: 2; readonly ERROR_CODE_OUT_OF_ORDER: 3; readonly ERROR_CODE_LIMIT_EXCEEDED: 4; readonly ERROR_CODE_IDLE: 5; readonly ERROR_CODE_SHUTTING_DOWN: 6; readonly ERROR_CODE_INVALID_REQUEST: 7; readonly ERROR_CODE_TIMED_OUT: 8; readonly ERROR_CODE_INTERNAL: 9; readonly ERROR_CODE_OVERLOADED: 10; readonly ERROR_CODE_UNKNOWN_TOPIC: 20; readonly ERROR_CODE_UNKNOWN_PARTITION: 21; readonly ERROR_CODE_TOPIC_EXISTS: 22; readonly ERROR_CODE_INVALID_TOPIC: 23; readonly ERROR_CODE_INVALID_CONFIG: 24; readonly ERROR_CODE_INVALID_PARTITIONS: 25; readonly ERROR_CODE_INVALID_REPLICATION_FACTOR: 26; readonly ERROR_CODE_STALE_TOPIC_ID: 27; readonly ERROR_CODE_NOT_LEADER: 28; readonly ERROR_CODE_DELETION_INCOMPLETE: 29; readonly ERROR_CODE_INVALID_ASSIGNMENT: 30; readonly ERROR_CODE_POLICY_VIOLATION: 31; readonly ERROR_CODE_CORRUPT_BATCH: 40; readonly ERROR_CODE_BATCH_TOO_LARGE: 41; readonly ERROR_CODE_INVALID_TIMESTAMP: 42; readonly ERROR_CODE_OUT_OF_ORDER_SEQUENCE: 43; readonly ERROR_CODE_UNKNOWN_PRODUCER: 44; readonly ERROR_CODE_PRODUCER_FENCED: 45; readonly ERROR_CODE_DUPLICATE_SEQUENCE: 46; readonly ERROR_CODE_INVALID_BATCH: 47; readonly ERROR_CODE_UNSUPPORTED_COMPRESSION: 48; readonly ERROR_CODE_NO_TRANSACTION: 49; readonly ERROR_CODE_NOT_ENOUGH_REPLICAS: 50; readonly ERROR_CODE_STORAGE_FAILED: 60; readonly ERROR_CODE_DISK_FULL: 61; readonly ERROR_CODE_OFFSET_OUT_OF_RANGE: 62; readonly ERROR_CODE_CORRUPT_LOG: 63; readonly ERROR_CODE_DURABILITY_UNAVAILABLE: 64; readonly ERROR_CODE_UNCONFIRMED: 65 };
+    readonly ErrorCode: { readonly ERROR_CODE_NONE: 0; readonly ERROR_CODE_MALFORMED: 1; readonly ERROR_CODE_UNSUPPORTED_VERSION: 2; readonly ERROR_CODE_UNEXPECTED_MESSAGE: 3; readonly ERROR_CODE_LIMIT_EXCEEDED: 4; readonly ERROR_CODE_IDLE: 5; readonly ERROR_CODE_SHUTTING_DOWN: 6; readonly ERROR_CODE_INVALID_REQUEST: 7; readonly ERROR_CODE_TIMED_OUT: 8; readonly ERROR_CODE_INTERNAL: 9; readonly ERROR_CODE_OVERLOADED: 10; readonly ERROR_CODE_UNKNOWN_TOPIC: 20; readonly ERROR_CODE_UNKNOWN_PARTITION: 21; readonly ERROR_CODE_TOPIC_EXISTS: 22; readonly ERROR_CODE_INVALID_TOPIC: 23; readonly ERROR_CODE_INVALID_CONFIG: 24; readonly ERROR_CODE_INVALID_PARTITIONS: 25; readonly ERROR_CODE_INVALID_REPLICATION_FACTOR: 26; readonly ERROR_CODE_STALE_TOPIC_ID: 27; readonly ERROR_CODE_NOT_LEADER: 28; readonly ERROR_CODE_DELETION_INCOMPLETE: 29; readonly ERROR_CODE_INVALID_ASSIGNMENT: 30; readonly ERROR_CODE_POLICY_VIOLATION: 31; readonly ERROR_CODE_CORRUPT_BATCH: 40; readonly ERROR_CODE_BATCH_TOO_LARGE: 41; readonly ERROR_CODE_INVALID_TIMESTAMP: 42; readonly ERROR_CODE_OUT_OF_ORDER_SEQUENCE: 43; readonly ERROR_CODE_UNKNOWN_PRODUCER: 44; readonly ERROR_CODE_PRODUCER_FENCED: 45; readonly ERROR_CODE_DUPLICATE_SEQUENCE: 46; readonly ERROR_CODE_INVALID_BATCH: 47; readonly ERROR_CODE_UNSUPPORTED_COMPRESSION: 48; readonly ERROR_CODE_NO_TRANSACTION: 49; readonly ERROR_CODE_NOT_ENOUGH_REPLICAS: 50; readonly ERROR_CODE_STORAGE_FAILED: 60; readonly ERROR_CODE_DISK_FULL: 61; readonly ERROR_CODE_OFFSET_OUT_OF_RANGE: 62; readonly ERROR_CODE_CORRUPT_LOG: 63; readonly ERROR_CODE_DURABILITY_UNAVAILABLE: 64; readonly ERROR_CODE_UNCONFIRMED: 65 };
     readonly Retry: { readonly RETRY_NEVER: 0; readonly RETRY_LATER: 1; readonly RETRY_RECONNECT: 2; readonly RETRY_REFRESH: 3 };
   };
 };
@@ -106,21 +106,21 @@ export type ServerMessage = {
   | { readonly body: 'welcome'; readonly welcome: Welcome }
   | { readonly body: 'pong'; readonly pong: Pong }
   | { readonly body: 'goodbye'; readonly goodbye: Goodbye }
-  | { readonly body: 'produce'; readonly produce: ProduceReply }
-  | { readonly body: 'allocateProducer'; readonly allocateProducer: AllocateProducerReply }
-  | { readonly body: 'subscribe'; readonly subscribe: SubscribeReply }
-  | { readonly body: 'unsubscribe'; readonly unsubscribe: UnsubscribeReply }
-  | { readonly body: 'fetch'; readonly fetch: FetchReply }
-  | { readonly body: 'listOffsets'; readonly listOffsets: ListOffsetsReply }
+  | { readonly body: 'produce'; readonly produce: ProduceResponse }
+  | { readonly body: 'allocateProducer'; readonly allocateProducer: AllocateProducerResponse }
+  | { readonly body: 'subscribe'; readonly subscribe: SubscribeResponse }
+  | { readonly body: 'unsubscribe'; readonly unsubscribe: UnsubscribeResponse }
+  | { readonly body: 'fetch'; readonly fetch: FetchResponse }
+  | { readonly body: 'listOffsets'; readonly listOffsets: ListOffsetsResponse }
   | { readonly body: 'push'; readonly push: Push }
   | { readonly body: 'event'; readonly event: SubscriptionEvent }
-  | { readonly body: 'metadata'; readonly metadata: MetadataReply }
-  | { readonly body: 'createTopic'; readonly createTopic: CreateTopicReply }
-  | { readonly body: 'deleteTopic'; readonly deleteTopic: DeleteTopicReply }
-  | { readonly body: 'addPartitions'; readonly addPartitions: AddPartitionsReply }
-  | { readonly body: 'alterTopic'; readonly alterTopic: AlterTopicReply }
-  | { readonly body: 'describeTopic'; readonly describeTopic: DescribeTopicReply }
-  | { readonly body: 'describeNode'; readonly describeNode: DescribeNodeReply }
+  | { readonly body: 'metadata'; readonly metadata: MetadataResponse }
+  | { readonly body: 'createTopic'; readonly createTopic: CreateTopicResponse }
+  | { readonly body: 'deleteTopic'; readonly deleteTopic: DeleteTopicResponse }
+  | { readonly body: 'addPartitions'; readonly addPartitions: AddPartitionsResponse }
+  | { readonly body: 'alterTopic'; readonly alterTopic: AlterTopicResponse }
+  | { readonly body: 'describeTopic'; readonly describeTopic: DescribeTopicResponse }
+  | { readonly body: 'describeNode'; readonly describeNode: DescribeNodeResponse }
   | { readonly body?: undefined }
 );
 
@@ -160,7 +160,7 @@ export interface Limits {
   readonly subscriptionsMax: number;
   /** Maximum credit per subscription. Credit beyond this is discarded. */
   readonly creditMax: number;
-  /** Maximum size of a FetchReply or Push, unless a single batch is larger. */
+  /** Maximum size of a FetchResponse or Push, unless a single batch is larger. */
   readonly fetchSizeMax: number;
   /** A connection that sends nothing for this long is closed. A Ping counts as activity. */
   readonly idleMsMax: number;
@@ -185,7 +185,7 @@ export interface MetadataRequest {
   readonly createMissing: boolean;
 }
 
-export interface MetadataReply {
+export interface MetadataResponse {
   readonly clusterId: string;
   readonly controllerId: number;
   readonly nodes: readonly NodeDescription[];
@@ -226,7 +226,7 @@ export interface CreateTopicRequest {
   readonly validateOnly: boolean;
 }
 
-export interface CreateTopicReply {
+export interface CreateTopicResponse {
   readonly topic: TopicDescription | null;
 }
 
@@ -234,7 +234,7 @@ export interface DeleteTopicRequest {
   readonly name: string;
 }
 
-export interface DeleteTopicReply {
+export interface DeleteTopicResponse {
   readonly topicId: Uint8Array;
 }
 
@@ -245,7 +245,7 @@ export interface AddPartitionsRequest {
   readonly validateOnly: boolean;
 }
 
-export interface AddPartitionsReply {
+export interface AddPartitionsResponse {
   readonly topic: TopicDescription | null;
 }
 
@@ -257,13 +257,13 @@ export interface AlterTopicRequest {
   readonly validateOnly: boolean;
 }
 
-export interface AlterTopicReply {}
+export interface AlterTopicResponse {}
 
 export interface DescribeTopicRequest {
   readonly name: string;
 }
 
-export interface DescribeTopicReply {
+export interface DescribeTopicResponse {
   readonly topic: TopicDescription | null;
   readonly configs: readonly ConfigDescription[];
   readonly usage: readonly PartitionUsage[];
@@ -287,7 +287,7 @@ export interface PartitionUsage {
 
 export interface DescribeNodeRequest {}
 
-export interface DescribeNodeReply {
+export interface DescribeNodeResponse {
   readonly nodeId: number;
   readonly version: string;
   readonly uptimeMs: number;
@@ -306,7 +306,7 @@ export interface ProduceRequest {
   /** 0 means the server's default. */
   readonly timeoutMs: number;
   /** If the topic's durability is weaker than this, the request fails with DURABILITY_UNAVAILABLE before anything is stored. */
-  readonly durabilityMin: number;
+  readonly minDurability: number;
   readonly entries: readonly ProduceEntry[];
 }
 
@@ -319,7 +319,7 @@ export interface ProduceEntry {
   readonly batch: Uint8Array;
 }
 
-export interface ProduceReply {
+export interface ProduceResponse {
   /** One result per entry, in request order. */
   readonly results: readonly ProduceResult[];
 }
@@ -340,7 +340,7 @@ export interface ProduceResult {
 export interface AllocateProducerRequest {}
 
 /** A producer id that has never been used, for idempotent batches. Its epoch and sequence numbers start at 0. */
-export interface AllocateProducerReply {
+export interface AllocateProducerResponse {
   readonly producerId: number;
   readonly producerEpoch: number;
 }
@@ -396,7 +396,7 @@ export interface PartitionStart {
 }
 
 /** Sent before the subscription's first push. */
-export interface SubscribeReply {
+export interface SubscribeResponse {
   readonly subscriptionId: number;
   readonly topicId: Uint8Array;
   readonly partitions: readonly SubscribedPartition[];
@@ -415,7 +415,7 @@ export interface UnsubscribeRequest {
 }
 
 /** No more pushes for the subscription follow this response. */
-export interface UnsubscribeReply {}
+export interface UnsubscribeResponse {}
 
 export interface Credit {
   readonly subscriptionId: number;
@@ -442,7 +442,7 @@ export type SubscriptionEvent = {
   readonly topicId: Uint8Array;
   readonly partition: number;
 } & (
-  | { readonly what: 'historyLost'; readonly historyLost: HistoryLost }
+  | { readonly what: 'offsetOutOfRange'; readonly offsetOutOfRange: OffsetOutOfRange }
   | { readonly what: 'truncated'; readonly truncated: Truncated }
   | { readonly what: 'recreated'; readonly recreated: TopicRecreated }
   | { readonly what: 'deleted'; readonly deleted: TopicDeleted }
@@ -452,14 +452,14 @@ export type SubscriptionEvent = {
 );
 
 /** The records between the requested offset and the log start offset were removed by retention or deletion. Pushes continue at `offset`. */
-export interface HistoryLost {
-  readonly wantedOffset: number;
+export interface OffsetOutOfRange {
+  readonly requestedOffset: number;
   readonly offset: number;
 }
 
 /** The log was truncated below the consumer's position and has diverged. Pushes continue at `offset`. */
 export interface Truncated {
-  readonly wantedOffset: number;
+  readonly requestedOffset: number;
   readonly offset: number;
 }
 
@@ -486,16 +486,16 @@ export interface FetchRequest {
   readonly partition: number;
   readonly offset: number;
   /** Maximum bytes to return, except that at least one batch is returned. 0 means the server's limit. */
-  readonly sizeMax: number;
-  /** Waits up to `wait_ms` until this many bytes are available. 0 means do not wait. */
-  readonly sizeMin: number;
-  readonly waitMs: number;
+  readonly maxBytes: number;
+  /** Waits up to `max_wait_ms` until this many bytes are available. 0 means do not wait. */
+  readonly minBytes: number;
+  readonly maxWaitMs: number;
   /** This field and `topic_id` have the same meaning as in Position. */
   readonly leaderEpoch: number | null;
   readonly topicId: Uint8Array;
 }
 
-export type FetchReply = {
+export type FetchResponse = {
   readonly topicId: Uint8Array;
   readonly logStartOffset: number;
   readonly highWatermark: number;
@@ -504,7 +504,7 @@ export type FetchReply = {
   readonly leaderEpoch: number;
   readonly batches: Uint8Array;
 } & (
-  | { readonly diverged: 'historyLost'; readonly historyLost: HistoryLost }
+  | { readonly diverged: 'offsetOutOfRange'; readonly offsetOutOfRange: OffsetOutOfRange }
   | { readonly diverged: 'truncated'; readonly truncated: Truncated }
   | { readonly diverged: 'recreated'; readonly recreated: TopicRecreated }
   | { readonly diverged?: undefined }
@@ -518,7 +518,7 @@ export interface ListOffsetsRequest {
   readonly at: StartAt | null;
 }
 
-export interface ListOffsetsReply {
+export interface ListOffsetsResponse {
   readonly topicId: Uint8Array;
   readonly offsets: readonly ListedOffset[];
 }

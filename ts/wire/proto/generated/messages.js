@@ -323,35 +323,35 @@ export const millrace = $root.millrace = (() => {
                 if (message.goodbye != null && $Object.hasOwnProperty.call(message, "goodbye"))
                     $root.millrace.v1.Goodbye.encode(message.goodbye, writer.uint32(42).fork(), _depth + 1).ldelim();
                 if (message.produce != null && $Object.hasOwnProperty.call(message, "produce"))
-                    $root.millrace.v1.ProduceReply.encode(message.produce, writer.uint32(82).fork(), _depth + 1).ldelim();
+                    $root.millrace.v1.ProduceResponse.encode(message.produce, writer.uint32(82).fork(), _depth + 1).ldelim();
                 if (message.allocateProducer != null && $Object.hasOwnProperty.call(message, "allocateProducer"))
-                    $root.millrace.v1.AllocateProducerReply.encode(message.allocateProducer, writer.uint32(90).fork(), _depth + 1).ldelim();
+                    $root.millrace.v1.AllocateProducerResponse.encode(message.allocateProducer, writer.uint32(90).fork(), _depth + 1).ldelim();
                 if (message.subscribe != null && $Object.hasOwnProperty.call(message, "subscribe"))
-                    $root.millrace.v1.SubscribeReply.encode(message.subscribe, writer.uint32(162).fork(), _depth + 1).ldelim();
+                    $root.millrace.v1.SubscribeResponse.encode(message.subscribe, writer.uint32(162).fork(), _depth + 1).ldelim();
                 if (message.unsubscribe != null && $Object.hasOwnProperty.call(message, "unsubscribe"))
-                    $root.millrace.v1.UnsubscribeReply.encode(message.unsubscribe, writer.uint32(170).fork(), _depth + 1).ldelim();
+                    $root.millrace.v1.UnsubscribeResponse.encode(message.unsubscribe, writer.uint32(170).fork(), _depth + 1).ldelim();
                 if (message.fetch != null && $Object.hasOwnProperty.call(message, "fetch"))
-                    $root.millrace.v1.FetchReply.encode(message.fetch, writer.uint32(186).fork(), _depth + 1).ldelim();
+                    $root.millrace.v1.FetchResponse.encode(message.fetch, writer.uint32(186).fork(), _depth + 1).ldelim();
                 if (message.listOffsets != null && $Object.hasOwnProperty.call(message, "listOffsets"))
-                    $root.millrace.v1.ListOffsetsReply.encode(message.listOffsets, writer.uint32(194).fork(), _depth + 1).ldelim();
+                    $root.millrace.v1.ListOffsetsResponse.encode(message.listOffsets, writer.uint32(194).fork(), _depth + 1).ldelim();
                 if (message.push != null && $Object.hasOwnProperty.call(message, "push"))
                     $root.millrace.v1.Push.encode(message.push, writer.uint32(202).fork(), _depth + 1).ldelim();
                 if (message.event != null && $Object.hasOwnProperty.call(message, "event"))
                     $root.millrace.v1.SubscriptionEvent.encode(message.event, writer.uint32(210).fork(), _depth + 1).ldelim();
                 if (message.metadata != null && $Object.hasOwnProperty.call(message, "metadata"))
-                    $root.millrace.v1.MetadataReply.encode(message.metadata, writer.uint32(242).fork(), _depth + 1).ldelim();
+                    $root.millrace.v1.MetadataResponse.encode(message.metadata, writer.uint32(242).fork(), _depth + 1).ldelim();
                 if (message.createTopic != null && $Object.hasOwnProperty.call(message, "createTopic"))
-                    $root.millrace.v1.CreateTopicReply.encode(message.createTopic, writer.uint32(250).fork(), _depth + 1).ldelim();
+                    $root.millrace.v1.CreateTopicResponse.encode(message.createTopic, writer.uint32(250).fork(), _depth + 1).ldelim();
                 if (message.deleteTopic != null && $Object.hasOwnProperty.call(message, "deleteTopic"))
-                    $root.millrace.v1.DeleteTopicReply.encode(message.deleteTopic, writer.uint32(258).fork(), _depth + 1).ldelim();
+                    $root.millrace.v1.DeleteTopicResponse.encode(message.deleteTopic, writer.uint32(258).fork(), _depth + 1).ldelim();
                 if (message.addPartitions != null && $Object.hasOwnProperty.call(message, "addPartitions"))
-                    $root.millrace.v1.AddPartitionsReply.encode(message.addPartitions, writer.uint32(266).fork(), _depth + 1).ldelim();
+                    $root.millrace.v1.AddPartitionsResponse.encode(message.addPartitions, writer.uint32(266).fork(), _depth + 1).ldelim();
                 if (message.alterTopic != null && $Object.hasOwnProperty.call(message, "alterTopic"))
-                    $root.millrace.v1.AlterTopicReply.encode(message.alterTopic, writer.uint32(274).fork(), _depth + 1).ldelim();
+                    $root.millrace.v1.AlterTopicResponse.encode(message.alterTopic, writer.uint32(274).fork(), _depth + 1).ldelim();
                 if (message.describeTopic != null && $Object.hasOwnProperty.call(message, "describeTopic"))
-                    $root.millrace.v1.DescribeTopicReply.encode(message.describeTopic, writer.uint32(282).fork(), _depth + 1).ldelim();
+                    $root.millrace.v1.DescribeTopicResponse.encode(message.describeTopic, writer.uint32(282).fork(), _depth + 1).ldelim();
                 if (message.describeNode != null && $Object.hasOwnProperty.call(message, "describeNode"))
-                    $root.millrace.v1.DescribeNodeReply.encode(message.describeNode, writer.uint32(290).fork(), _depth + 1).ldelim();
+                    $root.millrace.v1.DescribeNodeResponse.encode(message.describeNode, writer.uint32(290).fork(), _depth + 1).ldelim();
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -425,42 +425,42 @@ export const millrace = $root.millrace = (() => {
                     case 10: {
                             if (wireType !== 2)
                                 break;
-                            message.produce = $root.millrace.v1.ProduceReply.decode(reader, reader.size(), $undefined, _depth + 1, message.produce);
+                            message.produce = $root.millrace.v1.ProduceResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.produce);
                             message.body = "produce";
                             continue;
                         }
                     case 11: {
                             if (wireType !== 2)
                                 break;
-                            message.allocateProducer = $root.millrace.v1.AllocateProducerReply.decode(reader, reader.size(), $undefined, _depth + 1, message.allocateProducer);
+                            message.allocateProducer = $root.millrace.v1.AllocateProducerResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.allocateProducer);
                             message.body = "allocateProducer";
                             continue;
                         }
                     case 20: {
                             if (wireType !== 2)
                                 break;
-                            message.subscribe = $root.millrace.v1.SubscribeReply.decode(reader, reader.size(), $undefined, _depth + 1, message.subscribe);
+                            message.subscribe = $root.millrace.v1.SubscribeResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.subscribe);
                             message.body = "subscribe";
                             continue;
                         }
                     case 21: {
                             if (wireType !== 2)
                                 break;
-                            message.unsubscribe = $root.millrace.v1.UnsubscribeReply.decode(reader, reader.size(), $undefined, _depth + 1, message.unsubscribe);
+                            message.unsubscribe = $root.millrace.v1.UnsubscribeResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.unsubscribe);
                             message.body = "unsubscribe";
                             continue;
                         }
                     case 23: {
                             if (wireType !== 2)
                                 break;
-                            message.fetch = $root.millrace.v1.FetchReply.decode(reader, reader.size(), $undefined, _depth + 1, message.fetch);
+                            message.fetch = $root.millrace.v1.FetchResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.fetch);
                             message.body = "fetch";
                             continue;
                         }
                     case 24: {
                             if (wireType !== 2)
                                 break;
-                            message.listOffsets = $root.millrace.v1.ListOffsetsReply.decode(reader, reader.size(), $undefined, _depth + 1, message.listOffsets);
+                            message.listOffsets = $root.millrace.v1.ListOffsetsResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.listOffsets);
                             message.body = "listOffsets";
                             continue;
                         }
@@ -481,49 +481,49 @@ export const millrace = $root.millrace = (() => {
                     case 30: {
                             if (wireType !== 2)
                                 break;
-                            message.metadata = $root.millrace.v1.MetadataReply.decode(reader, reader.size(), $undefined, _depth + 1, message.metadata);
+                            message.metadata = $root.millrace.v1.MetadataResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.metadata);
                             message.body = "metadata";
                             continue;
                         }
                     case 31: {
                             if (wireType !== 2)
                                 break;
-                            message.createTopic = $root.millrace.v1.CreateTopicReply.decode(reader, reader.size(), $undefined, _depth + 1, message.createTopic);
+                            message.createTopic = $root.millrace.v1.CreateTopicResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.createTopic);
                             message.body = "createTopic";
                             continue;
                         }
                     case 32: {
                             if (wireType !== 2)
                                 break;
-                            message.deleteTopic = $root.millrace.v1.DeleteTopicReply.decode(reader, reader.size(), $undefined, _depth + 1, message.deleteTopic);
+                            message.deleteTopic = $root.millrace.v1.DeleteTopicResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.deleteTopic);
                             message.body = "deleteTopic";
                             continue;
                         }
                     case 33: {
                             if (wireType !== 2)
                                 break;
-                            message.addPartitions = $root.millrace.v1.AddPartitionsReply.decode(reader, reader.size(), $undefined, _depth + 1, message.addPartitions);
+                            message.addPartitions = $root.millrace.v1.AddPartitionsResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.addPartitions);
                             message.body = "addPartitions";
                             continue;
                         }
                     case 34: {
                             if (wireType !== 2)
                                 break;
-                            message.alterTopic = $root.millrace.v1.AlterTopicReply.decode(reader, reader.size(), $undefined, _depth + 1, message.alterTopic);
+                            message.alterTopic = $root.millrace.v1.AlterTopicResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.alterTopic);
                             message.body = "alterTopic";
                             continue;
                         }
                     case 35: {
                             if (wireType !== 2)
                                 break;
-                            message.describeTopic = $root.millrace.v1.DescribeTopicReply.decode(reader, reader.size(), $undefined, _depth + 1, message.describeTopic);
+                            message.describeTopic = $root.millrace.v1.DescribeTopicResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.describeTopic);
                             message.body = "describeTopic";
                             continue;
                         }
                     case 36: {
                             if (wireType !== 2)
                                 break;
-                            message.describeNode = $root.millrace.v1.DescribeNodeReply.decode(reader, reader.size(), $undefined, _depth + 1, message.describeNode);
+                            message.describeNode = $root.millrace.v1.DescribeNodeResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.describeNode);
                             message.body = "describeNode";
                             continue;
                         }
@@ -1309,9 +1309,9 @@ export const millrace = $root.millrace = (() => {
             return MetadataRequest;
         })();
 
-        v1.MetadataReply = (function() {
+        v1.MetadataResponse = (function() {
 
-            const MetadataReply = function (properties) {
+            const MetadataResponse = function (properties) {
                 this.nodes = [];
                 this.topics = [];
                 if (properties)
@@ -1320,12 +1320,12 @@ export const millrace = $root.millrace = (() => {
                             this[keys[i]] = properties[keys[i]];
             };
 
-            MetadataReply.prototype.clusterId = "";
-            MetadataReply.prototype.controllerId = 0;
-            MetadataReply.prototype.nodes = $util.emptyArray;
-            MetadataReply.prototype.topics = $util.emptyArray;
+            MetadataResponse.prototype.clusterId = "";
+            MetadataResponse.prototype.controllerId = 0;
+            MetadataResponse.prototype.nodes = $util.emptyArray;
+            MetadataResponse.prototype.topics = $util.emptyArray;
 
-            MetadataReply.encode = function (message, writer, _depth) {
+            MetadataResponse.encode = function (message, writer, _depth) {
                 if (!writer)
                     writer = $Writer.create();
                 if (_depth === $undefined)
@@ -1348,7 +1348,7 @@ export const millrace = $root.millrace = (() => {
                 return writer;
             };
 
-            MetadataReply.decode = function (reader, length, _end, _depth, _target) {
+            MetadataResponse.decode = function (reader, length, _end, _depth, _target) {
                 if (!(reader instanceof $Reader))
                     reader = $Reader.create(reader);
                 if (_depth === $undefined)
@@ -1365,7 +1365,7 @@ export const millrace = $root.millrace = (() => {
                     length = reader.len;
                     reader.len = end;
                 }
-                message = _target || new $root.millrace.v1.MetadataReply();
+                message = _target || new $root.millrace.v1.MetadataResponse();
                 while (reader.pos < end) {
                     let start = reader.pos;
                     let tag = reader.tag();
@@ -1426,7 +1426,7 @@ export const millrace = $root.millrace = (() => {
                 return message;
             };
 
-            return MetadataReply;
+            return MetadataResponse;
         })();
 
         v1.NodeDescription = (function() {
@@ -1943,18 +1943,18 @@ export const millrace = $root.millrace = (() => {
             return CreateTopicRequest;
         })();
 
-        v1.CreateTopicReply = (function() {
+        v1.CreateTopicResponse = (function() {
 
-            const CreateTopicReply = function (properties) {
+            const CreateTopicResponse = function (properties) {
                 if (properties)
                     for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
                         if (properties[keys[i]] != null && keys[i] !== "__proto__")
                             this[keys[i]] = properties[keys[i]];
             };
 
-            CreateTopicReply.prototype.topic = null;
+            CreateTopicResponse.prototype.topic = null;
 
-            CreateTopicReply.encode = function (message, writer, _depth) {
+            CreateTopicResponse.encode = function (message, writer, _depth) {
                 if (!writer)
                     writer = $Writer.create();
                 if (_depth === $undefined)
@@ -1969,7 +1969,7 @@ export const millrace = $root.millrace = (() => {
                 return writer;
             };
 
-            CreateTopicReply.decode = function (reader, length, _end, _depth, _target) {
+            CreateTopicResponse.decode = function (reader, length, _end, _depth, _target) {
                 if (!(reader instanceof $Reader))
                     reader = $Reader.create(reader);
                 if (_depth === $undefined)
@@ -1986,7 +1986,7 @@ export const millrace = $root.millrace = (() => {
                     length = reader.len;
                     reader.len = end;
                 }
-                message = _target || new $root.millrace.v1.CreateTopicReply();
+                message = _target || new $root.millrace.v1.CreateTopicResponse();
                 while (reader.pos < end) {
                     let start = reader.pos;
                     let tag = reader.tag();
@@ -2019,7 +2019,7 @@ export const millrace = $root.millrace = (() => {
                 return message;
             };
 
-            return CreateTopicReply;
+            return CreateTopicResponse;
         })();
 
         v1.DeleteTopicRequest = (function() {
@@ -2104,18 +2104,18 @@ export const millrace = $root.millrace = (() => {
             return DeleteTopicRequest;
         })();
 
-        v1.DeleteTopicReply = (function() {
+        v1.DeleteTopicResponse = (function() {
 
-            const DeleteTopicReply = function (properties) {
+            const DeleteTopicResponse = function (properties) {
                 if (properties)
                     for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
                         if (properties[keys[i]] != null && keys[i] !== "__proto__")
                             this[keys[i]] = properties[keys[i]];
             };
 
-            DeleteTopicReply.prototype.topicId = $util.newBuffer([]);
+            DeleteTopicResponse.prototype.topicId = $util.newBuffer([]);
 
-            DeleteTopicReply.encode = function (message, writer, _depth) {
+            DeleteTopicResponse.encode = function (message, writer, _depth) {
                 if (!writer)
                     writer = $Writer.create();
                 if (_depth === $undefined)
@@ -2130,7 +2130,7 @@ export const millrace = $root.millrace = (() => {
                 return writer;
             };
 
-            DeleteTopicReply.decode = function (reader, length, _end, _depth, _target) {
+            DeleteTopicResponse.decode = function (reader, length, _end, _depth, _target) {
                 if (!(reader instanceof $Reader))
                     reader = $Reader.create(reader);
                 if (_depth === $undefined)
@@ -2147,7 +2147,7 @@ export const millrace = $root.millrace = (() => {
                     length = reader.len;
                     reader.len = end;
                 }
-                message = _target || new $root.millrace.v1.DeleteTopicReply();
+                message = _target || new $root.millrace.v1.DeleteTopicResponse();
                 while (reader.pos < end) {
                     let start = reader.pos;
                     let tag = reader.tag();
@@ -2183,7 +2183,7 @@ export const millrace = $root.millrace = (() => {
                 return message;
             };
 
-            return DeleteTopicReply;
+            return DeleteTopicResponse;
         })();
 
         v1.AddPartitionsRequest = (function() {
@@ -2292,18 +2292,18 @@ export const millrace = $root.millrace = (() => {
             return AddPartitionsRequest;
         })();
 
-        v1.AddPartitionsReply = (function() {
+        v1.AddPartitionsResponse = (function() {
 
-            const AddPartitionsReply = function (properties) {
+            const AddPartitionsResponse = function (properties) {
                 if (properties)
                     for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
                         if (properties[keys[i]] != null && keys[i] !== "__proto__")
                             this[keys[i]] = properties[keys[i]];
             };
 
-            AddPartitionsReply.prototype.topic = null;
+            AddPartitionsResponse.prototype.topic = null;
 
-            AddPartitionsReply.encode = function (message, writer, _depth) {
+            AddPartitionsResponse.encode = function (message, writer, _depth) {
                 if (!writer)
                     writer = $Writer.create();
                 if (_depth === $undefined)
@@ -2318,7 +2318,7 @@ export const millrace = $root.millrace = (() => {
                 return writer;
             };
 
-            AddPartitionsReply.decode = function (reader, length, _end, _depth, _target) {
+            AddPartitionsResponse.decode = function (reader, length, _end, _depth, _target) {
                 if (!(reader instanceof $Reader))
                     reader = $Reader.create(reader);
                 if (_depth === $undefined)
@@ -2335,7 +2335,7 @@ export const millrace = $root.millrace = (() => {
                     length = reader.len;
                     reader.len = end;
                 }
-                message = _target || new $root.millrace.v1.AddPartitionsReply();
+                message = _target || new $root.millrace.v1.AddPartitionsResponse();
                 while (reader.pos < end) {
                     let start = reader.pos;
                     let tag = reader.tag();
@@ -2368,7 +2368,7 @@ export const millrace = $root.millrace = (() => {
                 return message;
             };
 
-            return AddPartitionsReply;
+            return AddPartitionsResponse;
         })();
 
         v1.AlterTopicRequest = (function() {
@@ -2519,16 +2519,16 @@ export const millrace = $root.millrace = (() => {
             return AlterTopicRequest;
         })();
 
-        v1.AlterTopicReply = (function() {
+        v1.AlterTopicResponse = (function() {
 
-            const AlterTopicReply = function (properties) {
+            const AlterTopicResponse = function (properties) {
                 if (properties)
                     for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
                         if (properties[keys[i]] != null && keys[i] !== "__proto__")
                             this[keys[i]] = properties[keys[i]];
             };
 
-            AlterTopicReply.encode = function (message, writer, _depth) {
+            AlterTopicResponse.encode = function (message, writer, _depth) {
                 if (!writer)
                     writer = $Writer.create();
                 if (_depth === $undefined)
@@ -2541,7 +2541,7 @@ export const millrace = $root.millrace = (() => {
                 return writer;
             };
 
-            AlterTopicReply.decode = function (reader, length, _end, _depth, _target) {
+            AlterTopicResponse.decode = function (reader, length, _end, _depth, _target) {
                 if (!(reader instanceof $Reader))
                     reader = $Reader.create(reader);
                 if (_depth === $undefined)
@@ -2558,7 +2558,7 @@ export const millrace = $root.millrace = (() => {
                     length = reader.len;
                     reader.len = end;
                 }
-                message = _target || new $root.millrace.v1.AlterTopicReply();
+                message = _target || new $root.millrace.v1.AlterTopicResponse();
                 while (reader.pos < end) {
                     let start = reader.pos;
                     let tag = reader.tag();
@@ -2582,7 +2582,7 @@ export const millrace = $root.millrace = (() => {
                 return message;
             };
 
-            return AlterTopicReply;
+            return AlterTopicResponse;
         })();
 
         v1.DescribeTopicRequest = (function() {
@@ -2667,9 +2667,9 @@ export const millrace = $root.millrace = (() => {
             return DescribeTopicRequest;
         })();
 
-        v1.DescribeTopicReply = (function() {
+        v1.DescribeTopicResponse = (function() {
 
-            const DescribeTopicReply = function (properties) {
+            const DescribeTopicResponse = function (properties) {
                 this.configs = [];
                 this.usage = [];
                 if (properties)
@@ -2678,11 +2678,11 @@ export const millrace = $root.millrace = (() => {
                             this[keys[i]] = properties[keys[i]];
             };
 
-            DescribeTopicReply.prototype.topic = null;
-            DescribeTopicReply.prototype.configs = $util.emptyArray;
-            DescribeTopicReply.prototype.usage = $util.emptyArray;
+            DescribeTopicResponse.prototype.topic = null;
+            DescribeTopicResponse.prototype.configs = $util.emptyArray;
+            DescribeTopicResponse.prototype.usage = $util.emptyArray;
 
-            DescribeTopicReply.encode = function (message, writer, _depth) {
+            DescribeTopicResponse.encode = function (message, writer, _depth) {
                 if (!writer)
                     writer = $Writer.create();
                 if (_depth === $undefined)
@@ -2703,7 +2703,7 @@ export const millrace = $root.millrace = (() => {
                 return writer;
             };
 
-            DescribeTopicReply.decode = function (reader, length, _end, _depth, _target) {
+            DescribeTopicResponse.decode = function (reader, length, _end, _depth, _target) {
                 if (!(reader instanceof $Reader))
                     reader = $Reader.create(reader);
                 if (_depth === $undefined)
@@ -2720,7 +2720,7 @@ export const millrace = $root.millrace = (() => {
                     length = reader.len;
                     reader.len = end;
                 }
-                message = _target || new $root.millrace.v1.DescribeTopicReply();
+                message = _target || new $root.millrace.v1.DescribeTopicResponse();
                 while (reader.pos < end) {
                     let start = reader.pos;
                     let tag = reader.tag();
@@ -2769,7 +2769,7 @@ export const millrace = $root.millrace = (() => {
                 return message;
             };
 
-            return DescribeTopicReply;
+            return DescribeTopicResponse;
         })();
 
         v1.ConfigSource = (function() {
@@ -3106,9 +3106,9 @@ export const millrace = $root.millrace = (() => {
             return DescribeNodeRequest;
         })();
 
-        v1.DescribeNodeReply = (function() {
+        v1.DescribeNodeResponse = (function() {
 
-            const DescribeNodeReply = function (properties) {
+            const DescribeNodeResponse = function (properties) {
                 this.reasons = [];
                 if (properties)
                     for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
@@ -3116,18 +3116,18 @@ export const millrace = $root.millrace = (() => {
                             this[keys[i]] = properties[keys[i]];
             };
 
-            DescribeNodeReply.prototype.nodeId = 0;
-            DescribeNodeReply.prototype.version = "";
-            DescribeNodeReply.prototype.uptimeMs = 0;
-            DescribeNodeReply.prototype.isReady = false;
-            DescribeNodeReply.prototype.reasons = $util.emptyArray;
-            DescribeNodeReply.prototype.shards = 0;
-            DescribeNodeReply.prototype.connections = 0;
-            DescribeNodeReply.prototype.subscriptions = 0;
-            DescribeNodeReply.prototype.dataSize = 0;
-            DescribeNodeReply.prototype.diskFree = 0;
+            DescribeNodeResponse.prototype.nodeId = 0;
+            DescribeNodeResponse.prototype.version = "";
+            DescribeNodeResponse.prototype.uptimeMs = 0;
+            DescribeNodeResponse.prototype.isReady = false;
+            DescribeNodeResponse.prototype.reasons = $util.emptyArray;
+            DescribeNodeResponse.prototype.shards = 0;
+            DescribeNodeResponse.prototype.connections = 0;
+            DescribeNodeResponse.prototype.subscriptions = 0;
+            DescribeNodeResponse.prototype.dataSize = 0;
+            DescribeNodeResponse.prototype.diskFree = 0;
 
-            DescribeNodeReply.encode = function (message, writer, _depth) {
+            DescribeNodeResponse.encode = function (message, writer, _depth) {
                 if (!writer)
                     writer = $Writer.create();
                 if (_depth === $undefined)
@@ -3161,7 +3161,7 @@ export const millrace = $root.millrace = (() => {
                 return writer;
             };
 
-            DescribeNodeReply.decode = function (reader, length, _end, _depth, _target) {
+            DescribeNodeResponse.decode = function (reader, length, _end, _depth, _target) {
                 if (!(reader instanceof $Reader))
                     reader = $Reader.create(reader);
                 if (_depth === $undefined)
@@ -3178,7 +3178,7 @@ export const millrace = $root.millrace = (() => {
                     length = reader.len;
                     reader.len = end;
                 }
-                message = _target || new $root.millrace.v1.DescribeNodeReply();
+                message = _target || new $root.millrace.v1.DescribeNodeResponse();
                 while (reader.pos < end) {
                     let start = reader.pos;
                     let tag = reader.tag();
@@ -3294,13 +3294,13 @@ export const millrace = $root.millrace = (() => {
                 return message;
             };
 
-            return DescribeNodeReply;
+            return DescribeNodeResponse;
         })();
 
         v1.Durability = (function() {
             const valuesById = $Object.create(null), values = $Object.create(valuesById);
             values[valuesById[0] = "DURABILITY_UNSPECIFIED"] = 0;
-            values[valuesById[1] = "DURABILITY_REPLICATED"] = 1;
+            values[valuesById[1] = "DURABILITY_BUFFERED"] = 1;
             values[valuesById[2] = "DURABILITY_FSYNC"] = 2;
             return values;
         })();
@@ -3325,7 +3325,7 @@ export const millrace = $root.millrace = (() => {
 
             ProduceRequest.prototype.acks = 0;
             ProduceRequest.prototype.timeoutMs = 0;
-            ProduceRequest.prototype.durabilityMin = 0;
+            ProduceRequest.prototype.minDurability = 0;
             ProduceRequest.prototype.entries = $util.emptyArray;
 
             ProduceRequest.encode = function (message, writer, _depth) {
@@ -3339,8 +3339,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(8).int32(message.acks);
                 if (message.timeoutMs != null && $Object.hasOwnProperty.call(message, "timeoutMs") && message.timeoutMs !== 0)
                     writer.uint32(16).uint32(message.timeoutMs);
-                if (message.durabilityMin != null && $Object.hasOwnProperty.call(message, "durabilityMin") && message.durabilityMin !== 0)
-                    writer.uint32(24).int32(message.durabilityMin);
+                if (message.minDurability != null && $Object.hasOwnProperty.call(message, "minDurability") && message.minDurability !== 0)
+                    writer.uint32(24).int32(message.minDurability);
                 if (message.entries != null && message.entries.length)
                     for (let i = 0; i < message.entries.length; ++i)
                         $root.millrace.v1.ProduceEntry.encode(message.entries[i], writer.uint32(34).fork(), _depth + 1).ldelim();
@@ -3399,9 +3399,9 @@ export const millrace = $root.millrace = (() => {
                             if (wireType !== 0)
                                 break;
                             if (value = reader.int32())
-                                message.durabilityMin = value;
+                                message.minDurability = value;
                             else
-                                delete message.durabilityMin;
+                                delete message.minDurability;
                             continue;
                         }
                     case 4: {
@@ -3538,9 +3538,9 @@ export const millrace = $root.millrace = (() => {
             return ProduceEntry;
         })();
 
-        v1.ProduceReply = (function() {
+        v1.ProduceResponse = (function() {
 
-            const ProduceReply = function (properties) {
+            const ProduceResponse = function (properties) {
                 this.results = [];
                 if (properties)
                     for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
@@ -3548,9 +3548,9 @@ export const millrace = $root.millrace = (() => {
                             this[keys[i]] = properties[keys[i]];
             };
 
-            ProduceReply.prototype.results = $util.emptyArray;
+            ProduceResponse.prototype.results = $util.emptyArray;
 
-            ProduceReply.encode = function (message, writer, _depth) {
+            ProduceResponse.encode = function (message, writer, _depth) {
                 if (!writer)
                     writer = $Writer.create();
                 if (_depth === $undefined)
@@ -3566,7 +3566,7 @@ export const millrace = $root.millrace = (() => {
                 return writer;
             };
 
-            ProduceReply.decode = function (reader, length, _end, _depth, _target) {
+            ProduceResponse.decode = function (reader, length, _end, _depth, _target) {
                 if (!(reader instanceof $Reader))
                     reader = $Reader.create(reader);
                 if (_depth === $undefined)
@@ -3583,7 +3583,7 @@ export const millrace = $root.millrace = (() => {
                     length = reader.len;
                     reader.len = end;
                 }
-                message = _target || new $root.millrace.v1.ProduceReply();
+                message = _target || new $root.millrace.v1.ProduceResponse();
                 while (reader.pos < end) {
                     let start = reader.pos;
                     let tag = reader.tag();
@@ -3618,7 +3618,7 @@ export const millrace = $root.millrace = (() => {
                 return message;
             };
 
-            return ProduceReply;
+            return ProduceResponse;
         })();
 
         v1.ProduceResult = (function() {
@@ -3846,19 +3846,19 @@ export const millrace = $root.millrace = (() => {
             return AllocateProducerRequest;
         })();
 
-        v1.AllocateProducerReply = (function() {
+        v1.AllocateProducerResponse = (function() {
 
-            const AllocateProducerReply = function (properties) {
+            const AllocateProducerResponse = function (properties) {
                 if (properties)
                     for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
                         if (properties[keys[i]] != null && keys[i] !== "__proto__")
                             this[keys[i]] = properties[keys[i]];
             };
 
-            AllocateProducerReply.prototype.producerId = 0;
-            AllocateProducerReply.prototype.producerEpoch = 0;
+            AllocateProducerResponse.prototype.producerId = 0;
+            AllocateProducerResponse.prototype.producerEpoch = 0;
 
-            AllocateProducerReply.encode = function (message, writer, _depth) {
+            AllocateProducerResponse.encode = function (message, writer, _depth) {
                 if (!writer)
                     writer = $Writer.create();
                 if (_depth === $undefined)
@@ -3875,7 +3875,7 @@ export const millrace = $root.millrace = (() => {
                 return writer;
             };
 
-            AllocateProducerReply.decode = function (reader, length, _end, _depth, _target) {
+            AllocateProducerResponse.decode = function (reader, length, _end, _depth, _target) {
                 if (!(reader instanceof $Reader))
                     reader = $Reader.create(reader);
                 if (_depth === $undefined)
@@ -3892,7 +3892,7 @@ export const millrace = $root.millrace = (() => {
                     length = reader.len;
                     reader.len = end;
                 }
-                message = _target || new $root.millrace.v1.AllocateProducerReply();
+                message = _target || new $root.millrace.v1.AllocateProducerResponse();
                 while (reader.pos < end) {
                     let start = reader.pos;
                     let tag = reader.tag();
@@ -3937,7 +3937,7 @@ export const millrace = $root.millrace = (() => {
                 return message;
             };
 
-            return AllocateProducerReply;
+            return AllocateProducerResponse;
         })();
 
         v1.ErrorCode = (function() {
@@ -3945,7 +3945,7 @@ export const millrace = $root.millrace = (() => {
             values[valuesById[0] = "ERROR_CODE_NONE"] = 0;
             values[valuesById[1] = "ERROR_CODE_MALFORMED"] = 1;
             values[valuesById[2] = "ERROR_CODE_UNSUPPORTED_VERSION"] = 2;
-            values[valuesById[3] = "ERROR_CODE_OUT_OF_ORDER"] = 3;
+            values[valuesById[3] = "ERROR_CODE_UNEXPECTED_MESSAGE"] = 3;
             values[valuesById[4] = "ERROR_CODE_LIMIT_EXCEEDED"] = 4;
             values[valuesById[5] = "ERROR_CODE_IDLE"] = 5;
             values[valuesById[6] = "ERROR_CODE_SHUTTING_DOWN"] = 6;
@@ -4718,9 +4718,9 @@ export const millrace = $root.millrace = (() => {
             return PartitionStart;
         })();
 
-        v1.SubscribeReply = (function() {
+        v1.SubscribeResponse = (function() {
 
-            const SubscribeReply = function (properties) {
+            const SubscribeResponse = function (properties) {
                 this.partitions = [];
                 if (properties)
                     for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
@@ -4728,11 +4728,11 @@ export const millrace = $root.millrace = (() => {
                             this[keys[i]] = properties[keys[i]];
             };
 
-            SubscribeReply.prototype.subscriptionId = 0;
-            SubscribeReply.prototype.topicId = $util.newBuffer([]);
-            SubscribeReply.prototype.partitions = $util.emptyArray;
+            SubscribeResponse.prototype.subscriptionId = 0;
+            SubscribeResponse.prototype.topicId = $util.newBuffer([]);
+            SubscribeResponse.prototype.partitions = $util.emptyArray;
 
-            SubscribeReply.encode = function (message, writer, _depth) {
+            SubscribeResponse.encode = function (message, writer, _depth) {
                 if (!writer)
                     writer = $Writer.create();
                 if (_depth === $undefined)
@@ -4752,7 +4752,7 @@ export const millrace = $root.millrace = (() => {
                 return writer;
             };
 
-            SubscribeReply.decode = function (reader, length, _end, _depth, _target) {
+            SubscribeResponse.decode = function (reader, length, _end, _depth, _target) {
                 if (!(reader instanceof $Reader))
                     reader = $Reader.create(reader);
                 if (_depth === $undefined)
@@ -4769,7 +4769,7 @@ export const millrace = $root.millrace = (() => {
                     length = reader.len;
                     reader.len = end;
                 }
-                message = _target || new $root.millrace.v1.SubscribeReply();
+                message = _target || new $root.millrace.v1.SubscribeResponse();
                 while (reader.pos < end) {
                     let start = reader.pos;
                     let tag = reader.tag();
@@ -4822,7 +4822,7 @@ export const millrace = $root.millrace = (() => {
                 return message;
             };
 
-            return SubscribeReply;
+            return SubscribeResponse;
         })();
 
         v1.SubscribedPartition = (function() {
@@ -5025,16 +5025,16 @@ export const millrace = $root.millrace = (() => {
             return UnsubscribeRequest;
         })();
 
-        v1.UnsubscribeReply = (function() {
+        v1.UnsubscribeResponse = (function() {
 
-            const UnsubscribeReply = function (properties) {
+            const UnsubscribeResponse = function (properties) {
                 if (properties)
                     for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
                         if (properties[keys[i]] != null && keys[i] !== "__proto__")
                             this[keys[i]] = properties[keys[i]];
             };
 
-            UnsubscribeReply.encode = function (message, writer, _depth) {
+            UnsubscribeResponse.encode = function (message, writer, _depth) {
                 if (!writer)
                     writer = $Writer.create();
                 if (_depth === $undefined)
@@ -5047,7 +5047,7 @@ export const millrace = $root.millrace = (() => {
                 return writer;
             };
 
-            UnsubscribeReply.decode = function (reader, length, _end, _depth, _target) {
+            UnsubscribeResponse.decode = function (reader, length, _end, _depth, _target) {
                 if (!(reader instanceof $Reader))
                     reader = $Reader.create(reader);
                 if (_depth === $undefined)
@@ -5064,7 +5064,7 @@ export const millrace = $root.millrace = (() => {
                     length = reader.len;
                     reader.len = end;
                 }
-                message = _target || new $root.millrace.v1.UnsubscribeReply();
+                message = _target || new $root.millrace.v1.UnsubscribeResponse();
                 while (reader.pos < end) {
                     let start = reader.pos;
                     let tag = reader.tag();
@@ -5088,7 +5088,7 @@ export const millrace = $root.millrace = (() => {
                 return message;
             };
 
-            return UnsubscribeReply;
+            return UnsubscribeResponse;
         })();
 
         v1.Credit = (function() {
@@ -5351,7 +5351,7 @@ export const millrace = $root.millrace = (() => {
             SubscriptionEvent.prototype.subscriptionId = 0;
             SubscriptionEvent.prototype.topicId = $util.newBuffer([]);
             SubscriptionEvent.prototype.partition = 0;
-            SubscriptionEvent.prototype.historyLost = null;
+            SubscriptionEvent.prototype.offsetOutOfRange = null;
             SubscriptionEvent.prototype.truncated = null;
             SubscriptionEvent.prototype.recreated = null;
             SubscriptionEvent.prototype.deleted = null;
@@ -5380,8 +5380,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(18).bytes(message.topicId);
                 if (message.partition != null && $Object.hasOwnProperty.call(message, "partition") && message.partition !== 0)
                     writer.uint32(24).uint32(message.partition);
-                if (message.historyLost != null && $Object.hasOwnProperty.call(message, "historyLost"))
-                    $root.millrace.v1.HistoryLost.encode(message.historyLost, writer.uint32(34).fork(), _depth + 1).ldelim();
+                if (message.offsetOutOfRange != null && $Object.hasOwnProperty.call(message, "offsetOutOfRange"))
+                    $root.millrace.v1.OffsetOutOfRange.encode(message.offsetOutOfRange, writer.uint32(34).fork(), _depth + 1).ldelim();
                 if (message.truncated != null && $Object.hasOwnProperty.call(message, "truncated"))
                     $root.millrace.v1.Truncated.encode(message.truncated, writer.uint32(42).fork(), _depth + 1).ldelim();
                 if (message.recreated != null && $Object.hasOwnProperty.call(message, "recreated"))
@@ -5455,8 +5455,8 @@ export const millrace = $root.millrace = (() => {
                     case 4: {
                             if (wireType !== 2)
                                 break;
-                            message.historyLost = $root.millrace.v1.HistoryLost.decode(reader, reader.size(), $undefined, _depth + 1, message.historyLost);
-                            message.what = "historyLost";
+                            message.offsetOutOfRange = $root.millrace.v1.OffsetOutOfRange.decode(reader, reader.size(), $undefined, _depth + 1, message.offsetOutOfRange);
+                            message.what = "offsetOutOfRange";
                             continue;
                         }
                     case 5: {
@@ -5514,27 +5514,27 @@ export const millrace = $root.millrace = (() => {
             return SubscriptionEvent;
         })();
 
-        v1.HistoryLost = (function() {
+        v1.OffsetOutOfRange = (function() {
 
-            const HistoryLost = function (properties) {
+            const OffsetOutOfRange = function (properties) {
                 if (properties)
                     for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
                         if (properties[keys[i]] != null && keys[i] !== "__proto__")
                             this[keys[i]] = properties[keys[i]];
             };
 
-            HistoryLost.prototype.wantedOffset = 0;
-            HistoryLost.prototype.offset = 0;
+            OffsetOutOfRange.prototype.requestedOffset = 0;
+            OffsetOutOfRange.prototype.offset = 0;
 
-            HistoryLost.encode = function (message, writer, _depth) {
+            OffsetOutOfRange.encode = function (message, writer, _depth) {
                 if (!writer)
                     writer = $Writer.create();
                 if (_depth === $undefined)
                     _depth = 0;
                 if (_depth > $util.recursionLimit)
                     throw $Error("max depth exceeded");
-                if (message.wantedOffset != null && $Object.hasOwnProperty.call(message, "wantedOffset") && (typeof message.wantedOffset === "object" ? message.wantedOffset.low || message.wantedOffset.high : message.wantedOffset !== 0))
-                    writer.uint32(8).uint64(message.wantedOffset);
+                if (message.requestedOffset != null && $Object.hasOwnProperty.call(message, "requestedOffset") && (typeof message.requestedOffset === "object" ? message.requestedOffset.low || message.requestedOffset.high : message.requestedOffset !== 0))
+                    writer.uint32(8).uint64(message.requestedOffset);
                 if (message.offset != null && $Object.hasOwnProperty.call(message, "offset") && (typeof message.offset === "object" ? message.offset.low || message.offset.high : message.offset !== 0))
                     writer.uint32(16).uint64(message.offset);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
@@ -5543,7 +5543,7 @@ export const millrace = $root.millrace = (() => {
                 return writer;
             };
 
-            HistoryLost.decode = function (reader, length, _end, _depth, _target) {
+            OffsetOutOfRange.decode = function (reader, length, _end, _depth, _target) {
                 if (!(reader instanceof $Reader))
                     reader = $Reader.create(reader);
                 if (_depth === $undefined)
@@ -5560,7 +5560,7 @@ export const millrace = $root.millrace = (() => {
                     length = reader.len;
                     reader.len = end;
                 }
-                message = _target || new $root.millrace.v1.HistoryLost();
+                message = _target || new $root.millrace.v1.OffsetOutOfRange();
                 while (reader.pos < end) {
                     let start = reader.pos;
                     let tag = reader.tag();
@@ -5574,9 +5574,9 @@ export const millrace = $root.millrace = (() => {
                             if (wireType !== 0)
                                 break;
                             if (typeof (value = reader.uint64()) === "object" ? value.low || value.high : value !== 0)
-                                message.wantedOffset = value;
+                                message.requestedOffset = value;
                             else
-                                delete message.wantedOffset;
+                                delete message.requestedOffset;
                             continue;
                         }
                     case 2: {
@@ -5605,7 +5605,7 @@ export const millrace = $root.millrace = (() => {
                 return message;
             };
 
-            return HistoryLost;
+            return OffsetOutOfRange;
         })();
 
         v1.Truncated = (function() {
@@ -5617,7 +5617,7 @@ export const millrace = $root.millrace = (() => {
                             this[keys[i]] = properties[keys[i]];
             };
 
-            Truncated.prototype.wantedOffset = 0;
+            Truncated.prototype.requestedOffset = 0;
             Truncated.prototype.offset = 0;
 
             Truncated.encode = function (message, writer, _depth) {
@@ -5627,8 +5627,8 @@ export const millrace = $root.millrace = (() => {
                     _depth = 0;
                 if (_depth > $util.recursionLimit)
                     throw $Error("max depth exceeded");
-                if (message.wantedOffset != null && $Object.hasOwnProperty.call(message, "wantedOffset") && (typeof message.wantedOffset === "object" ? message.wantedOffset.low || message.wantedOffset.high : message.wantedOffset !== 0))
-                    writer.uint32(8).uint64(message.wantedOffset);
+                if (message.requestedOffset != null && $Object.hasOwnProperty.call(message, "requestedOffset") && (typeof message.requestedOffset === "object" ? message.requestedOffset.low || message.requestedOffset.high : message.requestedOffset !== 0))
+                    writer.uint32(8).uint64(message.requestedOffset);
                 if (message.offset != null && $Object.hasOwnProperty.call(message, "offset") && (typeof message.offset === "object" ? message.offset.low || message.offset.high : message.offset !== 0))
                     writer.uint32(16).uint64(message.offset);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
@@ -5668,9 +5668,9 @@ export const millrace = $root.millrace = (() => {
                             if (wireType !== 0)
                                 break;
                             if (typeof (value = reader.uint64()) === "object" ? value.low || value.high : value !== 0)
-                                message.wantedOffset = value;
+                                message.requestedOffset = value;
                             else
-                                delete message.wantedOffset;
+                                delete message.requestedOffset;
                             continue;
                         }
                     case 2: {
@@ -6035,9 +6035,9 @@ export const millrace = $root.millrace = (() => {
             FetchRequest.prototype.topic = "";
             FetchRequest.prototype.partition = 0;
             FetchRequest.prototype.offset = 0;
-            FetchRequest.prototype.sizeMax = 0;
-            FetchRequest.prototype.sizeMin = 0;
-            FetchRequest.prototype.waitMs = 0;
+            FetchRequest.prototype.maxBytes = 0;
+            FetchRequest.prototype.minBytes = 0;
+            FetchRequest.prototype.maxWaitMs = 0;
             FetchRequest.prototype.leaderEpoch = null;
             FetchRequest.prototype.topicId = $util.newBuffer([]);
 
@@ -6064,12 +6064,12 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(16).uint32(message.partition);
                 if (message.offset != null && $Object.hasOwnProperty.call(message, "offset") && (typeof message.offset === "object" ? message.offset.low || message.offset.high : message.offset !== 0))
                     writer.uint32(24).uint64(message.offset);
-                if (message.sizeMax != null && $Object.hasOwnProperty.call(message, "sizeMax") && message.sizeMax !== 0)
-                    writer.uint32(32).uint32(message.sizeMax);
-                if (message.sizeMin != null && $Object.hasOwnProperty.call(message, "sizeMin") && message.sizeMin !== 0)
-                    writer.uint32(40).uint32(message.sizeMin);
-                if (message.waitMs != null && $Object.hasOwnProperty.call(message, "waitMs") && message.waitMs !== 0)
-                    writer.uint32(48).uint32(message.waitMs);
+                if (message.maxBytes != null && $Object.hasOwnProperty.call(message, "maxBytes") && message.maxBytes !== 0)
+                    writer.uint32(32).uint32(message.maxBytes);
+                if (message.minBytes != null && $Object.hasOwnProperty.call(message, "minBytes") && message.minBytes !== 0)
+                    writer.uint32(40).uint32(message.minBytes);
+                if (message.maxWaitMs != null && $Object.hasOwnProperty.call(message, "maxWaitMs") && message.maxWaitMs !== 0)
+                    writer.uint32(48).uint32(message.maxWaitMs);
                 if (message.leaderEpoch != null && $Object.hasOwnProperty.call(message, "leaderEpoch"))
                     writer.uint32(56).uint32(message.leaderEpoch);
                 if (message.topicId != null && $Object.hasOwnProperty.call(message, "topicId") && message.topicId.length)
@@ -6138,27 +6138,27 @@ export const millrace = $root.millrace = (() => {
                             if (wireType !== 0)
                                 break;
                             if (value = reader.uint32())
-                                message.sizeMax = value;
+                                message.maxBytes = value;
                             else
-                                delete message.sizeMax;
+                                delete message.maxBytes;
                             continue;
                         }
                     case 5: {
                             if (wireType !== 0)
                                 break;
                             if (value = reader.uint32())
-                                message.sizeMin = value;
+                                message.minBytes = value;
                             else
-                                delete message.sizeMin;
+                                delete message.minBytes;
                             continue;
                         }
                     case 6: {
                             if (wireType !== 0)
                                 break;
                             if (value = reader.uint32())
-                                message.waitMs = value;
+                                message.maxWaitMs = value;
                             else
-                                delete message.waitMs;
+                                delete message.maxWaitMs;
                             continue;
                         }
                     case 7: {
@@ -6197,26 +6197,26 @@ export const millrace = $root.millrace = (() => {
             return FetchRequest;
         })();
 
-        v1.FetchReply = (function() {
+        v1.FetchResponse = (function() {
 
-            const FetchReply = function (properties) {
+            const FetchResponse = function (properties) {
                 if (properties)
                     for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
                         if (properties[keys[i]] != null && keys[i] !== "__proto__")
                             this[keys[i]] = properties[keys[i]];
             };
 
-            FetchReply.prototype.topicId = $util.newBuffer([]);
-            FetchReply.prototype.logStartOffset = 0;
-            FetchReply.prototype.highWatermark = 0;
-            FetchReply.prototype.nextOffset = 0;
-            FetchReply.prototype.leaderEpoch = 0;
-            FetchReply.prototype.historyLost = null;
-            FetchReply.prototype.truncated = null;
-            FetchReply.prototype.recreated = null;
-            FetchReply.prototype.batches = $util.newBuffer([]);
+            FetchResponse.prototype.topicId = $util.newBuffer([]);
+            FetchResponse.prototype.logStartOffset = 0;
+            FetchResponse.prototype.highWatermark = 0;
+            FetchResponse.prototype.nextOffset = 0;
+            FetchResponse.prototype.leaderEpoch = 0;
+            FetchResponse.prototype.offsetOutOfRange = null;
+            FetchResponse.prototype.truncated = null;
+            FetchResponse.prototype.recreated = null;
+            FetchResponse.prototype.batches = $util.newBuffer([]);
 
-            $Object.defineProperty(FetchReply.prototype, "diverged", {
+            $Object.defineProperty(FetchResponse.prototype, "diverged", {
                 get: function () { return this.$diverged; },
                 set: function (member) {
                     if (this.$diverged !== $undefined && this.$diverged !== member)
@@ -6225,7 +6225,7 @@ export const millrace = $root.millrace = (() => {
                 }
             });
 
-            FetchReply.encode = function (message, writer, _depth) {
+            FetchResponse.encode = function (message, writer, _depth) {
                 if (!writer)
                     writer = $Writer.create();
                 if (_depth === $undefined)
@@ -6242,8 +6242,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(32).uint64(message.nextOffset);
                 if (message.leaderEpoch != null && $Object.hasOwnProperty.call(message, "leaderEpoch") && message.leaderEpoch !== 0)
                     writer.uint32(40).uint32(message.leaderEpoch);
-                if (message.historyLost != null && $Object.hasOwnProperty.call(message, "historyLost"))
-                    $root.millrace.v1.HistoryLost.encode(message.historyLost, writer.uint32(50).fork(), _depth + 1).ldelim();
+                if (message.offsetOutOfRange != null && $Object.hasOwnProperty.call(message, "offsetOutOfRange"))
+                    $root.millrace.v1.OffsetOutOfRange.encode(message.offsetOutOfRange, writer.uint32(50).fork(), _depth + 1).ldelim();
                 if (message.truncated != null && $Object.hasOwnProperty.call(message, "truncated"))
                     $root.millrace.v1.Truncated.encode(message.truncated, writer.uint32(58).fork(), _depth + 1).ldelim();
                 if (message.recreated != null && $Object.hasOwnProperty.call(message, "recreated"))
@@ -6256,7 +6256,7 @@ export const millrace = $root.millrace = (() => {
                 return writer;
             };
 
-            FetchReply.decode = function (reader, length, _end, _depth, _target) {
+            FetchResponse.decode = function (reader, length, _end, _depth, _target) {
                 if (!(reader instanceof $Reader))
                     reader = $Reader.create(reader);
                 if (_depth === $undefined)
@@ -6273,7 +6273,7 @@ export const millrace = $root.millrace = (() => {
                     length = reader.len;
                     reader.len = end;
                 }
-                message = _target || new $root.millrace.v1.FetchReply();
+                message = _target || new $root.millrace.v1.FetchResponse();
                 while (reader.pos < end) {
                     let start = reader.pos;
                     let tag = reader.tag();
@@ -6331,8 +6331,8 @@ export const millrace = $root.millrace = (() => {
                     case 6: {
                             if (wireType !== 2)
                                 break;
-                            message.historyLost = $root.millrace.v1.HistoryLost.decode(reader, reader.size(), $undefined, _depth + 1, message.historyLost);
-                            message.diverged = "historyLost";
+                            message.offsetOutOfRange = $root.millrace.v1.OffsetOutOfRange.decode(reader, reader.size(), $undefined, _depth + 1, message.offsetOutOfRange);
+                            message.diverged = "offsetOutOfRange";
                             continue;
                         }
                     case 7: {
@@ -6375,7 +6375,7 @@ export const millrace = $root.millrace = (() => {
                 return message;
             };
 
-            return FetchReply;
+            return FetchResponse;
         })();
 
         v1.ListOffsetsRequest = (function() {
@@ -6487,9 +6487,9 @@ export const millrace = $root.millrace = (() => {
             return ListOffsetsRequest;
         })();
 
-        v1.ListOffsetsReply = (function() {
+        v1.ListOffsetsResponse = (function() {
 
-            const ListOffsetsReply = function (properties) {
+            const ListOffsetsResponse = function (properties) {
                 this.offsets = [];
                 if (properties)
                     for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
@@ -6497,10 +6497,10 @@ export const millrace = $root.millrace = (() => {
                             this[keys[i]] = properties[keys[i]];
             };
 
-            ListOffsetsReply.prototype.topicId = $util.newBuffer([]);
-            ListOffsetsReply.prototype.offsets = $util.emptyArray;
+            ListOffsetsResponse.prototype.topicId = $util.newBuffer([]);
+            ListOffsetsResponse.prototype.offsets = $util.emptyArray;
 
-            ListOffsetsReply.encode = function (message, writer, _depth) {
+            ListOffsetsResponse.encode = function (message, writer, _depth) {
                 if (!writer)
                     writer = $Writer.create();
                 if (_depth === $undefined)
@@ -6518,7 +6518,7 @@ export const millrace = $root.millrace = (() => {
                 return writer;
             };
 
-            ListOffsetsReply.decode = function (reader, length, _end, _depth, _target) {
+            ListOffsetsResponse.decode = function (reader, length, _end, _depth, _target) {
                 if (!(reader instanceof $Reader))
                     reader = $Reader.create(reader);
                 if (_depth === $undefined)
@@ -6535,7 +6535,7 @@ export const millrace = $root.millrace = (() => {
                     length = reader.len;
                     reader.len = end;
                 }
-                message = _target || new $root.millrace.v1.ListOffsetsReply();
+                message = _target || new $root.millrace.v1.ListOffsetsResponse();
                 while (reader.pos < end) {
                     let start = reader.pos;
                     let tag = reader.tag();
@@ -6579,7 +6579,7 @@ export const millrace = $root.millrace = (() => {
                 return message;
             };
 
-            return ListOffsetsReply;
+            return ListOffsetsResponse;
         })();
 
         v1.ListedOffset = (function() {

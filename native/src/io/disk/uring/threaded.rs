@@ -11,7 +11,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// One thread for each journal write that can be in flight (`commits-max`), one for extending the journal, two for
+/// One thread for each journal write that can be in flight (`journal-writes-max`), one for extending the journal, two for
 /// read-aheads, and a few for direct appends and direct writes. Those last ones queue behind each other, because the device
 /// gains nothing from more.
 const THREADS: usize = 10;

@@ -23,7 +23,7 @@ const directory = must(DataDirectory.open({ data, shards, journalSize: 1 << 20, 
 const common = { segmentSizeMax: 2048, indexInterval: 256, retentionMs: -1, retentionSize: -1, batchSizeMax: 1 << 16 };
 const topics = {
   synced: ensureTopic('synced', 2, {}),
-  replicated: ensureTopic('replicated', 1, { durability: 'replicated' }),
+  replicated: ensureTopic('replicated', 1, { durability: 'buffered' }),
   idempotent: ensureTopic('idempotent', 1, {}),
   stamped: ensureTopic('stamped', 1, { isLogAppendTime: true }),
   changed: ensureTopic('changed', 3, {}),
@@ -182,7 +182,7 @@ function changeEverything() {
   append(deleted, batch(['gone with its directory']));
   control(deleted, 'delete');
   append(switched, batch(['synced']));
-  control(switched, 'replicated');
+  control(switched, 'buffered');
   append(switched, batch(['replicated']));
   append(switched, batch(['replicated, and cut']));
   // After a truncation, a partition accepts no more appends in the same epoch.

@@ -1,0 +1,43 @@
+// Checks that individually valid broker settings are consistent with each other.
+
+import type { BrokerConfig, BrokerSettingName } from './broker-config.js';
+import { type Address, formatAddress, isWildcard } from './quantities.js';
+import { topicDefaultsConflict } from './topic-defaults.js';
+
+/** Returns an error message if settings contradict each other, or `undefined` if they are consistent. */
+export function settingsConflict(config: BrokerConfig): string | undefined {
+  const { quorum, peer, insecure } = config;
+  const nodeId = config['node-id'];
+  if (quorum !== undefined && !quorum.some((voter) => voter.nodeId === nodeId)) {
+    return `quorum must include this node (${nodeId}), but it lists only ${quorum.map((voter) => voter.nodeId).join(', ')}`;
+  }
+  if (quorum !== undefined && quorum.length > 1 && peer === undefined)
+    return 'a quorum with more than one voter requires the peer setting';
+  if (config['group.min.session.timeout.ms'] > config['group.max.session.timeout.ms'])
+    return 'group.min.session.timeout.ms must not exceed group.max.session.timeout.ms';
+  const exposed = [...config.kafka, config.gateway, peer].find((address) => address !== undefined && !isLoopback(address.host));
+  if (exposed !== undefined && !insecure)
+    return `${formatAddress(exposed)} is not a loopback address and no security is configured: bind to 127.0.0.1, or pass --insecure`;
+  return advertisedConflict(config) ?? topicDefaultsConflict(config, config['message-size-max']);
+}
+
+/** Checks that advertised addresses are usable. Clients connect to the advertised address, so it cannot be a wildcard. */
+function advertisedConflict(config: BrokerConfig): string | undefined {
+  const { kafka, 'kafka-advertised': advertised } = config;
+  if (advertised !== undefined && advertised.length !== kafka.length)
+    return `kafka has ${kafka.length} addresses but kafka-advertised has ${advertised.length}: give one advertised address per listener, in the same order`;
+  const wildcard = kafka.find(isWildcard);
+  if (advertised === undefined && wildcard !== undefined)
+    return `kafka is bound to a wildcard address (${formatAddress(wildcard)}): set kafka-advertised to the address that clients should connect to`;
+  return wildcardConflict('kafka-advertised', advertised) ?? wildcardConflict('gateway-advertised', config['gateway-advertised']);
+}
+
+function wildcardConflict(setting: BrokerSettingName, addresses: readonly Address[] = []): string | undefined {
+  const wildcard = addresses.find(isWildcard);
+  if (wildcard === undefined) return undefined;
+  return `${setting} contains the wildcard address ${formatAddress(wildcard)}, which clients cannot connect to: use an address of this host`;
+}
+
+function isLoopback(host: string): boolean {
+  return host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){3}$/.test(host);
+}
