@@ -54,6 +54,6 @@ describe.each(Object.entries(clients))('%s', (name, { open, rejected, unauthenti
     listener.reasons.length = 0;
     const client = await open(listener.address);
     await expect(client.call('produce', produced)).rejects.toThrow(unauthenticated);
-    expect(listener.reasons).toContainEqual(expect.stringMatching(/before its client has said who it is$/));
+    expect(listener.reasons).toContainEqual(expect.stringMatching(/before authentication$/));
   });
 });

@@ -47,11 +47,11 @@ const random = Buffer.concat([int32(-2), randomBytes(4096)]);
 
 test.each([
   ['closes the connection on random bytes', random, /negative size/],
-  ['HTTP', Buffer.from('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n'), /this is HTTP/],
-  ['TLS', Buffer.from('16030100f8010000f40303', 'hex'), /this is TLS/],
-  ['closes the connection on a frame above the maximum size', int32(0x7fff_fff0), /larger than any may be/],
-  ['closes the connection on an empty frame', int32(0), /bytes wanted/],
-  ['closes the connection on an unknown API key', frame(999, 0), /API 999 .*not served/],
+  ['HTTP', Buffer.from('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n'), /received HTTP/],
+  ['TLS', Buffer.from('16030100f8010000f40303', 'hex'), /received a TLS handshake/],
+  ['closes the connection on a frame above the maximum size', int32(0x7fff_fff0), /exceeds the maximum request size/],
+  ['closes the connection on an empty frame', int32(0), /expected \d+ bytes, but only/],
+  ['closes the connection on an unknown API key', frame(999, 0), /unsupported API key 999/],
   [
     'closes the connection on an unsupported API version',
     frame(metadata.key, 99, noTags),
@@ -86,7 +86,7 @@ test.each([
 test('logs a connection that ends in the middle of a frame', async () => {
   const socket = await connectTo(node.kafka);
   socket.end(metadataRequest.subarray(0, metadataRequest.length - 1));
-  await expectCloseLogged(/ended inside a request/);
+  await expectCloseLogged(/disconnected in the middle of a request/);
   await expectHealth();
 });
 
@@ -118,7 +118,7 @@ test('responds to an unsupported ApiVersions version with the supported versions
 
 /** Waits for a new log line that gives this reason for closing a connection. */
 async function expectCloseLogged(reason: RegExp): Promise<void> {
-  const lines = () => node.log.slice(linesRead).filter((line) => line.includes('a Kafka connection is closed'));
+  const lines = () => node.log.slice(linesRead).filter((line) => line.includes('Kafka connection closed'));
   await expect.poll(lines, { timeout: 30_000 }).toContainEqual(expect.stringMatching(reason));
   linesRead = node.log.length;
 }

@@ -77,7 +77,7 @@ test('lists no client metrics, share groups or Streams groups, which the node do
   for (const tool of ['kafka-client-metrics', 'kafka-share-groups', 'kafka-streams-groups'] as const)
     expect((await tools.expectSuccess(tool, ['--list'])).trim()).toBe('');
   const alterArgs = ['--alter', '--name', 'any', '--interval', '1000', '--metrics', 'org.apache'];
-  expect(await tools.expectFailure('kafka-client-metrics', alterArgs)).toMatch(/have no configs here/);
+  expect(await tools.expectFailure('kafka-client-metrics', alterArgs)).toMatch(/Unsupported config resource type/);
 });
 
 test('kafka-dump-log reads records and committed offsets from the segments of a stopped node', async () => {

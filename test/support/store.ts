@@ -25,7 +25,7 @@ export class EventRecorder implements LogEvents {
   readonly completed: number[] = [];
   readonly failures: StoreFailure[] = [];
   readonly reads: Result<FileRead, StoreFailure>[] = [];
-  readonly finds: [ticket: number, Result<TimestampMatch | undefined, StoreFailure>][] = [];
+  readonly finds: [requestId: number, Result<TimestampMatch | undefined, StoreFailure>][] = [];
   readonly offlineEvents: string[] = [];
 
   appended(ack: Ack) {

@@ -21,7 +21,7 @@ async function claimAndRelease(host: string, port = 0): Promise<number> {
   return Number(claimed);
 }
 
-const inUse = expect.stringMatching(/ is in use: stop what listens there, or choose another$/);
+const inUse = expect.stringMatching(/ is already in use: stop the process that listens on it, or choose another address$/);
 
 test('a port that was released for listening cannot be claimed again', async () => {
   const port = await claimAndRelease('127.0.0.1');

@@ -45,7 +45,7 @@ function bundledFile(name: string): string {
   const names = bundledProfiles();
   if (names.includes(name)) return join(bundledDirectory, `${name}.json`);
   const hint = `use one of ${names.join(', ')}, or the path of a profile file`;
-  throw new UsageError(`unknown hardware profile "${name}"${suggestion(name, names)}: ${hint}`);
+  throw new UsageError(`unknown hardware profile "${name}"${suggestion(name, names)} (${hint})`);
 }
 
 export function bundledProfiles(): readonly string[] {

@@ -53,7 +53,7 @@ test.each(['topic', 'cluster', 'log'])('%s --help lists only the commands of tha
   const { reason, out } = await millrace(group, '--help');
   expect(reason).toBe('done');
   for (const { commandName } of registry) expect(out.includes(`\n  ${commandName} `)).toBe(commandName.startsWith(`${group} `));
-  expect(await millrace(group)).toMatchObject({ reason: 'wrongUsage', error: expect.stringContaining('wants one more word') });
+  expect(await millrace(group)).toMatchObject({ reason: 'wrongUsage', error: expect.stringContaining('requires a subcommand') });
 });
 
 test('--version prints the package version', async () => {
@@ -82,9 +82,9 @@ test.each(registry.map(({ commandName }) => commandName))(
 
 test.each([
   [['docter'], 'unknown command "docter"; did you mean doctor?'],
-  [['frobnicate', 'it'], 'unknown command "frobnicate it" (millrace --help lists all)'],
+  [['frobnicate', 'it'], 'unknown command "frobnicate it" (see millrace --help)'],
   [['doctor', '--jsn'], 'unknown option --jsn; did you mean --json?'],
-  [['doctor', 'extra'], '"extra" is one argument too many'],
+  [['doctor', 'extra'], 'unexpected argument "extra"'],
 ])('%j is a usage error with a helpful message', async (args, message) => {
   const { reason, out, error } = await millrace(...args);
   expect(reason).toBe('wrongUsage');
@@ -102,5 +102,5 @@ test('bench explains how to run it when the benchmark is not installed', async (
   // There is no compiled benchmark next to these sources, just as in an installed package.
   const { reason, error } = await millrace('bench', '--quick');
   expect(reason).toBe('failed');
-  expect(error).toContain('in a clone of the repository of Millrace "npm run bench" does the same');
+  expect(error).toContain('run "npm run bench" in a clone of the Millrace repository');
 });

@@ -34,7 +34,7 @@ test('a shortcut triggers its action only in its own view', () => {
 });
 
 test('ignores keys typed into a control or pressed with a modifier', () => {
-  expect(actionOf(press('t', { isTaken: true }), records)).toBeUndefined();
+  expect(actionOf(press('t', { isHandledByFocus: true }), records)).toBeUndefined();
   expect(actionOf(press('t', { hasModifier: true }), records)).toBeUndefined();
 });
 

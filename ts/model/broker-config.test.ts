@@ -51,42 +51,48 @@ test('a hardware profile overrides defaults, and every other source overrides th
 });
 
 test.each([
-  [{ options: { shard: '1' } }, '--shard is no setting; did you mean --shards?'],
-  [{ options: { 'num-partition': '1' } }, '--num-partition is no setting; did you mean --num-partitions?'],
-  [{ environment: { MILLRACE_MEMROY: '1' } }, 'MILLRACE_MEMROY is no setting; did you mean MILLRACE_MEMORY?'],
-  [{ file: { name: 'f.json', content: { nodeid: 1 } } }, '"nodeid" in f.json is no setting; did you mean "node-id"?'],
-  [{ file: { name: 'f.json', content: [] } }, 'f.json holds no settings: it is one JSON object'],
-  [{ file: { name: 'f.json', content: { data: null } } }, '"data" in f.json is neither text, a number, true nor false'],
-  [{ options: { xyzzy: '1' } }, '--xyzzy is no setting'],
-  [{ options: { shards: '0' } }, '--shards is from 1 to 32, not 0'],
-  [{ options: { memory: '64MB' } }, '--memory wants a size such as 64MiB, not "64MB"'],
-  [{ options: { io: 'urin' } }, '--io is one of auto, uring, fallback, not "urin"; did you mean uring?'],
-  [{ options: { cores: '3-1' } }, '--cores wants cores such as 0-3,8, not "3-1"'],
-  [{ options: { gateway: '9080' } }, '--gateway wants HOST:PORT, not "9080"'],
+  [{ options: { shard: '1' } }, '--shard is not a known setting; did you mean --shards?'],
+  [{ options: { 'num-partition': '1' } }, '--num-partition is not a known setting; did you mean --num-partitions?'],
+  [{ environment: { MILLRACE_MEMROY: '1' } }, 'MILLRACE_MEMROY is not a known setting; did you mean MILLRACE_MEMORY?'],
+  [{ file: { name: 'f.json', content: { nodeid: 1 } } }, '"nodeid" in f.json is not a known setting; did you mean "node-id"?'],
+  [{ file: { name: 'f.json', content: [] } }, 'f.json must contain a single JSON object of settings'],
+  [{ file: { name: 'f.json', content: { data: null } } }, '"data" in f.json must be a string, a number or a boolean'],
+  [{ options: { xyzzy: '1' } }, '--xyzzy is not a known setting'],
+  [{ options: { shards: '0' } }, '--shards must be between 1 and 32, not 0'],
+  [{ options: { memory: '64MB' } }, '--memory must be a size such as 64MiB, not "64MB"'],
+  [{ options: { io: 'urin' } }, '--io must be one of auto, uring, fallback, not "urin"; did you mean uring?'],
+  [{ options: { cores: '3-1' } }, '--cores must be a list of cores such as 0-3,8, not "3-1"'],
+  [{ options: { gateway: '9080' } }, '--gateway must be HOST:PORT, not "9080"'],
   [
     { options: { origins: 'http://a:1, b:2' } },
-    '--origins wants origins such as https://dashboard.example,http://localhost:8000, not "http://a:1, b:2"',
+    '--origins must be a list of origins such as https://dashboard.example,http://localhost:8000, not "http://a:1, b:2"',
   ],
-  [{ options: { kafka: 'a:1,b' } }, '--kafka wants HOST:PORT,HOST:PORT, not "a:1,b"'],
-  [{ options: { quorum: '1@a:1,1@b:1' } }, '--quorum wants voters such as 1@HOST:PORT,2@HOST:PORT, not "1@a:1,1@b:1"'],
-  [{ environment: { MILLRACE_KAFKA_PORT: '9092' } }, 'MILLRACE_KAFKA_PORT is no setting'],
-  [{ environment: { MILLRACE_INSECURE: 'yes' } }, 'MILLRACE_INSECURE is true or false, not "yes"'],
+  [{ options: { kafka: 'a:1,b' } }, '--kafka must be HOST:PORT,HOST:PORT, not "a:1,b"'],
+  [
+    { options: { quorum: '1@a:1,1@b:1' } },
+    '--quorum must be a list of voters such as 1@HOST:PORT,2@HOST:PORT, not "1@a:1,1@b:1"',
+  ],
+  [{ environment: { MILLRACE_KAFKA_PORT: '9092' } }, 'MILLRACE_KAFKA_PORT is not a known setting'],
+  [{ environment: { MILLRACE_INSECURE: 'yes' } }, 'MILLRACE_INSECURE must be true or false, not "yes"'],
 ])('rejects %j', (sources, error) => {
   expect(read(sources)).toEqual({ ok: false, error });
 });
 
 test.each([
-  [{ gateway: '0.0.0.0:9080' }, /beyond loopback/],
-  [{ gateway: '[::]:9080' }, /beyond loopback/],
-  [{ kafka: '127.0.0.1:1,10.0.0.1:2' }, /10.0.0.1:2 is beyond loopback/],
-  [{ kafka: '127.0.0.1:1,127.0.0.1:2', 'kafka-advertised': 'a:1' }, /2 addresses and kafka-advertised 1/],
-  [{ kafka: '0.0.0.0:9092', insecure: 'true' }, /say in kafka-advertised which/],
-  [{ kafka: '[::]:9092', insecure: 'true' }, /say in kafka-advertised which/],
-  [{ 'kafka-advertised': '0.0.0.0:9092' }, /nobody can connect/],
-  [{ 'gateway-advertised': 'a:1,[::]:9080' }, /gateway-advertised names \[::\]:9080, to which nobody can connect/],
-  [{ quorum: '2@a:1' }, /this is node 1/],
-  [{ quorum: '1@a:1,2@b:1' }, /needs the setting peer/],
-  [{ 'group-min-session-timeout-ms': '7', 'group-max-session-timeout-ms': '6' }, /is above group.max.session.timeout.ms/],
+  [{ gateway: '0.0.0.0:9080' }, /is not a loopback address/],
+  [{ gateway: '[::]:9080' }, /is not a loopback address/],
+  [{ kafka: '127.0.0.1:1,10.0.0.1:2' }, /10.0.0.1:2 is not a loopback address/],
+  [{ kafka: '127.0.0.1:1,127.0.0.1:2', 'kafka-advertised': 'a:1' }, /2 addresses but kafka-advertised has 1/],
+  [{ kafka: '0.0.0.0:9092', insecure: 'true' }, /wildcard address .*: set kafka-advertised/],
+  [{ kafka: '[::]:9092', insecure: 'true' }, /wildcard address .*: set kafka-advertised/],
+  [{ 'kafka-advertised': '0.0.0.0:9092' }, /which clients cannot connect to/],
+  [
+    { 'gateway-advertised': 'a:1,[::]:9080' },
+    /gateway-advertised contains the wildcard address \[::\]:9080, which clients cannot connect to/,
+  ],
+  [{ quorum: '2@a:1' }, /must include this node \(1\)/],
+  [{ quorum: '1@a:1,2@b:1' }, /requires the peer setting/],
+  [{ 'group-min-session-timeout-ms': '7', 'group-max-session-timeout-ms': '6' }, /must not exceed group.max.session.timeout.ms/],
 ])('reports a conflict for %j', (options, conflict) => {
   const config = read({ options });
   expect(config.ok && settingsConflict(config.value)).toMatch(conflict);

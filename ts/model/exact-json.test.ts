@@ -14,5 +14,5 @@ test('round-trips JSON exactly and rejects numbers that would lose precision', (
 
 test('rejects excessively nested JSON', () => {
   const depth = 400_000;
-  expect(roundTrip('['.repeat(depth) + ']'.repeat(depth))).toBe('it is nested too deeply');
+  expect(roundTrip('['.repeat(depth) + ']'.repeat(depth))).toBe('the JSON is nested too deeply');
 });

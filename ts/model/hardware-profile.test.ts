@@ -11,15 +11,15 @@ test('reads a valid profile', () => {
 });
 
 test.each([
-  [[], 'p.json holds no hardware profile: it is one JSON object'],
-  [{ ...valid, setings: {} }, '"setings" in p.json is no part of a hardware profile'],
-  [{ name: 'mine', settings: {} }, 'p.json lacks some of name, about, isVerified and settings'],
-  [{ ...valid, measured: 3 }, '"measured" in p.json is no object'],
-  [{ ...valid, reasons: 'none' }, '"reasons" in p.json is no object'],
-  [{ ...valid, settings: { memry: 1 } }, '"memry" in p.json is nothing that a hardware profile decides; did you mean "memory"?'],
-  [{ ...valid, settings: { data: '/tmp' } }, '"data" in p.json is nothing that a hardware profile decides'],
-  [{ ...valid, settings: { shards: 0 } }, '"shards" in p.json is from 1 to 32, not 0'],
-  [{ ...valid, settings: { memory: null } }, '"memory" in p.json is neither text, a number, true nor false'],
+  [[], 'p.json is not a hardware profile: it must contain a single JSON object'],
+  [{ ...valid, setings: {} }, '"setings" in p.json is not a hardware profile field'],
+  [{ name: 'mine', settings: {} }, 'p.json must have the fields name, about, isVerified and settings'],
+  [{ ...valid, measured: 3 }, '"measured" in p.json must be an object'],
+  [{ ...valid, reasons: 'none' }, '"reasons" in p.json must be an object'],
+  [{ ...valid, settings: { memry: 1 } }, '"memry" in p.json cannot be set by a hardware profile; did you mean "memory"?'],
+  [{ ...valid, settings: { data: '/tmp' } }, '"data" in p.json cannot be set by a hardware profile'],
+  [{ ...valid, settings: { shards: 0 } }, '"shards" in p.json must be between 1 and 32, not 0'],
+  [{ ...valid, settings: { memory: null } }, '"memory" in p.json must be a string, a number or a boolean'],
 ])('rejects %j', (content, error) => {
   expect(readProfile('p.json', content)).toEqual({ ok: false, error });
 });

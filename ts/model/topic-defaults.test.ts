@@ -54,21 +54,24 @@ test('accepts units in size values', () => {
 });
 
 test.each([
-  [{ 'log-retention-ms': 'long' }, '--log-retention-ms is a whole number, not "long"'],
-  [{ 'log-retention-hours': '-2' }, '--log-retention-hours is from -1 to 2562047788015, not -2'],
+  [{ 'log-retention-ms': 'long' }, '--log-retention-ms must be an integer, not "long"'],
+  [{ 'log-retention-hours': '-2' }, '--log-retention-hours must be between -1 and 2562047788015, not -2'],
   [
     { 'log-retention-hours': '0' },
-    '--log-retention-hours cannot be 0: every topic would lose its records at once; -1 keeps them without limit',
+    '--log-retention-hours cannot be 0: every topic would lose its records immediately; use -1 for unlimited retention',
   ],
-  [{ 'log-cleanup-policy': 'delet' }, '--log-cleanup-policy is one of delete, compact, not "delet"; did you mean delete?'],
-  [{ 'log-retention-days': '1' }, '--log-retention-days is no setting; did you mean --log-retention-ms?'],
+  [{ 'log-cleanup-policy': 'delet' }, '--log-cleanup-policy must be one of delete, compact, not "delet"; did you mean delete?'],
+  [{ 'log-retention-days': '1' }, '--log-retention-days is not a known setting; did you mean --log-retention-ms?'],
 ])('rejects %j', (options, error) => {
   expect(readBrokerConfig({ options })).toEqual({ ok: false, error });
 });
 
 test.each([
-  [{ 'message-max-bytes': '17MiB' }, /message.max.bytes, 17825792, is above message-size-max, 16777216: lower/],
-  [{ 'log-cleaner-max-compaction-lag-ms': '4', 'log-cleaner-min-compaction-lag-ms': '5' }, /min.compaction.lag.ms, 5, is above/],
+  [{ 'message-max-bytes': '17MiB' }, /message.max.bytes \(17825792\) must not exceed message-size-max \(16777216\): lower/],
+  [
+    { 'log-cleaner-max-compaction-lag-ms': '4', 'log-cleaner-min-compaction-lag-ms': '5' },
+    /min.compaction.lag.ms \(5\) must not exceed/,
+  ],
 ])('reports a conflict for %j', (options, conflict) => {
   const config = readBrokerConfig({ options });
   expect(config.ok && settingsConflict(config.value)).toMatch(conflict);
@@ -81,6 +84,6 @@ test('help shows the built-in default of each setting', () => {
   expect(shown('log.retention.hours')).toMatchObject({ variable: 'MILLRACE_LOG_RETENTION_HOURS', default: '' });
   expect(shown('log.segment.bytes')?.value).toBe('SIZE');
   expect(shown('log.preallocate')).toMatchObject({ value: 'true/false', isFlag: false });
-  expect(shown('log.flush.interval.ms')?.help).toContain('without effect');
+  expect(shown('log.flush.interval.ms')?.help).toContain('has no effect');
   for (const name of Object.keys(topicDefaultSettings)) expect(described.has(name)).toBe(true);
 });

@@ -24,5 +24,5 @@ test('measures every disk workload and leaves no files behind', () => {
 });
 
 test('reports a workload that the kernel or filesystem does not support', () => {
-  expect(measure('fallback', 'deposited')).toBe('no commit writes to its segments here');
+  expect(measure('fallback', 'deposited')).toBe('direct appends are not supported here');
 });

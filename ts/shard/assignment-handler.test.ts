@@ -61,7 +61,7 @@ test('reports a failed partition creation as retriable, and creates it on the ne
   const { control, host, responses, takeRequestId } = setUp();
   host(hosted());
   control.failed(0, takeRequestId(), { code: 'io', message: 'EMFILE: too many open files' });
-  const message = 'partition 0 of the topic could not be made (EMFILE: too many open files): the node goes on trying';
+  const message = 'partition 0 of the topic could not be created (EMFILE: too many open files): the node keeps retrying';
   expect(responses).toEqual([[{ ...name, failure: { error: 'storage-failed', retry: 'later', message } }]]);
   host(hosted());
   control.done(takeRequestId());

@@ -4,7 +4,7 @@ import { rejectionCodes } from '../native/log-events.js';
 import { failureOfRejection } from './failures.js';
 
 const rejectionOf = (code: (typeof rejectionCodes)[number], first = 0) =>
-  ({ partition: 0, ticket: 0, code, details: [first, 0, 0] }) as const;
+  ({ partition: 0, requestId: 0, code, details: [first, 0, 0] }) as const;
 
 test.each([
   ['fenced', 'storage-failed'],

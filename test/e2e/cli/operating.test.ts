@@ -71,7 +71,9 @@ test('the backup procedure in docs/OPERATING.md produces a complete backup each 
   // Copying twice to the same name nests the second copy inside the first.
   const again = `cp -a "${folder}/data" "${folder}/copy"`;
   const script = `${again}; ${again}; ${millrace} log verify "${folder}/copy"`;
-  expect(spawnSync('bash', ['-ec', script], { encoding: 'utf8' }).stderr).toContain('/copy/data is another data directory');
+  expect(spawnSync('bash', ['-ec', script], { encoding: 'utf8' }).stderr).toContain(
+    '/copy/data, which is a separate data directory',
+  );
 });
 
 test('docs/OPERATING.md documents every exit code', () => {

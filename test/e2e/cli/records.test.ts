@@ -144,13 +144,13 @@ test('stores non-string JSON as JSON text, and defaults the timestamp to now', a
 });
 
 test.each([
-  ['invalid JSON', '{"value":"fine"}\n{value:1}\n', 'line 2: this is no JSON'],
-  ['not an object', '[1]\n', 'line 1: a record is an object'],
-  ['an unknown field', '{"vaule":"x"}\n', 'line 1: a record has no field vaule; did you mean value?'],
+  ['invalid JSON', '{"value":"fine"}\n{value:1}\n', 'line 2: invalid JSON'],
+  ['not an object', '[1]\n', 'line 1: a record must be a JSON object'],
+  ['an unknown field', '{"vaule":"x"}\n', 'line 1: unknown record field vaule; did you mean value?'],
   ['an unknown partition', '{"value":"x","partition":9}\n', 'line 1: the topic has no partition 9'],
-  ['an invalid timestamp', '{"timestamp":"now"}\n', 'line 1: timestamp is a count'],
-  ['invalid headers', '{"headers":"h"}\n', 'line 1: headers is an object'],
-  ['invalid base64', '{"value":{"base64":"~~"}}\n', 'line 1: this is no base64'],
+  ['an invalid timestamp', '{"timestamp":"now"}\n', 'line 1: timestamp must be a non-negative integer'],
+  ['invalid headers', '{"headers":"h"}\n', 'line 1: headers must be an object'],
+  ['invalid base64', '{"value":{"base64":"~~"}}\n', 'line 1: invalid base64'],
   ['a number too large', '{"key":1234567890123456789}\n', 'line 1: a number beyond 2^53'],
 ])('%s: reports the line number and sends the preceding lines', async (what, input, text) => {
   const topic = `bad-${what.replaceAll(' ', '-')}`;
@@ -162,7 +162,7 @@ test.each([
 
 test('--json rejects invalid UTF-8, and --partition overrides the partition field', async () => {
   const latin1 = await cli.run(['produce', 'coffee', '--json'], Uint8Array.from(Buffer.from('{"value":"caf\xe9"}\n', 'latin1')));
-  expect([latin1.status, latin1.stderr]).toEqual([1, expect.stringContaining('line 1: this is no UTF-8')]);
+  expect([latin1.status, latin1.stderr]).toEqual([1, expect.stringContaining('line 1: invalid UTF-8')]);
   await cli.out(['topic', 'create', 'copies', '--partitions', '3']);
   await cli.out(['produce', 'copies', '--json', '--partition', '1'], '{"value":"x","partition":2}\n');
   expect(await read('copies', 1)).toMatchObject([{ partition: 1, value: 'x' }]);

@@ -47,12 +47,12 @@ test('--max N exits after N records, and --max 0 exits immediately', async () =>
 test('rejects an offset beyond the end of the log', async () => {
   const result = await cli.run(['consume', 'hours', '--from', '11', '--max', '1']);
   expect(result.status).toBe(1);
-  expect(result.stderr).toContain('above the end');
+  expect(result.stderr).toContain('beyond the high watermark');
 });
 
 test('by default, consume prints only new records as they arrive', async () => {
   const reading = cli.start(['consume', 'tail', '--max', '3']);
-  expect((await reading.result).stderr).toContain('there is no topic tail');
+  expect((await reading.result).stderr).toContain("topic 'tail' does not exist");
   await cli.out(['produce', 'tail'], 'before\n');
   const { child, result } = cli.start(['consume', 'tail', '--max', '3', '--from', 'end']);
   // The consumer skips records produced before it subscribes, so keep writing until it sees one.
@@ -75,22 +75,22 @@ test('consume reads all partitions by default, and only one with --partition', a
 });
 
 test.each([
-  [['consume', 'hours', '--from', 'yesterday'], 2, '--from wants beginning, end, an offset, @MILLISECONDS or @ISO8601'],
-  [['consume', 'hours', '--from', '@yesterday'], 2, 'after @ comes a time such as @1700000000000'],
-  [['consume', 'hours', '--group', 'g'], 2, 'reads by itself'],
-  [['consume', 'hours', '--idle-exit', 'soon'], 2, '--idle-exit wants seconds'],
+  [['consume', 'hours', '--from', 'yesterday'], 2, '--from must be beginning, end, an offset, @MILLISECONDS or @ISO8601'],
+  [['consume', 'hours', '--from', '@yesterday'], 2, 'expected a value such as @1700000000000'],
+  [['consume', 'hours', '--group', 'g'], 2, '--group is not supported yet'],
+  [['consume', 'hours', '--idle-exit', 'soon'], 2, '--idle-exit must be a positive number of seconds'],
   [['consume', 'hours', '--max', '-1'], 2, '--max'],
   [['consume', 'hours', '--form', 'end'], 2, 'unknown option --form; did you mean --from?'],
-  [['consume', 'hours', '--partition', '3'], 1, 'topic hours has no partition 3: 0 is the only one'],
-  [['consume', 'hour'], 1, 'there is no topic hour; did you mean hours?'],
-  [['consume'], 2, 'TOPIC is missing'],
+  [['consume', 'hours', '--partition', '3'], 1, "topic 'hours' has no partition 3: it only has partition 0"],
+  [['consume', 'hour'], 1, "topic 'hour' does not exist; did you mean hours?"],
+  [['consume'], 2, 'missing argument TOPIC'],
   [['consumer', 'hours'], 2, 'did you mean consume?'],
-  [['produce'], 2, 'TOPIC is missing'],
-  [['produce', 'hours', '--acks', '2'], 2, '--acks is one of 0, 1, all'],
-  [['produce', 'hours', '--header', 'h'], 2, '--header wants name=value'],
-  [['produce', 'hours', '--key', 'k', '--key-separator', ':'], 2, 'only one of them'],
-  [['produce', 'hours', '--json', '--key', 'k'], 2, 'the key is a field of the object'],
-  [['produce', 'hours', '--partition', '5'], 1, 'topic hours has no partition 5'],
+  [['produce'], 2, 'missing argument TOPIC'],
+  [['produce', 'hours', '--acks', '2'], 2, '--acks must be one of 0, 1, all'],
+  [['produce', 'hours', '--header', 'h'], 2, '--header must be name=value'],
+  [['produce', 'hours', '--key', 'k', '--key-separator', ':'], 2, 'cannot be used together'],
+  [['produce', 'hours', '--json', '--key', 'k'], 2, 'put the key in the JSON object'],
+  [['produce', 'hours', '--partition', '5'], 1, "topic 'hours' has no partition 5"],
 ])('rejects %j with an explanation', async (args, status, text) => {
   const result = await cli.run(args, 'x\n');
   expect({ status: result.status, stdout: result.stdout }).toEqual({ status, stdout: '' });

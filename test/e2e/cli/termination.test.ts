@@ -48,7 +48,7 @@ test('Ctrl-C on produce while the node is down reports the unacknowledged record
   const { child, result } = nodeCli.start(['produce', 'left']);
   child.stdin.write('one\n');
   while ((await nodeCli.run(['consume', 'left', '--from', 'beginning', '--max', '1'])).status !== 0) await sleep(20);
-  const lossReported = waitForOutput(child.stderr, /is lost/);
+  const lossReported = waitForOutput(child.stderr, /lost connection/);
   await node.kill('SIGKILL');
   await lossReported;
   child.stdin.write('two\n');
@@ -58,7 +58,9 @@ test('Ctrl-C on produce while the node is down reports the unacknowledged record
   child.kill('SIGINT');
   const { status, stderr } = await result;
   expect(status).toBe(130);
-  expect(stderr).toMatch(/closed after 2000 ms without a connection.*; 1 record acknowledged by left.*; 1 failed/);
+  expect(stderr).toMatch(
+    /closed with unacknowledged records after 2000 ms without a connection.*; 1 record acknowledged by left.*; 1 failed/,
+  );
 });
 
 test('Ctrl-C ends produce when its buffer is full and the node is down', async () => {
@@ -67,7 +69,7 @@ test('Ctrl-C ends produce when its buffer is full and the node is down', async (
   const { child, result } = nodeCli.start(['produce', 'stuck']);
   child.stdin.write('one\n');
   while ((await nodeCli.run(['consume', 'stuck', '--from', 'beginning', '--max', '1'])).status !== 0) await sleep(20);
-  const lossReported = waitForOutput(child.stderr, /is lost/);
+  const lossReported = waitForOutput(child.stderr, /lost connection/);
   await node.kill('SIGKILL');
   await lossReported;
   const lines = `${'y'.repeat(999)}\n`.repeat(100);
@@ -85,7 +87,9 @@ test('Ctrl-C ends produce when its buffer is full and the node is down', async (
   child.kill('SIGINT');
   const { status, stderr } = await result;
   expect(status).toBe(130);
-  expect(stderr).toMatch(/closed after 2000 ms without a connection.*; 1 record acknowledged by stuck.*; \d+ failed/);
+  expect(stderr).toMatch(
+    /closed with unacknowledged records after 2000 ms without a connection.*; 1 record acknowledged by stuck.*; \d+ failed/,
+  );
 });
 
 test('Ctrl-C with many records in flight reports exactly the number stored', async () => {
@@ -168,14 +172,14 @@ test('commands survive a node restart and report the reconnection', async () => 
   const reading = nodeCli.start(['consume', 'outlived', '--from', 'beginning', '--max', '3']);
   writing.child.stdin.write('two\n');
   await waitForOutput(reading.child.stdout, /two\n/);
-  const lossReported = waitForOutput(writing.child.stderr, /is lost/);
+  const lossReported = waitForOutput(writing.child.stderr, /lost connection/);
   await first.kill('SIGKILL');
   await lossReported;
   writing.child.stdin.end('three\n');
   await startNode(directory, ['--gateway', first.gateway]);
   const written = await writing.result;
   expect(written.status).toBe(0);
-  expect(written.stderr).toMatch(/the connection to \S+ is lost .*\nmillrace: connected again\nmillrace: 2 records acknowledged/);
+  expect(written.stderr).toMatch(/lost connection to \S+ .*\nmillrace: connected again\nmillrace: 2 records acknowledged/);
   expect(await reading.result).toMatchObject({ status: 0, stdout: 'one\ntwo\nthree\n' });
 });
 
@@ -196,7 +200,7 @@ test('explains how to start a node when nothing is listening', async () => {
   await once(server, 'close');
   const result = await runCommand(['topic', 'list', '--bootstrap', at]);
   expect({ status: result.status, stdout: result.stdout }).toEqual({ status: 1, stdout: '' });
-  expect(result.stderr).toContain(`millrace: nothing listens at ${at}; `);
+  expect(result.stderr).toContain(`millrace: nothing is listening at ${at}; `);
   expect(result.stderr).toContain('start a node with: millrace start');
 });
 
@@ -206,7 +210,7 @@ test('does not mistake a web server for a gateway', async () => {
   const result = await runCommand(['produce', 't', '--bootstrap', at], 'x\n');
   server.close();
   expect(result.status).toBe(1);
-  expect(result.stderr).toContain(`${at} is a web server, but not the gateway of a node`);
+  expect(result.stderr).toContain(`${at} is a web server, but not a Millrace gateway`);
 });
 
 /**
@@ -238,7 +242,7 @@ test('identifies a Kafka port and suggests the gateway recorded in the local dat
   server.close();
   expect(status).toBe(1);
   expect(stderr).toBe(
-    `millrace: ${at} is a Kafka port, not the gateway of a node; a gateway answers at ${gateway}: --bootstrap ${gateway}\n`,
+    `millrace: ${at} is a Kafka port, not a Millrace gateway; found a gateway at ${gateway}, use --bootstrap ${gateway}\n`,
   );
 });
 
@@ -249,7 +253,7 @@ test("suggests a node's own gateway when given its Kafka port", async () => {
   child.stdin.end();
   const { status, stderr } = await result;
   expect(status).toBe(1);
-  expect(stderr).toContain(`is a Kafka port, not the gateway of a node; a gateway answers at ${node.gateway}: --bootstrap`);
+  expect(stderr).toContain(`is a Kafka port, not a Millrace gateway; found a gateway at ${node.gateway}, use --bootstrap`);
 });
 
 test('reports a service with an unknown protocol as not a gateway', async () => {
@@ -261,12 +265,12 @@ test('reports a service with an unknown protocol as not a gateway', async () => 
   const result = await runCommand(['cluster', 'status', '--bootstrap', at]);
   server.close();
   expect(result.status).toBe(1);
-  expect(result.stderr).toContain(`what answers at ${at} is not the gateway of a node`);
+  expect(result.stderr).toContain(`the service at ${at} is not a Millrace gateway`);
 });
 
 test('--bootstrap accepts a URL and rejects an invalid address', async () => {
   expect(linesOf((await runCommand(['topic', 'list', '--bootstrap', `http://${gateway}/`])).stdout).length).toBeGreaterThan(0);
   const result = await runCommand(['topic', 'list', '--bootstrap', 'localhost']);
   expect(result.status).toBe(2);
-  expect(result.stderr).toContain('--bootstrap wants HOST:PORT such as 127.0.0.1:9080');
+  expect(result.stderr).toContain('--bootstrap must be HOST:PORT, such as 127.0.0.1:9080');
 });

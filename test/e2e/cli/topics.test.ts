@@ -39,7 +39,7 @@ test('creates, lists, describes, alters and deletes a topic', async () => {
 
   const page = await cli.out(['topic', 'describe', 'orders']);
   expect(page).toContain(`topic orders, id ${topic.topicId}, durability fsync`);
-  expect(page).toMatch(/partition +leader +epoch +replicas +in sync +log start +high watermark +segments +size/);
+  expect(page).toMatch(/partition +leader +epoch +replicas +isr +log start +high watermark +segments +size/);
   expect(page).toMatch(/retention\.ms +86400000 +topic/);
   expect(page).not.toContain('segment.bytes');
   expect(await cli.out(['topic', 'describe', 'orders', '--all'])).toContain('segment.bytes');
@@ -88,26 +88,36 @@ test('create --json and list --json describe a topic identically', async () => {
 let topicsCreated: Promise<unknown> | undefined;
 
 test.each([
-  ['an existing topic', ['topic', 'create', 'taken'], 1, 'topic taken exists; millrace topic describe shows it'],
-  ['a name that collides with an existing topic', ['topic', 'create', 'al_most.like'], 2, 'too like topic al.most_like'],
-  ['an offset out of range', ['consume', 'taken', '--from', '7', '--partition', '0'], 1, 'millrace topic describe shows'],
-  ['an invalid name', ['topic', 'create', 'no blanks'], 2, 'letters, digits'],
+  ['an existing topic', ['topic', 'create', 'taken'], 1, "Topic 'taken' already exists; inspect it with millrace topic describe"],
+  [
+    'a name that collides with an existing topic',
+    ['topic', 'create', 'al_most.like'],
+    2,
+    'collides with existing topic: al.most_like',
+  ],
+  [
+    'an offset out of range',
+    ['consume', 'taken', '--from', '7', '--partition', '0'],
+    1,
+    'see the valid offsets with millrace topic describe',
+  ],
+  ['an invalid name', ['topic', 'create', 'no blanks'], 2, 'ASCII alphanumerics'],
   ['an unknown setting', ['topic', 'create', 'x', '--config', 'retention.mss=1'], 2, 'did you mean retention.ms?'],
-  ['a setting without a value', ['topic', 'create', 'x', '--config', 'retention.ms'], 2, '--config wants name=value'],
-  ['a duplicate setting', ['topic', 'create', 'x', '--config', 'a=1', '--config', 'a=2'], 2, 'names a twice'],
+  ['a setting without a value', ['topic', 'create', 'x', '--config', 'retention.ms'], 2, '--config must be name=value'],
+  ['a duplicate setting', ['topic', 'create', 'x', '--config', 'a=1', '--config', 'a=2'], 2, 'sets a more than once'],
   [
     'a replication factor above the node count',
     ['topic', 'create', 'x', '--replication-factor', '3'],
     2,
-    'millrace cluster status shows',
+    'list the available nodes with millrace cluster status',
   ],
-  ['a lower partition count', ['topic', 'alter', 'taken', '--partitions', '1'], 2, 'none can be taken away'],
+  ['a lower partition count', ['topic', 'alter', 'taken', '--partitions', '1'], 2, 'can only be increased'],
   ['an alter without changes', ['topic', 'alter', 'taken'], 2, 'nothing to change'],
-  ['a missing name', ['topic', 'describe'], 2, 'NAME is missing'],
+  ['a missing name', ['topic', 'describe'], 2, 'missing argument NAME'],
   ['an unknown subcommand', ['topic', 'lst'], 2, 'did you mean topic list?'],
-  ['describing a missing topic', ['topic', 'describe', 'takn'], 1, 'there is no topic takn; did you mean taken?'],
-  ['deleting a missing topic', ['topic', 'delete', 'gone'], 1, 'millrace topic create gone makes it'],
-  ['altering a missing topic', ['topic', 'alter', 'gone', '--reset', 'retention.ms'], 1, 'there is no topic gone'],
+  ['describing a missing topic', ['topic', 'describe', 'takn'], 1, "topic 'takn' does not exist; did you mean taken?"],
+  ['deleting a missing topic', ['topic', 'delete', 'gone'], 1, 'create it with millrace topic create gone'],
+  ['altering a missing topic', ['topic', 'alter', 'gone', '--reset', 'retention.ms'], 1, "topic 'gone' does not exist"],
 ])('rejects %s with advice', async (_, args, status, text) => {
   topicsCreated ??= Promise.all([
     cli.run(['topic', 'create', 'taken', '--partitions', '2']),
@@ -136,5 +146,5 @@ test('cluster status describes the cluster and the responding node', async () =>
 
 test('warns that compaction is not implemented when creating a compacted topic', async () => {
   const { status, stderr } = await cli.run(['topic', 'create', 'latest', '--config', 'cleanup.policy=compact']);
-  expect({ status, stderr }).toEqual({ status: 0, stderr: expect.stringContaining('nothing is compacted yet') });
+  expect({ status, stderr }).toEqual({ status: 0, stderr: expect.stringContaining('compaction is not implemented yet') });
 });

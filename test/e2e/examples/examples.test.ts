@@ -86,7 +86,7 @@ test('the examples README lists every example', () => {
 
 test('the produce, consume and replay examples work together', async () => {
   expect(await example('produce.mjs', '9')).toMatch(
-    /^10 orders are acknowledged; the last is record \d+ of partition [01] \(fsync\)\n$/,
+    /^10 orders acknowledged; the last is at offset \d+ of partition [01] \(fsync\)\n$/,
   );
 
   const consuming = start(process.execPath, 'consume.mjs');

@@ -26,13 +26,15 @@ test('a topic deletion that cannot remove its files is reported in the error, lo
 
   const incomplete = { name: 'StorageError', code: 'deletion-incomplete', retriable: false };
   const reason = expect.stringMatching(
-    /topic is deleted, but the files of its partition 0 are not removed: ENOTEMPTY.* next start/,
+    /topic was deleted, but the files of partition 0 could not be removed: ENOTEMPTY.* next starts/,
   );
   await expect(client.admin.deleteTopic('gone')).rejects.toMatchObject({ ...incomplete, reason });
   expect(await client.admin.listTopics(['gone'])).toEqual([]);
   await client.close();
-  expect((await commandsAt(node.gateway).run(['topic', 'delete', 'gone'])).stderr).toContain('there is no topic gone');
-  const logged = node.log.map((line) => JSON.parse(line)).filter(({ msg }) => msg === 'files of a deleted topic are not removed');
+  expect((await commandsAt(node.gateway).run(['topic', 'delete', 'gone'])).stderr).toContain("topic 'gone' does not exist");
+  const logged = node.log
+    .map((line) => JSON.parse(line))
+    .filter(({ msg }) => msg === 'could not remove the files of a deleted topic');
   expect(logged).toMatchObject([
     { level: 50, topic: 'gone', partitions: [0], failure: { error: 'deletion-incomplete', message: reason } },
   ]);

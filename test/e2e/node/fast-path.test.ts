@@ -265,7 +265,7 @@ test('a rejected acks=0 batch closes the connection with the same log message on
       for (const batches of requests) produceWithoutAcks(variant, client, batches);
       await closed;
     }
-    const loggedLines = () => variant.node.log.slice(known).filter((line) => line.includes('wants no answers'));
+    const loggedLines = () => variant.node.log.slice(known).filter((line) => line.includes('uses acks=0'));
     // Log lines are written asynchronously by the cluster thread.
     await expect.poll(loggedLines, { timeout: 10_000 }).toHaveLength(rejected.length);
     return loggedLines().map((line) => (JSON.parse(line) as { readonly reason: string }).reason);

@@ -25,7 +25,7 @@ test('a node applies the hardware profile of its data directory, and a command-l
   const tuned = await startNode(data);
   expect(coresOfThreads(tuned.pid).filter((cores) => cores === '0')).toHaveLength(2);
   expect(shardsIn(data)).toBe(2);
-  expect(tuned.log[0]).toMatch(/data.hardware-profile.json was measured on another machine \(.* 1.0 PiB of memory then, /);
+  expect(tuned.log[0]).toMatch(/data.hardware-profile.json was measured on a different machine \(.* 1.0 PiB of memory then, /);
   expect(await tuned.kill('SIGTERM')).toBe(0);
 
   const overridden = await startNode(data, ['--shards', '1']);

@@ -137,7 +137,7 @@ test('a topic name too long for the response closes only its own connection, eve
   hostile.socket.write(bytes.map((byte) => (byte === 0x78 ? 0xff : byte)));
   await closed;
   // The log line is written asynchronously by the cluster thread.
-  await expect.poll(() => node.log.join('\n'), { timeout: 10_000 }).toContain('a Kafka connection is closed');
+  await expect.poll(() => node.log.join('\n'), { timeout: 10_000 }).toContain('Kafka connection closed');
   const { topics: described } = await other.request(metadata, 5, { topics: [{ name: 'there' }] });
   expect(described[0]).toMatchObject({ errorCode: 0, name: 'there' });
 });
@@ -160,7 +160,7 @@ test('acks=0 batches are stored in order, and a rejected one closes the connecti
   send(batchOf(3, 10).fill(0, 30));
   send(batchOf(4, 10).fill(0, 30));
   await closed;
-  await expect.poll(() => node.log.join('\n'), { timeout: 10_000 }).toContain('producer silent wants no answers');
+  await expect.poll(() => node.log.join('\n'), { timeout: 10_000 }).toContain('producer silent uses acks=0');
   const { responses } = await other.request(fetch, 11, fetching('silent', 0, 1 << 20));
   expect(checkBatches(responses[0]?.partitions[0]?.records ?? new Uint8Array(0), 0, 10)).toBe(3);
 });
@@ -186,7 +186,7 @@ test('a node whose Kafka port is in use exits and names the address', async () =
   const { code, log } = await startFailingNode(await newData(), ['--kafka', `127.0.0.1:${port}`]);
   server.close();
   expect(code).toBe(1);
-  expect(log).toContain(`127.0.0.1:${port} is in use`);
+  expect(log).toContain(`127.0.0.1:${port} is already in use`);
 });
 
 test('each listener advertises its own address, and all serve the same records', async () => {
@@ -216,16 +216,16 @@ test('an idle client is disconnected and an active one is not; an oversize reque
   await closed;
   expect(active.isClosed).toBe(false);
   // Closing a connection that never sent anything is not logged.
-  expect(node.log.join('\n')).not.toContain('fell silent');
+  expect(node.log.join('\n')).not.toContain('idle timeout');
   const cut = await KafkaSocket.open(node.kafka);
   cut.socket.write(Buffer.from([0, 0, 1, 0, 0, 18]));
   await expect
     .poll(() => node.log.join('\n'), { timeout: 10_000 })
-    .toMatch('it fell silent inside a request (6 of 260 bytes of it had come)');
+    .toMatch('idle timeout in the middle of a request (6 of 260 bytes received)');
   const topicData = [{ name: 't', partitionData: [{ index: 0, records: batchOf(0, 70_000) }] }];
   const large = await KafkaSocket.open(node.kafka);
   await expect(large.request(produce, 9, { acks: -1, timeoutMs: 1000, topicData })).rejects.toThrow('closed');
-  await expect.poll(() => node.log.join('\n')).toMatch('a request larger than any may be');
+  await expect.poll(() => node.log.join('\n')).toMatch('request exceeds the maximum request size');
   await (await KafkaSocket.open(node.kafka)).request(metadata, 5, { topics: [] });
 });
 

@@ -58,17 +58,15 @@ test('the log level can be changed at run time on all threads', async () => {
   };
   expect(await out(['cluster', 'log-level'])).toBe('info\n');
   await connectSome();
-  expect(logged('a client has said hello')).toEqual([]);
-  expect(await out(['cluster', 'log-level', '--set', 'debug'])).toBe(
-    'the node logs debug from now on, until it is started again\n',
-  );
+  expect(logged('WebSocket client sent hello')).toEqual([]);
+  expect(await out(['cluster', 'log-level', '--set', 'debug'])).toBe('log level set to debug until the node restarts\n');
   expect(JSON.parse(await out(['cluster', 'log-level', '--json']))).toEqual({ level: 'debug' });
   await connectSome();
-  const clients = () => new Set(logged('a client has said hello').map(({ client }) => client));
+  const clients = () => new Set(logged('WebSocket client sent hello').map(({ client }) => client));
   // The cluster thread writes the other threads' log lines asynchronously.
   while (clients().size < 12) await new Promise((resolve) => setTimeout(resolve, 5));
-  expect(logged('the level of logging is changed')).toMatchObject([{ from: 'info', to: 'debug' }]);
-  expect(logged('a command is answered')).toMatchObject([{ level: 20, command: 'setLogLevel' }]);
+  expect(logged('log level changed')).toMatchObject([{ from: 'info', to: 'debug' }]);
+  expect(logged('command completed')).toMatchObject([{ level: 20, command: 'setLogLevel' }]);
   expect(await run(['cluster', 'log-level', '--set', 'debgu'])).toMatchObject({ status: 2 });
   await out(['cluster', 'log-level', '--set', 'error']);
   const before = node.log.length;
@@ -107,13 +105,13 @@ test('topics and records survive a clean stop and a kill, and each start raises 
 test('a port in use is reported, and a data directory in use has its own exit code', async () => {
   const data = await newData();
   const node = await startNode(data);
-  expect(await failureOf(startNode(await newData(), ['--gateway', node.gateway]))).toContain('is in use');
+  expect(await failureOf(startNode(await newData(), ['--gateway', node.gateway]))).toContain('is already in use');
   expect(await failureOf(startNode(data))).toContain('"exitCode":10');
 });
 
 test('fails to start with more data threads than --memory allows, and names the required size', async () => {
   const options = ['--shards', '16', '--memory', '64MiB'];
-  expect(await failureOf(startNode(await newData(), options))).toContain('need --memory 3328MiB');
+  expect(await failureOf(startNode(await newData(), options))).toContain('need at least --memory 3328MiB');
 });
 
 test('above the disk usage limit, rejects produce requests, fails /readyz and still serves reads', async () => {
@@ -127,7 +125,7 @@ test('above the disk usage limit, rejects produce requests, fails /readyz and st
   const full = await startNode(data, ['--disk-full-percent', '1']);
   const fullClient = await connect(full.gateway);
   const producer = fullClient.producer({ deliveryTimeoutMs: 1000 });
-  await expect(producer.send({ topic: 'full', value: 'beyond' })).rejects.toThrow(/disk is .* % full/);
+  await expect(producer.send({ topic: 'full', value: 'beyond' })).rejects.toThrow(/disk is .*% full/);
   const ready = await fetch(`${full.url}/readyz`);
   expect([ready.status, await ready.text()]).toEqual([503, expect.stringContaining('% full')]);
   expect(await (await fetch(`${full.url}/metrics`)).text()).toContain('millrace_produce_blocked{reason="disk-full"} 1\n');
@@ -158,9 +156,9 @@ test('a new data directory is logged as a warning, and --data-must-exist forbids
   const mustExist = ['--data-must-exist'];
   const failedStart = await startFailingNode(data, mustExist);
   expect({ code: failedStart.code, isMade: existsSync(data) }).toEqual({ code: 1, isMade: false });
-  expect(failedStart.log).toContain('is no data directory');
+  expect(failedStart.log).toContain('is not a data directory');
   const isWarned = ({ log }: { readonly log: readonly string[] }) =>
-    log.some((line) => line.includes('this is a new data directory'));
+    log.some((line) => line.includes('created a new data directory'));
   const first = await startNode(data, ['--log-level', 'warn']);
   expect(isWarned(first)).toBe(true);
   await first.kill('SIGTERM');

@@ -87,7 +87,7 @@ test('rejected connections are counted by reason and logged with their address',
   expect(wrongProtocol.response).toContain('400 Bad Request');
   const rejected = async () => valuesBy('reason', 'millrace_gateway_websocket_connections_rejected_total', await metrics());
   await expect.poll(rejected, soon).toEqual({ host: 1, origin: 1, protocol: 1 });
-  const addresses = () => node.log.filter((line) => line.includes('is refused')).map((line) => JSON.parse(line).address);
+  const addresses = () => node.log.filter((line) => line.includes('rejected')).map((line) => JSON.parse(line).address);
   // A plain HTTP request is logged without an address, because the listener relays it over its own socket.
   await expect
     .poll(() => addresses().sort(), soon)

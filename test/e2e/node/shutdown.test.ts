@@ -60,7 +60,7 @@ test('a node that races for its port at startup either gets it or exits with all
   let taking: Promise<void> | undefined;
   createInterface({ input: child.stderr }).on('line', (line) => {
     log += line;
-    if (line.includes('the data directory is open')) taking ??= raceForPort();
+    if (line.includes('data directory opened')) taking ??= raceForPort();
   });
   const ready = once(createInterface({ input: child.stdout }), 'line').then(() => {
     isReady = true;
@@ -71,7 +71,7 @@ test('a node that races for its port at startup either gets it or exits with all
     expect(taken === undefined).toBe(isReady);
     if (isReady) child.kill('SIGTERM');
     expect(await exited).toEqual([isReady ? 0 : 1, null]);
-    if (!isReady) expect(log).toContain('is in use');
+    if (!isReady) expect(log).toContain('is already in use');
   } finally {
     child.kill('SIGKILL');
     taken?.close();
@@ -84,7 +84,7 @@ test('when two nodes start on the same port, one serves and the other reports th
   const started = await Promise.allSettled([start(), start()]);
   const [served] = started.filter((one) => one.status === 'fulfilled');
   const [rejected, ...others] = started.filter((one) => one.status === 'rejected');
-  expect(String(rejected?.reason)).toContain('is in use');
+  expect(String(rejected?.reason)).toContain('is already in use');
   expect(others).toEqual([]);
   expect(await served?.value.kill('SIGTERM')).toBe(0);
 });
@@ -94,7 +94,7 @@ test('starting the same node twice reports the data directory in use, not the po
   const { gateway, kafka, pid } = await startNode(data);
   const { code, log } = await startFailingNode(data, ['--gateway', gateway, '--kafka', kafka]);
   expect(code).toBe(exitCodes.directoryInUse.code);
-  expect(log).toContain(`process ${pid} owns the data directory ${data}`);
+  expect(log).toContain(`the data directory ${data} is in use by process ${pid}`);
 });
 
 // A signal arrives twice when npm forwards a Ctrl-C that the terminal also sent to the node, or when systemd signals every
@@ -136,7 +136,7 @@ test('a node that crashes prints the location in the source files', async () => 
   const [code] = await once(child, 'close');
   expect({ code, said }).toEqual({
     code: 1,
-    said: expect.stringMatching(/a thread has failed: .*\n.*\/ts\/broker\/data-thread\.ts:\d+/),
+    said: expect.stringMatching(/uncaught error in a thread: .*\n.*\/ts\/broker\/threads\/data-thread\.ts:\d+/),
   });
 });
 
@@ -206,8 +206,5 @@ test('a node that cannot remove node.json logs that and still exits cleanly', as
   rmSync(join(data, 'node.json'));
   mkdirSync(join(data, 'node.json'));
   expect(await node.kill('SIGTERM')).toBe(0);
-  expect(node.log.slice(-2)).toEqual([
-    expect.stringContaining('node.json could not be removed'),
-    expect.stringContaining('stopped'),
-  ]);
+  expect(node.log.slice(-2)).toEqual([expect.stringContaining('could not remove node.json'), expect.stringContaining('stopped')]);
 });

@@ -34,14 +34,16 @@ test('a batch larger than the journal is rejected with a message and does not bl
   const kafka = await KafkaSocket.open(node.kafka);
   const rejection = {
     errorCode: kafkaErrors.MESSAGE_TOO_LARGE.code,
-    errorMessage: expect.stringMatching(/this node takes 83\d{5}$/),
+    errorMessage: expect.stringMatching(/maximum for this node, 83\d{5} bytes$/),
   };
   expect(await produceOfSize(kafka, 9 * MiB)).toMatchObject(rejection);
   expect(await produceOfSize(kafka, 7 * MiB)).toMatchObject({ errorCode: 0, baseOffset: 0 });
   expect((await client.producer().send({ topic: 'large', value: 'small' })).offset).toBe(1);
   kafka.close();
   await client.close();
-  const warnings = node.log.map((line) => JSON.parse(line)).filter(({ msg }) => msg.startsWith('a journal holds no batch'));
+  const warnings = node.log
+    .map((line) => JSON.parse(line))
+    .filter(({ msg }) => msg.startsWith('the journal is too small for a batch'));
   expect(warnings).toMatchObject([{ level: 40, journal: 8 * MiB, messageSizeMax: 16 * MiB }]);
   expect(await node.kill('SIGTERM')).toBe(0);
 });

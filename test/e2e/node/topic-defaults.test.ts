@@ -59,15 +59,15 @@ test('warns when the default replication factor cannot be met, and when the offs
   client.close();
   expect(await node.kill('SIGTERM')).toBe(0);
   const warnings = node.log.map((line) => JSON.parse(line)).filter(({ level }) => level === 40);
-  const messages = warnings.map(({ msg }) => msg).filter((text) => /replicas|consumer group/.test(text));
+  const messages = warnings.map(({ msg }) => msg).filter((text) => /replication|consumer group/.test(text));
   expect(messages).toEqual([
     expect.stringMatching(/^default\.replication\.factor/),
-    expect.stringMatching(/^no consumer group can work/),
+    expect.stringMatching(/^consumer groups are unavailable/),
   ]);
 });
 
 test('an invalid default fails the start with a message that says how to fix it', async () => {
   const { code, log } = await startFailingNode(join(await newDirectory(), 'data'), ['--message-max-bytes', '1GiB']);
   expect(code).toBe(2);
-  expect(log).toContain('lower the one or raise the other');
+  expect(log).toContain('lower the former or raise the latter');
 });

@@ -298,5 +298,5 @@ test('a truncated segment fails the fetch with an error instead of hanging', asy
   }
   expect(codes.at(-1)).toBe(2);
   expect(checkBatches((await fetched(client, 100)).records, 100)).toBeGreaterThan(100);
-  expect(node.log.join('\n')).not.toContain('fenced');
+  expect(node.log.join('\n')).not.toContain('offline');
 });

@@ -52,7 +52,7 @@ async function expectOffline(why: RegExp): Promise<void> {
   expect(metrics).toContain('millrace_shard_log_directory_offline{shard="0"} 1\n');
   expect(metrics).toContain('millrace_produce_blocked{reason="storage-failed"} 1\n');
   await expectKafkaRejection(why);
-  expect(node.log.join('\n')).toMatch(/the log directory has failed: nothing more is acknowledged, reads go on/);
+  expect(node.log.join('\n')).toMatch(/log directory failed and is now offline; writes are rejected, reads continue/);
   expectKept(await numbersIn(node.gateway, 'kept'));
 }
 
@@ -71,7 +71,7 @@ async function expectDefiniteRejection(why: RegExp): Promise<void> {
   const error = { name: 'StorageError', code: 'storage-failed', retriable: false, reason: expect.stringMatching(why) };
   await expect(rejected).rejects.toMatchObject({
     ...error,
-    hint: expect.stringMatching(/nothing was written.* started again/),
+    hint: expect.stringMatching(/nothing was written.* restarted/),
   });
 }
 

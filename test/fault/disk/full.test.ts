@@ -38,7 +38,7 @@ async function untilReady(node: RunningNode): Promise<void> {
 }
 
 /** Matches the message of a log that hit ENOSPC, or of the disk monitor that found no free space. */
-const diskFullMessage = /the (log found no room on the disk|disk is 100.0 % full) .*: free space or shorten retention\n?$/;
+const diskFullMessage = /the (log ran out of disk space|disk is 100.0% full) .*: free up disk space or reduce retention\n?$/;
 
 /** Expects disk-full errors at the protocol level. */
 async function expectRejections(node: RunningNode): Promise<void> {

@@ -204,7 +204,7 @@ test('a directory with two colliding topic names opens and keeps both, but rejec
   accepted(await run.controller.deleteTopic('a.b'));
   expect(await run.controller.createTopic({ name: 'a.b', configs: {} }, false)).toMatchObject({
     ok: false,
-    error: { error: 'invalid-topic', message: expect.stringContaining('too like topic a_b') },
+    error: { error: 'invalid-topic', message: expect.stringContaining('collides with existing topic: a_b') },
   });
   accepted(await run.controller.deleteTopic('a_b'));
   await created(run, 'a.b');

@@ -103,8 +103,8 @@ test('describes topic configs with their sources, in every version', async () =>
       'cleanup.policy',
     ];
     expect(types.map((key) => entry(key)?.configType)).toEqual([1, 2, 3, 5, 6, 7]);
-    expect(entry('flush.ms')?.documentation).toContain('Without effect');
-    expect(entry('retention.ms')?.documentation).not.toContain('Without effect');
+    expect(entry('flush.ms')?.documentation).toContain('has no effect');
+    expect(entry('retention.ms')?.documentation).not.toContain('has no effect');
   }
 });
 

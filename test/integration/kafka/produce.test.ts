@@ -58,49 +58,59 @@ const twice = () => Buffer.concat([batchOf(['a']), batchOf(['b'])]);
 test.each<readonly [string, () => Uint8Array | null, CodeName, string]>([
   ['null records', () => null, 'INVALID_RECORD', 'the record batch is empty'],
   ['empty records', () => new Uint8Array(0), 'INVALID_RECORD', 'the record batch is empty'],
-  ['a truncated batch', () => batchOf(['a']).subarray(0, 66), 'CORRUPT_MESSAGE', 'there are 66 bytes of a batch of 69 or more'],
-  ['a truncated header', () => batchOf(['a']).subarray(0, 30), 'CORRUPT_MESSAGE', 'there are 30 bytes of a batch of 61 or more'],
+  [
+    'a truncated batch',
+    () => batchOf(['a']).subarray(0, 66),
+    'CORRUPT_MESSAGE',
+    'the batch is truncated: got 66 bytes, expected at least 69',
+  ],
+  [
+    'a truncated header',
+    () => batchOf(['a']).subarray(0, 30),
+    'CORRUPT_MESSAGE',
+    'the batch is truncated: got 30 bytes, expected at least 61',
+  ],
   [
     'an invalid length',
     () => patched((view) => view.setInt32(layout.length, 7)),
     'CORRUPT_MESSAGE',
-    'the batch gives its length as 7, which no batch has',
+    'the batch has an invalid length: 7',
   ],
   [
     'a wrong CRC',
     () => batchOf(['a']).fill(0x7f, 68),
     'CORRUPT_MESSAGE',
-    'the batch’s CRC is not that of its bytes: they were changed on their way',
+    'the batch is corrupt: its CRC does not match its contents',
   ],
   [
     'an unknown magic byte',
     () => patched((view) => view.setInt8(layout.magic, 9)),
     'CORRUPT_MESSAGE',
-    'its magic is 9, which no record batch has',
+    'the batch has an invalid magic byte: 9',
   ],
   [
     'a legacy message set',
     () => patched((view) => view.setInt8(layout.magic, 1)),
     'INVALID_RECORD',
-    'a batch of format 1: only format 2 is stored, which clients write since Kafka 0.11',
+    'message format version 1 is not supported: use a client that writes format 2 (Kafka 0.11 or later)',
   ],
   [
     'two batches',
     twice,
     'INVALID_RECORD',
-    'behind the batch of 69 bytes there are 69 more: one request carries one batch for each partition',
+    'found 69 extra bytes after the batch of 69 bytes: a request must contain exactly one record batch per partition',
   ],
   [
     'a nonzero base offset',
     () => patched((view) => view.setBigInt64(layout.baseOffset, 7n)),
     'INVALID_RECORD',
-    'the batch’s base offset is 7: a producer writes 0, the log gives the offsets',
+    'the batch’s base offset must be 0, but is 7: the broker assigns offsets',
   ],
   [
     'a wrong record count',
     () => patched((view) => view.setInt32(layout.recordsCount, 4)),
     'INVALID_RECORD',
-    'the batch counts 4 records where its last offset delta is 2',
+    'the batch’s record count 4 is inconsistent with its last offset delta 2',
   ],
   [
     'more records than bytes',
@@ -110,29 +120,29 @@ test.each<readonly [string, () => Uint8Array | null, CodeName, string]>([
         view.setInt32(layout.lastOffsetDelta, 999);
       }),
     'INVALID_RECORD',
-    'the batch counts 1000 records, and has 24 bytes of them',
+    'the batch’s record count 1000 is impossible for 24 bytes of records',
   ],
   [
     'a negative last offset delta',
     () => patched((view) => view.setInt32(layout.lastOffsetDelta, -1)),
     'INVALID_RECORD',
-    'the batch’s last offset delta is -1',
+    'the batch has an invalid last offset delta: -1',
   ],
-  ['a control batch', () => attributes(1 << 5), 'INVALID_RECORD', 'a producer cannot write control batches'],
-  ['a delete horizon', () => attributes(1 << 6), 'INVALID_RECORD', 'a producer cannot set a delete horizon'],
-  ['LogAppendTime', () => attributes(1 << 3), 'INVALID_TIMESTAMP', 'a producer cannot set the timestamp type to LogAppendTime'],
+  ['a control batch', () => attributes(1 << 5), 'INVALID_RECORD', 'clients are not allowed to write control batches'],
+  ['a delete horizon', () => attributes(1 << 6), 'INVALID_RECORD', 'producers are not allowed to set a delete horizon'],
+  [
+    'LogAppendTime',
+    () => attributes(1 << 3),
+    'INVALID_TIMESTAMP',
+    'producers are not allowed to set the timestamp type to LogAppendTime',
+  ],
   [
     'a transactional batch',
     () => attributes(1 << 4),
     'INVALID_TXN_STATE',
-    'a transactional batch: there are no transactions here, leave transactional.id out',
+    'transactions are not supported: remove transactional.id from the producer configuration',
   ],
-  [
-    'an unknown codec',
-    () => attributes(6),
-    'UNSUPPORTED_COMPRESSION_TYPE',
-    'the batch’s compression has number 6, which no codec has',
-  ],
+  ['an unknown codec', () => attributes(6), 'UNSUPPORTED_COMPRESSION_TYPE', 'the batch has an unknown compression type: 6'],
   [
     'a producer without a sequence',
     () =>
@@ -141,13 +151,13 @@ test.each<readonly [string, () => Uint8Array | null, CodeName, string]>([
         view.setInt16(layout.producerEpoch, 0);
       }),
     'INVALID_RECORD',
-    'the batch of producer 5 has epoch 0 and base sequence -1: none of the three can be below 0',
+    'the batch has producer id 5, epoch 0 and base sequence -1: none of them may be negative',
   ],
   [
     'an invalid timestamp',
     () => patched((view) => view.setBigInt64(layout.firstTimestamp, -2n)),
     'INVALID_TIMESTAMP',
-    expect.stringContaining('timestamp -2 is not from 0 to '),
+    expect.stringContaining('timestamp -2 is out of range: it must be within [0, '),
   ],
   [
     'an oversized batch',
@@ -184,7 +194,7 @@ test('rejects timestamps too far from the clock, and applies changed limits imme
   expect(await produceBatch('timed', at(-90_000))).toMatchObject(
     rejected(
       'INVALID_TIMESTAMP',
-      expect.stringMatching(/^record 0 is older than message.timestamp.before.max.ms allows, 60000$/),
+      expect.stringMatching(/^record 0 has a timestamp older than message.timestamp.before.max.ms \(60000\) allows$/),
     ),
   );
   expect(await produceBatch('timed', at(3_700_000))).toMatchObject(
@@ -305,9 +315,13 @@ test('deduplicates idempotent batches and rejects sequence gaps and older epochs
   expect(await send(0, 0)).toMatchObject({ errorCode: 0, baseOffset: 0 });
   expect(await send(0, 3)).toMatchObject({ errorCode: 0, baseOffset: 3 });
   expect(await send(0, 0)).toMatchObject({ errorCode: 0, baseOffset: 0 });
-  expect(await send(0, 9)).toMatchObject(rejected('OUT_OF_ORDER_SEQUENCE_NUMBER', 'expected sequence 6, got 9'));
+  expect(await send(0, 9)).toMatchObject(
+    rejected('OUT_OF_ORDER_SEQUENCE_NUMBER', 'out of order sequence number: expected sequence 6, got 9'),
+  );
   expect(await send(1, 0)).toMatchObject({ errorCode: 0, baseOffset: 6 });
-  expect(await send(0, 6)).toMatchObject(rejected('INVALID_PRODUCER_EPOCH', 'producer epoch 0 is older than 1'));
+  expect(await send(0, 6)).toMatchObject(
+    rejected('INVALID_PRODUCER_EPOCH', 'producer epoch 0 is older than the current epoch 1'),
+  );
   expect(await send(1, 3)).toMatchObject({ errorCode: 0, baseOffset: 9 });
 });
 

@@ -50,7 +50,7 @@ it('has a unique id by which it can be opened', () => {
   const [one, other] = [createDoorbell(), createDoorbell()];
   expect(one.id).not.toBe(other.id);
   expect(openDoorbell(one.id).id).toBe(one.id);
-  expect(() => openDoorbell(4_000_000_000)).toThrow('gone');
+  expect(() => openDoorbell(4_000_000_000)).toThrow('no longer exists');
 });
 
 // A pipe stands in for an eventfd: eight bytes make it readable, and reading them resets it.

@@ -58,7 +58,7 @@ describe('the TypeScript ring writer and reader', () => {
 
   it('deliver slots in claim order even if published out of order', () => {
     const { writer, reader } = ends();
-    const claims = [0, 1, 2, 3].map((requestId) => ({ ticket: requestId, claim: writer.claim(50) }));
+    const claims = [0, 1, 2, 3].map((requestId) => ({ requestId, claim: writer.claim(50) }));
     for (const requestId of [2, 1]) settle(writer, claims[requestId]?.claim ?? -1, 50, requestId);
     expect(takeAll(reader)).toEqual([]);
     settle(writer, claims[0]?.claim ?? -1, 50, 0);
@@ -188,9 +188,11 @@ describe('the doorbell', () => {
 describe('invalid ring memory', () => {
   it('is rejected', () => {
     const memory = newRing();
-    expect(() => new RingWriter({ ...memory, byteOffset: memory.byteOffset === 0 ? 4096 : 0 }, noDoorbell)).toThrow('no ring');
-    expect(() => new RingWriter({ ...memory, capacity: capacity / 2 }, noDoorbell)).toThrow('another capacity');
-    expect(() => new RingReader(newRing({ leaseCount: 1 }), noDoorbell)).toThrow('owned by native code');
+    expect(() => new RingWriter({ ...memory, byteOffset: memory.byteOffset === 0 ? 4096 : 0 }, noDoorbell)).toThrow(
+      'does not contain a ring',
+    );
+    expect(() => new RingWriter({ ...memory, capacity: capacity / 2 }, noDoorbell)).toThrow('capacity does not match');
+    expect(() => new RingReader(newRing({ leaseCount: 1 }), noDoorbell)).toThrow('consumed by native code');
     expect(() => newRing({ capacity: 100_000 })).toThrow('power of two');
     expect(() => newRing({ leaseCount: 33 })).toThrow('lease');
   });

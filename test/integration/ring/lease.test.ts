@@ -68,10 +68,10 @@ it('the supervisor can drop the lease of a dead thread', () => {
 
 it('misusing a lease throws', () => {
   const { memory, positions } = fullRing();
-  expect(() => new Lease(memory, 2, noDoorbell)).toThrow('no such lease');
+  expect(() => new Lease(memory, 2, noDoorbell)).toThrow('lease index is out of range');
   const lease = new Lease(memory, 0, noDoorbell);
-  expect(() => lease.moveTo(positions[0])).toThrow('forward only');
+  expect(() => lease.moveTo(positions[0])).toThrow('only move forward');
   lease.acquire(positions[1]);
-  expect(() => lease.acquire(positions[1])).toThrow('before it is taken again');
-  expect(() => lease.moveTo(positions[0])).toThrow('forward only');
+  expect(() => lease.acquire(positions[1])).toThrow('already held');
+  expect(() => lease.moveTo(positions[0])).toThrow('only move forward');
 });

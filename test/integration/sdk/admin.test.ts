@@ -64,5 +64,5 @@ test('converts every address form to the gateway URL', () => {
   expect(gatewayUrl('localhost:9080')).toBe('ws://localhost:9080/v1');
   expect(gatewayUrl('https://example.org')).toBe('wss://example.org/v1');
   expect(gatewayUrl('ws://h:1/x')).toBe('ws://h:1/x');
-  for (const wrong of ['', 'ftp://h', 'h:port']) expect(() => gatewayUrl(wrong)).toThrow('no address of a gateway');
+  for (const wrong of ['', 'ftp://h', 'h:port']) expect(() => gatewayUrl(wrong)).toThrow('invalid gateway address');
 });

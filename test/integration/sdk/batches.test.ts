@@ -84,9 +84,9 @@ test('writeBatch throws immediately for a batch that cannot be sent', async () =
   const { producer } = await setUp();
   expect(() => producer.writeBatch('t', 0, batchOf(['x']))).toThrow('no partition 0');
   await producer.partitionCount('t');
-  expect(() => producer.writeBatch('t', 2, batchOf(['x']))).toThrow('topic t has no partition 2');
+  expect(() => producer.writeBatch('t', 2, batchOf(['x']))).toThrow("topic 't' has no partition 2");
   expect(() => producer.writeBatch('t', 0, batchOf(['x'.repeat(20_000_000)]))).toThrow('a record of 20000');
-  expect(() => producer.writeBatch('t', 0, new BatchWriter())).toThrow('without records');
+  expect(() => producer.writeBatch('t', 0, new BatchWriter())).toThrow('cannot send an empty batch');
   await producer.close();
   expect(() => producer.writeBatch('t', 0, batchOf(['x']))).toThrow('closed');
 });

@@ -115,7 +115,7 @@ test('reconnects after a non-fatal connection error', async () => {
   );
   await connection.opened(1000);
   const first = connection.request({ ping: {} }, 'pong').catch((error) => error.code);
-  await until(() => connection.lastFailure.includes('nothing came'));
+  await until(() => connection.lastFailure.includes('idle for too long'));
   dialed[0]?.onClose({ code: 4005, reason: '' });
   expect(await first).toBe('connection-lost');
   await connection.call({ ping: {} }, 'pong');

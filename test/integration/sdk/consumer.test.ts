@@ -63,7 +63,7 @@ test('starts from an offset inside a batch or from a time', async () => {
   await later.ready();
   await produce(['later']);
   expect(await take(later, 1)).toEqual(['later']);
-  expect(() => client.consumer({ topics: ['t'], from: { offset: -1 } })).toThrow('no place to begin');
+  expect(() => client.consumer({ topics: ['t'], from: { offset: -1 } })).toThrow('invalid start position');
 });
 
 test('a consumed record has all the fields that were sent', async () => {
@@ -180,7 +180,7 @@ test('a new consumer with a token resumes after the last returned record', async
   const second = client.consumer({ ...asText, topics: ['t', 'u'], resumeToken: token });
   const rest = await take(second, 67);
   expect([...seen, ...rest].sort()).toEqual([...numbers(50), ...numbers(50)].sort());
-  expect(() => consume({ topics: ['t'], resumeToken: 'x' })).toThrow('no resume token');
+  expect(() => consume({ topics: ['t'], resumeToken: 'x' })).toThrow('invalid resume token');
 });
 
 test('a token taken right after a seek resumes at the seek target', async () => {
@@ -213,7 +213,7 @@ test('seek discards buffered records and continues at the new position', async (
   expect(await take(consumer, 2)).toEqual(['90', '91']);
   consumer.seek('t', 0, 'beginning');
   expect(await take(consumer, 2)).toEqual(['0', '1']);
-  expect(() => consumer.seek('other', 0, 'end')).toThrow('does not read topic other');
+  expect(() => consumer.seek('other', 0, 'end')).toThrow("topic 'other' is not assigned");
 });
 
 test('a seek takes effect while a subscribe request is in flight', async () => {
@@ -562,7 +562,7 @@ test("assign moves to another connection when its topics conflict with another c
 test('rejects more consumers of one topic than the connection limit, with advice', async () => {
   const { consume } = await setUp();
   const consumers = Array.from({ length: 64 }, () => consume({ topics: ['t'] }));
-  expect(() => consume({ topics: ['t'] })).toThrow('close consumers that are not needed');
+  expect(() => consume({ topics: ['t'] })).toThrow('close unused consumers');
   await Promise.all(consumers.map((consumer) => consumer.close()));
   expect(() => consume({ topics: ['t'] })).not.toThrow();
 });

@@ -59,7 +59,7 @@ test('throws on every read of a batch that is corrupt on the node, until a seek 
   const consumer = client.consumer({ topics: ['t'], from: 'beginning', valueDeserializer: text.deserialize });
   const next = async () => (await consumer[Symbol.asyncIterator]().next()).value;
   expect(await next()).toMatchObject({ value: 'whole' });
-  const expectedError = { code: 'corrupt-log', message: 't-0: the batch of offset 1 is damaged' };
+  const expectedError = { code: 'corrupt-log', message: 't-0: the batch with offset 1 is damaged' };
   await expect(next()).rejects.toMatchObject(expectedError);
   await expect(next()).rejects.toMatchObject(expectedError);
   consumer.seek('t', 0, { offset: 2 });

@@ -123,7 +123,7 @@ test('rejects records that cannot be sent, with a specific error code', async ()
   await expect(producer.send({ topic: 't', value: 'x'.repeat(300_000) })).rejects.toMatchObject({ code: 'batch-too-large' });
   await producer.close();
   await expect(producer.send({ topic: 't', value: 'x' })).rejects.toMatchObject({ code: 'closed' });
-  expect(() => client.producer({ lingerMs: -1 })).toThrow('lingerMs is -1');
+  expect(() => client.producer({ lingerMs: -1 })).toThrow('lingerMs must be between 0 and 60000, but is -1');
 });
 
 test('a permanent failure fails only its own batch', async () => {
@@ -254,7 +254,7 @@ test('acks none returns no offset and is incompatible with idempotence', async (
   const producer = client.producer({ acks: 'none' });
   const delivery = await producer.send({ topic: 't', partition: 0, value: 'x' });
   expect(delivery.offset).toBeUndefined();
-  expect(() => client.producer({ acks: 'none', idempotent: true })).toThrow('acks is none');
+  expect(() => client.producer({ acks: 'none', idempotent: true })).toThrow("acks is 'none'");
 });
 
 test('abandon fails pending records immediately', async () => {
@@ -314,7 +314,7 @@ test('close waits closeTimeoutMs for a connection, then fails the remaining reco
   server.dropAllConnections();
   await until(() => !client.isConnected);
   const left = producer.send({ topic: 't', value: 'left' }).catch((error: unknown) => error);
-  await expect(client.close()).rejects.toMatchObject({ code: 'connection-failed', hint: expect.stringContaining('anew') });
+  await expect(client.close()).rejects.toMatchObject({ code: 'connection-failed', hint: expect.stringContaining('resend') });
   expect(await left).toMatchObject({ code: 'connection-failed' });
 });
 
@@ -366,9 +366,9 @@ test('close during a brief disconnect sends the remaining records', async () => 
 test('rejects timeouts outside the range of timers', async () => {
   const { client } = await connectToModel(new ModelServer());
   for (const options of [{ deliveryTimeoutMs: 2 ** 31 }, { requestTimeoutMs: 2 ** 30 }, { lingerMs: -1 }]) {
-    expect(() => client.producer(options)).toThrow('it lies between');
+    expect(() => client.producer(options)).toThrow('must be between');
   }
-  await expect(connectToModel(new ModelServer(), { requestTimeoutMs: 2 ** 31 })).rejects.toThrow('it lies between');
+  await expect(connectToModel(new ModelServer(), { requestTimeoutMs: 2 ** 31 })).rejects.toThrow('must be between');
 });
 
 test('refreshes metadata when a record names a newly added partition', async () => {

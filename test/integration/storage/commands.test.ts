@@ -129,7 +129,7 @@ test('a line too long for any batch fails with a clear error, and earlier lines 
   const data = await newDirectory();
   const { status, stdout, stderr } = append(data, `good\n${'x'.repeat(200_000)}\n`, '--journal', '1MiB', '--batch', '1');
   expect(status).toBe(1);
-  expect(stderr).toContain('a line is longer than');
+  expect(stderr).toContain('a line exceeds the batch limit');
   expect(parseAcks(stdout).length).toBe(1);
   // This includes lines that were still waiting to fill a batch.
   const other = await newDirectory();
@@ -157,7 +157,7 @@ test('other commands exit with 10 while a process owns the directory', async () 
   ]) {
     const { status, stderr } = millrace(['log', ...args], 'x\n');
     expect({ args, status }).toEqual({ args, status: 10 });
-    expect(stderr).toContain('another process owns the data directory');
+    expect(stderr).toContain('the data directory is in use by another process');
   }
   owner.stdin.end();
   const [code] = await once(owner, 'close');
@@ -181,7 +181,7 @@ test('Ctrl-C appends the lines already read and exits with 130', async () => {
   child.kill('SIGINT');
   const [code] = await once(child, 'close');
   expect(code).toBe(130);
-  expect(stderr).toBe('millrace: stopped by Ctrl-C; 3 lines are acknowledged\n');
+  expect(stderr).toBe('millrace: stopped by Ctrl-C; 3 lines acknowledged\n');
   expect(parseAcks(stdout).map(({ base, last }) => [base, last])).toEqual([
     [0, 1],
     [2, 2],
@@ -276,7 +276,7 @@ test('verify exits with 3 for a torn tail, and recovery truncates it', async () 
   writeFileSync(file, 'garbage behind the end', { flag: 'a' });
   const verified = millrace(['log', 'verify', copy]);
   expect(verified.status).toBe(3);
-  expect(verified.stdout).toContain(`torn-tail: lines 0: segment 0: 22 bytes from position ${size} on`);
+  expect(verified.stdout).toContain(`torn-tail: lines 0: segment 0: 22 bytes from position ${size} would be truncated`);
   const json = JSON.parse(millrace(['log', 'verify', copy, '--json']).stdout);
   expect(json).toMatchObject({
     outcome: 'torn-tail',
@@ -300,7 +300,9 @@ test('verify exits with 4 for a flipped bit below the recovery point, names the 
   writeFileSync(file, bytes);
   const { status, stdout } = millrace(['log', 'verify', copy]);
   expect(status).toBe(4);
-  expect(stdout).toContain(`corrupt-batch: lines 0: segment 0: the batch of offset 40 at position ${batch?.position} is damaged`);
+  expect(stdout).toContain(
+    `corrupt-batch: lines 0: segment 0: the batch with offset 40 at position ${batch?.position} is damaged`,
+  );
   expect(readFileSync(file)).toEqual(bytes);
 });
 
@@ -317,12 +319,12 @@ test('a segment truncated below the recovery point makes verify exit with 4 and 
 });
 
 test.each([
-  [['append', '--topic', 'a b'], 'a name has 1 to 249 letters'],
-  [['append', '--durability', 'all'], '--durability is one of fsync, buffered'],
-  [['append', '--journal', '1KiB'], '--journal 1KiB is outside of'],
-  [['append', '--partitions', '0'], '--partitions 0 is outside of'],
-  [['dump'], 'DIR/FILE is missing'],
-  [['verify'], 'DIR is missing'],
+  [['append', '--topic', 'a b'], 'must be 1 to 249 letters'],
+  [['append', '--durability', 'all'], '--durability must be one of fsync, buffered'],
+  [['append', '--journal', '1KiB'], '--journal must be between 1048576 and'],
+  [['append', '--partitions', '0'], '--partitions must be between 1 and 100000, not 0'],
+  [['dump'], 'missing argument DIR/FILE'],
+  [['verify'], 'missing argument DIR'],
 ])('log %j fails with a usage error', (args, message) => {
   const { status, stdout, stderr } = millrace(['log', ...args]);
   expect({ status, stdout }).toEqual({ status: 2, stdout: '' });
@@ -346,7 +348,7 @@ test('a directory that no node has initialized is an error, not a clean log', as
     for (const data of [empty, foreign]) {
       const { status, stdout, stderr } = millrace(['log', subcommand, data]);
       expect({ status, stdout }).toEqual({ status: 1, stdout: '' });
-      expect(stderr).toContain(`${data} is no data directory`);
+      expect(stderr).toContain(`${data} is not a data directory`);
     }
     expect(millrace(['log', subcommand, killedEarly]).status).toBe(0);
   }

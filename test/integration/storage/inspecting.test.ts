@@ -35,7 +35,7 @@ async function interrupted(...args: readonly string[]) {
 
 test.each(['verify', 'dump'])('Ctrl-C stops log %s during the scan and releases the directory', async (subcommand) => {
   const data = await newLog();
-  const error = expect.stringMatching(/^millrace: stopped by Ctrl-C; \d+ MiB looked at\n$/);
+  const error = expect.stringMatching(/^millrace: stopped by Ctrl-C; \d+ MiB checked\n$/);
   expect(await interrupted('log', subcommand, data)).toEqual({ reason: 'interrupted', out: '', error });
   expect(millrace(['log', 'verify', data]).status).toBe(0);
 });

@@ -143,12 +143,12 @@ test('partition operations succeed or report why they failed', async () => {
   expect(store.partition(handle)).toMatchObject({ logStart: 2, end: 6 });
   expect(store.extent(handle)).toMatchObject({ logStart: 2, segmentsCount: 1 });
   control(12, 'truncate', 1);
-  expect(events.failures).toEqual([{ code: 'out-of-range', message: 'the log reaches from 2 to 6' }]);
+  expect(events.failures).toEqual([{ code: 'out-of-range', message: 'offset out of range: the log spans offsets 2 to 6' }]);
   control(13, 'buffered');
   expect(store.partition(handle)?.durability).toBe('buffered');
   expect(store.read(handle, 1, 0, 6, 100)).toEqual({
     ok: false,
-    error: { code: 'out-of-range', message: 'the log reaches from 2 to 6' },
+    error: { code: 'out-of-range', message: 'offset out of range: the log spans offsets 2 to 6' },
   });
   expect(store.read(handle, 1, 6, 99, 100)).toEqual({ ok: true, value: { logStart: 2, found: 'empty' } });
   expect(store.find(handle, 1, 1_002)).toBeUndefined();
@@ -240,7 +240,7 @@ test('an event handler may append but not tick', async () => {
   const recorder = new ReentrantRecorder();
   store.appendLarge(handle, 1, batchOf(['first']));
   tickUntil(store, recorder, () => recorder.acks.length === 2);
-  expect(recorder.problem).toContain('a listener of a turn begins another one');
+  expect(recorder.problem).toContain('an event handler must not start another tick');
   store.release();
   directory.close();
 });

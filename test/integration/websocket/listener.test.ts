@@ -141,7 +141,7 @@ test('rejects HTTP connections over the limit with 503 and counts them', async (
   limiter.takeSockets = (count) => hasSockets && original(count);
   const server = await start('native', {}, limiter);
   const rejected = await responseTo(server.port, 'GET /readyz HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n');
-  expect(rejected).toMatch(/^HTTP\/1\.1 503 [\s\S]*\r\nretry-after: 1\r\n[\s\S]*no more HTTP connections/);
+  expect(rejected).toMatch(/^HTTP\/1\.1 503 [\s\S]*\r\nretry-after: 1\r\n[\s\S]*too many HTTP connections/);
   hasSockets = true;
   const metrics = await (await fetch(`${server.url}/metrics`)).text();
   expect(metrics).toContain('millrace_gateway_websocket_connections_rejected_total{reason="too-many-connections"} 1\n');

@@ -57,7 +57,7 @@ test('rejects unreadable records with the reason', () => {
   batch[layout.headerSize] = 0x7e;
   expect(errorOf(seal(batch), compacted)).toEqual({
     error: 'invalid-batch',
-    message: 'the records cannot be read: record 0 ends inside a field',
+    message: 'the records cannot be read: record 0 is truncated inside a field',
   });
 });
 

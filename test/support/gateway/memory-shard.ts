@@ -190,7 +190,7 @@ export class MemoryShard implements ShardPort {
       if (batch.next <= offset) continue;
       if (taken.length > 0 && (batch.base === partition.damaged || size + batch.bytes.length > sizeMax)) break;
       if (batch.base === partition.damaged) {
-        return failed({ error: 'corrupt-log', message: `the batch of offset ${batch.base} is damaged` });
+        return failed({ error: 'corrupt-log', message: `the batch with offset ${batch.base} is damaged` });
       }
       taken.push(batch);
       size += batch.bytes.length;

@@ -38,7 +38,7 @@ test('reports the disk full at the threshold, and recovers only well below it', 
   at(89);
   expect(notifications()).toEqual([]);
   at(90);
-  const message = 'the disk is 90.0 % full (10 MiB left), the mark is 90 %: free space or shorten retention';
+  const message = 'the disk is 90.0% full (10 MiB left) and the limit is 90%: free up disk space or reduce retention';
   expect(notifications()).toEqual([{ error: 'disk-full', message }]);
   at(95);
   at(89);
@@ -52,7 +52,7 @@ test('treats an out-of-space error below the threshold as a full disk', () => {
   at(99);
   watch.noSpace();
   watch.noSpace();
-  const message = 'the log found no room on the disk (1 MiB left): free space or shorten retention';
+  const message = 'the log ran out of disk space (1 MiB left): free up disk space or reduce retention';
   expect(notifications()).toEqual([{ error: 'disk-full', message }]);
   at(99);
   expect(notifications()).toEqual([]);
@@ -77,7 +77,7 @@ test('backs off exponentially and suggests causes when free space does not expla
   const secondsRejected = () => {
     watch.noSpace();
     expect(notifications()).toMatchObject([
-      { error: 'disk-full', message: expect.stringContaining('(60 MiB left; its inodes, see df -i') },
+      { error: 'disk-full', message: expect.stringContaining('(60 MiB left; inodes (see df -i)') },
     ]);
     let seconds = 0;
     for (let rejections: unknown[] = []; rejections.length === 0; rejections = notifications()) {

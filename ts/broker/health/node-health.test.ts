@@ -51,7 +51,7 @@ test('broadcasts usage only after every thread has reported', () => {
 
 test('logs a log level change under the more verbose of the two levels', () => {
   const { monitor } = createMonitor(1);
-  const changes = () => logged.filter((line) => line.includes('level of logging')).length;
+  const changes = () => logged.filter((line) => line.includes('log level')).length;
   monitor.setLogLevel('error');
   expect(changes()).toBe(1);
   monitor.setLogLevel('info');

@@ -26,7 +26,7 @@ const offline = (count: number, failure = diskFull): readonly HostResult[] =>
 test('logs one line for a topic without disk space, regardless of partition count and retries', () => {
   const report = createFixture();
   const logged = report(offline(2000));
-  expect(logged).toMatchObject([[{ topic: 'orders', partitionsCount: 2000, failure: diskFull }, /goes on trying/]]);
+  expect(logged).toMatchObject([[{ topic: 'orders', partitionsCount: 2000, failure: diskFull }, /keeps retrying/]]);
   expect(logged[0]?.[0]['partitions']).toHaveLength(20);
   expect(report(offline(2000))).toEqual([]);
   expect(report(offline(7))).toMatchObject([[{ partitionsCount: 7 }, {}]]);
@@ -44,8 +44,8 @@ test('logs a separate line for each kind of failure in a topic', () => {
   const removal = { topicId: orders, partition: 8, failure: { error: 'storage-failed' }, isRemoval: true } as const;
   const texts = createFixture()([...offline(2), damaged, removal]).map(([{ partitions }, text]) => [partitions, text]);
   expect(texts).toEqual([
-    [[0, 1], 'partitions cannot be served; the node goes on trying'],
-    [[9], 'partitions cannot be served'],
-    [[8], 'files of a deleted topic are not removed'],
+    [[0, 1], 'partitions are offline; retrying'],
+    [[9], 'partitions are offline'],
+    [[8], 'could not remove the files of a deleted topic'],
   ]);
 });

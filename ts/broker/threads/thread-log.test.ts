@@ -36,7 +36,7 @@ test('drops lines above the rate limit and reports their number', () => {
   wait(1000);
   log.debug({}, 'later');
   expect(lines.slice(500)).toEqual([
-    { level: 'debug', fields: { omitted: 1200 }, text: 'lines were left out: too many in one second' },
+    { level: 'debug', fields: { omitted: 1200 }, text: 'log lines dropped: rate limit exceeded' },
     { level: 'debug', fields: {}, text: 'later' },
   ]);
 });

@@ -4,7 +4,7 @@ import { type Client, connect, MillraceError } from '../../sdk/node/index.js';
 import type { Terminal } from '../command.js';
 import { parseBootstrap } from './bootstrap.js';
 import { reportConnectionChanges } from './connection-status.js';
-import { nextStep } from './next-step.js';
+import { withNextStep } from './next-step.js';
 import { explainMissingGateway } from './no-gateway.js';
 import { probe } from './probe.js';
 
@@ -62,6 +62,6 @@ export function withClient(
 /** Prints an SDK error and returns the exit reason for it. */
 function reportError(error: unknown, terminal: Terminal): ExitReason {
   if (!(error instanceof MillraceError)) throw error;
-  terminal.error(`millrace: ${error.message}${nextStep(error)}\n`);
+  terminal.error(`millrace: ${withNextStep(error)}\n`);
   return usageCodes.has(error.code) ? 'wrongUsage' : 'failed';
 }

@@ -15,8 +15,10 @@ const steps: Readonly<Record<string, string>> = {
   overloaded: "retry shortly; the node's /metrics shows which resource is exhausted",
 };
 
-export function nextStep(error: MillraceError): string {
-  if (error instanceof ConnectionError) return '; check that the node is still running, and see its log for the cause';
-  const step = steps[error.code];
-  return step === undefined ? '' : `; ${step}`;
+/** Returns the error's message, followed by what to do next if that is known. */
+export function withNextStep(error: MillraceError): string {
+  const step =
+    error instanceof ConnectionError ? 'check that the node is still running, and see its log for the cause' : steps[error.code];
+  // Messages that Kafka clients also receive end in a full stop, as Kafka's do.
+  return step === undefined ? error.message : `${error.message.replace(/\.$/, '')}; ${step}`;
 }

@@ -97,7 +97,7 @@ test.each<[string, Partial<Facts>, string, string]>([
     'a low memlock limit',
     { uring: { ...healthy.uring, registeredSizeMax: 4 * 2 ** 20 } },
     'memlock',
-    'of 64 MiB of rings 4 MiB can',
+    '4 MiB of 64 MiB of ring memory can',
   ],
   ['huge pages disabled', { largePages: 'never' }, 'large pages', 'echo madvise'],
   ['a low open file limit', { openFiles: { soft: 1024, hard: 4096 } }, 'open files', 'LimitNOFILE'],
@@ -130,7 +130,7 @@ test.each<[string, Partial<Facts>, string]>([
   ['no build for this Node version', { node: '22.9.0', server: unloadable(noBuild) }, 'no build for Node 22.9.0'],
   ['a glibc that is too old', { server: unloadable(oldGlibc) }, 'needs glibc 2.38, here is 2.36: run Node 20'],
   ['a C library other than glibc', { server: { ...unloadable(musl), glibc: undefined } }, 'distribution with glibc'],
-  ['a corrupt library file', { server: unloadable('Error: file too short') }, 'installs it anew'],
+  ['a corrupt library file', { server: unloadable('Error: file too short') }, 'to reinstall it'],
 ])('%s: fails with advice', (_name, facts, advice) => {
   const [found, ...others] = problems(facts);
   expect([found?.check, found?.verdict, others]).toEqual(['server library', 'fail', []]);
@@ -157,7 +157,7 @@ test('ignores a low memlock limit with CAP_IPC_LOCK or without io_uring', () => 
 test('the advice for a slow sync depends on the other sync measurements', () => {
   const slow = { ...sync, p50Us: 4000 };
   const adviceFor = (...syncs: SyncFact[]) => problems({ syncs }).map(({ advice }) => advice);
-  expect(adviceFor(slow, { ...sync, areCoresAwake: true })[0]).toContain('sleep too deeply');
+  expect(adviceFor(slow, { ...sync, areCoresAwake: true })[0]).toContain('deep sleep states');
   expect(adviceFor(slow, { ...sync, method: 'dsync' })[0]).toContain('RWF_DSYNC is faster');
   expect(adviceFor(slow)[0]).toContain('this device is slow');
 });

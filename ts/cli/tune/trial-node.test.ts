@@ -35,7 +35,7 @@ test('runs every workload on a real node and leaves no files behind', async () =
     expect(load.node).toBeGreaterThan(0);
   }
   // Only the steady workload sends on a schedule.
-  expect(trialsText(trials).match(/sent late by/g)).toHaveLength(1);
+  expect(trialsText(trials).match(/send delay/g)).toHaveLength(1);
   expect(progressMessages).toHaveLength(4);
   expect(readdirSync(folder)).toEqual([]);
 });

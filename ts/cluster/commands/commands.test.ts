@@ -129,7 +129,7 @@ test('sets and resets configs, and writes no records when nothing changes', () =
   const both = alterTopic(set, { name: 'clicks', set: { durability: 'fsync' }, reset: ['flush.messages'] }, defaults);
   expect(both).toMatchObject({
     ok: false,
-    error: { error: 'invalid-config', message: 'flush.messages is set and reset at once' },
+    error: { error: 'invalid-config', message: 'Config flush.messages cannot be both set and reset in one request.' },
   });
   expect(alterTopic(set, { name: 'clicks', set: {}, reset: ['x'] }, defaults)).toMatchObject({
     error: { error: 'invalid-config' },

@@ -199,7 +199,7 @@ test.each<[string, readonly MetadataRecord[]]>([
     [created, { type: 'partitions-placed', topicId, first: 2, placements: [{ leader: 1, leaderEpoch: 1 }] }],
   ],
   [
-    'goes back',
+    'decreases to 3',
     [
       created,
       { type: 'node-started', nodeId: 1, startCount: 4 },
@@ -207,22 +207,22 @@ test.each<[string, readonly MetadataRecord[]]>([
     ],
   ],
   [
-    'has started 4 times',
+    'invalid start count 4 after 4',
     [
       { type: 'node-started', nodeId: 1, startCount: 4 },
       { type: 'node-started', nodeId: 1, startCount: 4 },
     ],
   ],
-  ['there is none', [{ type: 'node-started', nodeId: 0, startCount: 4 }]],
+  ['invalid node ID 0', [{ type: 'node-started', nodeId: 0, startCount: 4 }]],
   [
-    'now only those below 5',
+    'decreases from 6 to 5',
     [
       { type: 'producer-ids-taken', nodeId: 1, end: 6 },
       { type: 'producer-ids-taken', nodeId: 1, end: 5 },
     ],
   ],
   [
-    'and now y',
+    'changes from x to y',
     [
       { type: 'cluster-named', clusterId: 'x' },
       { type: 'cluster-named', clusterId: 'y' },

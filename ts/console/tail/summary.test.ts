@@ -18,13 +18,13 @@ test.each([
 });
 
 test('shows how many records were received, matched and displayed', () => {
-  expect(countsText({ received: 250_000, matched: 250_000, shown: 4_812 }, false)).toBe('Shown 4,812 of 250,000 received');
-  expect(countsText({ received: 250_000, matched: 12, shown: 12 }, true)).toBe('Shown 12 of 12 that match, of 250,000 received');
+  expect(countsText({ received: 250_000, matched: 250_000, shown: 4_812 }, false)).toBe('Showing 4,812 of 250,000 received');
+  expect(countsText({ received: 250_000, matched: 12, shown: 12 }, true)).toBe('Showing 12 of 12 matching, 250,000 received');
 });
 
 test('describes log events with their details', () => {
   expect(eventText({ type: 'offset-out-of-range', partition: 1, requestedOffset: 5, offset: 1_000 })).toContain(
-    'offsets 5 to 999 are gone',
+    'offsets 5 to 999 were removed',
   );
   expect(eventText({ type: 'partition-failed', partition: 1, error: { message: 'the disk failed' } })).toContain(
     'the disk failed',

@@ -3,7 +3,7 @@ import { parseRecord } from './new-records.js';
 
 test('rejects values that cannot be stored exactly, and names the field', () => {
   const deep = JSON.parse('['.repeat(400_000) + ']'.repeat(400_000));
-  expect(parseRecord({ value: deep }, 0)).toEqual({ ok: false, error: 'value: it is nested too deeply' });
+  expect(parseRecord({ value: deep }, 0)).toEqual({ ok: false, error: 'value: the JSON is nested too deeply' });
   expect(parseRecord({ key: 2 ** 60 }, 0)).toMatchObject({ ok: false, error: expect.stringMatching(/^key: a number beyond/) });
   expect(parseRecord({ headers: { h: [2 ** 60] } }, 0)).toMatchObject({
     ok: false,

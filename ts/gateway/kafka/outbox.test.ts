@@ -22,7 +22,7 @@ function spanIn(bytes: Uint8Array) {
     })),
     release: () => undefined,
   });
-  return { size: bytes.length, pieces, again: (done: (reread: RereadPieces) => void) => done(reread()) };
+  return { size: bytes.length, pieces, reread: (done: (reread: RereadPieces) => void) => done(reread()) };
 }
 
 /** Builds a response that interleaves `head` with the records, and returns it with its expected bytes. */
@@ -104,7 +104,7 @@ test('resumes a file region where the socket stopped, and re-reads it if it cann
   };
   const reread = (done: (reread: RereadPieces | undefined) => void) =>
     done({ pieces: [{ size: records.length, isOwn: true, bytes: () => records }], release: () => undefined });
-  const span = { size: records.length, pieces: [fileRegion], again: reread };
+  const span = { size: records.length, pieces: [fileRegion], reread };
   const writer = new Writer();
   writer.raw(Uint8Array.of(1, 2));
   writer.span(span);

@@ -5,10 +5,10 @@ import { type Mutant, readTable } from './table.js';
 
 const mutant = (overrides: Partial<Mutant>): Mutant => ({
   name: 'no lock',
-  file: 'journal/space.rs',
+  file: 'storage/journal/space.rs',
   find: 'pub const JOURNAL_START: u64',
   replace: 'pub const JOURNAL_BEGIN: u64',
-  killedBy: ['journal::space::tests::live_commits_never_overlap'],
+  killedBy: ['storage::journal::space::tests::live_writes_never_overlap'],
   ...overrides,
 });
 
@@ -17,18 +17,18 @@ test('a mutant is valid if its text occurs once and its tests exist', () => {
 });
 
 test.each([
-  [{ find: 'a text that is nowhere' }, /stands 0 times/],
-  [{ find: 'self.' }, /stands \d+ times/],
-  [{ file: 'journal/nowhere.rs' }, /does not exist/],
-  [{ killedBy: ['journal::space::tests::gone'] }, /no test/],
-  [{ killedBy: [] }, /no test is named/],
+  [{ find: 'a text that is nowhere' }, /occurs 0 times/],
+  [{ find: 'self.' }, /occurs \d+ times/],
+  [{ file: 'storage/journal/nowhere.rs' }, /does not exist/],
+  [{ killedBy: ['storage::journal::space::tests::gone'] }, /test .* does not exist/],
+  [{ killedBy: [] }, /names no test/],
   [{ replace: 'pub const JOURNAL_START: u64' }, /changes nothing/],
 ])('reports a stale mutant: %j', (overrides, message) => {
   expect(problemsOf([mutant(overrides)]).join('\n')).toMatch(message);
 });
 
 test('reports duplicate mutant names', () => {
-  expect(problemsOf([mutant({}), mutant({})])).toEqual(['two mutants are called "no lock"']);
+  expect(problemsOf([mutant({}), mutant({})])).toEqual(['two mutants are named "no lock"']);
 });
 
 test('the seed determines the order, and a target selects by substring', () => {

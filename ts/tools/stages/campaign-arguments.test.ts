@@ -17,9 +17,9 @@ test('picks a different seed for each run by default', () => {
 });
 
 test.each([
-  [['--seed'], '--seed wants a value'],
-  [['--seconds', 'soon'], '--seconds wants a number above zero, not "soon"'],
-  [['--seconds', '0'], '--seconds wants a number above zero, not "0"'],
+  [['--seed'], '--seed requires a value'],
+  [['--seconds', 'soon'], '--seconds must be a positive number, not "soon"'],
+  [['--seconds', '0'], '--seconds must be a positive number, not "0"'],
 ])('rejects %j', (args, message) => {
   expect(parseCampaignArguments(args)).toBe(message);
 });

@@ -26,7 +26,7 @@ test.each([
   [['--onyl', 'tidy'], /^Unknown option '--onyl'/],
   [['--only'], /^Option '--only <value>' argument missing/],
   [['tidy'], /^Unexpected argument 'tidy'/],
-  [['--only', 'tidi'], /^no stage tidi: one of types, tidy$/],
+  [['--only', 'tidi'], /^unknown stage tidi; expected one of types, tidy$/],
 ])('%j is a usage error and runs no stage', async (args, message) => {
   const { code, output } = await run(...args);
   expect({ code, said: output }).toEqual({ code: 2, said: [expect.stringMatching(message)] });

@@ -62,7 +62,7 @@ test('a failed append fails all pending requests, and the reload reflects whatev
   const early = harness.fetch('g');
   await flushMicrotasks();
   expect(errorOf(early)).toBe('coordinator-not-available');
-  expect(harness.problems).toEqual(['groups of partition 0 are read again in 1 s: as the test wants']);
+  expect(harness.problems).toEqual(['the group coordinator for partition 0 failed and will reload in 1 s: injected failure']);
   harness.clock.advance(1_000);
   await flushMicrotasks();
   const [g, h] = [harness.fetch('g'), harness.fetch('h')];
@@ -100,7 +100,7 @@ test('retries an unreadable log and never treats it as empty', async () => {
   const pending = harness.fetch('g');
   await flushMicrotasks();
   expect(errorOf(pending)).toBe('coordinator-not-available');
-  expect(harness.problems[0]).toMatch(/record 0 cannot be read/);
+  expect(harness.problems[0]).toMatch(/could not decode record 0/);
   harness.log.records.length = 0;
   harness.clock.advance(1_000);
   await flushMicrotasks();
@@ -406,9 +406,9 @@ test('logs at debug level why generations start and end', async () => {
   harness.clock.advance(60_000);
   const memberId = 'c-01010101-0101-4101-8101-010101010101';
   expect(harness.notes).toEqual([
-    `{"group":"g"} generation 0 ends: member ${memberId} joins: started`,
-    `{"group":"g"} generation 1 begins with 1 members, ${memberId} leads`,
-    `{"group":"g"} generation 1 ends: not heard of in time: ${memberId}`,
+    `{"group":"g"} generation 0 ended: member ${memberId} joins: started`,
+    `{"group":"g"} generation 1 started with 1 members and leader ${memberId}`,
+    `{"group":"g"} generation 1 ended: session timed out: ${memberId}`,
     '{"group":"g"} generation 2 has no members',
   ]);
 });

@@ -26,7 +26,7 @@ function take(slot) {
   check(slot.payload, requestId, 'consumer');
   lastRequestId = requestId;
   count += 1;
-  if (count % 8 === 0) workerData.announce.postMessage({ position: slot.position, size: slot.payload.length, ticket: requestId });
+  if (count % 8 === 0) workerData.announce.postMessage({ position: slot.position, size: slot.payload.length, requestId });
 }
 
 function finish() {

@@ -82,7 +82,7 @@ test('reports an unknown kind as a newer version, and a wrong record length as c
 
 test('rejects a list count that exceeds the remaining bytes without allocating', () => {
   const fields = new FieldReader(Uint8Array.from([255, 255, 255, 255, 1]));
-  expect(() => fields.list(() => fields.u8())).toThrow('4294967295 items in 1 bytes');
+  expect(() => fields.list(() => fields.u8())).toThrow('4294967295 items cannot fit in 1 bytes');
 });
 
 test('arbitrary bytes decode to records or an error, and never throw', () => {

@@ -39,9 +39,9 @@ test('rejects a malformed resume token with an explanation', () => {
     ['t', 0, { offset: -1 }],
   ];
   const wrong = ['', '1.', '2.W10', '1.!!!', rows({}), rows([1]), ...wrongRows.map((row) => rows([row]))];
-  for (const token of wrong) expect(() => decodeToken(token)).toThrow('no resume token');
+  for (const token of wrong) expect(() => decodeToken(token)).toThrow('invalid resume token');
   const property = fc.property(fc.string(), (token) => {
-    expect(() => decodeToken(token)).toThrow('no resume token');
+    expect(() => decodeToken(token)).toThrow('invalid resume token');
   });
   fc.assert(property);
 });

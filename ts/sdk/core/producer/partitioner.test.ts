@@ -41,5 +41,6 @@ test('keyless records stick to a partition until its batch closes, then rotate t
 });
 
 test('rejects a partition number that is out of range', () => {
-  for (const wrong of [-1, 3, 0.5, Number.NaN]) expect(() => checkedPartition(wrong, 't', 3)).toThrow('topic t has no partition');
+  for (const wrong of [-1, 3, 0.5, Number.NaN])
+    expect(() => checkedPartition(wrong, 't', 3)).toThrow("topic 't' has no partition");
 });
