@@ -155,7 +155,7 @@ class LimitedShard {
     return 'taken';
   }
 
-  space(callback: () => void): void {
+  onSpace(callback: () => void): void {
     this.#spaceCallbacks.push(callback);
   }
 
