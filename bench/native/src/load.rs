@@ -53,14 +53,14 @@ impl<'batch> ClosedLoopProducer<'batch> {
 
     fn run_fed_by(&mut self, size: u64, time_max: Duration, feed: fn(&mut Self)) -> Run {
         let snapshot = UsageSnapshot::now();
-        let (before, checkpoints) = (self.acknowledged, self.node.store.counters.checkpoints);
+        let (before, checkpoints) = (self.acknowledged, self.node.store.counters().checkpoints);
         let start = Instant::now();
         while self.acknowledged - before < size && start.elapsed() < time_max {
             feed(self);
             self.step();
         }
         self.drain();
-        let checkpoints = self.node.store.counters.checkpoints - checkpoints;
+        let checkpoints = self.node.store.counters().checkpoints - checkpoints;
         Run { acknowledged: self.acknowledged - before, usage: snapshot.usage_since(), checkpoints }
     }
 
@@ -139,7 +139,7 @@ impl<'batch> ClosedLoopProducer<'batch> {
     /// Returns a snapshot of the store's and the journal's counters.
     #[must_use]
     pub fn counters(&self) -> StoreCounters {
-        let (store, journal) = (self.node.store.counters, self.node.store.journal_counters());
+        let (store, journal) = (self.node.store.counters(), self.node.store.journal_counters());
         StoreCounters {
             ticks: store.ticks,
             segment_writes: store.segment_writes,

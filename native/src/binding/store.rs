@@ -592,7 +592,7 @@ impl BindingStore {
         guarded(|| {
             let (crossings, taken_size) = (self.crossings + 1, self.taken_size);
             let store = self.enter()?;
-            let (counters, journal) = (store.counters, store.journal_counters());
+            let (counters, journal) = (store.counters(), store.journal_counters());
             Some(BindingStoreCounters {
                 crossings: exact(crossings),
                 system_calls: exact(store.io().system_calls()),

@@ -9,13 +9,20 @@
 //! The record must be durable before the journal is freed (DURABILITY.md rule 7). In the opposite order, a crash would lose
 //! acknowledged batches.
 
+use super::environment::Environment;
+use super::handover::Handovers;
 use super::partition_files::{close_all, open_all, release_preallocated, sync_opened};
-use super::{Now, OfflineCause, Store, StoreError, TaskResult};
+use super::partition_ops::PartitionOps;
+use super::partitions::Partitions;
+use super::segments::SegmentCache;
+use super::writeback::Writeback;
+use super::{JournalTag, Now, OfflineCause, TaskResult};
 use crate::io::disk::task::Files;
 use crate::io::{IoError, IoResult, Op, OpenMode};
 use crate::storage::journal::ab_file::AbFile;
 use crate::storage::journal::checkpoint::Checkpoint;
 use crate::storage::journal::header::Incarnation;
+use crate::storage::journal::writer::Journal;
 use crate::storage::log::partition::{producers_at, LogPosition, Partition};
 use crate::storage::types::partition_record::{PartitionRecord, SegmentRecord};
 use crate::storage::types::PartitionId;
@@ -36,24 +43,28 @@ const REPLAY_SIZE_PER_PARTITION: u64 = 1 << 20;
 
 const RESERVE_SIZE: u64 = 8 << 20;
 
-pub(super) enum CheckpointStep {
-    Synced {
-        partition: u32,
-        log_position: LogPosition,
-        truncation_count: u32,
-        was_truncated: bool,
-        producers: Vec<u8>,
-        result: IoResult<u64>,
-    },
-    RecordWritten {
-        ab_file: AbFile,
-        positions: Vec<CheckpointedPartition>,
-        result: IoResult<u64>,
-    },
+/// How long to wait before retrying a record that could not be opened, or did not fit even after the reserve was released.
+const RETRY_PAUSE_MS: u64 = 1000;
+
+/// The result of syncing one partition's files.
+pub struct PartitionSynced {
+    partition: u32,
+    log_position: LogPosition,
+    truncation_count: u32,
+    was_truncated: bool,
+    producers: Vec<u8>,
+    result: IoResult<u64>,
+}
+
+/// The result of writing the checkpoint record.
+pub struct RecordWritten {
+    ab_file: AbFile,
+    positions: Vec<CheckpointedPartition>,
+    result: IoResult<u64>,
 }
 
 /// The position up to which a checkpoint record contains a partition, and the partition's truncation count at that time.
-pub(super) struct CheckpointedPartition {
+struct CheckpointedPartition {
     partition: u32,
     log_position: LogPosition,
     truncation_count: u32,
@@ -63,6 +74,17 @@ enum Phase {
     Idle,
     Syncing,
     WritingRecord,
+}
+
+/// The other parts of the store that a checkpoint uses.
+pub struct Context<'a> {
+    pub env: &'a mut Environment,
+    pub partitions: &'a mut Partitions,
+    pub journal: &'a mut Journal<JournalTag>,
+    pub segments: &'a mut SegmentCache,
+    pub writeback: &'a mut Writeback,
+    pub handovers: &'a mut Handovers,
+    pub ops: &'a PartitionOps,
 }
 
 pub struct Checkpointer {
@@ -85,6 +107,11 @@ pub struct Checkpointer {
     retry: Option<(u64, IoError)>,
     /// Segments rolled since the last checkpoint.
     rolls: u32,
+    /// Bytes that would have been appended directly if their segments had been checkpointed.
+    uncheckpointed_size: usize,
+    /// Tombstones of deleted partitions, each with the journal write after which the journal has no more entries for the
+    /// partition.
+    tombstones: Vec<(PartitionId, u64)>,
 }
 
 impl Checkpointer {
@@ -104,6 +131,8 @@ impl Checkpointer {
             is_salvage: false,
             retry: None,
             rolls: 0,
+            uncheckpointed_size: 0,
+            tombstones: Vec::new(),
         }
     }
 
@@ -147,46 +176,54 @@ impl Checkpointer {
         let is_due = self.has_changes && !self.is_running();
         self.retry.map(|(at_ms, _)| at_ms).or(is_due.then_some(self.last_ms + age_max_ms))
     }
-}
 
-impl Store {
-    /// Requests a checkpoint as soon as possible.
-    pub fn request_checkpoint(&mut self) {
-        self.checkpointer.requested = true;
+    /// Counts bytes that went through the journal only because their segment is not checkpointed yet.
+    pub fn note_uncheckpointed_write(&mut self, size: usize) {
+        self.uncheckpointed_size += size;
     }
 
-    pub(super) fn advance_checkpoint(&mut self) {
-        match self.offline {
-            None if !self.checkpointer.is_running() && self.is_checkpoint_due() => self.start_checkpoint(),
+    /// Schedules a tombstone for deletion once a checkpoint has freed the journal write `write_number`.
+    pub fn add_tombstone(&mut self, id: PartitionId, write_number: u64) {
+        self.tombstones.push((id, write_number));
+        self.note_change();
+    }
+
+    /// Requests a checkpoint as soon as possible.
+    pub fn request(&mut self) {
+        self.requested = true;
+    }
+
+    pub fn advance(&mut self, cx: &mut Context<'_>) {
+        match cx.env.offline {
+            None if !self.is_running() && self.is_due(cx) => self.start(cx),
             None => {}
             // Write and sync the acknowledged data to the segments, but leave the journal and the checkpoint record untouched.
-            Some((_, OfflineCause::Journal)) => self.start_salvage(),
+            Some((_, OfflineCause::Journal)) => self.start_salvage(cx),
             Some(_) => return,
         }
-        if matches!(self.checkpointer.phase, Phase::Syncing) {
-            self.sync_partitions();
+        if matches!(self.phase, Phase::Syncing) {
+            self.sync_partitions(cx);
         }
     }
 
-    fn is_checkpoint_due(&self) -> bool {
-        let is_old =
-            self.checkpointer.deadline_ms(self.config.checkpoint_age_max_ms).is_some_and(|due| self.now.monotonic_ms >= due);
-        match self.checkpointer.retry {
-            Some((at_ms, _)) => self.now.monotonic_ms >= at_ms,
+    fn is_due(&self, cx: &Context<'_>) -> bool {
+        let is_old = self.deadline_ms(cx.env.config.checkpoint_age_max_ms).is_some_and(|due| cx.env.now.monotonic_ms >= due);
+        match self.retry {
+            Some((at_ms, _)) => cx.env.now.monotonic_ms >= at_ms,
             None => {
-                let has_many_files = self.checkpointer.rolls > ROLLS_MAX;
-                let has_large_writes = self.uncheckpointed_size > UNCHECKPOINTED_WRITES_MAX * self.config.write_size;
+                let has_many_files = self.rolls > ROLLS_MAX;
+                let has_large_writes = self.uncheckpointed_size > UNCHECKPOINTED_WRITES_MAX * cx.env.config.write_size;
                 // Apply the replay limit only if another checkpoint would free something.
-                let has_more = self.journal.durable() > self.checkpointer.freed;
-                let replay_size = REPLAY_SIZE + self.by_id.len() as u64 * REPLAY_SIZE_PER_PARTITION;
-                let is_replay_long = self.journal.wants_checkpoint(if has_more { replay_size } else { u64::MAX });
-                self.checkpointer.requested || is_old || has_many_files || has_large_writes || is_replay_long
+                let has_more = cx.journal.durable() > self.freed;
+                let replay_size = REPLAY_SIZE + cx.partitions.count() as u64 * REPLAY_SIZE_PER_PARTITION;
+                let is_replay_long = cx.journal.wants_checkpoint(if has_more { replay_size } else { u64::MAX });
+                self.requested || is_old || has_many_files || has_large_writes || is_replay_long
             }
         }
     }
 
-    fn start_checkpoint(&mut self) {
-        let boundary = self.journal.durable();
+    pub fn start(&mut self, cx: &mut Context<'_>) {
+        let boundary = cx.journal.durable();
         let changed = |partition: &Partition| {
             let is_changed = partition.synced != partition.durable
                 || partition.checkpointed != partition.synced
@@ -194,105 +231,106 @@ impl Store {
                 || partition.is_file_dirty;
             is_changed && partition.is_resident()
         };
-        let states = self.partitions.iter().filter(|(_, state)| changed(state));
+        let states = cx.partitions.iter().filter(|(_, state)| changed(state));
         let queue = states.map(|(handle, state)| (handle, state.durable.offset)).collect();
-        let checkpointer = &mut self.checkpointer;
-        checkpointer.requested = false;
-        checkpointer.retry = None;
-        checkpointer.rolls = 0;
-        checkpointer.has_changes = false;
-        checkpointer.last_ms = self.now.monotonic_ms;
-        checkpointer.boundary = boundary;
-        checkpointer.phase = Phase::Syncing;
-        checkpointer.queue = queue;
+
+        self.requested = false;
+        self.retry = None;
+        self.rolls = 0;
+        self.has_changes = false;
+        self.last_ms = cx.env.now.monotonic_ms;
+        self.boundary = boundary;
+        self.phase = Phase::Syncing;
+        self.queue = queue;
         self.uncheckpointed_size = 0;
-        self.handovers.on_checkpoint_start();
+        cx.handovers.on_checkpoint_start();
         // Everything that is durable now must be written to its segment before the sync.
-        for (handle, _) in self.checkpointer.queue.clone() {
-            self.make_due(handle);
+        for (handle, _) in &self.queue {
+            cx.writeback.make_due(cx.partitions, *handle);
         }
     }
 
     /// Starts the one final sync of all partitions. A checkpoint that is still syncing is superseded, because its queue
     /// predates the last acks. One that is writing its record finishes first.
-    fn start_salvage(&mut self) {
-        if !self.checkpointer.is_salvage && !matches!(self.checkpointer.phase, Phase::WritingRecord) {
-            self.checkpointer.is_salvage = true;
-            self.start_checkpoint();
+    fn start_salvage(&mut self, cx: &mut Context<'_>) {
+        if !self.is_salvage && !matches!(self.phase, Phase::WritingRecord) {
+            self.is_salvage = true;
+            self.start(cx);
         }
     }
 
-    fn sync_partitions(&mut self) {
-        if self.is_out_of_files() {
+    fn sync_partitions(&mut self, cx: &mut Context<'_>) {
+        if cx.segments.is_out_of_files(cx.env) {
             return;
         }
-        for _ in 0..self.checkpointer.queue.len() {
-            if self.checkpointer.syncing.len() >= self.config.syncs_max {
+        for _ in 0..self.queue.len() {
+            if self.syncing.len() >= cx.env.config.syncs_max {
                 return;
             }
-            let Some((handle, until)) = self.checkpointer.queue.pop_front() else { break };
-            let Some(state) = self.partition(handle).filter(|state| !state.is_leaving) else { continue };
+            let Some((handle, until)) = self.queue.pop_front() else { break };
+            let Some(state) = cx.partitions.get(handle).filter(|state| !state.is_leaving) else { continue };
             // After a failed write the file is not retried. Recovery replays its data from the journal.
             if state.write_error.is_some() {
                 continue;
             }
             // Wait if a partition operation is modifying the files, if durable data is not written yet, or if a superseded
             // checkpoint is still syncing this partition.
-            let is_busy = self.is_changing(handle) || self.checkpointer.is_syncing(handle);
+            let is_busy = cx.ops.is_changing(handle) || self.is_syncing(handle);
             if is_busy || state.written.offset < until.min(state.durable.offset) {
-                self.make_due(handle);
-                self.checkpointer.queue.push_back((handle, until));
+                cx.writeback.make_due(cx.partitions, handle);
+                self.queue.push_back((handle, until));
                 continue;
             }
-            self.sync_partition(handle);
+            self.sync_partition(cx, handle);
         }
-        if self.checkpointer.queue.is_empty() && self.checkpointer.syncing.is_empty() && !self.is_changing_files() {
-            if self.checkpointer.is_salvage {
-                self.checkpointer.phase = Phase::Idle;
+        if self.queue.is_empty() && self.syncing.is_empty() && !cx.ops.is_changing_files() {
+            if self.is_salvage {
+                self.phase = Phase::Idle;
                 return;
             }
             // Sync again any partition truncated since its sync. Otherwise the record would treat the truncation entry as
             // applied before it is durable in the files.
-            let truncated = self.partitions.iter().filter(|(_, state)| state.is_file_dirty && state.is_resident());
-            self.checkpointer.queue = truncated.map(|(handle, state)| (handle, state.durable.offset)).collect();
-            if self.checkpointer.queue.is_empty() {
-                self.write_checkpoint_record();
+            let truncated = cx.partitions.iter().filter(|(_, state)| state.is_file_dirty && state.is_resident());
+            self.queue = truncated.map(|(handle, state)| (handle, state.durable.offset)).collect();
+            if self.queue.is_empty() {
+                self.write_record(cx);
             } else {
-                self.sync_partitions();
+                self.sync_partitions(cx);
             }
         }
     }
 
-    fn sync_partition(&mut self, handle: u32) {
-        let now = self.now;
+    fn sync_partition(&mut self, cx: &mut Context<'_>, handle: u32) {
+        let now = cx.env.now;
         // Files that are about to be truncated or removed must not be resized, which could restore their old state.
-        let is_about_to_change = self.is_closed_to_readers(handle);
-        let state = self.partitions.live(handle);
+        let is_about_to_change = cx.ops.is_closed_to_readers(handle);
+        let state = cx.partitions.live(handle);
         let log_position = state.syncable();
         let from = state.synced.segment;
         // An empty segment may have no file yet if the disk was full. A segment emptied by a truncation does have one.
         let was_truncated = state.is_file_dirty;
         let filled = state.segments.iter().filter(|segment| segment.size > 0 || was_truncated);
         let bases = filled.map(|segment| segment.base).filter(|base| *base >= from && *base <= log_position.segment);
-        let paths: Vec<PathBuf> = bases.map(|base| self.paths.log(&state.id, base)).collect();
+        let paths: Vec<PathBuf> = bases.map(|base| cx.env.paths.log(&state.id, base)).collect();
         // These segments are completely written, since a later segment has been written to.
         let is_sealed = |base: u64| base >= from && base < log_position.segment && !is_about_to_change;
         let sealed = state.segments.iter().filter(|segment| is_sealed(segment.base));
-        let sealed: Vec<(PathBuf, u64)> = sealed.map(|segment| (self.paths.log(&state.id, segment.base), segment.size)).collect();
-        let directory = std::mem::take(&mut state.is_directory_dirty).then(|| self.paths.partition(&state.id));
+        let sealed: Vec<(PathBuf, u64)> =
+            sealed.map(|segment| (cx.env.paths.log(&state.id, segment.base), segment.size)).collect();
+        let directory = std::mem::take(&mut state.is_directory_dirty).then(|| cx.env.paths.partition(&state.id));
         state.is_file_dirty = false;
         state.producers.expire(now.wall_ms, state.config.producer_expiration_ms);
         state.rejected_first_batches.expire(now.monotonic_ms);
         let producers = producers_at(&mut state.producers, log_position.offset);
         let truncation_count = state.truncation_count;
-        self.checkpointer.syncing.push(handle);
-        let files = self.files.clone();
-        self.tasks.spawn(self.io.as_mut(), async move {
+        self.syncing.push(handle);
+        let files = cx.env.files();
+        cx.env.spawn(async move {
             let result = match release_preallocated(&files, &sealed).await {
                 Ok(()) => sync_all(&files, &paths, directory.as_slice()).await,
                 Err(error) => Err(error),
             };
-            TaskResult::Checkpoint(CheckpointStep::Synced {
+            TaskResult::PartitionSynced(PartitionSynced {
                 partition: handle,
                 log_position,
                 truncation_count,
@@ -303,82 +341,81 @@ impl Store {
         });
     }
 
-    pub(super) fn checkpoint_step(&mut self, step: CheckpointStep) {
-        match step {
-            CheckpointStep::Synced { partition, log_position, truncation_count, was_truncated, producers, result } => {
-                self.checkpointer.syncing.retain(|handle| *handle != partition);
-                match result {
-                    Ok(count) => {
-                        self.counters.file_syncs += count;
-                        match self.partition_mut(partition) {
-                            Some(state) if state.truncation_count == truncation_count => {
-                                state.synced = log_position;
-                                state.synced_producers = producers;
-                                let is_idle = state.is_idle() && state.durable.offset == log_position.offset;
-                                if is_idle && !state.is_paused {
-                                    self.evict_idle_index(partition);
-                                }
-                            }
-                            // The partition was truncated during the sync, so the synced position may be past its end. Sync
-                            // it again.
-                            Some(state) => {
-                                let until = state.durable.offset;
-                                self.checkpointer.queue.push_back((partition, until));
-                            }
-                            None => {}
+    /// Handles a finished sync. An error means that the disk has failed.
+    pub fn on_partition_synced(&mut self, cx: &mut Context<'_>, synced: PartitionSynced) -> IoResult<()> {
+        let PartitionSynced { partition, log_position, truncation_count, was_truncated, producers, result } = synced;
+        self.syncing.retain(|handle| *handle != partition);
+        match result {
+            Ok(count) => {
+                cx.env.counters.file_syncs += count;
+                match cx.partitions.get_mut(partition) {
+                    Some(state) if state.truncation_count == truncation_count => {
+                        state.synced = log_position;
+                        state.synced_producers = producers;
+                        let is_idle = state.is_idle() && state.durable.offset == log_position.offset;
+                        if is_idle && !state.is_paused {
+                            cx.segments.indexes.evict_idle(cx.env, cx.partitions, partition);
                         }
                     }
-                    Err(error) if error.is_out_of_files() => self.sync_later(partition, was_truncated),
-                    Err(error) => self.take_offline(error, OfflineCause::Segment),
+                    // The partition was truncated during the sync, so the synced position may be past its end. Sync
+                    // it again.
+                    Some(state) => {
+                        let until = state.durable.offset;
+                        self.queue.push_back((partition, until));
+                    }
+                    None => {}
                 }
-                self.advance_checkpoint();
             }
-            CheckpointStep::RecordWritten { ab_file, positions, result } => {
-                self.checkpointer.ab_file = Some(ab_file);
-                self.checkpointer.phase = Phase::Idle;
-                match result {
-                    Ok(size) => {
-                        for CheckpointedPartition { partition, log_position, truncation_count } in &positions {
-                            // Skip partitions truncated in the meantime: replay will reach the truncation and needs the
-                            // files from that point on.
-                            if let Some(state) =
-                                self.partition_mut(*partition).filter(|state| state.truncation_count == *truncation_count)
-                            {
-                                state.previously_checkpointed = std::mem::replace(&mut state.checkpointed, *log_position);
-                            }
-                        }
-                        self.handovers
-                            .on_checkpoint_durable(|handle| positions.iter().any(|recorded| recorded.partition == handle));
-                        self.checkpoint_done(size);
-                    }
-                    Err(error) if error.is_transient() => self.retry_checkpoint_later(error),
-                    Err(error) => self.take_offline(error, OfflineCause::Checkpoint),
-                }
+            Err(error) if error.is_out_of_files() => self.sync_later(cx, partition, was_truncated),
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Handles a finished write of the checkpoint record, and frees the journal if it succeeded. After a transient error the
+    /// checkpoint is retried. Nothing is lost: the previous record stays valid, and the journal keeps its contents and blocks
+    /// appends once it is full.
+    pub fn on_record_written(&mut self, cx: &mut Context<'_>, written: RecordWritten) -> IoResult<()> {
+        let RecordWritten { ab_file, positions, result } = written;
+        self.ab_file = Some(ab_file);
+        self.phase = Phase::Idle;
+        if let Some(error) = result.err().filter(|error| error.is_transient()) {
+            self.retry = Some((cx.env.now.monotonic_ms + RETRY_PAUSE_MS, error));
+        }
+        let size = result?;
+        for CheckpointedPartition { partition, log_position, truncation_count } in &positions {
+            // Skip partitions truncated in the meantime: replay will reach the truncation and needs the
+            // files from that point on.
+            if let Some(state) = cx.partitions.get_mut(*partition).filter(|state| state.truncation_count == *truncation_count) {
+                state.previously_checkpointed = std::mem::replace(&mut state.checkpointed, *log_position);
             }
         }
+        cx.handovers.on_checkpoint_durable(|handle| positions.iter().any(|recorded| recorded.partition == handle));
+        cx.env.counters.checkpoints += 1;
+        cx.env.counters.checkpoint_bytes += size;
+        cx.journal.free_through(self.boundary);
+        self.freed = self.boundary;
+        Ok(())
+    }
+
+    /// Takes the tombstones that the last checkpoint made removable: the journal has no more entries for their partitions.
+    pub fn take_removable_tombstones(&mut self) -> Vec<PartitionId> {
+        self.tombstones.extract_if(.., |(_, write_number)| *write_number <= self.boundary).map(|(id, _)| id).collect()
     }
 
     /// Requeues a partition whose files could not all be opened. The sync was incomplete, so none of it counts.
-    fn sync_later(&mut self, handle: u32, was_truncated: bool) {
-        self.pause_files();
-        let Some(state) = self.partition_mut(handle) else { return };
+    fn sync_later(&mut self, cx: &mut Context<'_>, handle: u32, was_truncated: bool) {
+        cx.segments.pause_files(cx.env);
+        let Some(state) = cx.partitions.get_mut(handle) else { return };
         state.is_directory_dirty = true;
         state.is_file_dirty |= was_truncated;
         let until = state.durable.offset;
-        self.checkpointer.queue.push_back((handle, until));
+        self.queue.push_back((handle, until));
     }
 
-    /// Schedules a retry when the record could not be opened, or did not fit even after the reserve was released. Nothing is
-    /// lost: the previous record stays valid, and the journal keeps its contents and blocks appends once it is full.
-    fn retry_checkpoint_later(&mut self, error: IoError) {
-        const PAUSE_MS: u64 = 1000;
-        self.checkpointer.retry = Some((self.now.monotonic_ms + PAUSE_MS, error));
-        self.fail_ops_awaiting_checkpoint(StoreError::Io(error));
-    }
-
-    fn write_checkpoint_record(&mut self) {
-        let (position, number) = self.journal.replay_start_after(self.checkpointer.boundary);
-        let states = || self.partitions.iter().filter(|(_, state)| state.is_resident());
+    fn write_record(&mut self, cx: &mut Context<'_>) {
+        let (position, number) = cx.journal.replay_start_after(self.boundary);
+        let states = || cx.partitions.iter().filter(|(_, state)| state.is_resident());
         let positions = states()
             .map(|(partition, state)| CheckpointedPartition {
                 partition,
@@ -386,19 +423,14 @@ impl Store {
                 truncation_count: state.truncation_count,
             })
             .collect();
-        let partitions = states().map(|(_, state)| partition_record(state)).chain(self.handovers.records()).collect();
-        let checkpoint = Checkpoint {
-            incarnation: self.checkpointer.incarnation,
-            position,
-            number,
-            sequence_next: self.journal.sequence_next(),
-            partitions,
-        };
-        let mut ab_file = self.checkpointer.ab_file.take().expect("only one checkpoint record may be written at a time");
-        self.checkpointer.phase = Phase::WritingRecord;
-        let files = self.files.clone();
-        let reserve = self.paths.reserve();
-        self.tasks.spawn(self.io.as_mut(), async move {
+        let partitions = states().map(|(_, state)| partition_record(state)).chain(cx.handovers.records()).collect();
+        let checkpoint =
+            Checkpoint { incarnation: self.incarnation, position, number, sequence_next: cx.journal.sequence_next(), partitions };
+        let mut ab_file = self.ab_file.take().expect("only one checkpoint record may be written at a time");
+        self.phase = Phase::WritingRecord;
+        let files = cx.env.files();
+        let reserve = cx.env.paths.reserve();
+        cx.env.spawn(async move {
             let payload = checkpoint.encode();
             let size = payload.len() as u64;
             let mut result = ab_file.write(&files, &payload).await;
@@ -411,49 +443,36 @@ impl Store {
                 // Recreate the reserve, since the next startup may find the disk full. Failure does not affect this record.
                 let _ = make_reserve(&files, &reserve).await;
             }
-            TaskResult::Checkpoint(CheckpointStep::RecordWritten { ab_file, positions, result: result.map(|()| size) })
+            TaskResult::RecordWritten(RecordWritten { ab_file, positions, result: result.map(|()| size) })
         });
     }
 
-    fn checkpoint_done(&mut self, size: u64) {
-        self.counters.checkpoints += 1;
-        self.counters.checkpoint_bytes += size;
-        let boundary = self.checkpointer.boundary;
-        self.journal.free_through(boundary);
-        self.checkpointer.freed = boundary;
-        let (removable, kept): (Vec<_>, Vec<_>) =
-            self.tombstones.drain(..).partition(|(_, write_number)| *write_number <= boundary);
-        self.tombstones = kept;
-        for (id, _) in removable {
-            self.remove_tombstone(id);
-        }
-        self.remove_all_old_segments();
-    }
-
-    fn remove_tombstone(&mut self, id: PartitionId) {
-        let path = self.paths.tombstone(&id);
-        let entries = match self.io.list(&path) {
+    /// Starts deleting a tombstone. An error means that the disk has failed.
+    pub fn remove_tombstone(&mut self, env: &mut Environment, id: PartitionId) -> IoResult<()> {
+        let path = env.paths.tombstone(&id);
+        let entries = match env.io.list(&path) {
             Ok(entries) => entries,
-            Err(IoError::NOT_FOUND) => return,
+            Err(IoError::NOT_FOUND) => return Ok(()),
             Err(error) => return self.tombstone_removed(id, Err(error)),
         };
-        let topics = self.paths.topics();
-        let files = self.files.clone();
-        self.tasks.spawn(self.io.as_mut(), async move {
+        let topics = env.paths.topics();
+        let files = env.files();
+        env.spawn(async move {
             let names = entries.into_iter().map(|entry| entry.name);
             TaskResult::TombstoneRemoved { id, result: remove_directory(&files, path, names, topics).await }
         });
+        Ok(())
     }
 
     /// Handles the result of deleting a tombstone. After a temporary error, the deletion is retried after the next checkpoint.
-    pub(super) fn tombstone_removed(&mut self, id: PartitionId, result: IoResult<()>) {
+    pub fn tombstone_removed(&mut self, id: PartitionId, result: IoResult<()>) -> IoResult<()> {
         match result {
-            Ok(()) => {}
             Err(error) if error.is_transient() => {
-                self.tombstones.push((id, self.checkpointer.boundary));
-                self.checkpointer.note_change();
+                self.tombstones.push((id, self.boundary));
+                self.note_change();
+                Ok(())
             }
-            Err(error) => self.take_offline(error, OfflineCause::Segment),
+            other => other,
         }
     }
 }

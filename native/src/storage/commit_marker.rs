@@ -1,21 +1,38 @@
 //! Writes a commit marker for the last acknowledged journal write when the journal goes idle (DURABILITY.md rule 6). Without
 //! one, recovery could mistake corruption of that write for a torn write.
 
-use super::Store;
+use super::environment::Environment;
+use super::JournalTag;
+use crate::storage::journal::writer::Journal;
 
-impl Store {
-    pub(super) fn write_commit_marker_if_due(&mut self) {
-        if self.commit_marker_due_ms().is_some_and(|due_ms| self.now.monotonic_ms >= due_ms) {
-            self.journal.write_commit_marker(self.io.as_mut());
+#[derive(Default)]
+pub struct CommitMarker {
+    /// When the journal last acknowledged an entry.
+    last_write_ms: u64,
+}
+
+impl CommitMarker {
+    pub fn on_journal_write(&mut self, now_ms: u64) {
+        self.last_write_ms = now_ms;
+    }
+
+    /// Drops the delay of the pending marker, for shutdown.
+    pub fn expedite(&mut self) {
+        self.last_write_ms = 0;
+    }
+
+    pub fn write_if_due(&self, env: &mut Environment, journal: &mut Journal<JournalTag>) {
+        if self.deadline_ms(env, journal).is_some_and(|due_ms| env.now.monotonic_ms >= due_ms) {
+            journal.write_commit_marker(env.io.as_mut());
         }
     }
 
     /// When the next commit marker is due, if one is needed. An offline store writes it immediately, even with entries still
     /// queued: its disk is the most likely to corrupt data, and no later write will serve as the marker. A marker uses
     /// journal space and frees none.
-    pub(super) fn commit_marker_due_ms(&self) -> Option<u64> {
-        let delay_ms = if self.offline.is_some() { 0 } else { self.config.commit_marker_delay_ms };
-        let is_wanted = (self.offline.is_some() || self.journal.is_idle()) && self.journal.needs_commit_marker();
-        is_wanted.then_some(self.last_journal_write_ms + delay_ms)
+    pub fn deadline_ms(&self, env: &Environment, journal: &Journal<JournalTag>) -> Option<u64> {
+        let delay_ms = if env.offline.is_some() { 0 } else { env.config.commit_marker_delay_ms };
+        let is_wanted = (env.offline.is_some() || journal.is_idle()) && journal.needs_commit_marker();
+        is_wanted.then_some(self.last_write_ms + delay_ms)
     }
 }

@@ -12,11 +12,16 @@
 //! then both, then only the new shard's. Recovery trusts the highest ownership number, regardless of the order in which it
 //! reads the journals, so a crash at any point leaves the partition with one of the two shards.
 
-use super::{Event, JournalTag, ReadError, Store, StoreError};
+use super::append::AppendPath;
+use super::checkpointer::Checkpointer;
+use super::environment::Environment;
+use super::partitions::Partitions;
+use super::recovery::replay::Replay;
+use super::{Event, JournalTag, StoreError};
 use crate::storage::journal::entry::{Entry, EntryKind};
+use crate::storage::journal::writer::Journal;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::{LogPosition, Partition};
-use crate::storage::recovery::replay::Replay;
 use crate::storage::types::partition_record::PartitionRecord;
 use crate::storage::types::PartitionId;
 use std::collections::BTreeMap;
@@ -58,7 +63,7 @@ pub enum HandoverStep {
 }
 
 #[derive(Default)]
-pub(super) struct Handovers {
+pub struct Handovers {
     /// Checkpoint records of partitions that have moved, or are moving, to another shard.
     released: BTreeMap<PartitionId, PartitionRecord>,
     /// Handle and request id of each adoption whose journal entry is not durable yet.
@@ -103,36 +108,32 @@ impl Handovers {
         self.steps.extend(settled.into_iter().map(|(_, id)| HandoverStep::Settled { id }));
         self.steps.extend(self.forgetting.drain(..).map(|request_id| HandoverStep::Forgotten { request_id }));
     }
-}
 
-impl Store {
-    pub fn take_handover_steps(&mut self) -> Vec<HandoverStep> {
-        std::mem::take(&mut self.handovers.steps)
+    pub fn take_steps(&mut self) -> Vec<HandoverStep> {
+        std::mem::take(&mut self.steps)
     }
 
-    /// Removes a released partition from this shard and emits its handover. It has no readers or syncs left, and its record
-    /// holds all its state.
-    pub(super) fn hand_over(&mut self, handle: u32, request_id: u64) {
-        self.close_files_of(handle);
-        self.drop_indexes_of(handle);
-        self.fail_parked_reads(handle, &ReadError::UnknownPartition);
-        let state = self.partitions.take(handle);
-        self.by_id.remove(&state.id);
-        let record = self.handovers.released[&state.id].clone();
-        let Partition { config, leader_epoch, has_assigned_epoch, leader_epoch_min, .. } = state;
+    /// Emits the handover of a released partition that has left this shard. Its record holds all its state.
+    pub fn hand_over(&mut self, state: &Partition, request_id: u64) {
+        let record = self.released[&state.id].clone();
+        let Partition { config, leader_epoch, has_assigned_epoch, leader_epoch_min, .. } = *state;
         let handover = Handover { record, config, leader_epoch, has_assigned_epoch, leader_epoch_min };
-        self.handovers.steps.push(HandoverStep::Released { request_id, handover: Box::new(handover) });
+        self.steps.push(HandoverStep::Released { request_id, handover: Box::new(handover) });
     }
 
-    /// Adopts a partition. Its appends wait until the adoption is durable, which is reported by `Done` with the request id.
-    ///
-    /// # Errors
-    /// Fails if this store is offline or the record is not a valid handover record.
-    pub fn adopt(&mut self, request_id: u64, handover: &Handover) -> Result<u32, StoreError> {
-        if self.offline.is_some() {
+    /// See `Store::adopt`.
+    pub fn adopt(
+        &mut self,
+        env: &mut Environment,
+        partitions: &mut Partitions,
+        journal: &mut Journal<JournalTag>,
+        request_id: u64,
+        handover: &Handover,
+    ) -> Result<u32, StoreError> {
+        if env.offline.is_some() {
             return Err(StoreError::Offline);
         }
-        let replay = Replay::from_record(&handover.record, handover.config, &[], self.now.wall_ms);
+        let replay = Replay::from_record(&handover.record, handover.config, &[], env.now.wall_ms);
         let mut partition = replay.map_err(|_| StoreError::Damaged)?.into_partition(handover.leader_epoch);
         partition.leader_epoch_min = handover.leader_epoch_min;
         partition.has_assigned_epoch = handover.has_assigned_epoch;
@@ -142,58 +143,60 @@ impl Store {
         partition.is_move_pending = true;
         // No checkpoint of this shard includes its segments yet.
         (partition.checkpointed, partition.previously_checkpointed) = (LogPosition::default(), LogPosition::default());
-        let now_ms = self.now.monotonic_ms as i64;
+        let now_ms = env.now.monotonic_ms as i64;
         partition.segments.iter_mut().for_each(|segment| segment.created_ms = now_ms);
         let entry = Entry {
             ownership: partition.ownership,
             value: partition.log_start,
             ..Entry::control(EntryKind::Adopt, partition.id, partition.end, partition.end)
         };
-        let after = LogPosition { sequence: self.journal.sequence_next(), ..partition.appended };
+        let after = LogPosition { sequence: journal.sequence_next(), ..partition.appended };
         partition.appended = after;
         // If this shard released the partition earlier, the incoming record supersedes that one.
-        self.handovers.released.remove(&partition.id);
-        let handle = self.add(partition);
-        self.handovers.arriving.push((handle, request_id));
-        self.journal.stage(entry, None, JournalTag::Adopted { partition: handle, request_id, after });
+        self.released.remove(&partition.id);
+        let handle = partitions.add(partition, env.now.monotonic_ms);
+        self.arriving.push((handle, request_id));
+        journal.stage(entry, None, JournalTag::Adopted { partition: handle, request_id, after });
         Ok(handle)
     }
 
-    pub(super) fn adopted(&mut self, handle: u32, request_id: u64, after: LogPosition) {
+    pub fn adopted(
+        &mut self,
+        env: &mut Environment,
+        partitions: &mut Partitions,
+        appends: &mut AppendPath,
+        checkpointer: &mut Checkpointer,
+        handle: u32,
+        request_id: u64,
+        after: LogPosition,
+    ) {
         // The adoption was already failed when the store went offline.
-        if self.offline.is_some() {
+        if env.offline.is_some() {
             return;
         }
-        self.handovers.arriving.retain(|(arriving, _)| *arriving != handle);
-        self.advance_sequence(handle, after.sequence);
-        let state = self.live(handle);
+        self.arriving.retain(|(arriving, _)| *arriving != handle);
+        partitions.live(handle).advance_sequence(after.sequence);
+        let state = partitions.live(handle);
         // The previous owner synced everything up to here.
         state.synced.sequence = after.sequence;
         state.is_paused = false;
         state.is_arriving = false;
         let id = state.id;
-        self.handovers.unsettled.push((handle, id));
-        self.retry.push_back(handle);
-        self.checkpointer.note_change();
-        self.request_checkpoint();
-        self.events.push(Event::Done { partition: handle, request_id });
+        self.unsettled.push((handle, id));
+        appends.resume(handle);
+        checkpointer.note_change();
+        checkpointer.request();
+        env.events.push(Event::Done { partition: handle, request_id });
     }
 
-    /// Drops a released partition from this shard's future checkpoints, because its new owner has checkpointed it.
-    pub fn forget(&mut self, request_id: u64, id: &PartitionId) {
-        if self.offline.is_some() {
-            return self.handovers.steps.push(HandoverStep::ForgetFailed { request_id });
+    /// See `Store::forget`.
+    pub fn forget(&mut self, env: &Environment, checkpointer: &mut Checkpointer, request_id: u64, id: &PartitionId) {
+        if env.offline.is_some() {
+            return self.steps.push(HandoverStep::ForgetFailed { request_id });
         }
-        self.handovers.released.remove(id);
-        self.handovers.forgetting_next.push(request_id);
-        self.checkpointer.note_change();
-        self.request_checkpoint();
-    }
-
-    /// Completes a move. No other shard's checkpoint lists the partition any more.
-    pub fn settle(&mut self, id: &PartitionId) {
-        if let Some(handle) = self.handle(id) {
-            self.live(handle).is_move_pending = false;
-        }
+        self.released.remove(id);
+        self.forgetting_next.push(request_id);
+        checkpointer.note_change();
+        checkpointer.request();
     }
 }

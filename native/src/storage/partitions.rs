@@ -1,17 +1,44 @@
 //! A shard's partitions, indexed by handle. Handles are never reused, because a stale handle would write to another topic.
 
+use super::environment::Environment;
+use super::StoreError;
+use crate::storage::log::config::LogConfig;
+use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::Partition;
+use crate::storage::types::PartitionId;
+use std::collections::HashMap;
 
 /// A deleted partition leaves only a null pointer behind, so a shard can keep creating and deleting partitions indefinitely.
 #[derive(Default)]
-pub(super) struct Partitions {
+pub struct Partitions {
     slots: Vec<Option<Box<Partition>>>,
+    by_id: HashMap<PartitionId, u32>,
 }
 
 impl Partitions {
-    pub fn add(&mut self, partition: Partition) -> u32 {
+    pub fn add(&mut self, mut partition: Partition, now_ms: u64) -> u32 {
+        let handle = self.slots.len() as u32;
+        partition.appended_ms = now_ms;
+        self.by_id.insert(partition.id, handle);
         self.slots.push(Some(Box::new(partition)));
-        self.slots.len() as u32 - 1
+        handle
+    }
+
+    pub fn handle(&self, id: &PartitionId) -> Option<u32> {
+        self.by_id.get(id).copied()
+    }
+
+    pub fn handles(&self) -> impl Iterator<Item = u32> + '_ {
+        self.iter().map(|(handle, _)| handle)
+    }
+
+    pub fn count(&self) -> usize {
+        self.by_id.len()
+    }
+
+    /// The id of a partition whose handle the caller knows to be valid. Panics otherwise.
+    pub fn id_of(&self, handle: u32) -> PartitionId {
+        self.get(handle).expect("the partition handle must be valid").id
     }
 
     pub fn get(&self, handle: u32) -> Option<&Partition> {
@@ -29,7 +56,9 @@ impl Partitions {
 
     /// Removes and returns the partition. Panics if the handle is not valid.
     pub fn take(&mut self, handle: u32) -> Partition {
-        *self.slots[handle as usize].take().expect("the partition handle must be valid")
+        let partition = *self.slots[handle as usize].take().expect("the partition handle must be valid");
+        self.by_id.remove(&partition.id);
+        partition
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (u32, &Partition)> {
@@ -39,20 +68,55 @@ impl Partitions {
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (u32, &mut Partition)> {
         self.slots.iter_mut().enumerate().filter_map(|(handle, slot)| Some((handle as u32, slot.as_deref_mut()?)))
     }
+
+    /// See `Store::set_leader_epoch`.
+    pub fn set_leader_epoch(&mut self, partition: u32, leader_epoch: i32) {
+        if let Some(state) = self.get_mut(partition) {
+            state.leader_epoch = state.leader_epoch.max(leader_epoch);
+        }
+    }
+
+    /// See `Store::become_leader`.
+    pub fn become_leader(&mut self, env: &Environment, partition: u32, leader_epoch: i32) -> Result<(), StoreError> {
+        if env.offline.is_some() {
+            return Err(StoreError::Offline);
+        }
+        let served = self.get_mut(partition).filter(|state| !state.is_leaving);
+        let state = served.ok_or(StoreError::UnknownPartition)?;
+        let used = state.leader_epoch_used();
+        if leader_epoch <= used {
+            return Err(StoreError::LeaderEpochUsed { used, given: leader_epoch });
+        }
+        state.leader_epoch = leader_epoch;
+        state.has_assigned_epoch = true;
+        Ok(())
+    }
+
+    /// See `Store::configure`.
+    pub fn configure(&mut self, partition: u32, config: LogConfig) -> Result<(), StoreError> {
+        let served = self.get_mut(partition).filter(|state| !state.is_leaving);
+        let state = served.ok_or(StoreError::UnknownPartition)?;
+        state.config = LogConfig { durability: state.config.durability, ..config };
+        Ok(())
+    }
+
+    /// The key of the segment that contains this offset.
+    pub fn key_of(&self, partition: u32, offset: u64) -> Option<FileKey> {
+        let state = self.get(partition)?;
+        Some(FileKey { partition, base: state.segments[state.segment_of(offset)?].base })
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::log::config::LogConfig;
-    use crate::storage::types::PartitionId;
 
     #[test]
     fn a_removed_partition_costs_one_word_and_its_handle_is_never_reused() {
         let mut partitions = Partitions::default();
         let fresh = || Partition::new(PartitionId::default(), LogConfig::default(), 0);
         for handle in 0..100 {
-            assert_eq!(partitions.add(fresh()), handle);
+            assert_eq!(partitions.add(fresh(), 0), handle);
             partitions.take(handle);
         }
         assert!(partitions.get(3).is_none() && partitions.iter().next().is_none());

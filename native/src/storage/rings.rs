@@ -3,10 +3,11 @@
 //! A slot is pinned once for its journal write and once for its segment write (DURABILITY.md rule 7). The ring's floor
 //! advances up to the oldest pinned slot, but leaves the most recent data in place for tailing readers.
 
-use super::Store;
+use super::partitions::Partitions;
 use crate::ring::{RingReader, Slot};
 use crate::storage::log::partition::BatchMemory;
 use std::collections::VecDeque;
+use std::ops::{Index, IndexMut};
 
 struct PinnedSlot {
     /// The slot's position in the ring.
@@ -116,15 +117,43 @@ impl ShardRing {
     }
 }
 
-impl Store {
-    pub(super) fn unpin(&mut self, memory: &BatchMemory) {
+/// A shard's input rings, indexed in the order they were attached.
+#[derive(Default)]
+pub struct Rings {
+    rings: Vec<ShardRing>,
+}
+
+impl Rings {
+    pub fn attach(&mut self, reader: RingReader) -> u32 {
+        self.rings.push(ShardRing::new(reader));
+        self.count() - 1
+    }
+
+    pub fn count(&self) -> u32 {
+        self.rings.len() as u32
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (u32, &ShardRing)> {
+        (0..).zip(&self.rings)
+    }
+
+    /// Returns true if every ring allows the thread to sleep.
+    pub fn before_sleep(&mut self) -> bool {
+        self.rings.iter_mut().all(|ring| ring.reader.before_sleep())
+    }
+
+    pub fn after_wake(&mut self) {
+        self.rings.iter_mut().for_each(|ring| ring.reader.after_wake());
+    }
+
+    pub fn unpin(&mut self, memory: &BatchMemory) {
         if let BatchMemory::Ring { ring, slot } = memory {
-            self.rings[*ring as usize].unpin(*slot);
+            self[*ring].unpin(*slot);
         }
     }
 
-    pub(super) fn reclaim_rings(&mut self) {
-        let partitions = &mut self.partitions;
+    /// Releases the slots that are no longer needed, and drops their batches from the partitions' hot lists.
+    pub fn reclaim(&mut self, partitions: &mut Partitions) {
         for (index, ring) in self.rings.iter_mut().enumerate() {
             ring.reclaim(|partition, end| {
                 if let Some(state) = partitions.get_mut(partition) {
@@ -132,5 +161,19 @@ impl Store {
                 }
             });
         }
+    }
+}
+
+impl Index<u32> for Rings {
+    type Output = ShardRing;
+
+    fn index(&self, index: u32) -> &ShardRing {
+        &self.rings[index as usize]
+    }
+}
+
+impl IndexMut<u32> for Rings {
+    fn index_mut(&mut self, index: u32) -> &mut ShardRing {
+        &mut self.rings[index as usize]
     }
 }

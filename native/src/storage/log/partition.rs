@@ -186,6 +186,8 @@ pub struct Partition {
     /// Whether the partition is in the store's queue of partitions with unwritten batches, and in its queue of due writes.
     pub is_write_queued: bool,
     pub is_write_due: bool,
+    /// A read or search is parked until a segment write or a partition operation finishes, so the next write is awaited.
+    pub has_parked_requests: bool,
     pub hot: VecDeque<HotBatch>,
     /// When `hot` grows beyond this length, it is worth scanning for stale entries stuck after those of other rings.
     hot_count_max: usize,
@@ -248,6 +250,7 @@ impl Partition {
             write_error: None,
             is_write_queued: false,
             is_write_due: false,
+            has_parked_requests: false,
             hot: VecDeque::new(),
             hot_count_max: HOT_COUNT_MIN,
             waiting: VecDeque::new(),
@@ -290,6 +293,13 @@ impl Partition {
             let last = self.hot.iter().rposition(is_released);
             self.hot.drain(..last.map_or(0, |at| at + 1));
             self.hot_count_max = HOT_COUNT_MIN.max(2 * self.hot.len());
+        }
+    }
+
+    /// Records that the control entry with this sequence has been applied to the partition's state.
+    pub fn advance_sequence(&mut self, sequence: u64) {
+        for log_position in [&mut self.durable, &mut self.written] {
+            log_position.sequence = log_position.sequence.max(sequence);
         }
     }
 

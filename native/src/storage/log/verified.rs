@@ -183,6 +183,22 @@ impl Marks {
     }
 }
 
+/// Merges consecutive batches into ranges that are large enough to get a mark.
+#[derive(Default)]
+pub struct VerifiedRangeBuilder {
+    from: Option<BatchStart>,
+}
+
+impl VerifiedRangeBuilder {
+    pub fn add_batch(&mut self, begin: BatchStart, end: BatchStart, is_last: bool, emit: impl FnOnce(BatchStart, BatchStart)) {
+        let from = *self.from.get_or_insert(begin);
+        if is_last || end.position - from.position >= MARK_SPACING {
+            emit(from, end);
+            self.from = None;
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,9 +1,10 @@
 //! Finds the truncation point of a log: the batch boundary at or below an offset.
 
 use crate::io::disk::task::Files;
-use crate::storage::log::partition::LogPosition;
+use crate::storage::log::partition::{producers_at, LogPosition};
 use crate::storage::log::producer_state::{ProducerState, PRODUCERS_MAX};
 use crate::storage::log::segment::Segment;
+use crate::storage::partitions::Partitions;
 use crate::storage::segments::walk::{self, SegmentFile};
 use crate::storage::ReadError;
 use std::path::PathBuf;
@@ -60,4 +61,31 @@ pub async fn find_truncation_point(
         point.position = last_end;
     }
     Ok((point, producers))
+}
+
+/// Sets the in-memory log end to `log_position`. Dropped batches are removed from the hot list before any read can see
+/// them (rule 5).
+pub fn set_log_end(partitions: &mut Partitions, handle: u32, log_position: LogPosition) {
+    let state = partitions.live(handle);
+    state.end = log_position.offset;
+    state.appended = log_position;
+    state.durable = log_position;
+    state.written = log_position;
+    // A recovery point above the new end is no longer valid. One below it stays unchanged.
+    if state.synced.offset > log_position.offset || state.synced.segment > log_position.segment {
+        state.synced = log_position;
+        state.synced_producers = producers_at(&mut state.producers, log_position.offset);
+    }
+    // Replay from the checkpoint will also reach the truncation, and continues from there with the data that the files
+    // hold after it.
+    if state.checkpointed.offset > log_position.offset || state.checkpointed.segment > log_position.segment {
+        state.checkpointed = LogPosition { sequence: state.checkpointed.sequence, ..log_position };
+    }
+    state.reserved = 0;
+    state.leader_epoch_min = state.leader_epoch_min.max(state.leader_epoch + 1);
+    state.hot.retain(|hot| hot.next <= log_position.offset);
+    state.is_file_dirty = true;
+    state.is_directory_dirty = true;
+    state.truncation_count += 1;
+    state.truncation_sequence = log_position.sequence;
 }

@@ -122,7 +122,7 @@ pub(super) fn has_expected_offset_and_epoch(header: &BatchHeader, offset: u64, e
 mod tests {
     use super::*;
     use crate::protocol::records::build::BatchBuilder;
-    use crate::storage::read::valid_prefix;
+    use crate::storage::read::file_read::valid_prefix;
     use proptest::prelude::*;
     use proptest::sample::Index;
 

@@ -2,38 +2,38 @@
 //! `ReadOutcome` covers all cases. Nothing at or above the caller's limit or the local durable offset is ever returned.
 
 mod batch_verifier;
-pub mod read_ahead;
+pub mod file_read;
+pub mod hot;
+mod parked;
+mod read_ahead;
 mod reverify;
 pub mod search;
-pub mod try_read;
 pub mod zero_copy;
 
-use super::segments::Waiter;
-use super::{Event, FileRegion, ReadBytes, ReadError, Store, TaskResult};
-use crate::io::disk::task::Files;
-use crate::io::{FileId, RawSlice, ReadBuffers};
+use super::environment::Environment;
+use super::partition_ops::PartitionOps;
+use super::partitions::Partitions;
+use super::rings::Rings;
+use super::segments::index::start_at_offset;
+use super::segments::{written_part, SegmentCache};
+use super::writeback::Writeback;
+use super::{Event, ReadBytes, ReadError, TaskResult, TimestampMatch, Waiter};
+use crate::io::{FileId, FileSpan, ReadBuffers};
 use crate::protocol::records::batch::BatchHeader;
-use crate::storage::log::leader_epochs::LeaderEpochs;
 use crate::storage::log::offset_index::OffsetIndex;
 use crate::storage::log::open_files::FileKey;
-use crate::storage::log::partition::{HotBatch, Partition};
-use crate::storage::log::verified::{BatchStart, VerifiedRange, MARK_SPACING};
-use crate::storage::read::batch_verifier::has_expected_offset_and_epoch;
-use crate::storage::read::read_ahead::WaitingRead;
-use crate::storage::read::search::Search;
-use crate::storage::read::zero_copy::ZeroCopyOutcome;
-use crate::storage::segments::index::start_at_offset;
-use crate::storage::segments::walk::{self, SegmentFile, WalkStart};
+use crate::storage::log::read_ahead::ReadAheadId;
+use crate::storage::log::verified::{BatchStart, VerifiedRange, VerifiedRangeBuilder};
+use file_read::{read_batches, FileRead, ReadTask};
+use hot::{hot, HotSlice};
+use parked::{Parked, ParkedRequests};
+use read_ahead::{ReadAheadJobs, WaitingRead};
+use reverify::reverify;
+use search::Search;
+use zero_copy::{FileLocation, FileRegion, ZeroCopy, ZeroCopyOutcome};
 
-/// A whole batch in ring memory. Readers on other threads must take a lease at `ring_position` to access it (rule 17).
-#[derive(Clone, Copy, Debug)]
-pub struct HotSlice {
-    pub ring: u32,
-    pub ring_position: u64,
-    pub slice: RawSlice,
-    pub base: u64,
-    pub next: u64,
-}
+/// Memory kept in the buffer pool for segment reads.
+const READ_BUFFERS_SIZE_MAX: usize = 16 << 20;
 
 #[derive(Debug)]
 pub enum ReadOutcome {
@@ -47,206 +47,223 @@ pub enum ReadOutcome {
     Failed(ReadError),
 }
 
-/// A read from a segment file.
-#[derive(Clone, Copy, Debug)]
-pub struct FileRead {
-    pub partition: u32,
-    pub request_id: u64,
-    pub offset: u64,
-    pub limit: u64,
-    pub size_max: usize,
-}
-
-/// The inputs of a read task, including the leader epochs that the batches are validated against.
-struct ReadTask {
-    read: FileRead,
-    /// The file position at which the read ends.
-    until: u64,
-    epochs: LeaderEpochs,
-    buffers: ReadBuffers,
-}
-
-/// A request that is waiting for its data to be written to the segment, or for a partition operation to finish with the files.
-pub enum Parked {
-    Read(FileRead),
-    Search(Search),
-}
-
-/// The end of a partition as seen by a tailing reader.
+/// The result of a non-blocking read, for callers on the store's thread that send the data immediately. It holds no lease and
+/// is valid only until the next `Store` call.
 #[derive(Debug)]
-pub struct Tail {
-    pub log_start: u64,
-    pub local_durable_offset: u64,
-    /// Batches below the local durable offset. Empty if the first of them is no longer in ring memory.
-    pub slices: Vec<HotSlice>,
+pub enum TryRead {
+    /// The batches are in ring memory. There is at least one, even if it exceeds the requested size.
+    Hot(Vec<HotSlice>),
+    /// The batches are in a segment file, already verified and in the page cache.
+    InFile {
+        span: FileSpan,
+        base: u64,
+        next: u64,
+    },
+    /// There is nothing readable at this offset yet.
+    Empty,
+    /// The data has to be read from the file first.
+    NeedsIo,
+    Failed(ReadError),
 }
 
-impl Store {
-    /// The batches from `from` on that are durable and still in ring memory. It never reads a file and produces no event.
-    /// Returns `None` if this shard does not serve the partition.
-    #[must_use]
-    pub fn tail(&self, partition: u32, from: u64, size_max: usize) -> Option<Tail> {
-        let state = self.partition(partition).filter(|state| !state.is_leaving && !state.is_quarantined())?;
-        let (log_start, local_durable_offset) = (state.log_start, state.local_durable_offset());
-        let is_new = from >= log_start && from < local_durable_offset;
-        let slices = if is_new { self.hot(partition, from, local_durable_offset, size_max) } else { Vec::new() };
-        Some(Tail { log_start, local_durable_offset, slices })
+/// The result of one of the read path's background tasks.
+pub enum ReadTaskResult {
+    Read { key: FileKey, read: FileRead, index: Option<OffsetIndex>, result: Result<ReadBytes, ReadError> },
+    Reverified { key: FileKey, read: FileRead, verified_ranges: Vec<VerifiedRange> },
+    ReadAheadDone { stream: ReadAheadId, verified_ranges: Vec<VerifiedRange> },
+    Searched { key: FileKey, search: Search, index: Option<OffsetIndex>, result: Result<Option<TimestampMatch>, ReadError> },
+}
+
+/// The other parts of the store that the read path uses.
+pub struct Context<'a> {
+    pub env: &'a mut Environment,
+    pub partitions: &'a mut Partitions,
+    pub segments: &'a mut SegmentCache,
+    pub writeback: &'a mut Writeback,
+    pub rings: &'a Rings,
+    pub ops: &'a PartitionOps,
+}
+
+pub struct ReadPath {
+    parked: ParkedRequests,
+    buffers: ReadBuffers,
+    zero_copy: ZeroCopy,
+    read_ahead: ReadAheadJobs,
+}
+
+impl ReadPath {
+    pub fn new(read_ahead_stride: u64) -> Self {
+        Self {
+            parked: ParkedRequests::default(),
+            buffers: ReadBuffers::new(READ_BUFFERS_SIZE_MAX),
+            zero_copy: ZeroCopy::new(),
+            read_ahead: ReadAheadJobs::new(read_ahead_stride),
+        }
     }
 
-    /// Reads whole batches from the one that contains `offset`, below `limit` and up to `size_max` bytes. From ring memory,
-    /// which needs no allocation, at least one batch is returned. From a file, an oversize first batch is not read and only
-    /// its size is reported, because the caller controls the memory budget.
-    pub fn read(&mut self, partition: u32, request_id: u64, offset: u64, limit: u64, size_max: usize) -> ReadOutcome {
-        self.read_by(FileRead { partition, request_id, offset, limit, size_max }, Self::start_copying_read)
-    }
-
-    /// Like `read`, for a caller that can send from files. Data that is already verified may be returned as a file region.
-    pub fn read_zero_copy(&mut self, partition: u32, request_id: u64, offset: u64, limit: u64, size_max: usize) -> ReadOutcome {
-        self.read_by(FileRead { partition, request_id, offset, limit, size_max }, Self::start_zero_copy_read)
-    }
-
-    fn read_by(&mut self, read: FileRead, from_file: fn(&mut Self, FileRead) -> Option<FileRegion>) -> ReadOutcome {
+    /// Serves a read from ring memory, or starts it from a file. `may_use_files` allows a zero-copy file region as the result.
+    pub fn read(&mut self, cx: &mut Context<'_>, read: FileRead, may_use_files: bool) -> ReadOutcome {
         let FileRead { partition, offset, limit, size_max, .. } = read;
-        let limit = match self.readable_until(partition, offset, limit) {
+        let limit = match readable_until(cx.partitions, partition, offset, limit) {
             Ok(limit) if offset < limit => limit,
             Ok(_) => return ReadOutcome::Empty,
             Err(error) => return ReadOutcome::Failed(error),
         };
-        let hot = self.hot(partition, offset, limit, size_max);
+        let hot = hot(cx.partitions, cx.rings, partition, offset, limit, size_max);
         if !hot.is_empty() {
             return ReadOutcome::Hot(hot);
         }
         let read = FileRead { limit, ..read };
-        from_file(self, read).map_or(ReadOutcome::Pending, ReadOutcome::FileRegion)
+        let region = if may_use_files { self.start_zero_copy_read(cx, read) } else { self.start_copying_read(cx, read) };
+        region.map_or(ReadOutcome::Pending, ReadOutcome::FileRegion)
     }
 
-    fn start_copying_read(&mut self, read: FileRead) -> Option<FileRegion> {
-        if !self.wait_for_read_ahead_job(read.partition, read.offset, WaitingRead::Read(read)) {
-            self.read_file(read);
+    fn start_copying_read(&mut self, cx: &mut Context<'_>, read: FileRead) -> Option<FileRegion> {
+        if !self.read_ahead.wait_for_job(cx.partitions, read.partition, read.offset, WaitingRead::Read(read)) {
+            self.read_file(cx, read);
         }
         None
     }
 
-    fn start_zero_copy_read(&mut self, read: FileRead) -> Option<FileRegion> {
-        match self.try_lease_region(&read) {
-            Some(ZeroCopyOutcome::Leased(slice)) => return Some(slice),
-            Some(ZeroCopyOutcome::PartlyEvicted(key, holes)) => self.reverify(read, key, holes),
-            None if self.wait_for_read_ahead_job(read.partition, read.offset, WaitingRead::ZeroCopyRead(read)) => {}
-            None => self.read_file(read),
+    fn start_zero_copy_read(&mut self, cx: &mut Context<'_>, read: FileRead) -> Option<FileRegion> {
+        match self.zero_copy.try_lease(cx, &read) {
+            Some(ZeroCopyOutcome::Leased(slice, key, range)) => {
+                self.read_ahead.on_cached_read(cx, &mut self.zero_copy, key, range);
+                return Some(slice);
+            }
+            Some(ZeroCopyOutcome::PartlyEvicted(key, holes)) => self.reverify(cx, read, key, holes),
+            None if self.read_ahead.wait_for_job(cx.partitions, read.partition, read.offset, WaitingRead::ZeroCopyRead(read)) => {
+            }
+            None => self.read_file(cx, read),
         }
         None
     }
 
-    /// The key of the segment that contains this offset.
-    pub(in crate::storage) fn key_of(&self, partition: u32, offset: u64) -> Option<FileKey> {
-        let state = self.partition(partition)?;
-        Some(FileKey { partition, base: state.segments[state.segment_of(offset)?].base })
+    /// See `Store::try_read`.
+    pub fn try_read(
+        &mut self,
+        cx: &mut Context<'_>,
+        partition: u32,
+        offset: u64,
+        limit: u64,
+        size_max: usize,
+        may_use_files: bool,
+    ) -> TryRead {
+        let limit = match readable_until(cx.partitions, partition, offset, limit) {
+            Ok(limit) if offset < limit => limit,
+            Ok(_) => return TryRead::Empty,
+            Err(error) => return TryRead::Failed(error),
+        };
+        let hot = hot(cx.partitions, cx.rings, partition, offset, limit, size_max);
+        if !hot.is_empty() {
+            return TryRead::Hot(hot);
+        }
+        let read = FileRead { partition, request_id: 0, offset, limit, size_max };
+        let found = if may_use_files {
+            self.zero_copy.locate(cx, &read).filter(|location| self.zero_copy.is_resident(location))
+        } else {
+            None
+        };
+        let Some(FileLocation { key, span, begin, end }) = found else { return TryRead::NeedsIo };
+        self.read_ahead.on_cached_read(cx, &mut self.zero_copy, key, VerifiedRange { from: begin, to: end });
+        TryRead::InFile { span, base: begin.offset, next: end.offset }
     }
 
-    /// Validates `offset` and returns the offset up to which it may be read, at most `limit`.
-    pub(in crate::storage) fn readable_until(&self, partition: u32, offset: u64, limit: u64) -> Result<u64, ReadError> {
-        let served = self.partition(partition).filter(|state| !state.is_leaving);
-        let state = served.ok_or(ReadError::UnknownPartition)?;
-        if state.is_quarantined() {
-            return Err(ReadError::Damaged);
+    /// Resumes a zero-copy read that waited for verification, falling back to a copying read.
+    fn lease_or_read(&mut self, cx: &mut Context<'_>, read: FileRead) {
+        let FileRead { partition, request_id, .. } = read;
+        if cx.partitions.get(partition).is_none() {
+            return read_failed(cx.env, &read, ReadError::UnknownPartition);
         }
-        if offset < state.log_start || offset > state.end {
-            return Err(ReadError::OutOfRange { log_start: state.log_start, end: state.end });
+        match self.zero_copy.try_lease(cx, &read) {
+            Some(ZeroCopyOutcome::Leased(slice, key, range)) => {
+                self.read_ahead.on_cached_read(cx, &mut self.zero_copy, key, range);
+                cx.env.events.push(Event::FileRegion { partition, request_id, slice });
+            }
+            Some(ZeroCopyOutcome::PartlyEvicted(..)) | None => self.read_file(cx, read),
         }
-        Ok(limit.min(state.local_durable_offset()))
     }
 
-    /// The requested batches that are in ring memory.
-    pub(in crate::storage) fn hot(&self, partition: u32, offset: u64, limit: u64, size_max: usize) -> Vec<HotSlice> {
-        let floor = |ring: u32| self.rings[ring as usize].reader.floor();
-        self.partition(partition).map_or_else(Vec::new, |state| hot_slices(state, offset, limit, size_max, floor))
+    pub fn reverify(&mut self, cx: &mut Context<'_>, read: FileRead, key: FileKey, holes: Vec<VerifiedRange>) {
+        let Some(file) = cx.segments.lease(key) else { return self.read_file(cx, read) };
+        let epochs = cx.partitions.live(key.partition).epochs.clone();
+        let verified = reverify(cx.env.files(), file, holes, epochs, self.buffers.clone());
+        cx.env.spawn(async move { TaskResult::Read(ReadTaskResult::Reverified { key, read, verified_ranges: verified.await }) });
     }
 
-    pub(in crate::storage) fn read_file(&mut self, read: FileRead) {
-        if self.is_closed_to_readers(read.partition) {
-            return self.park(read.partition, Parked::Read(read));
+    pub fn read_file(&mut self, cx: &mut Context<'_>, read: FileRead) {
+        if cx.ops.is_closed_to_readers(read.partition) {
+            return self.parked.park(cx.partitions, read.partition, Parked::Read(read));
         }
-        let state = self.live(read.partition);
+        let state = cx.partitions.live(read.partition);
         if read.offset >= state.written.offset {
             if let Some(error) = state.write_error {
-                return self.read_failed(&read, error.into());
+                return read_failed(cx.env, &read, error.into());
             }
-            self.park(read.partition, Parked::Read(read));
-            return self.expedite(read.partition);
+            self.parked.park(cx.partitions, read.partition, Parked::Read(read));
+            return cx.writeback.expedite(cx.partitions, read.partition);
         }
-        let Some(key) = self.key_of(read.partition, read.offset) else {
-            return self.read_empty(read.partition, read.request_id, read.offset);
+        let Some(key) = cx.partitions.key_of(read.partition, read.offset) else {
+            return read_empty(cx.env, read.partition, read.request_id, read.offset);
         };
-        if let Some((file, Waiter::Read(read))) = self.lease_or_open(key, Waiter::Read(read)) {
-            self.start_read(read, key, file);
+        if let Some(file) = cx.segments.lease_or_open(cx.env, cx.partitions, key, Waiter::Read(read)) {
+            self.start_read(cx, read, key, file);
         }
     }
 
-    fn read_empty(&mut self, partition: u32, request_id: u64, offset: u64) {
-        self.events.push(Event::Read { partition, request_id, result: Ok(ReadBytes::none(offset, 0)) });
-    }
-
-    /// The part of a segment that has been written to its file.
-    pub(in crate::storage) fn written_part(&self, key: FileKey) -> Option<SegmentFile> {
-        let state = self.partition(key.partition)?;
-        let index = state.segments.iter().position(|segment| segment.base == key.base)?;
-        let segment = &state.segments[index];
-        let next = state.segments.get(index + 1).map_or(state.written.offset, |next| next.base.min(state.written.offset));
-        let size = match state.written.segment.cmp(&key.base) {
-            std::cmp::Ordering::Greater => segment.size,
-            std::cmp::Ordering::Equal => state.written.position,
-            std::cmp::Ordering::Less => 0,
-        };
-        Some(SegmentFile { base: key.base, size, next })
-    }
-
-    pub(in crate::storage) fn start_read(&mut self, read: FileRead, key: FileKey, file: FileId) {
-        let Some(segment) = self.written_part(key) else {
-            self.open_files.release(key);
-            return self.read_failed(&read, ReadError::UnknownPartition);
+    pub fn start_read(&mut self, cx: &mut Context<'_>, read: FileRead, key: FileKey, file: FileId) {
+        let Some(segment) = written_part(cx.partitions, key) else {
+            cx.segments.release(key);
+            return read_failed(cx.env, &read, ReadError::UnknownPartition);
         };
         // End at a mark, so that the next read can use zero-copy and this one does not overlap with read-ahead.
-        let end = self.verified.end_near(key, read.offset, read.limit, read.size_max);
+        let end = self.zero_copy.verified.end_near(key, read.offset, read.limit, read.size_max);
         let BatchStart { offset: limit, position: until } =
             end.unwrap_or(BatchStart { offset: read.limit, position: segment.size });
         let read = FileRead { limit, ..read };
         let is_within = |index: &OffsetIndex| index.has_entry_after(read.offset as i64);
-        let lookup = self.index_lookup(key, segment, is_within, move |index| start_at_offset(index, segment, read.offset));
-        let files = self.files.clone();
-        let epochs = self.live(key.partition).epochs.clone();
-        let buffers = self.read_buffers.clone();
-        self.tasks.spawn(self.io.as_mut(), async move {
+        let lookup = cx
+            .segments
+            .indexes
+            .lookup(cx.env, cx.partitions, key, segment, is_within, move |index| start_at_offset(index, segment, read.offset));
+        let files = cx.env.files();
+        let epochs = cx.partitions.live(key.partition).epochs.clone();
+        let buffers = self.buffers.clone();
+        cx.env.spawn(async move {
             let wanted = ReadTask { read, until, epochs, buffers };
             let scan = async |start| read_batches(&files, file, segment, start, &wanted).await;
             let (result, index) = lookup.run(&files, file, segment, scan).await;
-            TaskResult::Read { key, read, index, result }
+            TaskResult::Read(ReadTaskResult::Read { key, read, index, result })
         });
     }
 
-    pub(in crate::storage) fn read_done(
+    fn read_done(
         &mut self,
+        cx: &mut Context<'_>,
         key: FileKey,
         read: FileRead,
         index: Option<OffsetIndex>,
         result: Result<ReadBytes, ReadError>,
     ) {
-        self.open_files.release(key);
-        self.put_index(key, index);
+        cx.segments.release(key);
+        cx.segments.indexes.put(cx.partitions, key, index);
         if let Ok(bytes) = &result {
-            self.record_verified(key, bytes);
+            self.record_verified(cx, key, bytes);
         }
-        let Some(state) = self.partition(read.partition) else { return self.read_failed(&read, ReadError::UnknownPartition) };
+        let Some(state) = cx.partitions.get(read.partition) else {
+            return read_failed(cx.env, &read, ReadError::UnknownPartition);
+        };
         // This segment has nothing at or after the offset because compaction left a gap. Try the next segment.
         let is_empty = result.as_ref().is_ok_and(|bytes| bytes.size == 0 && bytes.required_size == 0);
         let next = state.segments.iter().find(|segment| segment.base > key.base && segment.base < read.limit);
         match (is_empty, next) {
-            (true, Some(segment)) => self.read_file(FileRead { offset: segment.base.max(read.offset), ..read }),
-            _ => self.events.push(Event::Read { partition: read.partition, request_id: read.request_id, result }),
+            (true, Some(segment)) => self.read_file(cx, FileRead { offset: segment.base.max(read.offset), ..read }),
+            _ => cx.env.events.push(Event::Read { partition: read.partition, request_id: read.request_id, result }),
         }
     }
 
     /// Records the batches of a completed read as verified, with a mark at regular intervals.
-    fn record_verified(&mut self, key: FileKey, read: &ReadBytes) {
+    fn record_verified(&mut self, cx: &mut Context<'_>, key: FileKey, read: &ReadBytes) {
         let mut builder = VerifiedRangeBuilder::default();
         let mut all = None;
         let mut at = 0;
@@ -254,138 +271,139 @@ impl Store {
             let begin = BatchStart { offset: header.base_offset as u64, position: read.at + at as u64 };
             at += header.size as usize;
             let end = BatchStart { offset: header.next_offset() as u64, position: read.at + at as u64 };
-            builder.add_batch(begin, end, at == read.size, |from, to| self.verified.mark_verified(key, from, to));
+            builder.add_batch(begin, end, at == read.size, |from, to| self.mark_verified(key, from, to));
             all.get_or_insert(VerifiedRange { from: begin, to: end }).to = end;
         }
         if let Some(range) = all {
-            self.on_file_read(key, range);
+            self.read_ahead.on_file_read(cx, &mut self.zero_copy, key, range);
         }
     }
 
-    pub(in crate::storage) fn read_failed(&mut self, read: &FileRead, error: ReadError) {
-        self.events.push(Event::Read { partition: read.partition, request_id: read.request_id, result: Err(error) });
-    }
-
-    /// Parks a request. The list needs no limit of its own, because the number of requests is bounded.
-    pub(in crate::storage) fn park(&mut self, partition: u32, parked: Parked) {
-        self.parked_reads.entry(partition).or_default().push(parked);
-    }
-
-    pub(in crate::storage) fn retry_parked_reads(&mut self, partition: u32) {
-        for parked in self.parked_reads.remove(&partition).unwrap_or_default() {
+    pub fn retry_parked_reads(&mut self, cx: &mut Context<'_>, partition: u32) {
+        for parked in self.parked.take(cx.partitions, partition) {
             match parked {
-                Parked::Read(read) => self.read_again(read),
-                Parked::Search(search) => self.search(search),
+                Parked::Read(read) => self.read_again(cx, read),
+                Parked::Search(search) => search::advance(cx, &mut self.parked, search),
             }
         }
     }
 
     /// Retries a parked read against the current log, which may have been truncated in the meantime.
-    fn read_again(&mut self, read: FileRead) {
-        match self.readable_until(read.partition, read.offset, read.limit) {
-            Ok(limit) if read.offset < limit => self.read_file(FileRead { limit, ..read }),
-            Ok(_) => self.read_empty(read.partition, read.request_id, read.offset),
-            Err(error) => self.read_failed(&read, error),
+    fn read_again(&mut self, cx: &mut Context<'_>, read: FileRead) {
+        match readable_until(cx.partitions, read.partition, read.offset, read.limit) {
+            Ok(limit) if read.offset < limit => self.read_file(cx, FileRead { limit, ..read }),
+            Ok(_) => read_empty(cx.env, read.partition, read.request_id, read.offset),
+            Err(error) => read_failed(cx.env, &read, error),
         }
     }
 
-    pub(in crate::storage) fn fail_parked_reads(&mut self, partition: u32, error: &ReadError) {
-        for parked in self.parked_reads.remove(&partition).unwrap_or_default() {
+    pub fn fail_parked_reads(&mut self, env: &mut Environment, partitions: &mut Partitions, partition: u32, error: &ReadError) {
+        for parked in self.parked.take(partitions, partition) {
             match parked {
-                Parked::Read(read) => self.read_failed(&read, error.clone()),
-                Parked::Search(search) => self.search_ended(&search, Err(error.clone())),
+                Parked::Read(read) => read_failed(env, &read, error.clone()),
+                Parked::Search(search) => search::finish(env, &search, Err(error.clone())),
             }
         }
     }
-}
 
-/// Merges consecutive batches into ranges that are large enough to get a mark.
-#[derive(Default)]
-pub struct VerifiedRangeBuilder {
-    from: Option<BatchStart>,
-}
+    /// Starts a timestamp search.
+    pub fn find(&mut self, cx: &mut Context<'_>, partition: u32, request_id: u64, timestamp: i64) {
+        search::begin(cx, &mut self.parked, partition, request_id, timestamp);
+    }
 
-impl VerifiedRangeBuilder {
-    pub fn add_batch(&mut self, begin: BatchStart, end: BatchStart, is_last: bool, emit: impl FnOnce(BatchStart, BatchStart)) {
-        let from = *self.from.get_or_insert(begin);
-        if is_last || end.position - from.position >= MARK_SPACING {
-            emit(from, end);
-            self.from = None;
+    /// Makes a non-blocking read wait for the read-ahead job that is loading its data. Returns false if there is none.
+    pub fn await_read_ahead(&mut self, partitions: &Partitions, partition: u32, request_id: u64, offset: u64) -> bool {
+        self.read_ahead.wait_for_job(partitions, partition, offset, WaitingRead::TryRead { request_id, offset })
+    }
+
+    pub fn on_task_done(&mut self, cx: &mut Context<'_>, result: ReadTaskResult) {
+        match result {
+            ReadTaskResult::Read { key, read, index, result } => self.read_done(cx, key, read, index, result),
+            ReadTaskResult::Reverified { key, read, verified_ranges } => {
+                cx.segments.release(key);
+                verified_ranges.iter().for_each(|range| self.mark_verified(key, range.from, range.to));
+                self.lease_or_read(cx, read);
+            }
+            ReadTaskResult::ReadAheadDone { stream, verified_ranges } => self.on_read_ahead_done(cx, stream, &verified_ranges),
+            ReadTaskResult::Searched { key, search, index, result } => {
+                search::on_segment_scanned(cx, &mut self.parked, key, search, index, result)
+            }
         }
     }
-}
 
-/// The consecutive batches in ring memory, starting with the one that contains `offset`.
-fn hot_slices(state: &Partition, offset: u64, limit: u64, size_max: usize, floor: impl Fn(u32) -> u64) -> Vec<HotSlice> {
-    let at = state.hot.partition_point(|hot| hot.next <= offset);
-    let Some(first) = state.hot.get(at).filter(|hot| hot.base <= offset) else { return Vec::new() };
-    let mut slices: Vec<HotSlice> = Vec::new();
-    let mut size = 0;
-    let mut expected = first.base;
-    for hot in state.hot.range(at..) {
-        let is_next = hot.base == expected && hot.next <= limit && hot.ring_position >= floor(hot.ring);
-        let fits = slices.is_empty() || size + hot.slice.size() <= size_max;
-        if !is_next || !fits {
-            break;
+    fn on_read_ahead_done(&mut self, cx: &mut Context<'_>, stream: ReadAheadId, verified_ranges: &[VerifiedRange]) {
+        let key = stream.key;
+        cx.segments.release(key);
+        for range in verified_ranges {
+            self.mark_verified(key, range.from, range.to);
+            cx.env.counters.read_ahead_bytes += range.size() as u64;
         }
-        size += hot.slice.size();
-        expected = hot.next;
-        slices.push(slice_of(hot));
-    }
-    slices
-}
-
-fn slice_of(hot: &HotBatch) -> HotSlice {
-    HotSlice { ring: hot.ring, ring_position: hot.ring_position, slice: hot.slice, base: hot.base, next: hot.next }
-}
-
-/// Reads and verifies whole batches. The result ends before a corrupt batch, or is an error if the first batch is corrupt.
-async fn read_batches(
-    files: &Files,
-    file: FileId,
-    segment: SegmentFile,
-    start: WalkStart,
-    ReadTask { read, until, epochs, buffers }: &ReadTask,
-) -> Result<ReadBytes, ReadError> {
-    let mut first = None;
-    walk::headers_near(files, file, segment, start, |header, position| {
-        let is_before = (header.next_offset() as u64) <= read.offset;
-        if !is_before {
-            first = Some((*header, position));
+        for waiter in self.read_ahead.finish_job(stream, verified_ranges.last().map(|range| range.to)) {
+            match waiter {
+                WaitingRead::Read(read) => self.read_file(cx, read),
+                WaitingRead::ZeroCopyRead(read) => self.lease_or_read(cx, read),
+                WaitingRead::TryRead { request_id, offset } => read_empty(cx.env, key.partition, request_id, offset),
+            }
         }
-        is_before
-    })
-    .await?;
-    let Some((header, position)) = first.filter(|(header, _)| header.next_offset() as u64 <= read.limit) else {
-        return Ok(ReadBytes::none(read.offset, 0));
-    };
-    if header.size as usize > read.size_max {
-        return Ok(ReadBytes::none(read.offset, header.size as usize));
+        self.read_ahead.schedule(cx, &mut self.zero_copy, stream);
+        self.read_ahead.start_jobs(cx, &mut self.zero_copy);
     }
-    let wanted = (read.size_max as u64).min(until.saturating_sub(position)) as usize;
-    let buffer = buffers.take(wanted);
-    let count = files.read(file, position, buffer.io_slice(0, wanted)).await?;
-    let (size, next) = valid_prefix(&buffer.bytes()[..count], header.base_offset as u64, read.limit, epochs);
-    if size == 0 {
-        return Err(ReadError::Corrupt { offset: header.base_offset as u64, segment: segment.base, position });
+
+    /// Records that these batches are valid and in the page cache, so that they can be sent with zero-copy.
+    pub fn mark_verified(&mut self, key: FileKey, from: BatchStart, to: BatchStart) {
+        self.zero_copy.verified.mark_verified(key, from, to);
     }
-    Ok(ReadBytes { buffer, size, next, required_size: 0, at: position })
+
+    /// Releases the lease on a file region. Returns its file if that has no leases left.
+    pub fn release_region(&mut self, lease: u64) -> Option<FileKey> {
+        self.zero_copy.release(lease)
+    }
+
+    /// Recalls the leases on all files of the partition, or on the segment `base`. Returns true if there are any.
+    pub fn recall_regions(&mut self, env: &mut Environment, partition: u32, base: Option<u64>) -> bool {
+        self.zero_copy.recall_all_of(env, partition, base)
+    }
+
+    pub fn has_leased_region(&self, key: FileKey) -> bool {
+        self.zero_copy.is_leased(key)
+    }
+
+    pub fn leased_region_count(&self) -> usize {
+        self.zero_copy.lease_count()
+    }
+
+    /// Drops what is known about a segment that is about to be deleted. It must have no leased regions.
+    pub fn forget_segment(&mut self, key: FileKey) {
+        self.zero_copy.verified.remove_segment(key);
+        self.read_ahead.remove_where(|other| other == key);
+        self.zero_copy.close(key);
+    }
+
+    /// Like `forget_segment`, for all segments of a partition.
+    pub fn forget_partition(&mut self, partition: u32) {
+        self.zero_copy.close_all_of(partition);
+        self.zero_copy.verified.remove_partition(partition);
+        self.read_ahead.remove_where(|key| key.partition == partition);
+    }
 }
 
-/// The size of the longest prefix of valid, contiguous batches below `limit`, and the offset after it.
-pub fn valid_prefix(bytes: &[u8], first: u64, limit: u64, epochs: &LeaderEpochs) -> (usize, u64) {
-    let mut at = 0;
-    let mut next = first;
-    while let Ok(header) = BatchHeader::parse(&bytes[at..]) {
-        let Some(batch) = bytes.get(at..at + header.size as usize) else { break };
-        if !has_expected_offset_and_epoch(&header, next, epochs)
-            || header.next_offset() as u64 > limit
-            || !walk::is_batch_valid(batch, &header)
-        {
-            break;
-        }
-        at += header.size as usize;
-        next = header.next_offset() as u64;
+/// Validates `offset` and returns the offset up to which it may be read, at most `limit`.
+fn readable_until(partitions: &Partitions, partition: u32, offset: u64, limit: u64) -> Result<u64, ReadError> {
+    let served = partitions.get(partition).filter(|state| !state.is_leaving);
+    let state = served.ok_or(ReadError::UnknownPartition)?;
+    if state.is_quarantined() {
+        return Err(ReadError::Damaged);
     }
-    (at, next)
+    if offset < state.log_start || offset > state.end {
+        return Err(ReadError::OutOfRange { log_start: state.log_start, end: state.end });
+    }
+    Ok(limit.min(state.local_durable_offset()))
+}
+
+fn read_empty(env: &mut Environment, partition: u32, request_id: u64, offset: u64) {
+    env.events.push(Event::Read { partition, request_id, result: Ok(ReadBytes::none(offset, 0)) });
+}
+
+pub fn read_failed(env: &mut Environment, read: &FileRead, error: ReadError) {
+    env.events.push(Event::Read { partition: read.partition, request_id: read.request_id, result: Err(error) });
 }

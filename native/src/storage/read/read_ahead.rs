@@ -2,16 +2,20 @@
 //! verifies it there. A reader that has caught up with its read-ahead waits for the job, instead of making the kernel read
 //! the same bytes into small pages.
 //!
-//! Read-ahead never reports errors. It stops before the bad data, and the reader then reaches that data through `mod.rs`,
+//! Read-ahead never reports errors. It stops before the bad data, and the reader then reaches that data through `file_read.rs`,
 //! which reports the error.
 
 use super::batch_verifier::BatchVerifier;
-use super::FileRead;
+use super::file_read::FileRead;
+use super::zero_copy::ZeroCopy;
+use super::{Context, ReadTaskResult};
 use crate::io::{FileId, Op, ReadAheadOp};
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::read_ahead::{ReadAhead, ReadAheadId};
 use crate::storage::log::verified::{BatchStart, VerifiedRange};
-use crate::storage::{Event, ReadBytes, Store, TaskResult};
+use crate::storage::partitions::Partitions;
+use crate::storage::segments::written_part;
+use crate::storage::TaskResult;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
@@ -20,7 +24,7 @@ use std::sync::{Arc, Mutex};
 const IN_FLIGHT_MAX: usize = 2;
 
 /// One read-ahead job. It holds a lease on its file.
-pub struct ReadAheadJob {
+struct ReadAheadJob {
     stream: ReadAheadId,
     file: FileId,
     from: BatchStart,
@@ -40,7 +44,7 @@ pub enum WaitingRead {
 }
 
 pub struct ReadAheadJobs {
-    pub streams: ReadAhead,
+    streams: ReadAhead,
     /// Queued jobs, at most one per stream.
     queue: VecDeque<ReadAheadJob>,
     in_flight_count: usize,
@@ -63,124 +67,107 @@ impl ReadAheadJobs {
         self.in_flight_count += 1;
         Some(job)
     }
-}
 
-impl Store {
     /// Records that a reader was served these batches from the page cache with zero-copy.
-    pub(in crate::storage) fn on_cached_read(&mut self, key: FileKey, range: VerifiedRange) {
-        if let Some(stream) = self.read_ahead.streams.record_read(key, range, self.now.monotonic_ms) {
-            self.schedule_read_ahead(stream);
+    pub fn on_cached_read(&mut self, cx: &mut Context<'_>, zero_copy: &mut ZeroCopy, key: FileKey, range: VerifiedRange) {
+        if let Some(stream) = self.streams.record_read(key, range, cx.env.now.monotonic_ms) {
+            self.schedule(cx, zero_copy, stream);
         }
     }
 
     /// Records that a reader had to read these batches from the file.
-    pub(in crate::storage) fn on_file_read(&mut self, key: FileKey, range: VerifiedRange) {
-        match self.read_ahead.streams.record_read(key, range, self.now.monotonic_ms) {
+    pub fn on_file_read(&mut self, cx: &mut Context<'_>, zero_copy: &mut ZeroCopy, key: FileKey, range: VerifiedRange) {
+        match self.streams.record_read(key, range, cx.env.now.monotonic_ms) {
             Some(stream)
                 if self
-                    .read_ahead
                     .streams
                     .prefetched_range(stream)
-                    .is_some_and(|prefetched| self.is_mostly_evicted(key, prefetched)) =>
+                    .is_some_and(|prefetched| zero_copy.is_mostly_evicted(cx.env, cx.partitions, key, prefetched)) =>
             {
-                self.read_ahead.streams.abandon(stream, self.now.monotonic_ms);
+                self.streams.abandon(stream, cx.env.now.monotonic_ms);
             }
-            Some(stream) => self.schedule_read_ahead(stream),
-            None => self.read_ahead.streams.start(key, range, self.now.monotonic_ms),
+            Some(stream) => self.schedule(cx, zero_copy, stream),
+            None => self.streams.start(key, range, cx.env.now.monotonic_ms),
         }
-    }
-
-    /// Call this after `look` found that I/O is needed. Returns true if a read-ahead job is already loading the data. An
-    /// empty `Event::Read` then signals when to try again.
-    pub fn await_read_ahead(&mut self, partition: u32, request_id: u64, offset: u64) -> bool {
-        self.wait_for_read_ahead_job(partition, offset, WaitingRead::TryRead { request_id, offset })
     }
 
     /// Makes a read wait for the in-flight job that starts at this offset. Returns false if there is none.
-    pub(in crate::storage) fn wait_for_read_ahead_job(&mut self, partition: u32, offset: u64, waiter: WaitingRead) -> bool {
-        let stream = self.key_of(partition, offset).and_then(|key| self.read_ahead.streams.in_flight_for(key, offset));
-        self.read_ahead.waiters.extend(stream.map(|stream| (stream, waiter)));
+    pub fn wait_for_job(&mut self, partitions: &Partitions, partition: u32, offset: u64, waiter: WaitingRead) -> bool {
+        let stream = partitions.key_of(partition, offset).and_then(|key| self.streams.in_flight_for(key, offset));
+        self.waiters.extend(stream.map(|stream| (stream, waiter)));
         stream.is_some()
     }
 
-    fn schedule_read_ahead(&mut self, stream: ReadAheadId) {
-        if let Some(job) = self.next_read_ahead_job(stream) {
-            self.read_ahead.queue.push_back(job);
-            self.start_read_ahead_jobs();
+    pub fn schedule(&mut self, cx: &mut Context<'_>, zero_copy: &mut ZeroCopy, stream: ReadAheadId) {
+        if let Some(job) = self.next_job(cx, zero_copy, stream) {
+            self.queue.push_back(job);
+            self.start_jobs(cx, zero_copy);
             // Submit now, because a read that was served immediately does not trigger a tick.
-            self.io.flush();
+            cx.env.io.flush();
         }
     }
 
-    fn next_read_ahead_job(&mut self, stream: ReadAheadId) -> Option<ReadAheadJob> {
+    fn next_job(&mut self, cx: &mut Context<'_>, zero_copy: &mut ZeroCopy, stream: ReadAheadId) -> Option<ReadAheadJob> {
         let key = stream.key;
         // A partition operation may be waiting for the readers of these files to finish.
-        let size = self.written_part(key).filter(|_| !self.partition_ops.contains_key(&key.partition))?.size;
-        let is_growing = self.partition(key.partition)?.written.segment == key.base;
+        let size = written_part(cx.partitions, key).filter(|_| !cx.ops.is_running(key.partition))?.size;
+        let is_growing = cx.partitions.get(key.partition)?.written.segment == key.base;
         loop {
-            let (from, until) = self.read_ahead.streams.next_job(stream, size, is_growing)?;
-            if let Some(to) = self.cached_verified_end(key, from.position, until) {
-                self.read_ahead.streams.skip(stream, to);
+            let (from, until) = self.streams.next_job(stream, size, is_growing)?;
+            if let Some(to) = cached_verified_end(cx, zero_copy, key, from.position, until) {
+                self.streams.skip(stream, to);
                 continue;
             }
-            let file = self.open_files.lease(key)?;
+            let file = cx.segments.lease(key)?;
             // If written data is kept in the page cache, prefetched data is kept too.
-            let is_fresh = self.verified.record_read_ahead(key, until) && !self.io.caches_bulk_write(until - from.position);
-            let drop_range = self.read_ahead.streams.start_job(stream, is_fresh);
+            let is_fresh =
+                zero_copy.verified.record_read_ahead(key, until) && !cx.env.io.caches_bulk_write(until - from.position);
+            let drop_range = self.streams.start_job(stream, is_fresh);
             return Some(ReadAheadJob { stream, file, from, until, drop_range });
         }
     }
 
-    /// How far the range is already verified and mostly cached, if that is at least half of it. Remaining holes are left to
-    /// `reverify.rs`.
-    fn cached_verified_end(&mut self, key: FileKey, from: u64, until: u64) -> Option<BatchStart> {
-        let to = self.verified.verified_end(key, from..until).filter(|to| to.position - from >= (until - from).div_ceil(2))?;
-        (!self.is_mostly_evicted(key, from..to.position)).then_some(to)
-    }
-
-    fn start_read_ahead_jobs(&mut self) {
-        while let Some(ReadAheadJob { stream, file, from, until, drop_range }) = self.read_ahead.next() {
+    pub fn start_jobs(&mut self, cx: &mut Context<'_>, zero_copy: &mut ZeroCopy) {
+        while let Some(ReadAheadJob { stream, file, from, until, drop_range }) = self.next() {
             // Earlier verification of these ranges no longer holds: the pages were or will be evicted, and the device may
             // return different bytes.
-            self.verified.invalidate(stream.key, from.position..until);
-            self.verified.invalidate(stream.key, drop_range.clone());
-            let epochs = self.live(stream.key.partition).epochs.clone();
+            zero_copy.verified.invalidate(stream.key, from.position..until);
+            zero_copy.verified.invalidate(stream.key, drop_range.clone());
+            let epochs = cx.partitions.live(stream.key.partition).epochs.clone();
             let verifier = Arc::new(Mutex::new(BatchVerifier::new(from, until, epochs)));
             let job = ReadAheadOp { range: from.position..until, evict: drop_range, verifier: verifier.clone() };
-            let files = self.files.clone();
-            self.tasks.spawn(self.io.as_mut(), async move {
+            let files = cx.env.files();
+            cx.env.spawn(async move {
                 // Whatever was verified before an error is still valid.
                 let _ = files.call(Op::ReadAhead { file, read_ahead: job }).await;
                 let verified_ranges = verifier.lock().expect("the batch verifier must not panic").verified_ranges();
-                TaskResult::ReadAheadDone { stream, verified_ranges }
+                TaskResult::Read(ReadTaskResult::ReadAheadDone { stream, verified_ranges })
             });
         }
     }
 
-    pub(in crate::storage) fn on_read_ahead_done(&mut self, stream: ReadAheadId, verified_ranges: &[VerifiedRange]) {
-        let key = stream.key;
-        self.open_files.release(key);
-        self.read_ahead.in_flight_count -= 1;
-        for range in verified_ranges {
-            self.verified.mark_verified(key, range.from, range.to);
-            self.counters.read_ahead_bytes += range.size() as u64;
-        }
-        self.read_ahead.streams.finish_job(stream, verified_ranges.last().map(|range| range.to));
-        let waiters: Vec<_> = self.read_ahead.waiters.extract_if(.., |(awaited, _)| *awaited == stream).collect();
-        for (_, waiter) in waiters {
-            match waiter {
-                WaitingRead::Read(read) => self.read_file(read),
-                WaitingRead::ZeroCopyRead(read) => self.lease_or_read(read),
-                WaitingRead::TryRead { request_id, offset } => {
-                    self.events.push(Event::Read {
-                        partition: key.partition,
-                        request_id,
-                        result: Ok(ReadBytes::none(offset, 0)),
-                    });
-                }
-            }
-        }
-        self.schedule_read_ahead(stream);
-        self.start_read_ahead_jobs();
+    /// Ends the stream's job, which verified the file up to `end`, and returns the reads that waited for it.
+    pub fn finish_job(&mut self, stream: ReadAheadId, end: Option<BatchStart>) -> Vec<WaitingRead> {
+        self.in_flight_count -= 1;
+        self.streams.finish_job(stream, end);
+        self.waiters.extract_if(.., |(awaited, _)| *awaited == stream).map(|(_, waiter)| waiter).collect()
     }
+
+    /// Ends the streams of files that are about to be deleted or truncated.
+    pub fn remove_where(&mut self, is_removed: impl Fn(FileKey) -> bool) {
+        self.streams.remove_where(is_removed);
+    }
+}
+
+/// How far the range is already verified and mostly cached, if that is at least half of it. Remaining holes are left to
+/// `reverify.rs`.
+fn cached_verified_end(
+    cx: &mut Context<'_>,
+    zero_copy: &mut ZeroCopy,
+    key: FileKey,
+    from: u64,
+    until: u64,
+) -> Option<BatchStart> {
+    let to = zero_copy.verified.verified_end(key, from..until).filter(|to| to.position - from >= (until - from).div_ceil(2))?;
+    (!zero_copy.is_mostly_evicted(cx.env, cx.partitions, key, from..to.position)).then_some(to)
 }

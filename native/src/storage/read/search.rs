@@ -2,18 +2,20 @@
 //! where the index shows that all earlier batches are older. Timestamps can decrease from batch to batch; the result is the
 //! first record at or after the target time, whatever follows it.
 
-use super::Parked;
+use super::parked::{Parked, ParkedRequests};
+use super::{Context, ReadTaskResult};
 use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::decode::Records;
+use crate::storage::environment::Environment;
 use crate::storage::log::offset_index::OffsetIndex;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::Partition;
 use crate::storage::segments::index::start_at_timestamp;
 use crate::storage::segments::walk::{self, SegmentFile, WalkStart};
-use crate::storage::segments::Waiter;
-use crate::storage::{Event, ReadError, Store, TaskResult, TimestampMatch};
+use crate::storage::segments::written_part;
+use crate::storage::{Event, ReadError, TaskResult, TimestampMatch, Waiter};
 
 #[derive(Clone, Copy, Debug)]
 pub struct Search {
@@ -35,80 +37,84 @@ struct SearchTarget {
     limit: u64,
 }
 
-impl Store {
-    /// Finds the first record whose timestamp is at or after the given one. The result is delivered as an event with the
-    /// request id.
-    pub fn find(&mut self, partition: u32, request_id: u64, timestamp: i64) {
-        let until = self.partition(partition).map_or(0, Partition::local_durable_offset);
-        self.search(Search { partition, request_id, timestamp, until, from: 0 });
-    }
+/// See `Store::find`.
+pub fn begin(cx: &mut Context<'_>, parked: &mut ParkedRequests, partition: u32, request_id: u64, timestamp: i64) {
+    let until = cx.partitions.get(partition).map_or(0, Partition::local_durable_offset);
+    advance(cx, parked, Search { partition, request_id, timestamp, until, from: 0 });
+}
 
-    /// Continues the search in the next segment that may contain a match.
-    pub(in crate::storage) fn search(&mut self, search: Search) {
-        let Some(state) = self.partition(search.partition).filter(|state| !state.is_leaving) else {
-            return self.search_ended(&search, Err(ReadError::UnknownPartition));
-        };
-        if state.is_quarantined() {
-            return self.search_ended(&search, Err(ReadError::Damaged));
-        }
-        if self.is_closed_to_readers(search.partition) {
-            return self.park(search.partition, Parked::Search(search));
-        }
-        // A truncation may have removed some of the data that the search is waiting for.
-        if state.written.offset < search.until.min(state.local_durable_offset()) {
-            if let Some(error) = state.write_error {
-                return self.search_ended(&search, Err(error.into()));
-            }
-            self.park(search.partition, Parked::Search(search));
-            return self.expedite(search.partition);
-        }
-        let Some(base) = next_segment(state, &search) else { return self.search_ended(&search, Ok(None)) };
-        let key = FileKey { partition: search.partition, base };
-        if let Some((file, Waiter::Search(search))) = self.lease_or_open(key, Waiter::Search(search)) {
-            self.start_search(search, key, file);
-        }
+/// Continues the search in the next segment that may contain a match.
+pub fn advance(cx: &mut Context<'_>, parked: &mut ParkedRequests, search: Search) {
+    let Some(state) = cx.partitions.get(search.partition).filter(|state| !state.is_leaving) else {
+        return finish(cx.env, &search, Err(ReadError::UnknownPartition));
+    };
+    if state.is_quarantined() {
+        return finish(cx.env, &search, Err(ReadError::Damaged));
     }
+    if cx.ops.is_closed_to_readers(search.partition) {
+        return parked.park(cx.partitions, search.partition, Parked::Search(search));
+    }
+    // A truncation may have removed some of the data that the search is waiting for.
+    if state.written.offset < search.until.min(state.local_durable_offset()) {
+        if let Some(error) = state.write_error {
+            return finish(cx.env, &search, Err(error.into()));
+        }
+        parked.park(cx.partitions, search.partition, Parked::Search(search));
+        return cx.writeback.expedite(cx.partitions, search.partition);
+    }
+    let Some(base) = next_segment(state, &search) else { return finish(cx.env, &search, Ok(None)) };
+    let key = FileKey { partition: search.partition, base };
+    if let Some(file) = cx.segments.lease_or_open(cx.env, cx.partitions, key, Waiter::Search(search)) {
+        scan_segment(cx, search, key, file);
+    }
+}
 
-    pub(in crate::storage) fn start_search(&mut self, search: Search, key: FileKey, file: FileId) {
-        let Some(segment) = self.written_part(key) else {
-            self.open_files.release(key);
-            return self.search_ended(&search, Err(ReadError::UnknownPartition));
-        };
-        let state = self.live(key.partition);
-        let wanted = SearchTarget { timestamp: search.timestamp, log_start: state.log_start, limit: readable_end(state) };
-        let SearchTarget { timestamp, log_start, .. } = wanted;
-        // A partial index is never sufficient, because the timestamps in the unindexed part are unknown.
-        let lookup =
-            self.index_lookup(key, segment, |_| false, move |index| start_at_timestamp(index, segment, timestamp, log_start));
-        let files = self.files.clone();
-        self.tasks.spawn(self.io.as_mut(), async move {
-            let scan = async |start| find_in_segment(&files, file, segment, start, wanted).await;
-            let (result, index) = lookup.run(&files, file, segment, scan).await;
-            TaskResult::Searched { key, search, index, result }
-        });
-    }
+pub fn scan_segment(cx: &mut Context<'_>, search: Search, key: FileKey, file: FileId) {
+    let Some(segment) = written_part(cx.partitions, key) else {
+        cx.segments.release(key);
+        return finish(cx.env, &search, Err(ReadError::UnknownPartition));
+    };
+    let state = cx.partitions.live(key.partition);
+    let wanted = SearchTarget { timestamp: search.timestamp, log_start: state.log_start, limit: readable_end(state) };
+    let SearchTarget { timestamp, log_start, .. } = wanted;
+    // A partial index is never sufficient, because the timestamps in the unindexed part are unknown.
+    let lookup = cx.segments.indexes.lookup(
+        cx.env,
+        cx.partitions,
+        key,
+        segment,
+        |_| false,
+        move |index| start_at_timestamp(index, segment, timestamp, log_start),
+    );
+    let files = cx.env.files();
+    cx.env.spawn(async move {
+        let scan = async |start| find_in_segment(&files, file, segment, start, wanted).await;
+        let (result, index) = lookup.run(&files, file, segment, scan).await;
+        TaskResult::Read(ReadTaskResult::Searched { key, search, index, result })
+    });
+}
 
-    pub(in crate::storage) fn segment_searched(
-        &mut self,
-        key: FileKey,
-        search: Search,
-        index: Option<OffsetIndex>,
-        result: Result<Option<TimestampMatch>, ReadError>,
-    ) {
-        self.open_files.release(key);
-        self.put_index(key, index);
-        let log_start = self.partition(key.partition).map_or(0, |state| state.log_start);
-        match result {
-            Ok(None) => self.search(Search { from: key.base + 1, ..search }),
-            // The log start has moved past the match in the meantime.
-            Ok(Some(found)) if found.offset < log_start => self.search(search),
-            result => self.search_ended(&search, result),
-        }
+pub fn on_segment_scanned(
+    cx: &mut Context<'_>,
+    parked: &mut ParkedRequests,
+    key: FileKey,
+    search: Search,
+    index: Option<OffsetIndex>,
+    result: Result<Option<TimestampMatch>, ReadError>,
+) {
+    cx.segments.release(key);
+    cx.segments.indexes.put(cx.partitions, key, index);
+    let log_start = cx.partitions.get(key.partition).map_or(0, |state| state.log_start);
+    match result {
+        Ok(None) => advance(cx, parked, Search { from: key.base + 1, ..search }),
+        // The log start has moved past the match in the meantime.
+        Ok(Some(found)) if found.offset < log_start => advance(cx, parked, search),
+        result => finish(cx.env, &search, result),
     }
+}
 
-    pub(in crate::storage) fn search_ended(&mut self, search: &Search, result: Result<Option<TimestampMatch>, ReadError>) {
-        self.events.push(Event::TimestampFound { partition: search.partition, request_id: search.request_id, result });
-    }
+pub fn finish(env: &mut Environment, search: &Search, result: Result<Option<TimestampMatch>, ReadError>) {
+    env.events.push(Event::TimestampFound { partition: search.partition, request_id: search.request_id, result });
 }
 
 /// The end of the searchable range: data that is both durable and written to the segments.

@@ -2,7 +2,7 @@
 //!
 //! A region must lie between two marks of `storage/log/verified.rs` and be in the page cache. It is then known to be valid, its
 //! batch boundaries are known without reading, and the sender will not block on the device. All other reads go through
-//! `mod.rs`, which verifies the data.
+//! `file_read.rs`, which verifies the data.
 //!
 //! If only some pages were evicted, they are read and verified again (`reverify.rs`), and then the whole region is leased.
 //!
@@ -10,11 +10,14 @@
 //! recalls the lease, and the holder releases it on its next tick and continues by offset. The number of leases is limited;
 //! at the limit, the oldest one is recalled.
 
-use super::FileRead;
+use super::file_read::FileRead;
+use super::Context;
 use crate::io::{FileSpan, SharedFile};
+use crate::storage::environment::Environment;
 use crate::storage::log::open_files::FileKey;
-use crate::storage::log::verified::{BatchStart, VerifiedRange};
-use crate::storage::{Event, Store};
+use crate::storage::log::verified::{BatchStart, VerifiedRange, VerifiedRanges};
+use crate::storage::partitions::Partitions;
+use crate::storage::Event;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
@@ -23,6 +26,8 @@ const SIZE_MIN: u64 = 32 << 10;
 const LEASES_MAX: usize = 256;
 /// Maximum number of files kept open without a lease.
 const IDLE_MAX: usize = 64;
+/// Limit on the marks of verified ranges. At one mark per 64 KiB, this covers 8 GiB of segments.
+const VERIFIED_MARKS_MAX: usize = 128 << 10;
 
 /// A leased range of whole batches in a segment file. Its bytes do not change until `release_region` is called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +42,8 @@ pub struct FileRegion {
 
 /// The result of trying to serve a read with zero-copy.
 pub enum ZeroCopyOutcome {
-    Leased(FileRegion),
+    /// The region, its file, and the batches in it.
+    Leased(FileRegion, FileKey, VerifiedRange),
     /// Everything is in the page cache except these ranges.
     PartlyEvicted(FileKey, Vec<VerifiedRange>),
 }
@@ -62,14 +68,19 @@ struct CachedFile {
     used_at: u64,
 }
 
-#[derive(Default)]
-pub struct FileRegions {
+pub struct ZeroCopy {
+    /// The ranges of segment files that are known to be valid.
+    pub verified: VerifiedRanges,
     files: HashMap<FileKey, CachedFile>,
     leases: BTreeMap<u64, Lease>,
     last: u64,
 }
 
-impl FileRegions {
+impl ZeroCopy {
+    pub fn new() -> Self {
+        Self { verified: VerifiedRanges::new(VERIFIED_MARKS_MAX), files: HashMap::new(), leases: BTreeMap::new(), last: 0 }
+    }
+
     pub fn is_leased(&self, key: FileKey) -> bool {
         self.files.get(&key).is_some_and(|open| open.leases > 0)
     }
@@ -115,16 +126,14 @@ impl FileRegions {
         assert!(!self.has_leases_of(partition), "cannot remove a file with a leased region");
         self.files.retain(|key, _| key.partition != partition);
     }
-}
 
-impl Store {
     /// Tries to serve a read as a zero-copy file region.
-    pub(in crate::storage) fn try_lease_region(&mut self, read: &FileRead) -> Option<ZeroCopyOutcome> {
-        if !self.can_lease_region() {
+    pub fn try_lease(&mut self, cx: &mut Context<'_>, read: &FileRead) -> Option<ZeroCopyOutcome> {
+        if !self.can_lease(cx.env) {
             return None;
         }
-        let FileLocation { key, span, begin, end } = self.locate(read)?;
-        let file = &self.file_regions.files[&key].file;
+        let FileLocation { key, span, begin, end } = self.locate(cx, read)?;
+        let file = &self.files[&key].file;
         if !file.is_resident(span.position, span.size) {
             let is_cached = |range: &VerifiedRange| file.is_resident(range.from.position, range.size());
             let holes: Vec<VerifiedRange> =
@@ -133,92 +142,86 @@ impl Store {
             let missing: usize = holes.iter().map(VerifiedRange::size).sum();
             return (missing <= span.size / 2).then_some(ZeroCopyOutcome::PartlyEvicted(key, holes));
         }
-        let leader_epoch = self.partition(read.partition)?.epochs.epoch_of(end.offset as i64 - 1).unwrap_or(-1);
-        let lease = self.file_regions.acquire(key);
-        self.on_cached_read(key, VerifiedRange { from: begin, to: end });
-        Some(ZeroCopyOutcome::Leased(FileRegion { lease, span, base: begin.offset, next: end.offset, leader_epoch }))
+        let leader_epoch = cx.partitions.get(read.partition)?.epochs.epoch_of(end.offset as i64 - 1).unwrap_or(-1);
+        let lease = self.acquire(key);
+        let region = FileRegion { lease, span, base: begin.offset, next: end.offset, leader_epoch };
+        Some(ZeroCopyOutcome::Leased(region, key, VerifiedRange { from: begin, to: end }))
     }
 
     /// Locates the verified range for a read and opens its file. No lease is taken, so the result is valid only until the
     /// next `Store` call.
-    pub(in crate::storage) fn locate(&mut self, read: &FileRead) -> Option<FileLocation> {
+    pub fn locate(&mut self, cx: &mut Context<'_>, read: &FileRead) -> Option<FileLocation> {
         // A partition operation may be waiting for the readers of these files to finish.
-        if self.partition_ops.contains_key(&read.partition) {
+        if cx.ops.is_running(read.partition) {
             return None;
         }
-        let key = self.key_of(read.partition, read.offset)?;
-        let state = self.partition(read.partition)?;
+        let key = cx.partitions.key_of(read.partition, read.offset)?;
+        let state = cx.partitions.get(read.partition)?;
         let (begin, end) = self.verified.find(key, read.offset, read.limit.min(state.written.offset), read.size_max)?;
         let size = end.position - begin.position;
-        if size < SIZE_MIN || !self.open_for_zero_copy(key) {
+        if size < SIZE_MIN || !self.open(cx.env, cx.partitions, key) {
             return None;
         }
-        let file = self.file_regions.touch(key).file.number();
+        let file = self.touch(key).file.number();
         Some(FileLocation { key, span: FileSpan { file, position: begin.position, size: size as usize }, begin, end })
     }
 
-    pub(in crate::storage) fn is_resident(&self, locate: &FileLocation) -> bool {
-        self.file_regions.files.get(&locate.key).is_some_and(|open| open.file.is_resident(locate.span.position, locate.span.size))
+    pub fn is_resident(&self, locate: &FileLocation) -> bool {
+        self.files.get(&locate.key).is_some_and(|open| open.file.is_resident(locate.span.position, locate.span.size))
     }
 
     /// Whether most of the range has left the page cache. Returns false if that cannot be determined.
-    pub(in crate::storage) fn is_mostly_evicted(&mut self, key: FileKey, range: Range<u64>) -> bool {
-        self.open_for_zero_copy(key)
-            && self.file_regions.files[&key].file.is_mostly_evicted(range.start, (range.end - range.start) as usize)
+    pub fn is_mostly_evicted(&mut self, env: &mut Environment, partitions: &Partitions, key: FileKey, range: Range<u64>) -> bool {
+        self.open(env, partitions, key)
+            && self.files[&key].file.is_mostly_evicted(range.start, (range.end - range.start) as usize)
     }
 
     /// Whether another lease is available. If not, recalls the oldest one.
-    fn can_lease_region(&mut self) -> bool {
-        let is_available = self.file_regions.leases.len() < LEASES_MAX;
+    fn can_lease(&mut self, env: &mut Environment) -> bool {
+        let is_available = self.leases.len() < LEASES_MAX;
         if !is_available {
-            let oldest = self.file_regions.leases.iter().find(|(_, lease)| !lease.is_recalled).map(|(lease, _)| *lease);
-            oldest.into_iter().for_each(|lease| self.recall(lease));
+            let oldest = self.leases.iter().find(|(_, lease)| !lease.is_recalled).map(|(lease, _)| *lease);
+            oldest.into_iter().for_each(|lease| self.recall(env, lease));
         }
         is_available
     }
 
-    fn open_for_zero_copy(&mut self, key: FileKey) -> bool {
-        if self.file_regions.files.contains_key(&key) {
+    pub fn open(&mut self, env: &mut Environment, partitions: &Partitions, key: FileKey) -> bool {
+        if self.files.contains_key(&key) {
             return true;
         }
-        let id = self.live(key.partition).id;
-        let path = self.paths.log(&id, key.base);
+        let id = partitions.id_of(key.partition);
+        let path = env.paths.log(&id, key.base);
         // Ignore the error here. The read falls back to the copying path, which reports it.
-        let Some(file) = self.io.open_shared(&path) else { return false };
-        self.file_regions.trim();
-        self.file_regions.files.insert(key, CachedFile { file, leases: 0, used_at: self.file_regions.last });
+        let Some(file) = env.io.open_shared(&path) else { return false };
+        self.trim();
+        self.files.insert(key, CachedFile { file, leases: 0, used_at: self.last });
         true
     }
 
-    fn recall(&mut self, lease: u64) {
-        let known = self.file_regions.leases.get_mut(&lease).expect("the lease must exist");
+    fn recall(&mut self, env: &mut Environment, lease: u64) {
+        let known = self.leases.get_mut(&lease).expect("the lease must exist");
         if !std::mem::replace(&mut known.is_recalled, true) {
-            self.events.push(Event::Recalled { partition: known.key.partition, lease });
+            env.events.push(Event::Recalled { partition: known.key.partition, lease });
         }
     }
 
-    /// Releases a lease once nothing is sending from its region. Call it once per lease.
-    pub fn release_region(&mut self, lease: u64) {
-        let Some(Lease { key, .. }) = self.file_regions.leases.remove(&lease) else { return };
-        self.file_regions.files.get_mut(&key).expect("a leased file must be open").leases -= 1;
-        let is_first_segment =
-            self.partition(key.partition).is_some_and(|state| state.segments.first().is_some_and(|first| first.base == key.base));
-        if is_first_segment && !self.file_regions.is_leased(key) {
-            self.remove_old_segments(key.partition);
-        }
+    /// Releases a lease. Returns its file if that has no leases left.
+    pub fn release(&mut self, lease: u64) -> Option<FileKey> {
+        let Lease { key, .. } = self.leases.remove(&lease)?;
+        self.files.get_mut(&key).expect("a leased file must be open").leases -= 1;
+        (!self.is_leased(key)).then_some(key)
     }
 
     /// Recalls the leases on all files of the partition, or on the segment `base`. Returns true if there are any.
-    pub(in crate::storage) fn recall_all_of(&mut self, partition: u32, base: Option<u64>) -> bool {
+    pub fn recall_all_of(&mut self, env: &mut Environment, partition: u32, base: Option<u64>) -> bool {
         let is_affected = |key: &FileKey| key.partition == partition && base.is_none_or(|base| base == key.base);
-        let wanted: Vec<u64> =
-            self.file_regions.leases.iter().filter(|(_, lease)| is_affected(&lease.key)).map(|(lease, _)| *lease).collect();
-        wanted.iter().for_each(|lease| self.recall(*lease));
+        let wanted: Vec<u64> = self.leases.iter().filter(|(_, lease)| is_affected(&lease.key)).map(|(lease, _)| *lease).collect();
+        wanted.iter().for_each(|lease| self.recall(env, *lease));
         !wanted.is_empty()
     }
 
-    #[must_use]
-    pub fn leased_region_count(&self) -> usize {
-        self.file_regions.leases.len()
+    pub fn lease_count(&self) -> usize {
+        self.leases.len()
     }
 }

@@ -3,29 +3,38 @@
 
 use super::walk::{self, SegmentFile, WalkStart};
 use crate::io::disk::task::Files;
-use crate::io::{FileId, IoResult, OpenMode};
+use crate::io::{prefetch, FileId, IoResult, OpenMode};
 use crate::protocol::records::batch::BatchHeader;
+use crate::storage::environment::Environment;
 use crate::storage::log::offset_index::{OffsetIndex, ScanStart, CHUNK_SIZE, INTERVAL_DEFAULT};
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::Partition;
-use crate::storage::{ReadError, Store, TaskResult};
+use crate::storage::partitions::Partitions;
+use crate::storage::{ReadError, TaskResult};
+use rustc_hash::FxHashMap;
 use std::path::{Path, PathBuf};
 
 /// Maximum number of indexes of sealed segments kept in memory.
 const SEALED_MAX: usize = 64;
 
-impl Store {
-    pub(in crate::storage) fn index_path(&mut self, key: FileKey) -> PathBuf {
-        let id = self.live(key.partition).id;
-        self.paths.index(&id, key.base)
+/// The indexes that are in memory: those of active segments, and a bounded number of sealed ones.
+#[derive(Default)]
+pub struct Indexes {
+    by_segment: FxHashMap<FileKey, OffsetIndex>,
+}
+
+impl Indexes {
+    /// Prefetches the index into the CPU cache before an append.
+    pub fn prefetch(&self, key: FileKey) {
+        self.by_segment.get(&key).into_iter().for_each(prefetch);
     }
 
     /// Indexes an appended batch if the index covers everything before it. Otherwise a later read completes the index.
-    pub(in crate::storage) fn add_to_index(&mut self, key: FileKey, header: &BatchHeader, position: u64, interval: u32) {
+    pub fn add_batch(&mut self, key: FileKey, header: &BatchHeader, position: u64, interval: u32) {
         if position == 0 {
-            self.indexes.insert(key, OffsetIndex::new(key.base as i64, interval));
+            self.by_segment.insert(key, OffsetIndex::new(key.base as i64, interval));
         }
-        let Some(index) = self.indexes.get_mut(&key) else { return };
+        let Some(index) = self.by_segment.get_mut(&key) else { return };
         if u64::from(index.covered_to()) == position && index.fits(header) {
             index.add_batch(header, position as u32);
         }
@@ -33,37 +42,37 @@ impl Store {
 
     /// Writes the index to its file and frees its saved entries. No sync is needed because the file is validated on load.
     /// Called when a segment is sealed, and when an idle partition has a large index.
-    pub(in crate::storage) fn save_index(&mut self, key: FileKey) {
-        let Some(index) = self.indexes.get_mut(&key) else { return };
+    pub fn save(&mut self, env: &mut Environment, partitions: &mut Partitions, key: FileKey) {
+        let Some(index) = self.by_segment.get_mut(&key) else { return };
         let bytes = index.encode_unsaved();
         let position = u64::from(index.first_unsaved_chunk()) * CHUNK_SIZE as u64;
         index.mark_saved();
         index.evict();
-        let path = self.index_path(key);
-        let files = self.files.clone();
-        self.trim_indexes();
-        self.live(key.partition).index_writes_in_flight += 1;
-        self.tasks.spawn(self.io.as_mut(), async move {
+        let path = index_path(env, partitions, key);
+        let files = env.files();
+        self.trim(partitions);
+        partitions.live(key.partition).index_writes_in_flight += 1;
+        env.spawn(async move {
             TaskResult::IndexWritten { partition: key.partition, result: write_index(&files, &path, position, bytes).await }
         });
     }
 
     /// Saves and evicts the active segment's index if it is large. Called for partitions that were idle since their checkpoint.
-    pub(in crate::storage) fn evict_idle_index(&mut self, partition: u32) {
+    pub fn evict_idle(&mut self, env: &mut Environment, partitions: &mut Partitions, partition: u32) {
         const IDLE_ENTRIES_MAX: usize = 256;
-        let Some(base) = self.partition(partition).and_then(|state| state.active()).map(|segment| segment.base) else { return };
+        let Some(base) = partitions.get(partition).and_then(|state| state.active()).map(|segment| segment.base) else { return };
         let key = FileKey { partition, base };
-        if self.indexes.get(&key).is_some_and(|index| index.in_memory_count() > IDLE_ENTRIES_MAX) {
-            self.save_index(key);
+        if self.by_segment.get(&key).is_some_and(|index| index.in_memory_count() > IDLE_ENTRIES_MAX) {
+            self.save(env, partitions, key);
         }
     }
 
-    fn trim_indexes(&mut self) {
-        if self.indexes.len() <= SEALED_MAX + self.by_id.len() {
+    pub fn trim(&mut self, partitions: &Partitions) {
+        if self.by_segment.len() <= SEALED_MAX + partitions.count() {
             return;
         }
-        let partitions = &self.partitions;
-        self.indexes.retain(|key, _| {
+        let partitions = &partitions;
+        self.by_segment.retain(|key, _| {
             let active = partitions.get(key.partition).and_then(Partition::active);
             active.is_some_and(|segment| segment.base == key.base)
         });
@@ -72,38 +81,45 @@ impl Store {
     /// Prepares an index lookup for a task that reads a segment. If the in-memory index covers the whole file, or enough for
     /// this lookup, the start position is resolved now. Otherwise the task takes the index and completes it, and concurrent
     /// readers find none. `is_sufficient` keeps the readers of a busy segment from doing that in turn.
-    pub(in crate::storage) fn index_lookup<F: Fn(&OffsetIndex) -> WalkStart>(
+    pub fn lookup<F: Fn(&OffsetIndex) -> WalkStart>(
         &mut self,
+        env: &Environment,
+        partitions: &Partitions,
         key: FileKey,
         segment: SegmentFile,
         is_sufficient: impl Fn(&OffsetIndex) -> bool,
         find: F,
     ) -> IndexLookup<F> {
         let covers_enough = |index: &OffsetIndex| u64::from(index.covered_to()) >= segment.size || is_sufficient(index);
-        let start = self.indexes.get(&key).filter(|index| !index.is_evicted() && covers_enough(index)).map(&find);
-        let index = if start.is_some() { None } else { self.indexes.remove(&key) };
-        IndexLookup { find, start, index, path: self.index_path(key) }
+        let start = self.by_segment.get(&key).filter(|index| !index.is_evicted() && covers_enough(index)).map(&find);
+        let index = if start.is_some() { None } else { self.by_segment.remove(&key) };
+        IndexLookup { find, start, index, path: index_path(env, partitions, key) }
     }
 
     /// Stores an index that a task completed, if it covers more than the current one.
-    pub(in crate::storage) fn put_index(&mut self, key: FileKey, index: Option<OffsetIndex>) {
+    pub fn put(&mut self, partitions: &Partitions, key: FileKey, index: Option<OffsetIndex>) {
         let Some(index) = index else { return };
         let is_segment_there =
-            self.partition(key.partition).is_some_and(|state| state.segments.iter().any(|segment| segment.base == key.base));
-        let is_longer = self.indexes.get(&key).is_none_or(|known| known.covered_to() < index.covered_to());
+            partitions.get(key.partition).is_some_and(|state| state.segments.iter().any(|segment| segment.base == key.base));
+        let is_longer = self.by_segment.get(&key).is_none_or(|known| known.covered_to() < index.covered_to());
         if is_segment_there && is_longer {
-            self.indexes.insert(key, index);
-            self.trim_indexes();
+            self.by_segment.insert(key, index);
+            self.trim(partitions);
         }
     }
 
-    pub(in crate::storage) fn drop_index(&mut self, partition: u32, base: u64) {
-        self.indexes.remove(&FileKey { partition, base });
+    pub fn remove(&mut self, partition: u32, base: u64) {
+        self.by_segment.remove(&FileKey { partition, base });
     }
 
-    pub(in crate::storage) fn drop_indexes_of(&mut self, partition: u32) {
-        self.indexes.retain(|key, _| key.partition != partition);
+    pub fn remove_partition(&mut self, partition: u32) {
+        self.by_segment.retain(|key, _| key.partition != partition);
     }
+}
+
+fn index_path(env: &Environment, partitions: &Partitions, key: FileKey) -> PathBuf {
+    let id = partitions.id_of(key.partition);
+    env.paths.index(&id, key.base)
 }
 
 /// An index lookup for a background task: either a resolved start position, or an index to complete first.

@@ -1,129 +1,177 @@
-//! Leases segment files from the bounded open-file cache, opening them in a background task if necessary.
+//! The cache of open segment files and their indexes. Files are leased from a bounded set of descriptors, and opened in a
+//! background task if necessary.
 
 pub mod index;
 pub mod walk;
 
-use super::{Store, TaskResult, IGNORED};
-use crate::io::{FileId, IoResult, Op, OpenMode};
-use crate::storage::log::open_files::FileKey;
+use super::environment::Environment;
+use super::partitions::Partitions;
+use super::{TaskResult, Waiter, IGNORED};
+use crate::io::{FileId, Op, OpenMode};
+use crate::storage::log::open_files::{FileKey, OpenFiles};
+use index::Indexes;
 use std::cmp::Ordering;
+use std::collections::HashMap;
+use walk::SegmentFile;
 
-/// An operation to resume once its file is open.
-pub enum Waiter {
-    Write(u32),
-    Read(super::read::FileRead),
-    Search(crate::storage::read::search::Search),
+/// How long segment file operations pause after running out of file descriptors.
+const FILES_PAUSE_MS: u64 = 100;
+
+pub struct SegmentCache {
+    open_files: OpenFiles,
+    /// Operations waiting for a file to be opened.
+    opening: HashMap<FileKey, Vec<Waiter>>,
+    /// After running out of file descriptors, no segment is created, written or synced until this time.
+    retry_at_ms: u64,
+    pub indexes: Indexes,
 }
 
-impl Store {
+impl SegmentCache {
+    pub fn new(open_files_max: usize) -> Self {
+        Self { open_files: OpenFiles::new(open_files_max), opening: HashMap::new(), retry_at_ms: 0, indexes: Indexes::default() }
+    }
+
+    /// Leases the file if it is open.
+    pub fn lease(&mut self, key: FileKey) -> Option<FileId> {
+        self.open_files.lease(key)
+    }
+
+    pub fn release(&mut self, key: FileKey) {
+        self.open_files.release(key);
+    }
+
+    /// Whether the file is leased and cached under this descriptor.
+    pub fn is_leased_as(&self, key: FileKey, file: FileId) -> bool {
+        self.open_files.is_leased(key) && self.open_files.file(key) == Some(file)
+    }
+
+    /// Whether the file is leased or being opened.
+    pub fn is_in_use(&self, key: FileKey) -> bool {
+        self.open_files.is_leased(key) || self.opening.contains_key(&key)
+    }
+
+    /// Whether any file of the partition is leased or being opened.
+    pub fn is_any_in_use(&self, partition: u32) -> bool {
+        let is_leased = self.open_files.keys_of(partition).into_iter().any(|key| self.open_files.is_leased(key));
+        is_leased || self.opening.keys().any(|key| key.partition == partition)
+    }
+
+    /// Takes the operations that waited for this file, once the attempt to open it has finished.
+    pub fn take_waiters(&mut self, key: FileKey) -> Vec<Waiter> {
+        self.opening.remove(&key).unwrap_or_default()
+    }
+
+    /// Closes the file if it is open. It must not be leased.
+    pub fn close(&mut self, env: &mut Environment, key: FileKey) {
+        if let Some(file) = self.open_files.remove(key) {
+            close_file(env, file);
+        }
+    }
+
     /// Leases the file if it is open. Otherwise returns `None` and resumes the waiter once the file has been opened.
-    pub(in crate::storage) fn lease_or_open(&mut self, key: FileKey, waiter: Waiter) -> Option<(FileId, Waiter)> {
+    pub fn lease_or_open(
+        &mut self,
+        env: &mut Environment,
+        partitions: &Partitions,
+        key: FileKey,
+        waiter: Waiter,
+    ) -> Option<FileId> {
         if let Some(file) = self.open_files.lease(key) {
-            return Some((file, waiter));
+            return Some(file);
         }
         let waiters = self.opening.entry(key).or_default();
         waiters.push(waiter);
         if waiters.len() == 1 {
-            let id = self.live(key.partition).id;
-            let path = self.paths.log(&id, key.base);
-            let files = self.files.clone();
-            self.tasks.spawn(self.io.as_mut(), async move {
-                TaskResult::FileOpened { key, result: files.open(&path, OpenMode::Write).await }
-            });
+            let id = partitions.id_of(key.partition);
+            let path = env.paths.log(&id, key.base);
+            let files = env.files();
+            env.spawn(async move { TaskResult::FileOpened { key, result: files.open(&path, OpenMode::Write).await } });
         }
         None
     }
 
-    pub(in crate::storage) fn file_opened(&mut self, key: FileKey, result: IoResult<FileId>) {
-        let waiters = self.opening.remove(&key).unwrap_or_default();
-        match result {
-            Ok(file) => {
-                self.adopt_file(key, file);
-                for waiter in waiters {
-                    let file = self.open_files.lease(key).expect("just opened");
-                    self.resume(waiter, key, file);
-                }
-                self.open_files.release(key);
-                self.evict_files();
-            }
-            Err(error) => {
-                for waiter in waiters {
-                    match waiter {
-                        Waiter::Write(partition) if error.is_out_of_files() => self.write_later(partition),
-                        Waiter::Write(partition) => self.write_failed(partition, error),
-                        Waiter::Read(read) => self.read_failed(&read, error.into()),
-                        Waiter::Search(search) => self.search_ended(&search, Err(error.into())),
-                    }
-                }
-            }
-        }
-    }
-
-    fn resume(&mut self, waiter: Waiter, key: FileKey, file: FileId) {
-        match waiter {
-            Waiter::Write(partition) => self.submit_write(partition, key, file),
-            Waiter::Read(read) => self.start_read(read, key, file),
-            Waiter::Search(search) => self.start_search(search, key, file),
-        }
-    }
-
     /// Adds a newly opened file to the cache with one lease. A duplicate descriptor is closed.
-    pub(in crate::storage) fn adopt_file(&mut self, key: FileKey, file: FileId) {
+    pub fn adopt_file(&mut self, env: &mut Environment, key: FileKey, file: FileId) {
         if let Some(surplus) = self.open_files.add(key, file) {
-            self.close_file(surplus);
+            close_file(env, surplus);
         }
     }
 
-    pub(in crate::storage) fn evict_files(&mut self) {
+    pub fn evict_files(&mut self, env: &mut Environment, partitions: &Partitions) {
         let (unsynced, clean): (Vec<_>, Vec<_>) =
-            self.open_files.evict().into_iter().partition(|(key, _)| self.has_unsynced(*key));
-        clean.into_iter().for_each(|(_, file)| self.close_file(file));
+            self.open_files.evict().into_iter().partition(|(key, _)| has_unsynced(partitions, *key));
+        clean.into_iter().for_each(|(_, file)| close_file(env, file));
         if !unsynced.is_empty() {
-            self.sync_and_close(unsynced.into_iter().map(|(_, file)| file).collect());
+            sync_and_close(env, unsynced.into_iter().map(|(_, file)| file).collect());
         }
-    }
-
-    fn has_unsynced(&self, key: FileKey) -> bool {
-        let (Some(state), Some(part)) = (self.partition(key.partition), self.written_part(key)) else { return false };
-        let synced = match key.base.cmp(&state.synced.segment) {
-            Ordering::Less => u64::MAX,
-            Ordering::Equal => state.synced.position,
-            Ordering::Greater => 0,
-        };
-        let is_partly_written =
-            state.unwritten.front().is_some_and(|batch| batch.segment == key.base && batch.written_prefix > 0);
-        part.size > synced || is_partly_written
-    }
-
-    /// Syncs files before closing them. The kernel may forget a write-back error once a file has no open descriptors. A
-    /// later checkpoint would then reopen the file, consider its data durable and free the journal that holds it. The files
-    /// are synced one at a time, because journal writes and reads share the disk.
-    fn sync_and_close(&mut self, unsynced: Vec<FileId>) {
-        self.counters.file_syncs += unsynced.len() as u64;
-        let files = self.files.clone();
-        self.tasks.spawn(self.io.as_mut(), async move {
-            for file in unsynced {
-                // Report the error immediately, before a checkpoint can sync the file again without seeing it. The store
-                // then goes offline, and the remaining files are closed with it.
-                if let Err(error) = files.sync(file).await {
-                    return TaskResult::FilesClosed { result: Err(error) };
-                }
-                let _ = files.close(file).await;
-            }
-            TaskResult::FilesClosed { result: Ok(()) }
-        });
     }
 
     /// Closes all files of a partition. None of them may be leased.
-    pub(in crate::storage) fn close_files_of(&mut self, handle: u32) {
+    pub fn close_files_of(&mut self, env: &mut Environment, handle: u32) {
         for key in self.open_files.keys_of(handle) {
-            if let Some(file) = self.open_files.remove(key) {
-                self.close_file(file);
-            }
+            self.close(env, key);
         }
     }
 
-    pub(in crate::storage) fn close_file(&mut self, file: FileId) {
-        self.io.submit(IGNORED, Op::Close { file });
+    pub fn pause_files(&mut self, env: &Environment) {
+        self.retry_at_ms = env.now.monotonic_ms + FILES_PAUSE_MS;
     }
+
+    /// Whether file descriptors ran out recently, so that file operations are paused.
+    pub fn is_out_of_files(&self, env: &Environment) -> bool {
+        env.now.monotonic_ms < self.retry_at_ms
+    }
+
+    /// The time at which paused file operations resume, if they are paused.
+    pub fn deadline_ms(&self, env: &Environment) -> Option<u64> {
+        self.is_out_of_files(env).then_some(self.retry_at_ms)
+    }
+}
+
+/// The part of a segment that has been written to its file.
+pub fn written_part(partitions: &Partitions, key: FileKey) -> Option<SegmentFile> {
+    let state = partitions.get(key.partition)?;
+    let index = state.segments.iter().position(|segment| segment.base == key.base)?;
+    let segment = &state.segments[index];
+    let next = state.segments.get(index + 1).map_or(state.written.offset, |next| next.base.min(state.written.offset));
+    let size = match state.written.segment.cmp(&key.base) {
+        std::cmp::Ordering::Greater => segment.size,
+        std::cmp::Ordering::Equal => state.written.position,
+        std::cmp::Ordering::Less => 0,
+    };
+    Some(SegmentFile { base: key.base, size, next })
+}
+
+fn has_unsynced(partitions: &Partitions, key: FileKey) -> bool {
+    let (Some(state), Some(part)) = (partitions.get(key.partition), written_part(partitions, key)) else { return false };
+    let synced = match key.base.cmp(&state.synced.segment) {
+        Ordering::Less => u64::MAX,
+        Ordering::Equal => state.synced.position,
+        Ordering::Greater => 0,
+    };
+    let is_partly_written = state.unwritten.front().is_some_and(|batch| batch.segment == key.base && batch.written_prefix > 0);
+    part.size > synced || is_partly_written
+}
+
+/// Syncs files before closing them. The kernel may forget a write-back error once a file has no open descriptors. A
+/// later checkpoint would then reopen the file, consider its data durable and free the journal that holds it. The files
+/// are synced one at a time, because journal writes and reads share the disk.
+fn sync_and_close(env: &mut Environment, unsynced: Vec<FileId>) {
+    env.counters.file_syncs += unsynced.len() as u64;
+    let files = env.files();
+    env.spawn(async move {
+        for file in unsynced {
+            // Report the error immediately, before a checkpoint can sync the file again without seeing it. The store
+            // then goes offline, and the remaining files are closed with it.
+            if let Err(error) = files.sync(file).await {
+                return TaskResult::FilesClosed { result: Err(error) };
+            }
+            let _ = files.close(file).await;
+        }
+        TaskResult::FilesClosed { result: Ok(()) }
+    });
+}
+
+fn close_file(env: &mut Environment, file: FileId) {
+    env.io.submit(IGNORED, Op::Close { file });
 }

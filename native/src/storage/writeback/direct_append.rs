@@ -9,18 +9,22 @@
 //! The journal write is durable, and can be acknowledged, only when its journal part and all its direct appends are. A batch
 //! counts as written to its segment once its journal write is acknowledged.
 
-use super::{GatheredWrite, SegmentWrite};
+use super::gather::GatheredWrite;
+use super::SegmentWrite;
 use crate::io::{FileId, IoError, IoResult, Op, RawSlice, Token, BLOCK_SIZE, IOV_MAX};
-use crate::storage::checkpointer::UNCHECKPOINTED_WRITES_MAX;
+use crate::storage::checkpointer::{Checkpointer, UNCHECKPOINTED_WRITES_MAX};
+use crate::storage::environment::Environment;
 use crate::storage::journal::direct_append::DirectAppend;
 use crate::storage::journal::group::Group;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::Partition;
-use crate::storage::{JournalTag, Store, DIRECT_APPEND, KIND_SHIFT};
-use std::collections::BTreeMap;
+use crate::storage::partitions::Partitions;
+use crate::storage::segments::SegmentCache;
+use crate::storage::{JournalTag, DIRECT_APPEND, KIND_SHIFT};
+use std::collections::{BTreeMap, HashMap};
 
 /// A direct append that has been submitted to the device.
-pub struct InFlightDirectAppend {
+struct InFlightDirectAppend {
     write_number: u64,
     partition: u32,
     key: FileKey,
@@ -45,80 +49,101 @@ struct PartitionShare {
     end: u64,
 }
 
-impl Store {
-    /// Chooses which batches of the group to append directly, replaces them with descriptors, and returns the segment writes.
-    pub(in crate::storage) fn plan_direct_appends(&mut self, group: &mut Group<JournalTag>) -> Vec<PlannedDirectAppend> {
-        let (size_min, write_size) = (self.config.direct_append_size_min, self.config.write_size);
-        if group.payload_size() < size_min || !self.io.supports_direct_append() {
-            return Vec::new();
-        }
-        let (mut writes, mut tags) = (Vec::new(), Vec::new());
-        let mut ends = BTreeMap::new();
-        for (handle, share) in shares(group).into_iter().filter(|(_, share)| share.size >= size_min) {
-            let key = FileKey { partition: handle, base: share.segments[0] };
-            let Some(state) = self.partition(handle) else { continue };
-            let is_checkpointed = state.is_segment_checkpointed(share.segments[0]);
-            let Some((gathered, slices)) = gather(state, &share) else {
-                self.uncheckpointed_size +=
-                    if is_checkpointed || !is_worth_a_checkpoint(state, write_size) { 0 } else { share.size };
-                continue;
-            };
-            // Skip a file that is not open. The next background write opens it.
-            let Some(file) = self.open_files.lease(key) else { continue };
-            ends.insert(handle, (gathered.position, gathered.position + gathered.size as u64));
-            writes.push(PlannedDirectAppend { partition: handle, key, file, position: gathered.position, slices });
-            tags.push(JournalTag::DirectAppend(SegmentWrite { partition: handle, key, gathered, is_awaited: false }));
-        }
-        if writes.is_empty() || group.use_direct_appends(&batch_locations(group, &ends)) {
-            group.tags.extend(tags);
-            return writes;
-        }
-        writes.iter().for_each(|write| self.open_files.release(write.key));
-        Vec::new()
-    }
+/// The result of a direct append, which its journal write is waiting for.
+pub struct FinishedDirectAppend {
+    pub write_number: u64,
+    pub partition: u32,
+    pub result: IoResult<()>,
+}
 
-    pub(in crate::storage) fn submit_direct_appends(&mut self, write_number: u64, writes: Vec<PlannedDirectAppend>) {
+/// Submits direct appends and tracks them until they complete.
+#[derive(Default)]
+pub struct DirectAppender {
+    in_flight: HashMap<Token, InFlightDirectAppend>,
+    write_next: u64,
+}
+
+impl DirectAppender {
+    pub fn submit(
+        &mut self,
+        env: &mut Environment,
+        partitions: &mut Partitions,
+        write_number: u64,
+        writes: Vec<PlannedDirectAppend>,
+    ) {
         for PlannedDirectAppend { partition, key, file, position, slices } in writes {
             let size = slices.iter().map(|slice| slice.size() as u64).sum();
-            let state = self.live(partition);
+            let state = partitions.live(partition);
             state.direct_appends.unacknowledged += 1;
             state.direct_appends.in_flight += 1;
             state.direct_appends.end = position + size;
-            self.counters.segment_writes += 1;
-            self.counters.segment_bytes += size;
+            env.counters.segment_writes += 1;
+            env.counters.segment_bytes += size;
             let token: Token = DIRECT_APPEND + (self.write_next & ((1 << KIND_SHIFT) - 1));
             self.write_next += 1;
-            self.direct_appends.insert(token, InFlightDirectAppend { write_number, partition, key, size });
-            self.io.submit(token, Op::DirectAppend { file, position, slices });
+            self.in_flight.insert(token, InFlightDirectAppend { write_number, partition, key, size });
+            env.io.submit(token, Op::DirectAppend { file, position, slices });
         }
     }
 
-    pub(in crate::storage) fn on_direct_append_done(&mut self, token: Token, result: IoResult<u64>) {
+    pub fn on_done(
+        &mut self,
+        env: &mut Environment,
+        partitions: &mut Partitions,
+        segments: &mut SegmentCache,
+        token: Token,
+        result: IoResult<u64>,
+    ) -> FinishedDirectAppend {
         let InFlightDirectAppend { write_number, partition, key, size } =
-            self.direct_appends.remove(&token).expect("the direct append must be in flight");
-        self.open_files.release(key);
-        self.evict_files();
-        self.live(partition).direct_appends.in_flight -= 1;
+            self.in_flight.remove(&token).expect("the direct append must be in flight");
+        segments.release(key);
+        segments.evict_files(env, partitions);
+        partitions.live(partition).direct_appends.in_flight -= 1;
         let result = match result {
             Ok(count) if count == size => Ok(()),
             Ok(_) => Err(IoError::SHORT_WRITE),
             Err(error) => Err(error),
         };
-        if let Err(error) = result {
-            self.write_failed(partition, error);
-        }
-        self.journal.complete_direct_append(write_number, result);
-        // The journal write will never be acknowledged, so the batches have to go through normal write-back.
-        if self.journal.failed().is_some() {
-            self.make_due(partition);
-        }
+        FinishedDirectAppend { write_number, partition, result }
     }
+}
 
-    pub(in crate::storage) fn on_direct_append_acknowledged(&mut self, write: &SegmentWrite) {
-        self.live(write.partition).direct_appends.unacknowledged -= 1;
-        self.finish_segment_write(write, false);
-        self.resume_after_write(write.partition);
+/// Chooses which batches of the group to append directly, replaces them with descriptors, and returns the segment writes.
+pub fn plan(
+    env: &Environment,
+    partitions: &Partitions,
+    segments: &mut SegmentCache,
+    checkpointer: &mut Checkpointer,
+    group: &mut Group<JournalTag>,
+) -> Vec<PlannedDirectAppend> {
+    let (size_min, write_size) = (env.config.direct_append_size_min, env.config.write_size);
+    if group.payload_size() < size_min || !env.io.supports_direct_append() {
+        return Vec::new();
     }
+    let (mut writes, mut tags) = (Vec::new(), Vec::new());
+    let mut ends = BTreeMap::new();
+    for (handle, share) in shares(group).into_iter().filter(|(_, share)| share.size >= size_min) {
+        let key = FileKey { partition: handle, base: share.segments[0] };
+        let Some(state) = partitions.get(handle) else { continue };
+        let is_checkpointed = state.is_segment_checkpointed(share.segments[0]);
+        let Some((gathered, slices)) = gather(state, &share) else {
+            if !is_checkpointed && is_worth_a_checkpoint(state, write_size) {
+                checkpointer.note_uncheckpointed_write(share.size);
+            }
+            continue;
+        };
+        // Skip a file that is not open. The next background write opens it.
+        let Some(file) = segments.lease(key) else { continue };
+        ends.insert(handle, (gathered.position, gathered.position + gathered.size as u64));
+        writes.push(PlannedDirectAppend { partition: handle, key, file, position: gathered.position, slices });
+        tags.push(JournalTag::DirectAppend(SegmentWrite { partition: handle, key, gathered, is_awaited: false }));
+    }
+    if writes.is_empty() || group.use_direct_appends(&batch_locations(group, &ends)) {
+        group.tags.extend(tags);
+        return writes;
+    }
+    writes.iter().for_each(|write| segments.release(write.key));
+    Vec::new()
 }
 
 /// Whether it pays to checkpoint early so that direct appends become possible. A small segment would fill up soon and need

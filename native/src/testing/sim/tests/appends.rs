@@ -213,7 +213,7 @@ fn poll_io_requests_a_tick_for_an_ack_but_not_for_a_segment_write() {
         fixture.disk.advance(10_000);
         assert!(!fixture.poll_io(), "a segment write produces no event");
     }
-    assert!(fixture.store().counters.segment_bytes > 0);
+    assert!(fixture.store().counters().segment_bytes > 0);
     assert_eq!(fixture.contents(id(1)), vec![1]);
 }
 

@@ -211,7 +211,7 @@ fn damaged_journal() -> (Fixture, DiskSnapshot) {
     let mut fixture = Fixture::with_partition(1, small_log());
     fixture.append_each(id(1), 0..8, 1000);
     fixture.advance_ms(20);
-    assert_eq!(fixture.store().counters.checkpoints, 0);
+    assert_eq!(fixture.store().counters().checkpoints, 0);
     fixture.kill();
     fixture.disk.flip_bit(&fixture.journal_path(), JOURNAL_START + 200, 1);
     let snapshot = fixture.disk.snapshot();
@@ -357,7 +357,7 @@ fn partition_known_only_to_a_damaged_journal_is_set_aside_too() {
     fixture.append_each(id(2), 0..6, 1000);
     // Wait until the last journal write has its commit marker.
     fixture.advance_ms(100);
-    assert_eq!(fixture.store().counters.checkpoints, 1);
+    assert_eq!(fixture.store().counters().checkpoints, 1);
     let used = used_size(&fixture);
     fixture.kill();
     let journal = fixture.journal_path();

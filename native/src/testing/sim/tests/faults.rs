@@ -158,12 +158,12 @@ fn failed_segment_sync_takes_the_shard_offline_without_writing_a_checkpoint() {
     for fault in [EIO, Fault::SyncDropsDirty] {
         for seed in 0..12 {
             let mut fixture = with_four_batches(seed);
-            let checkpoints = fixture.store().counters.checkpoints;
+            let checkpoints = fixture.store().counters().checkpoints;
             fixture.disk.set_faults(FaultPlan::new().nth(OpKind::Sync, ".log", 1, fault));
             fixture.store().request_checkpoint();
             assert!(fixture.run_until(|fixture| fixture.offline.is_some()));
             fixture.advance_ms(100);
-            assert_eq!(fixture.store().counters.checkpoints, checkpoints);
+            assert_eq!(fixture.store().counters().checkpoints, checkpoints);
             assert_goes_offline(fixture, OfflineCause::Segment, &[]);
         }
     }
@@ -220,7 +220,7 @@ fn segment_file_is_synced_before_it_is_closed() {
         fixture.submit(*partition, &batch_of(2, 1000));
     }
     fixture.run_until_idle_or_offline();
-    assert_eq!((fixture.offline, fixture.store().counters.checkpoints), (Some(OfflineCause::Segment), 1));
+    assert_eq!((fixture.offline, fixture.store().counters().checkpoints), (Some(OfflineCause::Segment), 1));
     fixture.reopen_after_power_loss(1);
     fixture.assert_no_acked_data_lost();
 }

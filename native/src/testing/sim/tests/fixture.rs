@@ -401,9 +401,9 @@ impl Fixture {
     }
 
     pub fn checkpoint(&mut self) {
-        let count = self.store().counters.checkpoints;
+        let count = self.store().counters().checkpoints;
         self.store().request_checkpoint();
-        assert!(self.run_until(|fixture| fixture.store().counters.checkpoints > count), "no checkpoint was written");
+        assert!(self.run_until(|fixture| fixture.store().counters().checkpoints > count), "no checkpoint was written");
         self.run_until_idle();
     }
 

@@ -229,15 +229,15 @@ fn checkpoint_waits_for_space_when_the_reserve_is_gone() {
     // Remove the reserve file as well.
     fixture.disk.remove_file(&fixture.paths().reserve());
     fill(&fixture.disk);
-    let count = fixture.store().counters.checkpoints;
+    let count = fixture.store().counters().checkpoints;
     fixture.store().request_checkpoint();
     fixture.advance_ms(5000);
-    assert_eq!((fixture.offline, fixture.store().counters.checkpoints), (None, count));
+    assert_eq!((fixture.offline, fixture.store().counters().checkpoints), (None, count));
     let change = fixture.partition_op(id(1), PartitionOp::Durability(Durability::Buffered));
     assert_eq!(change, Response::Failed(StoreError::Io(IoError::NO_SPACE)), "a durability change needs a checkpoint");
     fixture.disk.set_capacity(None);
     assert!(
-        fixture.run_until(|fixture| fixture.store().counters.checkpoints > count),
+        fixture.run_until(|fixture| fixture.store().counters().checkpoints > count),
         "the checkpoint is written once space is free"
     );
     fixture.append_each(id(1), 3..6, 1000);

@@ -92,7 +92,7 @@ fn fill_tiny_journal(disk_seed: u64, crash_after: Option<u64>) -> (Fixture, u64)
 fn journal_space_is_reused_only_after_a_durable_checkpoint_covers_it() {
     let (mut baseline, boundaries) = fill_tiny_journal(5, None);
     baseline.assert_no_acked_data_lost();
-    assert!(baseline.store().counters.checkpoints >= 4, "the journal wrapped around");
+    assert!(baseline.store().counters().checkpoints >= 4, "the journal wrapped around");
     for count in (0..boundaries).step_by(11) {
         let (mut fixture, _) = fill_tiny_journal(5, Some(count));
         fixture.reopen_after_power_loss(count);
@@ -211,7 +211,7 @@ fn journal_that_cannot_grow_is_checkpointed_before_it_is_full() {
         content += 1;
     }
     fixture.run_until_idle();
-    assert!(fixture.store().counters.checkpoints > 0);
+    assert!(fixture.store().counters().checkpoints > 0);
 }
 
 #[test]

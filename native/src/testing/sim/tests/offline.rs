@@ -200,11 +200,11 @@ fn segment_with_a_failed_write_is_not_written_again_and_readers_get_the_error() 
     assert!(fixture.run_until(|fixture| fixture.offline.is_some() && fixture.partition(id(1)).local_durable_offset() == 2));
     let request_id = fixture.request_read(id(1), 1, 2, 1 << 20);
     assert_eq!(fixture.await_response(request_id), Response::Read(Err(ReadError::Io(IoError::MEDIA))));
-    let writes = fixture.store().counters.segment_writes;
+    let writes = fixture.store().counters().segment_writes;
     assert_eq!(fixture.read(id(1), 1), Err(ReadError::Io(IoError::MEDIA)));
     assert_eq!(contents_of(&fixture.read(id(1), 0).expect("reads still work")), vec![0]);
     fixture.advance_ms(100);
-    assert_eq!(fixture.store().counters.segment_writes, writes);
+    assert_eq!(fixture.store().counters().segment_writes, writes);
     fixture.reopen_after_power_loss(1);
     assert_eq!(fixture.contents(id(1)), vec![0, 1], "the batch is recovered from the journal");
 }

@@ -48,7 +48,7 @@ fn read_through(fixture: &mut Fixture) -> (u64, Option<ReadError>) {
 }
 
 fn read_ahead_bytes(fixture: &mut Fixture) -> u64 {
-    fixture.store().counters.read_ahead_bytes
+    fixture.store().counters().read_ahead_bytes
 }
 
 #[test]

@@ -35,7 +35,7 @@ fn fill(fixture: &mut Fixture, count: u64) {
         !fixture.disk.has_power() || direct_writes == count / 4,
         "{direct_writes} of {} writes used direct I/O: {:?}",
         count / 4,
-        fixture.store().counters
+        fixture.store().counters()
     );
 }
 
@@ -145,7 +145,7 @@ fn segment_writes_stay_block_aligned_when_the_ring_is_full() {
             }
         }
         direct_writes += fixture.disk.direct_writes();
-        writes += fixture.store().counters.segment_writes;
+        writes += fixture.store().counters().segment_writes;
     }
     assert!(direct_writes * 10 > writes * 8, "only {direct_writes} of {writes} writes used direct I/O");
 }
@@ -157,7 +157,7 @@ fn segment_writes_stay_block_aligned_with_many_partitions_and_little_memory() {
     for seed in 0..6 {
         let mut fixture = with_many_partitions(seed);
         direct_writes += fixture.disk.direct_writes();
-        writes += fixture.store().counters.segment_writes;
+        writes += fixture.store().counters().segment_writes;
     }
     assert!(direct_writes * 10 > writes * 4, "only {direct_writes} of {writes} writes used direct I/O");
 }

@@ -40,13 +40,13 @@ fn buffered_ack_does_not_wait_for_writes_of_other_partitions() {
     fixture.append(quick, &batch_of(1, 100));
     fixture.run_until_idle();
     keep_busy(&mut fixture);
-    let before = fixture.store().counters.segment_writes;
+    let before = fixture.store().counters().segment_writes;
     fixture.tick();
-    assert_eq!(fixture.store().counters.segment_writes, before, "the limit on in-flight writes is reached");
+    assert_eq!(fixture.store().counters().segment_writes, before, "the limit on in-flight writes is reached");
     fixture.submit(quick, &batch_of(2, 100));
     // Simulated time does not advance.
     fixture.tick();
-    assert_eq!(fixture.store().counters.segment_writes, before + 1);
+    assert_eq!(fixture.store().counters().segment_writes, before + 1);
 }
 
 #[test]
@@ -62,9 +62,9 @@ fn write_needed_by_a_reader_precedes_background_writes() {
     fixture.store().append(handle, request_id, Rc::new(buffer), large.len(), AppendOrigin::Leader);
     assert!(matches!(fixture.await_response(request_id), Response::Appended(_)));
     assert_eq!(fixture.partition(id(1)).written.offset, 0, "its write is queued behind the others");
-    let before = fixture.store().counters.segment_writes;
+    let before = fixture.store().counters().segment_writes;
     fixture.request_read(id(1), 0, u64::MAX, 1 << 20);
     fixture.tick();
-    assert!(fixture.store().counters.segment_writes > before);
+    assert!(fixture.store().counters().segment_writes > before);
     assert!(fixture.partition(id(1)).write_in_flight);
 }

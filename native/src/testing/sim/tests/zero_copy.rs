@@ -177,11 +177,11 @@ impl Fixture {
     }
 
     fn checkpoint(&mut self) {
-        let count = self.shard().store.counters.checkpoints;
+        let count = self.shard().store.counters().checkpoints;
         self.shard().store.request_checkpoint();
         for _ in 0..WAITS_MAX {
             self.tick();
-            if self.shard().store.counters.checkpoints > count {
+            if self.shard().store.counters().checkpoints > count {
                 return;
             }
             std::thread::sleep(std::time::Duration::from_millis(1));

@@ -1,0 +1,119 @@
+//! Rolls segments and preallocates their disk space, so that an append that has an offset cannot fail on a full disk.
+
+use super::Context;
+use crate::io::{Op, OpenMode, LARGE_PAGE_SIZE};
+use crate::storage::log::open_files::FileKey;
+use crate::storage::log::partition::SpaceState;
+use crate::storage::log::segment::Segment;
+use crate::storage::TaskResult;
+use std::collections::VecDeque;
+
+/// Minimum preallocation step. Each step is as large as the segment already is, between this value and `reserve_size_max`.
+const RESERVE_MIN: u64 = 64 << 10;
+const RESERVATIONS_MAX: usize = 64;
+
+/// Segment preallocations that are queued, and the number in flight.
+#[derive(Default)]
+pub struct Reservations {
+    waiting: VecDeque<(u32, u64, u64)>,
+    in_flight: usize,
+}
+
+impl Reservations {
+    pub fn is_idle(&self) -> bool {
+        self.waiting.is_empty() && self.in_flight == 0
+    }
+
+    /// Rolls a new segment or preallocates more of the active one. The partition's appends wait until that is done.
+    pub fn prepare_space(&mut self, cx: &mut Context<'_>, handle: u32, roll: Option<u64>, until: u64) {
+        let now_ms = cx.env.now.monotonic_ms;
+        let step_max = cx.env.config.reserve_size_max;
+        let state = cx.partitions.live(handle);
+        if state.space == SpaceState::Preparing {
+            return;
+        }
+        if let Some(base) = roll {
+            let sealed = state.active().map(|segment| FileKey { partition: handle, base: segment.base });
+            if let Some(key) = sealed {
+                cx.segments.indexes.save(cx.env, cx.partitions, key);
+            }
+            let state = cx.partitions.live(handle);
+            state.segments.push(Segment::new(base, now_ms));
+            state.reserved = 0;
+            cx.checkpointer.note_roll();
+        }
+        let state = cx.partitions.live(handle);
+        let active = *state.active().expect("there must be an active segment after a roll");
+        let end = reserve_end(&active, until, step_max, state.config.segment_size_max);
+        self.reserve(cx, handle, active.base, end);
+    }
+
+    /// Preallocates early, so that the next batch does not have to wait.
+    pub fn reserve_ahead(&mut self, cx: &mut Context<'_>, handle: u32) {
+        let step_max = cx.env.config.reserve_size_max;
+        let state = cx.partitions.live(handle);
+        let active = *state.active().expect("there must be an active segment after an append");
+        let left = state.reserved - active.size;
+        let is_low = active.size >= RESERVE_MIN && left < active.size.min(step_max) / 4;
+        let end = reserve_end(&active, active.size, step_max, state.config.segment_size_max);
+        if is_low && state.space == SpaceState::Ready && end > state.reserved {
+            self.reserve(cx, handle, active.base, end);
+        }
+    }
+
+    pub fn reserve(&mut self, cx: &mut Context<'_>, handle: u32, base: u64, end: u64) {
+        cx.partitions.live(handle).space = SpaceState::Preparing;
+        self.waiting.push_back((handle, base, end));
+        self.start_queued(cx);
+    }
+
+    /// Starts queued preallocations. Each holds a file open, so only a few run at once. Otherwise ten thousand partitions
+    /// starting together would need as many file descriptors.
+    pub fn start_queued(&mut self, cx: &mut Context<'_>) {
+        if cx.segments.is_out_of_files(cx.env) {
+            return;
+        }
+        while self.in_flight < RESERVATIONS_MAX {
+            let Some((handle, base, end)) = self.waiting.pop_front() else { return };
+            self.in_flight += 1;
+            start_reservation(cx, handle, base, end);
+        }
+    }
+
+    pub fn on_finished(&mut self, cx: &mut Context<'_>) {
+        self.in_flight -= 1;
+        self.start_queued(cx);
+    }
+}
+
+fn start_reservation(cx: &mut Context<'_>, handle: u32, base: u64, end: u64) {
+    let state = cx.partitions.live(handle);
+    let position = state.reserved;
+    let path_id = state.id;
+    let path = cx.env.paths.log(&path_id, base);
+    let key = FileKey { partition: handle, base };
+    let open = cx.segments.lease(key);
+    let files = cx.env.files();
+    cx.env.spawn(async move {
+        let opened = match open {
+            Some(_) => None,
+            None => match files.open(&path, OpenMode::Write).await {
+                Ok(file) => Some(file),
+                Err(error) => return TaskResult::SpacePrepared { partition: handle, base, opened: None, result: Err(error) },
+            },
+        };
+        let file = open.or(opened).expect("the file was either already open or just opened");
+        let reserved = files.call(Op::Allocate { file, position, size: end - position }).await;
+        // `opened` returns the file whether it was leased from the cache or newly opened. The handler tells the two
+        // cases apart.
+        TaskResult::SpacePrepared { partition: handle, base, opened: Some(file), result: reserved.map(|_| end) }
+    });
+}
+
+fn reserve_end(active: &Segment, until: u64, step_max: u64, segment_size_max: u64) -> u64 {
+    let step = active.size.clamp(RESERVE_MIN, step_max);
+    // Each preallocation may be a separate extent on disk, and ext4 reads a huge page that spans two extents block by block.
+    let unit = if step >= LARGE_PAGE_SIZE as u64 { LARGE_PAGE_SIZE as u64 } else { RESERVE_MIN };
+    let wanted = (until.max(active.size) + step).next_multiple_of(RESERVE_MIN) / unit * unit;
+    wanted.min(segment_size_max.next_multiple_of(RESERVE_MIN)).max(until.next_multiple_of(4096))
+}

@@ -1,0 +1,46 @@
+//! What every part of a store needs from its surroundings: settings, the time, the disk, and the queue of outgoing events.
+
+use super::{Event, Now, OfflineCause, StoreConfig, StoreCounters, TaskResult, TASK};
+use crate::io::disk::task::{Files, Tasks};
+use crate::io::{Io, IoError};
+use crate::storage::log::segment::DataPaths;
+use std::future::Future;
+
+pub struct Environment {
+    pub config: StoreConfig,
+    pub paths: DataPaths,
+    /// The time of the current tick.
+    pub now: Now,
+    pub io: Box<dyn Io>,
+    pub tasks: Tasks<TaskResult>,
+    /// Events that the store's owner has not taken yet.
+    pub events: Vec<Event>,
+    pub counters: StoreCounters,
+    /// The disk failure that took the log directory offline. Only `Store::take_offline` sets it, and nothing clears it.
+    pub offline: Option<(IoError, OfflineCause)>,
+}
+
+impl Environment {
+    pub fn new(io: Box<dyn Io>, config: StoreConfig, paths: DataPaths, now: Now) -> Self {
+        Self {
+            config,
+            paths,
+            now,
+            io,
+            tasks: Tasks::new(TASK),
+            events: Vec::new(),
+            counters: StoreCounters::default(),
+            offline: None,
+        }
+    }
+
+    /// The handle through which a background task accesses files.
+    pub fn files(&self) -> Files {
+        self.tasks.files()
+    }
+
+    /// Starts a background task. The tick passes its result to the part that started it.
+    pub fn spawn(&mut self, task: impl Future<Output = TaskResult> + 'static) {
+        self.tasks.spawn(self.io.as_mut(), task);
+    }
+}

@@ -1,0 +1,73 @@
+//! Applies the decisions of `storage/log/retention.rs`: advances log start offsets and deletes the segments below them.
+
+use super::{Context, PartitionOp, PartitionOps, NO_REQUEST_ID};
+use crate::storage::log::open_files::FileKey;
+use crate::storage::log::partition::Partition;
+use crate::storage::log::retention::{deletable_count, expired_start};
+use crate::storage::partition_files::unlink_and_truncate;
+use crate::storage::TaskResult;
+
+/// See `Store::apply_retention`.
+pub fn apply_retention(cx: &mut Context<'_>, ops: &mut PartitionOps) -> usize {
+    let now = cx.env.now;
+    let expired: Vec<(u32, u64)> = cx
+        .partitions
+        .handles()
+        .filter_map(|handle| {
+            let state = cx.partitions.get(handle)?;
+            let start = expired_start(state, now.wall_ms, now.monotonic_ms)?;
+            Some((handle, start.min(state.local_durable_offset()))).filter(|(_, start)| *start > state.log_start)
+        })
+        .collect();
+    for (handle, to) in &expired {
+        if ops.check(cx.env, cx.partitions, *handle, PartitionOp::LogStart { to: *to }).is_ok() {
+            ops.start(cx, *handle, NO_REQUEST_ID, PartitionOp::LogStart { to: *to });
+        }
+    }
+    // Without appends no checkpoint runs, so segments that were in use at the last checkpoint have to be cleaned up here.
+    remove_all_old_segments(cx, ops);
+    expired.len()
+}
+
+/// Deletes segments below the log start that a checkpoint or a reader still needed when the log start advanced.
+pub fn remove_all_old_segments(cx: &mut Context<'_>, ops: &PartitionOps) {
+    let has_deletable = |state: &Partition| deletable_count(state) > 0;
+    let handles: Vec<u32> =
+        cx.partitions.handles().filter(|handle| cx.partitions.get(*handle).is_some_and(has_deletable)).collect();
+    for handle in handles {
+        remove_old_segments(cx, ops, handle);
+    }
+}
+
+/// Unlinks whole segments below the log start that no checkpoint needs and no reader is using (rules 7, 18).
+pub fn remove_old_segments(cx: &mut Context<'_>, ops: &PartitionOps, handle: u32) {
+    if cx.env.offline.is_some() || ops.is_running(handle) || cx.checkpointer.is_syncing(handle) {
+        return;
+    }
+    let Some(state) = cx.partitions.get(handle).filter(|state| !state.is_arriving) else { return };
+    let id = state.id;
+    let deletable = state.segments[..deletable_count(state)].iter();
+    let mut keys: Vec<FileKey> = deletable.map(|segment| FileKey { partition: handle, base: segment.base }).collect();
+    let is_free = |key: &&FileKey| !cx.segments.is_in_use(**key) && !cx.reads.has_leased_region(**key);
+    let free = keys.iter().take_while(is_free).count();
+    for key in keys.drain(free..) {
+        cx.reads.recall_regions(cx.env, handle, Some(key.base));
+    }
+    if keys.is_empty() {
+        return;
+    }
+    for key in &keys {
+        cx.segments.indexes.remove(handle, key.base);
+        cx.reads.forget_segment(*key);
+        cx.segments.close(cx.env, *key);
+    }
+    let state = cx.partitions.live(handle);
+    state.segments.drain(..free);
+    state.is_directory_dirty = true;
+    state.removals_in_flight += 1;
+    let unlinks = keys.iter().flat_map(|key| [cx.env.paths.log(&id, key.base), cx.env.paths.index(&id, key.base)]).collect();
+    let files = cx.env.files();
+    cx.env.spawn(async move {
+        TaskResult::Removed { partition: handle, result: unlink_and_truncate(&files, unlinks, None, None).await }
+    });
+}

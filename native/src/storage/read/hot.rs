@@ -1,0 +1,65 @@
+//! Reads from ring memory, which still holds the most recent batches. They need no I/O and no copy.
+
+use crate::io::RawSlice;
+use crate::storage::log::partition::{HotBatch, Partition};
+use crate::storage::partitions::Partitions;
+use crate::storage::rings::Rings;
+
+/// A whole batch in ring memory. Readers on other threads must take a lease at `ring_position` to access it (rule 17).
+#[derive(Clone, Copy, Debug)]
+pub struct HotSlice {
+    pub ring: u32,
+    pub ring_position: u64,
+    pub slice: RawSlice,
+    pub base: u64,
+    pub next: u64,
+}
+
+/// The end of a partition as seen by a tailing reader.
+#[derive(Debug)]
+pub struct Tail {
+    pub log_start: u64,
+    pub local_durable_offset: u64,
+    /// Batches below the local durable offset. Empty if the first of them is no longer in ring memory.
+    pub slices: Vec<HotSlice>,
+}
+
+/// See `Store::tail`.
+#[must_use]
+pub fn tail(partitions: &Partitions, rings: &Rings, partition: u32, from: u64, size_max: usize) -> Option<Tail> {
+    let state = partitions.get(partition).filter(|state| !state.is_leaving && !state.is_quarantined())?;
+    let (log_start, local_durable_offset) = (state.log_start, state.local_durable_offset());
+    let is_new = from >= log_start && from < local_durable_offset;
+    let slices = if is_new { hot(partitions, rings, partition, from, local_durable_offset, size_max) } else { Vec::new() };
+    Some(Tail { log_start, local_durable_offset, slices })
+}
+
+/// The requested batches that are in ring memory.
+pub fn hot(partitions: &Partitions, rings: &Rings, partition: u32, offset: u64, limit: u64, size_max: usize) -> Vec<HotSlice> {
+    let floor = |ring: u32| rings[ring].reader.floor();
+    partitions.get(partition).map_or_else(Vec::new, |state| hot_slices(state, offset, limit, size_max, floor))
+}
+
+/// The consecutive batches in ring memory, starting with the one that contains `offset`.
+fn hot_slices(state: &Partition, offset: u64, limit: u64, size_max: usize, floor: impl Fn(u32) -> u64) -> Vec<HotSlice> {
+    let at = state.hot.partition_point(|hot| hot.next <= offset);
+    let Some(first) = state.hot.get(at).filter(|hot| hot.base <= offset) else { return Vec::new() };
+    let mut slices: Vec<HotSlice> = Vec::new();
+    let mut size = 0;
+    let mut expected = first.base;
+    for hot in state.hot.range(at..) {
+        let is_next = hot.base == expected && hot.next <= limit && hot.ring_position >= floor(hot.ring);
+        let fits = slices.is_empty() || size + hot.slice.size() <= size_max;
+        if !is_next || !fits {
+            break;
+        }
+        size += hot.slice.size();
+        expected = hot.next;
+        slices.push(slice_of(hot));
+    }
+    slices
+}
+
+fn slice_of(hot: &HotBatch) -> HotSlice {
+    HotSlice { ring: hot.ring, ring_position: hot.ring_position, slice: hot.slice, base: hot.base, next: hot.next }
+}

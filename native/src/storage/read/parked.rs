@@ -1,0 +1,33 @@
+//! Reads and searches that cannot proceed yet.
+
+use super::file_read::FileRead;
+use super::search::Search;
+use crate::storage::partitions::Partitions;
+use std::collections::HashMap;
+
+/// A request that is waiting for its data to be written to the segment, or for a partition operation to finish with the files.
+pub enum Parked {
+    Read(FileRead),
+    Search(Search),
+}
+
+/// Parked requests by partition. The lists need no limit of their own, because the number of requests is bounded.
+#[derive(Default)]
+pub struct ParkedRequests {
+    by_partition: HashMap<u32, Vec<Parked>>,
+}
+
+impl ParkedRequests {
+    pub fn park(&mut self, partitions: &mut Partitions, partition: u32, parked: Parked) {
+        partitions.live(partition).has_parked_requests = true;
+        self.by_partition.entry(partition).or_default().push(parked);
+    }
+
+    /// Takes the partition's requests in arrival order. The partition may have been deleted.
+    pub fn take(&mut self, partitions: &mut Partitions, partition: u32) -> Vec<Parked> {
+        if let Some(state) = partitions.get_mut(partition) {
+            state.has_parked_requests = false;
+        }
+        self.by_partition.remove(&partition).unwrap_or_default()
+    }
+}

@@ -1,0 +1,387 @@
+//! The store's public API. Each method hands its request to the part that does the work; `tick.rs` drives the parts.
+
+mod tick;
+
+use super::append::AppendPath;
+use super::checkpointer::Checkpointer;
+use super::commit_marker::CommitMarker;
+use super::environment::Environment;
+use super::handover::Handovers;
+use super::partition_ops::create::create;
+use super::partition_ops::retention::{apply_retention, remove_old_segments};
+use super::partition_ops::PartitionOps;
+use super::partitions::Partitions;
+use super::read::file_read::FileRead;
+use super::read::hot::tail;
+use super::read::ReadPath;
+use super::rings::Rings;
+use super::segments::SegmentCache;
+use super::writeback::direct_append::DirectAppender;
+use super::writeback::Writeback;
+use super::{
+    append, checkpointer, partition_ops, read, writeback, Event, Handover, HandoverStep, JournalTag, Now, OfflineCause,
+    PartitionOp, ReadOutcome, RecoveredShard, StoreConfig, StoreCounters, StoreError, Tail, TryRead, JOURNAL,
+};
+use crate::io::disk::task::block_on;
+use crate::io::{AlignedBuffer, Completion, Io, IoError, IoResult, OpenMode};
+use crate::latency_histogram::LatencyHistogram;
+use crate::ring::RingReader;
+use crate::storage::journal::space::JOURNAL_START;
+use crate::storage::journal::superblock::Superblock;
+use crate::storage::journal::writer::{Journal, JournalStart};
+use crate::storage::log::config::LogConfig;
+use crate::storage::log::partition::{AppendOrigin, BatchMemory, Partition, PendingAppend};
+use crate::storage::types::PartitionId;
+use std::rc::Rc;
+
+pub struct Store {
+    /// Declared before `journal` so that it is dropped first, because its writes reference the journal's memory.
+    env: Environment,
+    journal: Journal<JournalTag>,
+    commit_marker: CommitMarker,
+    partitions: Partitions,
+    rings: Rings,
+    segments: SegmentCache,
+    appends: AppendPath,
+    writeback: Writeback,
+    direct_appender: DirectAppender,
+    reads: ReadPath,
+    checkpointer: Checkpointer,
+    ops: PartitionOps,
+    handovers: Handovers,
+    incarnation: u64,
+    /// The journal failed after the store had already been taken offline.
+    is_journal_lost: bool,
+    /// Reused across ticks.
+    completions: Vec<Completion>,
+}
+
+impl Store {
+    /// Opens the store from the state that recovery produced for this shard.
+    ///
+    /// # Errors
+    /// Fails if the journal file cannot be opened.
+    pub fn open(mut io: Box<dyn Io>, config: StoreConfig, recovered: RecoveredShard, now: Now) -> IoResult<Self> {
+        let RecoveredShard { paths, superblock, journal_path, journal_size, batch_size_max, checkpoints, partitions, .. } =
+            recovered;
+        let Superblock { incarnation, .. } = superblock;
+        let file = block_on(io.as_mut(), |files| async move { files.open(&journal_path, OpenMode::Direct).await })?;
+        let start =
+            JournalStart { file, incarnation, position: JOURNAL_START, number: 1, sequence_next: 1, written_end: journal_size };
+        let mut commit_marker = CommitMarker::default();
+        commit_marker.on_journal_write(now.monotonic_ms);
+        let mut store = Self {
+            env: Environment::new(io, config, paths, now),
+            journal: Journal::new(config.journal, &start, JOURNAL),
+            commit_marker,
+            partitions: Partitions::default(),
+            rings: Rings::default(),
+            segments: SegmentCache::new(config.open_files_max),
+            appends: AppendPath::new(batch_size_max),
+            writeback: Writeback::default(),
+            direct_appender: DirectAppender::default(),
+            reads: ReadPath::new(config.read_ahead_stride),
+            checkpointer: Checkpointer::new(checkpoints, incarnation, now),
+            ops: PartitionOps::default(),
+            handovers: Handovers::default(),
+            incarnation: incarnation.number,
+            is_journal_lost: false,
+            completions: Vec::new(),
+        };
+        for mut partition in partitions {
+            // Recovery reports these times relative to the start of this run.
+            partition.segments.iter_mut().for_each(|segment| segment.created_ms += now.monotonic_ms as i64);
+            store.partitions.add(partition, now.monotonic_ms);
+        }
+        Ok(store)
+    }
+
+    fn with_appends<T>(&mut self, call: impl FnOnce(&mut AppendPath, &mut append::Context<'_>) -> T) -> T {
+        let Self { appends, env, partitions, rings, journal, segments, writeback, checkpointer, .. } = self;
+        call(appends, &mut append::Context { env, partitions, rings, journal, segments, writeback, checkpointer })
+    }
+
+    fn with_writeback<T>(&mut self, call: impl FnOnce(&mut Writeback, &mut writeback::Context<'_>) -> T) -> T {
+        let Self { writeback, env, partitions, rings, segments, reads, journal, checkpointer, .. } = self;
+        call(writeback, &mut writeback::Context { env, partitions, rings, segments, reads, journal, checkpointer })
+    }
+
+    fn with_reads<T>(&mut self, call: impl FnOnce(&mut ReadPath, &mut read::Context<'_>) -> T) -> T {
+        let Self { reads, env, partitions, segments, writeback, rings, ops, .. } = self;
+        call(reads, &mut read::Context { env, partitions, segments, writeback, rings, ops })
+    }
+
+    fn with_checkpointer<T>(&mut self, call: impl FnOnce(&mut Checkpointer, &mut checkpointer::Context<'_>) -> T) -> T {
+        let Self { checkpointer, env, partitions, journal, segments, writeback, handovers, ops, .. } = self;
+        call(checkpointer, &mut checkpointer::Context { env, partitions, journal, segments, writeback, handovers, ops })
+    }
+
+    fn with_ops<T>(&mut self, call: impl FnOnce(&mut PartitionOps, &mut partition_ops::Context<'_>) -> T) -> T {
+        let Self { ops, env, partitions, rings, journal, segments, writeback, reads, appends, checkpointer, handovers, .. } =
+            self;
+        call(
+            ops,
+            &mut partition_ops::Context {
+                env,
+                partitions,
+                rings,
+                journal,
+                segments,
+                writeback,
+                reads,
+                appends,
+                checkpointer,
+                handovers,
+            },
+        )
+    }
+
+    /// The handle that identifies a partition in requests. It is valid until the store is closed or the partition is deleted.
+    #[must_use]
+    pub fn handle(&self, id: &PartitionId) -> Option<u32> {
+        self.partitions.handle(id)
+    }
+
+    #[must_use]
+    pub fn partition(&self, handle: u32) -> Option<&Partition> {
+        self.partitions.get(handle)
+    }
+
+    pub fn handles(&self) -> impl Iterator<Item = u32> + '_ {
+        self.partitions.handles()
+    }
+
+    /// Attaches a ring and returns its index, which read results use to refer to its slots.
+    pub fn attach_ring(&mut self, reader: RingReader) -> u32 {
+        self.rings.attach(reader)
+    }
+
+    #[must_use]
+    pub fn ring(&self, index: u32) -> &RingReader {
+        &self.rings[index].reader
+    }
+
+    /// Returns true if every ring allows the thread to sleep. If any ring has work, all of them are marked awake.
+    pub fn before_sleep(&mut self) -> bool {
+        let may_sleep = self.rings.before_sleep();
+        if may_sleep {
+            // Serve any requests for ring space that have not been seen yet. From now on, a writer that needs space rings
+            // the doorbell.
+            self.rings.reclaim(&mut self.partitions);
+        } else {
+            self.awake();
+        }
+        may_sleep
+    }
+
+    /// Call this after every wake-up, before the tick.
+    pub fn awake(&mut self) {
+        self.rings.after_wake();
+    }
+
+    /// Appends a batch that is held in a dedicated buffer (rule 19).
+    pub fn append(&mut self, partition: u32, request_id: u64, buffer: Rc<AlignedBuffer>, size: usize, origin: AppendOrigin) {
+        let slice = buffer.io_slice(0, size);
+        let since_ms = self.env.now.monotonic_ms;
+        let append = PendingAppend { request_id, slice, memory: BatchMemory::Owned(buffer), origin, since_ms };
+        self.with_appends(|appends, cx| appends.offer(cx, partition, append));
+    }
+
+    /// Drains all rings, so that a following append cannot overtake batches that are already in them.
+    pub fn read_all_rings(&mut self) {
+        while self.with_appends(AppendPath::read_rings) {}
+    }
+
+    /// Raises the epoch in which this node leads the partition. The epoch never decreases.
+    pub fn set_leader_epoch(&mut self, partition: u32, leader_epoch: i32) {
+        self.partitions.set_leader_epoch(partition, leader_epoch);
+    }
+
+    /// Makes this node the partition's leader in this epoch. The caller must have made that decision durable (rule 15).
+    /// Until then, a recovered partition uses the data directory's start count as its epoch.
+    ///
+    /// # Errors
+    /// Fails if the epoch is not above every epoch that may have written to this log.
+    pub fn become_leader(&mut self, partition: u32, leader_epoch: i32) -> Result<(), StoreError> {
+        self.partitions.become_leader(&self.env, partition, leader_epoch)
+    }
+
+    /// Applies new topic settings. Durability is not changed here, because that requires a journal entry.
+    ///
+    /// # Errors
+    /// Fails if the partition does not exist.
+    pub fn configure(&mut self, partition: u32, config: LogConfig) -> Result<(), StoreError> {
+        self.partitions.configure(partition, config)
+    }
+
+    /// The batches from `from` on that are durable and still in ring memory. It never reads a file and produces no event.
+    /// Returns `None` if this shard does not serve the partition.
+    #[must_use]
+    pub fn tail(&self, partition: u32, from: u64, size_max: usize) -> Option<Tail> {
+        tail(&self.partitions, &self.rings, partition, from, size_max)
+    }
+
+    /// Reads whole batches from the one that contains `offset`, below `limit` and up to `size_max` bytes. From ring memory,
+    /// which needs no allocation, at least one batch is returned. From a file, an oversize first batch is not read and only
+    /// its size is reported, because the caller controls the memory budget.
+    pub fn read(&mut self, partition: u32, request_id: u64, offset: u64, limit: u64, size_max: usize) -> ReadOutcome {
+        let read = FileRead { partition, request_id, offset, limit, size_max };
+        self.with_reads(|reads, cx| reads.read(cx, read, false))
+    }
+
+    /// Like `read`, for a caller that can send from files. Data that is already verified may be returned as a file region.
+    pub fn read_zero_copy(&mut self, partition: u32, request_id: u64, offset: u64, limit: u64, size_max: usize) -> ReadOutcome {
+        let read = FileRead { partition, request_id, offset, limit, size_max };
+        self.with_reads(|reads, cx| reads.read(cx, read, true))
+    }
+
+    /// Finds whole batches from the one that contains `offset` up to `limit`. `may_use_files` means the caller can send from
+    /// files. It starts no I/O except read-ahead.
+    pub fn try_read(&mut self, partition: u32, offset: u64, limit: u64, size_max: usize, may_use_files: bool) -> TryRead {
+        self.with_reads(|reads, cx| reads.try_read(cx, partition, offset, limit, size_max, may_use_files))
+    }
+
+    /// Call this after `try_read` found that I/O is needed. Returns true if a read-ahead job is already loading the data. An
+    /// empty `Event::Read` then signals when to try again.
+    pub fn await_read_ahead(&mut self, partition: u32, request_id: u64, offset: u64) -> bool {
+        self.reads.await_read_ahead(&self.partitions, partition, request_id, offset)
+    }
+
+    /// Finds the first record whose timestamp is at or after the given one. The result is delivered as an event with the
+    /// request id.
+    pub fn find(&mut self, partition: u32, request_id: u64, timestamp: i64) {
+        self.with_reads(|reads, cx| reads.find(cx, partition, request_id, timestamp));
+    }
+
+    /// Releases a lease once nothing is sending from its region. Call it once per lease.
+    pub fn release_region(&mut self, lease: u64) {
+        let Some(key) = self.reads.release_region(lease) else { return };
+        let first = self.partition(key.partition).and_then(|state| state.segments.first());
+        if first.is_some_and(|first| first.base == key.base) {
+            self.with_ops(|ops, cx| remove_old_segments(cx, ops, key.partition));
+        }
+    }
+
+    #[must_use]
+    pub fn leased_region_count(&self) -> usize {
+        self.reads.leased_region_count()
+    }
+
+    /// Creates partitions. They accept appends once their directories and identity files are durable, and `Done` is then
+    /// emitted for each.
+    pub fn create(&mut self, request_id: u64, partitions: &[(PartitionId, LogConfig, i32)]) -> Vec<u32> {
+        create(&mut self.env, &mut self.partitions, request_id, partitions)
+    }
+
+    /// Starts a partition operation. It completes with a `Done` or `OpFailed` event that carries the request id.
+    pub fn partition_op(&mut self, partition: u32, request_id: u64, partition_op: PartitionOp) {
+        self.with_ops(|ops, cx| ops.start(cx, partition, request_id, partition_op));
+    }
+
+    /// Advances the log start of every partition that has expired segments, and returns the number of such partitions. Call
+    /// it periodically: it visits every partition and every expired segment.
+    pub fn apply_retention(&mut self) -> usize {
+        self.with_ops(|ops, cx| apply_retention(cx, ops))
+    }
+
+    pub fn take_handover_steps(&mut self) -> Vec<HandoverStep> {
+        self.handovers.take_steps()
+    }
+
+    /// Adopts a partition. Its appends wait until the adoption is durable, which is reported by `Done` with the request id.
+    ///
+    /// # Errors
+    /// Fails if this store is offline or the record is not a valid handover record.
+    pub fn adopt(&mut self, request_id: u64, handover: &Handover) -> Result<u32, StoreError> {
+        self.handovers.adopt(&mut self.env, &mut self.partitions, &mut self.journal, request_id, handover)
+    }
+
+    /// Drops a released partition from this shard's future checkpoints, because its new owner has checkpointed it.
+    pub fn forget(&mut self, request_id: u64, id: &PartitionId) {
+        self.handovers.forget(&self.env, &mut self.checkpointer, request_id, id);
+    }
+
+    /// Completes a move. No other shard's checkpoint lists the partition any more.
+    pub fn settle(&mut self, id: &PartitionId) {
+        if let Some(handle) = self.handle(id) {
+            self.partitions.live(handle).is_move_pending = false;
+        }
+    }
+
+    /// Makes all unwritten batches due immediately.
+    pub fn flush_all(&mut self) {
+        self.writeback.flush_all(&mut self.partitions);
+    }
+
+    /// Requests a checkpoint as soon as possible.
+    pub fn request_checkpoint(&mut self) {
+        self.checkpointer.request();
+    }
+
+    #[must_use]
+    pub fn has_events(&self) -> bool {
+        !self.env.events.is_empty()
+    }
+
+    pub fn take_events(&mut self) -> Vec<Event> {
+        std::mem::take(&mut self.env.events)
+    }
+
+    /// Returns unhandled events to the front of the queue, for a caller that was waiting for one particular kind of event.
+    pub fn put_back_events(&mut self, mut events: Vec<Event>) {
+        events.append(&mut self.env.events);
+        self.env.events = events;
+    }
+
+    #[must_use]
+    pub fn offline(&self) -> Option<(IoError, OfflineCause)> {
+        self.env.offline
+    }
+
+    #[must_use]
+    pub fn io(&self) -> &dyn Io {
+        self.env.io.as_ref()
+    }
+
+    #[must_use]
+    pub fn counters(&self) -> StoreCounters {
+        self.env.counters
+    }
+
+    #[must_use]
+    pub fn journal_counters(&self) -> crate::storage::journal::writer::JournalCounters {
+        self.journal.counters
+    }
+
+    #[must_use]
+    pub fn journal_used_share(&self) -> f64 {
+        self.journal.used_share()
+    }
+
+    /// The latency histogram of journal writes.
+    pub fn journal_write_times(&mut self) -> &mut LatencyHistogram {
+        &mut self.journal.times
+    }
+
+    /// Whether a checkpoint is in progress, in which case appends share the disk with it.
+    #[must_use]
+    pub fn is_checkpointing(&self) -> bool {
+        self.checkpointer.is_running()
+    }
+
+    #[must_use]
+    pub fn incarnation(&self) -> u64 {
+        self.incarnation
+    }
+}
+
+impl Drop for Store {
+    fn drop(&mut self) {
+        // The kernel may still be reading or writing our memory, so rings and buffers must outlive all submitted I/O (rule 21).
+        let mut completions = Vec::new();
+        while self.env.io.in_flight() > 0 {
+            self.env.io.wait(&mut completions);
+            completions.clear();
+        }
+    }
+}
