@@ -12,10 +12,12 @@ import { ok, type Result } from '../model/result.js';
 import { describeConfigs } from '../model/topic-config.js';
 import { recordWork } from '../native/codec.js';
 import type { BindingConnectionLimiter } from '../native/net-binding.js';
+import { fatal } from '../native/process.js';
 import { ViewWatch } from './cluster-watch.js';
 import { exitOnFailure } from './fault.js';
 import { limitMetrics } from './health/bottleneck.js';
 import { healthMetrics, offlinePartitionCount, processMetrics, topicMetrics } from './health/scrape-metrics.js';
+import { chooseHttpServer } from './http-library.js';
 import { KafkaListener } from './kafka-listener.js';
 import { ProgramFiles } from './program-files.js';
 import { RecordPool } from './record-pool.js';
@@ -84,6 +86,10 @@ export class GatewaySubsystem {
 
   constructor(wiring: GatewayWiring, options: GatewaySubsystemOptions) {
     const { loop, doorbell, connectionLimiter, clock, facts, node, settings, log, sendCommand } = options;
+    const http = chooseHttpServer(settings);
+    if (!http.ok) fatal('failed', http.error);
+    // Every gateway thread makes the same choice, so only the first one logs it.
+    if (wiring.gateway === 0) log.info({}, http.value.message);
     this.#log = log;
     this.#settings = settings;
     this.#records = new RecordPool(settings.bodiesSizeMax);
@@ -133,6 +139,7 @@ export class GatewaySubsystem {
       files: new ProgramFiles(),
       metrics: this.#registry(wiring, options.pages),
       page: wiring.page,
+      library: http.value.library,
       onFault: exitOnFailure,
       ...(this.#kafka === undefined ? {} : { kafka: this.#kafka }),
       ...(this.#webSockets === undefined ? {} : { webSockets: this.#webSockets }),

@@ -1,5 +1,6 @@
 import { createMetricsBuffer, type MetricsBuffer } from '../metrics/buffer.js';
 import type { MetricsRegistry } from '../metrics/registry.js';
+import { assert } from '../model/assert.js';
 import type { GroupCoordinator } from '../model/group-ports.js';
 import type {
   Batches,
@@ -23,6 +24,7 @@ import { type Deadline, Deadlines } from './deadlines.js';
 import { Admission } from './http/admission.js';
 import { HttpHandler } from './http/http.js';
 import type { HttpRequest, HttpResponse } from './http/message.js';
+import { NodeHttpServer } from './http/node-server.js';
 import type { RecordViews, StaticFiles } from './http/ports.js';
 import { KafkaFastPath } from './kafka/fast-path.js';
 import { noSecurity } from './kafka/no-security.js';
@@ -48,7 +50,7 @@ import { Connection, type ConnectionPorts, type Socket } from './websocket/conne
 import type { WebSocketListener, WebSocketListenerPorts } from './websocket/listener.js';
 import { delegatedSizeMin, NativeWebSocketServer, type WebSocketSockets } from './websocket/native/server.js';
 import { ResponseBatcher } from './websocket/response-batcher.js';
-import { UwsServer } from './websocket/server.js';
+import { type ServerOptions, UwsServer } from './websocket/server.js';
 
 export interface GatewayPorts {
   /** Indexed by the shard number in a partition's route. */
@@ -76,6 +78,8 @@ export interface GatewayPorts {
    * uWebSockets.js handles WebSocket connections.
    */
   readonly webSockets?: WebSocketSockets;
+  /** uWebSockets.js. If `undefined`, node:http serves HTTP and `webSockets` is required. */
+  readonly library: ServerOptions['library'] | undefined;
   /** Called on an internal error. The process must exit, because a partly working broker is worse than a stopped one. */
   readonly onFault: (error: unknown) => void;
 }
@@ -175,7 +179,7 @@ export class Gateway implements Deadline {
       beforeMetrics: () => this.#sampleMetricsNow(),
     });
     this.webSockets = ports.webSockets && this.#createNativeWebSocketServer(ports.webSockets);
-    this.#listener = this.webSockets ?? this.#createServer();
+    this.#listener = this.webSockets ?? this.#createUwsServer();
     this.#traffic = new TrafficSampler(ports.clock, () =>
       [this.kafkaServer, this.webSockets].filter((kafkaServer) => kafkaServer !== undefined),
     );
@@ -374,16 +378,23 @@ export class Gateway implements Deadline {
     });
   }
 
-  #createServer(socketPath?: string): UwsServer {
-    const { copy } = this.#ports;
+  #createUwsServer(socketPath?: string): UwsServer {
+    const { library, copy } = this.#ports;
+    assert(library !== undefined, 'a gateway needs either native sockets or uWebSockets.js');
     const frameSizeMax = this.#settings.limits.fetchSizeMax + frameHeaderMax;
-    return new UwsServer(this.#listenerPorts(), { copy, frameSizeMax, ...(socketPath === undefined ? {} : { socketPath }) });
+    return new UwsServer(this.#listenerPorts(), {
+      library,
+      copy,
+      frameSizeMax,
+      ...(socketPath === undefined ? {} : { socketPath }),
+    });
   }
 
   #createNativeWebSocketServer(sockets: WebSocketSockets): NativeWebSocketServer {
     const { messagesSizeMax, sendsFiles } = this.#settings;
     const { clock, log } = this.#ports;
-    const http = this.#createServer(sockets.socketPath);
+    const { socketPath } = sockets;
+    const http = this.#ports.library ? this.#createUwsServer(socketPath) : new NodeHttpServer(this.#listenerPorts(), socketPath);
     return new NativeWebSocketServer(this.#listenerPorts(), {
       ...sockets,
       http,

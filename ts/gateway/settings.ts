@@ -51,6 +51,8 @@ export interface WebSocketSettings {
 export interface GatewaySettings {
   /** If absent, uWebSockets.js handles WebSocket connections as well as HTTP. */
   readonly webSockets?: WebSocketSettings;
+  /** The HTTP server. `auto` means uWebSockets.js where it loads, and node:http elsewhere. */
+  readonly httpServer: 'auto' | 'library' | 'node';
   /** If absent, there is no Kafka listener. */
   readonly kafka?: KafkaSettings;
   readonly host: string;
@@ -104,6 +106,7 @@ export const defaultLimits: SessionLimits = {
 };
 
 export const defaultSettings: GatewaySettings = {
+  httpServer: 'auto',
   host: '127.0.0.1',
   port: 9080,
   advertised: [],

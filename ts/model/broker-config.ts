@@ -157,7 +157,13 @@ export const brokerSettings = {
     kind: 'choice',
     choices: ['auto', 'native', 'library'],
     default: 'auto',
-    help: 'WebSocket implementation. native uses the same socket layer as Kafka clients, library uses uWebSockets.js, and auto means native. HTTP always uses uWebSockets.js.',
+    help: 'WebSocket implementation. native uses the same socket layer as Kafka clients, library uses uWebSockets.js, and auto means native.',
+  },
+  'http-server': {
+    kind: 'choice',
+    choices: ['auto', 'library', 'node'],
+    default: 'auto',
+    help: 'HTTP server for REST, the console and health checks. library uses uWebSockets.js and node uses node:http. auto means library where its binary loads, and node elsewhere.',
   },
   'fast-path': {
     kind: 'flag',

@@ -1,21 +1,18 @@
 import { expect, test } from 'vitest';
-import { serverProblem } from './server-library.js';
+import { reasonIn, serverProblem } from './server-library.js';
 
 const wrapped = (cause: string) => `This version of uWS.js supports only Node.js versions 16 to 25.\n\n${cause}`;
 
 test.each([
-  [wrapped("Error: /lib/libc.so.6: version `GLIBC_2.99' not found"), /GLIBC_2.99' not found; it needs glibc 2.99, here is /],
+  [
+    wrapped("Error: /lib/libc.so.6: version `GLIBC_2.99' not found"),
+    /GLIBC_2.99' not found; it needs glibc 2.99, but this system has /,
+  ],
   [
     wrapped("Error: Cannot find module './uws_linux_x64_131.node'\nRequire stack:\n- /srv/uws.js"),
     /there is no build for Node \d/,
   ],
   ["Cannot find package 'uWebSockets.js' imported from /srv/data-worker.js", /; npm run build installs it$/],
 ])('gives advice for the load error %j', (message, problem) => {
-  expect(serverProblem(message)).toMatch(problem);
-  expect(serverProblem(`Error: ${message}`)).toMatch(problem);
-});
-
-test('returns undefined for unrelated errors', () => {
-  expect(serverProblem('Cannot find module ./other.js')).toBeUndefined();
-  expect(serverProblem('an invariant that names uWS.js')).toBeUndefined();
+  expect(serverProblem(reasonIn(`Error: ${message}`))).toMatch(problem);
 });

@@ -1,5 +1,9 @@
+import type uws from 'uWebSockets.js';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { failed, ok, type Result } from '../model/result.js';
+
+export type Uws = typeof uws;
 
 /** Status of uWebSockets.js, the gateway's HTTP library. It is a native module with one build per platform and Node version. */
 export interface ServerLibrary {
@@ -15,17 +19,20 @@ export interface ServerLibrary {
 
 const name = 'uWebSockets.js';
 
-/** Loads the library as a node would. Loading it starts nothing. */
+/** Loads the library, or returns in one line why it does not load. Loading it starts nothing. */
+export async function loadServerLibrary(): Promise<Result<Uws, string>> {
+  try {
+    return ok((await import('uWebSockets.js')).default);
+  } catch (error) {
+    return failed(reasonIn(String(error)));
+  }
+}
+
 export async function serverLibrary(): Promise<ServerLibrary> {
   const { platform, arch, versions } = process;
   const build = `uws_${platform}_${arch}_${versions.modules}.node`;
-  const about = { package: installed(), build, glibc: glibcVersion() };
-  try {
-    await import(name);
-    return { ...about, error: '' };
-  } catch (error) {
-    return { ...about, error: reasonIn(String(error)) };
-  }
+  const loaded = await loadServerLibrary();
+  return { package: installed(), build, glibc: glibcVersion(), error: loaded.ok ? '' : loaded.error };
 }
 
 /** Advice for fixing the given load error. */
@@ -36,17 +43,15 @@ export function serverAdvice({ error, glibc }: Pick<ServerLibrary, 'error' | 'gl
   }
   const wanted = /GLIBC_([\d.]+)/.exec(error)?.[1];
   if (wanted !== undefined) {
-    return `it needs glibc ${wanted}, but this system has ${glibc ?? 'an older version'}: use Node 20, whose build needs only 2.27, or a newer Linux`;
+    return `it needs glibc ${wanted}, but this system has ${glibc ?? 'an older version'}: use a newer Linux, or a build of the library for an older glibc`;
   }
   if (glibc === undefined) return 'it is built for glibc, but this system has another C library: use a distribution with glibc';
   return 'remove node_modules/uWebSockets.js and run npm run build to reinstall it';
 }
 
-/** If the error message means that the library failed to load, returns the reason and advice. */
-export function serverProblem(message: string): string | undefined {
-  if (!/^(Error: )?This version of uWS\.js|Cannot find package 'uWebSockets\.js'/.test(message)) return undefined;
-  const error = reasonIn(message);
-  return `${name} failed to load: ${error}; ${serverAdvice({ error, glibc: glibcVersion() }, process.versions.node)}`;
+/** Describes a load error together with its remedy. */
+export function serverProblem(error: string): string {
+  return `${name}, which does not load: ${error}; ${serverAdvice({ error, glibc: glibcVersion() }, process.versions.node)}`;
 }
 
 /** Extracts the system's error, which the library prints below its own text. */

@@ -6,6 +6,7 @@ import { fetch as fetchApi } from '../../../ts/wire/kafka/schema/01-fetch.js';
 import { BatchPlan } from '../../../ts/wire/records/build.js';
 import { crc32c } from '../../../ts/wire/records/crc32c.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { library } from '../../support/gateway/transports.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 
@@ -54,7 +55,7 @@ async function fetchedSize(socket: KafkaSocket, topic: string, fetchOffset: numb
 
 test.each([
   ['native', 'and is sent without another copy'],
-  ['library', 'once into the subscriber frame, and once by the library'],
+  ...(library === undefined ? [] : [['library', 'once into the subscriber frame, and once by the library']]),
 ])('with %s sockets, each batch is copied once to its shard, %s', async (implementation) => {
   const node = await startNode(join(await newDirectory(), 'data'), ['--websocket-implementation', implementation]);
   const client = await connect(node.url);

@@ -140,23 +140,6 @@ test('a node that crashes prints the location in the source files', async () => 
   });
 });
 
-test('a node that cannot load uWebSockets.js reports the cause and the remedy', async () => {
-  const loaderError = "/lib/libc.so.6: version `GLIBC_2.99' not found (required by /srv/uws_linux_x64_127.node)";
-  const oldGlibcPreload = `const { dlopen } = process;
-    process.dlopen = (module, file, ...flags) => {
-      if (file.includes('uws_')) throw new Error(${JSON.stringify(loaderError)});
-      return dlopen(module, file, ...flags);
-    };`;
-  const options = ['--import', `data:text/javascript,${encodeURIComponent(oldGlibcPreload)}`, main, 'start', ...anyPorts];
-  const child = spawn(process.execPath, [...options, '--data', await newDirectory()], { stdio: ['ignore', 'ignore', 'pipe'] });
-  let last = '';
-  linesOf(child.stderr).on('line', (line) => {
-    last = line;
-  });
-  expect(await once(child, 'close')).toEqual([1, null]);
-  expect(last).toContain(`uWebSockets.js does not load: ${loaderError}; it needs glibc 2.99, here is `);
-});
-
 test('a stale node.json from a killed node is removed as soon as the next node opens the directory', async () => {
   const data = await newDirectory();
   const killed = await startNode(data);

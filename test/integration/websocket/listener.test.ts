@@ -1,17 +1,26 @@
+import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { Agent, request } from 'node:http';
 import { createConnection } from 'node:net';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import { afterEach, expect, test } from 'vitest';
 import type { GatewaySettings } from '../../../ts/gateway/settings.js';
 import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
 import { encodeClientMessage } from '../../../ts/wire/proto/messages.js';
 import { Client } from '../../support/gateway/client.js';
 import { frame, RawWebSocket } from '../../support/gateway/raw-websocket.js';
-import { TestGateway, type Transport } from '../../support/gateway/test-gateway.js';
+import { TestGateway } from '../../support/gateway/test-gateway.js';
+import {
+  httpTransports,
+  library,
+  relayedTransports,
+  type Transport,
+  webSocketTransports,
+} from '../../support/gateway/transports.js';
 
 // Tests the WebSocket and HTTP listener with clients that are slow, silent, too numerous or using the wrong protocol.
 
-const transports: readonly Transport[] = ['native', 'library'];
 const closeFrame = 0x88;
 const handshake = {
   upgrade: 'websocket',
@@ -47,26 +56,29 @@ async function responseTo(port: number, bytes: string): Promise<string> {
   return text;
 }
 
-test('closes a reused HTTP connection on a WebSocket handshake, so that the client retries on a new one', async () => {
-  const server = await start('native');
-  const agent = new Agent({ keepAlive: true, maxSockets: 1 });
-  cleanups.push(() => agent.destroy());
-  const attempt = (path: string, headers = {}) =>
-    new Promise<string>((resolve) => {
-      const sent = request({ agent, port: server.port, path, headers });
-      sent.on('upgrade', (_response, socket) => {
-        socket.destroy();
-        resolve('a WebSocket');
+test.each(relayedTransports)(
+  'closes a reused HTTP connection on a WebSocket handshake, so that the client retries on a new one (%s)',
+  async (transport) => {
+    const server = await start(transport);
+    const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+    cleanups.push(() => agent.destroy());
+    const attempt = (path: string, headers = {}) =>
+      new Promise<string>((resolve) => {
+        const sent = request({ agent, port: server.port, path, headers });
+        sent.on('upgrade', (_response, socket) => {
+          socket.destroy();
+          resolve('a WebSocket');
+        });
+        sent.on('response', (response) => response.resume().on('end', () => resolve(`${response.statusCode}`)));
+        // A proxy retries after this, which HTTP allows on a reused connection.
+        sent.on('error', () => resolve(sent.reusedSocket ? 'closed without a response' : 'failed'));
+        sent.end();
       });
-      sent.on('response', (response) => response.resume().on('end', () => resolve(`${response.statusCode}`)));
-      // A proxy retries after this, which HTTP allows on a reused connection.
-      sent.on('error', () => resolve(sent.reusedSocket ? 'closed without a response' : 'failed'));
-      sent.end();
-    });
-  expect(await attempt('/healthz')).toBe('200');
-  expect(await attempt('/v1', handshake)).toBe('closed without a response');
-  expect(await attempt('/v1', handshake)).toBe('a WebSocket');
-});
+    expect(await attempt('/healthz')).toBe('200');
+    expect(await attempt('/v1', handshake)).toBe('closed without a response');
+    expect(await attempt('/v1', handshake)).toBe('a WebSocket');
+  },
+);
 
 test('evicts a client that holds fragment memory for too long when another needs it', async () => {
   const server = await start('native', { messagesSizeMax: 1000 });
@@ -112,7 +124,7 @@ test('closes, counts and logs a client that stalls mid-frame while others wait f
   expect(server.logged).toContainEqual([expect.anything(), expect.stringContaining('partially received frames')]);
 });
 
-test.each(transports)('WebSocket pings reset the idle timeout (%s sockets)', async (transport) => {
+test.each(webSocketTransports)('WebSocket pings reset the idle timeout (%s sockets)', async (transport) => {
   const server = await start(transport);
   const client = await Client.open(server.port);
   cleanups.push(() => client.close());
@@ -147,7 +159,7 @@ test('rejects HTTP connections over the limit with 503 and counts them', async (
   expect(metrics).toContain('millrace_gateway_websocket_connections_rejected_total{reason="too-many-connections"} 1\n');
 });
 
-test.each(transports)('unread responses use bounded memory and do not block health checks (%s sockets)', async (transport) => {
+test.each(httpTransports)('unread responses use bounded memory and do not block health checks (%s)', async (transport) => {
   const server = await start(transport);
   const largeRequest = 'GET /large.js HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n';
   const nonReader = createConnection(server.port, '127.0.0.1');
@@ -164,7 +176,7 @@ test.each(transports)('unread responses use bounded memory and do not block heal
   await expect.poll(() => get('/large.js')).toEqual([200, false]);
 });
 
-test.each(transports)('a connection accepted before draining gets 503 with retry-after (%s sockets)', async (transport) => {
+test.each(httpTransports)('a connection accepted before draining gets 503 with retry-after (%s)', async (transport) => {
   const server = await start(transport);
   const early = createConnection(server.port, '127.0.0.1');
   cleanups.push(() => early.destroy());
@@ -185,3 +197,12 @@ test.each([
   const server = await start('native');
   expect(await responseTo(server.port, bytes)).toMatch(new RegExp(`^HTTP/1\\.1 ${status} `));
 });
+
+if (library !== undefined) {
+  // Runs in a child process, because the failure being tested for aborts the process.
+  test('a worker that serves sockets with uWebSockets.js shuts down without aborting the process', async () => {
+    const script = fileURLToPath(new URL('./workers/closing.mjs', import.meta.url));
+    const { stdout, stderr } = await promisify(execFile)(process.execPath, [script]);
+    expect([stdout, stderr]).toEqual(['done\n', '']);
+  });
+}

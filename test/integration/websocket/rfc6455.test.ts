@@ -1,7 +1,8 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { decodeServerMessage, encodeClientMessage } from '../../../ts/wire/proto/messages.js';
 import { frame, RawWebSocket } from '../../support/gateway/raw-websocket.js';
-import { TestGateway, type Transport } from '../../support/gateway/test-gateway.js';
+import { TestGateway } from '../../support/gateway/test-gateway.js';
+import { type Transport, webSocketTransports } from '../../support/gateway/transports.js';
 
 // RFC 6455 conformance, grouped like the Autobahn suite: framing, pings, reserved bits, opcodes, fragmentation, closing,
 // limits and the handshake. The native sockets pass every case. uWebSockets.js drops some connections without the Close
@@ -36,8 +37,6 @@ async function connected(transport: Transport): Promise<RawWebSocket> {
   expect(raw.response.toLowerCase()).toContain('sec-websocket-accept: s3pplmbitxaq9kygzzhzrbk+xoo=');
   return raw;
 }
-
-const transports: readonly Transport[] = ['native', 'library'];
 
 const acceptedCases: readonly (readonly [string, readonly Uint8Array[]])[] = [
   ['in one frame', [frame(binary, hello)]],
@@ -113,7 +112,7 @@ const handshakeCases: readonly (readonly [string, Record<string, string | undefi
   ['an origin that is not allowed', { origin: 'https://elsewhere.example' }, 403, 403],
 ];
 
-describe.each(transports)('%s sockets', (transport) => {
+describe.each(webSocketTransports)('%s sockets', (transport) => {
   test.each(acceptedCases)('accepts a message %s', async (_name, frames) => {
     const client = await connected(transport);
     client.send(...frames);

@@ -1,5 +1,3 @@
-import { Agent, request } from 'node:http';
-import { createConnection } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { GatewaySettings } from '../../../ts/gateway/settings.js';
 import { errors } from '../../../ts/model/errors.js';
@@ -8,10 +6,11 @@ import { errorNameOf, retries } from '../../../ts/wire/proto/enums.js';
 import type { ServerMessage } from '../../../ts/wire/proto/generated/messages.js';
 import { encodeClientMessage } from '../../../ts/wire/proto/messages.js';
 import { Client } from '../../support/gateway/client.js';
-import { batchOf, large, TestGateway, type Transport } from '../../support/gateway/test-gateway.js';
+import { batchOf, TestGateway } from '../../support/gateway/test-gateway.js';
+import { webSocketTransports } from '../../support/gateway/transports.js';
 
 // Every test runs with both WebSocket implementations, which must look the same to clients.
-describe.each<Transport>(['library', 'native'])('%s sockets', (transport) => {
+describe.each(webSocketTransports)('%s sockets', (transport) => {
   let running: TestGateway[] = [];
   let clients: Client[] = [];
 
@@ -477,81 +476,6 @@ describe.each<Transport>(['library', 'native'])('%s sockets', (transport) => {
     await client.request({ listOffsets: { topic: 't' } });
     expect(await server.gateway.drain('stop', { reconnectAfterMs: 0, waitMs: 40_000 })).toBe(true);
     expect(await waiting).toMatchObject({ fetch: { nextOffset: 0, highWatermark: 0 } });
-  });
-
-  /** Sends one HTTP request through the agent and returns the status, the relevant headers and the body. */
-  function send(agent: Agent, port: number, path: string, body?: string) {
-    return new Promise<{ status: number; connection: string; retryAfter: string; body: string }>((resolve, reject) => {
-      const method = body === undefined ? 'GET' : 'POST';
-      const sent = request({ agent, port, path, method, headers: { 'content-type': 'application/octet-stream' } }, (response) => {
-        let text = '';
-        response.setEncoding('utf8').on('data', (piece: string) => {
-          text += piece;
-        });
-        const { connection = '', 'retry-after': retryAfter = '' } = response.headers;
-        response.on('end', () => resolve({ status: response.statusCode ?? 0, connection, retryAfter, body: text }));
-      });
-      sent.on('error', reject);
-      sent.end(body);
-    });
-  }
-
-  test('drain waits for in-flight HTTP requests and rejects new ones', async () => {
-    const server = await start();
-    server.cluster.add('t', 1);
-    const agents = [new Agent({ keepAlive: true, maxSockets: 1 }), new Agent({ keepAlive: true, maxSockets: 1 })] as const;
-    for (const agent of agents) expect(await send(agent, server.port, '/healthz')).toMatchObject({ status: 200 });
-    server.isShardResponding = false;
-    const inFlight = send(agents[0], server.port, '/api/v1/topics/t/records', 'one');
-    while (server.shard.pending.length === 0) await new Promise((resolve) => setTimeout(resolve, 1));
-    const draining = server.gateway.drain('upgrade', { reconnectAfterMs: 1500, waitMs: 10_000 });
-    const rejected = { status: 503, connection: 'close', retryAfter: '2', body: expect.stringContaining('shutting down') };
-    expect(await send(agents[1], server.port, '/healthz')).toMatchObject(rejected);
-    server.resumeShard();
-    expect(await inFlight).toMatchObject({ status: 200, connection: 'close' });
-    expect(await draining).toBe(true);
-    server.gateway.close();
-    for (const agent of agents) agent.destroy();
-  });
-
-  test('drain respects its timeout and does not wait for disconnected clients', async () => {
-    const server = await start();
-    server.cluster.add('t', 1);
-    server.isShardResponding = false;
-    const agent = new Agent();
-    const lost = send(agent, server.port, '/api/v1/topics/t/records', 'one');
-    while (server.shard.pending.length === 0) await new Promise((resolve) => setTimeout(resolve, 1));
-    expect(await server.gateway.drain('upgrade', { reconnectAfterMs: 0, waitMs: 20 })).toBe(false);
-    agent.destroy();
-    await expect(lost).rejects.toThrow();
-    expect(await server.gateway.drain('upgrade', { reconnectAfterMs: 0, waitMs: 10_000 })).toBe(true);
-    server.gateway.close();
-  });
-
-  test('drain lets a slow client read its whole response', async () => {
-    const server = await start();
-    const socket = createConnection(server.port, '127.0.0.1').pause();
-    socket.write('GET /large.js HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n');
-    await new Promise((resolve) => setTimeout(resolve, 50));
-    const draining = server.gateway.drain('upgrade', { reconnectAfterMs: 0, waitMs: 10_000 }).then((isDone) => {
-      server.gateway.close();
-      return isDone;
-    });
-    let size = 0;
-    for await (const piece of socket) size += (piece as Buffer).length;
-    expect(await draining).toBe(true);
-    expect(size).toBeGreaterThan(large.length);
-  });
-
-  test('closes an idle HTTP connection', async () => {
-    const limits = (await import('../../../ts/gateway/settings.js')).defaultLimits;
-    const server = await start({ limits: { ...limits, idleMsMax: 100 } });
-    const socket = createConnection({ port: server.port, host: '127.0.0.1', allowHalfOpen: true });
-    socket.on('error', () => undefined).resume();
-    socket.write('GET /healthz HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n');
-    // uWebSockets.js has its own fixed timeout.
-    if (transport === 'native') await new Promise((resolve) => socket.once('end', resolve).once('close', resolve));
-    socket.destroy();
   });
 
   test('listen fails if the port is in use', async () => {

@@ -17,6 +17,7 @@ import { BatchPlan } from '../../../ts/wire/records/build.js';
 import { crc32c } from '../../../ts/wire/records/crc32c.js';
 import { MemoryCluster } from './memory-cluster.js';
 import { MemoryShard } from './memory-shard.js';
+import { library, type Transport } from './transports.js';
 
 // Test fixture: a gateway on a real port, with an in-memory shard and cluster.
 
@@ -50,9 +51,6 @@ class SkippingClock implements SystemClock {
 export const large = new Uint8Array(32 * 1024 * 1024);
 
 export const page = new TextEncoder().encode('<!doctype html>');
-
-/** The WebSocket implementation: native sockets or uWebSockets.js. */
-export type Transport = 'native' | 'library';
 
 /** Native sockets, driven on the test's thread. */
 class NativeSockets implements WebSocketSockets {
@@ -126,10 +124,10 @@ export class TestGateway {
   constructor(
     settings: Partial<GatewaySettings> = {},
     connectionLimiter = createConnectionLimiter(10_000),
-    transport: Transport = 'library',
+    transport: Transport = 'native',
   ) {
     const { messageSizeMax } = settings.limits ?? defaultSettings.limits;
-    this.#sockets = transport === 'native' ? new NativeSockets(messageSizeMax, connectionLimiter, this.clock) : undefined;
+    this.#sockets = transport !== 'library' ? new NativeSockets(messageSizeMax, connectionLimiter, this.clock) : undefined;
     this.gateway = new Gateway(
       { ...defaultSettings, port: 0, ...settings },
       {
@@ -150,6 +148,7 @@ export class TestGateway {
         recordWork,
         connectionLimiter,
         ...(this.#sockets === undefined ? {} : { webSockets: this.#sockets }),
+        library: transport === 'node-http' ? undefined : library,
         metrics: new MetricsRegistry(),
         onFault: (error) => void this.faults.push(error),
         node: {

@@ -21,6 +21,7 @@ export function gatewaySettings(
   return {
     ...defaultSettings,
     ...(usesNativeSockets ? { webSockets } : {}),
+    httpServer: config['http-server'],
     messagesSizeMax: memory.messagesPoolSize,
     kafka: {
       listeners: config.kafka.map((bound, index) => ({ ...bound, advertised: config['kafka-advertised']?.[index] ?? bound })),

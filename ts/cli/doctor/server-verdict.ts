@@ -2,12 +2,12 @@ import { serverAdvice } from '../../native/server-library.js';
 import type { Facts } from './facts.js';
 import { type Row, row } from './row.js';
 
-const check = 'server library';
+const check = 'HTTP server';
 
-/** Checks that uWebSockets.js loads. The gateway, and therefore the node, cannot start without it. */
+/** Reports whether uWebSockets.js loads. Without it, the node serves HTTP with node:http. */
 export function serverRow({ server, node }: Facts): Row {
   const { package: name, build, error } = server;
-  if (name === '') return row(check, 'uWebSockets.js is not installed', 'fail', 'install it with npm run build');
-  if (error === '') return row(check, `${name}, ${build}`);
-  return row(check, `${name} failed to load ${build}: ${error}`, 'fail', serverAdvice(server, node));
+  if (error === '') return row(check, `uWebSockets.js (${name}, ${build})`);
+  const advice = `everything works except websocket-sockets=library. To use uWebSockets.js: ${serverAdvice(server, node)}`;
+  return row(check, `node:http, because uWebSockets.js does not load: ${error}`, 'warn', advice);
 }

@@ -126,14 +126,20 @@ test.each<[string, Partial<Facts>, string, string]>([
 });
 
 test.each<[string, Partial<Facts>, string]>([
-  ['a library that is not installed', { server: { ...healthy.server, package: '' } }, 'npm run build'],
+  [
+    'a library that is not installed',
+    { server: { ...healthy.server, package: '', error: "Cannot find package 'uWebSockets.js'" } },
+    'npm run build',
+  ],
   ['no build for this Node version', { node: '22.9.0', server: unloadable(noBuild) }, 'no build for Node 22.9.0'],
-  ['a glibc that is too old', { server: unloadable(oldGlibc) }, 'needs glibc 2.38, here is 2.36: run Node 20'],
+  ['a glibc that is too old', { server: unloadable(oldGlibc) }, 'needs glibc 2.38, but this system has 2.36'],
   ['a C library other than glibc', { server: { ...unloadable(musl), glibc: undefined } }, 'distribution with glibc'],
-  ['a corrupt library file', { server: unloadable('Error: file too short') }, 'to reinstall it'],
-])('%s: fails with advice', (_name, facts, advice) => {
+  ['a corrupt library file', { server: unloadable('Error: file too short') }, 'reinstall it'],
+])('%s: warns that node:http is used, and a node can still run', (_name, facts, advice) => {
   const [found, ...others] = problems(facts);
-  expect([found?.check, found?.verdict, others]).toEqual(['server library', 'fail', []]);
+  expect([found?.check, found?.verdict, others]).toEqual(['HTTP server', 'warn', []]);
+  expect(found?.value).toContain('node:http');
+  expect(canRun(evaluateChecks({ ...healthy, ...facts }))).toBe(true);
   expect(found?.advice).toContain(advice);
 });
 

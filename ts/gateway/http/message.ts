@@ -1,3 +1,5 @@
+import type { Result } from '../../model/result.js';
+
 /** An HTTP request whose body has been fully received. */
 export interface HttpRequest {
   readonly method: string;
@@ -12,4 +14,16 @@ export interface HttpResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array | string;
+}
+
+/** Implemented with uWebSockets.js and with node:http. */
+export interface HttpServer {
+  /** Starts listening. Returns the bound port (0 for a Unix socket) or an error message. */
+  listen(): Promise<Result<number, string>>;
+  /** Whether any request is in flight. */
+  readonly hasRequests: boolean;
+  /** Stops accepting connections and requests. In-flight requests continue. */
+  drain(reconnectAfterMs: number): void;
+  /** Closes all connections. */
+  close(): void;
 }

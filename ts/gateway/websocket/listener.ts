@@ -1,8 +1,7 @@
 import { formatAddress } from '../../model/quantities.js';
-import type { Result } from '../../model/result.js';
 import type { Frame } from '../frame.js';
 import type { AdmissionResult } from '../http/admission.js';
-import type { HttpRequest, HttpResponse } from '../http/message.js';
+import type { HttpRequest, HttpResponse, HttpServer } from '../http/message.js';
 import type { NetCounters } from '../kafka/server.js';
 import type { Socket } from './connection.js';
 import type { AppendResult } from './messages/produce.js';
@@ -11,23 +10,15 @@ export const path = '/v1';
 export const subprotocol = 'millrace.v1';
 
 /** The listener for WebSocket and HTTP clients. Implemented with uWebSockets.js and with native sockets. */
-export interface WebSocketListener {
-  /** Starts listening. Returns the bound port or an error message. */
-  listen(): Promise<Result<number, string>>;
+export interface WebSocketListener extends HttpServer {
   /** Sends the frame to every socket subscribed to the channel. */
   publish(channel: number, frame: Frame): void;
   /** Bytes copied while sending: into frames, and by the transport. */
   readonly copied: { readonly frame: number; readonly library: number };
   /** Socket counters. Present only for native sockets. */
   readonly counters?: NetCounters | undefined;
-  /** Whether any HTTP or fast-path request is in flight. */
-  readonly hasRequests: boolean;
-  /** Stops accepting connections and requests. In-flight requests continue. */
-  drain(reconnectAfterMs: number): void;
   /** Called periodically to enforce timeouts. */
   onTime?(nowMs: number): void;
-  /** Closes all connections. */
-  close(): void;
   /** Resolves once the responses sent before `close` have been delivered. */
   waitUntilClosed?(): Promise<void>;
 }

@@ -1,6 +1,5 @@
 import { chmodSync, copyFileSync, existsSync, mkdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { buildBundle, isBundleFresh } from './bundle.mjs';
 import { buildConsole, consoleOutput, isConsoleFresh } from './console.mjs';
 import { filesUnder, fingerprint, readStamp, writeStamp } from './fingerprint.mjs';
@@ -130,20 +129,8 @@ function isNativeFresh() {
   return readStamp(nativeStamp) === nativeInputs() && existsSync(addon);
 }
 
-/** Fails early if the server library does not load. Otherwise minutes of compiling would produce a node that cannot start. */
-async function requireServerLibrary() {
-  try {
-    await import('uWebSockets.js');
-  } catch (error) {
-    // Reuse the advice of `millrace doctor`, whose module is compiled by now.
-    const { serverProblem } = await import(pathToFileURL(join(dist, 'native', 'server-library.js')).href);
-    throw new UserError(serverProblem(String(error)) ?? String(error));
-  }
-}
-
 /** @param {import('./lock.mjs').Lock} lock */
 async function buildNative(lock) {
-  await requireServerLibrary();
   const inputs = nativeInputs();
   const args = ['build', '--release', '--locked', '--lib', '--manifest-path', nativeManifest];
   const output = await step('compiling the native addon', 'cargo', [...args, '--message-format=json-render-diagnostics'], lock);

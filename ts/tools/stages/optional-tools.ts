@@ -40,6 +40,11 @@ export const optionalTools = {
   kcat: { probe: ['kcat', '-V'], install: 'apt-get install kcat' },
   // The Prometheus server and promtool.
   prometheus: { probe: ['promtool', '--version'], install: 'apt-get install prometheus' },
+  // The binary of uWebSockets.js. Without it, HTTP is tested only on node:http and WebSockets only on native sockets.
+  uwebsockets: {
+    probe: [process.execPath, '-e', "import('uWebSockets.js')"],
+    install: 'its binary does not load here; millrace doctor says why',
+  },
   clippy: { probe: ['cargo', 'clippy', '--version'], install: 'rustup component add clippy' },
   // Some distributions ship venv without the pip that it needs, which only importing ensurepip reveals.
   python: {

@@ -66,3 +66,11 @@ test('a missing optional tool skips the stage, or fails it if skipping is forbid
   vi.stubEnv('MILLRACE_MAY_SKIP', 'disks,clippy');
   expect(await run([stage])).toMatchObject({ code: 0, lines: expect.arrayContaining(['0 passed, 0 failed, 1 skipped']) });
 });
+
+test('a stage that needs a missing tool for only some tests runs, and reports the rest as skipped', async () => {
+  vi.stubEnv('PATH', '/nonexistent');
+  vi.stubEnv('MILLRACE_NO_SKIP', '');
+  const { code, lines } = await run([{ ...passing, partlyNeeds: 'clippy' }]);
+  expect([code, lines.at(-1)]).toEqual([0, '1 passed, 0 failed, 1 skipped']);
+  expect(lines).toContainEqual(expect.stringMatching(/^passing \(part\) +skipped: clippy is missing/));
+});

@@ -44,7 +44,8 @@ async function runStage(stage: Stage, { filter }: Selection): Promise<Tally> {
   const shown = isEmptyByFilter ? emptyTally : tally;
   if (shown.failed > 0) console.log(`${ended.output.trimEnd()}\n`);
   console.log(`${name.padEnd(16)} ${seconds.padStart(6)} s  ${totalLine(shown)}`);
-  return shown;
+  if (stage.partlyNeeds === undefined || isPresent(stage.partlyNeeds)) return shown;
+  return add(shown, withoutTool({ ...stage, name: `${name} (part)` }, stage.partlyNeeds));
 }
 
 function commandOf(stage: Stage, filter: string | undefined): readonly [string, ...string[]] {

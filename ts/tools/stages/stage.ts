@@ -10,5 +10,7 @@ export interface Stage {
   /** Returns the arguments to add for `--filter PATTERN`. A stage without this does not run when a filter is given. */
   readonly filter?: (pattern: string) => readonly string[];
   readonly needs?: OptionalTool;
+  /** Without this tool, the stage runs but leaves out some of its tests. That is reported like a skipped stage. */
+  readonly partlyNeeds?: OptionalTool;
   readonly secondsMax?: number;
 }

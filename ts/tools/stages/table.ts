@@ -87,6 +87,7 @@ const testStages: readonly Stage[] = [
   {
     name: 'typescript',
     command: vitest('unit', 'integration', 'e2e', 'crash', 'long'),
+    partlyNeeds: 'uwebsockets',
     count: byVitest,
     filter: (pattern) => ['--passWithNoTests', '-t', pattern],
   },

@@ -53,7 +53,8 @@ if (isMainThread) {
       throw error;
     },
   };
-  const server = new UwsServer(ports, { copy: (target, at, source) => target.set(source, at), frameSizeMax: 1 << 20 });
+  const { default: library } = await import('uWebSockets.js');
+  const server = new UwsServer(ports, { library, copy: (target, at, source) => target.set(source, at), frameSizeMax: 1 << 20 });
   const port = await server.listen();
   parentPort?.once('message', () => {
     for (let index = 0; index < 200; index++) server.publish(1, frameOf(new Uint8Array(100_000)));

@@ -8,6 +8,7 @@ import { type Net, type NetCounters, type NetEvents, parseRequestHead } from '..
 import { type CloseCode, handshakeHead, type PartialFrame, type RejectCode } from '../../../native/net-abi.js';
 import { closeCodes } from '../../../wire/websocket/frames.js';
 import type { Frame } from '../../frame.js';
+import type { HttpServer } from '../../http/message.js';
 import type { RoutedPartition } from '../../routing.js';
 import type { SocketBuffers } from '../../settings.js';
 import { type FastPathSockets, resultsOf } from '../../sockets/fast-path-results.js';
@@ -37,7 +38,7 @@ export interface WebSocketSockets {
 
 export interface NativeWebSocketServerOptions extends WebSocketSockets {
   /** The backend HTTP server. */
-  readonly http: WebSocketListener;
+  readonly http: HttpServer;
   /** Memory budget for messages too large for the receive pool. Fragmented messages have a separate budget of the same size. */
   readonly oversizeMemoryMax: number;
   /** Allows batches to be sent zero-copy from files. */

@@ -1,0 +1,145 @@
+import { once } from 'node:events';
+import { Agent, request } from 'node:http';
+import { createConnection } from 'node:net';
+import { afterEach, describe, expect, test } from 'vitest';
+import { defaultLimits, type GatewaySettings } from '../../../ts/gateway/settings.js';
+import { large, TestGateway } from '../../support/gateway/test-gateway.js';
+import { httpTransports, relayedTransports, type Transport } from '../../support/gateway/transports.js';
+
+// Tests the limits and the shutdown of HTTP connections. Both HTTP servers must look the same to clients.
+
+const running: TestGateway[] = [];
+
+afterEach(() => {
+  for (const server of running.splice(0)) server.stop();
+});
+
+async function startOn(transport: Transport, settings: Partial<GatewaySettings> = {}): Promise<TestGateway> {
+  const server = await new TestGateway(settings, undefined, transport).start();
+  running.push(server);
+  return server;
+}
+
+function connectRaw(port: number) {
+  return createConnection(port, '127.0.0.1').on('error', () => undefined);
+}
+
+const postHead = (size: number) =>
+  `POST /api/v1/topics/t/records HTTP/1.1\r\nhost: 127.0.0.1\r\ncontent-type: application/octet-stream\r\ncontent-length: ${size}\r\n\r\n`;
+
+describe.each(httpTransports)('%s', (transport) => {
+  const start = (settings?: Partial<GatewaySettings>) => startOn(transport, settings);
+
+  /** Sends one HTTP request through the agent and returns the status, the relevant headers and the body. */
+  function send(agent: Agent, port: number, path: string, body?: string) {
+    return new Promise<{ status: number; connection: string; retryAfter: string; body: string }>((resolve, reject) => {
+      const method = body === undefined ? 'GET' : 'POST';
+      const sent = request({ agent, port, path, method, headers: { 'content-type': 'application/octet-stream' } }, (response) => {
+        let text = '';
+        response.setEncoding('utf8').on('data', (piece: string) => {
+          text += piece;
+        });
+        const { connection = '', 'retry-after': retryAfter = '' } = response.headers;
+        response.on('end', () => resolve({ status: response.statusCode ?? 0, connection, retryAfter, body: text }));
+      });
+      sent.on('error', reject);
+      sent.end(body);
+    });
+  }
+
+  test('drain waits for in-flight HTTP requests and rejects new ones', async () => {
+    const server = await start();
+    server.cluster.add('t', 1);
+    const agents = [new Agent({ keepAlive: true, maxSockets: 1 }), new Agent({ keepAlive: true, maxSockets: 1 })] as const;
+    for (const agent of agents) expect(await send(agent, server.port, '/healthz')).toMatchObject({ status: 200 });
+    server.isShardResponding = false;
+    const inFlight = send(agents[0], server.port, '/api/v1/topics/t/records', 'one');
+    while (server.shard.pending.length === 0) await new Promise((resolve) => setTimeout(resolve, 1));
+    const draining = server.gateway.drain('upgrade', { reconnectAfterMs: 1500, waitMs: 10_000 });
+    const rejected = { status: 503, connection: 'close', retryAfter: '2', body: expect.stringContaining('shutting down') };
+    expect(await send(agents[1], server.port, '/healthz')).toMatchObject(rejected);
+    server.resumeShard();
+    expect(await inFlight).toMatchObject({ status: 200, connection: 'close' });
+    expect(await draining).toBe(true);
+    server.gateway.close();
+    for (const agent of agents) agent.destroy();
+  });
+
+  test('drain respects its timeout and does not wait for disconnected clients', async () => {
+    const server = await start();
+    server.cluster.add('t', 1);
+    server.isShardResponding = false;
+    const agent = new Agent();
+    const lost = send(agent, server.port, '/api/v1/topics/t/records', 'one');
+    while (server.shard.pending.length === 0) await new Promise((resolve) => setTimeout(resolve, 1));
+    expect(await server.gateway.drain('upgrade', { reconnectAfterMs: 0, waitMs: 20 })).toBe(false);
+    agent.destroy();
+    await expect(lost).rejects.toThrow();
+    expect(await server.gateway.drain('upgrade', { reconnectAfterMs: 0, waitMs: 10_000 })).toBe(true);
+    server.gateway.close();
+  });
+
+  test('drain lets a slow client read its whole response', async () => {
+    const server = await start();
+    const socket = createConnection(server.port, '127.0.0.1').pause();
+    socket.write('GET /large.js HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n');
+    await new Promise((resolve) => setTimeout(resolve, 50));
+    const draining = server.gateway.drain('upgrade', { reconnectAfterMs: 0, waitMs: 10_000 }).then((isDone) => {
+      server.gateway.close();
+      return isDone;
+    });
+    let size = 0;
+    for await (const piece of socket) size += (piece as Buffer).length;
+    expect(await draining).toBe(true);
+    expect(size).toBeGreaterThan(large.length);
+  });
+
+  test('closes an idle HTTP connection', async () => {
+    const server = await start({ limits: { ...defaultLimits, idleMsMax: 100 } });
+    const socket = createConnection({ port: server.port, host: '127.0.0.1', allowHalfOpen: true });
+    socket.on('error', () => undefined).resume();
+    socket.write('GET /healthz HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n');
+    // uWebSockets.js has its own fixed timeout.
+    if (transport !== 'library') await new Promise((resolve) => socket.once('end', resolve).once('close', resolve));
+    socket.destroy();
+  });
+
+  test('rejects a body while others fill the memory budget, and accepts it once their clients disconnect', async () => {
+    const server = await start({ bodySizeMax: 1000, bodiesSizeMax: 1500 });
+    server.cluster.add('t', 1);
+    const stalled = connectRaw(server.port);
+    stalled.write(`${postHead(1000)}${'x'.repeat(900)}`);
+    const post = async () => (await send(new Agent(), server.port, '/api/v1/topics/t/records', 'y'.repeat(900))).status;
+    await expect.poll(post, { timeout: 30_000 }).toBe(503);
+    stalled.destroy();
+    await expect.poll(post, { timeout: 30_000 }).toBe(200);
+  });
+
+  test('closes a connection that pipelines a request behind one in flight', async () => {
+    const server = await start();
+    server.cluster.add('t', 1);
+    server.isShardResponding = false;
+    const socket = connectRaw(server.port).resume();
+    socket.write(`${postHead(1)}x`.repeat(100));
+    await new Promise((resolve) => socket.once('close', resolve));
+    expect(server.shard.pending.length).toBeLessThanOrEqual(1);
+    expect(await server.gateway.drain('upgrade', { reconnectAfterMs: 0, waitMs: 10_000 })).toBe(true);
+  });
+});
+
+test.each(relayedTransports)('rejects HTTP connections over the per-thread limit with 503 (%s)', async (transport) => {
+  const own = await startOn(transport);
+  const port = Number(new URL(own.url).port);
+  const connectAndGet = async () => {
+    const socket = createConnection({ port, host: '127.0.0.1' });
+    socket.write('GET /healthz HTTP/1.1\r\nhost: localhost\r\n\r\n');
+    const [response] = await once(socket, 'data');
+    return { socket, status: /^HTTP\/1.1 (\d+)/.exec(String(response))?.[1] };
+  };
+  const accepted = await Promise.all(Array.from({ length: 1024 }, connectAndGet));
+  expect(new Set(accepted.map(({ status }) => status))).toEqual(new Set(['200']));
+  const rejected = await connectAndGet();
+  expect(rejected.status).toBe('503');
+  for (const { socket } of [...accepted, rejected]) socket.destroy();
+  await expect.poll(async () => (await fetch(`${own.url}/healthz`)).status).toBe(200);
+});

@@ -1,0 +1,25 @@
+import { loadServerLibrary } from '../../../ts/native/server-library.js';
+
+// The server implementations that tests can run on this system. Where uWebSockets.js does not load, the variants that need
+// it are left out, and `npm test` reports that as a skip (`partlyNeeds` in ts/tools/stages/table.ts).
+
+const loaded = await loadServerLibrary();
+if (!loaded.ok) console.warn(`Leaving out the tests that need uWebSockets.js, which does not load: ${loaded.error}`);
+
+export const library = loaded.ok ? loaded.value : undefined;
+
+/**
+ * - `native`: the default. Native sockets for WebSockets; uWebSockets.js for HTTP where it loads, and node:http elsewhere.
+ * - `node-http`: native sockets for WebSockets, and node:http for HTTP.
+ * - `library`: uWebSockets.js for both.
+ */
+export type Transport = 'native' | 'node-http' | 'library';
+
+/** One transport for each WebSocket implementation. */
+export const webSocketTransports: readonly Transport[] = loaded.ok ? ['native', 'library'] : ['native'];
+
+/** One transport for each HTTP server behind the native listener. */
+export const relayedTransports: readonly Transport[] = loaded.ok ? ['native', 'node-http'] : ['node-http'];
+
+/** Every way of serving HTTP. */
+export const httpTransports: readonly Transport[] = loaded.ok ? [...relayedTransports, 'library'] : relayedTransports;

@@ -1,0 +1,80 @@
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { failed, ok, type Result } from '../../model/result.js';
+import type { HttpServer } from './message.js';
+import { HttpDispatcher, type HttpExchange, type HttpServerPorts, socketErrorMessage } from './server.js';
+
+/** How long a client may pause between requests, or while it sends or reads one. uWebSockets.js has the same fixed timeout. */
+const idleMsMax = 10_000;
+/** The same limit that the native listener applies to a connection's first request. */
+const headSizeMax = 8192;
+/** Larger than the relay's connection limit, because connecting to a Unix socket with a full backlog fails at once. */
+const backlog = 2048;
+
+/**
+ * The HTTP server on node:http, for systems where uWebSockets.js does not load. It listens on a Unix socket, to which the
+ * native listener relays HTTP connections (../websocket/native/relay.ts).
+ */
+export class NodeHttpServer implements HttpServer {
+  readonly #socketPath: string;
+  readonly #dispatcher: HttpDispatcher;
+  readonly #server: Server;
+
+  constructor(ports: HttpServerPorts, socketPath: string) {
+    this.#socketPath = socketPath;
+    this.#dispatcher = new HttpDispatcher(ports, true);
+    this.#server = createServer({ maxHeaderSize: headSizeMax, keepAliveTimeout: idleMsMax }, (request, response) => {
+      // A response has no socket while an earlier one on its connection is in flight. Node would queue such pipelined
+      // requests without limit, so the connection is closed instead.
+      if (response.socket === null) request.socket.destroy();
+      else this.#dispatcher.dispatch(exchangeOf(request, response));
+    });
+    this.#server.timeout = idleMsMax;
+  }
+
+  listen(): Promise<Result<number, string>> {
+    return new Promise((resolve) => {
+      // The listener stays registered, so that a later failure to accept a connection does not stop the node.
+      this.#server.on('error', () => resolve(failed(socketErrorMessage)));
+      this.#server.listen({ path: this.#socketPath, backlog }, () => resolve(ok(0)));
+    });
+  }
+
+  get hasRequests(): boolean {
+    return this.#dispatcher.hasRequests;
+  }
+
+  drain(reconnectAfterMs: number): void {
+    this.#dispatcher.drain(reconnectAfterMs);
+  }
+
+  close(): void {
+    this.#server.close();
+    this.#server.closeAllConnections();
+  }
+}
+
+function exchangeOf(request: IncomingMessage, response: ServerResponse): HttpExchange {
+  const { method = '', url = '', socket } = request;
+  const [path = ''] = url.split('?', 1);
+  const header = (name: string) => String(request.headers[name] ?? '');
+  return {
+    head: { method, path, query: new URLSearchParams(url.slice(path.length + 1)), header },
+    address: () => undefined,
+    onFinished: (callback) => void response.once('close', callback),
+    onBody: (callback) => {
+      request.on('data', (chunk: Buffer) => callback(chunk, false));
+      request.once('end', () => {
+        // The client is now waiting for the node, which does not count as being idle.
+        if (!response.headersSent) socket.setTimeout(0);
+        callback(new Uint8Array(0), true);
+      });
+    },
+    send: ({ status, headers, body, contentLength, closesConnection }) => {
+      socket.setTimeout(idleMsMax);
+      if (contentLength !== undefined) response.setHeader('content-length', contentLength);
+      if (closesConnection) response.setHeader('connection', 'close');
+      response.writeHead(status, headers).end(body.length > 0 ? body : undefined);
+    },
+    abort: () => void socket.destroy(),
+  };
+}

@@ -1,0 +1,175 @@
+import { isHandshake, type WebSocketListenerPorts } from '../websocket/listener.js';
+import { Budget } from '../websocket/message-assembler.js';
+import type { HttpRequest, HttpResponse } from './message.js';
+import { text } from './responses.js';
+
+// The rules and limits of the HTTP server. The two implementations, uWebSockets.js (../websocket/server.ts) and node:http
+// (node-server.ts), only move bytes: each wraps a request in an `HttpExchange` and passes it to the `HttpDispatcher`.
+
+/** One request and its response. */
+export interface HttpExchange {
+  readonly head: Omit<HttpRequest, 'body'>;
+  /** The client's address. `undefined` for a connection over the Unix socket. */
+  address(): string | undefined;
+  /** Registers the callback that runs once, when the response has been fully sent or the connection has closed. */
+  onFinished(callback: () => void): void;
+  /** Receives the body. A chunk is valid only during the call. */
+  onBody(callback: (chunk: Uint8Array, isLast: boolean) => void): void;
+  /** Sends the response. Called at most once, and never after the exchange has finished. */
+  send(response: EncodedResponse): void;
+  /** Closes the connection without a response. */
+  abort(): void;
+}
+
+export interface EncodedResponse extends Omit<HttpResponse, 'body'> {
+  /** Empty for a HEAD request. */
+  readonly body: Uint8Array;
+  /** `undefined` for a status that never has a body. */
+  readonly contentLength: number | undefined;
+  readonly closesConnection: boolean;
+}
+
+export type HttpServerPorts = Pick<
+  WebSocketListenerPorts,
+  'bodySizeMax' | 'bodiesSizeMax' | 'admit' | 'serve' | 'rejected' | 'onFault'
+>;
+
+export const socketErrorMessage = 'cannot create the Unix socket for the HTTP server in /dev/shm or in the data directory';
+
+const tooLarge = text(413, 'the request body is too large\n');
+const tooManyBodies = text(503, 'too many request bodies are being received; retry later\n');
+const tooManyUnread = text(503, 'too many responses are waiting to be read; retry later\n');
+const empty = new Uint8Array(0);
+
+/**
+ * Responses up to this size bypass the budget, because sockets usually accept them at once. Health checks therefore work
+ * even when other clients are not reading.
+ */
+const smallSize = 128 * 1024;
+
+interface InFlightRequest {
+  readonly exchange: HttpExchange;
+  /** Also set if the connection closed first. */
+  hasResponded: boolean;
+  /** The body received so far, and its size. */
+  chunks: Uint8Array[];
+  receivedSize: number;
+  /** Bytes held in the response budget. */
+  reservedSize: number;
+}
+
+/** Admits requests, receives their bodies and sends their responses, within the memory limits. */
+export class HttpDispatcher {
+  readonly #ports: HttpServerPorts;
+  readonly #isRelayed: boolean;
+  /** Memory budget for responses that sockets do not accept at once. */
+  readonly #responseBudget: Budget;
+  #bodiesSize = 0;
+  #requestsInFlight = 0;
+  /** The response to all new requests while the server is draining. */
+  #shutdownResponse: HttpResponse | undefined;
+
+  /** `isRelayed` means that connections come through the native listener, which handles WebSocket upgrades. */
+  constructor(ports: HttpServerPorts, isRelayed: boolean) {
+    this.#ports = ports;
+    this.#isRelayed = isRelayed;
+    this.#responseBudget = new Budget(ports.bodiesSizeMax);
+  }
+
+  get hasRequests(): boolean {
+    return this.#requestsInFlight > 0;
+  }
+
+  get isDraining(): boolean {
+    return this.#shutdownResponse !== undefined;
+  }
+
+  drain(reconnectAfterMs: number): void {
+    const response = text(503, 'the node is shutting down; retry later\n');
+    const retryAfter = String(Math.max(1, Math.ceil(reconnectAfterMs / 1000)));
+    this.#shutdownResponse = { ...response, headers: { ...response.headers, 'retry-after': retryAfter } };
+  }
+
+  dispatch(exchange: HttpExchange): void {
+    const request = this.#track(exchange);
+    const { method, path, header } = exchange.head;
+    const admission = this.#ports.admit(header('host'), header('origin'));
+    if (!admission.isAdmitted) {
+      this.#ports.rejected({ by: admission.by, reason: admission.reason, address: exchange.address() });
+      this.#respond(request, text(403, `${admission.reason}\n`));
+    } else if (this.#shutdownResponse !== undefined) {
+      this.#respond(request, this.#shutdownResponse);
+    } else if (this.#isRelayed && isHandshake(method, path, header('upgrade'))) {
+      // Only a connection's first request can upgrade it to a WebSocket. If a proxy reuses a connection for an upgrade,
+      // closing it makes the proxy retry on another.
+      exchange.abort();
+    } else if (Number(header('content-length') || 0) > this.#ports.bodySizeMax) {
+      this.#respond(request, tooLarge);
+    } else {
+      exchange.onBody((chunk, isLast) => this.#receive(request, chunk, isLast));
+    }
+  }
+
+  #track(exchange: HttpExchange): InFlightRequest {
+    const request: InFlightRequest = { exchange, hasResponded: false, chunks: [], receivedSize: 0, reservedSize: 0 };
+    this.#requestsInFlight += 1;
+    exchange.onFinished(() => {
+      request.hasResponded = true;
+      this.#releaseBody(request);
+      this.#responseBudget.release(request.reservedSize);
+      this.#requestsInFlight -= 1;
+    });
+    return request;
+  }
+
+  #receive(request: InFlightRequest, chunk: Uint8Array, isLast: boolean): void {
+    if (request.hasResponded) return;
+    request.receivedSize += chunk.length;
+    this.#bodiesSize += chunk.length;
+    const { bodySizeMax, bodiesSizeMax } = this.#ports;
+    if (request.receivedSize > bodySizeMax || this.#bodiesSize > bodiesSizeMax) {
+      const rejection = request.receivedSize > bodySizeMax ? tooLarge : tooManyBodies;
+      this.#releaseBody(request);
+      this.#respond(request, rejection);
+      return;
+    }
+    const { chunks } = request;
+    if (chunk.length > 0) chunks.push(new Uint8Array(chunk));
+    if (!isLast) return;
+    this.#releaseBody(request);
+    void this.#serve(request, chunks.length > 1 ? Buffer.concat(chunks) : (chunks[0] ?? empty));
+  }
+
+  #releaseBody(request: InFlightRequest): void {
+    this.#bodiesSize -= request.receivedSize;
+    request.chunks = [];
+    request.receivedSize = 0;
+  }
+
+  async #serve(request: InFlightRequest, body: Uint8Array): Promise<void> {
+    try {
+      this.#respond(request, await this.#ports.serve({ ...request.exchange.head, body }));
+    } catch (error) {
+      this.#ports.onFault(error);
+      this.#respond(request, { status: 500, headers: {}, body: '' });
+    }
+  }
+
+  #respond(request: InFlightRequest, response: HttpResponse): void {
+    if (request.hasResponded) return;
+    const { status, headers, body } = response;
+    const size = typeof body === 'string' ? Buffer.byteLength(body) : body.length;
+    const contentLength = status === 204 || status === 304 ? undefined : size;
+    const hasBody = request.exchange.head.method !== 'HEAD' && contentLength !== undefined;
+    if (hasBody && size > smallSize) {
+      if (!this.#responseBudget.tryReserve(size)) {
+        this.#respond(request, tooManyUnread);
+        return;
+      }
+      request.reservedSize = size;
+    }
+    request.hasResponded = true;
+    const bytes = !hasBody ? empty : typeof body === 'string' ? Buffer.from(body) : body;
+    request.exchange.send({ status, headers, body: bytes, contentLength, closesConnection: this.isDraining });
+  }
+}

@@ -1,0 +1,82 @@
+import type uws from 'uWebSockets.js';
+import { STATUS_CODES } from 'node:http';
+import type { EncodedResponse, HttpExchange } from './server.js';
+
+/** Returns `undefined` for a connection over the Unix socket. */
+export function addressOf(from: Pick<uws.HttpResponse, 'getRemoteAddressAsText'>): string | undefined {
+  return Buffer.from(from.getRemoteAddressAsText()).toString() || undefined;
+}
+
+/** One HTTP request on uWebSockets.js. The library forbids any use of its response object after it has ended or been aborted. */
+export class UwsExchange implements HttpExchange {
+  readonly head: HttpExchange['head'];
+  readonly #response: uws.HttpResponse;
+  #onFinished: (() => void) | undefined;
+
+  constructor(response: uws.HttpResponse, request: uws.HttpRequest) {
+    // The request object is valid only during the library's callback.
+    const headers = new Map<string, string>();
+    request.forEach((name, value) => void headers.set(name, value));
+    this.head = {
+      method: request.getCaseSensitiveMethod(),
+      path: request.getUrl(),
+      query: new URLSearchParams(request.getQuery()),
+      header: (name) => headers.get(name) ?? '',
+    };
+    this.#response = response;
+    response.onAborted(() => this.#finish());
+  }
+
+  address(): string | undefined {
+    return addressOf(this.#response);
+  }
+
+  onFinished(callback: () => void): void {
+    this.#onFinished = callback;
+  }
+
+  onBody(callback: (chunk: Uint8Array, isLast: boolean) => void): void {
+    this.#response.onData((chunk, isLast) => callback(new Uint8Array(chunk), isLast));
+  }
+
+  send({ status, headers, body, contentLength, closesConnection }: EncodedResponse): void {
+    this.#response.cork(() => {
+      this.#response.writeStatus(`${status} ${STATUS_CODES[status] ?? 'Status'}`);
+      for (const [name, value] of Object.entries(headers)) this.#response.writeHeader(name, value);
+      if (body.length > 0) {
+        if (closesConnection) this.#response.writeHeader('connection', 'close');
+        this.#sendBody(body);
+        return;
+      }
+      this.#response.endWithoutBody(contentLength, closesConnection);
+      this.#finish();
+    });
+  }
+
+  abort(): void {
+    this.#response.close();
+  }
+
+  /**
+   * Sends as much as the socket accepts, and the rest when it is writable. Data left in the library's own buffer would be
+   * dropped on close.
+   */
+  #sendBody(body: Uint8Array): void {
+    const [, isSent] = this.#response.tryEnd(body, body.length);
+    if (isSent) {
+      this.#finish();
+      return;
+    }
+    this.#response.onWritable((offset) => {
+      const [isTaken, isDone] = this.#response.tryEnd(body.subarray(offset), body.length);
+      if (isDone) this.#finish();
+      return isTaken;
+    });
+  }
+
+  #finish(): void {
+    const onFinished = this.#onFinished;
+    this.#onFinished = undefined;
+    onFinished?.();
+  }
+}
