@@ -16,12 +16,12 @@ export interface HttpChoice {
 export function chooseHttpServer({ httpServer, webSockets }: GatewaySettings): Result<HttpChoice, string> {
   if (httpServer === 'node') {
     return webSockets === undefined
-      ? failed('websocket-sockets=library cannot be combined with http-server=node; remove one of them')
+      ? failed('websocket-implementation=library cannot be combined with http-server=node; remove one of them')
       : ok({ library: undefined, message: 'serving HTTP with node:http, as the http-server setting requires' });
   }
   if (loaded.ok) return ok({ library: loaded.value, message: 'serving HTTP with uWebSockets.js' });
   if (webSockets === undefined || httpServer === 'library') {
-    const setting = webSockets === undefined ? 'websocket-sockets' : 'http-server';
+    const setting = webSockets === undefined ? 'websocket-implementation' : 'http-server';
     return failed(`${setting}=library needs ${serverProblem(loaded.error)}. Without that setting, the node runs on node:http`);
   }
   return ok({

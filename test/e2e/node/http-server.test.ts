@@ -63,14 +63,22 @@ test.each([
   expect(await stopAndReadChoices(node)).toEqual([expect.stringContaining(`serving HTTP with ${server}`)]);
 });
 
-test.each(['websocket-sockets', 'http-server'])('without uWebSockets.js, %s=library fails with the cause', async (setting) => {
-  breakLibrary();
-  const { code, log } = await startFailingNode(await newDirectory(), [`--${setting}`, 'library']);
-  expect(code).toBe(1);
-  expect(log).toContain(`${setting}=library needs uWebSockets.js, which does not load: ${loaderError}; it needs glibc 2.99`);
-});
+test.each(['websocket-implementation', 'http-server'])(
+  'without uWebSockets.js, %s=library fails with the cause',
+  async (setting) => {
+    breakLibrary();
+    const { code, log } = await startFailingNode(await newDirectory(), [`--${setting}`, 'library']);
+    expect(code).toBe(1);
+    expect(log).toContain(`${setting}=library needs uWebSockets.js, which does not load: ${loaderError}; it needs glibc 2.99`);
+  },
+);
 
-test('websocket-sockets=library cannot be combined with http-server=node', async () => {
-  const { code, log } = await startFailingNode(await newDirectory(), ['--websocket-sockets', 'library', '--http-server', 'node']);
+test('websocket-implementation=library cannot be combined with http-server=node', async () => {
+  const { code, log } = await startFailingNode(await newDirectory(), [
+    '--websocket-implementation',
+    'library',
+    '--http-server',
+    'node',
+  ]);
   expect([code, log]).toEqual([1, expect.stringContaining('cannot be combined with http-server=node')]);
 });

@@ -8,6 +8,6 @@ const check = 'HTTP server';
 export function serverRow({ server, node }: Facts): Row {
   const { package: name, build, error } = server;
   if (error === '') return row(check, `uWebSockets.js (${name}, ${build})`);
-  const advice = `everything works except websocket-sockets=library. To use uWebSockets.js: ${serverAdvice(server, node)}`;
+  const advice = `everything works except websocket-implementation=library. To use uWebSockets.js: ${serverAdvice(server, node)}`;
   return row(check, `node:http, because uWebSockets.js does not load: ${error}`, 'warn', advice);
 }
