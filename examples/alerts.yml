@@ -1,4 +1,4 @@
-# Prometheus alerting rules. The metrics are described in docs/generated/metrics.md, and the runbook is docs/OPERATING.md.
+# Prometheus alerting rules. The metrics are described in docs/generated/metrics.md, and the runbook is docs/operating/troubleshooting.md.
 # Adjust the thresholds to your workload.
 groups:
   - name: millrace

@@ -3,7 +3,7 @@ import { type RingMemory, RingViews, word } from './memory.js';
 import type { Doorbell } from './wakeup.js';
 
 /**
- * One reader thread's lease on one ring (DURABILITY.md rule 17). While it holds a position, no byte from that position on
+ * One reader thread's lease on one ring (durability.md rule 17). While it holds a position, no byte from that position on
  * is overwritten. It is acquired and released once per wake-up, never per batch. Mirrors native/src/ring/lease.rs.
  *
  * Used by a single thread. Lease indices are assigned where the threads are started.

@@ -5,7 +5,7 @@ interface Waiter {
 
 /**
  * A memory budget for one purpose, such as batches too large for a reply, fetched data not yet sent, or frames too large
- * for the receive pool. Memory is reserved before it is allocated (DURABILITY.md rule 19). Reservations that do not fit
+ * for the receive pool. Memory is reserved before it is allocated (durability.md rule 19). Reservations that do not fit
  * wait in FIFO order, and request limits bound their number.
  */
 export class MemoryBudget {

@@ -6,7 +6,7 @@ import type { Doorbell } from './wakeup.js';
 export const claimError = {
   /** The ring is full. The needed space is recorded, and the consumer rings the doorbell once it is free. */
   wouldBlock: -1,
-  /** The payload can never fit, so the batch needs its own aligned buffer (DURABILITY.md rule 19). */
+  /** The payload can never fit, so the batch needs its own aligned buffer (durability.md rule 19). */
   tooLarge: -2,
   /** The consumer has closed the ring. */
   closed: -3,

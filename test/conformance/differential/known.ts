@@ -1,5 +1,5 @@
 /**
- * An intentional difference between Millrace's and Apache Kafka's responses. docs/CLIENTS.md lists those that users may
+ * An intentional difference between Millrace's and Apache Kafka's responses. docs/reference/kafka-clients.md lists those that users may
  * encounter.
  */
 export interface KnownDifference {

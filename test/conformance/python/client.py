@@ -1,4 +1,4 @@
-"""A single-threaded, single-connection client, written only from docs/PROTOCOL.md and proto/millrace/v1."""
+"""A single-threaded, single-connection client, written only from docs/reference/websocket-protocol.md and proto/millrace/v1."""
 
 from collections import deque
 from typing import Deque, Dict, List, NoReturn, Optional, Tuple

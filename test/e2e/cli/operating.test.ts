@@ -10,10 +10,10 @@ import { newDirectory, removeDirectoriesAfterwards } from '../../support/directo
 
 removeDirectoriesAfterwards();
 
-const page = readFileSync(join(root, 'docs/OPERATING.md'), 'utf8');
+const page = (name: string) => readFileSync(join(root, 'docs/operating', name), 'utf8');
 
-test('the files that docs/OPERATING.md packages are enough to run a node', async () => {
-  const [pack = ''] = /tar cf millrace\.tar (?:.*\\\n)*.*\n/.exec(page) ?? [];
+test('the files that the installation guide packs are enough to run a node', async () => {
+  const [pack = ''] = /tar cf millrace\.tar (?:.*\\\n)*.*\n/.exec(page('install.md')) ?? [];
   const folder = await newDirectory();
   const installed = join(folder, 'opt');
   mkdirSync(installed);
@@ -55,9 +55,9 @@ test('the files that docs/OPERATING.md packages are enough to run a node', async
   }
 });
 
-test('the backup procedure in docs/OPERATING.md produces a complete backup each time', async () => {
+test('the documented backup procedure produces a complete backup each time', async () => {
   const folder = await newDirectory();
-  const [, block = ''] = /```sh\n(copy=[\s\S]*?)```/.exec(page) ?? [];
+  const [, block = ''] = /```sh\n(copy=[\s\S]*?)```/.exec(page('backup.md')) ?? [];
   const backup = block.replaceAll('/var/lib/millrace', `${folder}/data`).replaceAll('/backup', `${folder}/backup`);
   const millrace = `"${process.execPath}" "${join(root, 'dist/cli/main.js')}"`;
   const append = `echo line | millrace log append --journal 1MiB --data "${folder}/data" > /dev/null`;
@@ -76,8 +76,8 @@ test('the backup procedure in docs/OPERATING.md produces a complete backup each 
   );
 });
 
-test('docs/OPERATING.md documents every exit code', () => {
-  const rows = [...page.matchAll(/^\| (\d+) \|/gm)].map(([, code]) => Number(code));
+test('the troubleshooting guide documents every exit code', () => {
+  const rows = [...page('troubleshooting.md').matchAll(/^\| (\d+) \|/gm)].map(([, code]) => Number(code));
   expect(rows).toEqual(Object.values(exitCodes).map(({ code }) => code));
 });
 

@@ -12,7 +12,7 @@ import { metricsOf, valuesBy } from '../../support/metrics.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
 import { batchOf } from '../../support/store.js';
 
-// Tests the metrics and logs that an on-call operator relies on (docs/OPERATING.md, "What to watch").
+// Tests the metrics and logs that an on-call operator relies on (docs/operating/monitoring.md).
 
 removeDirectoriesAfterwards();
 

@@ -6,7 +6,7 @@ import { decodeClientMessage, encodeClientMessage } from '../../../ts/wire/proto
 import { BatchWriter, stampBatch } from '../../../ts/wire/records/batch-writer.js';
 import { crc32c } from '../../../ts/wire/records/crc32c.js';
 
-const page = readFileSync(new URL('../../../docs/PROTOCOL.md', import.meta.url), 'utf8');
+const page = readFileSync(new URL('../../../docs/reference/websocket-protocol.md', import.meta.url), 'utf8');
 
 function documentedBytes(name: string): string {
   return (
@@ -27,7 +27,7 @@ function batchOfOne(): Uint8Array {
   return batch;
 }
 
-test('the example bytes in docs/PROTOCOL.md match the encoder', () => {
+test('the example bytes in docs/reference/websocket-protocol.md match the encoder', () => {
   const batch = batchOfOne();
   expect(documentedBytes('hello')).toBe(hex(encodeClientMessage({ requestId: 1, hello: { version: 1, client: 'x' } })));
   expect(documentedBytes('batch')).toBe(hex(batch));
@@ -36,7 +36,7 @@ test('the example bytes in docs/PROTOCOL.md match the encoder', () => {
   expect(decodeClientMessage(produce).ok).toBe(true);
 });
 
-test('the close codes in docs/PROTOCOL.md match the error codes', () => {
+test('the close codes in docs/reference/websocket-protocol.md match the error codes', () => {
   const rows = [...page.matchAll(/^\| (4\d{3}) \| `([A-Z_]+)`/gm)];
   expect(rows.length).toBeGreaterThan(4);
   for (const [, code, name = ''] of rows) {
@@ -45,7 +45,7 @@ test('the close codes in docs/PROTOCOL.md match the error codes', () => {
   }
 });
 
-test('docs/PROTOCOL.md has a row for every client message type', () => {
+test('docs/reference/websocket-protocol.md has a row for every client message type', () => {
   const source = readFileSync(new URL('../../../proto/millrace/v1/session.proto', import.meta.url), 'utf8');
   const client = source.match(/message ClientMessage \{([\s\S]*?)\n\}/)?.[1] ?? '';
   const bodies = [...client.matchAll(/^ {4}\w+ (\w+) = (\d+);/gm)].filter(([, , number]) => Number(number) < 30);

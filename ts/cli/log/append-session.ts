@@ -76,7 +76,7 @@ export class AppendSession implements FeedOwner {
     const shard = directory.shardOf(topic.id, index);
     if (!shard.ok) return shard;
     const feed = this.#feeds[shard.value] as ShardFeed;
-    // Without a broker, the data directory's incarnation serves as the leader epoch (DURABILITY.md rule 15).
+    // Without a broker, the data directory's incarnation serves as the leader epoch (durability.md rule 15).
     const handle = feed.addPartition(topic, index, directory.report.incarnation);
     return handle.ok ? ok({ feed, handle: handle.value }) : handle;
   }

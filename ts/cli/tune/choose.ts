@@ -134,7 +134,7 @@ function chosenSyncMethod(sync: readonly Choice[]): SyncMethod {
   return sync[0]?.value === 'dsync' ? 'dsync' : 'linked';
 }
 
-/** Chooses two to four concurrent journal writes (DURABILITY.md rule 24). More would only affect latency, not throughput. */
+/** Chooses two to four concurrent journal writes (durability.md rule 24). More would only affect latency, not throughput. */
 function journalWritesChoice(syncs: readonly SyncPoint[], method: SyncMethod): readonly Choice[] {
   const points = syncs.filter(
     (point) => point.method === method && point.size === 256 * 1024 && point.depth >= 2 && point.depth <= 4,

@@ -3,7 +3,7 @@
  * budgets.
  *
  * A request may start while its connection is under its limit, even if it then goes over. Later requests wait in their
- * receive buffers (DURABILITY.md rule 19).
+ * receive buffers (durability.md rule 19).
  *
  * Below 50% total usage, a connection may start requests while it holds less than 1/8 of `sizeMax`. Above that, only
  * connections holding less than 1/256 may, so heavy clients cannot starve light ones. At 100%, no request starts.

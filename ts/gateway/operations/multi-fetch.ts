@@ -26,7 +26,7 @@ export class MultiFetch {
 
   /**
    * Re-reads exactly the same batches after some were evicted from ring memory. Passes `undefined` if they no longer exist,
-   * in which case a partly sent response cannot be completed (DURABILITY.md rule 18).
+   * in which case a partly sent response cannot be completed (durability.md rule 18).
    */
   reread(routed: RoutedPartition, { base, size }: HeldBatches, done: (reread: RereadPieces | undefined) => void): void {
     const { memory } = this.ports;

@@ -29,7 +29,7 @@ export interface SessionLimits {
   readonly helloMsMax: number;
 }
 
-/** The WebSocket close code for an error. docs/PROTOCOL.md explains how clients should react. */
+/** The WebSocket close code for an error. docs/reference/websocket-protocol.md explains how clients should react. */
 export const closeCodeOf = (error: ErrorName) => 4000 + errors[error].code;
 
 /**

@@ -79,7 +79,7 @@ export class FileRegionPiece implements HeldChunk {
 }
 
 /**
- * Calls `use` while leases keep the pieces that are still in ring memory from being overwritten (DURABILITY.md rule 17).
+ * Calls `use` while leases keep the pieces that are still in ring memory from being overwritten (durability.md rule 17).
  * Must not be called while replies are being delivered.
  */
 export function withLeases(pieces: readonly HeldChunk[], use: () => void): void {

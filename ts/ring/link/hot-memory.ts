@@ -14,7 +14,7 @@ export interface HotRing {
   readonly lease: Lease;
 }
 
-/** Access to batches in ring memory, under leases that last for one tick (DURABILITY.md rule 17). */
+/** Access to batches in ring memory, under leases that last for one tick (durability.md rule 17). */
 export class HotMemory {
   readonly #rings: readonly HotRing[];
   /** The leased position of each ring, or undefined if the ring is not leased. */

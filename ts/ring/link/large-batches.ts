@@ -27,7 +27,7 @@ export interface LargeRead {
 export type GatewayPort = LinkPort<LargeAppend, LargeRead>;
 export type ShardLinkPort = LinkPort<LargeRead, LargeAppend>;
 
-/** In-flight oversize appends: at most one per partition, within a shared memory budget (DURABILITY.md rule 19). */
+/** In-flight oversize appends: at most one per partition, within a shared memory budget (durability.md rule 19). */
 export class LargeBatches {
   readonly #port: GatewayPort;
   readonly #sizeMax: number;

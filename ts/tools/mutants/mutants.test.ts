@@ -39,7 +39,7 @@ test('the seed determines the order, and a target selects by substring', () => {
   expect(namesOf('1', ['no ']).sort()).toEqual(['no lock', 'no sync']);
 });
 
-// The table has a mutant for each rule in DURABILITY.md, plus the initial list from the project's foundation.
+// The table has a mutant for each rule in durability.md, plus the initial list from the project's foundation.
 test('the table has at least twenty mutants', () => {
   expect(readTable().length).toBeGreaterThanOrEqual(20);
 });

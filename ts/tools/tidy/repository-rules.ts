@@ -1,31 +1,39 @@
 import { posix } from 'node:path';
 import { fileSizes } from './file-sizes.js';
-import { type Finding, matchingLines, type Rule, type Tree } from './tree.js';
+import { type Finding, isText, matchingLines, type Rule, type Tree } from './tree.js';
 
-const architecture = 'docs/ARCHITECTURE.md';
+const sourceMap = 'docs/internals/source-map.md';
 const code = /\.(tsx?|css|html|mjs|js|rs|c|sh|proto|toml|json)$|^\.ci\/run$/;
 
-/**
- * Checks that the folder map in docs/ARCHITECTURE.md matches the tree, in both directions. For Rust, only the crate's
- * top-level modules must be listed.
- */
+/** Checks that the source map lists every TypeScript folder and every top-level Rust module. */
 export const folderMap: Rule = function* (tree) {
-  const map = tree.get(architecture) ?? '';
-  const folders = foldersOf(tree);
-  for (const folder of folders) {
-    if (/^native\/src\/.*\//.test(folder)) continue;
-    if (!map.includes(`\`${folder}/\``)) yield { path: architecture, text: `\`${folder}/\` is missing from the folder map` };
+  const map = tree.get(sourceMap) ?? '';
+  for (const folder of foldersOf(tree)) {
+    const mustBeListed = /^(ts\/|native\/src\/[^/]+$)/.test(folder);
+    if (mustBeListed && !map.includes(`\`${folder}/\``)) yield { path: sourceMap, text: `\`${folder}/\` is not listed` };
   }
-  for (const [, path = ''] of map.matchAll(/`((?:ts|native\/src)\/[\w./-]*)`/g)) {
-    const exists = path.endsWith('/') ? folders.has(path.slice(0, -1)) : tree.has(path) || folders.has(path);
-    if (!exists) yield { path: architecture, text: `\`${path}\` does not exist` };
+};
+
+/** Checks the relative links and the source paths in documents. Decision records describe the past, so they are exempt. */
+export const documentedPathsExist: Rule = function* (tree) {
+  const folders = foldersOf(tree);
+  // The tree holds only text files, so links to images cannot be checked.
+  const exists = (target: string) =>
+    posix.extname(target) === ''
+      ? folders.has(target.replace(/\/$/, '')) || tree.has(target)
+      : tree.has(target) || !isText.test(target);
+  for (const [path, content] of tree) {
+    if (!path.endsWith('.md') || path.startsWith('docs/decisions/')) continue;
+    const sources = [...content.matchAll(/`((?:ts|native\/src|test)\/[\w./-]*)`/g)].map(([, source = '']) => source);
+    const links = [...content.matchAll(/\]\(([\w./-]+)[)#]/g)].map(([, link = '']) => posix.join(posix.dirname(path), link));
+    for (const target of [...sources, ...links]) if (!exists(target)) yield { path, text: `${target} does not exist` };
   }
 };
 
 function foldersOf(tree: Tree): ReadonlySet<string> {
   const folders = new Set<string>();
   for (const path of tree.keys()) {
-    for (let at = posix.dirname(path); /^(ts|native\/src)\//.test(at); at = posix.dirname(at)) folders.add(at);
+    for (let at = posix.dirname(path); at !== '.'; at = posix.dirname(at)) folders.add(at);
   }
   return folders;
 }

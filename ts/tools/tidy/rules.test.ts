@@ -75,14 +75,23 @@ const cases: Readonly<Record<string, Case>> = {
     rule: (tree) =>
       repositoryRules.folderMap(
         new Map([
-          ['docs/ARCHITECTURE.md', '`ts/ring/` `native/src/io/mod.rs` `native/src/io/`'],
+          ['docs/internals/source-map.md', '`ts/ring/` `native/src/io/`'],
           ['ts/ring/a.ts', ''],
           ['native/src/io/mod.rs', ''],
           ...tree,
         ]),
       ),
-    violations: { 'ts/new/a.ts': '', 'ts/ring/deep/a.ts': '', 'docs/ARCHITECTURE.md': '`ts/ring/` `native/src/io/` `ts/gone/`' },
-    allowed: { 'ts/ring/b.ts': '', 'native/src/lib.rs': '' },
+    violations: { 'ts/new/a.ts': '', 'ts/ring/deep/a.ts': '', 'native/src/new/a.rs': '' },
+    allowed: { 'ts/ring/b.ts': '', 'native/src/lib.rs': '', 'native/src/io/deep/a.rs': '' },
+  },
+  documentedPathsExist: {
+    rule: repositoryRules.documentedPathsExist,
+    violations: { 'docs/a.md': '`ts/gone/`', 'docs/b.md': '`native/src/gone.rs`', 'docs/c.md': '[a](../gone.md#top)' },
+    allowed: {
+      'ts/a/b.ts': '',
+      'docs/d.md': '`ts/a/` [b](../ts/a/b.ts) [c](https://example.com)',
+      'docs/decisions/1.md': '`ts/gone/`',
+    },
   },
   nothingLeftForLater: {
     rule: repositoryRules.nothingLeftForLater,

@@ -5,7 +5,7 @@
 //   node test/fault/crash/kill/campaign.mjs --seed S --seconds N [--rounds N] [--directory DIR]
 // ```
 //
-// The page cache survives a kill, so this does not test syncs (DURABILITY.md rule 25). It tests ordering and recovery.
+// The page cache survives a kill, so this does not test syncs (durability.md rule 25). It tests ordering and recovery.
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';

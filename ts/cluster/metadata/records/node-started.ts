@@ -2,7 +2,7 @@ import type { Kind } from './kind.js';
 
 /**
  * A node has started, with the start count from its superblock. Every partition that it leads, and every partition without
- * a leader, gets a new leader epoch (DURABILITY.md rule 15): the larger of the start count and the old epoch plus one.
+ * a leader, gets a new leader epoch (durability.md rule 15): the larger of the start count and the old epoch plus one.
  * Layout: node u32 · start count u64.
  */
 export interface NodeStarted {
