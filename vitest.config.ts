@@ -18,8 +18,8 @@ const testsIn = (...folders: readonly string[]) => folders.map((folder) => `${fo
 
 export default defineConfig({
   test: {
-    // The default leaves one core free, which is half of a two-core machine.
-    maxWorkers: availableParallelism(),
+    // One more than the cores, because tests that start a node spend about a third of their time waiting.
+    maxWorkers: availableParallelism() + 1,
     projects: [
       project('unit', testsIn('ts', 'bench', 'test/support')),
       project('integration', testsIn('test/integration')),

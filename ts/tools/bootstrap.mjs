@@ -20,6 +20,7 @@ const scripts = {
   build: [],
   check: ['tools/check.js'],
   test: ['tools/test.js'],
+  'test:all': ['tools/test-all.js'],
   conformance: ['tools/conformance.js'],
   sim: ['tools/campaign.js', 'sim'],
   fuzz: ['tools/campaign.js', 'fuzz'],

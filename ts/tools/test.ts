@@ -1,4 +1,4 @@
 import { runSelected } from './stages/select.js';
-import { allStages } from './stages/table.js';
+import { testStages } from './stages/table.js';
 
-process.exitCode = await runSelected(allStages, process.argv.slice(2));
+process.exitCode = await runSelected(testStages, process.argv.slice(2));

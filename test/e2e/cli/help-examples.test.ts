@@ -1,11 +1,10 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, expect, test } from 'vitest';
 import { registry } from '../../../ts/cli/registry.js';
 import { freePort, installCommandWrapper } from '../../support/cli/command-wrapper.js';
+import { runHelpExample } from '../../support/cli/help-example.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 
@@ -26,12 +25,13 @@ const withNode = [
   'doctor',
   'topic delete',
 ];
-const withoutNode = ['log append', 'log dump', 'log verify', 'tune', 'bench compare', 'bench report'];
+const withoutNode = ['log append', 'log dump', 'log verify', 'bench compare', 'bench report'];
 /**
  * Commands tested elsewhere. `start` does not exit, and the README test runs it. `bench` takes minutes and compiles its
  * clients. `bench keep` writes into the source tree, so bench/report/subcommands.test.ts runs it with another destination.
+ * `tune` measures for half a minute, so it is in help-examples.long.test.ts.
  */
-const elsewhere = ['start', 'bench', 'bench keep'];
+const elsewhere = ['start', 'tune', 'bench', 'bench keep'];
 /** Results of an earlier benchmark run. */
 const results = fileURLToPath(new URL('../../../bench/report/fixtures/quick.json', import.meta.url));
 
@@ -41,22 +41,8 @@ test('the example in every --help runs successfully', { timeout: 120_000 }, asyn
   for (const name of ['before.json', 'after.json']) copyFileSync(results, join(directory, name));
   const port = await freePort();
   installCommandWrapper(join(directory, 'bin'), port);
-  const path = `${join(directory, 'bin')}:${process.env['PATH']}`;
-  const run = async (commandName: string) => {
-    const example = (await registry.find((row) => row.commandName === commandName)?.load())?.command.example ?? '';
-    const shell = spawn('bash', ['-o', 'pipefail', '-c', example], { cwd: directory, env: { ...process.env, PATH: path } });
-    let output = '';
-    for (const stream of [shell.stdout, shell.stderr]) {
-      stream.setEncoding('utf8').on('data', (text: string) => {
-        output += text;
-      });
-    }
-    shell.stdin.end();
-    const [status] = await once(shell, 'close');
-    expect({ example, status, said: output }).toEqual({ example, status: 0, said: expect.stringMatching(/./) });
-  };
   const node = await startNode(join(directory, 'data'), ['--gateway', `127.0.0.1:${port}`]);
-  for (const commandName of withNode) await run(commandName);
+  for (const commandName of withNode) await runHelpExample(commandName, directory);
   expect(await node.kill('SIGTERM')).toBe(0);
-  for (const commandName of withoutNode) await run(commandName);
+  for (const commandName of withoutNode) await runHelpExample(commandName, directory);
 });

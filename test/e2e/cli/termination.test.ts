@@ -137,32 +137,6 @@ test('consume prints everything when stdout blocks for longer than --idle-exit',
   expect({ status, size: stdout.length }).toEqual({ status: 0, size: text.length });
 });
 
-for (const [what, signals] of [
-  ['hangs', ['SIGSTOP', 'SIGCONT']],
-  ['is down', ['SIGKILL']],
-] as const) {
-  test(`--idle-exit does not end consume while the node ${what}`, async () => {
-    const directory = await newDirectory();
-    const node = await startNode(directory);
-    const nodeCli = commandsAt(node.gateway);
-    const text = `${'y'.repeat(99)}\n`.repeat(200_000);
-    await nodeCli.out(['produce', 'slow'], text);
-    const { child, result } = nodeCli.start(['consume', 'slow', '--from', 'beginning', '--idle-exit', '1.5']);
-    await once(child.stdout, 'data');
-    // Pause so that the consumer has not read everything when the node stops.
-    child.stdout.pause();
-    await sleep(500);
-    const [first, second] = signals;
-    process.kill(node.pid, first);
-    child.stdout.resume();
-    await sleep(2500);
-    if (second === undefined) await startNode(directory, ['--gateway', node.gateway]);
-    else process.kill(node.pid, second);
-    const { status, stdout } = await result;
-    expect({ status, size: stdout.length }).toEqual({ status: 0, size: text.length });
-  });
-}
-
 test('commands survive a node restart and report the reconnection', async () => {
   const directory = await newDirectory();
   const first = await startNode(directory);

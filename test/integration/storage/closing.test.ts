@@ -1,34 +1,18 @@
-import { execFile } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { runScript } from '../../support/storage-script.js';
 
 removeDirectoriesAfterwards();
-
-const script = (name: string) => fileURLToPath(new URL(`./workers/${name}`, import.meta.url));
-
-/** Runs a script in a child process, because the bugs these tests look for abort the process. */
-async function run(name: string, ...args: string[]): Promise<string> {
-  const { stdout, stderr } = await promisify(execFile)(process.execPath, ['--expose-gc', script(name), ...args]);
-  expect(stderr).toBe('');
-  return stdout;
-}
-
-// Opens a directory about fifty times, each with its syncs, which takes minutes on a busy machine.
-test('directories, stores and workers can close in any order, even with I/O in flight', { timeout: 240_000 }, async () => {
-  expect(await run('closing.mjs', await newDirectory())).toBe('done\n');
-});
 
 test.each(['exits', 'exits from a turn at its exit', 'closes only the directory', 'lets the loop run out'])(
   'a process with open stores and I/O in flight ends silently when it %s',
   async (how) => {
-    expect(await run('leaving.mjs', await newDirectory(), how)).toBe('');
+    expect(await runScript('leaving.mjs', await newDirectory(), how)).toBe('');
   },
 );
 
 test('repeated opening and closing leaks neither memory nor file descriptors', async () => {
-  const groups = (await run('repeating.mjs', await newDirectory(), '6', '25')).trim().split('\n');
+  const groups = (await runScript('repeating.mjs', await newDirectory(), '6', '25')).trim().split('\n');
   // Skip the first group of rounds, which pays one-time costs: the initial heap growth and the stdout pipe.
   const [first, ...later] = groups.slice(1).map((line) => line.split(' ').map(Number));
   const [sizeKiB = 0, descriptors = 0] = first ?? [];

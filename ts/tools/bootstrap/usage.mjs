@@ -15,8 +15,12 @@ export const usages = {
     example: 'npm run check -- --only types --only tidy',
   },
   test: {
-    text: `Runs all checks, all tests and a short slice of each campaign. Takes about twelve minutes on two cores.\n\n${stages}`,
+    text: `Runs the checks and all tests except the long ones. Takes less than 12 minutes on two cores.\n\n${stages}`,
     example: 'npm test -- --only typescript --filter "resume"',
+  },
+  'test:all': {
+    text: `Runs npm test, the long tests, every third-party client and a slice of each campaign.\n\n${stages}`,
+    example: 'npm run test:all -- --only rust-long --only loom',
   },
   conformance: { text: `Runs third-party clients against a real node.\n\n${stages}`, example: 'npm run conformance' },
   sim: {

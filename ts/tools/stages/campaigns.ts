@@ -17,8 +17,8 @@ export interface Campaign {
   readonly targets: readonly Target[];
   readonly count: ResultParser;
   readonly words: readonly [string, string];
-  /** How long the campaign runs in `npm test`. If absent, it does not run there. */
-  readonly sliceSeconds?: number;
+  /** How long the campaign runs in `npm run test:all`. */
+  readonly sliceSeconds: number;
 }
 
 const runs = { count: byRuns, words: ['run', 'failed'] } as const;
@@ -81,7 +81,7 @@ const simTargets: readonly Target[] = [
   example('shipped-images', 'images', '--binary', 'node_modules/.bin/millrace'),
 ];
 
-/** All campaigns. To add a target, add an entry here, and `npm test` will run a slice of it. */
+/** All campaigns. To add a target, add an entry here, and `npm run test:all` will run a slice of it. */
 export const campaigns: readonly Campaign[] = [
   {
     name: 'sim',

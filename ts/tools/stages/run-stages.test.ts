@@ -1,3 +1,6 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
 import { runStages, type Selection } from './run-stages.js';
 import type { Stage } from './stage.js';
@@ -37,6 +40,20 @@ test('kills a hung stage together with its children', async () => {
   const hanging = 'const c = require("child_process").spawn("sleep", ["600"], { stdio: "inherit" }); setInterval(() => {}, 1000)';
   const { lines } = await run([{ name: 'hanging', command: node(hanging), count: byExitCode, secondsMax: 1 }]);
   expect(lines.at(-1)).toBe('0 passed, 1 failed');
+});
+
+test('a background stage runs at the same time as the others, and its result counts', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'millrace-stages-'));
+  // Each stage creates its own file and waits for the other one's, so neither can finish if they run in turn.
+  const meeting = (own: string, other: string, code: number): Stage => ({
+    name: own,
+    command: ['sh', '-c', `cd "$0"; touch ${own}; until [ -e ${other} ]; do sleep 0.02; done; exit ${code}`, folder],
+    count: byExitCode,
+    secondsMax: 20,
+  });
+  const { lines } = await run([meeting('a', 'b', 0), { ...meeting('b', 'a', 1), isBackground: true }]);
+  rmSync(folder, { recursive: true });
+  expect(lines.at(-1)).toBe('1 passed, 1 failed');
 });
 
 test('--only selects stages', async () => {

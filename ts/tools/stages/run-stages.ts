@@ -11,19 +11,26 @@ export interface Selection {
 
 const secondsMaxDefault = 1_200;
 
-/** Runs the stages in order and returns the exit code. The last line printed is the total, in its machine-readable format. */
+/**
+ * Runs the foreground stages in order and, at the same time, the background stages in order. Returns the exit code. The last
+ * line printed is the total, in its machine-readable format.
+ */
 export async function runStages(stages: readonly Stage[], selection: Selection): Promise<number> {
   const rows = select(stages, selection);
-  let total = emptyTally;
-  for (const stage of rows) {
-    total = add(total, await runStage(stage, selection));
-  }
+  const lanes = [rows.filter((stage) => stage.isBackground !== true), rows.filter((stage) => stage.isBackground === true)];
+  let total = (await Promise.all(lanes.map((lane) => runInOrder(lane, selection)))).reduce(add);
   if (total.passed + total.failed + total.skipped === 0) {
     console.log('nothing matched');
     total = oneFailed;
   }
   console.log(totalLine(total));
   return total.failed === 0 ? 0 : 1;
+}
+
+async function runInOrder(stages: readonly Stage[], selection: Selection): Promise<Tally> {
+  let total = emptyTally;
+  for (const stage of stages) total = add(total, await runStage(stage, selection));
+  return total;
 }
 
 function select(stages: readonly Stage[], { only, filter }: Selection): readonly Stage[] {
@@ -43,7 +50,7 @@ async function runStage(stage: Stage, { filter }: Selection): Promise<Tally> {
   const isEmptyByFilter = filter !== undefined && ended.exitCode === 0 && tally.passed === 0;
   const shown = isEmptyByFilter ? emptyTally : tally;
   if (shown.failed > 0) console.log(`${ended.output.trimEnd()}\n`);
-  console.log(`${name.padEnd(16)} ${seconds.padStart(6)} s  ${totalLine(shown)}`);
+  console.log(`${name.padEnd(20)} ${seconds.padStart(6)} s  ${totalLine(shown)}`);
   if (stage.partlyNeeds === undefined || isPresent(stage.partlyNeeds)) return shown;
   return add(shown, withoutTool({ ...stage, name: `${name} (part)` }, stage.partlyNeeds));
 }
@@ -55,6 +62,6 @@ function commandOf(stage: Stage, filter: string | undefined): readonly [string, 
 function withoutTool({ name }: Stage, tool: keyof typeof optionalTools): Tally {
   const isAllowed = process.env['MILLRACE_MAY_SKIP']?.split(',').includes(tool) === true;
   const mayNotSkip = process.env['MILLRACE_NO_SKIP'] === '1' && !isAllowed;
-  console.log(`${name.padEnd(16)} ${mayNotSkip ? 'FAILED' : 'skipped'}: ${tool} is missing (${optionalTools[tool].install})`);
+  console.log(`${name.padEnd(20)} ${mayNotSkip ? 'FAILED' : 'skipped'}: ${tool} is missing (${optionalTools[tool].install})`);
   return mayNotSkip ? oneFailed : oneSkipped;
 }

@@ -70,15 +70,16 @@ function supervise(child: ChildProcess, { name, secondsMax, isLive }: SpawnOptio
     console.log(`  ${name} exceeded ${secondsMax} s and was killed`);
     killGroup(child);
   }, secondsMax * 1000);
-  const interrupt = () => {
-    killGroup(child);
-    process.exit(130);
-  };
+  // Several stages may be running. Only the first signal handler gets to run, but every exit handler does.
+  const interrupt = () => process.exit(130);
+  const kill = () => killGroup(child);
+  process.on('exit', kill);
   process.on('SIGINT', interrupt);
   process.on('SIGTERM', interrupt);
   return () => {
     clearInterval(progress);
     clearTimeout(limit);
+    process.off('exit', kill);
     process.off('SIGINT', interrupt);
     process.off('SIGTERM', interrupt);
   };

@@ -4,16 +4,16 @@ import { join, relative } from 'node:path';
 import { expect, test } from 'vitest';
 import { readTree } from '../tidy/tree.js';
 import { root } from './spawn-stage.js';
-import { allStages, conformanceStages } from './table.js';
+import { allStages, checkStages, conformanceStages, testStages } from './table.js';
 
-test('every conformance test is in exactly one stage, and npm run conformance includes those of npm test', () => {
+test('every conformance test is in exactly one stage, and npm run test:all runs every stage of the other scripts', () => {
   const files = readdirSync(join(root, 'test/conformance')).filter((name) => name.endsWith('.test.ts'));
   const inStages = conformanceStages.flatMap(({ command }) => command.filter((word) => word.startsWith('test/conformance/')));
   expect([...inStages].sort()).toEqual(files.map((name) => `test/conformance/${name}`).sort());
-  const named = new Set(conformanceStages.map(({ name }) => name));
-  const inNpmTest = allStages.filter(({ command }) => command.includes('--project=conformance'));
+  const inNpmTest = testStages.filter(({ command }) => command.includes('--project=conformance'));
   expect(inNpmTest.length).toBeGreaterThan(0);
-  expect(inNpmTest.filter(({ name }) => !named.has(name))).toEqual([]);
+  expect(inNpmTest.filter((stage) => !conformanceStages.includes(stage))).toEqual([]);
+  expect([...checkStages, ...testStages, ...conformanceStages].filter((stage) => !allStages.includes(stage))).toEqual([]);
 });
 
 test('every test file belongs to exactly one Vitest project, and a stage runs each project', () => {

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { campaigns } from './campaigns.js';
+import { type Campaign, campaigns } from './campaigns.js';
 import type { OptionalTool } from './optional-tools.js';
 import { root } from './spawn-stage.js';
 import type { Stage } from './stage.js';
@@ -18,11 +18,19 @@ const cargo = (subcommand: string, ...args: string[]): readonly [string, ...stri
   ...args,
 ];
 
+const withoutNode = ['--locked', '--no-default-features', '--features', 'testing'];
+const denyWarnings = ['--all-targets', '--', '-D', 'warnings'];
+
+/** Selects the Rust tests inside a `mod long`, which only `npm run test:all` runs. */
+const longRustTests = '::long::';
+
 /** Without optimization, the stack frames of the loom models overflow their threads' small stacks. */
 const smallFrames = ['--config', 'profile.dev.package.millrace-native.opt-level=1'];
 
-/** The stages of `npm run check`, fastest first. */
-export const checkStages: readonly Stage[] = [
+const inBackground = (stage: Stage): Stage => ({ ...stage, isBackground: true });
+
+/** Checks that take seconds and use one core. */
+const quickChecks: readonly Stage[] = [
   { name: 'format', command: [bin('biome'), 'ci', '--error-on-warnings', '.'], count: byExitCode },
   { name: 'types', command: [bin('tsc'), '-p', 'tsconfig.json'], count: byExitCode },
   // The console is checked separately, because a browser has different globals from Node.
@@ -47,158 +55,96 @@ export const checkStages: readonly Stage[] = [
     count: byExitCode,
   },
   { name: 'rustfmt', command: cargo('fmt', '--check'), count: byExitCode, needs: 'rustfmt' },
-  {
-    name: 'clippy-core',
-    command: cargo(
-      'clippy',
-      '--locked',
-      '--no-default-features',
-      '--features',
-      'testing',
-      '--all-targets',
-      '--',
-      '-D',
-      'warnings',
-    ),
-    count: byExitCode,
-    needs: 'clippy',
-  },
-  {
-    name: 'clippy-node',
-    command: cargo('clippy', '--locked', '--all-targets', '--', '-D', 'warnings'),
-    count: byExitCode,
-    needs: 'clippy',
-  },
 ];
 
-const testStages: readonly Stage[] = [
-  {
-    name: 'rust',
-    command: cargo('test', '--locked', '--no-default-features', '--features', 'testing'),
-    count: byCargo,
-    filter: (pattern) => [pattern],
-    secondsMax: 900,
-  },
+/** The stages of `npm run check`. */
+export const checkStages: readonly Stage[] = [
+  ...quickChecks.map(inBackground),
+  { name: 'clippy', command: cargo('clippy', '--locked', ...denyWarnings), count: byExitCode, needs: 'clippy' },
+];
+
+const vitestResults = { count: byVitest, filter: (pattern: string) => ['--passWithNoTests', '-t', pattern] };
+
+const rustStage: Stage = {
+  name: 'rust',
+  command: cargo('test', ...withoutNode, '--lib', '--', '--skip', longRustTests),
+  count: byCargo,
+  filter: (pattern) => [pattern],
+  secondsMax: 900,
+};
+
+/** Stages that mostly wait. They overlap with the Rust compiler. */
+const waitingStages: readonly Stage[] = [
+  // Counts the operations that a node performs for a fixed workload, and fails if any count exceeds its baseline.
+  { name: 'counts', command: [process.execPath, 'dist/bench/counts/counts.js'], count: byRuns, secondsMax: 300 },
+  // A private mount namespace removes its mounts however the stage ends.
+  { name: 'disk', command: ['unshare', '--mount', ...vitest('disk')], ...vitestResults, needs: 'disks', secondsMax: 300 },
+];
+
+function conformanceStage(name: string, files: readonly string[], needs: OptionalTool): Stage {
+  const paths = files.map((file) => `test/conformance/${file}.test.ts`);
+  return { name, command: [...vitest('conformance'), ...paths], ...vitestResults, needs, secondsMax: 600 };
+}
+
+/** The clients in `npm test`: one written from the documentation alone, librdkafka, kafkajs and the Java client. */
+const mainClients: readonly Stage[] = [
+  conformanceStage('conformance', ['python'], 'python'),
+  conformanceStage('kafka-clients', ['kcat', 'kafkajs', 'both-protocols', 'broken-input', 'anomalies'], 'kcat'),
+  conformanceStage('kafka-java', ['kafka-codec', 'java'], 'jvm'),
+];
+
+const otherClients: readonly Stage[] = [
+  conformanceStage('kafka-platformatic', ['platformatic'], 'kcat'),
+  conformanceStage('kafka-authentication', ['authentication'], 'jvm'),
+  conformanceStage('kafka-python', ['confluent-kafka', 'aiokafka', 'kafka-python'], 'python311'),
+  conformanceStage('kafka-go', ['franz-go', 'sarama', 'kafka-go', 'kafka-exporter'], 'go'),
+  conformanceStage('kafka-tools', ['kafka-tools-admin', 'kafka-tools-checks', 'kafka-tools-records'], 'jvm'),
+  conformanceStage('differential', ['differential'], 'jvm'),
+  conformanceStage('kafka-static-members', ['static-members'], 'jvm'),
+  conformanceStage('kafka-frameworks', ['kafka-streams', 'kafka-connect', 'mirror-maker'], 'jvm'),
+  conformanceStage('prometheus', ['prometheus'], 'prometheus'),
+  conformanceStage('captures', ['captures'], 'jvm'),
+];
+
+/** The stages of `npm run conformance`: all third-party clients and Kafka's command-line tools. */
+export const conformanceStages: readonly Stage[] = [...mainClients, ...otherClients];
+
+/** The stages of `npm test`, which must finish within 12 minutes on two cores. */
+export const testStages: readonly Stage[] = [
+  ...checkStages,
+  ...waitingStages.map(inBackground),
+  rustStage,
+  { name: 'typescript', command: vitest('unit', 'integration', 'e2e', 'crash'), ...vitestResults, partlyNeeds: 'uwebsockets' },
+  { name: 'browser', command: vitest('browser'), ...vitestResults, needs: 'chromium', secondsMax: 300 },
+  { name: 'network', command: ['unshare', '--net', ...vitest('network')], ...vitestResults, needs: 'lines', secondsMax: 300 },
+  ...mainClients,
+];
+
+/** The stages of `npm run test:all`: those of `npm test`, then everything that is slow or needs another Rust build. */
+export const allStages: readonly Stage[] = [
+  ...testStages,
+  // The core without the Node binding, and the campaigns' programs.
+  { name: 'clippy-core', command: cargo('clippy', ...withoutNode, ...denyWarnings), count: byExitCode, needs: 'clippy' },
+  { name: 'rust-long', command: cargo('test', ...withoutNode, '--lib', longRustTests), count: byCargo },
+  { name: 'rust-docs', command: cargo('test', ...withoutNode, '--doc'), count: byExitCode },
   {
     name: 'loom',
     command: cargo('test', '--locked', '--no-default-features', '--features', 'loom', '--lib', ...smallFrames, 'loom'),
     count: byCargo,
   },
+  { name: 'typescript-long', command: vitest('long'), ...vitestResults },
+  ...otherClients,
+  ...campaigns.map(sliceOf),
+  // Runs as many mutants as can start within the time limit. `npm run mutants` runs all of them.
   {
-    name: 'typescript',
-    command: vitest('unit', 'integration', 'e2e', 'crash', 'long'),
-    partlyNeeds: 'uwebsockets',
-    count: byVitest,
-    filter: (pattern) => ['--passWithNoTests', '-t', pattern],
-  },
-  {
-    name: 'browser',
-    command: vitest('browser'),
-    count: byVitest,
-    filter: (pattern) => ['--passWithNoTests', '-t', pattern],
-    needs: 'chromium',
-    secondsMax: 300,
-  },
-  {
-    name: 'disk',
-    // A private mount namespace removes its mounts however the stage ends.
-    command: ['unshare', '--mount', ...vitest('disk')],
-    count: byVitest,
-    filter: (pattern) => ['--passWithNoTests', '-t', pattern],
-    needs: 'disks',
-    secondsMax: 300,
-  },
-  {
-    name: 'network',
-    command: ['unshare', '--net', ...vitest('network')],
-    count: byVitest,
-    filter: (pattern) => ['--passWithNoTests', '-t', pattern],
-    needs: 'lines',
-    secondsMax: 300,
+    name: 'mutants',
+    command: [process.execPath, 'dist/tools/mutants.js', '--seed', '1', '--seconds', '45'],
+    count: byMutants,
+    secondsMax: 900,
   },
 ];
 
-/** Tests of Kafka clients other than the Java client. */
-const kafkaClients = ['kcat', 'kafkajs', 'platformatic', 'both-protocols', 'broken-input', 'anomalies'].map(testFile);
-const javaClients = ['kafka-codec', 'java', 'authentication'].map(testFile);
-const pythonClients = ['confluent-kafka', 'aiokafka', 'kafka-python'].map(testFile);
-const goClients = ['franz-go', 'sarama', 'kafka-go', 'kafka-exporter'].map(testFile);
-const kafkaTools = ['kafka-tools-admin', 'kafka-tools-checks', 'kafka-tools-records'].map(testFile);
-
-function testFile(name: string): string {
-  return `test/conformance/${name}.test.ts`;
-}
-
-function conformanceStage(name: string, files: readonly string[], needs: OptionalTool): Stage {
-  return {
-    name,
-    command: [...vitest('conformance'), ...files],
-    count: byVitest,
-    filter: (pattern) => ['--passWithNoTests', '-t', pattern],
-    needs,
-    secondsMax: 600,
-  };
-}
-
-/** The conformance stages that every `npm test` runs: third-party clients, and clients written from the documentation alone. */
-const clientStages: readonly Stage[] = [
-  conformanceStage('conformance', [testFile('python')], 'python'),
-  conformanceStage('kafka-clients', kafkaClients, 'kcat'),
-  conformanceStage('kafka-java', javaClients, 'jvm'),
-];
-
-/** The stages of `npm run conformance`: all third-party clients and Kafka's command-line tools. */
-export const conformanceStages: readonly Stage[] = [
-  ...clientStages,
-  conformanceStage('kafka-python', pythonClients, 'python311'),
-  conformanceStage('kafka-go', goClients, 'go'),
-  conformanceStage('kafka-tools', kafkaTools, 'jvm'),
-  conformanceStage('differential', [testFile('differential')], 'jvm'),
-  conformanceStage('kafka-static-members', [testFile('static-members')], 'jvm'),
-  conformanceStage('kafka-frameworks', ['kafka-streams', 'kafka-connect', 'mirror-maker'].map(testFile), 'jvm'),
-  conformanceStage('prometheus', [testFile('prometheus')], 'prometheus'),
-  conformanceStage('captures', [testFile('captures')], 'jvm'),
-];
-
-/** Counts the operations that a node performs for a fixed workload, and fails if any count exceeds its baseline. */
-const countStage: Stage = {
-  name: 'counts',
-  command: [process.execPath, 'dist/bench/counts/counts.js'],
-  count: byRuns,
-  secondsMax: 180,
-};
-
-/** The stages of `npm test`: the checks, all tests, and a short slice of every campaign. */
-export const allStages: readonly Stage[] = [
-  ...checkStages,
-  ...testStages,
-  countStage,
-  ...clientStages,
-  ...slices(),
-  mutantSlice(),
-];
-
-// Runs as many mutants as can start within the time limit, which is two or three if the tests are already compiled.
-function mutantSlice(): Stage {
-  const command = [process.execPath, 'dist/tools/mutants.js', '--seed', '1', '--seconds', '45'] as const;
-  return { name: 'mutants', command, count: byMutants, secondsMax: 900 };
-}
-
-function slices(): readonly Stage[] {
-  return campaigns
-    .filter(({ sliceSeconds }) => sliceSeconds !== undefined)
-    .map(({ name, sliceSeconds, count }) => ({
-      name,
-      command: [
-        process.execPath,
-        'dist/tools/campaign.js',
-        name,
-        '--unoptimized',
-        '--seed',
-        '1',
-        '--seconds',
-        String(sliceSeconds),
-      ],
-      count,
-    }));
+function sliceOf({ name, sliceSeconds, count }: Campaign): Stage {
+  const options = ['--unoptimized', '--seed', '1', '--seconds', String(sliceSeconds)];
+  return { name, command: [process.execPath, 'dist/tools/campaign.js', name, ...options], count };
 }

@@ -138,16 +138,30 @@ fn run_crash_scenario(seed: u64) -> Result<VerifyOutcome, String> {
     Ok(worst)
 }
 
-#[test]
-fn predicts_the_result_of_recovery_without_modifying_the_disk() {
+/// Checks `count` crash scenarios and returns how many of them left a torn tail.
+fn torn_among_crash_scenarios(count: u64) -> u32 {
     let mut torn = 0;
-    for seed in 0..80 {
+    for seed in 0..count {
         match run_crash_scenario(seed) {
             Ok(outcome) => torn += u32::from(outcome == VerifyOutcome::TornTail),
             Err(broken) => panic!("seed {seed}: {broken}"),
         }
     }
-    assert!(torn > 5 && torn < 80, "expected both clean and torn runs, but {torn} were torn");
+    torn
+}
+
+#[test]
+fn predicts_the_result_of_recovery_without_modifying_the_disk() {
+    let torn = torn_among_crash_scenarios(20);
+    assert!(torn > 0 && torn < 20, "expected both clean and torn runs, but {torn} were torn");
+}
+
+mod long {
+    #[test]
+    fn predicts_the_result_of_recovery_for_eighty_seeds() {
+        let torn = super::torn_among_crash_scenarios(80);
+        assert!(torn > 5 && torn < 80, "expected both clean and torn runs, but {torn} were torn");
+    }
 }
 
 #[test]

@@ -54,28 +54,39 @@ fn no_image_loses_an_acknowledged_batch() {
 }
 
 #[test]
-fn omitting_any_kind_of_sync_causes_detectable_loss() {
-    let temp_dir = TempDir::new("unsafe-images");
-    for omitted_sync in OmittedSync::ALL {
-        let found = campaign(&temp_dir).find_loss(2, omitted_sync);
-        assert!(found.is_ok(), "{found:?}");
-    }
+fn omitting_the_journal_sync_causes_detectable_loss() {
+    let temp_dir = TempDir::new("unsynced-journal");
+    let found = campaign(&temp_dir).find_loss(2, OmittedSync::JournalSync);
+    assert!(found.is_ok(), "{found:?}");
 }
 
-/// Runs both checks above for segments written with direct I/O.
-#[test]
-fn direct_io_writes_survive_with_the_segment_sync_and_are_lost_without_it() {
-    let temp_dir = TempDir::new("large-images");
-    // This seed gives one of the longer scenarios.
-    let seed = 12;
-    assert_eq!(workload::scale_of(seed), Scale::Large);
-    let campaign = Campaign { images_per_scenario: 5, ..campaign(&temp_dir) };
-    let mut stats = Stats::default();
-    campaign.run_seed(seed, &mut stats);
-    assert_eq!((stats.scenarios, stats.images, stats.failed), (1, 5, 0));
-    assert!(stats.direct_io_writes > 0, "{stats:?}");
-    let found = campaign.find_loss(seed, OmittedSync::SegmentSync);
-    assert!(found.is_ok(), "{found:?}");
+mod long {
+    use super::*;
+
+    #[test]
+    fn omitting_any_kind_of_sync_causes_detectable_loss() {
+        let temp_dir = TempDir::new("unsafe-images");
+        for omitted_sync in OmittedSync::ALL {
+            let found = campaign(&temp_dir).find_loss(2, omitted_sync);
+            assert!(found.is_ok(), "{found:?}");
+        }
+    }
+
+    /// Runs both checks above for segments written with direct I/O.
+    #[test]
+    fn direct_io_writes_survive_with_the_segment_sync_and_are_lost_without_it() {
+        let temp_dir = TempDir::new("large-images");
+        // This seed gives one of the longer scenarios.
+        let seed = 12;
+        assert_eq!(workload::scale_of(seed), Scale::Large);
+        let campaign = Campaign { images_per_scenario: 5, ..campaign(&temp_dir) };
+        let mut stats = Stats::default();
+        campaign.run_seed(seed, &mut stats);
+        assert_eq!((stats.scenarios, stats.images, stats.failed), (1, 5, 0));
+        assert!(stats.direct_io_writes > 0, "{stats:?}");
+        let found = campaign.find_loss(seed, OmittedSync::SegmentSync);
+        assert!(found.is_ok(), "{found:?}");
+    }
 }
 
 fn ack(base: u64, last: u64, crc: u32) -> AckLine {

@@ -98,17 +98,29 @@ fn crash_at_any_io_boundary_violates_no_guarantee() {
     }
 }
 
-#[test]
-fn crash_at_any_io_boundary_of_recovery_violates_no_guarantee() {
-    let boundaries = boundaries();
-    for first in (0..boundaries).step_by(boundaries as usize / 7) {
-        for second in 0.. {
-            let mut scenario = run_scenario(Some(first)).unwrap_or_else(|violation| panic!("crash at {first}: {violation}"));
-            match scenario.recover_with_crash(first, second) {
-                Ok(true) => {}
-                Ok(false) => break,
-                Err(violation) => panic!("crash at {first}, then at {second} of the recovery: {violation}"),
-            }
+/// Cuts the power at boundary `first` of the workload, and again at each boundary of the recovery that follows.
+fn crash_at_every_boundary_of_recovery(first: u64) {
+    for second in 0.. {
+        let mut scenario = run_scenario(Some(first)).unwrap_or_else(|violation| panic!("crash at {first}: {violation}"));
+        match scenario.recover_with_crash(first, second) {
+            Ok(true) => {}
+            Ok(false) => break,
+            Err(violation) => panic!("crash at {first}, then at {second} of the recovery: {violation}"),
         }
+    }
+}
+
+#[test]
+fn crash_at_any_io_boundary_of_one_recovery_violates_no_guarantee() {
+    crash_at_every_boundary_of_recovery(boundaries() / 2);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn crash_at_any_io_boundary_of_recovery_violates_no_guarantee() {
+        let boundaries = boundaries();
+        (0..boundaries).step_by(boundaries as usize / 7).for_each(crash_at_every_boundary_of_recovery);
     }
 }

@@ -31,20 +31,31 @@ mod zero_copy;
 
 use super::campaign::run_seed;
 
-#[test]
-fn sixty_seeds_violate_no_guarantee() {
+/// Runs the first `count` seeds. Returns how often they took three paths that small workloads can miss: direct I/O writes,
+/// direct appends and read-ahead jobs.
+fn run_seeds(count: u64) -> [u64; 3] {
     let (mut direct_io_writes, mut direct_appends, mut read_ahead_jobs) = (0, 0, 0);
-    for seed in 0..60 {
-        match run_seed(seed) {
-            Ok(stats) => {
-                direct_io_writes += stats.direct_io_writes;
-                direct_appends += stats.direct_appends;
-                read_ahead_jobs += stats.read_ahead_jobs;
-            }
-            Err(violation) => panic!("seed {seed}: {violation}"),
-        }
+    for seed in 0..count {
+        let stats = run_seed(seed).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+        direct_io_writes += stats.direct_io_writes;
+        direct_appends += stats.direct_appends;
+        read_ahead_jobs += stats.read_ahead_jobs;
     }
-    assert!(direct_io_writes > 50, "only {direct_io_writes} segment writes used direct I/O");
-    assert!(direct_appends > 150, "only {direct_appends} direct appends");
-    assert!(read_ahead_jobs > 100, "only {read_ahead_jobs} read-ahead jobs");
+    [direct_io_writes, direct_appends, read_ahead_jobs]
+}
+
+#[test]
+fn twenty_seeds_violate_no_guarantee() {
+    let counts = run_seeds(20);
+    assert!(!counts.contains(&0), "a path was never taken: {counts:?}");
+}
+
+mod long {
+    #[test]
+    fn sixty_seeds_violate_no_guarantee() {
+        let [direct_io_writes, direct_appends, read_ahead_jobs] = super::run_seeds(60);
+        assert!(direct_io_writes > 50, "only {direct_io_writes} segment writes used direct I/O");
+        assert!(direct_appends > 150, "only {direct_appends} direct appends");
+        assert!(read_ahead_jobs > 100, "only {read_ahead_jobs} read-ahead jobs");
+    }
 }
