@@ -66,6 +66,25 @@ const cases: Readonly<Record<string, Case>> = {
       'native/src/ring/tests/x.rs': 'libc::poll',
     },
   },
+  moduleDependencies: {
+    rule: rustRules.moduleDependencies,
+    violations: {
+      'native/src/storage/log/x.rs': 'use crate::storage::journal::entry::Entry;',
+      'native/src/storage/journal/mod.rs': 'use super::log::segment::Segment;',
+      'native/src/storage/journal/x.rs': 'use crate::{\n    io::Io,\n    storage::{types::Durability, log as l},\n};',
+      'native/src/storage/x.rs': 'let harness = crate::testing::sim::harness::small_config();',
+      'native/src/ring/x.rs': 'use crate::iota::X;',
+      'native/src/unlisted/mod.rs': '',
+    },
+    allowed: {
+      'native/src/lib.rs': 'pub mod storage;',
+      'native/src/storage/mod.rs': 'use crate::storage::{journal::writer::Journal, log::segment::Segment};',
+      'native/src/storage/log/x.rs': 'use super::segment::Segment;\n// unlike crate::storage::journal::entry',
+      'native/src/storage/log/y.rs': '#[cfg(test)]\nmod tests {\n    use crate::testing::sim;\n}',
+      'native/src/storage/inspect/tests.rs': 'use crate::testing::sim;',
+      'native/src/testing/sim/x.rs': 'use crate::storage::Store;\nuse super::harness::Harness;',
+    },
+  },
   napi: {
     rule: rustRules.napi,
     violations: { 'native/src/log/x.rs': 'use napi_derive::napi;', 'native/src/io/x.rs': '#[napi]' },
