@@ -257,6 +257,8 @@ impl AppendPath {
         assert!(is_assigned, "a decreasing leader epoch must have been rejected earlier");
         state.producers.append(&stamped, state.syncable().offset as i64, now.wall_ms);
         state.rejected_first_batches.remove(stamped.producer_id);
+        assert!(state.end <= plan.base && plan.base < next, "a batch must extend the log");
+        assert!(after.position <= state.reserved, "a batch must lie in preallocated space");
         state.end = next;
         state.appended = after;
         state.appended_size += u64::from(stamped.size);

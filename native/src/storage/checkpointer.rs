@@ -352,6 +352,7 @@ impl Checkpointer {
                     Some(state) if state.truncation_count == truncation_count => {
                         state.synced = log_position;
                         state.synced_producers = producers;
+                        state.assert_positions();
                         let is_idle = state.is_idle() && state.durable.offset == log_position.offset;
                         if is_idle && !state.is_paused {
                             cx.segments.indexes.evict_idle(cx.env, cx.partitions, partition);
@@ -474,6 +475,12 @@ impl Checkpointer {
             }
             other => other,
         }
+    }
+
+    /// See `Store::check_invariants`.
+    pub fn check_invariants(&self, journal: &Journal<JournalTag>) {
+        assert!(self.freed <= self.boundary && self.boundary <= journal.durable(), "a checkpoint must cover only durable writes");
+        assert_eq!(self.ab_file.is_none(), matches!(self.phase, Phase::WritingRecord), "only the record's write takes the file");
     }
 }
 

@@ -34,6 +34,8 @@ pub struct StoreConfig {
     pub read_ahead_stride: u64,
     /// How long the journal must be idle before a commit marker is written for its last write.
     pub commit_marker_delay_ms: u64,
+    /// Check all invariants after every tick. This is too slow for production; the simulator turns it on.
+    pub checks_invariants: bool,
 }
 
 impl Default for StoreConfig {
@@ -53,6 +55,7 @@ impl Default for StoreConfig {
             checkpoint_age_max_ms: 10_000,
             read_ahead_stride: 2 * LARGE_PAGE_SIZE as u64,
             commit_marker_delay_ms: 50,
+            checks_invariants: false,
         }
     }
 }

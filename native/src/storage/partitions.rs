@@ -17,6 +17,7 @@ pub struct Partitions {
 
 impl Partitions {
     pub fn add(&mut self, mut partition: Partition, now_ms: u64) -> u32 {
+        partition.assert_positions();
         let handle = self.slots.len() as u32;
         partition.appended_ms = now_ms;
         self.by_id.insert(partition.id, handle);
@@ -104,6 +105,14 @@ impl Partitions {
     pub fn key_of(&self, partition: u32, offset: u64) -> Option<FileKey> {
         let state = self.get(partition)?;
         Some(FileKey { partition, base: state.segments[state.segment_of(offset)?].base })
+    }
+
+    /// See `Store::check_invariants`.
+    pub fn check_invariants(&self) {
+        for (handle, state) in self.iter() {
+            assert_eq!(self.handle(&state.id), Some(handle), "{:?} is not registered under its handle", state.id);
+            state.check_invariants();
+        }
     }
 }
 

@@ -4,7 +4,9 @@
 //! advances up to the oldest pinned slot, but leaves the most recent data in place for tailing readers.
 
 use super::partitions::Partitions;
+use super::JournalTag;
 use crate::ring::{RingReader, Slot};
+use crate::storage::journal::writer::Journal;
 use crate::storage::log::partition::BatchMemory;
 use std::collections::VecDeque;
 use std::ops::{Index, IndexMut};
@@ -161,6 +163,21 @@ impl Rings {
                 }
             });
         }
+    }
+
+    /// Checks that there is one pin for each waiting append, each unwritten batch and each unacknowledged journal entry that
+    /// lies in a ring. A missing pin lets a producer overwrite the batch, and a surplus one blocks the ring forever.
+    pub fn check_invariants(&self, partitions: &Partitions, journal: &Journal<JournalTag>) {
+        let waiting = partitions.iter().flat_map(|(_, state)| state.waiting.iter().map(|append| &append.memory));
+        let unwritten = partitions.iter().flat_map(|(_, state)| state.unwritten.iter().map(|batch| &batch.memory));
+        let journaled = journal.pending().filter_map(|tag| match tag {
+            JournalTag::Batch { memory, .. } => Some(memory),
+            _ => None,
+        });
+        let needed =
+            waiting.chain(unwritten).chain(journaled).filter(|memory| matches!(memory, BatchMemory::Ring { .. })).count();
+        let slots = self.rings.iter().flat_map(|ring| ring.pinned.range((ring.first_pinned - ring.first) as usize..));
+        assert_eq!(slots.map(|slot| usize::from(slot.pins)).sum::<usize>(), needed, "ring pins differ from the batches in use");
     }
 }
 

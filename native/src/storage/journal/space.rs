@@ -75,6 +75,7 @@ impl JournalSpace {
     /// Allocates the space at the position that `position_for` returns.
     pub fn allocate(&mut self, size: u64) -> Option<Extent> {
         let position = self.position_for(size)?;
+        assert!(position + size <= self.written_end, "a journal write must lie in the pre-written part of the file");
         let extent = Extent { number: self.number_next, position, size };
         self.number_next += 1;
         self.head = position + size;
@@ -105,6 +106,23 @@ impl JournalSpace {
     #[must_use]
     pub fn number_next(&self) -> u64 {
         self.number_next
+    }
+
+    /// Checks that the live writes follow each other, wrap at most once and do not overlap.
+    pub fn check_invariants(&self) {
+        assert_eq!(self.live_size, self.live.iter().map(|extent| extent.size).sum::<u64>(), "the cached live size is wrong");
+        let (Some(tail), Some(last)) = (self.live.front(), self.live.back()) else { return };
+        assert_eq!(self.head, last.position + last.size, "the head must follow the last write");
+        let mut wrap_count = 0;
+        for (before, extent) in self.live.iter().zip(self.live.range(1..)) {
+            let is_adjacent = extent.position == before.position + before.size;
+            assert!(
+                extent.number == before.number + 1 && (is_adjacent || extent.position == JOURNAL_START),
+                "{extent:?} does not follow {before:?}"
+            );
+            wrap_count += u32::from(!is_adjacent);
+        }
+        assert!(wrap_count == 0 || (wrap_count == 1 && self.head < tail.position), "the head has overwritten {tail:?}");
     }
 }
 

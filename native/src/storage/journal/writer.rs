@@ -233,6 +233,7 @@ impl<T> Journal<T> {
         let gathered_size = group.size() + group.direct_append_size;
         let header_size = group.header_size();
         let extent = self.space.allocate(group.size() as u64).expect("journal space was checked before submitting");
+        assert_eq!(extent.number, self.durable + 1 + self.in_flight.len() as u64, "journal write numbers must have no gaps");
         let Gathered { mut memory, slices, payload_positions } = self.gather(&group);
         let batches = group.entries.iter_mut().filter(|entry| entry.kind == EntryKind::Batch);
         for (entry, position) in batches.zip(payload_positions) {
@@ -467,6 +468,7 @@ impl<T> Journal<T> {
 
     /// Frees the writes up to `number`. Call it only after a checkpoint that no longer needs them is durable.
     pub fn free_through(&mut self, number: u64) {
+        assert!(number <= self.durable, "only durable journal writes may be freed");
         self.space.free_through(number);
         if matches!(self.extension, Extension::NoSpace) {
             self.extension = Extension::Idle;
@@ -512,6 +514,17 @@ impl<T> Journal<T> {
     #[must_use]
     pub fn file(&self) -> FileId {
         self.file
+    }
+
+    /// See `Store::check_invariants`.
+    pub fn check_invariants(&self) {
+        assert!(
+            self.marked_durable <= self.durable_with_entries && self.durable_with_entries <= self.durable,
+            "a write must be durable before it is marked"
+        );
+        let numbers = self.in_flight.iter().map(|write| write.number);
+        assert!(numbers.eq(self.durable + 1..self.space.number_next()), "every write after the durable one must be in flight");
+        self.space.check_invariants();
     }
 }
 

@@ -296,6 +296,18 @@ impl Partition {
         }
     }
 
+    /// Advances the local durable offset past a batch that has met the partition's durability guarantee.
+    pub fn advance_durable(&mut self, after: LogPosition) {
+        assert!(self.durable.offset < after.offset && after.offset <= self.end, "batches must become durable in log order");
+        self.durable = after;
+    }
+
+    /// Advances the written position past a batch that has reached its segment file.
+    pub fn advance_written(&mut self, after: LogPosition) {
+        assert!(self.written.offset < after.offset && after.offset <= self.end, "batches must be written in log order");
+        self.written = after;
+    }
+
     /// Records that the control entry with this sequence has been applied to the partition's state.
     pub fn advance_sequence(&mut self, sequence: u64) {
         for log_position in [&mut self.durable, &mut self.written] {
@@ -435,5 +447,41 @@ impl Partition {
         } else {
             self.written
         }
+    }
+
+    /// Asserts the order of the log's positions. It takes constant time, and runs in production wherever they change other
+    /// than by one batch.
+    pub fn assert_positions(&self) {
+        let Self { id, log_start, end, appended, durable, written, synced, .. } = self;
+        assert!(*log_start <= durable.offset, "{id:?}: log start {log_start} is above the durable position {durable:?}");
+        assert!(durable.offset <= *end, "{id:?}: durable position {durable:?} is above the log end {end}");
+        assert!(written.offset <= *end, "{id:?}: written position {written:?} is above the log end {end}");
+        assert!(appended.offset == *end, "{id:?}: appended position {appended:?} is not at the log end {end}");
+        assert!(synced.offset <= self.syncable().offset, "{id:?}: recovery point {synced:?} is not both durable and written");
+    }
+
+    /// See `Store::check_invariants`.
+    pub fn check_invariants(&self) {
+        let Self { id, end, appended, .. } = self;
+        self.assert_positions();
+        assert!(self.checkpointed.offset <= self.synced.offset, "{id:?}: the checkpoint is ahead of the recovery point");
+        assert!(self.segments.is_sorted_by(|a, b| a.base < b.base), "{id:?}: segments are out of order");
+        if let Some(last) = self.segments.iter().rfind(|segment| segment.base == appended.segment || segment.size > 0) {
+            let is_at_end = (last.base, last.size) == (appended.segment, appended.position);
+            assert!(is_at_end, "{id:?}: the last segment {last:?} does not end at the appended position {appended:?}");
+        }
+        let mut before = self.written;
+        for batch in &self.unwritten {
+            let position = if batch.segment == before.segment { before.position } else { 0 };
+            let is_next = batch.position == position && batch.after.offset > before.offset;
+            assert!(is_next, "{id:?}: the unwritten batch that ends at {:?} does not follow {before:?}", batch.after);
+            before = batch.after;
+        }
+        assert!(before.offset == *end, "{id:?}: written and unwritten batches end at {before:?}, not at the log end {end}");
+        let queued: usize = self.unwritten.iter().map(|batch| batch.slice.size() - batch.written_prefix).sum();
+        assert_eq!(self.unwritten_size, queued, "{id:?}: the unwritten size differs from the unwritten queue");
+        assert!(self.hot.back().is_none_or(|hot| hot.next <= *end), "{id:?}: a hot batch lies above the log end");
+        let is_pending = |ack: &Ack| ack.next > self.durable.offset;
+        assert!(self.duplicates.iter().all(is_pending), "{id:?}: a duplicate of a durable batch is not acknowledged");
     }
 }

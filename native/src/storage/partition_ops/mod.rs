@@ -365,6 +365,7 @@ impl PartitionOps {
         state.log_start = state.log_start.max(to);
         state.durable.sequence = state.durable.sequence.max(after.sequence);
         let _ = state.epochs.drop_below(to as i64);
+        state.assert_positions();
         self.complete_op(cx, handle);
         remove_old_segments(cx, self, handle);
     }
@@ -389,6 +390,7 @@ impl PartitionOps {
         state.config.durability = durability;
         state.synced = LogPosition { sequence: after.sequence, ..state.appended };
         state.synced_producers = producers_at(&mut state.producers, state.appended.offset);
+        state.assert_positions();
         // Force a checkpoint of this partition: the record does not have the new recovery point and durability yet.
         state.is_file_dirty = true;
         cx.partitions.live(handle).advance_sequence(after.sequence);
@@ -552,6 +554,15 @@ impl PartitionOps {
         }
         let Context { env, partitions, rings, segments, writeback, reads, .. } = cx;
         reads.retry_parked_reads(&mut read::Context { env, partitions, rings, segments, writeback, ops: self }, handle);
+    }
+
+    /// See `Store::check_invariants`.
+    pub fn check_invariants(&self, partitions: &Partitions) {
+        for (handle, RunningOp { partition_op, .. }) in &self.running {
+            let state = partitions.get(*handle).expect("an operation must not outlive its partition");
+            let needs_pause = !matches!(partition_op, PartitionOp::LogStart { .. });
+            assert_eq!(state.is_paused, needs_pause, "{:?}: wrong pause state during {partition_op:?}", state.id);
+        }
     }
 }
 

@@ -67,6 +67,7 @@ pub async fn find_truncation_point(
 /// them (rule 5).
 pub fn set_log_end(partitions: &mut Partitions, handle: u32, log_position: LogPosition) {
     let state = partitions.live(handle);
+    assert!(state.unwritten.is_empty(), "a log must be drained before its end is moved");
     state.end = log_position.offset;
     state.appended = log_position;
     state.durable = log_position;
@@ -88,4 +89,5 @@ pub fn set_log_end(partitions: &mut Partitions, handle: u32, log_position: LogPo
     state.is_directory_dirty = true;
     state.truncation_count += 1;
     state.truncation_sequence = log_position.sequence;
+    state.assert_positions();
 }

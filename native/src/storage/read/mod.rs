@@ -385,6 +385,12 @@ impl ReadPath {
         self.zero_copy.verified.remove_partition(partition);
         self.read_ahead.remove_where(|key| key.partition == partition);
     }
+
+    /// See `Store::check_invariants`.
+    pub fn check_invariants(&self, partitions: &Partitions) {
+        self.parked.check_invariants(partitions);
+        self.zero_copy.check_invariants(partitions);
+    }
 }
 
 /// Validates `offset` and returns the offset up to which it may be read, at most `limit`.

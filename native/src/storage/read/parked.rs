@@ -30,4 +30,11 @@ impl ParkedRequests {
         }
         self.by_partition.remove(&partition).unwrap_or_default()
     }
+
+    pub fn check_invariants(&self, partitions: &Partitions) {
+        let marked = partitions.iter().filter(|(_, state)| state.has_parked_requests).count();
+        let is_marked = |handle: &u32| partitions.get(*handle).is_some_and(|state| state.has_parked_requests);
+        let is_consistent = marked == self.by_partition.len() && self.by_partition.keys().all(is_marked);
+        assert!(is_consistent, "the parked requests differ from the partitions that are marked as having some");
+    }
 }

@@ -15,6 +15,7 @@ use super::Context;
 use crate::io::{FileSpan, SharedFile};
 use crate::storage::environment::Environment;
 use crate::storage::log::open_files::FileKey;
+use crate::storage::log::partition::Partition;
 use crate::storage::log::verified::{BatchStart, VerifiedRange, VerifiedRanges};
 use crate::storage::partitions::Partitions;
 use crate::storage::Event;
@@ -223,5 +224,14 @@ impl ZeroCopy {
 
     pub fn lease_count(&self) -> usize {
         self.leases.len()
+    }
+
+    pub fn check_invariants(&self, partitions: &Partitions) {
+        let counted: usize = self.files.values().map(|open| open.leases).sum();
+        assert_eq!(counted, self.leases.len(), "the files' lease counts differ from the leases");
+        for Lease { key, .. } in self.leases.values() {
+            let exists = |state: &Partition| state.segments.iter().any(|segment| segment.base == key.base);
+            assert!(partitions.get(key.partition).is_some_and(exists), "{key:?} was removed while a region of it is leased");
+        }
     }
 }

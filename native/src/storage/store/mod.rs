@@ -1,5 +1,7 @@
 //! The store's public API. Each method hands its request to the part that does the work; `tick.rs` drives the parts.
 
+#[cfg(test)]
+mod tests;
 mod tick;
 
 use super::append::AppendPath;

@@ -57,7 +57,7 @@ impl Store {
         }
         self.completions = completions;
         // Done last, so that it overlaps with the journal write.
-        self.rings.reclaim(&mut self.partitions);
+        self.end_tick();
         has_more
     }
 
@@ -71,7 +71,26 @@ impl Store {
         self.with_appends(AppendPath::read_rings);
         self.advance();
         self.env.io.flush();
+        self.end_tick();
+    }
+
+    fn end_tick(&mut self) {
         self.rings.reclaim(&mut self.partitions);
+        if self.env.config.checks_invariants {
+            self.check_invariants();
+        }
+    }
+
+    /// Panics if the state of any part is inconsistent, in itself or with another part. It visits every partition and every
+    /// queued batch, so only the simulator enables it. Production runs the constant-time assertions where the state changes.
+    fn check_invariants(&self) {
+        self.journal.check_invariants();
+        self.partitions.check_invariants();
+        self.writeback.check_invariants(&self.env, &self.partitions);
+        self.reads.check_invariants(&self.partitions);
+        self.checkpointer.check_invariants(&self.journal);
+        self.ops.check_invariants(&self.partitions);
+        self.rings.check_invariants(&self.partitions, &self.journal);
     }
 
     /// Submits the I/O queued since the last tick to the kernel.
@@ -190,8 +209,7 @@ impl Store {
             match tag {
                 JournalTag::Batch { partition, ack, after, memory } => {
                     self.rings.unpin(&memory);
-                    let state = self.partitions.live(partition);
-                    state.durable = after;
+                    self.partitions.live(partition).advance_durable(after);
                     if self.env.offline.is_none() {
                         self.env.events.push(Event::Appended { partition, ack });
                     }

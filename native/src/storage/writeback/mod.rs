@@ -295,7 +295,7 @@ impl Writeback {
             let state = cx.partitions.live(write.partition);
             let batch = state.unwritten.pop_front().expect("every written batch must be in the unwritten queue");
             let before = state.written;
-            state.written = batch.after;
+            state.advance_written(batch.after);
             let offset = if before.segment == batch.segment { before.offset } else { batch.segment };
             let begin = BatchStart { offset, position: batch.position };
             let end = BatchStart { offset: batch.after.offset, position: batch.after.position };
@@ -308,7 +308,7 @@ impl Writeback {
             let size = batch.slice.size() - batch.written_prefix;
             state.unwritten_size -= size;
             if let Some(ack) = batch.ack {
-                state.durable = batch.after;
+                state.advance_durable(batch.after);
                 cx.env.events.push(Event::Appended { partition: write.partition, ack });
             }
             self.unwritten_size -= size;
@@ -329,6 +329,7 @@ impl Writeback {
         let write_size = env.config.write_size;
         let is_offline = env.offline.is_some();
         let state = partitions.live(handle);
+        assert_eq!(state.unwritten.is_empty(), state.unwritten_size == 0, "the unwritten size must match the unwritten queue");
         if state.unwritten.is_empty() {
             return;
         }
@@ -343,6 +344,28 @@ impl Writeback {
         }
         if is_due {
             self.make_due(partitions, handle);
+        }
+    }
+
+    /// See `Store::check_invariants`.
+    pub fn check_invariants(&self, env: &Environment, partitions: &Partitions) {
+        let total: usize = partitions.iter().map(|(_, state)| state.unwritten_size).sum();
+        assert_eq!(self.unwritten_size, total, "the total unwritten size differs from the sum over the partitions");
+        let queued = || self.by_age.iter().filter_map(|handle| partitions.get(*handle));
+        let flagged_count = partitions.iter().filter(|(_, state)| state.is_write_queued).count();
+        let is_consistent = queued().all(|state| state.is_write_queued) && queued().count() == flagged_count;
+        assert!(is_consistent, "the write queue differs from the partitions that are marked as queued");
+        for write in self.writes.values() {
+            let is_marked = partitions.get(write.partition).is_some_and(|state| state.write_in_flight);
+            assert!(is_marked || env.offline.is_some(), "{:?} has a write in flight that its partition does not know", write.key);
+        }
+        for (_, state) in partitions.iter().filter(|(_, state)| !state.unwritten.is_empty() && env.offline.is_none()) {
+            let is_writing = state.write_in_flight || state.direct_appends.unacknowledged > 0;
+            assert!(
+                is_writing || state.is_write_queued || state.is_write_due,
+                "{:?}: no write is scheduled for its batches",
+                state.id
+            );
         }
     }
 }

@@ -192,9 +192,10 @@ impl Harness {
         let mut lock = (self.io_factory)();
         let recovered = recover(lock.as_mut(), &options, &self.catalog)?;
         let mut lock = Some(lock);
+        let config = StoreConfig { checks_invariants: true, ..self.config };
         let mut shards = Vec::new();
         for shard in recovered.shards {
-            let mut store = Store::open((self.io_factory)(), self.config, shard, self.now())
+            let mut store = Store::open((self.io_factory)(), config, shard, self.now())
                 .map_err(|error| OpenError::Io { what: "open the store".into(), error })?;
             let (ring, reader) = OwnedRing::new(self.ring_capacity, 4).expect("a valid ring capacity").split();
             store.attach_ring(reader);
