@@ -130,7 +130,7 @@ impl<'batch> ClosedLoopProducer<'batch> {
 
     pub fn handle_event(&mut self, event: &Event) {
         let Event::Appended { ack, .. } = event else { panic!("{event:?}") };
-        let latency = self.offered_at[ack.request_id as usize % self.offered_at.len()].elapsed();
+        let latency = self.offered_at[ack.request_id.0 as usize % self.offered_at.len()].elapsed();
         self.latencies.record(latency, self.node.store.is_checkpointing());
         self.outstanding -= self.batch.len();
         self.acknowledged += self.batch.len() as u64;

@@ -4,7 +4,7 @@ use millrace_native::io::{open_io, Io, IoChoice, PageCache};
 use millrace_native::ring::{OwnedRing, RingWriter};
 use millrace_native::storage::journal::writer::JournalConfig;
 use millrace_native::storage::log::config::LogConfig;
-use millrace_native::storage::types::{Durability, PartitionId, TopicId};
+use millrace_native::storage::types::{Durability, PartitionId, RequestId, TopicId};
 use millrace_native::storage::{recover, Catalog, Event, Now, OpenOptions, RecoveryReport, Store, StoreConfig};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -87,7 +87,7 @@ impl Node {
     pub fn create(&mut self, ids: &[PartitionId], config: LogConfig) -> Vec<u32> {
         let epoch = self.store.incarnation() as i32;
         let wanted: Vec<(PartitionId, LogConfig, i32)> = ids.iter().map(|id| (*id, config, epoch)).collect();
-        let handles = self.store.create(u64::MAX, &wanted);
+        let handles = self.store.create(RequestId(u64::MAX), &wanted);
         let mut remaining = handles.len();
         while remaining > 0 {
             for event in self.step() {

@@ -6,6 +6,7 @@ use crate::node::{partition_ids, store_config, Node};
 use crate::system;
 use millrace_native::io::AlignedBuffer;
 use millrace_native::storage::log::config::LogConfig;
+use millrace_native::storage::types::RequestId;
 use millrace_native::storage::Catalog;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -107,7 +108,7 @@ pub fn append_one(node: &mut Node, handle: u32) {
     buffer.bytes_mut()[..batch.len()].copy_from_slice(&batch);
     node.store.append(
         handle,
-        1,
+        RequestId(1),
         std::rc::Rc::new(buffer),
         batch.len(),
         millrace_native::storage::log::partition::AppendOrigin::Leader,

@@ -93,46 +93,46 @@ pub(super) fn encode(event: Event, words: &mut [f64], keep: &mut impl FnMut(u32,
         Event::Appended { partition, ack } => {
             let flags = u8::from(ack.durability == Durability::Buffered) | u8::from(ack.is_duplicate) << 1;
             let (flags, leader_epoch) = (f64::from(flags), f64::from(ack.leader_epoch));
-            let rest = [exact(ack.base), exact(ack.next), f64::from(ack.crc), ack.timestamp as f64, flags, leader_epoch];
-            put(words, 1, partition, ack.request_id, &rest);
+            let rest = [exact(ack.base.0), exact(ack.next.0), f64::from(ack.crc), ack.timestamp as f64, flags, leader_epoch];
+            put(words, 1, partition, ack.request_id.0, &rest);
         }
         Event::Rejected { partition, request_id, error } => {
             let (code, details) = rejection(&error);
-            put_failure(words, 2, partition, request_id, index_of(&REJECTION_CODES, code), details);
+            put_failure(words, 2, partition, request_id.0, index_of(&REJECTION_CODES, code), details);
         }
-        Event::Done { partition, request_id } => put(words, 3, partition, request_id, &[]),
+        Event::Done { partition, request_id } => put(words, 3, partition, request_id.0, &[]),
         Event::OpFailed { partition, request_id, error } => {
             let (code, details) = store_failure(&error);
-            put_failure(words, 4, partition, request_id, index_of(&STORE_CODES, code), details);
+            put_failure(words, 4, partition, request_id.0, index_of(&STORE_CODES, code), details);
         }
         Event::Read { partition, request_id, result: Ok(read) } => {
             put(
                 words,
                 5,
                 partition,
-                request_id,
-                &[0.0, exact(read.size as u64), exact(read.next), exact(read.required_size as u64)],
+                request_id.0,
+                &[0.0, exact(read.size as u64), exact(read.next.0), exact(read.required_size as u64)],
             );
             if read.required_size == 0 {
-                keep(partition, request_id, read);
+                keep(partition, request_id.0, read);
             }
         }
         Event::Read { partition, request_id, result: Err(error) } => {
             let (code, details) = read_failure(&error);
-            put_failure(words, 5, partition, request_id, index_of(&STORE_CODES, code), details);
+            put_failure(words, 5, partition, request_id.0, index_of(&STORE_CODES, code), details);
         }
         Event::TimestampFound { partition, request_id, result: Ok(found) } => {
             let rest = match found {
-                Some(found) => [0.0, exact(found.offset), found.timestamp as f64, f64::from(found.leader_epoch)],
+                Some(found) => [0.0, exact(found.offset.0), found.timestamp as f64, f64::from(found.leader_epoch)],
                 None => [0.0, -1.0, -1.0, -1.0],
             };
-            put(words, 6, partition, request_id, &rest);
+            put(words, 6, partition, request_id.0, &rest);
         }
         Event::TimestampFound { partition, request_id, result: Err(error) } => {
             let (code, details) = read_failure(&error);
-            put_failure(words, 6, partition, request_id, index_of(&STORE_CODES, code), details);
+            put_failure(words, 6, partition, request_id.0, index_of(&STORE_CODES, code), details);
         }
-        Event::FileRegion { partition, request_id, slice } => put(words, 9, partition, request_id, &encode_file_region(&slice)),
+        Event::FileRegion { partition, request_id, slice } => put(words, 9, partition, request_id.0, &encode_file_region(&slice)),
         Event::Recalled { partition, lease } => put(words, 8, partition, lease, &[]),
         Event::Offline { error, cause } => {
             let by = match cause {
@@ -149,7 +149,8 @@ pub const FILE_REGION_WORDS: usize = 7;
 
 pub(super) fn encode_file_region(slice: &FileRegion) -> [f64; FILE_REGION_WORDS] {
     let FileRegion { lease, span, base, next, leader_epoch } = slice;
-    let [lease, file, position, size, base, next] = [*lease, span.file, span.position, span.size as u64, *base, *next].map(exact);
+    let [lease, file, position, size, base, next] =
+        [*lease, span.file, span.position, span.size as u64, base.0, next.0].map(exact);
     [lease, file, position, size, base, next, f64::from(*leader_epoch)]
 }
 
@@ -173,7 +174,7 @@ pub(super) fn rejection(error: &AppendError) -> Details {
         AppendError::Batch(ref error) => batch_rejection(error),
         AppendError::OutOfOrderSequence { expected, got } => ("out-of-order-sequence", pair(f64::from(expected), f64::from(got))),
         AppendError::StaleProducerEpoch { current, got } => ("stale-producer-epoch", pair(f64::from(current), f64::from(got))),
-        AppendError::OffsetBelowEnd { end, got } => ("offset-below-end", pair(end as f64, got as f64)),
+        AppendError::OffsetBelowEnd { end, got } => ("offset-below-end", pair(end.0 as f64, got.0 as f64)),
         AppendError::LeaderEpochRegression { latest, got } => ("leader-epoch-went-back", pair(f64::from(latest), f64::from(got))),
         AppendError::LeaderEpochUsed { needed, got } => ("leader-epoch-used", pair(f64::from(needed), f64::from(got))),
         AppendError::NoSpace => ("no-space", [0.0; 3]),
@@ -230,7 +231,7 @@ fn store_failure(error: &StoreError) -> Details {
         StoreError::Offline => ("fenced", [0.0; 3]),
         StoreError::Busy => ("busy", [0.0; 3]),
         StoreError::LeaderEpochUsed { used, given } => ("leader-epoch-used", pair(f64::from(used), f64::from(given))),
-        StoreError::OutOfRange { start, end } => ("out-of-range", pair(start as f64, end as f64)),
+        StoreError::OutOfRange { start, end } => ("out-of-range", pair(start.0 as f64, end.0 as f64)),
     }
 }
 
@@ -239,8 +240,8 @@ pub(super) fn read_failure(error: &ReadError) -> Details {
         ReadError::Io(error) => ("io", pair(f64::from(error.0), 0.0)),
         ReadError::UnknownPartition => ("unknown-partition", [0.0; 3]),
         ReadError::Damaged => ("damaged", [0.0; 3]),
-        ReadError::OutOfRange { log_start, end } => ("out-of-range", pair(log_start as f64, end as f64)),
-        ReadError::Corrupt { offset, segment, position } => ("corrupt", [offset as f64, segment as f64, position as f64]),
+        ReadError::OutOfRange { log_start, end } => ("out-of-range", pair(log_start.0 as f64, end.0 as f64)),
+        ReadError::Corrupt { offset, segment, position } => ("corrupt", [offset.0 as f64, segment.0 as f64, position.0 as f64]),
     }
 }
 

@@ -545,7 +545,7 @@ fn encode_outcomes(outcomes: &[(Outcome, u64)]) -> Vec<f64> {
             Outcome::Stored(ack) => {
                 let flags = u8::from(ack.durability == Durability::Buffered) | u8::from(ack.is_duplicate) << 1;
                 let epoch = f64::from(ack.leader_epoch);
-                [1.0, exact(*log_start), exact(ack.base), ack.timestamp as f64, epoch, f64::from(flags)]
+                [1.0, exact(*log_start), exact(ack.base.0), ack.timestamp as f64, epoch, f64::from(flags)]
             }
             Outcome::Rejected(error) => {
                 let (code, [first, second, third]) = rejection(error);

@@ -263,12 +263,12 @@ impl BindingInspection {
                 target.copy_from_slice(&[
                     topic as f64,
                     f64::from(batch.partition.index),
-                    exact(batch.base),
-                    exact(batch.last),
+                    exact(batch.base.0),
+                    exact(batch.last.0),
                     f64::from(batch.leader_epoch),
                     f64::from(batch.crc),
-                    exact(batch.segment),
-                    exact(batch.position),
+                    exact(batch.segment.0),
+                    exact(batch.position.0),
                     f64::from(batch.size),
                 ]);
                 count += 1;

@@ -26,7 +26,7 @@ use crate::latency_histogram::LatencyHistogram;
 use crate::ring::RingReader;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
-use crate::storage::types::PartitionId;
+use crate::storage::types::{Offset, PartitionId, RequestId};
 use crate::storage::{shard_of, Event, HotSlice, Now, PartitionOp, ReadBytes, ReadOutcome, Store, StoreConfig, StoreError, Tail};
 use napi::bindgen_prelude::{Either, Env, Function};
 use napi_derive::napi;
@@ -253,7 +253,7 @@ impl BindingStore {
                 return Err(BindingFailure::new("busy", format!("partition {id:?} already exists")));
             }
         }
-        Ok(store.create(request_id, &wanted))
+        Ok(store.create(RequestId(request_id), &wanted))
     }
 
     /// Appends a batch that is too large for a ring, copying it into its own aligned buffer (DURABILITY.md rule 19).
@@ -272,7 +272,7 @@ impl BindingStore {
             buffer.bytes_mut()[..batch.len()].copy_from_slice(batch);
             // Batches that the sender put into a ring earlier must come first, and its JavaScript may not know about them.
             store.read_all_rings();
-            store.append(partition, request_id as u64, Rc::new(buffer), batch.len(), origin);
+            store.append(partition, RequestId(request_id as u64), Rc::new(buffer), batch.len(), origin);
             None
         })
     }
@@ -285,16 +285,16 @@ impl BindingStore {
             let Some(mut store) = self.enter() else { return Some(BindingFailure::closed()) };
             let to = to as u64;
             let control = match operation.as_str() {
-                "truncate" => PartitionOp::Truncate { to },
-                "log-start" => PartitionOp::LogStart { to },
-                "reset" => PartitionOp::Reset { to },
+                "truncate" => PartitionOp::Truncate { to: Offset(to) },
+                "log-start" => PartitionOp::LogStart { to: Offset(to) },
+                "reset" => PartitionOp::Reset { to: Offset(to) },
                 "delete" => PartitionOp::Delete,
                 name => match durability(name) {
                     Ok(durability) => PartitionOp::Durability(durability),
                     Err(_) => return Some(BindingFailure::new("wrong-setting", format!("unknown partition operation {name}"))),
                 },
             };
-            store.partition_op(partition, request_id as u64, control);
+            store.partition_op(partition, RequestId(request_id as u64), control);
             None
         })
     }
@@ -452,9 +452,16 @@ impl BindingStore {
     ) -> i32 {
         guarded(|| {
             let Some(mut store) = self.enter() else { return -1 - index_of(&STORE_CODES, "unknown-partition") as i32 };
-            let log_start = store.partition(partition).map_or(0, |partition| partition.log_start);
+            let log_start = store.partition(partition).map_or(0, |partition| partition.log_start.0);
             let read = if allow_file_region { Store::read_zero_copy } else { Store::read };
-            let outcome = read(&mut store, partition, request_id as u64, offset as u64, limit as u64, size_max as usize);
+            let outcome = read(
+                &mut store,
+                partition,
+                RequestId(request_id as u64),
+                Offset(offset as u64),
+                Offset(limit as u64),
+                size_max as usize,
+            );
             let (head, rest) = words.words().split_at_mut(1);
             head[0] = exact(log_start);
             match outcome {
@@ -485,8 +492,12 @@ impl BindingStore {
             let Some(store) = self.enter() else { return false };
             let Some(partition) = store.partition(partition) else { return false };
             let segments_count = partition.segments.len() as f64;
-            let values =
-                [exact(partition.log_start), exact(partition.size()), segments_count, exact(partition.local_durable_offset())];
+            let values = [
+                exact(partition.log_start.0),
+                exact(partition.size()),
+                segments_count,
+                exact(partition.local_durable_offset().0),
+            ];
             words.words()[..values.len()].copy_from_slice(&values);
             true
         })
@@ -505,7 +516,7 @@ impl BindingStore {
             let mut free = words.words();
             let mut done = 0;
             for [handle, from, size_max] in wanted.words().as_chunks().0.iter().take(count as usize) {
-                let tail = store.tail(*handle as u32, *from as u64, *size_max as usize);
+                let tail = store.tail(*handle as u32, Offset(*from as u64), *size_max as usize);
                 let Some(used) = put_tail(&store, tail.as_ref(), free, done == 0) else { break };
                 free = &mut free[used..];
                 done += 1;
@@ -548,7 +559,7 @@ impl BindingStore {
     pub fn find(&mut self, partition: u32, request_id: f64, timestamp: f64) -> Option<BindingFailure> {
         guarded(|| match self.enter() {
             Some(mut store) => {
-                store.find(partition, request_id as u64, timestamp as i64);
+                store.find(partition, RequestId(request_id as u64), timestamp as i64);
                 None
             }
             None => Some(BindingFailure::closed()),
@@ -658,8 +669,8 @@ impl BindingStore {
 
 fn is_fast_path_event(event: &Event) -> bool {
     match event {
-        Event::Appended { ack, .. } => is_fast_path(ack.request_id),
-        Event::Rejected { request_id, .. } | Event::Read { request_id, .. } => is_fast_path(*request_id),
+        Event::Appended { ack, .. } => is_fast_path(ack.request_id.0),
+        Event::Rejected { request_id, .. } | Event::Read { request_id, .. } => is_fast_path(request_id.0),
         _ => false,
     }
 }
@@ -671,9 +682,9 @@ fn describe(store: &Store, handle: u32) -> Option<BindingPartition> {
         topic: partition.id.topic.to_string(),
         index: partition.id.index,
         leader_epoch: if partition.has_assigned_epoch { partition.leader_epoch } else { partition.leader_epoch_used() },
-        log_start: exact(partition.log_start),
-        end: exact(partition.end),
-        local_durable_offset: exact(partition.local_durable_offset()),
+        log_start: exact(partition.log_start.0),
+        end: exact(partition.end.0),
+        local_durable_offset: exact(partition.local_durable_offset().0),
         durability: durability_name(partition.durability).to_owned(),
         is_damaged: partition.is_quarantined(),
         size: exact(partition.size()),
@@ -693,8 +704,8 @@ fn put_tail(store: &Store, tail: Option<&Tail>, words: &mut [f64], is_first: boo
         return None;
     }
     let count = slices.len().min(capacity);
-    words[0] = tail.map_or(-1.0, |tail| exact(tail.log_start));
-    words[1] = tail.map_or(-1.0, |tail| exact(tail.local_durable_offset));
+    words[0] = tail.map_or(-1.0, |tail| exact(tail.log_start.0));
+    words[1] = tail.map_or(-1.0, |tail| exact(tail.local_durable_offset.0));
     words[2] = count as f64;
     let targets = words[TAIL_WORDS..].chunks_exact_mut(SLICE_WORDS);
     slices.iter().zip(targets).for_each(|(slice, target)| put_slice(store, slice, target));
@@ -713,7 +724,7 @@ fn put_slice(store: &Store, slice: &HotSlice, words: &mut [f64]) {
         low,
         at,
         slice.slice.size() as f64,
-        exact(slice.base),
-        exact(slice.next),
+        exact(slice.base.0),
+        exact(slice.next.0),
     ]);
 }

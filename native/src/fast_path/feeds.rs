@@ -14,7 +14,7 @@ use crate::io::socket::Sockets;
 use crate::net::{ChannelNumber, Net, NetEvent};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::websocket::{write_push_head, Push};
-use crate::storage::types::TopicId;
+use crate::storage::types::{Offset, TopicId};
 use crate::storage::{HotSlice, Store, TryRead};
 use std::collections::HashMap;
 
@@ -65,7 +65,7 @@ impl Feeds {
     /// Returns false if the partition has advanced beyond the offset that JavaScript knows. JavaScript is notified of that
     /// advance separately.
     pub fn delegate(&mut self, store: &Store, feed: Feed) -> bool {
-        if store.partition(feed.handle).is_none_or(|partition| partition.local_durable_offset() != feed.next) {
+        if store.partition(feed.handle).is_none_or(|partition| partition.local_durable_offset() != Offset(feed.next)) {
             return false;
         }
         self.handles.insert(feed.channel, feed.handle);
@@ -81,8 +81,8 @@ impl Feeds {
         let handle = self.handles.remove(&channel)?;
         let DelegatedFeed { feed, progress, .. } = self.delegated.remove(&handle)?;
         let ends = store.partition(handle).map(|partition| (partition.local_durable_offset(), partition.log_start));
-        let (high_watermark, log_start) = ends.unwrap_or((feed.next, 0));
-        Some(FeedProgress { next: feed.next, high_watermark, log_start, ..progress })
+        let (high_watermark, log_start) = ends.unwrap_or((Offset(feed.next), Offset(0)));
+        Some(FeedProgress { next: feed.next, high_watermark: high_watermark.0, log_start: log_start.0, ..progress })
     }
 
     /// Whether the fast path pushes this partition's batches, so that JavaScript needs no notification when it advances.
@@ -112,7 +112,7 @@ impl FastPath {
             return false;
         };
         let size_max = messages.limits.push_size_max;
-        let (slices, size) = match store.try_read(handle, delegated.feed.next, u64::MAX, size_max, false) {
+        let (slices, size) = match store.try_read(handle, Offset(delegated.feed.next), Offset::MAX, size_max, false) {
             TryRead::Empty => return false,
             TryRead::Hot(slices) => {
                 let size = slices.iter().map(|slice| slice.slice.size()).sum();
@@ -151,5 +151,12 @@ fn push_of(store: &Store, feed: &Feed, slices: &[HotSlice]) -> Push {
     let (first, last) = (slices.first().expect("a batch"), slices.last().expect("a batch"));
     let leader_epoch = BatchHeader::parse(last.slice.bytes()).map_or(0, |header| header.leader_epoch);
     let high_watermark = store.partition(feed.handle).map_or(last.next, |partition| partition.local_durable_offset());
-    Push { topic: feed.topic.0, partition: feed.partition, base: first.base, next: last.next, leader_epoch, high_watermark }
+    Push {
+        topic: feed.topic.0,
+        partition: feed.partition,
+        base: first.base.0,
+        next: last.next.0,
+        leader_epoch,
+        high_watermark: high_watermark.0,
+    }
 }

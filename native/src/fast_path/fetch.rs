@@ -16,6 +16,7 @@ use super::response::{RecordRange, Response, Source};
 use super::FastPath;
 use crate::net::ConnectionNumber;
 use crate::protocol::kafka::{write_fetch_response, FetchPartition, FetchPartitionResult, FetchRequest};
+use crate::storage::types::Offset;
 use crate::storage::{ReadBytes, Store, TryRead};
 use std::collections::VecDeque;
 
@@ -81,9 +82,9 @@ impl Records {
     /// The offset after the last batch found.
     fn next(&self) -> Option<u64> {
         match self {
-            Self::InPlace(TryRead::Hot(slices)) => slices.last().map(|slice| slice.next),
-            Self::InPlace(TryRead::InFile { next, .. }) => Some(*next),
-            Self::Read(read, _) => Some(read.next),
+            Self::InPlace(TryRead::Hot(slices)) => slices.last().map(|slice| slice.next.0),
+            Self::InPlace(TryRead::InFile { next, .. }) => Some(next.0),
+            Self::Read(read, _) => Some(read.next.0),
             _ => None,
         }
     }
@@ -201,7 +202,13 @@ impl FastPath {
     fn find_records(&mut self, store: &mut Store, op: PendingOp, entry: &Entry, size_max: usize, is_urgent: bool) -> Records {
         let codes = self.settings.read_error_codes;
         // A first batch known to exceed the limit is returned anyway, and is sent in place like any other.
-        match store.try_read(entry.handle, entry.offset, u64::MAX, size_max.max(entry.read_size), self.settings.sends_files) {
+        match store.try_read(
+            entry.handle,
+            Offset(entry.offset),
+            Offset::MAX,
+            size_max.max(entry.read_size),
+            self.settings.sends_files,
+        ) {
             TryRead::Empty => Records::Empty,
             TryRead::Failed(error) => Records::Failed(codes.code_for(&error)),
             TryRead::NeedsIo if self.await_read_ahead(store, op, entry.handle, entry.offset) => Records::Reading,
@@ -264,14 +271,14 @@ impl FastPath {
 }
 
 fn end_of(store: &Store, handle: u32) -> u64 {
-    store.partition(handle).map_or(0, |state| state.local_durable_offset())
+    store.partition(handle).map_or(0, |state| state.local_durable_offset().0)
 }
 
 /// Whether the fetch offset is readable and the consumer's last fetched epoch does not diverge from the log.
 fn is_position_valid(store: &Store, handle: u32, requested: &FetchPartition) -> bool {
     let Some(state) = store.partition(handle).filter(|_| requested.offset >= 0) else { return false };
     let offset = requested.offset as u64;
-    if state.is_leaving || state.is_quarantined() || offset < state.log_start || offset > state.local_durable_offset() {
+    if state.is_leaving || state.is_quarantined() || offset < state.log_start.0 || offset > state.local_durable_offset().0 {
         return false;
     }
     let is_current_epoch = requested.last_fetched_epoch < 0 || requested.last_fetched_epoch == state.leader_epoch;
@@ -285,7 +292,7 @@ fn partition_response(store: &Store, entry: &Entry) -> FetchPartitionResult {
     if let Records::Failed(error_code) = entry.records {
         return FetchPartitionResult { error_code, high_watermark: -1, last_stable: -1, log_start: -1, records_size: 0 };
     }
-    let ends = store.partition(entry.handle).map_or((0, 0), |state| (state.log_start, state.local_durable_offset()));
+    let ends = store.partition(entry.handle).map_or((0, 0), |state| (state.log_start.0, state.local_durable_offset().0));
     let (log_start, durable_offset) = (ends.0 as i64, ends.1 as i64);
     // Without transactions, the last stable offset equals the high watermark.
     FetchPartitionResult {
@@ -302,7 +309,7 @@ fn range_of(entry: Entry, position: usize) -> RecordRange {
     let (from, until) = match &entry.records {
         Records::InPlace(TryRead::Hot(slices)) => (slices[0].base, slices[slices.len() - 1].next),
         Records::InPlace(TryRead::InFile { base, next, .. }) => (*base, *next),
-        Records::Read(read, _) => (entry.offset, read.next),
+        Records::Read(read, _) => (Offset(entry.offset), read.next),
         _ => unreachable!("an empty entry has no record range"),
     };
     let source = match entry.records {
@@ -310,5 +317,5 @@ fn range_of(entry: Entry, position: usize) -> RecordRange {
         Records::Read(read, reservation) => Source::Read(read, reservation),
         _ => unreachable!("an empty entry has no record range"),
     };
-    RecordRange { position, handle: entry.handle, from, until, sent: 0, remaining, source, read_size: 0 }
+    RecordRange { position, handle: entry.handle, from: from.0, until: until.0, sent: 0, remaining, source, read_size: 0 }
 }

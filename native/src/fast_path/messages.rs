@@ -419,7 +419,7 @@ impl FastPath {
 fn stored_of(entry: &Entry) -> StoredBatch {
     let Some(Outcome::Stored(ack)) = &entry.outcome else { unreachable!("all batches were stored") };
     StoredBatch {
-        base: ack.base,
+        base: ack.base.0,
         leader_epoch: ack.leader_epoch,
         log_start: entry.log_start,
         append_time_ms: u64::try_from(entry.reported_timestamp(ack)).ok(),

@@ -260,18 +260,18 @@ impl FastPath {
         match event {
             Event::Appended { partition, ack } => {
                 self.on_partition_advanced(partition);
-                if !is_fast_path(ack.request_id) {
+                if !is_fast_path(ack.request_id.0) {
                     return Some(Event::Appended { partition, ack });
                 }
                 let end = self.advances.entry(partition).or_insert(0);
-                *end = ack.next.max(*end);
+                *end = ack.next.0.max(*end);
                 self.has_watched_advances |= self.has_js_watcher(partition);
-                self.deliver_result(store, partition, ack.request_id, Outcome::Stored(ack));
+                self.deliver_result(store, partition, ack.request_id.0, Outcome::Stored(ack));
             }
-            Event::Rejected { partition, request_id, error } if is_fast_path(request_id) => {
-                self.deliver_result(store, partition, request_id, Outcome::Rejected(error));
+            Event::Rejected { partition, request_id, error } if is_fast_path(request_id.0) => {
+                self.deliver_result(store, partition, request_id.0, Outcome::Rejected(error));
             }
-            Event::Read { request_id, result, .. } if is_fast_path(request_id) => self.on_read_complete(request_id, result),
+            Event::Read { request_id, result, .. } if is_fast_path(request_id.0) => self.on_read_complete(request_id.0, result),
             other => return Some(other),
         }
         None
@@ -284,7 +284,7 @@ impl FastPath {
     }
 
     fn deliver_result(&mut self, store: &Store, partition: u32, request_id: u64, outcome: Outcome) {
-        let log_start = store.partition(partition).map_or(0, |state| state.log_start);
+        let log_start = store.partition(partition).map_or(0, |state| state.log_start.0);
         let result = AppendResult { request_id, outcome, log_start };
         if origin_shard_of(request_id) == self.links.local_shard {
             self.on_appended(result);

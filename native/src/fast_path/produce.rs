@@ -243,7 +243,7 @@ impl FastPath {
             let Some(Outcome::Stored(ack)) = &entry.outcome else { unreachable!("all batches were stored") };
             ProducePartitionResult {
                 error_code: 0,
-                base_offset: ack.base as i64,
+                base_offset: ack.base.signed(),
                 log_append_time_ms: entry.reported_timestamp(ack),
                 log_start: entry.log_start as i64,
             }

@@ -6,6 +6,7 @@ use super::fetch::Records;
 use super::pending_ops::PendingOp;
 use super::response::Source;
 use super::FastPath;
+use crate::storage::types::{Offset, RequestId};
 use crate::storage::{ReadBytes, ReadError, ReadOutcome, Store, TryRead};
 
 /// Default size of one read. A larger batch is read whole.
@@ -39,7 +40,8 @@ impl FastPath {
         };
         let Some(reservation) = reservation else { return ReadStart::NoMemory };
         let request_id = self.pending_ops.register(op);
-        let found = match store.read(params.handle, request_id, params.from, params.until, params.size) {
+        let found = match store.read(params.handle, RequestId(request_id), Offset(params.from), Offset(params.until), params.size)
+        {
             ReadOutcome::Pending => {
                 self.reads.insert(request_id, reservation);
                 self.has_unsubmitted_reads = true;
@@ -58,7 +60,7 @@ impl FastPath {
     /// The wait then completes as an empty read.
     pub(super) fn await_read_ahead(&mut self, store: &mut Store, op: PendingOp, handle: u32, offset: u64) -> bool {
         let request_id = self.pending_ops.register(op);
-        let is_loading = self.settings.sends_files && store.await_read_ahead(handle, request_id, offset);
+        let is_loading = self.settings.sends_files && store.await_read_ahead(handle, RequestId(request_id), Offset(offset));
         if !is_loading {
             self.pending_ops.complete(request_id);
         }

@@ -9,6 +9,7 @@ use super::FastPath;
 use crate::io::socket::Sockets;
 use crate::io::{AlignedBuffer, FileSpan, RawSlice};
 use crate::net::{ConnectionNumber, Net, SendChunk, Unfinished};
+use crate::storage::types::Offset;
 use crate::storage::{Store, TryRead};
 use std::ops::Range;
 use std::rc::Rc;
@@ -73,7 +74,7 @@ impl SendRound {
                 let mut all = QueuedBatches { size: 0, count: 0, next: 0 };
                 for slice in slices {
                     let count = self.queue_memory(slice.slice, sent.saturating_sub(all.size), remaining - all.count);
-                    all = QueuedBatches { size: all.size + slice.slice.size(), count: all.count + count, next: slice.next };
+                    all = QueuedBatches { size: all.size + slice.slice.size(), count: all.count + count, next: slice.next.0 };
                 }
                 all
             }
@@ -83,7 +84,7 @@ impl SendRound {
                 if count > 0 {
                     self.parts.push(SendSource::File(FileSpan { size: count, ..span.from(from) }));
                 }
-                QueuedBatches { size: span.size, count, next: *next }
+                QueuedBatches { size: span.size, count, next: next.0 }
             }
             TryRead::Empty | TryRead::NeedsIo | TryRead::Failed(_) => unreachable!("the lookup returned no records to queue"),
         }
@@ -200,10 +201,15 @@ impl FastPath {
                 Source::Read(read, _reservation) => {
                     let count = round.queue_memory(read.buffer.io_slice(0, read.size), sent, remaining);
                     round.held.push(Rc::clone(&read.buffer));
-                    QueuedBatches { size: read.size, count, next: read.next }
+                    QueuedBatches { size: read.size, count, next: read.next.0 }
                 }
-                Source::Log => match store.try_read(range.handle, from, range.until, sent + remaining, self.settings.sends_files)
-                {
+                Source::Log => match store.try_read(
+                    range.handle,
+                    Offset(from),
+                    Offset(range.until),
+                    sent + remaining,
+                    self.settings.sends_files,
+                ) {
                     // Part of the range is already queued. Read the rest after that part has been sent.
                     TryRead::NeedsIo if remaining < range.remaining => return Err(Stop::Waiting),
                     TryRead::NeedsIo => {

@@ -22,7 +22,8 @@ use crate::storage::log::partition::{
     Ack, AppendOrigin, BatchMemory, HotBatch, LogPosition, Partition, PendingAppend, SpaceState, UnwrittenBatch,
 };
 use crate::storage::log::producer_state::SequenceCheck;
-use crate::storage::types::Durability;
+use crate::storage::log::segment::Segment;
+use crate::storage::types::{BatchOffsets, Durability, FilePosition, Offset, RequestId};
 use reservations::Reservations;
 use responses::{ack_duplicates, reject, reject_waiting};
 use std::collections::VecDeque;
@@ -42,13 +43,13 @@ enum Decision {
     Appended,
     Rejected(AppendError),
     Duplicate(Ack),
-    NeedsSpace { roll: Option<u64>, until: u64 },
+    NeedsSpace { roll: Option<Offset>, until: FilePosition },
 }
 
 /// A validated batch, with the offset and epoch it will be appended at.
 struct Plan {
     header: BatchHeader,
-    base: u64,
+    base: Offset,
     leader_epoch: i32,
 }
 
@@ -124,7 +125,7 @@ impl AppendPath {
             };
             group.push((
                 slot.target,
-                PendingAppend { request_id: slot.request_id, slice: slot.payload, memory, origin, since_ms },
+                PendingAppend { request_id: RequestId(slot.request_id), slice: slot.payload, memory, origin, since_ms },
             ));
         }
         let count = group.len();
@@ -203,7 +204,7 @@ impl AppendPath {
         let size = u64::from(plan.header.size);
         let next = plan.base + plan.header.last_offset_delta as u64 + 1;
         let roll = state.must_roll(size, next, now.monotonic_ms).then_some(plan.base);
-        let position = if roll.is_some() { 0 } else { state.active().map_or(0, |segment| segment.size) };
+        let position = state.active().filter(|_| roll.is_none()).map_or(FilePosition::START, Segment::end);
         if roll.is_some() || position + size > state.reserved {
             return Decision::NeedsSpace { roll, until: position + size };
         }
@@ -212,7 +213,7 @@ impl AppendPath {
     }
 
     /// Appends the batch to the log. This is the point of no return: its offset and shard sequence are assigned.
-    fn append_to_log(&mut self, cx: &mut Context<'_>, handle: u32, append: &PendingAppend, plan: &Plan, next: u64) {
+    fn append_to_log(&mut self, cx: &mut Context<'_>, handle: u32, append: &PendingAppend, plan: &Plan, next: Offset) {
         let now = cx.env.now;
         let timed = (cx.partitions.live(handle).config.is_log_append_time && append.origin != AppendOrigin::Follower)
             .then_some(now.wall_ms);
@@ -223,10 +224,10 @@ impl AppendPath {
         if begins_segment {
             segment.created_ms = now.monotonic_ms as i64;
         }
-        let position = segment.size;
+        let position = segment.end();
         segment.add_batch(u64::from(stamped.size), stamped.max_timestamp);
         let mut after =
-            LogPosition { offset: next, sequence: state.durable.sequence, segment: segment.base, position: segment.size };
+            LogPosition { offset: next, sequence: state.durable.sequence, segment: segment.base, position: segment.end() };
         let ack = Ack {
             request_id: append.request_id,
             base: plan.base,
@@ -253,9 +254,9 @@ impl AppendPath {
             let tag = JournalTag::Batch { partition: handle, ack, after, memory: append.memory.clone() };
             cx.journal.stage(entry, Some(append.slice), tag);
         }
-        let is_assigned = state.epochs.assign(plan.leader_epoch, plan.base as i64).is_ok();
+        let is_assigned = state.epochs.assign(plan.leader_epoch, plan.base.signed()).is_ok();
         assert!(is_assigned, "a decreasing leader epoch must have been rejected earlier");
-        state.producers.append(&stamped, state.syncable().offset as i64, now.wall_ms);
+        state.producers.append(&stamped, state.syncable().offset.signed(), now.wall_ms);
         state.rejected_first_batches.remove(stamped.producer_id);
         assert!(state.end <= plan.base && plan.base < next, "a batch must extend the log");
         assert!(after.position <= state.reserved, "a batch must lie in preallocated space");
@@ -298,9 +299,9 @@ impl AppendPath {
         &mut self,
         cx: &mut Context<'_>,
         handle: u32,
-        base: u64,
+        base: Offset,
         opened: Option<FileId>,
-        result: IoResult<u64>,
+        result: IoResult<FilePosition>,
     ) -> IoResult<()> {
         self.reservations.on_finished(cx);
         let key = FileKey { partition: handle, base };
@@ -314,7 +315,7 @@ impl AppendPath {
         let Some(state) = cx.partitions.get_mut(handle) else { return Ok(()) };
         state.space = SpaceState::Ready;
         // The file's directory entry exists only now, so only a later directory sync makes it durable.
-        state.is_directory_dirty |= state.reserved == 0;
+        state.is_directory_dirty |= state.reserved == FilePosition::START;
         match result {
             Ok(end) => {
                 state.reserved = end;
@@ -370,14 +371,14 @@ fn plan(state: &Partition, append: &PendingAppend, batch_size_max: u32, now_ms: 
         Err(error) => return rejected(AppendError::Batch(error)),
     };
     let (base, leader_epoch) = if append.origin == AppendOrigin::Follower {
-        (header.base_offset as u64, header.leader_epoch)
+        (header.base(), header.leader_epoch)
     } else {
         (state.end, state.leader_epoch)
     };
     if base < state.end {
         return rejected(AppendError::OffsetBelowEnd { end: state.end, got: base });
     }
-    if base + header.last_offset_delta as u64 >= OFFSET_MAX as u64 {
+    if base + header.last_offset_delta as u64 >= Offset(OFFSET_MAX as u64) {
         return rejected(AppendError::OffsetOverflow);
     }
     // A negative epoch means unknown. No leader assigns one and the epoch cache cannot hold one, so the minimum is 0.
@@ -400,8 +401,8 @@ fn plan(state: &Partition, append: &PendingAppend, batch_size_max: u32, now_ms: 
             SequenceCheck::Duplicate { base_offset, last_offset, timestamp } => {
                 return Err(Decision::Duplicate(Ack {
                     request_id: append.request_id,
-                    base: base_offset as u64,
-                    next: last_offset as u64 + 1,
+                    base: Offset(base_offset as u64),
+                    next: Offset(last_offset as u64 + 1),
                     crc: header.crc,
                     timestamp,
                     durability: state.durability,
@@ -420,7 +421,7 @@ fn plan(state: &Partition, append: &PendingAppend, batch_size_max: u32, now_ms: 
 
 /// Writes the base offset and leader epoch, which the CRC does not cover. If `append_time` is set, also writes it and a new CRC.
 fn stamp(slice: RawSlice, plan: &Plan, append_time: Option<i64>) -> BatchHeader {
-    let assigned = stamp_assigned(plan.base as i64, plan.header.size, plan.leader_epoch);
+    let assigned = stamp_assigned(plan.base.signed(), plan.header.size, plan.leader_epoch);
     slice.write(assigned.at, &assigned.bytes);
     if let Some(wall_ms) = append_time {
         let timed = stamp_log_append_time(slice.bytes(), wall_ms);

@@ -25,7 +25,7 @@ use crate::storage::journal::header::Incarnation;
 use crate::storage::journal::writer::Journal;
 use crate::storage::log::partition::{producers_at, LogPosition, Partition};
 use crate::storage::types::partition_record::{PartitionRecord, SegmentRecord};
-use crate::storage::types::PartitionId;
+use crate::storage::types::{Offset, PartitionId};
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 
@@ -96,7 +96,7 @@ pub struct Checkpointer {
     /// The journal write up to which the last checkpoint freed the journal.
     freed: u64,
     /// Partitions to sync, each with the minimum offset that the sync must cover.
-    queue: VecDeque<(u32, u64)>,
+    queue: VecDeque<(u32, Offset)>,
     /// Partitions being synced. Their files must not be truncated meanwhile.
     syncing: Vec<u32>,
     last_ms: u64,
@@ -313,7 +313,7 @@ impl Checkpointer {
         let bases = filled.map(|segment| segment.base).filter(|base| *base >= from && *base <= log_position.segment);
         let paths: Vec<PathBuf> = bases.map(|base| cx.env.paths.log(&state.id, base)).collect();
         // These segments are completely written, since a later segment has been written to.
-        let is_sealed = |base: u64| base >= from && base < log_position.segment && !is_about_to_change;
+        let is_sealed = |base: Offset| base >= from && base < log_position.segment && !is_about_to_change;
         let sealed = state.segments.iter().filter(|segment| is_sealed(segment.base));
         let sealed: Vec<(PathBuf, u64)> =
             sealed.map(|segment| (cx.env.paths.log(&state.id, segment.base), segment.size)).collect();
@@ -544,11 +544,11 @@ pub(super) fn partition_record(partition: &Partition) -> PartitionRecord {
     let log_position = partition.synced;
     let upto = partition.segments.iter().filter(|segment| segment.base <= log_position.segment);
     let segments = upto.map(|segment| {
-        let size = if segment.base == log_position.segment { log_position.position } else { segment.size };
+        let size = if segment.base == log_position.segment { log_position.position.0 } else { segment.size };
         SegmentRecord { base: segment.base, size, max_timestamp: segment.max_timestamp }
     });
     let mut epochs = partition.epochs.clone();
-    let _ = epochs.truncate_to(log_position.offset as i64);
+    let _ = epochs.truncate_to(log_position.offset.signed());
     PartitionRecord {
         id: partition.id,
         durability: partition.durability,

@@ -2,6 +2,7 @@ use super::FileRegion;
 use crate::io::{AlignedBuffer, IoError};
 use crate::protocol::records::batch::BatchError;
 use crate::storage::log::partition::Ack;
+use crate::storage::types::{FilePosition, Offset, RequestId};
 use std::rc::Rc;
 
 /// Events that the store reports to its owner, in the order they occurred.
@@ -15,28 +16,28 @@ pub enum Event {
     /// The append was rejected. Nothing was written, unless the error is `Unconfirmed`.
     Rejected {
         partition: u32,
-        request_id: u64,
+        request_id: RequestId,
         error: AppendError,
     },
     /// A partition operation has completed and is durable.
     Done {
         partition: u32,
-        request_id: u64,
+        request_id: RequestId,
     },
     OpFailed {
         partition: u32,
-        request_id: u64,
+        request_id: RequestId,
         error: StoreError,
     },
     Read {
         partition: u32,
-        request_id: u64,
+        request_id: RequestId,
         result: Result<ReadBytes, ReadError>,
     },
     /// The result of a zero-copy read whose evicted pages had to be read and verified again first.
     FileRegion {
         partition: u32,
-        request_id: u64,
+        request_id: RequestId,
         slice: FileRegion,
     },
     /// An operation is waiting for the file of this lease. The holder must release it.
@@ -46,7 +47,7 @@ pub enum Event {
     },
     TimestampFound {
         partition: u32,
-        request_id: u64,
+        request_id: RequestId,
         result: Result<Option<TimestampMatch>, ReadError>,
     },
     /// The log directory is offline. No further append will be acknowledged.
@@ -76,8 +77,8 @@ pub enum AppendError {
     },
     /// A follower append has a base offset below the log end.
     OffsetBelowEnd {
-        end: u64,
-        got: u64,
+        end: Offset,
+        got: Offset,
     },
     /// A follower append has a lower leader epoch than the latest one in the log.
     LeaderEpochRegression {
@@ -109,8 +110,8 @@ pub enum StoreError {
     /// Another operation is in progress on this partition.
     Busy,
     OutOfRange {
-        start: u64,
-        end: u64,
+        start: Offset,
+        end: Offset,
     },
     /// Data was, or could have been, written in this epoch or a later one.
     LeaderEpochUsed {
@@ -131,16 +132,16 @@ pub struct ReadBytes {
     pub buffer: Rc<AlignedBuffer>,
     pub size: usize,
     /// The offset after the last batch.
-    pub next: u64,
+    pub next: Offset,
     /// If nonzero, the first batch has this size, exceeds the requested size and was not read. Retry with a larger limit.
     pub required_size: usize,
     /// The position of the batches in their segment.
-    pub at: u64,
+    pub at: FilePosition,
 }
 
 impl ReadBytes {
-    pub(super) fn none(next: u64, required_size: usize) -> Self {
-        Self { buffer: Rc::new(AlignedBuffer::new(1)), size: 0, next, required_size, at: 0 }
+    pub(super) fn none(next: Offset, required_size: usize) -> Self {
+        Self { buffer: Rc::new(AlignedBuffer::new(1)), size: 0, next, required_size, at: FilePosition::START }
     }
 
     #[must_use]
@@ -152,7 +153,7 @@ impl ReadBytes {
 /// The batch found by a timestamp search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimestampMatch {
-    pub offset: u64,
+    pub offset: Offset,
     pub timestamp: i64,
     pub leader_epoch: i32,
 }
@@ -164,14 +165,14 @@ pub enum ReadError {
     Damaged,
     /// The offset is below the log start or above the log end.
     OutOfRange {
-        log_start: u64,
-        end: u64,
+        log_start: Offset,
+        end: Offset,
     },
     /// A stored batch failed validation. It is neither served nor skipped.
     Corrupt {
-        offset: u64,
-        segment: u64,
-        position: u64,
+        offset: Offset,
+        segment: Offset,
+        position: FilePosition,
     },
 }
 

@@ -23,7 +23,7 @@ use crate::storage::journal::writer::Journal;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::{LogPosition, Partition};
 use crate::storage::types::partition_record::PartitionRecord;
-use crate::storage::types::PartitionId;
+use crate::storage::types::{PartitionId, RequestId};
 use std::collections::BTreeMap;
 
 /// The partition state that the next owner needs. The files themselves do not move.
@@ -41,14 +41,14 @@ pub struct Handover {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HandoverStep {
     Released {
-        request_id: u64,
+        request_id: RequestId,
         handover: Box<Handover>,
     },
     Settled {
         id: PartitionId,
     },
     Forgotten {
-        request_id: u64,
+        request_id: RequestId,
     },
     /// This shard is offline and will not checkpoint the adopted partition in this run, so the previous owner must keep its
     /// record.
@@ -58,7 +58,7 @@ pub enum HandoverStep {
     /// This shard is offline, so its checkpoints list the partition until the next start. The partition cannot move again
     /// until then.
     ForgetFailed {
-        request_id: u64,
+        request_id: RequestId,
     },
 }
 
@@ -67,13 +67,13 @@ pub struct Handovers {
     /// Checkpoint records of partitions that have moved, or are moving, to another shard.
     released: BTreeMap<PartitionId, PartitionRecord>,
     /// Handle and request id of each adoption whose journal entry is not durable yet.
-    arriving: Vec<(u32, u64)>,
+    arriving: Vec<(u32, RequestId)>,
     /// Adopted partitions that no durable checkpoint of this shard contains yet.
     unsettled: Vec<(u32, PartitionId)>,
     /// Requests waiting for a checkpoint that omits their partition: those made before the current checkpoint started, and
     /// those made since.
-    forgetting: Vec<u64>,
-    forgetting_next: Vec<u64>,
+    forgetting: Vec<RequestId>,
+    forgetting_next: Vec<RequestId>,
     steps: Vec<HandoverStep>,
 }
 
@@ -94,7 +94,7 @@ impl Handovers {
 
     /// Called when the store goes offline. Fails every step that waits for the journal or a checkpoint, and returns the
     /// failed adoptions.
-    pub fn fail_pending(&mut self) -> Vec<(u32, u64)> {
+    pub fn fail_pending(&mut self) -> Vec<(u32, RequestId)> {
         let unsettled = self.unsettled.drain(..).map(|(_, id)| HandoverStep::SettleFailed { id });
         self.steps.extend(unsettled);
         let failed = self.forgetting.drain(..).chain(self.forgetting_next.drain(..));
@@ -114,7 +114,7 @@ impl Handovers {
     }
 
     /// Emits the handover of a released partition that has left this shard. Its record holds all its state.
-    pub fn hand_over(&mut self, state: &Partition, request_id: u64) {
+    pub fn hand_over(&mut self, state: &Partition, request_id: RequestId) {
         let record = self.released[&state.id].clone();
         let Partition { config, leader_epoch, has_assigned_epoch, leader_epoch_min, .. } = *state;
         let handover = Handover { record, config, leader_epoch, has_assigned_epoch, leader_epoch_min };
@@ -127,7 +127,7 @@ impl Handovers {
         env: &mut Environment,
         partitions: &mut Partitions,
         journal: &mut Journal<JournalTag>,
-        request_id: u64,
+        request_id: RequestId,
         handover: &Handover,
     ) -> Result<u32, StoreError> {
         if env.offline.is_some() {
@@ -167,7 +167,7 @@ impl Handovers {
         appends: &mut AppendPath,
         checkpointer: &mut Checkpointer,
         handle: u32,
-        request_id: u64,
+        request_id: RequestId,
         after: LogPosition,
     ) {
         // The adoption was already failed when the store went offline.
@@ -190,7 +190,7 @@ impl Handovers {
     }
 
     /// See `Store::forget`.
-    pub fn forget(&mut self, env: &Environment, checkpointer: &mut Checkpointer, request_id: u64, id: &PartitionId) {
+    pub fn forget(&mut self, env: &Environment, checkpointer: &mut Checkpointer, request_id: RequestId, id: &PartitionId) {
         if env.offline.is_some() {
             return self.steps.push(HandoverStep::ForgetFailed { request_id });
         }

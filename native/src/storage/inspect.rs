@@ -22,7 +22,7 @@ use crate::storage::journal::writer::JournalConfig;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::Partition;
 use crate::storage::log::segment::{absent_is_empty, base_of_log_name, DataPaths};
-use crate::storage::types::{PartitionId, TopicId};
+use crate::storage::types::{FilePosition, Offset, PartitionId, TopicId};
 use overlay::Overlay;
 use std::cell::RefCell;
 use std::path::Path;
@@ -33,13 +33,13 @@ use survey::Survey;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InspectedBatch {
     pub partition: PartitionId,
-    pub base: u64,
-    pub last: u64,
+    pub base: Offset,
+    pub last: Offset,
     pub leader_epoch: i32,
     pub crc: u32,
     /// The base offset of its segment, and its position in that file.
-    pub segment: u64,
-    pub position: u64,
+    pub segment: Offset,
+    pub position: FilePosition,
     pub size: u32,
 }
 
@@ -47,11 +47,11 @@ pub struct InspectedBatch {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Finding {
     /// A segment file has bytes past the end of the log. They were never acknowledged, and recovery would truncate them.
-    TornTail { partition: PartitionId, segment: u64, position: u64, size: u64 },
+    TornTail { partition: PartitionId, segment: Offset, position: FilePosition, size: u64 },
     /// The last writes of a journal are incomplete, and nothing shows that they were acknowledged.
     TornJournalWrite { shard: u32, number: u64, position: u64 },
     /// A stored batch fails validation. Recovery does not truncate it, and reads of it fail.
-    CorruptBatch { partition: PartitionId, segment: u64, position: u64, offset: u64 },
+    CorruptBatch { partition: PartitionId, segment: Offset, position: FilePosition, offset: Offset },
     /// Any other checksum failure or inconsistency between files. Recovery would refuse to start.
     Corrupt { what: String },
     /// The metadata journal ends in an unacknowledged append, which recovery would truncate.
@@ -123,7 +123,7 @@ impl Inspection<'_> {
         let read = block_on(&mut *self.overlay.borrow_mut(), |files| async move {
             let buffer = AlignedBuffer::new(size as usize);
             let file = files.open(&path, OpenMode::Read).await?;
-            let count = files.read(file, position, buffer.io_slice(0, size as usize)).await;
+            let count = files.read(file, position.0, buffer.io_slice(0, size as usize)).await;
             files.close(file).await?;
             let bytes = buffer.bytes()[..count?].to_vec();
             if bytes.len() == size as usize {
@@ -172,7 +172,7 @@ pub fn inspect_segment<'io>(io: &'io mut dyn Io, file: &Path, journals: Option<&
 #[derive(Clone, Copy)]
 struct SegmentFilter {
     partition: PartitionId,
-    segment: u64,
+    segment: Offset,
 }
 
 /// DATA/topics/PARTITION/SEGMENT.log
@@ -302,7 +302,12 @@ impl Inspector<'_> {
             let is_leftover = kept.is_none() && segment < partition.log_start;
             let position = kept.unwrap_or(0);
             if size > position && !is_leftover && self.part.is_none_or(|part| part.segment == segment) {
-                self.findings.push(Finding::TornTail { partition: partition.id, segment, position, size: size - position });
+                self.findings.push(Finding::TornTail {
+                    partition: partition.id,
+                    segment,
+                    position: FilePosition(position),
+                    size: size - position,
+                });
             }
         }
         Ok(())

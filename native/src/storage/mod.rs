@@ -55,7 +55,7 @@ pub use store::Store;
 use crate::io::{FileId, IoResult, Token};
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::{Ack, BatchMemory, LogPosition};
-use crate::storage::types::PartitionId;
+use crate::storage::types::{FilePosition, Offset, PartitionId, RequestId};
 
 const KIND_SHIFT: u32 = 56;
 const JOURNAL: Token = 1 << KIND_SHIFT;
@@ -89,7 +89,7 @@ enum JournalTag {
     },
     Adopted {
         partition: u32,
-        request_id: u64,
+        request_id: RequestId,
         after: LogPosition,
     },
     /// A direct append. Its tag comes after those of the batches that it wrote to the segment.
@@ -111,9 +111,9 @@ enum TaskResult {
     },
     SpacePrepared {
         partition: u32,
-        base: u64,
+        base: Offset,
         opened: Option<FileId>,
-        result: IoResult<u64>,
+        result: IoResult<FilePosition>,
     },
     PartitionSynced(checkpointer::PartitionSynced),
     RecordWritten(checkpointer::RecordWritten),
@@ -122,7 +122,7 @@ enum TaskResult {
         outcome: partition_ops::OpTaskResult,
     },
     Created {
-        request_id: u64,
+        request_id: RequestId,
         partitions: Vec<u32>,
         result: IoResult<()>,
     },

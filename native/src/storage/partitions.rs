@@ -5,7 +5,7 @@ use super::StoreError;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::Partition;
-use crate::storage::types::PartitionId;
+use crate::storage::types::{Offset, PartitionId};
 use std::collections::HashMap;
 
 /// A deleted partition leaves only a null pointer behind, so a shard can keep creating and deleting partitions indefinitely.
@@ -102,7 +102,7 @@ impl Partitions {
     }
 
     /// The key of the segment that contains this offset.
-    pub fn key_of(&self, partition: u32, offset: u64) -> Option<FileKey> {
+    pub fn key_of(&self, partition: u32, offset: Offset) -> Option<FileKey> {
         let state = self.get(partition)?;
         Some(FileKey { partition, base: state.segments[state.segment_of(offset)?].base })
     }

@@ -2,7 +2,10 @@
 //! each other.
 
 pub mod fields;
+mod numbers;
 pub mod partition_record;
+
+pub use numbers::{BatchOffsets, FilePosition, Offset, RequestId, Sequence};
 
 use std::fmt;
 

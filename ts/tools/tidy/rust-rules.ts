@@ -39,7 +39,7 @@ const mayUse: Readonly<Record<string, readonly string[]>> = {
   ring: ['io'],
   net: ['io', 'protocol'],
   protocol: ['net::frame', 'storage::types'],
-  'storage::types': [],
+  'storage::types': ['protocol::records'],
   'storage::journal': ['io', 'latency_histogram', 'protocol::records', 'storage::types'],
   'storage::log': ['io', 'protocol::records', 'storage::types'],
   storage: ['fatal', 'io', 'latency_histogram', 'protocol::records', 'ring'],

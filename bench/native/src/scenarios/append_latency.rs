@@ -82,7 +82,7 @@ impl Writer {
             let has_more = self.node.store.tick(now);
             for event in self.node.store.take_events() {
                 let Event::Appended { ack, .. } = event else { panic!("{event:?}") };
-                self.latencies.record(due_at[ack.request_id as usize].elapsed(), self.node.store.is_checkpointing());
+                self.latencies.record(due_at[ack.request_id.0 as usize].elapsed(), self.node.store.is_checkpointing());
                 acknowledged += 1;
             }
             let next = arrivals.until_next();

@@ -14,7 +14,7 @@ use crate::scratch_dir::ScratchDir;
 use crate::system;
 use millrace_native::protocol::records::crc32c::crc32c;
 use millrace_native::storage::log::segment::DataPaths;
-use millrace_native::storage::types::Durability;
+use millrace_native::storage::types::{Durability, Offset, RequestId};
 use millrace_native::storage::{Catalog, Event, ReadOutcome};
 use std::fs::File;
 use std::hint::black_box;
@@ -84,7 +84,7 @@ impl Sender {
         let handle = handles[0];
         let mut load = ClosedLoopProducer::new(node, handles, batch, 1 << 20);
         load.run(size, Duration::from_secs(60));
-        let file = File::open(DataPaths::new(dir.path()).log(&ids[0], 0)).expect("failed to open the segment");
+        let file = File::open(DataPaths::new(dir.path()).log(&ids[0], Offset(0))).expect("failed to open the segment");
         file.sync_data().expect("failed to sync the segment, so its pages cannot be dropped");
         // Leave out the last megabytes, which are still in the ring.
         let size = (file_size(&file) - (8 << 20)) >> 20 << 20;
@@ -137,9 +137,9 @@ impl Sender {
     /// Reads as a shard does for a gateway: verify, then copy into a buffer owned by the response.
     fn send_as_stored(&mut self, chunk_size: usize) {
         let end = self.node.store.partition(self.handle).expect("the partition exists").local_durable_offset();
-        let (mut sent, mut offset) = (0, 0);
+        let (mut sent, mut offset) = (0, Offset(0));
         while sent < self.size {
-            let ReadOutcome::Pending = self.node.store.read(self.handle, 0, offset, end, chunk_size) else {
+            let ReadOutcome::Pending = self.node.store.read(self.handle, RequestId(0), offset, end, chunk_size) else {
                 panic!("expected a read from the segment, not from memory")
             };
             let bytes = loop {

@@ -11,7 +11,7 @@ use crate::runs::{write_pairs, Pair, Run};
 use crate::scratch_dir::ScratchDir;
 use crate::system;
 use millrace_native::storage::log::segment::DataPaths;
-use millrace_native::storage::types::Durability;
+use millrace_native::storage::types::{Durability, Offset, RequestId};
 use millrace_native::storage::{Catalog, Event, ReadOutcome};
 use std::fs::File;
 use std::hint::black_box;
@@ -66,7 +66,7 @@ fn write_partition(plan: &Plan, size: u64, ring: usize) -> (ScratchDir, ClosedLo
     let handles = node.create(&ids, log_config(Durability::Buffered));
     let mut load = ClosedLoopProducer::new(node, handles, batch, 1 << 20);
     load.run(size, Duration::from_secs(60));
-    let file = File::open(DataPaths::new(dir.path()).log(&ids[0], 0)).expect("failed to open the segment");
+    let file = File::open(DataPaths::new(dir.path()).log(&ids[0], Offset(0))).expect("failed to open the segment");
     (dir, load, file)
 }
 
@@ -76,14 +76,14 @@ fn hot_run(node: &mut Node, handle: u32, target: &mut [u8], rounds: usize) -> Ru
     let mut size = 0;
     for _ in 0..rounds {
         let mut offset = 0;
-        while offset < end {
-            let ReadOutcome::Hot(slices) = node.store.read(handle, 0, offset, end, READ_SIZE) else {
+        while offset < end.0 {
+            let ReadOutcome::Hot(slices) = node.store.read(handle, RequestId(0), Offset(offset), end, READ_SIZE) else {
                 panic!("not in ring memory")
             };
             for slice in slices {
                 target[..slice.slice.size()].copy_from_slice(slice.slice.bytes());
                 size += slice.slice.size() as u64;
-                offset = slice.next;
+                offset = slice.next.0;
             }
             black_box(&mut *target);
         }
@@ -122,7 +122,7 @@ fn segment_run(node: &mut Node, handle: u32) -> Run {
     let snapshot = UsageSnapshot::now();
     let mut offset = 0;
     let mut size = 0;
-    while let ReadOutcome::Pending = node.store.read(handle, 0, offset, end, READ_SIZE) {
+    while let ReadOutcome::Pending = node.store.read(handle, RequestId(0), Offset(offset), end, READ_SIZE) {
         let bytes = await_read(node);
         (size, offset) = (size + bytes.0, bytes.1);
     }
@@ -133,7 +133,7 @@ fn segment_run(node: &mut Node, handle: u32) -> Run {
 fn await_read(node: &mut Node) -> (u64, u64) {
     loop {
         match node.step().pop() {
-            Some(Event::Read { result: Ok(bytes), .. }) => return (black_box(bytes.bytes()).len() as u64, bytes.next),
+            Some(Event::Read { result: Ok(bytes), .. }) => return (black_box(bytes.bytes()).len() as u64, bytes.next.0),
             Some(other) => panic!("read: {other:?}"),
             None => {}
         }

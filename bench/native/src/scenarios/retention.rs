@@ -10,6 +10,7 @@ use crate::runs::AckLatencies;
 use crate::scratch_dir::ScratchDir;
 use millrace_native::storage::log::config::LogConfig;
 use millrace_native::storage::log::segment::DataPaths;
+use millrace_native::storage::types::RequestId;
 use millrace_native::storage::{Catalog, Event, PartitionOp};
 use std::fs;
 use std::path::Path;
@@ -78,7 +79,7 @@ fn remove(load: &mut ClosedLoopProducer<'_>, trimmed: u32, folder: &Path) -> Rem
     let snapshot = UsageSnapshot::now();
     let start = Instant::now();
     // Any request id will do except the store's internal one, whose operations emit no event.
-    load.node.store.partition_op(trimmed, 0, PartitionOp::LogStart { to: end });
+    load.node.store.partition_op(trimmed, RequestId(0), PartitionOp::LogStart { to: end });
     let (mut completed_s, mut longest) = (0.0, Duration::ZERO);
     let mut last_poll = Instant::now();
     loop {

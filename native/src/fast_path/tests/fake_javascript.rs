@@ -7,7 +7,7 @@ use crate::protocol::kafka::{
     ProduceRequest,
 };
 use crate::storage::log::partition::{Ack, AppendOrigin};
-use crate::storage::types::PartitionId;
+use crate::storage::types::{PartitionId, RequestId};
 use crate::storage::Event;
 use std::rc::Rc;
 
@@ -27,7 +27,7 @@ impl FakeJavaScript {
         for event in fixture.store_events.drain(..) {
             let Event::Appended { ack, .. } = event else { continue };
             for (request_id, known) in self.in_flight.iter_mut().flat_map(|(_, appends)| appends) {
-                if *request_id == ack.request_id {
+                if *request_id == ack.request_id.0 {
                     *known = Some(ack);
                 }
             }
@@ -57,7 +57,7 @@ impl FakeJavaScript {
                 buffer.bytes_mut()[..range.len()].copy_from_slice(&frame[range.clone()]);
                 // Batches already in the rings came first.
                 fixture.store().read_all_rings();
-                fixture.store().append(handle, self.request_id, Rc::new(buffer), range.len(), AppendOrigin::Leader);
+                fixture.store().append(handle, RequestId(self.request_id), Rc::new(buffer), range.len(), AppendOrigin::Leader);
                 (self.request_id, None)
             });
             self.in_flight = Some((request, appends.collect()));
@@ -65,7 +65,7 @@ impl FakeJavaScript {
         }
         let (request, appends) = self.in_flight.take_if(|(_, appends)| appends.iter().all(|(_, ack)| ack.is_some()))?;
         let stored = appends.iter().map(|(_, ack)| {
-            let base_offset = ack.expect("known").base as i64;
+            let base_offset = ack.expect("known").base.signed();
             ProducePartitionResult { error_code: 0, base_offset, log_append_time_ms: -1, log_start: 0 }
         });
         let mut response = Vec::new();
@@ -80,7 +80,7 @@ fn empty_fetch_response(fixture: &mut Fixture, frame: &[u8]) -> Vec<u8> {
     assert!(request.read(frame));
     let partitions = request.partitions.iter().map(|partition| {
         let handle = fixture.store().handle(&PartitionId { topic: TOPIC, index: partition.index as u32 }).expect("a partition");
-        let end = fixture.store().partition(handle).expect("live").local_durable_offset() as i64;
+        let end = fixture.store().partition(handle).expect("live").local_durable_offset().signed();
         FetchPartitionResult { error_code: 0, high_watermark: end, last_stable: end, log_start: 0, records_size: 0 }
     });
     let (partitions, mut response): (Vec<_>, _) = (partitions.collect(), Vec::new());

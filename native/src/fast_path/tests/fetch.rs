@@ -2,6 +2,7 @@ use super::fixture::{Client, Fixture, SETTINGS};
 use super::frames::{decode_fetch_response, fetch, produce, FetchOptions, Frame, DEFAULT_FETCH};
 use crate::fast_path::FastPathSettings;
 use crate::io::disk::sim::SimDisk;
+use crate::storage::types::{Offset, RequestId};
 use crate::storage::PartitionOp;
 use crate::testing::sim::harness::{small_config, small_log, Harness};
 use crate::testing::sim::tests::fixture::{batch_of, contents_of};
@@ -111,7 +112,7 @@ fn deleting_records_during_a_response_closes_the_connection() {
     client.send(&fetch(1, DEFAULT_FETCH, "t", &[(0, 0)]));
     (0..200).for_each(|_| fixture.run());
     let handle = fixture.handles[0];
-    fixture.store().partition_op(handle, 1, PartitionOp::LogStart { to: 90 });
+    fixture.store().partition_op(handle, RequestId(1), PartitionOp::LogStart { to: Offset(90) });
     for _ in 0..5000 {
         fixture.run();
         assert!(client.read_response(100).is_none(), "part of the response has been deleted");

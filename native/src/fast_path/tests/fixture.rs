@@ -12,7 +12,7 @@ use crate::latency_histogram::LatencyHistogram;
 use crate::net::{ChannelNumber, ConnectionNumber, Net, NetEvent, NetSettings, RecvBufferId};
 use crate::ring::{OwnedRing, RingReader};
 use crate::storage::log::config::LogConfig;
-use crate::storage::types::{PartitionId, TopicId};
+use crate::storage::types::{PartitionId, RequestId, TopicId};
 use crate::storage::{Event, Now, Store};
 use crate::testing::sim::harness::{small_config, small_log, Harness, RunningShard};
 use std::collections::VecDeque;
@@ -113,7 +113,7 @@ impl Fixture {
         let leader_epoch = self.instance.store.incarnation() as i32;
         let specs: Vec<_> = (0..partitions).map(|index| (PartitionId { topic: TOPIC, index }, config, leader_epoch)).collect();
         specs.iter().for_each(|(id, config, _)| self.harness.add_to_catalog(*id, *config));
-        self.handles = self.instance.store.create(1, &specs);
+        self.handles = self.instance.store.create(RequestId(1), &specs);
         let count = partitions as usize;
         self.run_until(|fixture| {
             fixture.store_events.iter().filter(|event| matches!(event, Event::Done { .. })).count() == count

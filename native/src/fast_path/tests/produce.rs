@@ -3,6 +3,7 @@ use super::frames::{fetch, produce, Frame, Produced, DEFAULT_FETCH};
 use crate::fast_path::Outcome;
 use crate::io::disk::sim::SimDisk;
 use crate::protocol::records::batch::BatchError;
+use crate::storage::types::Offset;
 use crate::storage::{AppendError, StoreConfig};
 use crate::testing::sim::harness::{small_config, small_log, Harness};
 use crate::testing::sim::tests::fixture::{batch_of, contents_of, sequenced};
@@ -36,7 +37,7 @@ fn rejection_response_from_javascript_keeps_its_position_in_the_order() {
     assert!(client.read_response(usize::MAX).is_none(), "the second response waits for the first");
     let rejection = fixture.fast_path.take_rejection().unwrap();
     let outcomes: Vec<&Outcome> = rejection.outcomes.iter().map(|(outcome, _)| outcome).collect();
-    assert!(matches!(outcomes[0], Outcome::Stored(ack) if ack.base == 0));
+    assert!(matches!(outcomes[0], Outcome::Stored(ack) if ack.base == Offset(0)));
     assert!(matches!(outcomes[1], Outcome::Rejected(AppendError::Batch(BatchError::CorruptBatch { .. }))));
     assert!(rejection.outline.len() < 100, "the outline has no records");
     fixture.fast_path.respond_to_rejected(rejection.connection, rejection.request, vec![0, 0, 0, 4, 9, 9, 9, 9]);

@@ -8,6 +8,7 @@ use crate::fast_path::{Link, Links, Mailbox, Outcome};
 use crate::io::disk::sim::{Random, SimDisk};
 use crate::protocol::records::batch::BatchError;
 use crate::ring::OwnedRing;
+use crate::storage::types::Offset;
 use crate::storage::AppendError;
 use crate::testing::sim::harness::{small_config, small_log, Harness};
 use crate::testing::sim::tests::fixture::{batch_of, contents_of};
@@ -116,7 +117,7 @@ fn rejection_by_another_thread_reaches_the_requesting_thread() {
     client.send(&produce(1, -1, "t", &[(0, batch_of(0, 200)), (2, damaged)]));
     pair.run_until(|pair| pair.0[0].fast_path.rejections_count() == 1);
     let rejection = pair.0[0].fast_path.take_rejection().unwrap();
-    assert!(matches!(rejection.outcomes[0].0, Outcome::Stored(ack) if ack.base == 0));
+    assert!(matches!(rejection.outcomes[0].0, Outcome::Stored(ack) if ack.base == Offset(0)));
     assert!(matches!(rejection.outcomes[1].0, Outcome::Rejected(AppendError::Batch(BatchError::CorruptBatch { .. }))));
     assert_eq!(pair.0[1].fast_path.rejections_count(), 0);
 }

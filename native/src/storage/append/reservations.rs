@@ -5,6 +5,7 @@ use crate::io::{Op, OpenMode, LARGE_PAGE_SIZE};
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::SpaceState;
 use crate::storage::log::segment::Segment;
+use crate::storage::types::{FilePosition, Offset};
 use crate::storage::TaskResult;
 use std::collections::VecDeque;
 
@@ -15,7 +16,7 @@ const RESERVATIONS_MAX: usize = 64;
 /// Segment preallocations that are queued, and the number in flight.
 #[derive(Default)]
 pub struct Reservations {
-    waiting: VecDeque<(u32, u64, u64)>,
+    waiting: VecDeque<(u32, Offset, FilePosition)>,
     in_flight: usize,
 }
 
@@ -25,7 +26,7 @@ impl Reservations {
     }
 
     /// Rolls a new segment or preallocates more of the active one. The partition's appends wait until that is done.
-    pub fn prepare_space(&mut self, cx: &mut Context<'_>, handle: u32, roll: Option<u64>, until: u64) {
+    pub fn prepare_space(&mut self, cx: &mut Context<'_>, handle: u32, roll: Option<Offset>, until: FilePosition) {
         let now_ms = cx.env.now.monotonic_ms;
         let step_max = cx.env.config.reserve_size_max;
         let state = cx.partitions.live(handle);
@@ -39,7 +40,7 @@ impl Reservations {
             }
             let state = cx.partitions.live(handle);
             state.segments.push(Segment::new(base, now_ms));
-            state.reserved = 0;
+            state.reserved = FilePosition::START;
             cx.checkpointer.note_roll();
         }
         let state = cx.partitions.live(handle);
@@ -53,15 +54,15 @@ impl Reservations {
         let step_max = cx.env.config.reserve_size_max;
         let state = cx.partitions.live(handle);
         let active = *state.active().expect("there must be an active segment after an append");
-        let left = state.reserved - active.size;
+        let left = state.reserved - active.end();
         let is_low = active.size >= RESERVE_MIN && left < active.size.min(step_max) / 4;
-        let end = reserve_end(&active, active.size, step_max, state.config.segment_size_max);
+        let end = reserve_end(&active, active.end(), step_max, state.config.segment_size_max);
         if is_low && state.space == SpaceState::Ready && end > state.reserved {
             self.reserve(cx, handle, active.base, end);
         }
     }
 
-    pub fn reserve(&mut self, cx: &mut Context<'_>, handle: u32, base: u64, end: u64) {
+    pub fn reserve(&mut self, cx: &mut Context<'_>, handle: u32, base: Offset, end: FilePosition) {
         cx.partitions.live(handle).space = SpaceState::Preparing;
         self.waiting.push_back((handle, base, end));
         self.start_queued(cx);
@@ -86,7 +87,7 @@ impl Reservations {
     }
 }
 
-fn start_reservation(cx: &mut Context<'_>, handle: u32, base: u64, end: u64) {
+fn start_reservation(cx: &mut Context<'_>, handle: u32, base: Offset, end: FilePosition) {
     let state = cx.partitions.live(handle);
     let position = state.reserved;
     let path_id = state.id;
@@ -103,17 +104,17 @@ fn start_reservation(cx: &mut Context<'_>, handle: u32, base: u64, end: u64) {
             },
         };
         let file = open.or(opened).expect("the file was either already open or just opened");
-        let reserved = files.call(Op::Allocate { file, position, size: end - position }).await;
+        let reserved = files.call(Op::Allocate { file, position: position.0, size: end - position }).await;
         // `opened` returns the file whether it was leased from the cache or newly opened. The handler tells the two
         // cases apart.
         TaskResult::SpacePrepared { partition: handle, base, opened: Some(file), result: reserved.map(|_| end) }
     });
 }
 
-fn reserve_end(active: &Segment, until: u64, step_max: u64, segment_size_max: u64) -> u64 {
+fn reserve_end(active: &Segment, until: FilePosition, step_max: u64, segment_size_max: u64) -> FilePosition {
     let step = active.size.clamp(RESERVE_MIN, step_max);
     // Each preallocation may be a separate extent on disk, and ext4 reads a huge page that spans two extents block by block.
     let unit = if step >= LARGE_PAGE_SIZE as u64 { LARGE_PAGE_SIZE as u64 } else { RESERVE_MIN };
-    let wanted = (until.max(active.size) + step).next_multiple_of(RESERVE_MIN) / unit * unit;
-    wanted.min(segment_size_max.next_multiple_of(RESERVE_MIN)).max(until.next_multiple_of(4096))
+    let wanted = (until.max(active.end()) + step).align_up(RESERVE_MIN).align_down(unit);
+    wanted.min(FilePosition(segment_size_max).align_up(RESERVE_MIN)).max(until.align_up(4096))
 }

@@ -6,6 +6,7 @@ use crate::storage::journal::writer::Journal;
 use crate::storage::log::partition::{Ack, AppendOrigin, PendingAppend};
 use crate::storage::partitions::Partitions;
 use crate::storage::rings::Rings;
+use crate::storage::types::RequestId;
 use crate::storage::{AppendError, Event, JournalTag};
 
 /// Acknowledges duplicates, but only once their original batch has reached the guarantee that the ack states (rule 14).
@@ -65,7 +66,7 @@ pub fn reject_unconfirmed(env: &mut Environment, partitions: &mut Partitions, jo
         JournalTag::Batch { partition, ack, .. } => Some((*partition, ack.request_id)),
         JournalTag::PartitionOp { .. } | JournalTag::Adopted { .. } | JournalTag::DirectAppend(_) => None,
     });
-    let mut unconfirmed: Vec<(u32, u64)> = journaled.collect();
+    let mut unconfirmed: Vec<(u32, RequestId)> = journaled.collect();
     for (handle, state) in partitions.iter_mut() {
         let written = state.unwritten.iter_mut().filter_map(|batch| batch.ack.take());
         let pending_acks = written.chain(state.duplicates.drain(..));

@@ -7,13 +7,13 @@ use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
 use crate::storage::log::partition::Partition;
 use crate::storage::log::segment::{DataPaths, Segment};
 use crate::storage::segments::walk::{is_batch_valid, Chunk};
-use crate::storage::types::PartitionId;
+use crate::storage::types::{BatchOffsets, FilePosition, Offset, PartitionId};
 use crate::storage::ReadError;
 
 /// The partition state that the scan needs.
 pub(super) struct StoredLog {
     pub id: PartitionId,
-    pub log_start: u64,
+    pub log_start: Offset,
     pub segments: Vec<Segment>,
 }
 
@@ -25,7 +25,7 @@ pub(super) struct Batches {
 
 impl StoredLog {
     /// Selects the partition's non-empty segments, or just the segment `only`.
-    pub fn of(partition: &Partition, only: Option<u64>) -> Self {
+    pub fn of(partition: &Partition, only: Option<Offset>) -> Self {
         let wanted = |segment: &&Segment| segment.size > 0 && only.is_none_or(|base| base == segment.base);
         let segments = partition.segments.iter().filter(wanted).copied().collect();
         Self { id: partition.id, log_start: partition.log_start, segments }
@@ -44,12 +44,12 @@ impl StoredLog {
 
     async fn read_segment(&self, files: &Files, file: FileId, segment: &Segment, found: &mut Batches) -> Result<(), ReadError> {
         let mut chunk = Chunk::new(file, segment.size);
-        let mut position = 0;
+        let mut position = FilePosition::START;
         let mut offset = segment.base;
-        while position < segment.size {
+        while position < segment.end() {
             let damaged = Finding::CorruptBatch { partition: self.id, segment: segment.base, position, offset };
             let parsed = chunk.bytes(files, position, HEADER_SIZE).await?.and_then(|bytes| parse_ordered_header(bytes, offset));
-            let Some(header) = parsed.filter(|header| position + u64::from(header.size) <= segment.size) else {
+            let Some(header) = parsed.filter(|header| position + u64::from(header.size) <= segment.end()) else {
                 // Without a valid header, the position of the next batch is unknown.
                 found.findings.push(damaged);
                 return Ok(());
@@ -57,23 +57,23 @@ impl StoredLog {
             let size = header.size as usize;
             let is_valid = chunk.bytes(files, position, size).await?.is_some_and(|bytes| is_batch_valid(&bytes[..size], &header));
             // Batches below the log start are never read, so they are not reported.
-            if header.next_offset() as u64 > self.log_start {
+            if header.next() > self.log_start {
                 match is_valid {
                     true => found.batches.push(self.describe(&header, segment.base, position)),
                     false => found.findings.push(damaged),
                 }
             }
             position += u64::from(header.size);
-            offset = header.next_offset() as u64;
+            offset = header.next();
         }
         Ok(())
     }
 
-    fn describe(&self, header: &BatchHeader, segment: u64, position: u64) -> InspectedBatch {
+    fn describe(&self, header: &BatchHeader, segment: Offset, position: FilePosition) -> InspectedBatch {
         InspectedBatch {
             partition: self.id,
-            base: header.base_offset as u64,
-            last: header.next_offset() as u64 - 1,
+            base: header.base(),
+            last: Offset(header.last_offset() as u64),
             leader_epoch: header.leader_epoch,
             crc: header.crc,
             segment,
@@ -83,7 +83,7 @@ impl StoredLog {
     }
 }
 
-fn parse_ordered_header(bytes: &[u8], offset: u64) -> Option<BatchHeader> {
+fn parse_ordered_header(bytes: &[u8], offset: Offset) -> Option<BatchHeader> {
     let header = BatchHeader::parse(bytes).ok()?;
-    (header.base_offset as u64 >= offset && header.last_offset_delta >= 0).then_some(header)
+    (header.base() >= offset && header.last_offset_delta >= 0).then_some(header)
 }

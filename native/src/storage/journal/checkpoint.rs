@@ -6,6 +6,7 @@
 use super::header::Incarnation;
 use crate::storage::types::fields::{FieldReader, FieldWriter};
 use crate::storage::types::partition_record::PartitionRecord;
+use crate::storage::types::Sequence;
 
 pub const CHECKPOINT_MAGIC: u32 = 0x4d52_4350;
 
@@ -16,7 +17,7 @@ pub struct Checkpoint {
     pub position: u64,
     pub number: u64,
     /// The next unused shard sequence at the time of the checkpoint.
-    pub sequence_next: u64,
+    pub sequence_next: Sequence,
     pub partitions: Vec<PartitionRecord>,
 }
 
@@ -28,7 +29,7 @@ impl Checkpoint {
         fields.raw(&self.incarnation.nonce);
         fields.u64(self.position);
         fields.u64(self.number);
-        fields.u64(self.sequence_next);
+        fields.u64(self.sequence_next.0);
         fields.u32(self.partitions.len() as u32);
         self.partitions.iter().for_each(|partition| partition.encode(&mut fields));
         fields.bytes
@@ -41,7 +42,7 @@ impl Checkpoint {
             incarnation: Incarnation { number: fields.u64()?, nonce: fields.array()? },
             position: fields.u64()?,
             number: fields.u64()?,
-            sequence_next: fields.u64()?,
+            sequence_next: Sequence(fields.u64()?),
             partitions: Vec::new(),
         };
         for _ in 0..fields.u32()? {
@@ -55,7 +56,7 @@ impl Checkpoint {
 mod tests {
     use super::*;
     use crate::storage::types::partition_record::SegmentRecord;
-    use crate::storage::types::{Durability, PartitionId, TopicId};
+    use crate::storage::types::{Durability, Offset, PartitionId, TopicId};
 
     #[test]
     fn a_checkpoint_round_trips_and_a_truncated_one_is_rejected() {
@@ -65,12 +66,12 @@ mod tests {
             is_released: true,
             is_damaged: true,
             segments: vec![
-                SegmentRecord { base: 0, size: 77, max_timestamp: -1 },
-                SegmentRecord { base: 9, size: 0, max_timestamp: 4 },
+                SegmentRecord { base: Offset(0), size: 77, max_timestamp: -1 },
+                SegmentRecord { base: Offset(9), size: 0, max_timestamp: 4 },
             ],
             epochs: vec![1, 2],
             producers: vec![3],
-            recovery_point: 9,
+            recovery_point: Offset(9),
             ..PartitionRecord::default()
         };
         let checkpoint = Checkpoint { position: 4096, number: 3, partitions: vec![partition], ..Checkpoint::default() };

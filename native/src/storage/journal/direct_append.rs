@@ -11,6 +11,7 @@ use crate::io::RawSlice;
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
 use crate::protocol::records::crc32c::crc32c;
 use crate::storage::types::fields::{FieldReader, FieldWriter};
+use crate::storage::types::{FilePosition, Offset};
 use std::ops::Range;
 
 const PREFIX_SIZE: usize = 8 + 8 + 8 + 4 + HEADER_SIZE;
@@ -19,10 +20,10 @@ const CRC_SIZE: usize = 4;
 /// The location of a directly appended batch in its segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DirectAppend {
-    pub segment: u64,
+    pub segment: Offset,
     /// The segment position at which the write that contains the batch started.
-    pub written_from: u64,
-    pub position: u64,
+    pub written_from: FilePosition,
+    pub position: FilePosition,
     /// Number of leading bytes of the batch that are in the segment. At least 1.
     pub size: u32,
 }
@@ -45,9 +46,9 @@ impl DirectAppend {
     /// Encodes the descriptor into `out`, which must be exactly `descriptor_size` bytes long.
     pub fn encode(&self, batch: RawSlice, out: &mut [u8]) {
         let mut fields = FieldWriter { bytes: Vec::with_capacity(PREFIX_SIZE) };
-        fields.u64(self.segment);
-        fields.u64(self.written_from);
-        fields.u64(self.position);
+        fields.u64(self.segment.0);
+        fields.u64(self.written_from.0);
+        fields.u64(self.position.0);
         fields.u32(self.size);
         fields.raw(&batch.bytes()[..HEADER_SIZE]);
         let crc_at = out.len() - CRC_SIZE;
@@ -63,8 +64,12 @@ impl DirectAppendDescriptor {
     #[must_use]
     pub fn decode(bytes: &[u8], batch_size: u32) -> Option<Self> {
         let mut fields = FieldReader::new(bytes);
-        let direct_append =
-            DirectAppend { segment: fields.u64()?, written_from: fields.u64()?, position: fields.u64()?, size: fields.u32()? };
+        let direct_append = DirectAppend {
+            segment: Offset(fields.u64()?),
+            written_from: FilePosition(fields.u64()?),
+            position: FilePosition(fields.u64()?),
+            size: fields.u32()?,
+        };
         let header = fields.raw(HEADER_SIZE)?;
         let rest = PREFIX_SIZE..PREFIX_SIZE + batch_size.checked_sub(direct_append.size)? as usize;
         let crc = bytes.get(rest.end..rest.end + CRC_SIZE)?;
@@ -86,7 +91,12 @@ mod tests {
         let mut memory = AlignedBuffer::new(batch.len());
         memory.bytes_mut()[..batch.len()].copy_from_slice(&batch);
         for size in [1, HEADER_SIZE, batch.len() - 1, batch.len()] {
-            let direct_append = DirectAppend { segment: 3, written_from: 4096, position: 5000, size: size as u32 };
+            let direct_append = DirectAppend {
+                segment: Offset(3),
+                written_from: FilePosition(4096),
+                position: FilePosition(5000),
+                size: size as u32,
+            };
             let mut bytes = vec![0; direct_append.descriptor_size(batch.len())];
             direct_append.encode(memory.io_slice(0, batch.len()), &mut bytes);
             let descriptor =

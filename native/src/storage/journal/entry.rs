@@ -7,7 +7,7 @@
 
 use crate::protocol::records::crc32c::crc32c;
 use crate::storage::types::fields::{FieldReader, FieldWriter};
-use crate::storage::types::{Durability, PartitionId, TopicId};
+use crate::storage::types::{Durability, Offset, PartitionId, Sequence, TopicId};
 
 pub const ENTRY_SIZE: usize = 92;
 
@@ -61,15 +61,15 @@ pub struct Entry {
     /// Position of the batch or its descriptor, relative to the start of the journal write.
     pub payload_position: u32,
     /// The shard sequence, assigned when the entry is appended. One counter covers all rings of the shard.
-    pub sequence: u64,
+    pub sequence: Sequence,
     pub partition: PartitionId,
     pub leader_epoch: i32,
     /// The partition's log end before this entry. Recovery uses it to check that entries are contiguous.
-    pub end_before: u64,
-    pub offset: u64,
+    pub end_before: Offset,
+    pub offset: Offset,
     pub size: u32,
     pub batch_crc: u32,
-    pub value: u64,
+    pub value: Offset,
     /// The batch's largest timestamp. For a truncation, the largest timestamp that remains in the last segment.
     pub timestamp: i64,
     /// The partition's ownership number (rule 11).
@@ -79,21 +79,21 @@ pub struct Entry {
 impl Entry {
     /// Creates a control entry, which has no payload.
     #[must_use]
-    pub fn control(kind: EntryKind, partition: PartitionId, end_before: u64, offset: u64) -> Self {
+    pub fn control(kind: EntryKind, partition: PartitionId, end_before: Offset, offset: Offset) -> Self {
         Self {
             kind,
             durability: Durability::Fsync,
             begins_segment: false,
             is_direct_append: false,
             payload_position: 0,
-            sequence: 0,
+            sequence: Sequence(0),
             partition,
             leader_epoch: -1,
             end_before,
             offset,
             size: 0,
             batch_crc: 0,
-            value: 0,
+            value: Offset(0),
             timestamp: -1,
             ownership: 0,
         }
@@ -107,15 +107,15 @@ impl Entry {
         fields.u8(self.durability.code());
         fields.u16(u16::from(self.begins_segment) * BEGINS_SEGMENT + u16::from(self.is_direct_append) * DIRECT_APPEND);
         fields.u32(self.payload_position);
-        fields.u64(self.sequence);
+        fields.u64(self.sequence.0);
         fields.raw(&self.partition.topic.0);
         fields.u32(self.partition.index);
         fields.u32(self.leader_epoch as u32);
-        fields.u64(self.end_before);
-        fields.u64(self.offset);
+        fields.u64(self.end_before.0);
+        fields.u64(self.offset.0);
         fields.u32(self.size);
         fields.u32(self.batch_crc);
-        fields.u64(self.value);
+        fields.u64(self.value.0);
         fields.u64(self.timestamp as u64);
         fields.u64(self.ownership);
         let crc = crc32c(&fields.bytes[from..]);
@@ -136,14 +136,14 @@ impl Entry {
             begins_segment: flags & BEGINS_SEGMENT != 0,
             is_direct_append: flags & DIRECT_APPEND != 0,
             payload_position: fields.u32()?,
-            sequence: fields.u64()?,
+            sequence: Sequence(fields.u64()?),
             partition: PartitionId { topic: TopicId(fields.array()?), index: fields.u32()? },
             leader_epoch: fields.u32()? as i32,
-            end_before: fields.u64()?,
-            offset: fields.u64()?,
+            end_before: Offset(fields.u64()?),
+            offset: Offset(fields.u64()?),
             size: fields.u32()?,
             batch_crc: fields.u32()?,
-            value: fields.u64()?,
+            value: Offset(fields.u64()?),
             timestamp: fields.u64()? as i64,
             ownership: fields.u64()?,
         };

@@ -116,7 +116,7 @@ impl<T> Group<T> {
 mod tests {
     use super::*;
     use crate::protocol::records::build::BatchBuilder;
-    use crate::storage::types::{PartitionId, TopicId};
+    use crate::storage::types::{FilePosition, Offset, PartitionId, TopicId};
 
     /// Builds a group from adjacent batches of these sizes, and a direct append for every second batch.
     fn group_of(memory: &mut AlignedBuffer, sizes: &[usize]) -> (Group<()>, Vec<(usize, DirectAppend)>) {
@@ -125,10 +125,18 @@ mod tests {
             let batch = BatchBuilder::new().value(&vec![7; *size]).finish();
             memory.bytes_mut()[at..at + batch.len()].copy_from_slice(&batch);
             let id = PartitionId { topic: TopicId([1; 16]), index: index as u32 % 2 };
-            let entry = Entry { size: batch.len() as u32, ..Entry::control(EntryKind::Batch, id, 0, 0) };
+            let entry = Entry { size: batch.len() as u32, ..Entry::control(EntryKind::Batch, id, Offset(0), Offset(0)) };
             group.add(entry, Some(memory.io_slice(at, batch.len())), ());
             if index % 2 == 0 {
-                direct_appends.push((index, DirectAppend { segment: 0, written_from: 0, position: 0, size: batch.len() as u32 }));
+                direct_appends.push((
+                    index,
+                    DirectAppend {
+                        segment: Offset(0),
+                        written_from: FilePosition::START,
+                        position: FilePosition::START,
+                        size: batch.len() as u32,
+                    },
+                ));
             }
             at = (at + batch.len()).next_multiple_of(32);
         }

@@ -164,7 +164,7 @@ pub fn claimed_number(block: &[u8], incarnation: &Incarnation) -> Option<u64> {
 mod tests {
     use super::super::entry::EntryKind;
     use super::*;
-    use crate::storage::types::PartitionId;
+    use crate::storage::types::{Offset, PartitionId};
 
     fn header(entry_count: u32) -> JournalWriteHeader {
         let incarnation = Incarnation { number: 3, nonce: [7; 16] };
@@ -172,7 +172,7 @@ mod tests {
     }
 
     fn entries(count: usize) -> Vec<Entry> {
-        (0..count as u64).map(|at| Entry::control(EntryKind::LogStart, PartitionId::default(), at, at)).collect()
+        (0..count as u64).map(|at| Entry::control(EntryKind::LogStart, PartitionId::default(), Offset(at), Offset(at))).collect()
     }
 
     #[test]

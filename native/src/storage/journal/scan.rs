@@ -10,6 +10,7 @@ use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId, IoError, IoResult, BLOCK_SIZE};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::crc32c::crc32c;
+use crate::storage::types::BatchOffsets;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
@@ -257,9 +258,9 @@ fn is_payload_intact(write: &ScannedWrite, entry: &Entry) -> bool {
 }
 
 fn matches_entry(batch: &BatchHeader, entry: &Entry) -> bool {
-    batch.base_offset as u64 == entry.offset
+    batch.base() == entry.offset
         && batch.size == entry.size
         && batch.leader_epoch == entry.leader_epoch
-        && batch.next_offset() as u64 == entry.value
+        && batch.next() == entry.value
         && batch.crc == entry.batch_crc
 }

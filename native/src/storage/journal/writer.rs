@@ -16,6 +16,7 @@ use super::space::{JournalSpace, JOURNAL_START};
 use super::write_memory::{WriteBuffer, WriteMemory};
 use crate::io::{AlignedBuffer, FileId, Io, IoError, IoResult, Op, RawSlice, SyncMethod, Token, BLOCK_SIZE};
 use crate::latency_histogram::LatencyHistogram;
+use crate::storage::types::Sequence;
 use std::collections::VecDeque;
 use std::time::Instant;
 
@@ -107,7 +108,7 @@ pub struct Journal<T> {
     file: FileId,
     incarnation: Incarnation,
     space: JournalSpace,
-    sequence_next: u64,
+    sequence_next: Sequence,
     groups: VecDeque<Group<T>>,
     in_flight: VecDeque<JournalWrite<T>>,
     /// The highest write number such that it and all earlier writes are durable.
@@ -134,7 +135,7 @@ pub struct JournalStart {
     pub incarnation: Incarnation,
     pub position: u64,
     pub number: u64,
-    pub sequence_next: u64,
+    pub sequence_next: Sequence,
     pub written_end: u64,
 }
 
@@ -176,9 +177,9 @@ impl<T> Journal<T> {
     }
 
     /// Queues an entry and returns its newly assigned sequence. The payload must not be modified until the tag is returned.
-    pub fn stage(&mut self, mut entry: Entry, payload: Option<RawSlice>, tag: T) -> u64 {
+    pub fn stage(&mut self, mut entry: Entry, payload: Option<RawSlice>, tag: T) -> Sequence {
         let sequence = self.sequence_next;
-        self.sequence_next += 1;
+        self.sequence_next = sequence.next();
         entry.sequence = sequence;
         let payload_size = payload.map_or(0, RawSlice::size);
         if !self.groups.back().is_some_and(|group| group.has_capacity(payload_size, self.config.write_size_max)) {
@@ -456,7 +457,7 @@ impl<T> Journal<T> {
     }
 
     #[must_use]
-    pub fn sequence_next(&self) -> u64 {
+    pub fn sequence_next(&self) -> Sequence {
         self.sequence_next
     }
 

@@ -3,13 +3,14 @@
 //! A file in use is leased. Eviction, unlink and truncation wait until its last lease is released (DURABILITY.md rule 18).
 
 use crate::io::FileId;
+use crate::storage::types::Offset;
 use std::collections::HashMap;
 
 /// Identifies a segment file by its partition (store slot and slot generation) and its base offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct FileKey {
     pub partition: u32,
-    pub base: u64,
+    pub base: Offset,
 }
 
 struct OpenFile {
@@ -113,14 +114,14 @@ mod tests {
         let key = |base| FileKey { partition: 0, base };
         let mut files = OpenFiles::new(2);
         for base in 0..4 {
-            assert_eq!(files.add(key(base), FileId(base as u32)), None);
+            assert_eq!(files.add(key(Offset(base)), FileId(base as u32)), None);
         }
         assert_eq!(files.evict(), vec![], "all leased");
-        (0..4).for_each(|base| files.release(key(base)));
-        assert_eq!(files.lease(key(0)), Some(FileId(0)));
-        files.release(key(0));
-        assert_eq!(files.evict(), vec![(key(1), FileId(1)), (key(2), FileId(2))]);
+        (0..4).for_each(|base| files.release(key(Offset(base))));
+        assert_eq!(files.lease(key(Offset(0))), Some(FileId(0)));
+        files.release(key(Offset(0)));
+        assert_eq!(files.evict(), vec![(key(Offset(1)), FileId(1)), (key(Offset(2)), FileId(2))]);
         assert_eq!(files.count(), 2);
-        assert_eq!(files.add(key(3), FileId(9)), Some(FileId(9)), "a duplicate descriptor is returned to the caller");
+        assert_eq!(files.add(key(Offset(3)), FileId(9)), Some(FileId(9)), "a duplicate descriptor is returned to the caller");
     }
 }

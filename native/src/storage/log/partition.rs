@@ -13,18 +13,18 @@ use super::rejected_first_batches::RejectedFirstBatches;
 use super::segment::Segment;
 use crate::io::{prefetch, prefetch_next_slot, AlignedBuffer, IoError, RawSlice, BLOCK_SIZE};
 use crate::storage::types::partition_record::PartitionRecord;
-use crate::storage::types::{Durability, PartitionId};
+use crate::storage::types::{Durability, FilePosition, Offset, PartitionId, RequestId, Sequence};
 use std::collections::VecDeque;
 use std::rc::Rc;
 
 /// A position in the log, with everything recovery needs to resume from it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct LogPosition {
-    pub offset: u64,
+    pub offset: Offset,
     /// The shard sequence of this partition's last journal entry up to this position.
-    pub sequence: u64,
-    pub segment: u64,
-    pub position: u64,
+    pub sequence: Sequence,
+    pub segment: Offset,
+    pub position: FilePosition,
 }
 
 /// The owner of the memory that holds a batch's bytes.
@@ -39,10 +39,10 @@ pub enum BatchMemory {
 /// The acknowledgement of one appended batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ack {
-    pub request_id: u64,
-    pub base: u64,
+    pub request_id: RequestId,
+    pub base: Offset,
     /// The offset after the batch's last record.
-    pub next: u64,
+    pub next: Offset,
     pub crc: u32,
     pub timestamp: i64,
     pub durability: Durability,
@@ -55,8 +55,8 @@ pub struct Ack {
 pub struct UnwrittenBatch {
     pub slice: RawSlice,
     pub memory: BatchMemory,
-    pub segment: u64,
-    pub position: u64,
+    pub segment: Offset,
+    pub position: FilePosition,
     /// The log position after this batch.
     pub after: LogPosition,
     /// Set for `buffered` partitions, which acknowledge once the batch is in the page cache.
@@ -82,7 +82,7 @@ pub struct DirectAppends {
     pub unacknowledged: usize,
     pub in_flight: usize,
     /// The segment position at which the last direct append ends.
-    pub end: u64,
+    pub end: FilePosition,
 }
 
 const HOT_COUNT_MIN: usize = 64;
@@ -90,8 +90,8 @@ const HOT_COUNT_MIN: usize = 64;
 /// A batch that tailing readers can read directly from ring memory.
 #[derive(Clone, Copy, Debug)]
 pub struct HotBatch {
-    pub base: u64,
-    pub next: u64,
+    pub base: Offset,
+    pub next: Offset,
     pub ring: u32,
     /// Position of the slot in the ring. The batch is available as long as the ring's floor has not passed it.
     pub ring_position: u64,
@@ -100,7 +100,7 @@ pub struct HotBatch {
 
 /// An append request that has not been accepted or rejected yet.
 pub struct PendingAppend {
-    pub request_id: u64,
+    pub request_id: RequestId,
     pub slice: RawSlice,
     pub memory: BatchMemory,
     pub origin: AppendOrigin,
@@ -126,8 +126,8 @@ pub enum SpaceState {
 }
 
 /// Encodes the producer state of the log below `offset`. An offset in a gap after the last batch is clamped to that batch's end.
-pub fn producers_at(producers: &mut ProducerState, offset: u64) -> Vec<u8> {
-    let offset = (offset as i64).min(producers.end_offset());
+pub fn producers_at(producers: &mut ProducerState, offset: Offset) -> Vec<u8> {
+    let offset = offset.signed().min(producers.end_offset());
     producers.snapshot(offset)
 }
 
@@ -141,8 +141,8 @@ pub struct Partition {
     pub has_assigned_epoch: bool,
     /// The minimum epoch for leader appends. Data dropped by a truncation used the epoch just below it (rule 15).
     pub leader_epoch_min: i32,
-    pub log_start: u64,
-    pub end: u64,
+    pub log_start: Offset,
+    pub end: Offset,
     /// In ascending order; the last one is the active segment. Empty until the first batch is appended.
     pub segments: Vec<Segment>,
     pub epochs: LeaderEpochs,
@@ -167,7 +167,7 @@ pub struct Partition {
     /// Number of truncations in this run.
     pub truncation_count: u32,
     /// The shard sequence of the last truncation. Lower sequences describe the log before it.
-    pub truncation_sequence: u64,
+    pub truncation_sequence: Sequence,
     /// Number of running tasks that unlink old segments by name. No file with such a name may be created until they finish.
     pub removals_in_flight: u32,
     /// Total bytes appended in this run.
@@ -195,8 +195,8 @@ pub struct Partition {
     pub waiting: VecDeque<PendingAppend>,
     /// Acknowledgements for duplicates whose original batch is not durable yet.
     pub duplicates: Vec<Ack>,
-    /// Preallocated bytes of the active segment.
-    pub reserved: u64,
+    /// The active segment is preallocated up to this position.
+    pub reserved: FilePosition,
     pub space: SpaceState,
     /// Appends are paused by a partition operation.
     pub is_paused: bool,
@@ -222,8 +222,8 @@ impl Partition {
             leader_epoch,
             has_assigned_epoch: true,
             leader_epoch_min: 0,
-            log_start: 0,
-            end: 0,
+            log_start: Offset(0),
+            end: Offset(0),
             segments: Vec::new(),
             epochs: LeaderEpochs::new(),
             producers: ProducerState::new(0, PRODUCERS_MAX),
@@ -238,7 +238,7 @@ impl Partition {
             is_directory_dirty: false,
             is_file_dirty: false,
             truncation_count: 0,
-            truncation_sequence: 0,
+            truncation_sequence: Sequence(0),
             removals_in_flight: 0,
             appended_size: 0,
             appended_ms: 0,
@@ -255,7 +255,7 @@ impl Partition {
             hot_count_max: HOT_COUNT_MIN,
             waiting: VecDeque::new(),
             duplicates: Vec::new(),
-            reserved: 0,
+            reserved: FilePosition::START,
             space: SpaceState::Ready,
             is_paused: false,
             quarantined: None,
@@ -309,7 +309,7 @@ impl Partition {
     }
 
     /// Records that the control entry with this sequence has been applied to the partition's state.
-    pub fn advance_sequence(&mut self, sequence: u64) {
+    pub fn advance_sequence(&mut self, sequence: Sequence) {
         for log_position in [&mut self.durable, &mut self.written] {
             log_position.sequence = log_position.sequence.max(sequence);
         }
@@ -329,7 +329,7 @@ impl Partition {
 
     /// The offset below which readers may be served. Everything below it meets the partition's durability guarantee.
     #[must_use]
-    pub fn local_durable_offset(&self) -> u64 {
+    pub fn local_durable_offset(&self) -> Offset {
         self.durable.offset
     }
 
@@ -346,7 +346,7 @@ impl Partition {
     /// known ones.
     #[must_use]
     pub fn epoch_end(&self, leader_epoch: i32) -> Option<EpochEnd> {
-        let durable = self.local_durable_offset() as i64;
+        let durable = self.local_durable_offset().signed();
         let latest = self.epochs.latest().map(|latest| latest.leader_epoch);
         let assigned = self.has_assigned_epoch.then_some(self.leader_epoch);
         if Some(leader_epoch) > latest.max(assigned) {
@@ -367,7 +367,7 @@ impl Partition {
 
     /// Whether appending a batch of this size requires rolling a new segment.
     #[must_use]
-    pub fn must_roll(&self, size: u64, next_offset: u64, now_ms: u64) -> bool {
+    pub fn must_roll(&self, size: u64, next_offset: Offset, now_ms: u64) -> bool {
         let Some(active) = self.segments.last() else { return true };
         if active.size == 0 {
             return false;
@@ -388,7 +388,7 @@ impl Partition {
 
     /// The index of the segment that contains `offset`, or the gap that `offset` falls into.
     #[must_use]
-    pub fn segment_of(&self, offset: u64) -> Option<usize> {
+    pub fn segment_of(&self, offset: Offset) -> Option<usize> {
         self.segments.partition_point(|segment| segment.base <= offset).checked_sub(1).or(if self.segments.is_empty() {
             None
         } else {
@@ -400,16 +400,16 @@ impl Partition {
     /// the file, and replay will not overwrite its contents with truncated data. Both records must qualify because either
     /// one may turn out to be corrupt.
     #[must_use]
-    pub fn is_segment_checkpointed(&self, segment: u64) -> bool {
+    pub fn is_segment_checkpointed(&self, segment: Offset) -> bool {
         let covers = |record: &LogPosition| {
-            record.segment == segment && record.position > 0 && record.sequence >= self.truncation_sequence
+            record.segment == segment && record.position > FilePosition::START && record.sequence >= self.truncation_sequence
         };
         [self.checkpointed, self.previously_checkpointed].iter().all(covers)
     }
 
     /// Whether a journal write may append directly to this segment.
     #[must_use]
-    pub fn accepts_direct_appends(&self, segment: u64) -> bool {
+    pub fn accepts_direct_appends(&self, segment: Offset) -> bool {
         self.is_segment_checkpointed(segment)
             && self.durability == Durability::Fsync
             && !self.is_paused
@@ -419,14 +419,14 @@ impl Partition {
 
     /// The segment position of the first byte that no write has covered yet, or `None` if it is not block-aligned.
     #[must_use]
-    pub fn direct_append_start(&self, segment: u64) -> Option<u64> {
+    pub fn direct_append_start(&self, segment: Offset) -> Option<FilePosition> {
         let unwritten = self.unwritten.front().filter(|batch| batch.segment == segment)?;
         let start = if self.direct_appends.unacknowledged > 0 {
             self.direct_appends.end
         } else {
             unwritten.position + unwritten.written_prefix as u64
         };
-        start.is_multiple_of(BLOCK_SIZE as u64).then_some(start)
+        start.is_aligned(BLOCK_SIZE as u64).then_some(start)
     }
 
     /// Whether nothing is in flight: every appended entry is durable and written to its segment.
@@ -467,12 +467,12 @@ impl Partition {
         assert!(self.checkpointed.offset <= self.synced.offset, "{id:?}: the checkpoint is ahead of the recovery point");
         assert!(self.segments.is_sorted_by(|a, b| a.base < b.base), "{id:?}: segments are out of order");
         if let Some(last) = self.segments.iter().rfind(|segment| segment.base == appended.segment || segment.size > 0) {
-            let is_at_end = (last.base, last.size) == (appended.segment, appended.position);
+            let is_at_end = (last.base, last.end()) == (appended.segment, appended.position);
             assert!(is_at_end, "{id:?}: the last segment {last:?} does not end at the appended position {appended:?}");
         }
         let mut before = self.written;
         for batch in &self.unwritten {
-            let position = if batch.segment == before.segment { before.position } else { 0 };
+            let position = if batch.segment == before.segment { before.position } else { FilePosition::START };
             let is_next = batch.position == position && batch.after.offset > before.offset;
             assert!(is_next, "{id:?}: the unwritten batch that ends at {:?} does not follow {before:?}", batch.after);
             before = batch.after;

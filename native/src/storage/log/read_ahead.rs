@@ -11,6 +11,7 @@
 
 use super::open_files::FileKey;
 use super::verified::{BatchStart, VerifiedRange};
+use crate::storage::types::{FilePosition, Offset};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -39,11 +40,11 @@ enum State {
 
 struct ReadAheadStream {
     /// The position at which the reader started, and the range it read last.
-    start_position: u64,
-    reader: Range<u64>,
+    start_position: FilePosition,
+    reader: Range<FilePosition>,
     verified: BatchStart,
     /// The range from here to `verified` had not been read by any other stream.
-    fresh_from: Option<u64>,
+    fresh_from: Option<FilePosition>,
     state: State,
     used_ms: u64,
     /// The reader was idle for a long time before its last read.
@@ -106,23 +107,23 @@ impl ReadAhead {
         longest.is_some_and(|id| self.streams.remove(&id).is_some())
     }
 
-    /// The start and the end position of the stream's next job, if one is due. `size` is the current file size, and
+    /// The start and the end position of the stream's next job, if one is due. `file_end` is the current end of the file, and
     /// `is_growing` is true if the file is still being appended to.
     #[must_use]
-    pub fn next_job(&self, id: ReadAheadId, size: u64, is_growing: bool) -> Option<(BatchStart, u64)> {
+    pub fn next_job(&self, id: ReadAheadId, file_end: FilePosition, is_growing: bool) -> Option<(BatchStart, FilePosition)> {
         let stream = self.streams.get(&id)?;
         let from = stream.verified;
         let is_sequential = stream.reader.start - stream.start_position >= self.stride / 8;
         let is_near = from.position - stream.reader.end < self.stride;
         // Do not start a job for every write when the reader follows the writer closely.
         let left_min = if is_growing { self.stride / 4 } else { 1 };
-        let is_due = stream.state == State::Idle && is_sequential && is_near && from.position + left_min <= size;
-        is_due.then(|| (from, size.min((from.position + self.stride).next_multiple_of(self.stride / 2))))
+        let is_due = stream.state == State::Idle && is_sequential && is_near && from.position + left_min <= file_end;
+        is_due.then(|| (from, file_end.min((from.position + self.stride).align_up(self.stride / 2))))
     }
 
     /// The prefetched range that the reader has not read yet, if it is at least half a stride and no job is in flight.
     #[must_use]
-    pub fn prefetched_range(&self, id: ReadAheadId) -> Option<Range<u64>> {
+    pub fn prefetched_range(&self, id: ReadAheadId) -> Option<Range<FilePosition>> {
         let stream = self.streams.get(&id).filter(|stream| stream.state != State::InFlight)?;
         Some(stream.reader.end..stream.verified.position)
             .filter(|prefetched_range| prefetched_range.end - prefetched_range.start >= self.stride / 2)
@@ -147,12 +148,12 @@ impl ReadAhead {
     ///
     /// Returns the range to drop from the page cache: fresh data so far behind the reader that no socket still references it
     /// and nearby readers have passed it too.
-    pub fn start_job(&mut self, id: ReadAheadId, is_fresh: bool) -> Range<u64> {
+    pub fn start_job(&mut self, id: ReadAheadId, is_fresh: bool) -> Range<FilePosition> {
         let block = self.stride / 2;
         let stream = self.stream(id);
         stream.state = State::InFlight;
-        let from = stream.fresh_from.unwrap_or(stream.verified.position / block * block);
-        let until = from.max(stream.reader.start.saturating_sub(block) / block * block);
+        let from = stream.fresh_from.unwrap_or(stream.verified.position.align_down(block));
+        let until = from.max(stream.reader.start.back(block).align_down(block));
         stream.fresh_from = is_fresh.then_some(until);
         from..until
     }
@@ -167,7 +168,7 @@ impl ReadAhead {
 
     /// The stream whose in-flight job starts with the batch at this offset.
     #[must_use]
-    pub fn in_flight_for(&self, key: FileKey, offset: u64) -> Option<ReadAheadId> {
+    pub fn in_flight_for(&self, key: FileKey, offset: Offset) -> Option<ReadAheadId> {
         let is_in_flight = |stream: &ReadAheadStream| stream.state == State::InFlight && stream.verified.offset == offset;
         self.streams.range(ids_of(key)).find(|(_, stream)| is_in_flight(stream)).map(|(id, _)| *id)
     }
@@ -191,12 +192,12 @@ fn ids_of(key: FileKey) -> Range<ReadAheadId> {
 mod tests {
     use super::*;
 
-    const KEY: FileKey = FileKey { partition: 1, base: 0 };
+    const KEY: FileKey = FileKey { partition: 1, base: Offset(0) };
     const STRIDE: u64 = 400;
     const SIZE: u64 = 10_000;
 
     fn at(position: u64) -> BatchStart {
-        BatchStart { offset: position * 10, position }
+        BatchStart { offset: Offset(position * 10), position: FilePosition(position) }
     }
 
     fn span(from: u64, to: u64) -> VerifiedRange {
@@ -214,10 +215,11 @@ mod tests {
     /// Runs all due jobs. Returns each job's end position and the range it dropped.
     fn run_due_jobs(read_ahead: &mut ReadAhead, id: ReadAheadId, is_fresh: bool) -> Vec<(u64, Range<u64>)> {
         let mut all = Vec::new();
-        while let Some((_, until)) = read_ahead.next_job(id, SIZE, false) {
-            all.push((until, read_ahead.start_job(id, is_fresh)));
+        while let Some((_, until)) = read_ahead.next_job(id, FilePosition(SIZE), false) {
+            let dropped = read_ahead.start_job(id, is_fresh);
+            all.push((until.0, dropped.start.0..dropped.end.0));
             // The last batch extends past the end of the job.
-            read_ahead.finish_job(id, Some(at(if until == SIZE { SIZE } else { until - 10 })));
+            read_ahead.finish_job(id, Some(at(if until.0 == SIZE { SIZE } else { until.0 - 10 })));
         }
         all
     }
@@ -227,10 +229,10 @@ mod tests {
         let mut read_ahead = ReadAhead::new(STRIDE);
         read_ahead.start(KEY, span(1000, 1100), 0);
         let id = read_ahead.record_read(KEY, span(1000, 1100), 0).expect("the same range again");
-        assert_eq!(read_ahead.next_job(id, SIZE, false), None);
+        assert_eq!(read_ahead.next_job(id, FilePosition(SIZE), false), None);
         assert_eq!(read_ahead.record_read(KEY, span(1101, 1200), 0), None);
         assert_eq!(read_ahead.record_read(KEY, span(900, 1000), 0), None);
-        assert_eq!(read_ahead.record_read(FileKey { base: 7, ..KEY }, span(1100, 1200), 0), None);
+        assert_eq!(read_ahead.record_read(FileKey { base: Offset(7), ..KEY }, span(1100, 1200), 0), None);
     }
 
     #[test]
@@ -269,14 +271,14 @@ mod tests {
     #[test]
     fn only_the_first_batch_of_an_in_flight_job_can_be_awaited() {
         let (mut read_ahead, id) = one_stream();
-        assert_eq!(read_ahead.in_flight_for(KEY, 1900), None);
+        assert_eq!(read_ahead.in_flight_for(KEY, Offset(1900)), None);
         read_ahead.start_job(id, true);
-        assert_eq!((read_ahead.in_flight_for(KEY, 1900), read_ahead.in_flight_for(KEY, 1800)), (Some(id), None));
-        assert_eq!(read_ahead.next_job(id, SIZE, false), None, "one job at a time");
+        assert_eq!((read_ahead.in_flight_for(KEY, Offset(1900)), read_ahead.in_flight_for(KEY, Offset(1800))), (Some(id), None));
+        assert_eq!(read_ahead.next_job(id, FilePosition(SIZE), false), None, "one job at a time");
         // Meanwhile, a reader that did not wait for the job has moved further.
         read_ahead.record_read(KEY, span(190, 900), 0);
         read_ahead.finish_job(id, Some(at(590)));
-        assert_eq!(read_ahead.next_job(id, SIZE, false), Some((at(900), 1400)));
+        assert_eq!(read_ahead.next_job(id, FilePosition(SIZE), false), Some((at(900), FilePosition(1400))));
     }
 
     #[test]
@@ -285,18 +287,21 @@ mod tests {
         read_ahead.start_job(id, true);
         read_ahead.finish_job(id, None);
         read_ahead.record_read(KEY, span(100, 190), 0);
-        assert_eq!((read_ahead.next_job(id, SIZE, false), read_ahead.in_flight_for(KEY, 1900)), (None, None));
+        assert_eq!(
+            (read_ahead.next_job(id, FilePosition(SIZE), false), read_ahead.in_flight_for(KEY, Offset(1900))),
+            (None, None)
+        );
         read_ahead.record_read(KEY, span(190, 1000), 0);
-        assert_eq!(read_ahead.next_job(id, SIZE, false), Some((at(1000), 1400)));
+        assert_eq!(read_ahead.next_job(id, FilePosition(SIZE), false), Some((at(1000), FilePosition(1400))));
     }
 
     #[test]
     fn a_short_tail_is_prefetched_only_if_the_file_is_not_growing() {
         let (read_ahead, id) = one_stream();
-        assert_eq!(read_ahead.next_job(id, 200, true), None);
-        assert_eq!(read_ahead.next_job(id, 200, false), Some((at(190), 200)));
-        assert_eq!(read_ahead.next_job(id, 300, true), Some((at(190), 300)));
-        assert_eq!(read_ahead.next_job(id, 190, false), None);
+        assert_eq!(read_ahead.next_job(id, FilePosition(200), true), None);
+        assert_eq!(read_ahead.next_job(id, FilePosition(200), false), Some((at(190), FilePosition(200))));
+        assert_eq!(read_ahead.next_job(id, FilePosition(300), true), Some((at(190), FilePosition(300))));
+        assert_eq!(read_ahead.next_job(id, FilePosition(190), false), None);
     }
 
     #[test]
@@ -306,7 +311,7 @@ mod tests {
             assert_eq!(read_ahead.prefetched_range(id), None);
             run_due_jobs(&mut read_ahead, id, true);
             read_ahead.record_read(KEY, span(190, 290), now_ms);
-            assert_eq!(read_ahead.prefetched_range(id), Some(290..590));
+            assert_eq!(read_ahead.prefetched_range(id), Some(FilePosition(290)..FilePosition(590)));
             read_ahead.abandon(id, now_ms);
             read_ahead.start(KEY, span(290, 390), now_ms);
             assert_eq!(read_ahead.record_read(KEY, span(390, 490), now_ms).is_none(), is_suspended);
@@ -322,13 +327,16 @@ mod tests {
         let (mut read_ahead, id) = one_stream();
         read_ahead.start_job(id, true);
         let key = |base| FileKey { base, ..KEY };
-        (1..1000).for_each(|base| read_ahead.start(key(base), span(0, 100), base));
-        assert_eq!((read_ahead.streams.len(), read_ahead.record_read(key(999), span(100, 200), 1000)), (STREAMS_MAX, None));
-        read_ahead.start(key(999), span(0, 100), IDLE_MS + 1000);
-        assert!(
-            read_ahead.record_read(key(999), span(100, 200), 0).is_some()
-                && read_ahead.record_read(key(1), span(100, 200), 0).is_none()
+        (1..1000).for_each(|base| read_ahead.start(key(Offset(base)), span(0, 100), base));
+        assert_eq!(
+            (read_ahead.streams.len(), read_ahead.record_read(key(Offset(999)), span(100, 200), 1000)),
+            (STREAMS_MAX, None)
         );
-        assert_eq!((read_ahead.streams.len(), read_ahead.in_flight_for(KEY, 1900)), (STREAMS_MAX, Some(id)));
+        read_ahead.start(key(Offset(999)), span(0, 100), IDLE_MS + 1000);
+        assert!(
+            read_ahead.record_read(key(Offset(999)), span(100, 200), 0).is_some()
+                && read_ahead.record_read(key(Offset(1)), span(100, 200), 0).is_none()
+        );
+        assert_eq!((read_ahead.streams.len(), read_ahead.in_flight_for(KEY, Offset(1900))), (STREAMS_MAX, Some(id)));
     }
 }

@@ -2,6 +2,7 @@
 
 use super::partition::Partition;
 use super::segment::Segment;
+use crate::storage::types::Offset;
 
 /// Records can already be older than the retention time when they arrive, if they are copied from another log or carry their
 /// own timestamps. The active segment therefore stays readable for this long after its last append, or for `retention.ms` if
@@ -14,7 +15,7 @@ const READABLE_MIN_MS: u64 = 5 * 60 * 1000;
 /// `wall_ms` follows the wall clock but ignores its jumps (see `Now`), so a briefly wrong clock does not delete data early.
 /// Segments without timestamps age from the arrival of their last batch in this run.
 #[must_use]
-pub fn expired_start(state: &Partition, wall_ms: i64, monotonic_ms: u64) -> Option<u64> {
+pub fn expired_start(state: &Partition, wall_ms: i64, monotonic_ms: u64) -> Option<Offset> {
     let mut remaining_size = state.size();
     let mut start = None;
     for (index, segment) in state.segments.iter().enumerate() {
@@ -66,9 +67,9 @@ mod tests {
         let config = LogConfig { retention_ms, retention_size, ..LogConfig::default() };
         let mut state = Partition::new(PartitionId::default(), config, 0);
         state.segments = [(0, 100, 1000), (10, 100, 3000), (20, 100, 2000), (30, 100, 9000)]
-            .map(|(base, size, max_timestamp)| Segment { base, size, max_timestamp, created_ms: 50 })
+            .map(|(base, size, max_timestamp)| Segment { base: Offset(base), size, max_timestamp, created_ms: 50 })
             .to_vec();
-        state.end = END;
+        state.end = Offset(END);
         state.appended_ms = 100;
         state
     }
@@ -77,18 +78,18 @@ mod tests {
     fn time_retention_expires_leading_segments_until_one_is_too_recent() {
         let start_at = |wall_ms| expired_start(&log(Some(500), None), wall_ms, 600);
         assert_eq!(start_at(1500), None, "not older than the retention time");
-        assert_eq!(start_at(1501), Some(10));
-        assert_eq!(start_at(3000), Some(10), "the next segment is too recent");
-        assert_eq!(start_at(9500), Some(30));
-        assert_eq!(start_at(9501), Some(END), "the active segment expires too");
+        assert_eq!(start_at(1501), Some(Offset(10)));
+        assert_eq!(start_at(3000), Some(Offset(10)), "the next segment is too recent");
+        assert_eq!(start_at(9500), Some(Offset(30)));
+        assert_eq!(start_at(9501), Some(Offset(END)), "the active segment expires too");
     }
 
     #[test]
     fn records_that_arrive_already_expired_stay_readable_for_a_grace_period() {
         let start_at = |age_ms, monotonic_ms| expired_start(&log(Some(age_ms), None), i64::MAX, monotonic_ms);
-        assert_eq!((start_at(500, 599), start_at(500, 600)), (Some(30), Some(END)));
+        assert_eq!((start_at(500, 599), start_at(500, 600)), (Some(Offset(30)), Some(Offset(END))));
         let day_ms = 24 * 60 * 60 * 1000;
-        assert_eq!((start_at(day_ms, 300_099), start_at(day_ms, 300_100)), (Some(30), Some(END)));
+        assert_eq!((start_at(day_ms, 300_099), start_at(day_ms, 300_100)), (Some(Offset(30)), Some(Offset(END))));
     }
 
     #[test]
@@ -96,8 +97,8 @@ mod tests {
         let start_with = |size| expired_start(&log(None, Some(size)), 0, 0);
         assert_eq!(start_with(400), None);
         assert_eq!(start_with(301), None);
-        assert_eq!(start_with(300), Some(10));
-        assert_eq!(start_with(0), Some(30), "the active segment is kept");
+        assert_eq!(start_with(300), Some(Offset(10)));
+        assert_eq!(start_with(0), Some(Offset(30)), "the active segment is kept");
     }
 
     #[test]
@@ -105,14 +106,14 @@ mod tests {
         let mut state = log(Some(500), None);
         state.segments.iter_mut().for_each(|segment| segment.max_timestamp = -1);
         assert_eq!(expired_start(&state, i64::MAX, 550), None);
-        assert_eq!(expired_start(&state, 0, 551), Some(30), "the active segment's last batch is more recent");
-        assert_eq!(expired_start(&state, 0, 601), Some(END));
+        assert_eq!(expired_start(&state, 0, 551), Some(Offset(30)), "the active segment's last batch is more recent");
+        assert_eq!(expired_start(&state, 0, 601), Some(Offset(END)));
     }
 
     #[test]
     fn segment_age_includes_time_from_the_previous_run() {
-        let segment = Segment { created_ms: -700, ..Segment::new(0, 0) };
+        let segment = Segment { created_ms: -700, ..Segment::new(Offset(0), 0) };
         assert_eq!((segment.age_ms(0), segment.age_ms(300)), (700, 1000));
-        assert_eq!(Segment::new(0, 500).age_ms(400), 0);
+        assert_eq!(Segment::new(Offset(0), 500).age_ms(400), 0);
     }
 }

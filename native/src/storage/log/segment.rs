@@ -1,12 +1,12 @@
 use crate::io::{IoError, IoResult};
-use crate::storage::types::PartitionId;
+use crate::storage::types::{FilePosition, Offset, PartitionId};
 use std::path::{Path, PathBuf};
 
 /// In-memory metadata of one segment file. The file contains record batches back to back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Segment {
     /// The offset of the first record, which is also the file's name.
-    pub base: u64,
+    pub base: Offset,
     /// Total size of the batches appended to the segment, including those not yet written to the file.
     pub size: u64,
     /// The largest timestamp of all its batches, or -1 if there is none.
@@ -18,13 +18,19 @@ pub struct Segment {
 
 impl Segment {
     #[must_use]
-    pub fn new(base: u64, now_ms: u64) -> Self {
+    pub fn new(base: Offset, now_ms: u64) -> Self {
         Self { base, size: 0, max_timestamp: -1, created_ms: now_ms as i64 }
     }
 
     #[must_use]
     pub fn age_ms(&self, now_ms: u64) -> u64 {
         now_ms.saturating_add_signed(self.created_ms.saturating_neg())
+    }
+
+    /// The position after the last batch.
+    #[must_use]
+    pub fn end(&self) -> FilePosition {
+        FilePosition(self.size)
     }
 
     pub fn add_batch(&mut self, size: u64, max_timestamp: i64) {
@@ -34,26 +40,26 @@ impl Segment {
 }
 
 #[must_use]
-pub fn log_name(base: u64) -> String {
+pub fn log_name(base: Offset) -> String {
     format!("{base:020}.log")
 }
 
 #[must_use]
-pub fn index_name(base: u64) -> String {
+pub fn index_name(base: Offset) -> String {
     format!("{base:020}.index")
 }
 
 /// Parses the base offset from a segment file name. Returns `None` for any other name.
 #[must_use]
-pub fn base_of_log_name(name: &str) -> Option<u64> {
+pub fn base_of_log_name(name: &str) -> Option<Offset> {
     let digits = name.strip_suffix(".log")?;
-    (digits.len() == 20).then(|| digits.parse().ok())?
+    (digits.len() == 20).then(|| digits.parse().ok().map(Offset))?
 }
 
 #[must_use]
-pub fn base_of_index_name(name: &str) -> Option<u64> {
+pub fn base_of_index_name(name: &str) -> Option<Offset> {
     let digits = name.strip_suffix(".index")?;
-    (digits.len() == 20).then(|| digits.parse().ok())?
+    (digits.len() == 20).then(|| digits.parse().ok().map(Offset))?
 }
 
 /// The paths of the files and folders in a data directory.
@@ -91,12 +97,12 @@ impl DataPaths {
     }
 
     #[must_use]
-    pub fn log(&self, id: &PartitionId, base: u64) -> PathBuf {
+    pub fn log(&self, id: &PartitionId, base: Offset) -> PathBuf {
         self.partition(id).join(log_name(base))
     }
 
     #[must_use]
-    pub fn index(&self, id: &PartitionId, base: u64) -> PathBuf {
+    pub fn index(&self, id: &PartitionId, base: Offset) -> PathBuf {
         self.partition(id).join(index_name(base))
     }
 

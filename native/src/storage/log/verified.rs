@@ -9,6 +9,7 @@
 //! A mark is a boundary between two batches. The number of marks is bounded: the least recently used segments are evicted.
 
 use super::open_files::FileKey;
+use crate::storage::types::{FilePosition, Offset};
 use std::collections::HashMap;
 use std::ops::Range;
 
@@ -18,8 +19,8 @@ pub const MARK_SPACING: u64 = 64 << 10;
 /// The offset and file position at which a batch starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchStart {
-    pub offset: u64,
-    pub position: u64,
+    pub offset: Offset,
+    pub position: FilePosition,
 }
 
 /// A range of whole batches, from one batch boundary to another.
@@ -47,7 +48,7 @@ struct Marks {
     /// Sorted by position, and therefore also by offset.
     marks: Vec<Mark>,
     used_at: u64,
-    read_ahead_until: u64,
+    read_ahead_until: FilePosition,
 }
 
 pub struct VerifiedRanges {
@@ -80,7 +81,7 @@ impl VerifiedRanges {
 
     /// The longest verified range that starts exactly at `offset`, ends at a mark not above `limit`, and is at most
     /// `size_max` bytes.
-    pub fn find(&mut self, key: FileKey, offset: u64, limit: u64, size_max: usize) -> Option<(BatchStart, BatchStart)> {
+    pub fn find(&mut self, key: FileKey, offset: Offset, limit: Offset, size_max: usize) -> Option<(BatchStart, BatchStart)> {
         self.clock += 1;
         let segment = self.segments.get_mut(&key)?;
         segment.used_at = self.clock;
@@ -94,7 +95,7 @@ impl VerifiedRanges {
 
     /// The mark at which a read that starts between marks should end, so that the next read starts at a mark.
     #[must_use]
-    pub fn end_near(&self, key: FileKey, offset: u64, limit: u64, size_max: usize) -> Option<BatchStart> {
+    pub fn end_near(&self, key: FileKey, offset: Offset, limit: Offset, size_max: usize) -> Option<BatchStart> {
         let marks = &self.segments.get(&key)?.marks;
         let after = marks.partition_point(|mark| mark.at.offset <= offset);
         let begin = marks.get(after.checked_sub(1)?)?.at.position;
@@ -104,7 +105,7 @@ impl VerifiedRanges {
 
     /// How far the data is verified from the start of `range`: the first mark past the range, or the mark at the first gap.
     #[must_use]
-    pub fn verified_end(&self, key: FileKey, range: Range<u64>) -> Option<BatchStart> {
+    pub fn verified_end(&self, key: FileKey, range: Range<FilePosition>) -> Option<BatchStart> {
         let marks = &self.segments.get(&key)?.marks;
         let first = marks.partition_point(|mark| mark.at.position <= range.start).checked_sub(1)?;
         let pairs = marks[first..].windows(2).take_while(|pair| pair[0].is_joined && pair[0].at.position < range.end);
@@ -121,14 +122,14 @@ impl VerifiedRanges {
     }
 
     /// Marks a range as unverified because it left the page cache, so reading it again may return different bytes.
-    pub fn invalidate(&mut self, key: FileKey, range: Range<u64>) {
+    pub fn invalidate(&mut self, key: FileKey, range: Range<FilePosition>) {
         let Some(Marks { marks, .. }) = self.segments.get_mut(&key).filter(|_| !range.is_empty()) else { return };
         let first = marks.partition_point(|mark| mark.at.position <= range.start).saturating_sub(1);
         marks[first..].iter_mut().take_while(|mark| mark.at.position < range.end).for_each(|mark| mark.is_joined = false);
     }
 
     /// Records that read-ahead reaches `until`. Returns true if no read-ahead has gone that far before.
-    pub fn record_read_ahead(&mut self, key: FileKey, until: u64) -> bool {
+    pub fn record_read_ahead(&mut self, key: FileKey, until: FilePosition) -> bool {
         let Some(segment) = self.segments.get_mut(&key) else { return true };
         let is_first = until > segment.read_ahead_until;
         segment.read_ahead_until = segment.read_ahead_until.max(until);
@@ -203,18 +204,18 @@ impl VerifiedRangeBuilder {
 mod tests {
     use super::*;
 
-    const KEY: FileKey = FileKey { partition: 1, base: 0 };
+    const KEY: FileKey = FileKey { partition: 1, base: Offset(0) };
     const KIB: u64 = 1 << 10;
 
     /// The test log has one batch of ten records per KiB.
     fn at(kib: u64) -> BatchStart {
-        BatchStart { offset: kib * 10, position: kib * KIB }
+        BatchStart { offset: Offset(kib * 10), position: FilePosition(kib * KIB) }
     }
 
     fn found(verified: &mut VerifiedRanges, kib: u64, limit: u64, size_kib: u64) -> Option<u64> {
-        verified.find(KEY, kib * 10, limit * 10, (size_kib * KIB) as usize).map(|(begin, end)| {
+        verified.find(KEY, Offset(kib * 10), Offset(limit * 10), (size_kib * KIB) as usize).map(|(begin, end)| {
             assert_eq!(begin, at(kib));
-            end.position / KIB
+            end.position.0 / KIB
         })
     }
 
@@ -240,10 +241,10 @@ mod tests {
         verified.mark_verified(KEY, at(50), at(350));
         assert_eq!(found(&mut verified, 0, 1000, 1000), Some(400));
         assert_eq!(found(&mut verified, 50, 1000, 100), Some(100));
-        assert_eq!(verified.verified_end(KEY, 70 * KIB..200 * KIB), Some(at(300)));
-        verified.invalidate(KEY, 101 * KIB..300 * KIB);
-        assert_eq!(verified.verified_end(KEY, 70 * KIB..200 * KIB), Some(at(100)));
-        assert_eq!(verified.verified_end(KEY, 100 * KIB..400 * KIB), None);
+        assert_eq!(verified.verified_end(KEY, FilePosition(70 * KIB)..FilePosition(200 * KIB)), Some(at(300)));
+        verified.invalidate(KEY, FilePosition(101 * KIB)..FilePosition(300 * KIB));
+        assert_eq!(verified.verified_end(KEY, FilePosition(70 * KIB)..FilePosition(200 * KIB)), Some(at(100)));
+        assert_eq!(verified.verified_end(KEY, FilePosition(100 * KIB)..FilePosition(400 * KIB)), None);
         assert_eq!(found(&mut verified, 0, 1000, 1000), Some(100));
         assert_eq!(found(&mut verified, 300, 1000, 1000), Some(400));
     }
@@ -252,11 +253,11 @@ mod tests {
     fn a_verified_range_can_be_split_at_its_marks() {
         let mut verified = VerifiedRanges::new(1000);
         (0..4).for_each(|at_100| verified.mark_verified(KEY, at(at_100 * 100), at(at_100 * 100 + 100)));
-        let (begin, end) = verified.find(KEY, 1000, 5000, 250 << 10).expect("known");
+        let (begin, end) = verified.find(KEY, Offset(1000), Offset(5000), 250 << 10).expect("known");
         let sub_ranges = verified.sub_ranges(KEY, begin, end);
         assert_eq!(sub_ranges, [VerifiedRange { from: at(100), to: at(200) }, VerifiedRange { from: at(200), to: at(300) }]);
         assert_eq!(sub_ranges[0].size(), 100 << 10);
-        assert_eq!(verified.sub_ranges(FileKey { base: 9, ..KEY }, begin, end), []);
+        assert_eq!(verified.sub_ranges(FileKey { base: Offset(9), ..KEY }, begin, end), []);
     }
 
     #[test]
@@ -264,27 +265,29 @@ mod tests {
         let mut verified = VerifiedRanges::new(1000);
         verified.mark_verified(KEY, at(0), at(100));
         verified.mark_verified(KEY, at(100), at(200));
-        assert_eq!(verified.end_near(KEY, 5, 5000, 150 << 10), Some(at(100)));
-        assert_eq!(verified.end_near(KEY, 5, 5000, 250 << 10), Some(at(200)));
-        assert_eq!(verified.end_near(KEY, 5, 5000, 50 << 10), None);
-        assert_eq!(verified.end_near(KEY, 3000, 5000, 50 << 10), None);
+        assert_eq!(verified.end_near(KEY, Offset(5), Offset(5000), 150 << 10), Some(at(100)));
+        assert_eq!(verified.end_near(KEY, Offset(5), Offset(5000), 250 << 10), Some(at(200)));
+        assert_eq!(verified.end_near(KEY, Offset(5), Offset(5000), 50 << 10), None);
+        assert_eq!(verified.end_near(KEY, Offset(3000), Offset(5000), 50 << 10), None);
     }
 
     #[test]
     fn marks_are_bounded_and_removed_with_their_segment() {
         let mut verified = VerifiedRanges::new(10);
         for base in 0..100 {
-            verified.mark_verified(FileKey { base, ..KEY }, at(0), at(100));
+            verified.mark_verified(FileKey { base: Offset(base), ..KEY }, at(0), at(100));
         }
         assert!(verified.count <= 10);
-        let known = |verified: &mut VerifiedRanges, base| verified.find(FileKey { base, ..KEY }, 0, 5000, 1 << 20).is_some();
+        let known = |verified: &mut VerifiedRanges, base| {
+            verified.find(FileKey { base, ..KEY }, Offset(0), Offset(5000), 1 << 20).is_some()
+        };
         assert_eq!(
-            (known(&mut verified, 0), known(&mut verified, 99)),
+            (known(&mut verified, Offset(0)), known(&mut verified, Offset(99))),
             (false, true),
             "the least recently used segment is evicted first"
         );
-        verified.remove_segment(FileKey { base: 99, ..KEY });
-        assert!(!known(&mut verified, 99));
+        verified.remove_segment(FileKey { base: Offset(99), ..KEY });
+        assert!(!known(&mut verified, Offset(99)));
         verified.remove_partition(1);
         assert_eq!(verified.count, 0);
     }

@@ -9,14 +9,14 @@ use crate::storage::log::identity::Identity;
 use crate::storage::log::partition::Partition;
 use crate::storage::partition_files::create_directories;
 use crate::storage::partitions::Partitions;
-use crate::storage::types::PartitionId;
+use crate::storage::types::{PartitionId, RequestId};
 use crate::storage::{AppendError, Event, TaskResult};
 
 /// See `Store::create`.
 pub fn create(
     env: &mut Environment,
     partitions: &mut Partitions,
-    request_id: u64,
+    request_id: RequestId,
     wanted: &[(PartitionId, LogConfig, i32)],
 ) -> Vec<u32> {
     let mut handles = Vec::new();
@@ -38,7 +38,7 @@ pub fn create(
     handles
 }
 
-pub fn created(cx: &mut Context<'_>, request_id: u64, partitions: &[u32], result: IoResult<()>) {
+pub fn created(cx: &mut Context<'_>, request_id: RequestId, partitions: &[u32], result: IoResult<()>) {
     for handle in partitions {
         match result {
             Ok(()) => {

@@ -31,7 +31,7 @@ use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::{producers_at, LogPosition, Partition};
 use crate::storage::log::producer_state::{ProducerState, PRODUCERS_MAX};
 use crate::storage::log::segment::Segment;
-use crate::storage::types::Durability;
+use crate::storage::types::{Durability, FilePosition, Offset, RequestId};
 use retention::remove_old_segments;
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -41,16 +41,16 @@ use truncation::{find_truncation_point, set_log_end, TruncationPoint, Truncation
 pub enum PartitionOp {
     /// Removes everything at or above the offset. A batch that contains the offset is removed entirely.
     Truncate {
-        to: u64,
+        to: Offset,
     },
     /// Advances the log start offset. Segments entirely below it are deleted.
     LogStart {
-        to: u64,
+        to: Offset,
     },
     Durability(Durability),
     /// Drops all data and continues with an empty log at the offset.
     Reset {
-        to: u64,
+        to: Offset,
     },
     /// Deletes the partition. The topic's deletion must already be durable in the metadata.
     Delete,
@@ -66,7 +66,7 @@ impl PartitionOp {
 }
 
 /// Request id for operations that the store starts itself. They produce no completion event.
-pub const NO_REQUEST_ID: u64 = u64::MAX;
+pub const NO_REQUEST_ID: RequestId = RequestId(u64::MAX);
 
 enum OpStep {
     /// Waiting for the partition's in-flight work to finish.
@@ -87,7 +87,7 @@ enum OpStep {
 
 struct RunningOp {
     partition_op: PartitionOp,
-    request_id: u64,
+    request_id: RequestId,
     step: OpStep,
     /// The producer state rebuilt up to the truncation point.
     producers: Option<ProducerState>,
@@ -130,7 +130,7 @@ impl PartitionOps {
     }
 
     /// See `Store::partition_op`.
-    pub fn start(&mut self, cx: &mut Context<'_>, partition: u32, request_id: u64, partition_op: PartitionOp) {
+    pub fn start(&mut self, cx: &mut Context<'_>, partition: u32, request_id: RequestId, partition_op: PartitionOp) {
         match self.check(cx.env, cx.partitions, partition, partition_op) {
             Ok(()) => {}
             Err(error) => return cx.env.events.push(Event::OpFailed { partition, request_id, error }),
@@ -166,7 +166,7 @@ impl PartitionOps {
         if is_in_progress || state.is_paused || (is_removal && state.is_move_pending) {
             return Err(StoreError::Busy);
         }
-        let within = |to: u64, end: u64| {
+        let within = |to: Offset, end: Offset| {
             let is_within = to >= state.log_start && to <= end;
             if is_within {
                 Ok(())
@@ -324,7 +324,7 @@ impl PartitionOps {
             PartitionOp::Durability(durability) => entry.durability = durability,
             PartitionOp::Truncate { .. } => {
                 entry.value = truncation.segment;
-                entry.size = u32::try_from(truncation.position).expect("a segment's position");
+                entry.size = u32::try_from(truncation.position.0).expect("a segment's position");
                 entry.timestamp = truncation.max_timestamp;
             }
             _ => {}
@@ -360,11 +360,11 @@ impl PartitionOps {
         }
     }
 
-    fn raise_log_start(&mut self, cx: &mut Context<'_>, handle: u32, to: u64, after: LogPosition) {
+    fn raise_log_start(&mut self, cx: &mut Context<'_>, handle: u32, to: Offset, after: LogPosition) {
         let state = cx.partitions.live(handle);
         state.log_start = state.log_start.max(to);
         state.durable.sequence = state.durable.sequence.max(after.sequence);
-        let _ = state.epochs.drop_below(to as i64);
+        let _ = state.epochs.drop_below(to.signed());
         state.assert_positions();
         self.complete_op(cx, handle);
         remove_old_segments(cx, self, handle);
@@ -410,22 +410,22 @@ impl PartitionOps {
         let removed: Vec<Segment> = state.segments.iter().filter(|segment| segment.base > truncation.segment).copied().collect();
         state.segments.retain(|segment| segment.base <= truncation.segment);
         if let Some(active) = state.segments.last_mut() {
-            active.size = truncation.position;
+            active.size = truncation.position.0;
             active.max_timestamp = truncation.max_timestamp;
         }
         state.producers = producers;
-        let _ = state.epochs.truncate_to(truncation.offset as i64);
+        let _ = state.epochs.truncate_to(truncation.offset.signed());
         set_log_end(cx.partitions, handle, log_position);
         self.change_files(cx, handle, truncation, &removed, true);
     }
 
-    fn reset(&mut self, cx: &mut Context<'_>, handle: u32, to: u64, after: LogPosition) {
-        let log_position = LogPosition { offset: to, sequence: after.sequence, segment: to, position: 0 };
+    fn reset(&mut self, cx: &mut Context<'_>, handle: u32, to: Offset, after: LogPosition) {
+        let log_position = LogPosition { offset: to, sequence: after.sequence, segment: to, position: FilePosition::START };
         let state = cx.partitions.live(handle);
         let removed = std::mem::take(&mut state.segments);
         state.log_start = to;
         state.epochs = crate::storage::log::leader_epochs::LeaderEpochs::new();
-        state.producers = ProducerState::new(to as i64, PRODUCERS_MAX);
+        state.producers = ProducerState::new(to.signed(), PRODUCERS_MAX);
         set_log_end(cx.partitions, handle, log_position);
         // No earlier data is left, so the recovery point moves here too.
         cx.partitions.live(handle).synced = log_position;
@@ -444,7 +444,7 @@ impl PartitionOps {
         let state = cx.partitions.live(handle);
         let id = state.id;
         let is_synced = state.durability == Durability::Buffered;
-        let bases: Vec<u64> = removed.iter().map(|segment| segment.base).collect();
+        let bases: Vec<Offset> = removed.iter().map(|segment| segment.base).collect();
         for base in bases.iter().chain([&truncation.segment]) {
             cx.segments.indexes.remove(handle, *base);
         }
@@ -454,7 +454,7 @@ impl PartitionOps {
         let mut unlinks: Vec<PathBuf> =
             bases.iter().flat_map(|base| [cx.env.paths.log(&id, *base), cx.env.paths.index(&id, *base)]).collect();
         unlinks.push(cx.env.paths.index(&id, truncation.segment));
-        let truncated_file = keeps_last_segment.then(|| (cx.env.paths.log(&id, truncation.segment), truncation.position));
+        let truncated_file = keeps_last_segment.then(|| (cx.env.paths.log(&id, truncation.segment), truncation.position.0));
         let directory = cx.env.paths.partition(&id);
         let files = cx.env.files();
         self.running(handle).step = OpStep::ChangingFiles;
@@ -583,7 +583,7 @@ fn spawn_op_task(env: &mut Environment, handle: u32, work: impl std::future::Fut
     env.spawn(async move { TaskResult::PartitionOp { partition: handle, outcome: work.await } });
 }
 
-fn locate_truncation(env: &mut Environment, partitions: &mut Partitions, handle: u32, to: u64) {
+fn locate_truncation(env: &mut Environment, partitions: &mut Partitions, handle: u32, to: Offset) {
     let state = partitions.live(handle);
     let id = state.id;
     let end = state.appended;

@@ -5,12 +5,13 @@ use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::Partition;
 use crate::storage::log::retention::{deletable_count, expired_start};
 use crate::storage::partition_files::unlink_and_truncate;
+use crate::storage::types::Offset;
 use crate::storage::TaskResult;
 
 /// See `Store::apply_retention`.
 pub fn apply_retention(cx: &mut Context<'_>, ops: &mut PartitionOps) -> usize {
     let now = cx.env.now;
-    let expired: Vec<(u32, u64)> = cx
+    let expired: Vec<(u32, Offset)> = cx
         .partitions
         .handles()
         .filter_map(|handle| {

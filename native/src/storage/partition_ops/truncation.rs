@@ -6,56 +6,58 @@ use crate::storage::log::producer_state::{ProducerState, PRODUCERS_MAX};
 use crate::storage::log::segment::Segment;
 use crate::storage::partitions::Partitions;
 use crate::storage::segments::walk::{self, SegmentFile};
+use crate::storage::types::{BatchOffsets, FilePosition, Offset};
 use crate::storage::ReadError;
 use std::path::PathBuf;
 
 /// The end of the log after a truncation.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TruncationPoint {
-    pub offset: u64,
-    pub segment: u64,
-    pub position: u64,
+    pub offset: Offset,
+    pub segment: Offset,
+    pub position: FilePosition,
     pub max_timestamp: i64,
 }
 /// The parameters of a truncation.
 #[derive(Clone, Copy)]
 pub struct TruncationRequest {
-    pub to: u64,
-    pub log_start: u64,
+    pub to: Offset,
+    pub log_start: Offset,
     pub wall_ms: i64,
 }
 
 /// Returns the batch boundary at or below `to`, and the producer state at that point.
 pub async fn find_truncation_point(
     files: &Files,
-    path: impl Fn(u64) -> PathBuf,
+    path: impl Fn(Offset) -> PathBuf,
     segments: &[Segment],
     end: LogPosition,
     wanted: &TruncationRequest,
     start: Option<ProducerState>,
 ) -> Result<(TruncationPoint, ProducerState), ReadError> {
     let TruncationRequest { to, log_start, wall_ms } = *wanted;
-    let mut producers = start.unwrap_or_else(|| ProducerState::new(log_start as i64, PRODUCERS_MAX));
+    let mut producers = start.unwrap_or_else(|| ProducerState::new(log_start.signed(), PRODUCERS_MAX));
     let first_base = segments.first().map_or(end.offset, |segment| segment.base);
-    let mut point = TruncationPoint { offset: to.min(end.offset), segment: first_base, position: 0, max_timestamp: -1 };
+    let mut point =
+        TruncationPoint { offset: to.min(end.offset), segment: first_base, position: FilePosition::START, max_timestamp: -1 };
     for (index, segment) in segments.iter().enumerate().take_while(|(_, segment)| segment.base <= to) {
-        let size = if segment.base == end.segment { end.position } else { segment.size };
+        let size = if segment.base == end.segment { end.position.0 } else { segment.size };
         let next = segments.get(index + 1).map_or(end.offset, |next| next.base);
         let file = SegmentFile { base: segment.base, size, next };
-        point = TruncationPoint { offset: point.offset, segment: segment.base, position: 0, max_timestamp: -1 };
-        let mut last_end = 0;
+        point = TruncationPoint { offset: point.offset, segment: segment.base, position: FilePosition::START, max_timestamp: -1 };
+        let mut last_end = FilePosition::START;
         walk::headers(files, &path(segment.base), file, |header, position| {
-            if header.next_offset() as u64 > to {
+            if header.next() > to {
                 // The new end is this batch's start, or the requested offset if that lies in a gap before the batch. If the
                 // batch contains the log start, the new end is the log start, which leaves such a gap.
-                point.offset = (header.base_offset as u64).max(log_start).min(to);
+                point.offset = header.base().max(log_start).min(to);
                 return false;
             }
             last_end = position + u64::from(header.size);
             point.max_timestamp = point.max_timestamp.max(header.max_timestamp);
             producers.replay(header, wall_ms);
             // Stop at the target offset, because the data after it may already be gone from the file.
-            (header.next_offset() as u64) < to
+            header.next() < to
         })
         .await?;
         point.position = last_end;
@@ -82,7 +84,7 @@ pub fn set_log_end(partitions: &mut Partitions, handle: u32, log_position: LogPo
     if state.checkpointed.offset > log_position.offset || state.checkpointed.segment > log_position.segment {
         state.checkpointed = LogPosition { sequence: state.checkpointed.sequence, ..log_position };
     }
-    state.reserved = 0;
+    state.reserved = FilePosition::START;
     state.leader_epoch_min = state.leader_epoch_min.max(state.leader_epoch + 1);
     state.hot.retain(|hot| hot.next <= log_position.offset);
     state.is_file_dirty = true;

@@ -6,12 +6,13 @@ use crate::protocol::records::batch::{BatchHeader, ATTRIBUTES_AT, HEADER_SIZE};
 use crate::protocol::records::crc32c::Crc32c;
 use crate::storage::log::leader_epochs::LeaderEpochs;
 use crate::storage::log::verified::{BatchStart, VerifiedRange, MARK_SPACING};
+use crate::storage::types::{BatchOffsets, FilePosition, Offset};
 
 #[derive(Debug)]
 pub(super) struct BatchVerifier {
     epochs: LeaderEpochs,
     /// Batches that end after this position are not verified.
-    until: u64,
+    until: FilePosition,
     /// The start position, followed by ends of verified batches at regular intervals.
     marks: Vec<BatchStart>,
     /// The end of the last verified batch.
@@ -40,7 +41,7 @@ impl ParseState {
 }
 
 impl BatchVerifier {
-    pub fn new(from: BatchStart, until: u64, epochs: LeaderEpochs) -> Self {
+    pub fn new(from: BatchStart, until: FilePosition, epochs: LeaderEpochs) -> Self {
         Self { epochs, until, marks: vec![from], end: from, state: ParseState::START }
     }
 
@@ -66,7 +67,7 @@ impl BatchVerifier {
     }
 
     fn accept(&mut self, header: &BatchHeader) {
-        self.end = BatchStart { offset: header.next_offset() as u64, position: self.end.position + u64::from(header.size) };
+        self.end = BatchStart { offset: header.next(), position: self.end.position + u64::from(header.size) };
         if self.marks.last().is_some_and(|mark| self.end.position - mark.position >= MARK_SPACING) {
             self.marks.push(self.end);
         }
@@ -114,8 +115,8 @@ fn take<'bytes>(rest: &mut &'bytes [u8], size_max: usize) -> &'bytes [u8] {
 
 /// Checks the two fields that the CRC does not cover (rule 16). The base offset must follow the previous batch, and the
 /// leader epoch must match the epoch cache.
-pub(super) fn has_expected_offset_and_epoch(header: &BatchHeader, offset: u64, epochs: &LeaderEpochs) -> bool {
-    header.base_offset as u64 == offset && epochs.epoch_of(header.base_offset).is_none_or(|epoch| epoch == header.leader_epoch)
+pub(super) fn has_expected_offset_and_epoch(header: &BatchHeader, offset: Offset, epochs: &LeaderEpochs) -> bool {
+    header.base() == offset && epochs.epoch_of(header.base_offset).is_none_or(|epoch| epoch == header.leader_epoch)
 }
 
 #[cfg(test)]
@@ -126,13 +127,13 @@ mod tests {
     use proptest::prelude::*;
     use proptest::sample::Index;
 
-    const FROM: BatchStart = BatchStart { offset: 700, position: 12_345 };
+    const FROM: BatchStart = BatchStart { offset: Offset(700), position: FilePosition(12_345) };
 
     fn log_of(sizes: &[usize]) -> (Vec<u8>, LeaderEpochs) {
         let mut epochs = LeaderEpochs::new();
         epochs.assign(3, 0).expect("the first epoch is always accepted");
         let batch = |(size, offset)| BatchBuilder::new().base_offset(offset).leader_epoch(3).value(&vec![9; size]).finish();
-        (sizes.iter().copied().zip(FROM.offset as i64..).flat_map(batch).collect(), epochs)
+        (sizes.iter().copied().zip(FROM.offset.signed()..).flat_map(batch).collect(), epochs)
     }
 
     proptest! {
@@ -153,12 +154,12 @@ mod tests {
             let mut verifier = BatchVerifier::new(FROM, FROM.position + log.len() as u64, epochs.clone());
             log.chunks(slice_size).all(|slice| verifier.verify(slice));
 
-            let (size, next) = valid_prefix(&log, FROM.offset, u64::MAX, &epochs);
+            let (size, next) = valid_prefix(&log, FROM.offset, Offset::MAX, &epochs);
             let mut at = FROM;
             for range in verifier.verified_ranges() {
                 let bytes = &log[(at.position - FROM.position) as usize..][..range.size()];
                 prop_assert_eq!(range.from, at);
-                prop_assert_eq!(valid_prefix(bytes, at.offset, u64::MAX, &epochs), (range.size(), range.to.offset));
+                prop_assert_eq!(valid_prefix(bytes, at.offset, Offset::MAX, &epochs), (range.size(), range.to.offset));
                 prop_assert!(range.size() < MARK_SPACING as usize + 41_000);
                 at = range.to;
             }

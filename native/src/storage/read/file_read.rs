@@ -6,15 +6,16 @@ use crate::io::{FileId, ReadBuffers};
 use crate::protocol::records::batch::BatchHeader;
 use crate::storage::log::leader_epochs::LeaderEpochs;
 use crate::storage::segments::walk::{self, SegmentFile, WalkStart};
+use crate::storage::types::{BatchOffsets, FilePosition, Offset, RequestId};
 use crate::storage::{ReadBytes, ReadError};
 
 /// A read from a segment file.
 #[derive(Clone, Copy, Debug)]
 pub struct FileRead {
     pub partition: u32,
-    pub request_id: u64,
-    pub offset: u64,
-    pub limit: u64,
+    pub request_id: RequestId,
+    pub offset: Offset,
+    pub limit: Offset,
     pub size_max: usize,
 }
 
@@ -22,7 +23,7 @@ pub struct FileRead {
 pub struct ReadTask {
     pub read: FileRead,
     /// The file position at which the read ends.
-    pub until: u64,
+    pub until: FilePosition,
     pub epochs: LeaderEpochs,
     pub buffers: ReadBuffers,
 }
@@ -37,43 +38,41 @@ pub async fn read_batches(
 ) -> Result<ReadBytes, ReadError> {
     let mut first = None;
     walk::headers_near(files, file, segment, start, |header, position| {
-        let is_before = (header.next_offset() as u64) <= read.offset;
+        let is_before = header.next() <= read.offset;
         if !is_before {
             first = Some((*header, position));
         }
         is_before
     })
     .await?;
-    let Some((header, position)) = first.filter(|(header, _)| header.next_offset() as u64 <= read.limit) else {
+    let Some((header, position)) = first.filter(|(header, _)| header.next() <= read.limit) else {
         return Ok(ReadBytes::none(read.offset, 0));
     };
     if header.size as usize > read.size_max {
         return Ok(ReadBytes::none(read.offset, header.size as usize));
     }
-    let wanted = (read.size_max as u64).min(until.saturating_sub(position)) as usize;
+    let wanted = (read.size_max as u64).min(position.size_until(*until)) as usize;
     let buffer = buffers.take(wanted);
-    let count = files.read(file, position, buffer.io_slice(0, wanted)).await?;
-    let (size, next) = valid_prefix(&buffer.bytes()[..count], header.base_offset as u64, read.limit, epochs);
+    let count = files.read(file, position.0, buffer.io_slice(0, wanted)).await?;
+    let (size, next) = valid_prefix(&buffer.bytes()[..count], header.base(), read.limit, epochs);
     if size == 0 {
-        return Err(ReadError::Corrupt { offset: header.base_offset as u64, segment: segment.base, position });
+        return Err(ReadError::Corrupt { offset: header.base(), segment: segment.base, position });
     }
     Ok(ReadBytes { buffer, size, next, required_size: 0, at: position })
 }
 
 /// The size of the longest prefix of valid, contiguous batches below `limit`, and the offset after it.
-pub fn valid_prefix(bytes: &[u8], first: u64, limit: u64, epochs: &LeaderEpochs) -> (usize, u64) {
+pub fn valid_prefix(bytes: &[u8], first: Offset, limit: Offset, epochs: &LeaderEpochs) -> (usize, Offset) {
     let mut at = 0;
     let mut next = first;
     while let Ok(header) = BatchHeader::parse(&bytes[at..]) {
         let Some(batch) = bytes.get(at..at + header.size as usize) else { break };
-        if !has_expected_offset_and_epoch(&header, next, epochs)
-            || header.next_offset() as u64 > limit
-            || !walk::is_batch_valid(batch, &header)
+        if !has_expected_offset_and_epoch(&header, next, epochs) || header.next() > limit || !walk::is_batch_valid(batch, &header)
         {
             break;
         }
         at += header.size as usize;
-        next = header.next_offset() as u64;
+        next = header.next();
     }
     (at, next)
 }

@@ -4,6 +4,7 @@ use crate::io::RawSlice;
 use crate::storage::log::partition::{HotBatch, Partition};
 use crate::storage::partitions::Partitions;
 use crate::storage::rings::Rings;
+use crate::storage::types::Offset;
 
 /// A whole batch in ring memory. Readers on other threads must take a lease at `ring_position` to access it (rule 17).
 #[derive(Clone, Copy, Debug)]
@@ -11,22 +12,22 @@ pub struct HotSlice {
     pub ring: u32,
     pub ring_position: u64,
     pub slice: RawSlice,
-    pub base: u64,
-    pub next: u64,
+    pub base: Offset,
+    pub next: Offset,
 }
 
 /// The end of a partition as seen by a tailing reader.
 #[derive(Debug)]
 pub struct Tail {
-    pub log_start: u64,
-    pub local_durable_offset: u64,
+    pub log_start: Offset,
+    pub local_durable_offset: Offset,
     /// Batches below the local durable offset. Empty if the first of them is no longer in ring memory.
     pub slices: Vec<HotSlice>,
 }
 
 /// See `Store::tail`.
 #[must_use]
-pub fn tail(partitions: &Partitions, rings: &Rings, partition: u32, from: u64, size_max: usize) -> Option<Tail> {
+pub fn tail(partitions: &Partitions, rings: &Rings, partition: u32, from: Offset, size_max: usize) -> Option<Tail> {
     let state = partitions.get(partition).filter(|state| !state.is_leaving && !state.is_quarantined())?;
     let (log_start, local_durable_offset) = (state.log_start, state.local_durable_offset());
     let is_new = from >= log_start && from < local_durable_offset;
@@ -35,13 +36,20 @@ pub fn tail(partitions: &Partitions, rings: &Rings, partition: u32, from: u64, s
 }
 
 /// The requested batches that are in ring memory.
-pub fn hot(partitions: &Partitions, rings: &Rings, partition: u32, offset: u64, limit: u64, size_max: usize) -> Vec<HotSlice> {
+pub fn hot(
+    partitions: &Partitions,
+    rings: &Rings,
+    partition: u32,
+    offset: Offset,
+    limit: Offset,
+    size_max: usize,
+) -> Vec<HotSlice> {
     let floor = |ring: u32| rings[ring].reader.floor();
     partitions.get(partition).map_or_else(Vec::new, |state| hot_slices(state, offset, limit, size_max, floor))
 }
 
 /// The consecutive batches in ring memory, starting with the one that contains `offset`.
-fn hot_slices(state: &Partition, offset: u64, limit: u64, size_max: usize, floor: impl Fn(u32) -> u64) -> Vec<HotSlice> {
+fn hot_slices(state: &Partition, offset: Offset, limit: Offset, size_max: usize, floor: impl Fn(u32) -> u64) -> Vec<HotSlice> {
     let at = state.hot.partition_point(|hot| hot.next <= offset);
     let Some(first) = state.hot.get(at).filter(|hot| hot.base <= offset) else { return Vec::new() };
     let mut slices: Vec<HotSlice> = Vec::new();

@@ -24,6 +24,7 @@ use crate::storage::log::offset_index::OffsetIndex;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::read_ahead::ReadAheadId;
 use crate::storage::log::verified::{BatchStart, VerifiedRange, VerifiedRangeBuilder};
+use crate::storage::types::{BatchOffsets, Offset, RequestId};
 use file_read::{read_batches, FileRead, ReadTask};
 use hot::{hot, HotSlice};
 use parked::{Parked, ParkedRequests};
@@ -56,8 +57,8 @@ pub enum TryRead {
     /// The batches are in a segment file, already verified and in the page cache.
     InFile {
         span: FileSpan,
-        base: u64,
-        next: u64,
+        base: Offset,
+        next: Offset,
     },
     /// There is nothing readable at this offset yet.
     Empty,
@@ -144,8 +145,8 @@ impl ReadPath {
         &mut self,
         cx: &mut Context<'_>,
         partition: u32,
-        offset: u64,
-        limit: u64,
+        offset: Offset,
+        limit: Offset,
         size_max: usize,
         may_use_files: bool,
     ) -> TryRead {
@@ -158,7 +159,7 @@ impl ReadPath {
         if !hot.is_empty() {
             return TryRead::Hot(hot);
         }
-        let read = FileRead { partition, request_id: 0, offset, limit, size_max };
+        let read = FileRead { partition, request_id: RequestId(0), offset, limit, size_max };
         let found = if may_use_files {
             self.zero_copy.locate(cx, &read).filter(|location| self.zero_copy.is_resident(location))
         } else {
@@ -184,14 +185,14 @@ impl ReadPath {
         }
     }
 
-    pub fn reverify(&mut self, cx: &mut Context<'_>, read: FileRead, key: FileKey, holes: Vec<VerifiedRange>) {
+    fn reverify(&mut self, cx: &mut Context<'_>, read: FileRead, key: FileKey, holes: Vec<VerifiedRange>) {
         let Some(file) = cx.segments.lease(key) else { return self.read_file(cx, read) };
         let epochs = cx.partitions.live(key.partition).epochs.clone();
         let verified = reverify(cx.env.files(), file, holes, epochs, self.buffers.clone());
         cx.env.spawn(async move { TaskResult::Read(ReadTaskResult::Reverified { key, read, verified_ranges: verified.await }) });
     }
 
-    pub fn read_file(&mut self, cx: &mut Context<'_>, read: FileRead) {
+    fn read_file(&mut self, cx: &mut Context<'_>, read: FileRead) {
         if cx.ops.is_closed_to_readers(read.partition) {
             return self.parked.park(cx.partitions, read.partition, Parked::Read(read));
         }
@@ -219,9 +220,9 @@ impl ReadPath {
         // End at a mark, so that the next read can use zero-copy and this one does not overlap with read-ahead.
         let end = self.zero_copy.verified.end_near(key, read.offset, read.limit, read.size_max);
         let BatchStart { offset: limit, position: until } =
-            end.unwrap_or(BatchStart { offset: read.limit, position: segment.size });
+            end.unwrap_or(BatchStart { offset: read.limit, position: segment.end() });
         let read = FileRead { limit, ..read };
-        let is_within = |index: &OffsetIndex| index.has_entry_after(read.offset as i64);
+        let is_within = |index: &OffsetIndex| index.has_entry_after(read.offset.signed());
         let lookup = cx
             .segments
             .indexes
@@ -268,9 +269,9 @@ impl ReadPath {
         let mut all = None;
         let mut at = 0;
         while let Ok(header) = BatchHeader::parse(&read.bytes()[at..]) {
-            let begin = BatchStart { offset: header.base_offset as u64, position: read.at + at as u64 };
+            let begin = BatchStart { offset: header.base(), position: read.at + at as u64 };
             at += header.size as usize;
-            let end = BatchStart { offset: header.next_offset() as u64, position: read.at + at as u64 };
+            let end = BatchStart { offset: header.next(), position: read.at + at as u64 };
             builder.add_batch(begin, end, at == read.size, |from, to| self.mark_verified(key, from, to));
             all.get_or_insert(VerifiedRange { from: begin, to: end }).to = end;
         }
@@ -307,12 +308,12 @@ impl ReadPath {
     }
 
     /// Starts a timestamp search.
-    pub fn find(&mut self, cx: &mut Context<'_>, partition: u32, request_id: u64, timestamp: i64) {
+    pub fn find(&mut self, cx: &mut Context<'_>, partition: u32, request_id: RequestId, timestamp: i64) {
         search::begin(cx, &mut self.parked, partition, request_id, timestamp);
     }
 
     /// Makes a non-blocking read wait for the read-ahead job that is loading its data. Returns false if there is none.
-    pub fn await_read_ahead(&mut self, partitions: &Partitions, partition: u32, request_id: u64, offset: u64) -> bool {
+    pub fn await_read_ahead(&mut self, partitions: &Partitions, partition: u32, request_id: RequestId, offset: Offset) -> bool {
         self.read_ahead.wait_for_job(partitions, partition, offset, WaitingRead::TryRead { request_id, offset })
     }
 
@@ -360,7 +361,7 @@ impl ReadPath {
     }
 
     /// Recalls the leases on all files of the partition, or on the segment `base`. Returns true if there are any.
-    pub fn recall_regions(&mut self, env: &mut Environment, partition: u32, base: Option<u64>) -> bool {
+    pub fn recall_regions(&mut self, env: &mut Environment, partition: u32, base: Option<Offset>) -> bool {
         self.zero_copy.recall_all_of(env, partition, base)
     }
 
@@ -394,7 +395,7 @@ impl ReadPath {
 }
 
 /// Validates `offset` and returns the offset up to which it may be read, at most `limit`.
-fn readable_until(partitions: &Partitions, partition: u32, offset: u64, limit: u64) -> Result<u64, ReadError> {
+fn readable_until(partitions: &Partitions, partition: u32, offset: Offset, limit: Offset) -> Result<Offset, ReadError> {
     let served = partitions.get(partition).filter(|state| !state.is_leaving);
     let state = served.ok_or(ReadError::UnknownPartition)?;
     if state.is_quarantined() {
@@ -406,7 +407,7 @@ fn readable_until(partitions: &Partitions, partition: u32, offset: u64, limit: u
     Ok(limit.min(state.local_durable_offset()))
 }
 
-fn read_empty(env: &mut Environment, partition: u32, request_id: u64, offset: u64) {
+fn read_empty(env: &mut Environment, partition: u32, request_id: RequestId, offset: Offset) {
     env.events.push(Event::Read { partition, request_id, result: Ok(ReadBytes::none(offset, 0)) });
 }
 

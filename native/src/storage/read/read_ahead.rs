@@ -1,6 +1,6 @@
-//! Runs the read-ahead jobs that `storage/log/read_ahead.rs` schedules. An I/O thread loads a range of a segment into the page cache and
-//! verifies it there. A reader that has caught up with its read-ahead waits for the job, instead of making the kernel read
-//! the same bytes into small pages.
+//! Runs the read-ahead jobs that `storage/log/read_ahead.rs` schedules. An I/O thread loads a range of a segment into the
+//! page cache and verifies it there. A reader that has caught up with its read-ahead waits for the job, instead of making the
+//! kernel read the same bytes into small pages.
 //!
 //! Read-ahead never reports errors. It stops before the bad data, and the reader then reaches that data through `file_read.rs`,
 //! which reports the error.
@@ -15,6 +15,7 @@ use crate::storage::log::read_ahead::{ReadAhead, ReadAheadId};
 use crate::storage::log::verified::{BatchStart, VerifiedRange};
 use crate::storage::partitions::Partitions;
 use crate::storage::segments::written_part;
+use crate::storage::types::{FilePosition, Offset, RequestId};
 use crate::storage::TaskResult;
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -28,8 +29,8 @@ struct ReadAheadJob {
     stream: ReadAheadId,
     file: FileId,
     from: BatchStart,
-    until: u64,
-    drop_range: Range<u64>,
+    until: FilePosition,
+    drop_range: Range<FilePosition>,
 }
 
 /// A read to resume when a read-ahead job completes.
@@ -38,8 +39,8 @@ pub enum WaitingRead {
     ZeroCopyRead(FileRead),
     /// A non-blocking read. The caller gets an empty result and then tries again.
     TryRead {
-        request_id: u64,
-        offset: u64,
+        request_id: RequestId,
+        offset: Offset,
     },
 }
 
@@ -92,7 +93,7 @@ impl ReadAheadJobs {
     }
 
     /// Makes a read wait for the in-flight job that starts at this offset. Returns false if there is none.
-    pub fn wait_for_job(&mut self, partitions: &Partitions, partition: u32, offset: u64, waiter: WaitingRead) -> bool {
+    pub fn wait_for_job(&mut self, partitions: &Partitions, partition: u32, offset: Offset, waiter: WaitingRead) -> bool {
         let stream = partitions.key_of(partition, offset).and_then(|key| self.streams.in_flight_for(key, offset));
         self.waiters.extend(stream.map(|stream| (stream, waiter)));
         stream.is_some()
@@ -110,10 +111,10 @@ impl ReadAheadJobs {
     fn next_job(&mut self, cx: &mut Context<'_>, zero_copy: &mut ZeroCopy, stream: ReadAheadId) -> Option<ReadAheadJob> {
         let key = stream.key;
         // A partition operation may be waiting for the readers of these files to finish.
-        let size = written_part(cx.partitions, key).filter(|_| !cx.ops.is_running(key.partition))?.size;
+        let file_end = written_part(cx.partitions, key).filter(|_| !cx.ops.is_running(key.partition))?.end();
         let is_growing = cx.partitions.get(key.partition)?.written.segment == key.base;
         loop {
-            let (from, until) = self.streams.next_job(stream, size, is_growing)?;
+            let (from, until) = self.streams.next_job(stream, file_end, is_growing)?;
             if let Some(to) = cached_verified_end(cx, zero_copy, key, from.position, until) {
                 self.streams.skip(stream, to);
                 continue;
@@ -135,7 +136,11 @@ impl ReadAheadJobs {
             zero_copy.verified.invalidate(stream.key, drop_range.clone());
             let epochs = cx.partitions.live(stream.key.partition).epochs.clone();
             let verifier = Arc::new(Mutex::new(BatchVerifier::new(from, until, epochs)));
-            let job = ReadAheadOp { range: from.position..until, evict: drop_range, verifier: verifier.clone() };
+            let job = ReadAheadOp {
+                range: from.position.0..until.0,
+                evict: drop_range.start.0..drop_range.end.0,
+                verifier: verifier.clone(),
+            };
             let files = cx.env.files();
             cx.env.spawn(async move {
                 // Whatever was verified before an error is still valid.
@@ -165,8 +170,8 @@ fn cached_verified_end(
     cx: &mut Context<'_>,
     zero_copy: &mut ZeroCopy,
     key: FileKey,
-    from: u64,
-    until: u64,
+    from: FilePosition,
+    until: FilePosition,
 ) -> Option<BatchStart> {
     let to = zero_copy.verified.verified_end(key, from..until).filter(|to| to.position - from >= (until - from).div_ceil(2))?;
     (!zero_copy.is_mostly_evicted(cx.env, cx.partitions, key, from..to.position)).then_some(to)

@@ -28,7 +28,7 @@ pub async fn reverify(
 
 async fn is_range_valid(files: &Files, file: FileId, range: VerifiedRange, epochs: &LeaderEpochs, buffers: &ReadBuffers) -> bool {
     let buffer = buffers.take(range.size());
-    match files.read(file, range.from.position, buffer.io_slice(0, range.size())).await {
+    match files.read(file, range.from.position.0, buffer.io_slice(0, range.size())).await {
         Ok(count) if count == range.size() => {
             let found = valid_prefix(&buffer.bytes()[..count], range.from.offset, range.to.offset, epochs);
             found == (count, range.to.offset)

@@ -15,32 +15,33 @@ use crate::storage::log::partition::Partition;
 use crate::storage::segments::index::start_at_timestamp;
 use crate::storage::segments::walk::{self, SegmentFile, WalkStart};
 use crate::storage::segments::written_part;
+use crate::storage::types::{BatchOffsets, FilePosition, Offset, RequestId};
 use crate::storage::{Event, ReadError, TaskResult, TimestampMatch, Waiter};
 
 #[derive(Clone, Copy, Debug)]
 pub struct Search {
     pub partition: u32,
-    request_id: u64,
+    request_id: RequestId,
     timestamp: i64,
     /// The local durable offset when the search started. It is fixed because, under steady appends, the file never catches
     /// up with the current one.
-    until: u64,
+    until: Offset,
     /// Segments with a lower base offset have already been searched.
-    from: u64,
+    from: Offset,
 }
 
 /// The target of a search within one segment: a record at or after `timestamp`, between `log_start` and `limit`.
 #[derive(Clone, Copy)]
 struct SearchTarget {
     timestamp: i64,
-    log_start: u64,
-    limit: u64,
+    log_start: Offset,
+    limit: Offset,
 }
 
 /// See `Store::find`.
-pub fn begin(cx: &mut Context<'_>, parked: &mut ParkedRequests, partition: u32, request_id: u64, timestamp: i64) {
-    let until = cx.partitions.get(partition).map_or(0, Partition::local_durable_offset);
-    advance(cx, parked, Search { partition, request_id, timestamp, until, from: 0 });
+pub fn begin(cx: &mut Context<'_>, parked: &mut ParkedRequests, partition: u32, request_id: RequestId, timestamp: i64) {
+    let until = cx.partitions.get(partition).map_or(Offset(0), Partition::local_durable_offset);
+    advance(cx, parked, Search { partition, request_id, timestamp, until, from: Offset(0) });
 }
 
 /// Continues the search in the next segment that may contain a match.
@@ -104,7 +105,7 @@ pub fn on_segment_scanned(
 ) {
     cx.segments.release(key);
     cx.segments.indexes.put(cx.partitions, key, index);
-    let log_start = cx.partitions.get(key.partition).map_or(0, |state| state.log_start);
+    let log_start = cx.partitions.get(key.partition).map_or(Offset(0), |state| state.log_start);
     match result {
         Ok(None) => advance(cx, parked, Search { from: key.base + 1, ..search }),
         // The log start has moved past the match in the meantime.
@@ -118,11 +119,11 @@ pub fn finish(env: &mut Environment, search: &Search, result: Result<Option<Time
 }
 
 /// The end of the searchable range: data that is both durable and written to the segments.
-fn readable_end(state: &Partition) -> u64 {
+fn readable_end(state: &Partition) -> Offset {
     state.local_durable_offset().min(state.written.offset)
 }
 
-fn next_segment(state: &Partition, search: &Search) -> Option<u64> {
+fn next_segment(state: &Partition, search: &Search) -> Option<Offset> {
     let first = state.segment_of(state.log_start)?;
     let end = readable_end(state);
     let in_range = state.segments[first..].iter().take_while(|segment| segment.base < end);
@@ -140,16 +141,16 @@ async fn find_in_segment(
     while let Some((header, position)) = find_batch(files, file, segment, start, wanted).await? {
         let size = header.size as usize;
         let buffer = AlignedBuffer::new(size);
-        let count = files.read(file, position, buffer.io_slice(0, size)).await?;
+        let count = files.read(file, position.0, buffer.io_slice(0, size)).await?;
         let bytes = &buffer.bytes()[..count];
         if !walk::is_batch_valid(bytes, &header) {
-            return Err(ReadError::Corrupt { offset: header.base_offset as u64, segment: segment.base, position });
+            return Err(ReadError::Corrupt { offset: header.base(), segment: segment.base, position });
         }
         let found = find_record(bytes, &header, wanted);
         if found.is_some() {
             return Ok(found);
         }
-        start = WalkStart { position: position + size as u64, offset: header.next_offset() as u64, is_exact: false };
+        start = WalkStart { position: position + size as u64, offset: header.next(), is_exact: false };
     }
     Ok(None)
 }
@@ -161,10 +162,10 @@ async fn find_batch(
     segment: SegmentFile,
     start: WalkStart,
     SearchTarget { timestamp, log_start, limit }: SearchTarget,
-) -> Result<Option<(BatchHeader, u64)>, ReadError> {
+) -> Result<Option<(BatchHeader, FilePosition)>, ReadError> {
     let mut found = None;
     walk::headers_of(files, file, segment, start, |header, position| {
-        let next = header.next_offset() as u64;
+        let next = header.next();
         if next > limit {
             return false;
         }
@@ -185,13 +186,13 @@ fn find_record(
     SearchTarget { timestamp, log_start, .. }: SearchTarget,
 ) -> Option<TimestampMatch> {
     let found = |offset, timestamp| Some(TimestampMatch { offset, timestamp, leader_epoch: header.leader_epoch });
-    let base = header.base_offset as u64;
+    let base = header.base();
     let fallback = found(base.max(log_start), header.max_timestamp);
     if header.attributes.is_log_append_time() {
         return fallback;
     }
     match first_matching_record(bytes, timestamp, log_start) {
-        Some(Some((offset, timestamp))) => found(offset as u64, timestamp),
+        Some(Some((offset, timestamp))) => found(Offset(offset as u64), timestamp),
         Some(None) if base < log_start => None,
         _ => fallback,
     }
@@ -201,9 +202,9 @@ fn find_record(
 const RECORDS_SIZE_MAX: usize = 64 << 20;
 
 /// The offset and timestamp of the first matching record, if any. The outer `None` means the records cannot be decoded.
-fn first_matching_record(batch: &[u8], timestamp: i64, log_start: u64) -> Option<Option<(i64, i64)>> {
+fn first_matching_record(batch: &[u8], timestamp: i64, log_start: Offset) -> Option<Option<(i64, i64)>> {
     let records = Records::open(batch, RECORDS_SIZE_MAX).ok()?;
-    let is_match = |offset: i64, at: i64| at >= timestamp && offset as u64 >= log_start;
+    let is_match = |offset: i64, at: i64| at >= timestamp && offset as u64 >= log_start.0;
     let decoded = records.iter().filter_map(Result::ok).map(|record| (record.offset, record.timestamp));
     Some(decoded.into_iter().find(|(offset, at)| is_match(*offset, *at)))
 }

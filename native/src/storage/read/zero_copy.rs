@@ -18,6 +18,7 @@ use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::Partition;
 use crate::storage::log::verified::{BatchStart, VerifiedRange, VerifiedRanges};
 use crate::storage::partitions::Partitions;
+use crate::storage::types::{FilePosition, Offset};
 use crate::storage::Event;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
@@ -35,8 +36,8 @@ const VERIFIED_MARKS_MAX: usize = 128 << 10;
 pub struct FileRegion {
     pub lease: u64,
     pub span: FileSpan,
-    pub base: u64,
-    pub next: u64,
+    pub base: Offset,
+    pub next: Offset,
     /// The leader epoch of the last batch.
     pub leader_epoch: i32,
 }
@@ -136,14 +137,14 @@ impl ZeroCopy {
         let FileLocation { key, span, begin, end } = self.locate(cx, read)?;
         let file = &self.files[&key].file;
         if !file.is_resident(span.position, span.size) {
-            let is_cached = |range: &VerifiedRange| file.is_resident(range.from.position, range.size());
+            let is_cached = |range: &VerifiedRange| file.is_resident(range.from.position.0, range.size());
             let holes: Vec<VerifiedRange> =
                 self.verified.sub_ranges(key, begin, end).into_iter().filter(|range| !is_cached(range)).collect();
             holes.iter().for_each(|hole| self.verified.invalidate(key, hole.from.position..hole.to.position));
             let missing: usize = holes.iter().map(VerifiedRange::size).sum();
             return (missing <= span.size / 2).then_some(ZeroCopyOutcome::PartlyEvicted(key, holes));
         }
-        let leader_epoch = cx.partitions.get(read.partition)?.epochs.epoch_of(end.offset as i64 - 1).unwrap_or(-1);
+        let leader_epoch = cx.partitions.get(read.partition)?.epochs.epoch_of(end.offset.signed() - 1).unwrap_or(-1);
         let lease = self.acquire(key);
         let region = FileRegion { lease, span, base: begin.offset, next: end.offset, leader_epoch };
         Some(ZeroCopyOutcome::Leased(region, key, VerifiedRange { from: begin, to: end }))
@@ -164,7 +165,7 @@ impl ZeroCopy {
             return None;
         }
         let file = self.touch(key).file.number();
-        Some(FileLocation { key, span: FileSpan { file, position: begin.position, size: size as usize }, begin, end })
+        Some(FileLocation { key, span: FileSpan { file, position: begin.position.0, size: size as usize }, begin, end })
     }
 
     pub fn is_resident(&self, locate: &FileLocation) -> bool {
@@ -172,9 +173,15 @@ impl ZeroCopy {
     }
 
     /// Whether most of the range has left the page cache. Returns false if that cannot be determined.
-    pub fn is_mostly_evicted(&mut self, env: &mut Environment, partitions: &Partitions, key: FileKey, range: Range<u64>) -> bool {
+    pub fn is_mostly_evicted(
+        &mut self,
+        env: &mut Environment,
+        partitions: &Partitions,
+        key: FileKey,
+        range: Range<FilePosition>,
+    ) -> bool {
         self.open(env, partitions, key)
-            && self.files[&key].file.is_mostly_evicted(range.start, (range.end - range.start) as usize)
+            && self.files[&key].file.is_mostly_evicted(range.start.0, (range.end - range.start) as usize)
     }
 
     /// Whether another lease is available. If not, recalls the oldest one.
@@ -215,7 +222,7 @@ impl ZeroCopy {
     }
 
     /// Recalls the leases on all files of the partition, or on the segment `base`. Returns true if there are any.
-    pub fn recall_all_of(&mut self, env: &mut Environment, partition: u32, base: Option<u64>) -> bool {
+    pub fn recall_all_of(&mut self, env: &mut Environment, partition: u32, base: Option<Offset>) -> bool {
         let is_affected = |key: &FileKey| key.partition == partition && base.is_none_or(|base| base == key.base);
         let wanted: Vec<u64> = self.leases.iter().filter(|(_, lease)| is_affected(&lease.key)).map(|(lease, _)| *lease).collect();
         wanted.iter().for_each(|lease| self.recall(env, *lease));

@@ -3,7 +3,7 @@
 use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId, IoResult, Op, OpenMode};
 use crate::storage::log::offset_index::{indexed_end, CHUNK_SIZE};
-use crate::storage::types::PartitionId;
+use crate::storage::types::{FilePosition, Offset, PartitionId};
 use std::collections::HashMap;
 use std::path::PathBuf;
 
@@ -13,16 +13,16 @@ const GROUP_MAX: usize = 64;
 pub(super) struct IndexFile {
     pub partition: PartitionId,
     /// The base offset of the index's segment.
-    pub base: u64,
+    pub base: Offset,
     pub path: PathBuf,
     pub size: u64,
 }
 
 pub(super) struct IndexEnd {
-    pub base: u64,
+    pub base: Offset,
     /// The position up to which the file indexes the segment. `None` if that cannot be determined, which makes the index
     /// unusable.
-    pub indexed_end: Option<u64>,
+    pub indexed_end: Option<FilePosition>,
 }
 
 /// Reads the last chunk of each index file. An unreadable file does not fail startup, because an index can be rebuilt from
@@ -49,7 +49,7 @@ pub(super) async fn index_ends(files: &Files, found: Vec<IndexFile>) -> HashMap<
     ends
 }
 
-fn indexed_end_in(chunk: &AlignedBuffer, count: IoResult<u64>) -> Option<u64> {
+fn indexed_end_in(chunk: &AlignedBuffer, count: IoResult<u64>) -> Option<FilePosition> {
     let count = count.ok()? as usize;
-    indexed_end(&chunk.bytes()[..count]).ok().map(u64::from)
+    indexed_end(&chunk.bytes()[..count]).ok().map(|end| FilePosition(u64::from(end)))
 }

@@ -10,7 +10,7 @@ use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::journal::scan::{ScanError, ScanStart, ScannedWrite, Scanner};
 use crate::storage::log::segment::DataPaths;
 use crate::storage::types::fields::{FieldReader, FieldWriter};
-use crate::storage::types::PartitionId;
+use crate::storage::types::{Offset, PartitionId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Replay writes out its buffered batches once they exceed this many bytes across all partitions.
@@ -240,7 +240,7 @@ async fn verify_direct_appends(
     replays: &Replays,
     context: &ReplayContext,
 ) -> IoResult<Option<Vec<(PartitionId, String)>>> {
-    let mut batches: BTreeMap<(PartitionId, u64), Vec<&Entry>> = BTreeMap::new();
+    let mut batches: BTreeMap<(PartitionId, Offset), Vec<&Entry>> = BTreeMap::new();
     for entry in write.entries.iter().filter(|entry| entry.is_direct_append) {
         let id = entry.partition;
         // Skip entries that are not replayed. They were either already durable or belong to partitions that are no longer
@@ -282,7 +282,7 @@ async fn is_direct_append_intact(files: &Files, file: FileId, write: &ScannedWri
     let (DirectAppendDescriptor { direct_append, header, rest }, at) = write.descriptor(entry).expect("checked by the scan");
     let (in_segment, size) = (direct_append.size as usize, entry.size as usize);
     let mut batch = AlignedBuffer::new(size);
-    if files.read(file, direct_append.position, batch.io_slice(0, in_segment)).await? < in_segment {
+    if files.read(file, direct_append.position.0, batch.io_slice(0, in_segment)).await? < in_segment {
         return Ok(false);
     }
     batch.bytes_mut()[in_segment..size].copy_from_slice(&write.window().bytes()[at + rest.start..at + rest.end]);

@@ -14,7 +14,7 @@ use crate::storage::log::partition::Partition;
 use crate::storage::log::segment::absent_is_empty;
 use crate::storage::recovery::journal_replay::{journal_identity, owner_of, write_first_step, write_zeros, Owner};
 use crate::storage::types::partition_record::PartitionRecord;
-use crate::storage::types::PartitionId;
+use crate::storage::types::{PartitionId, Sequence};
 use std::collections::HashSet;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -109,7 +109,7 @@ impl Recovery<'_> {
             incarnation: shard.superblock.incarnation,
             position: JOURNAL_START,
             number: 1,
-            sequence_next: 1,
+            sequence_next: Sequence(1),
             partitions: self.records_of(shard.shard),
         };
         let mut ab_file = shard.checkpoints.clone();
@@ -137,7 +137,7 @@ impl Recovery<'_> {
     /// as intact or empty.
     fn damaged_record(&self, id: &PartitionId) -> PartitionRecord {
         let known = self.records.get(id).cloned().unwrap_or_else(|| PartitionRecord { id: *id, ..PartitionRecord::default() });
-        PartitionRecord { is_damaged: true, is_released: false, last_sequence: 0, ..known }
+        PartitionRecord { is_damaged: true, is_released: false, last_sequence: Sequence(0), ..known }
     }
 
     fn records_of(&mut self, shard: u32) -> Vec<PartitionRecord> {

@@ -20,7 +20,7 @@ use crate::storage::log::segment::{base_of_index_name, base_of_log_name, DataPat
 use crate::storage::partition_files::{release_preallocated, unlink_and_truncate};
 use crate::storage::segments::walk::{self, SegmentFile};
 use crate::storage::types::partition_record::{PartitionRecord, SegmentRecord};
-use crate::storage::types::{Durability, PartitionId};
+use crate::storage::types::{BatchOffsets, Durability, FilePosition, Offset, PartitionId, Sequence};
 use crate::storage::ReadError;
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
@@ -71,33 +71,33 @@ pub struct Replay {
     pub ownership: u64,
     /// The partition's owner released it, and no adoption has been seen yet.
     pub is_fenced: bool,
-    pub log_start: u64,
+    pub log_start: Offset,
     pub cursor: LogPosition,
     segments: Vec<Segment>,
     epochs: LeaderEpochs,
     producers: ProducerState,
     /// Batches to write back to back, starting at position `pending_at` of `pending_segment`.
     pending: Vec<(RawSlice, Rc<AlignedBuffer>)>,
-    pending_segment: u64,
-    pending_at: u64,
+    pending_segment: Offset,
+    pending_at: FilePosition,
     pub pending_size: usize,
     wall_ms: i64,
     /// The lowest segment that recovery wrote, truncated or found unsynced. It and all later segments are synced at the end.
-    changed_from: u64,
+    changed_from: Offset,
     was_truncated: bool,
     /// Current sizes of the segment files on disk.
-    sizes: HashMap<u64, u64>,
+    sizes: HashMap<Offset, u64>,
     /// Segments that have more disk space allocated than they need.
-    overallocated: HashSet<u64>,
+    overallocated: HashSet<Offset>,
     /// Ages of the segment files, if the filesystem reports creation times.
-    ages_ms: HashMap<u64, i64>,
+    ages_ms: HashMap<Offset, i64>,
     /// For each segment, the bytes that exist only in its file: the checkpoint counts on them and no journal entry rewrites
     /// them.
-    trusted: Vec<(u64, u64)>,
+    trusted: Vec<(Offset, u64)>,
     /// Each segment's end offset at the time the next one was rolled. On a follower, the next segment may start after a gap.
-    ends: HashMap<u64, u64>,
+    ends: HashMap<Offset, Offset>,
     /// A truncation of a `buffered` partition whose `TruncateDone` entry has not been seen yet.
-    unconfirmed_truncation: Option<u64>,
+    unconfirmed_truncation: Option<Offset>,
     pub is_changed: bool,
     /// Bytes found in the files that are not part of the log.
     pub truncated_size: u64,
@@ -114,11 +114,11 @@ impl Replay {
         let corrupt = |what: &str| ReplayError::Corrupt(format!("checkpoint of {:?} has invalid {what}", record.id));
         let epochs = LeaderEpochs::decode(&record.epochs).map_err(|_| corrupt("leader epochs"))?;
         let producers = match record.producers.is_empty() {
-            true => ProducerState::new(record.recovery_point as i64, PRODUCERS_MAX),
+            true => ProducerState::new(record.recovery_point.signed(), PRODUCERS_MAX),
             false => ProducerState::decode(&record.producers, PRODUCERS_MAX).map_err(|_| corrupt("producers"))?,
         };
         let segments: Vec<Segment> = record.segments.iter().map(segment_of).collect();
-        let last = segments.last().map_or((record.recovery_point, 0), |segment| (segment.base, segment.size));
+        let last = segments.last().map_or((record.recovery_point, FilePosition::START), |segment| (segment.base, segment.end()));
         let cursor =
             LogPosition { offset: record.recovery_point, sequence: record.last_sequence, segment: last.0, position: last.1 };
         let mut replay = Self::empty(record.id, config, names, wall_ms);
@@ -147,20 +147,20 @@ impl Replay {
             durability: config.durability,
             ownership: 1,
             is_fenced: false,
-            log_start: 0,
+            log_start: Offset(0),
             cursor: LogPosition::default(),
             segments: Vec::new(),
             epochs: LeaderEpochs::new(),
             producers: ProducerState::new(0, PRODUCERS_MAX),
             pending: Vec::new(),
-            pending_segment: 0,
-            pending_at: 0,
+            pending_segment: Offset(0),
+            pending_at: FilePosition::START,
             pending_size: 0,
             sizes,
             overallocated,
             ages_ms,
             wall_ms,
-            changed_from: u64::MAX,
+            changed_from: Offset::MAX,
             was_truncated: false,
             trusted: Vec::new(),
             ends: HashMap::new(),
@@ -251,10 +251,10 @@ impl Replay {
         segment.add_batch(u64::from(entry.size), header.max_timestamp);
         if self.pending.is_empty() {
             self.pending_segment = segment.base;
-            self.pending_at = segment.size - slice.size() as u64;
+            self.pending_at = segment.end().back(slice.size() as u64);
         }
         self.cursor =
-            LogPosition { offset: entry.value, sequence: entry.sequence, segment: segment.base, position: segment.size };
+            LogPosition { offset: entry.value, sequence: entry.sequence, segment: segment.base, position: segment.end() };
         if !slice.is_empty() {
             self.pending.push((slice, window));
             self.pending_size += slice.size();
@@ -265,12 +265,12 @@ impl Replay {
     /// Applies a directly appended batch, which must lie at the log end in a checkpointed segment. Any pending bytes were
     /// written by the same direct append, so they are dropped.
     fn apply_direct_append(&mut self, entry: &Entry, direct_append: &DirectAppend) -> Result<(), ReplayError> {
-        let is_next = |segment: &Segment| (segment.base, segment.size) == (direct_append.segment, direct_append.position);
+        let is_next = |segment: &Segment| (segment.base, segment.end()) == (direct_append.segment, direct_append.position);
         let trusted = self.trusted.iter_mut().find(|(base, _)| *base == direct_append.segment);
         let Some((_, size)) = trusted.filter(|_| !entry.begins_segment && self.segments.last().is_some_and(is_next)) else {
             return Err(self.corrupt(entry, "is a direct append at an unexpected position"));
         };
-        *size = (*size).max(direct_append.position + u64::from(direct_append.size));
+        *size = (*size).max(direct_append.position.0 + u64::from(direct_append.size));
         self.clear_pending();
         Ok(())
     }
@@ -310,7 +310,7 @@ impl Replay {
         if self.pending.is_empty() {
             return Ok(());
         }
-        if self.pending_at > self.size_of(self.pending_segment) {
+        if self.pending_at > FilePosition(self.size_of(self.pending_segment)) {
             // The bytes before these were truncated later or are lost. Writing past the gap would make the file look
             // complete to the next recovery.
             self.clear_pending();
@@ -319,13 +319,13 @@ impl Replay {
         self.changed_from = self.changed_from.min(self.pending_segment);
         let file = files.open(&paths.log(&self.id, self.pending_segment), OpenMode::Write).await?;
         let slices: Vec<RawSlice> = self.pending.iter().map(|(slice, _)| *slice).collect();
-        let written = files.bulk_write(file, self.pending_at, &slices).await;
+        let written = files.bulk_write(file, self.pending_at.0, &slices).await;
         // Start write-back now, while the device is otherwise idle, so that the final sync has less to do.
-        let (position, size) = (self.pending_at, self.pending_size as u64);
+        let (position, size) = (self.pending_at.0, self.pending_size as u64);
         let _ = files.call(Op::StartWriteback { file, position, size }).await;
         files.close(file).await?;
         let size = self.sizes.entry(self.pending_segment).or_default();
-        *size = (*size).max(self.pending_at + self.pending_size as u64);
+        *size = (*size).max(self.pending_at.0 + self.pending_size as u64);
         self.clear_pending();
         written
     }
@@ -336,17 +336,17 @@ impl Replay {
     }
 
     /// The current size of a segment's file.
-    fn size_of(&self, segment: u64) -> u64 {
+    fn size_of(&self, segment: Offset) -> u64 {
         self.sizes.get(&segment).copied().unwrap_or(0)
     }
 
     /// Whether the checkpoint lists the segment and its file has all the durable bytes. If not, the partition is later
     /// reported as damaged.
-    pub fn is_segment_complete(&self, segment: u64) -> bool {
+    pub fn is_segment_complete(&self, segment: Offset) -> bool {
         self.trusted.iter().any(|(base, size)| *base == segment && *size <= self.size_of(segment))
     }
 
-    fn raise_log_start(&mut self, to: u64) {
+    fn raise_log_start(&mut self, to: Offset) {
         // Epochs below the log start are dropped only at the end, because a tail that is still to be scanned may start there.
         self.log_start = self.log_start.max(to);
     }
@@ -380,15 +380,15 @@ impl Replay {
             last.size = position;
             last.max_timestamp = entry.timestamp;
         }
-        self.cursor = LogPosition { offset: entry.offset, segment: base, position, ..self.cursor };
-        let _ = self.epochs.truncate_to(entry.offset as i64);
+        self.cursor = LogPosition { offset: entry.offset, segment: base, position: FilePosition(position), ..self.cursor };
+        let _ = self.epochs.truncate_to(entry.offset.signed());
         self.was_truncated = true;
     }
 
     /// Rebuilds the producer state by scanning all batch headers of the log.
     async fn read_producers(&mut self, files: &Files, paths: &DataPaths) -> Result<(), ReplayError> {
         let first = self.segments.first().map_or(self.cursor.offset, |segment| segment.base);
-        let mut producers = ProducerState::new(first as i64, PRODUCERS_MAX);
+        let mut producers = ProducerState::new(first.signed(), PRODUCERS_MAX);
         for (index, segment) in self.segments.iter().enumerate() {
             let next = self.segments.get(index + 1).map_or(self.cursor.offset, |next| next.base);
             let file = SegmentFile { base: segment.base, size: segment.size, next };
@@ -403,7 +403,7 @@ impl Replay {
         Ok(())
     }
 
-    fn reset(&mut self, to: u64) {
+    fn reset(&mut self, to: Offset) {
         if self.durability == Durability::Buffered {
             self.unconfirmed_truncation = Some(to);
         }
@@ -411,8 +411,8 @@ impl Replay {
         self.trusted.clear();
         self.log_start = to;
         self.epochs = LeaderEpochs::new();
-        self.producers = ProducerState::new(to as i64, PRODUCERS_MAX);
-        self.cursor = LogPosition { offset: to, segment: to, position: 0, ..self.cursor };
+        self.producers = ProducerState::new(to.signed(), PRODUCERS_MAX);
+        self.cursor = LogPosition { offset: to, segment: to, position: FilePosition::START, ..self.cursor };
     }
 
     /// Finishes the replay: adopts or truncates the data that the files hold past the cursor, and removes files that are not
@@ -426,7 +426,7 @@ impl Replay {
     ) -> Result<(), ReplayError> {
         self.write_pending(files, paths).await?;
         if self.durability == Durability::Buffered {
-            let limit = self.unconfirmed_truncation.unwrap_or(u64::MAX);
+            let limit = self.unconfirmed_truncation.unwrap_or(Offset::MAX);
             self.scan_tail(files, paths, limit).await?;
         }
         if self.cursor.offset < self.log_start {
@@ -434,7 +434,7 @@ impl Replay {
             self.reset(self.log_start);
             self.is_changed = true;
         }
-        let _ = self.epochs.drop_below(self.log_start as i64);
+        let _ = self.epochs.drop_below(self.log_start.signed());
         self.check_trusted()?;
         if self.was_truncated {
             self.read_producers(files, paths).await?;
@@ -453,10 +453,10 @@ impl Replay {
     }
 
     /// Extends a `buffered` partition by the longest contiguous sequence of valid batches below `limit`.
-    async fn scan_tail(&mut self, files: &Files, paths: &DataPaths, limit: u64) -> Result<(), ReplayError> {
+    async fn scan_tail(&mut self, files: &Files, paths: &DataPaths, limit: Offset) -> Result<(), ReplayError> {
         // An empty file is not a gap: a shard may have rolled it and released the partition before the first batch.
         let filled = self.sizes.iter().filter(|(_, size)| **size > 0);
-        let mut bases: Vec<u64> = filled.map(|(base, _)| *base).collect();
+        let mut bases: Vec<Offset> = filled.map(|(base, _)| *base).collect();
         bases.sort_unstable();
         let from = self.cursor.segment;
         for base in bases.into_iter().filter(|base| *base >= from) {
@@ -465,7 +465,7 @@ impl Replay {
             if is_new && base != self.cursor.offset {
                 break;
             }
-            let position = if is_new { 0 } else { self.cursor.position };
+            let position = if is_new { FilePosition::START } else { self.cursor.position };
             let after = TailStart {
                 position,
                 offset: self.cursor.offset,
@@ -484,12 +484,8 @@ impl Replay {
             for header in found {
                 let segment = self.segments.last_mut().expect("the scanned segment must exist");
                 segment.add_batch(u64::from(header.size), header.max_timestamp);
-                self.cursor = LogPosition {
-                    offset: header.next_offset() as u64,
-                    segment: base,
-                    position: segment.size,
-                    sequence: self.cursor.sequence,
-                };
+                self.cursor =
+                    LogPosition { offset: header.next(), segment: base, position: segment.end(), sequence: self.cursor.sequence };
                 self.track_batch(&header)?;
                 self.is_changed = true;
             }
@@ -526,12 +522,12 @@ impl Replay {
         names: &[DirEntry],
         index_end: Option<&IndexEnd>,
     ) -> Result<(), ReplayError> {
-        let is_part = |base: u64| self.segments.iter().any(|segment| segment.base == base);
+        let is_part = |base: Offset| self.segments.iter().any(|segment| segment.base == base);
         let logs = self.sizes.keys().filter(|base| !is_part(**base)).map(|base| paths.log(&self.id, *base));
         let indexes = names.iter().filter_map(|entry| base_of_index_name(&entry.name)).filter(|base| !is_part(*base));
         let mut unlinks: Vec<PathBuf> = logs.chain(indexes.map(|base| paths.index(&self.id, base))).collect();
         unlinks.sort_unstable();
-        let kept_of = |base: u64| self.segments.iter().find(|segment| segment.base == base).map_or(0, |segment| segment.size);
+        let kept_of = |base: Offset| self.segments.iter().find(|segment| segment.base == base).map_or(0, |segment| segment.size);
         let found = names.iter().filter_map(|entry| Some((base_of_log_name(&entry.name)?, entry.size)));
         self.truncated_size = found.map(|(base, size)| size.saturating_sub(kept_of(base))).sum();
         let is_longer = |segment: &&Segment| self.sizes.get(&segment.base).is_some_and(|size| *size > segment.size);
@@ -542,7 +538,7 @@ impl Replay {
             return Ok(());
         }
         let changed = longer.iter().chain(self.segments.last());
-        self.changed_from = changed.map(|segment| segment.base).fold(self.changed_from, u64::min);
+        self.changed_from = changed.map(|segment| segment.base).fold(self.changed_from, Offset::min);
         // Delete the indexes of changed segments, since they may describe batches that are gone. This includes segments that
         // were removed or truncated and then refilled, whose old index file may have reappeared after the crash. Reads
         // rebuild indexes on demand.
@@ -559,7 +555,7 @@ impl Replay {
     /// and offsets with different timestamps, so such an index must not be kept.
     fn is_index_past_end(&self, index: Option<&IndexEnd>) -> bool {
         let (Some(last), Some(index)) = (self.segments.last(), index) else { return false };
-        index.base == last.base && index.indexed_end.is_none_or(|reach| reach > last.size)
+        index.base == last.base && index.indexed_end.is_none_or(|reach| reach > last.end())
     }
 
     /// The paths to sync after recovery: the segment files it wrote or truncated, then their directory.
@@ -574,7 +570,7 @@ impl Replay {
     pub fn into_partition(mut self, leader_epoch: i32) -> Partition {
         let mut partition = Partition::new(self.id, self.config, leader_epoch);
         partition.has_assigned_epoch = false;
-        let log_position = LogPosition { sequence: 0, ..self.cursor };
+        let log_position = LogPosition { sequence: Sequence(0), ..self.cursor };
         partition.durability = self.durability;
         partition.config.durability = self.durability;
         partition.ownership = self.ownership;
@@ -606,7 +602,7 @@ impl Replay {
             is_damaged: false,
             log_start: self.log_start,
             recovery_point: self.cursor.offset,
-            last_sequence: 0,
+            last_sequence: Sequence(0),
             segments: segments
                 .map(|segment| SegmentRecord { base: segment.base, size: segment.size, max_timestamp: segment.max_timestamp })
                 .collect(),

@@ -4,18 +4,19 @@ use crate::io::disk::task::Files;
 use crate::io::{FileId, IoError, IoResult, OpenMode};
 use crate::protocol::records::batch::{validate, BatchHeader, BatchRules, HEADER_SIZE};
 use crate::storage::segments::walk::Chunk;
+use crate::storage::types::{BatchOffsets, FilePosition, Offset};
 use crate::storage::ReadError;
 
 /// Where a tail scan starts, and the offset and minimum leader epoch expected there.
 #[derive(Clone, Copy)]
 pub struct TailStart {
-    pub position: u64,
-    pub offset: u64,
+    pub position: FilePosition,
+    pub offset: Offset,
     pub leader_epoch: i32,
 }
 
 /// The headers of the batches from `start` on that are complete, have a valid CRC, are contiguous and lie below `limit`.
-pub async fn scan_batches(files: &Files, path: &std::path::Path, start: TailStart, limit: u64) -> IoResult<Vec<BatchHeader>> {
+pub async fn scan_batches(files: &Files, path: &std::path::Path, start: TailStart, limit: Offset) -> IoResult<Vec<BatchHeader>> {
     let file = match files.open(path, OpenMode::Read).await {
         Ok(file) => file,
         Err(IoError::NOT_FOUND) => return Ok(Vec::new()),
@@ -26,7 +27,7 @@ pub async fn scan_batches(files: &Files, path: &std::path::Path, start: TailStar
     found
 }
 
-async fn scan_file(files: &Files, file: FileId, start: TailStart, limit: u64) -> IoResult<Vec<BatchHeader>> {
+async fn scan_file(files: &Files, file: FileId, start: TailStart, limit: Offset) -> IoResult<Vec<BatchHeader>> {
     let io_error = |error| match error {
         ReadError::Io(error) => error,
         _ => IoError::MEDIA,
@@ -37,8 +38,8 @@ async fn scan_file(files: &Files, file: FileId, start: TailStart, limit: u64) ->
     loop {
         let Some(bytes) = chunk.bytes(files, position, HEADER_SIZE).await.map_err(io_error)? else { break };
         let Ok(header) = BatchHeader::parse(bytes) else { break };
-        let is_next = header.base_offset as u64 == offset && header.leader_epoch >= leader_epoch && header.last_offset_delta >= 0;
-        if !is_next || header.next_offset() as u64 > limit {
+        let is_next = header.base() == offset && header.leader_epoch >= leader_epoch && header.last_offset_delta >= 0;
+        if !is_next || header.next() > limit {
             break;
         }
         let Some(bytes) = chunk.bytes(files, position, header.size as usize).await.map_err(io_error)? else { break };
@@ -47,7 +48,7 @@ async fn scan_file(files: &Files, file: FileId, start: TailStart, limit: u64) ->
             break;
         }
         position += u64::from(header.size);
-        offset = header.next_offset() as u64;
+        offset = header.next();
         leader_epoch = header.leader_epoch;
         found.push(header);
     }

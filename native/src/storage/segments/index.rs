@@ -10,6 +10,7 @@ use crate::storage::log::offset_index::{OffsetIndex, ScanStart, CHUNK_SIZE, INTE
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::Partition;
 use crate::storage::partitions::Partitions;
+use crate::storage::types::{FilePosition, Offset};
 use crate::storage::{ReadError, TaskResult};
 use rustc_hash::FxHashMap;
 use std::path::{Path, PathBuf};
@@ -30,13 +31,13 @@ impl Indexes {
     }
 
     /// Indexes an appended batch if the index covers everything before it. Otherwise a later read completes the index.
-    pub fn add_batch(&mut self, key: FileKey, header: &BatchHeader, position: u64, interval: u32) {
-        if position == 0 {
-            self.by_segment.insert(key, OffsetIndex::new(key.base as i64, interval));
+    pub fn add_batch(&mut self, key: FileKey, header: &BatchHeader, position: FilePosition, interval: u32) {
+        if position == FilePosition::START {
+            self.by_segment.insert(key, OffsetIndex::new(key.base.signed(), interval));
         }
         let Some(index) = self.by_segment.get_mut(&key) else { return };
-        if u64::from(index.covered_to()) == position && index.fits(header) {
-            index.add_batch(header, position as u32);
+        if covered_to(index) == position && index.fits(header) {
+            index.add_batch(header, position.0 as u32);
         }
     }
 
@@ -90,7 +91,7 @@ impl Indexes {
         is_sufficient: impl Fn(&OffsetIndex) -> bool,
         find: F,
     ) -> IndexLookup<F> {
-        let covers_enough = |index: &OffsetIndex| u64::from(index.covered_to()) >= segment.size || is_sufficient(index);
+        let covers_enough = |index: &OffsetIndex| covered_to(index) >= segment.end() || is_sufficient(index);
         let start = self.by_segment.get(&key).filter(|index| !index.is_evicted() && covers_enough(index)).map(&find);
         let index = if start.is_some() { None } else { self.by_segment.remove(&key) };
         IndexLookup { find, start, index, path: index_path(env, partitions, key) }
@@ -108,7 +109,7 @@ impl Indexes {
         }
     }
 
-    pub fn remove(&mut self, partition: u32, base: u64) {
+    pub fn remove(&mut self, partition: u32, base: Offset) {
         self.by_segment.remove(&FileKey { partition, base });
     }
 
@@ -151,7 +152,7 @@ impl<F: Fn(&OffsetIndex) -> WalkStart> IndexLookup<F> {
         };
         match scan(start).await {
             // Either the log is corrupt or the index has diverged. Rebuilding the index from the log shows which.
-            Err(ReadError::Corrupt { .. }) if start.position > 0 => match rebuild(files, file, segment).await {
+            Err(ReadError::Corrupt { .. }) if start.position > FilePosition::START => match rebuild(files, file, segment).await {
                 Ok(index) => (scan(find(&index)).await, Some(index)),
                 Err(error) => (Err(error), None),
             },
@@ -161,15 +162,15 @@ impl<F: Fn(&OffsetIndex) -> WalkStart> IndexLookup<F> {
 }
 
 /// Where to start scanning for the batch that contains `offset`.
-pub fn start_at_offset(index: &OffsetIndex, segment: SegmentFile, offset: u64) -> WalkStart {
-    start_of(index.find_offset(offset as i64), segment)
+pub fn start_at_offset(index: &OffsetIndex, segment: SegmentFile, offset: Offset) -> WalkStart {
+    start_of(index.find_offset(offset.signed()), segment)
 }
 
 /// Where to start scanning for the first batch at or above `offset` that may have a record at or after `timestamp`.
-pub fn start_at_timestamp(index: &OffsetIndex, segment: SegmentFile, timestamp: i64, offset: u64) -> WalkStart {
+pub fn start_at_timestamp(index: &OffsetIndex, segment: SegmentFile, timestamp: i64, offset: Offset) -> WalkStart {
     let by_time = match index.find_timestamp(timestamp) {
         // No indexed batch matches. The index covers the whole segment or ends at a corrupt batch, which must not be skipped.
-        ScanStart::Absent => WalkStart { position: u64::from(index.covered_to()), offset: segment.base, is_exact: false },
+        ScanStart::Absent => WalkStart { position: covered_to(index), offset: segment.base, is_exact: false },
         found => start_of(found, segment),
     };
     let by_offset = start_at_offset(index, segment, offset);
@@ -180,10 +181,14 @@ pub fn start_at_timestamp(index: &OffsetIndex, segment: SegmentFile, timestamp: 
     }
 }
 
+fn covered_to(index: &OffsetIndex) -> FilePosition {
+    FilePosition(u64::from(index.covered_to()))
+}
+
 fn start_of(found: ScanStart, segment: SegmentFile) -> WalkStart {
     match found {
         ScanStart::Position { position, base_offset } => {
-            WalkStart { position: u64::from(position), offset: base_offset as u64, is_exact: position > 0 }
+            WalkStart { position: FilePosition(u64::from(position)), offset: Offset(base_offset as u64), is_exact: position > 0 }
         }
         ScanStart::Absent | ScanStart::Evicted => WalkStart::of(segment),
     }
@@ -200,7 +205,7 @@ async fn write_index(files: &Files, path: &Path, position: u64, bytes: Vec<u8>) 
 
 /// Rebuilds the index from the log, ignoring the index file.
 async fn rebuild(files: &Files, file: FileId, segment: SegmentFile) -> Result<OffsetIndex, ReadError> {
-    extend_to_damage(files, file, segment, OffsetIndex::new(segment.base as i64, INTERVAL_DEFAULT)).await
+    extend_to_damage(files, file, segment, OffsetIndex::new(segment.base.signed(), INTERVAL_DEFAULT)).await
 }
 
 /// Returns an index of the whole segment. It starts from `known` or from the index file and scans the remainder of the log.
@@ -212,7 +217,7 @@ async fn complete(
     known: Option<OffsetIndex>,
     path: &Path,
 ) -> Result<OffsetIndex, ReadError> {
-    let base = segment.base as i64;
+    let base = segment.base.signed();
     let known = match known {
         Some(index) if !index.is_evicted() => index,
         evicted => {
@@ -230,9 +235,9 @@ async fn complete(
 }
 
 async fn extend(files: &Files, file: FileId, segment: SegmentFile, mut index: OffsetIndex) -> Result<OffsetIndex, ReadError> {
-    let position = u64::from(index.covered_to());
+    let position = covered_to(&index);
     let start = WalkStart { position, offset: segment.base, is_exact: false };
-    if position < segment.size {
+    if position < segment.end() {
         walk::headers_of(files, file, segment, start, |header, position| try_add_batch(&mut index, header, position)).await?;
     }
     Ok(index)
@@ -252,10 +257,10 @@ async fn extend_to_damage(
     }
 }
 
-fn try_add_batch(index: &mut OffsetIndex, header: &BatchHeader, position: u64) -> bool {
+fn try_add_batch(index: &mut OffsetIndex, header: &BatchHeader, position: FilePosition) -> bool {
     let fits = index.fits(header);
     if fits {
-        index.add_batch(header, position as u32);
+        index.add_batch(header, position.0 as u32);
     }
     fits
 }

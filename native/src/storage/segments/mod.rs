@@ -9,6 +9,7 @@ use super::partitions::Partitions;
 use super::{TaskResult, Waiter, IGNORED};
 use crate::io::{FileId, Op, OpenMode};
 use crate::storage::log::open_files::{FileKey, OpenFiles};
+use crate::storage::types::FilePosition;
 use index::Indexes;
 use std::cmp::Ordering;
 use std::collections::HashMap;
@@ -136,7 +137,7 @@ pub fn written_part(partitions: &Partitions, key: FileKey) -> Option<SegmentFile
     let next = state.segments.get(index + 1).map_or(state.written.offset, |next| next.base.min(state.written.offset));
     let size = match state.written.segment.cmp(&key.base) {
         std::cmp::Ordering::Greater => segment.size,
-        std::cmp::Ordering::Equal => state.written.position,
+        std::cmp::Ordering::Equal => state.written.position.0,
         std::cmp::Ordering::Less => 0,
     };
     Some(SegmentFile { base: key.base, size, next })
@@ -145,12 +146,12 @@ pub fn written_part(partitions: &Partitions, key: FileKey) -> Option<SegmentFile
 fn has_unsynced(partitions: &Partitions, key: FileKey) -> bool {
     let (Some(state), Some(part)) = (partitions.get(key.partition), written_part(partitions, key)) else { return false };
     let synced = match key.base.cmp(&state.synced.segment) {
-        Ordering::Less => u64::MAX,
+        Ordering::Less => FilePosition(u64::MAX),
         Ordering::Equal => state.synced.position,
-        Ordering::Greater => 0,
+        Ordering::Greater => FilePosition::START,
     };
     let is_partly_written = state.unwritten.front().is_some_and(|batch| batch.segment == key.base && batch.written_prefix > 0);
-    part.size > synced || is_partly_written
+    part.end() > synced || is_partly_written
 }
 
 /// Syncs files before closing them. The kernel may forget a write-back error once a file has no open descriptors. A

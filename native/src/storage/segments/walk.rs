@@ -4,6 +4,7 @@ use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId, OpenMode};
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
 use crate::protocol::records::crc32c::crc32c;
+use crate::storage::types::{BatchOffsets, FilePosition, Offset};
 use crate::storage::ReadError;
 use std::path::Path;
 
@@ -16,24 +17,30 @@ const NEAR_SIZE: usize = 8 << 10;
 /// The part of a segment that holds whole batches.
 #[derive(Clone, Copy, Debug)]
 pub struct SegmentFile {
-    pub base: u64,
+    pub base: Offset,
     pub size: u64,
     /// An upper bound on the offset after its last batch: the next segment's base offset, or the log end.
-    pub next: u64,
+    pub next: Offset,
+}
+
+impl SegmentFile {
+    pub fn end(&self) -> FilePosition {
+        FilePosition(self.size)
+    }
 }
 
 /// The position at which a scan starts, and the lowest base offset expected there.
 #[derive(Clone, Copy, Debug)]
 pub struct WalkStart {
-    pub position: u64,
-    pub offset: u64,
+    pub position: FilePosition,
+    pub offset: Offset,
     /// The index says that a batch with exactly this offset starts here. If it does not, the index has diverged from the log.
     pub is_exact: bool,
 }
 
 impl WalkStart {
     pub fn of(segment: SegmentFile) -> Self {
-        Self { position: 0, offset: segment.base, is_exact: false }
+        Self { position: FilePosition::START, offset: segment.base, is_exact: false }
     }
 }
 
@@ -42,7 +49,7 @@ pub async fn headers(
     files: &Files,
     path: &Path,
     segment: SegmentFile,
-    visit: impl FnMut(&BatchHeader, u64) -> bool,
+    visit: impl FnMut(&BatchHeader, FilePosition) -> bool,
 ) -> Result<(), ReadError> {
     if segment.size == 0 {
         return Ok(());
@@ -58,7 +65,7 @@ pub async fn headers_of(
     file: FileId,
     segment: SegmentFile,
     start: WalkStart,
-    visit: impl FnMut(&BatchHeader, u64) -> bool,
+    visit: impl FnMut(&BatchHeader, FilePosition) -> bool,
 ) -> Result<(), ReadError> {
     walk(files, file, segment, start, CHUNK_SIZE, visit).await
 }
@@ -69,7 +76,7 @@ pub async fn headers_near(
     file: FileId,
     segment: SegmentFile,
     start: WalkStart,
-    visit: impl FnMut(&BatchHeader, u64) -> bool,
+    visit: impl FnMut(&BatchHeader, FilePosition) -> bool,
 ) -> Result<(), ReadError> {
     walk(files, file, segment, start, NEAR_SIZE, visit).await
 }
@@ -80,19 +87,19 @@ async fn walk(
     segment: SegmentFile,
     start: WalkStart,
     chunk_size: usize,
-    mut visit: impl FnMut(&BatchHeader, u64) -> bool,
+    mut visit: impl FnMut(&BatchHeader, FilePosition) -> bool,
 ) -> Result<(), ReadError> {
     let mut chunk = Chunk::sized(file, segment.size, chunk_size);
     let mut position = start.position;
     let mut offset = start.offset;
-    while position < segment.size {
+    while position < segment.end() {
         let corrupt = ReadError::Corrupt { offset, segment: segment.base, position };
         let bytes = chunk.bytes(files, position, HEADER_SIZE).await?;
         let header = bytes.and_then(|bytes| parse_ordered_header(bytes, offset)).ok_or_else(|| corrupt.clone())?;
-        let has_diverged = position == start.position && start.is_exact && header.base_offset as u64 != offset;
-        let is_contiguous = header.base_offset as u64 == offset;
+        let has_diverged = position == start.position && start.is_exact && header.base() != offset;
+        let is_contiguous = header.base() == offset;
         let is_plausible = is_contiguous || is_gap_plausible(&mut chunk, files, segment, &header, position).await?;
-        let is_inside = position + u64::from(header.size) <= segment.size && header.next_offset() as u64 <= segment.next;
+        let is_inside = position + u64::from(header.size) <= segment.end() && header.next() <= segment.next;
         if has_diverged || !is_plausible || !is_inside {
             return Err(corrupt);
         }
@@ -100,7 +107,7 @@ async fn walk(
             return Ok(());
         }
         position += u64::from(header.size);
-        offset = header.next_offset() as u64;
+        offset = header.next();
     }
     Ok(())
 }
@@ -111,10 +118,10 @@ async fn is_gap_plausible(
     files: &Files,
     segment: SegmentFile,
     header: &BatchHeader,
-    position: u64,
+    position: FilePosition,
 ) -> Result<bool, ReadError> {
     let next_position = position + u64::from(header.size);
-    if next_position >= segment.size {
+    if next_position >= segment.end() {
         return Ok(true);
     }
     let bytes = chunk.bytes(files, next_position, HEADER_SIZE).await?;
@@ -123,9 +130,9 @@ async fn is_gap_plausible(
 }
 
 /// Parses the header and checks that its offsets increase, since the batch's CRC does not cover them (rule 16).
-fn parse_ordered_header(bytes: &[u8], offset: u64) -> Option<BatchHeader> {
+fn parse_ordered_header(bytes: &[u8], offset: Offset) -> Option<BatchHeader> {
     let header = BatchHeader::parse(bytes).ok()?;
-    (header.base_offset as u64 >= offset && header.last_offset_delta >= 0).then_some(header)
+    (header.base() >= offset && header.last_offset_delta >= 0).then_some(header)
 }
 
 /// A sliding read buffer over a file.
@@ -133,7 +140,7 @@ pub struct Chunk {
     file: FileId,
     size: u64,
     buffer: AlignedBuffer,
-    from: u64,
+    from: FilePosition,
     count: usize,
 }
 
@@ -143,20 +150,20 @@ impl Chunk {
     }
 
     fn sized(file: FileId, size: u64, chunk_size: usize) -> Self {
-        Self { file, size, buffer: AlignedBuffer::new(chunk_size.min(size.max(1) as usize)), from: 0, count: 0 }
+        Self { file, size, buffer: AlignedBuffer::new(chunk_size.min(size.max(1) as usize)), from: FilePosition::START, count: 0 }
     }
 
     /// At least `size` bytes starting at `position`, or `None` if the file ends earlier.
-    pub async fn bytes(&mut self, files: &Files, position: u64, size: usize) -> Result<Option<&[u8]>, ReadError> {
+    pub async fn bytes(&mut self, files: &Files, position: FilePosition, size: usize) -> Result<Option<&[u8]>, ReadError> {
         let is_inside = position >= self.from && position + size as u64 <= self.from + self.count as u64;
         if !is_inside {
             if self.buffer.size() < size {
                 self.buffer = AlignedBuffer::new(size);
             }
-            let wanted = self.buffer.size().min(self.size.saturating_sub(position) as usize);
+            let wanted = self.buffer.size().min(position.size_until(FilePosition(self.size)) as usize);
             self.from = position;
             self.count = 0;
-            self.count = files.read(self.file, position, self.buffer.io_slice(0, wanted)).await?;
+            self.count = files.read(self.file, position.0, self.buffer.io_slice(0, wanted)).await?;
         }
         let at = (position - self.from) as usize;
         Ok(self.buffer.bytes()[..self.count].get(at..).filter(|bytes| bytes.len() >= size))

@@ -33,7 +33,7 @@ use crate::storage::journal::superblock::Superblock;
 use crate::storage::journal::writer::{Journal, JournalStart};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::{AppendOrigin, BatchMemory, Partition, PendingAppend};
-use crate::storage::types::PartitionId;
+use crate::storage::types::{Offset, PartitionId, RequestId, Sequence};
 use std::rc::Rc;
 
 pub struct Store {
@@ -68,8 +68,14 @@ impl Store {
             recovered;
         let Superblock { incarnation, .. } = superblock;
         let file = block_on(io.as_mut(), |files| async move { files.open(&journal_path, OpenMode::Direct).await })?;
-        let start =
-            JournalStart { file, incarnation, position: JOURNAL_START, number: 1, sequence_next: 1, written_end: journal_size };
+        let start = JournalStart {
+            file,
+            incarnation,
+            position: JOURNAL_START,
+            number: 1,
+            sequence_next: Sequence(1),
+            written_end: journal_size,
+        };
         let mut commit_marker = CommitMarker::default();
         commit_marker.on_journal_write(now.monotonic_ms);
         let mut store = Self {
@@ -182,7 +188,14 @@ impl Store {
     }
 
     /// Appends a batch that is held in a dedicated buffer (rule 19).
-    pub fn append(&mut self, partition: u32, request_id: u64, buffer: Rc<AlignedBuffer>, size: usize, origin: AppendOrigin) {
+    pub fn append(
+        &mut self,
+        partition: u32,
+        request_id: RequestId,
+        buffer: Rc<AlignedBuffer>,
+        size: usize,
+        origin: AppendOrigin,
+    ) {
         let slice = buffer.io_slice(0, size);
         let since_ms = self.env.now.monotonic_ms;
         let append = PendingAppend { request_id, slice, memory: BatchMemory::Owned(buffer), origin, since_ms };
@@ -219,39 +232,46 @@ impl Store {
     /// The batches from `from` on that are durable and still in ring memory. It never reads a file and produces no event.
     /// Returns `None` if this shard does not serve the partition.
     #[must_use]
-    pub fn tail(&self, partition: u32, from: u64, size_max: usize) -> Option<Tail> {
+    pub fn tail(&self, partition: u32, from: Offset, size_max: usize) -> Option<Tail> {
         tail(&self.partitions, &self.rings, partition, from, size_max)
     }
 
     /// Reads whole batches from the one that contains `offset`, below `limit` and up to `size_max` bytes. From ring memory,
     /// which needs no allocation, at least one batch is returned. From a file, an oversize first batch is not read and only
     /// its size is reported, because the caller controls the memory budget.
-    pub fn read(&mut self, partition: u32, request_id: u64, offset: u64, limit: u64, size_max: usize) -> ReadOutcome {
+    pub fn read(&mut self, partition: u32, request_id: RequestId, offset: Offset, limit: Offset, size_max: usize) -> ReadOutcome {
         let read = FileRead { partition, request_id, offset, limit, size_max };
         self.with_reads(|reads, cx| reads.read(cx, read, false))
     }
 
     /// Like `read`, for a caller that can send from files. Data that is already verified may be returned as a file region.
-    pub fn read_zero_copy(&mut self, partition: u32, request_id: u64, offset: u64, limit: u64, size_max: usize) -> ReadOutcome {
+    pub fn read_zero_copy(
+        &mut self,
+        partition: u32,
+        request_id: RequestId,
+        offset: Offset,
+        limit: Offset,
+        size_max: usize,
+    ) -> ReadOutcome {
         let read = FileRead { partition, request_id, offset, limit, size_max };
         self.with_reads(|reads, cx| reads.read(cx, read, true))
     }
 
     /// Finds whole batches from the one that contains `offset` up to `limit`. `may_use_files` means the caller can send from
     /// files. It starts no I/O except read-ahead.
-    pub fn try_read(&mut self, partition: u32, offset: u64, limit: u64, size_max: usize, may_use_files: bool) -> TryRead {
+    pub fn try_read(&mut self, partition: u32, offset: Offset, limit: Offset, size_max: usize, may_use_files: bool) -> TryRead {
         self.with_reads(|reads, cx| reads.try_read(cx, partition, offset, limit, size_max, may_use_files))
     }
 
     /// Call this after `try_read` found that I/O is needed. Returns true if a read-ahead job is already loading the data. An
     /// empty `Event::Read` then signals when to try again.
-    pub fn await_read_ahead(&mut self, partition: u32, request_id: u64, offset: u64) -> bool {
+    pub fn await_read_ahead(&mut self, partition: u32, request_id: RequestId, offset: Offset) -> bool {
         self.reads.await_read_ahead(&self.partitions, partition, request_id, offset)
     }
 
     /// Finds the first record whose timestamp is at or after the given one. The result is delivered as an event with the
     /// request id.
-    pub fn find(&mut self, partition: u32, request_id: u64, timestamp: i64) {
+    pub fn find(&mut self, partition: u32, request_id: RequestId, timestamp: i64) {
         self.with_reads(|reads, cx| reads.find(cx, partition, request_id, timestamp));
     }
 
@@ -271,12 +291,12 @@ impl Store {
 
     /// Creates partitions. They accept appends once their directories and identity files are durable, and `Done` is then
     /// emitted for each.
-    pub fn create(&mut self, request_id: u64, partitions: &[(PartitionId, LogConfig, i32)]) -> Vec<u32> {
+    pub fn create(&mut self, request_id: RequestId, partitions: &[(PartitionId, LogConfig, i32)]) -> Vec<u32> {
         create(&mut self.env, &mut self.partitions, request_id, partitions)
     }
 
     /// Starts a partition operation. It completes with a `Done` or `OpFailed` event that carries the request id.
-    pub fn partition_op(&mut self, partition: u32, request_id: u64, partition_op: PartitionOp) {
+    pub fn partition_op(&mut self, partition: u32, request_id: RequestId, partition_op: PartitionOp) {
         self.with_ops(|ops, cx| ops.start(cx, partition, request_id, partition_op));
     }
 
@@ -294,12 +314,12 @@ impl Store {
     ///
     /// # Errors
     /// Fails if this store is offline or the record is not a valid handover record.
-    pub fn adopt(&mut self, request_id: u64, handover: &Handover) -> Result<u32, StoreError> {
+    pub fn adopt(&mut self, request_id: RequestId, handover: &Handover) -> Result<u32, StoreError> {
         self.handovers.adopt(&mut self.env, &mut self.partitions, &mut self.journal, request_id, handover)
     }
 
     /// Drops a released partition from this shard's future checkpoints, because its new owner has checkpointed it.
-    pub fn forget(&mut self, request_id: u64, id: &PartitionId) {
+    pub fn forget(&mut self, request_id: RequestId, id: &PartitionId) {
         self.handovers.forget(&self.env, &mut self.checkpointer, request_id, id);
     }
 

@@ -329,8 +329,8 @@ impl Store {
         }
     }
 
-    /// Permanently takes the log directory offline after a disk failure (DURABILITY.md rule 9). No further append is acknowledged, reads
-    /// continue, and requests that can no longer complete are failed.
+    /// Permanently takes the log directory offline after a disk failure (DURABILITY.md rule 9). No further append is
+    /// acknowledged, reads continue, and requests that can no longer complete are failed.
     ///
     /// ```text
     ///   immediately:         a waiting or later append                          ─► rejected as offline; nothing is written

@@ -2,6 +2,7 @@
 
 use super::fields::{FieldReader, FieldWriter};
 use super::{Durability, PartitionId, TopicId};
+use crate::storage::types::{Offset, Sequence};
 
 /// Partition flag bits.
 const RELEASED: u8 = 1;
@@ -16,11 +17,11 @@ pub struct PartitionRecord {
     pub is_released: bool,
     /// The partition was found corrupt and quarantined. The other fields keep its last known state, to help with repair.
     pub is_damaged: bool,
-    pub log_start: u64,
+    pub log_start: Offset,
     /// The offset up to which the segments are synced.
-    pub recovery_point: u64,
+    pub recovery_point: Offset,
     /// The last shard sequence contained in the segments. Replay skips entries up to and including it.
-    pub last_sequence: u64,
+    pub last_sequence: Sequence,
     /// In ascending order. The last segment contains the recovery point.
     pub segments: Vec<SegmentRecord>,
     /// The encoded `LeaderEpochs` and `ProducerState`.
@@ -30,7 +31,7 @@ pub struct PartitionRecord {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct SegmentRecord {
-    pub base: u64,
+    pub base: Offset,
     /// Segment size in bytes, counted up to the recovery point.
     pub size: u64,
     pub max_timestamp: i64,
@@ -43,12 +44,12 @@ impl PartitionRecord {
         fields.u8(self.durability.code());
         fields.u64(self.ownership);
         fields.u8(u8::from(self.is_released) * RELEASED + u8::from(self.is_damaged) * DAMAGED);
-        fields.u64(self.log_start);
-        fields.u64(self.recovery_point);
-        fields.u64(self.last_sequence);
+        fields.u64(self.log_start.0);
+        fields.u64(self.recovery_point.0);
+        fields.u64(self.last_sequence.0);
         fields.u32(self.segments.len() as u32);
         for segment in &self.segments {
-            fields.u64(segment.base);
+            fields.u64(segment.base.0);
             fields.u64(segment.size);
             fields.u64(segment.max_timestamp as u64);
         }
@@ -69,15 +70,15 @@ impl PartitionRecord {
             ownership,
             is_released: flags & RELEASED != 0,
             is_damaged: flags & DAMAGED != 0,
-            log_start: fields.u64()?,
-            recovery_point: fields.u64()?,
-            last_sequence: fields.u64()?,
+            log_start: Offset(fields.u64()?),
+            recovery_point: Offset(fields.u64()?),
+            last_sequence: Sequence(fields.u64()?),
             ..Self::default()
         };
         for _ in 0..fields.u32()? {
             let base = fields.u64()?;
             let size = fields.u64()?;
-            record.segments.push(SegmentRecord { base, size, max_timestamp: fields.u64()? as i64 });
+            record.segments.push(SegmentRecord { base: Offset(base), size, max_timestamp: fields.u64()? as i64 });
         }
         record.epochs = fields.sized()?.to_vec();
         record.producers = fields.sized()?.to_vec();

@@ -20,6 +20,7 @@ use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::Partition;
 use crate::storage::partitions::Partitions;
 use crate::storage::segments::SegmentCache;
+use crate::storage::types::{FilePosition, Offset};
 use crate::storage::{JournalTag, DIRECT_APPEND, KIND_SHIFT};
 use std::collections::{BTreeMap, HashMap};
 
@@ -36,7 +37,7 @@ pub struct PlannedDirectAppend {
     partition: u32,
     key: FileKey,
     file: FileId,
-    position: u64,
+    position: FilePosition,
     slices: Vec<RawSlice>,
 }
 
@@ -44,9 +45,9 @@ pub struct PlannedDirectAppend {
 struct PartitionShare {
     size: usize,
     /// The segments of the first and the last batch.
-    segments: [u64; 2],
-    begin: u64,
-    end: u64,
+    segments: [Offset; 2],
+    begin: FilePosition,
+    end: FilePosition,
 }
 
 /// The result of a direct append, which its journal write is waiting for.
@@ -72,7 +73,7 @@ impl DirectAppender {
         writes: Vec<PlannedDirectAppend>,
     ) {
         for PlannedDirectAppend { partition, key, file, position, slices } in writes {
-            let size = slices.iter().map(|slice| slice.size() as u64).sum();
+            let size: u64 = slices.iter().map(|slice| slice.size() as u64).sum();
             let state = partitions.live(partition);
             state.direct_appends.unacknowledged += 1;
             state.direct_appends.in_flight += 1;
@@ -82,7 +83,7 @@ impl DirectAppender {
             let token: Token = DIRECT_APPEND + (self.write_next & ((1 << KIND_SHIFT) - 1));
             self.write_next += 1;
             self.in_flight.insert(token, InFlightDirectAppend { write_number, partition, key, size });
-            env.io.submit(token, Op::DirectAppend { file, position, slices });
+            env.io.submit(token, Op::DirectAppend { file, position: position.0, slices });
         }
     }
 
@@ -158,7 +159,7 @@ fn shares(group: &Group<JournalTag>) -> BTreeMap<u32, PartitionShare> {
     for (entry, tag) in group.entries.iter().zip(&group.tags) {
         let JournalTag::Batch { partition, after, .. } = tag else { continue };
         let (size, end) = (entry.size as usize, after.position);
-        let begin = end - u64::from(entry.size);
+        let begin = end.back(u64::from(entry.size));
         let share = shares.entry(*partition).or_insert(PartitionShare { size: 0, segments: [after.segment; 2], begin, end });
         share.size += size;
         share.segments[1] = after.segment;
@@ -171,7 +172,7 @@ fn shares(group: &Group<JournalTag>) -> BTreeMap<u32, PartitionShare> {
 fn gather(state: &Partition, share: &PartitionShare) -> Option<(GatheredWrite, Vec<RawSlice>)> {
     let [segment, last] = share.segments;
     let from = state.direct_append_start(segment).filter(|_| segment == last && state.accepts_direct_appends(segment))?;
-    let until = share.end - share.end % BLOCK_SIZE as u64;
+    let until = share.end.align_down(BLOCK_SIZE as u64);
     // A background write may already have covered part of the share.
     if from > share.begin || until <= share.begin {
         return None;
@@ -194,12 +195,12 @@ fn gather(state: &Partition, share: &PartitionShare) -> Option<(GatheredWrite, V
 
 /// The location of each batch that starts inside a direct append, with its entry index. `ends` holds the start and end
 /// position of each partition's direct append.
-fn batch_locations(group: &Group<JournalTag>, ends: &BTreeMap<u32, (u64, u64)>) -> Vec<(usize, DirectAppend)> {
+fn batch_locations(group: &Group<JournalTag>, ends: &BTreeMap<u32, (FilePosition, FilePosition)>) -> Vec<(usize, DirectAppend)> {
     let location_of = |(index, tag): (usize, &JournalTag)| {
         let JournalTag::Batch { partition, after, .. } = tag else { return None };
         let (written_from, until) = *ends.get(partition)?;
-        let position = after.position - u64::from(group.entries[index].size);
-        let size = after.position.min(until).checked_sub(position).filter(|size| *size > 0)? as u32;
+        let position = after.position.back(u64::from(group.entries[index].size));
+        let size = Some(position.size_until(after.position.min(until))).filter(|size| *size > 0)? as u32;
         Some((index, DirectAppend { segment: after.segment, written_from, position, size }))
     };
     group.tags.iter().enumerate().filter_map(location_of).collect()

@@ -2,10 +2,11 @@
 
 use crate::io::{RawSlice, BLOCK_SIZE, IOV_MAX};
 use crate::storage::log::partition::UnwrittenBatch;
+use crate::storage::types::{FilePosition, Offset};
 use std::collections::VecDeque;
 
 pub struct WriteLimits {
-    pub segment: u64,
+    pub segment: Offset,
     pub size_max: usize,
     /// The write may end in the middle of a batch.
     pub may_split_batch: bool,
@@ -14,13 +15,13 @@ pub struct WriteLimits {
     /// From this size on, a partial edge block is written separately.
     pub split_size_min: usize,
     /// Only batches that end at or below this offset are written.
-    pub offset_max: u64,
+    pub offset_max: Offset,
 }
 
 /// The extent of one segment write.
 #[derive(Debug, PartialEq, Eq)]
 pub struct GatheredWrite {
-    pub position: u64,
+    pub position: FilePosition,
     pub size: usize,
     /// Number of batches that this write completes.
     pub batches: usize,
@@ -35,7 +36,7 @@ pub struct GatheredWrite {
 /// write-back. A large write is either whole blocks, or only the rest of a block in which the previous write had to end, for
 /// example for a checkpoint.
 pub fn gather(unwritten: &VecDeque<UnwrittenBatch>, limits: &WriteLimits, slices: &mut Vec<RawSlice>) -> GatheredWrite {
-    let position = unwritten.front().map_or(0, |batch| batch.position + batch.written_prefix as u64);
+    let position = unwritten.front().map_or(FilePosition::START, |batch| batch.position + batch.written_prefix as u64);
     let mut gathered = GatheredWrite { position, size: 0, batches: 0, partial_size: 0, is_split: false };
     let mut is_more = false;
     for batch in unwritten {
@@ -71,14 +72,14 @@ impl GatheredWrite {
     /// block.
     fn split_at_edge(&mut self, slices: &mut Vec<RawSlice>) {
         let size = self.size;
-        self.end_on_block_boundary(if self.position.is_multiple_of(BLOCK_SIZE as u64) { size } else { BLOCK_SIZE }, 1, slices);
+        self.end_on_block_boundary(if self.position.is_aligned(BLOCK_SIZE as u64) { size } else { BLOCK_SIZE }, 1, slices);
         self.is_split = self.size < size;
     }
 
     /// Shortens the write to end on a block boundary within `size_max`, unless that would leave fewer than `size_min` bytes.
     fn end_on_block_boundary(&mut self, size_max: usize, size_min: usize, slices: &mut Vec<RawSlice>) {
         let end = self.position + self.size.min(size_max) as u64;
-        let size = (end - end % BLOCK_SIZE as u64).saturating_sub(self.position) as usize;
+        let size = self.position.size_until(end.align_down(BLOCK_SIZE as u64)) as usize;
         while size >= size_min && self.size > size {
             let last = slices.pop().expect("a non-empty write must have a slice");
             self.size -= last.size();
@@ -105,13 +106,13 @@ mod tests {
 
     /// Builds unwritten batches starting at `position`, from pairs of size and whether the batch starts a segment.
     fn unwritten_batches(memory: &Rc<AlignedBuffer>, position: u64, batches: &[(usize, bool)]) -> VecDeque<UnwrittenBatch> {
-        let mut after = LogPosition { position, ..LogPosition::default() };
+        let mut after = LogPosition { position: FilePosition(position), ..LogPosition::default() };
         let mut from = 0;
         let mut list = VecDeque::new();
         for &(size, begins_segment) in batches {
             let offset = after.offset;
             if begins_segment {
-                after = LogPosition { segment: offset, position: 0, ..after };
+                after = LogPosition { segment: offset, position: FilePosition::START, ..after };
             }
             let position = after.position;
             after = LogPosition { offset: offset + 1, position: position + size as u64, ..after };
@@ -138,14 +139,14 @@ mod tests {
         }
     }
 
-    fn limits(segment: u64, may_split_batch: bool) -> WriteLimits {
+    fn limits(segment: Offset, may_split_batch: bool) -> WriteLimits {
         WriteLimits {
             segment,
             size_max: SIZE_MAX,
             may_split_batch,
             may_leave_rest: false,
             split_size_min: usize::MAX,
-            offset_max: u64::MAX,
+            offset_max: Offset::MAX,
         }
     }
 
@@ -178,7 +179,7 @@ mod tests {
                 let is_more = unwritten.front().is_some_and(|batch| batch.segment == segment);
                 if may_split_batch {
                     prop_assert!(gathered.size <= SIZE_MAX);
-                    prop_assert!(!is_more || (begin + gathered.size as u64).is_multiple_of(BLOCK_SIZE as u64));
+                    prop_assert!(!is_more || (begin + gathered.size as u64).is_aligned(BLOCK_SIZE as u64));
                     let is_only_for_memory = may_leave_rest && gathered.batches > 0;
                     prop_assert!(!is_more || gathered.size > SIZE_MAX - BLOCK_SIZE || gathered.batches > 300 || is_only_for_memory);
                 } else {
@@ -196,14 +197,14 @@ mod tests {
             let total: usize = sizes.iter().sum();
             let memory = Rc::new(AlignedBuffer::new(total));
             let mut unwritten = unwritten_batches(&memory, position, &sizes.iter().map(|size| (*size, false)).collect::<Vec<_>>());
-            let limits = WriteLimits { split_size_min: 2 * BLOCK_SIZE, ..limits(0, true) };
+            let limits = WriteLimits { split_size_min: 2 * BLOCK_SIZE, ..limits(Offset(0), true) };
             let mut written = 0;
             while !unwritten.is_empty() {
                 let mut slices = Vec::new();
                 let gathered = gather(&unwritten, &limits, &mut slices);
                 prop_assert_eq!(gathered.size, slices.iter().map(|slice| slice.size()).sum::<usize>());
-                prop_assert_eq!(gathered.position, position + written as u64);
-                let is_whole = (gathered.position | gathered.size as u64).is_multiple_of(BLOCK_SIZE as u64);
+                prop_assert_eq!(gathered.position.0, position + written as u64);
+                let is_whole = (gathered.position.0 | gathered.size as u64).is_multiple_of(BLOCK_SIZE as u64);
                 let is_rest = gathered.size < limits.split_size_min && written + gathered.size == total;
                 let is_lead_in = written == 0 && gathered.size < BLOCK_SIZE && gathered.is_split;
                 prop_assert!(is_whole || is_rest || is_lead_in, "{:?}", gathered);
@@ -220,7 +221,8 @@ mod tests {
         let unwritten = unwritten_batches(&memory, 0, &[(1_000, false), (1_000, false), (1_000, false)]);
         for (offset_max, batches) in [(0, 0), (1, 1), (2, 2), (9, 3)] {
             let mut slices = Vec::new();
-            let gathered = gather(&unwritten, &WriteLimits { offset_max, ..limits(0, true) }, &mut slices);
+            let gathered =
+                gather(&unwritten, &WriteLimits { offset_max: Offset(offset_max), ..limits(Offset(0), true) }, &mut slices);
             assert_eq!((gathered.batches, slices.len(), gathered.partial_size), (batches, batches, 0));
         }
     }

@@ -22,7 +22,7 @@ use crate::storage::journal::writer::Journal;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::{BatchMemory, Partition, UnwrittenBatch};
 use crate::storage::log::verified::{BatchStart, VerifiedRangeBuilder};
-use crate::storage::types::Durability;
+use crate::storage::types::{Durability, Offset};
 use gather::{gather, GatheredWrite, WriteLimits};
 use std::collections::{HashMap, VecDeque};
 
@@ -236,7 +236,7 @@ impl Writeback {
             may_split_batch: state.durability == Durability::Fsync,
             may_leave_rest: is_only_for_memory && !is_old,
             split_size_min,
-            offset_max: if durable_only { state.durable.offset } else { u64::MAX },
+            offset_max: if durable_only { state.durable.offset } else { Offset::MAX },
         };
         let mut slices = Vec::new();
         let gathered = gather(&state.unwritten, &limits, &mut slices);
@@ -251,7 +251,7 @@ impl Writeback {
         cx.env.counters.segment_bytes += gathered.size as u64;
         let position = gathered.position;
         self.writes.insert(token, SegmentWrite { partition: handle, key, gathered, is_awaited });
-        cx.env.io.submit(token, Op::BulkWrite { file, position, slices, is_awaited });
+        cx.env.io.submit(token, Op::BulkWrite { file, position: position.0, slices, is_awaited });
     }
 
     /// Handles a completed write. Returns its partition, and the error if it failed.

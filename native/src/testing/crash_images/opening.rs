@@ -5,6 +5,7 @@ use crate::protocol::records::batch::{split_batches, validate, BatchHeader, Batc
 use crate::storage::inspect::{inspect, VerifyOutcome};
 use crate::storage::log::segment::DataPaths;
 use crate::storage::topics::{is_fresh, Topics};
+use crate::storage::types::BatchOffsets;
 use crate::storage::OpenError;
 use crate::testing::sim::audit::read_at;
 use crate::testing::sim::harness::{handles, small_config, Harness, RunningShard};
@@ -42,7 +43,7 @@ pub fn inspect_batches(choice: IoChoice, data: &Path) -> Result<SeenBatches, Str
         let id = batch.partition;
         let name = inspection.name_of(&id.topic).ok_or_else(|| format!("{id:?} belongs to a topic with no name"))?;
         let (base, last, crc, leader_epoch) = (batch.base, batch.last, batch.crc, batch.leader_epoch);
-        seen.entry((name.to_owned(), id.index)).or_default().push(SeenBatch { base, last, crc, leader_epoch });
+        seen.entry((name.to_owned(), id.index)).or_default().push(SeenBatch { base: base.0, last: last.0, crc, leader_epoch });
     }
     Ok(seen)
 }
@@ -89,12 +90,12 @@ fn read_partition(harness: &Harness, shard: &mut RunningShard, handle: u32) -> R
     let (mut offset, end) = (state.log_start, state.local_durable_offset());
     let mut seen = Vec::new();
     while offset < end {
-        let bytes = read_at(harness, shard, handle, offset)?;
+        let bytes = read_at(harness, shard, handle, offset.0)?;
         let before = offset;
         for batch in split_batches(&bytes) {
             let batch = batch.map_err(|error| format!("at offset {offset}: {error:?}"))?;
             let header = validate(batch, &BatchRules::replica()).map_err(|error| format!("at offset {offset}: {error:?}"))?;
-            offset = header.next_offset() as u64;
+            offset = header.next();
             seen.push(seen_batch(&header));
         }
         if offset == before {

@@ -11,7 +11,7 @@ use crate::ring::ClaimError;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::{Ack, AppendOrigin};
 use crate::storage::topics::Topics;
-use crate::storage::types::{Durability, PartitionId};
+use crate::storage::types::{Durability, Offset, PartitionId, RequestId};
 use crate::storage::{Event, StoreConfig};
 use crate::testing::sim::harness::{Harness, RunningShard};
 use crate::testing::sim::scale::Scale;
@@ -122,7 +122,7 @@ impl<'a> Run<'a> {
         let missing: Vec<_> = ids.iter().filter(|id| shard.store.handle(id).is_none()).collect();
         let missing: Vec<_> = missing.into_iter().map(|id| (*id, harness.catalog.live[id], epoch)).collect();
         if !missing.is_empty() {
-            shard.store.create(0, &missing);
+            shard.store.create(RequestId(0), &missing);
         }
         let handles = ids.iter().filter_map(|id| shard.store.handle(id)).collect();
         Ok(Self {
@@ -175,7 +175,7 @@ impl<'a> Run<'a> {
                 buffer.bytes_mut()[..bytes.len()].copy_from_slice(&bytes);
                 // Batches already in the ring must be appended first.
                 self.shard.store.read_all_rings();
-                self.shard.store.append(handle, request_id, Rc::new(buffer), bytes.len(), AppendOrigin::Leader);
+                self.shard.store.append(handle, RequestId(request_id), Rc::new(buffer), bytes.len(), AppendOrigin::Leader);
             }
             // The ring is full, so treat the batch as never sent.
             Err(_) => return self.shard.store.wait(self.harness.now()),
@@ -213,7 +213,7 @@ impl<'a> Run<'a> {
     fn record_ack(&mut self, partition: u32, ack: &Ack) {
         let id = self.shard.store.partition(partition).expect("the acknowledged partition exists").id;
         let topic = self.names[&id].to_owned();
-        let line = AckLine { topic, partition: id.index, base: ack.base, last: ack.next - 1, crc: ack.crc };
+        let line = AckLine { topic, partition: id.index, base: ack.base.0, last: ack.next - Offset(1), crc: ack.crc };
         self.trace.note(ACK_NOTE, format!("{line}\n").as_bytes());
         self.waiting -= 1;
     }

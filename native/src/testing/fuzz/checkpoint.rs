@@ -7,7 +7,7 @@ use crate::storage::journal::checkpoint::{Checkpoint, CHECKPOINT_MAGIC};
 use crate::storage::journal::header::Incarnation;
 use crate::storage::log::leader_epochs::LeaderEpochs;
 use crate::storage::types::partition_record::{PartitionRecord, SegmentRecord};
-use crate::storage::types::{Durability, PartitionId, TopicId};
+use crate::storage::types::{Durability, Offset, PartitionId, Sequence, TopicId};
 use std::path::Path;
 
 pub fn run(bytes: &[u8]) {
@@ -24,15 +24,15 @@ fn check(payload: &[u8]) {
 
 pub fn seeds() -> Vec<Seed> {
     let incarnation = Incarnation { number: 5, nonce: [9; 16] };
-    let empty = Checkpoint { incarnation, position: 4096, number: 1, sequence_next: 1, ..Checkpoint::default() };
+    let empty = Checkpoint { incarnation, position: 4096, number: 1, sequence_next: Sequence(1), ..Checkpoint::default() };
     let partition = |index| PartitionRecord {
         id: PartitionId { topic: TopicId([3; 16]), index },
         durability: if index == 0 { Durability::Fsync } else { Durability::Buffered },
         ownership: 1,
-        recovery_point: 77,
+        recovery_point: Offset(77),
         segments: vec![
-            SegmentRecord { base: 0, size: 1000, max_timestamp: 5 },
-            SegmentRecord { base: 40, size: 900, max_timestamp: -1 },
+            SegmentRecord { base: Offset(0), size: 1000, max_timestamp: 5 },
+            SegmentRecord { base: Offset(40), size: 900, max_timestamp: -1 },
         ],
         epochs: LeaderEpochs::new().encode(),
         ..PartitionRecord::default()
@@ -40,7 +40,7 @@ pub fn seeds() -> Vec<Seed> {
     let two = Checkpoint {
         position: 8192,
         number: 9,
-        sequence_next: 40,
+        sequence_next: Sequence(40),
         partitions: vec![partition(0), partition(1)],
         ..empty.clone()
     };

@@ -14,7 +14,7 @@ use crate::storage::journal::header::{
 };
 use crate::storage::journal::scan::{ScanError, ScanStart, Scanner};
 use crate::storage::journal::space::JOURNAL_START;
-use crate::storage::types::{PartitionId, TopicId};
+use crate::storage::types::{FilePosition, Offset, PartitionId, Sequence, TopicId};
 use std::path::Path;
 
 /// Position of a header block's entry count.
@@ -59,7 +59,7 @@ async fn scan_from(files: &Files, start: ScanStart) -> ScanResult {
                 Some((note, _)) => note.header,
                 None => BatchHeader::parse(write.payload(entry)).expect("a whole batch"),
             };
-            assert_eq!((batch.base_offset as u64, batch.crc), (entry.offset, entry.batch_crc));
+            assert_eq!((batch.base_offset as u64, batch.crc), (entry.offset.0, entry.batch_crc));
         }
         writes.push((header.number, header.position));
     }
@@ -110,7 +110,8 @@ impl Layout {
         }
         let mut memory = AlignedBuffer::new(batch.len());
         memory.bytes_mut()[..batch.len()].copy_from_slice(batch);
-        let direct_append = DirectAppend { segment: 0, written_from: 0, position: 0, size: 70 };
+        let direct_append =
+            DirectAppend { segment: Offset(0), written_from: FilePosition::START, position: FilePosition::START, size: 70 };
         let mut note = vec![0; direct_append.descriptor_size(batch.len())];
         direct_append.encode(memory.io_slice(0, batch.len()), &mut note);
         note
@@ -126,15 +127,15 @@ fn push_journal_write(file: &mut Vec<u8>, number: u64, first_offset: u64, count:
         let batch = BatchBuilder::new().base_offset(offset as i64).leader_epoch(1).value(&[offset as u8; 50]).finish();
         let parsed = BatchHeader::parse(&batch).expect("built");
         entries.push(Entry {
-            sequence: offset + 1,
+            sequence: Sequence(offset + 1),
             payload_position: write.len() as u32,
             leader_epoch: 1,
             size: parsed.size,
             batch_crc: parsed.crc,
-            value: offset + 1,
+            value: Offset(offset + 1),
             begins_segment: offset == 0,
             is_direct_append: matches!(layout, Layout::DirectAppend),
-            ..Entry::control(EntryKind::Batch, id, offset, offset)
+            ..Entry::control(EntryKind::Batch, id, Offset(offset), Offset(offset))
         });
         write.extend_from_slice(&layout.payload(&batch));
     }

@@ -16,7 +16,7 @@ use crate::storage::log::config::LogConfig;
 use crate::storage::log::identity::Identity;
 use crate::storage::log::segment::DataPaths;
 use crate::storage::types::fields::FieldReader;
-use crate::storage::types::{Durability, PartitionId, TopicId};
+use crate::storage::types::{Durability, Offset, PartitionId, TopicId};
 use crate::storage::{recover, Catalog, OpenError, OpenOptions};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -49,7 +49,7 @@ fn check(segments: &Segments) {
     let identity = Identity { partition: ID, durability: Durability::Buffered, ownership: 1 };
     disk.put_file(&paths.identity(&ID), &identity.encode());
     for (base, bytes) in segments {
-        disk.put_file(&paths.log(&ID, *base), bytes);
+        disk.put_file(&paths.log(&ID, Offset(*base)), bytes);
     }
     match open(&disk) {
         Ok(end) => check_kept(&disk, segments, end),
@@ -87,7 +87,7 @@ fn logs(disk: &SimDisk) -> Segments {
     let name = |path: &Path| crate::storage::log::segment::base_of_log_name(path.file_name()?.to_str()?);
     disk.files()
         .into_iter()
-        .filter_map(|(path, bytes)| Some((name(&path)?, bytes)))
+        .filter_map(|(path, bytes)| Some((name(&path)?.0, bytes)))
         .filter(|(_, bytes)| !bytes.is_empty())
         .collect()
 }
@@ -112,7 +112,7 @@ fn open(disk: &SimDisk) -> Result<u64, OpenError> {
     let config = LogConfig { durability: Durability::Buffered, ..LogConfig::default() };
     let catalog = Catalog { live: [(ID, config)].into(), ..Catalog::default() };
     let recovered = recover(&mut SimIo::new(disk), &options, &catalog)?;
-    Ok(recovered.shards.iter().flat_map(|shard| &shard.partitions).map(|partition| partition.end).sum())
+    Ok(recovered.shards.iter().flat_map(|shard| &shard.partitions).map(|partition| partition.end.0).sum())
 }
 
 /// Recomputes the CRC of each batch that can be found by following the length fields.

@@ -4,7 +4,7 @@ use super::harness::{drive, Harness, RunningShard};
 use super::model::{ContentId, KnownBatch, PartitionModel};
 use crate::protocol::records::batch::{split_batches, BatchHeader};
 use crate::protocol::records::decode::Records;
-use crate::storage::types::Durability;
+use crate::storage::types::{BatchOffsets, Durability, Offset, RequestId};
 use crate::storage::{Event, ReadOutcome};
 use std::collections::BTreeMap;
 
@@ -41,7 +41,7 @@ pub fn read_all(harness: &Harness, shard: &mut RunningShard, handle: u32) -> Res
     let (mut offset, end) = (state.log_start, state.local_durable_offset());
     let mut batches = Vec::new();
     while offset < end {
-        let bytes = read_at(harness, shard, handle, offset)?;
+        let bytes = read_at(harness, shard, handle, offset.0)?;
         if bytes.is_empty() {
             return Err(format!("empty read at offset {offset}, below the end offset {end}"));
         }
@@ -49,7 +49,7 @@ pub fn read_all(harness: &Harness, shard: &mut RunningShard, handle: u32) -> Res
             let bytes = bytes.map_err(|error| format!("at offset {offset}: {error:?}"))?;
             let header = BatchHeader::parse(bytes).map_err(|error| format!("at offset {offset}: {error:?}"))?;
             let content = content_of(bytes).ok_or_else(|| format!("at offset {offset}: the batch has no workload id"))?;
-            offset = header.next_offset() as u64;
+            offset = header.next();
             batches.push(ReadBatch { header, content, bytes: bytes.to_vec() });
         }
     }
@@ -67,14 +67,14 @@ pub fn read_at(harness: &Harness, shard: &mut RunningShard, handle: u32, offset:
 
 fn read_sized(harness: &Harness, shard: &mut RunningShard, handle: u32, offset: u64, size_max: usize) -> Result<Vec<u8>, String> {
     const REQUEST_ID: u64 = u64::MAX;
-    match shard.store.read(handle, REQUEST_ID, offset, u64::MAX, size_max) {
+    match shard.store.read(handle, RequestId(REQUEST_ID), Offset(offset), Offset::MAX, size_max) {
         ReadOutcome::Hot(slices) => Ok(slices.iter().flat_map(|slice| slice.slice.bytes().to_vec()).collect()),
         ReadOutcome::Empty => Ok(Vec::new()),
         ReadOutcome::FileRegion(_) => unreachable!("a file region was not requested"),
         ReadOutcome::Failed(error) => Err(format!("read at {offset}: {error:?}")),
         ReadOutcome::Pending => {
             let mut events = Vec::new();
-            let is_read = |event: &Event| matches!(event, Event::Read { request_id: REQUEST_ID, .. });
+            let is_read = |event: &Event| matches!(event, Event::Read { request_id: RequestId(REQUEST_ID), .. });
             drive(shard, || harness.now(), &mut events, |_, events| events.iter().any(is_read));
             let at = events.iter().position(is_read);
             let read = at.map(|at| events.remove(at));
@@ -105,15 +105,15 @@ pub fn audit(
     let state = shard.store.partition(handle).ok_or("no such partition")?;
     let (log_start, log_end, durability) = (state.log_start, state.local_durable_offset(), state.durability);
     let batches = read_all(harness, shard, handle)?;
-    check_batches(model, log_start, log_end, &batches)?;
-    check_guarantees(model, shutdown, log_start, log_end, &batches)?;
+    check_batches(model, log_start.0, log_end.0, &batches)?;
+    check_guarantees(model, shutdown, log_start.0, log_end.0, &batches)?;
     let known = batches.iter().map(|batch| KnownBatch {
         base: batch.header.base_offset as u64,
         next: batch.header.next_offset() as u64,
         content: batch.content,
         is_durable: true,
     });
-    model.adopt(log_start, log_end, durability, known.collect());
+    model.adopt(log_start.0, log_end.0, durability, known.collect());
     Ok(())
 }
 

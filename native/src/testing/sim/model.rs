@@ -46,17 +46,17 @@ pub enum PendingOp {
 impl PartitionModel {
     pub fn acknowledged(&mut self, ack: &Ack, content: ContentId) {
         let is_durable = ack.durability == Durability::Fsync;
-        if let Some(known) = self.batches.get(&ack.base) {
+        if let Some(known) = self.batches.get(&ack.base.0) {
             assert_eq!(known.content, content, "offset {} is acknowledged for two batches", ack.base);
         }
         if is_durable {
             // An ack implies that every earlier offset is equally durable (rule 13).
-            self.batches.range_mut(..ack.base).for_each(|(_, batch)| batch.is_durable = true);
+            self.batches.range_mut(..ack.base.0).for_each(|(_, batch)| batch.is_durable = true);
         }
-        let batch = KnownBatch { base: ack.base, next: ack.next, content, is_durable };
-        let known = self.batches.entry(ack.base).or_insert(batch);
+        let batch = KnownBatch { base: ack.base.0, next: ack.next.0, content, is_durable };
+        let known = self.batches.entry(ack.base.0).or_insert(batch);
         known.is_durable |= is_durable;
-        self.end = self.end.max(ack.next);
+        self.end = self.end.max(ack.next.0);
     }
 
     /// Applies an acknowledged operation. Its effect is guaranteed from now on.

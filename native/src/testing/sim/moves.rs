@@ -2,7 +2,7 @@
 //! production.
 
 use super::harness::Node;
-use crate::storage::types::PartitionId;
+use crate::storage::types::{PartitionId, RequestId};
 use crate::storage::{Handover, HandoverStep};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -26,9 +26,9 @@ impl Message {
     /// Delivers the message. Returns true if the shard will respond to the request id.
     pub fn deliver(self, node: &mut Node, request_id: u64) -> bool {
         match self {
-            Self::Adopt { at, handover } => node.shards[at].store.adopt(request_id, &handover).is_ok(),
+            Self::Adopt { at, handover } => node.shards[at].store.adopt(RequestId(request_id), &handover).is_ok(),
             Self::Forget { at, id } => {
-                node.shards[at].store.forget(request_id, &id);
+                node.shards[at].store.forget(RequestId(request_id), &id);
                 true
             }
             Self::Settle { at, id } => {

@@ -11,7 +11,7 @@ use crate::protocol::records::batch::{split_batches, BatchHeader};
 use crate::protocol::records::build::BatchBuilder;
 use crate::ring::ClaimError;
 use crate::storage::log::partition::{Ack, AppendOrigin};
-use crate::storage::types::{Durability, PartitionId, TopicId};
+use crate::storage::types::{Durability, Offset, PartitionId, RequestId, TopicId};
 use crate::storage::{AppendError, Event, HandoverStep, OpenError, PartitionOp};
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
@@ -246,7 +246,7 @@ impl Workload {
             store.partition(handle).is_some_and(|state| !state.is_paused && !state.is_move_pending && !state.is_leaving);
         if is_free && self.models[&id].pending_op.is_none() {
             let request_id = self.register_request(Request::Move(Move::Release { id, to }));
-            node.shards[from].store.partition_op(handle, request_id, PartitionOp::Release);
+            node.shards[from].store.partition_op(handle, RequestId(request_id), PartitionOp::Release);
         }
     }
 
@@ -313,7 +313,7 @@ impl Workload {
                 buffer.bytes_mut()[..bytes.len()].copy_from_slice(bytes);
                 // Batches already in the ring must be appended first.
                 shard.store.read_all_rings();
-                shard.store.append(handle, request_id, Rc::new(buffer), bytes.len(), AppendOrigin::Leader);
+                shard.store.append(handle, RequestId(request_id), Rc::new(buffer), bytes.len(), AppendOrigin::Leader);
             }
             // The ring is full. A real client would wait, so treat the batch as never sent.
             Err(_) => {
@@ -398,23 +398,23 @@ impl Workload {
             return;
         }
         let op = match self.random.below(10) {
-            0..=3 => PendingOp::Truncate { to: self.random.between(start, end) },
+            0..=3 => PendingOp::Truncate { to: self.random.between(start.0, end.0) },
             // Sometimes advance the log start to the end, which deletes every segment.
-            4..=6 => {
-                PendingOp::LogStart { to: self.random.between(start, durable_end + (durable_end - start) / 2).min(durable_end) }
-            }
+            4..=6 => PendingOp::LogStart {
+                to: self.random.between(start.0, (durable_end + (durable_end - start) / 2).0).min(durable_end.0),
+            },
             7 | 8 => PendingOp::Durability(if self.random.coin() { Durability::Fsync } else { Durability::Buffered }),
             9 if self.options.has_deletes && !is_settling && self.random.below(3) == 0 && self.topic_next < 250 => {
                 PendingOp::Delete
             }
-            _ => PendingOp::Reset { to: end + self.random.below(5) },
+            _ => PendingOp::Reset { to: (end + self.random.below(5)).0 },
         };
         model.pending_op = Some(op);
         let partition_op = match op {
-            PendingOp::Truncate { to } => PartitionOp::Truncate { to },
-            PendingOp::LogStart { to } => PartitionOp::LogStart { to },
+            PendingOp::Truncate { to } => PartitionOp::Truncate { to: Offset(to) },
+            PendingOp::LogStart { to } => PartitionOp::LogStart { to: Offset(to) },
             PendingOp::Durability(durability) => PartitionOp::Durability(durability),
-            PendingOp::Reset { to } => PartitionOp::Reset { to },
+            PendingOp::Reset { to } => PartitionOp::Reset { to: Offset(to) },
             PendingOp::Delete => {
                 // In production, the metadata records the deletion durably before the store is told.
                 harness.catalog.live.remove(&id);
@@ -424,7 +424,7 @@ impl Workload {
             }
         };
         let request_id = self.register_request(Request::PartitionOp { id, op });
-        shard.store.partition_op(handle, request_id, partition_op);
+        shard.store.partition_op(handle, RequestId(request_id), partition_op);
     }
 
     fn create_missing(&mut self, harness: &Harness, node: &mut Node) {
@@ -441,7 +441,7 @@ impl Workload {
     fn create(&mut self, harness: &Harness, node: &mut Node, id: PartitionId) {
         let request_id = self.register_request(Request::Create);
         let (home, epoch) = (node.home_of(&id), first_epoch(node));
-        node.shards[home].store.create(request_id, &[(id, harness.catalog.live[&id], epoch)]);
+        node.shards[home].store.create(RequestId(request_id), &[(id, harness.catalog.live[&id], epoch)]);
     }
 
     /// Applies the shards' responses to the model.
@@ -458,7 +458,7 @@ impl Workload {
                     | HandoverStep::ForgetFailed { request_id } => Some(request_id),
                     HandoverStep::Settled { .. } | HandoverStep::SettleFailed { .. } => None,
                 };
-                let request = request_id.and_then(|request_id| self.pending.remove(&request_id));
+                let request = request_id.and_then(|request_id| self.pending.remove(&request_id.0));
                 let request = request.and_then(|request| if let Request::Move(request) = request { Some(request) } else { None });
                 self.moves.handle_step(at, step, request);
             }
@@ -470,9 +470,9 @@ impl Workload {
         for event in shard.store.take_events() {
             match event {
                 Event::Appended { ack, .. } => self.on_appended(&ack)?,
-                Event::Rejected { request_id, error, .. } => self.on_rejected(shard, request_id, &error)?,
+                Event::Rejected { request_id, error, .. } => self.on_rejected(shard, request_id.0, &error)?,
                 Event::Done { request_id, .. } => {
-                    let request = self.pending.remove(&request_id);
+                    let request = self.pending.remove(&request_id.0);
                     if let Some(Request::Move(request)) = request {
                         self.moves.on_done(request);
                     } else if let Some(Request::PartitionOp { id, op }) = request {
@@ -487,7 +487,7 @@ impl Workload {
                     }
                 }
                 Event::OpFailed { request_id, error, .. } => {
-                    let request = self.pending.remove(&request_id);
+                    let request = self.pending.remove(&request_id.0);
                     let Some(Request::PartitionOp { id, op }) = request else { continue };
                     if shard.store.offline().is_none() && error == crate::storage::StoreError::Busy {
                         self.models.get_mut(&id).expect("the partition of a pending operation has a model").pending_op = None;
@@ -509,17 +509,18 @@ impl Workload {
     }
 
     fn on_appended(&mut self, ack: &Ack) -> Outcome {
-        let Some(Request::Append { id, content } | Request::Resend { id, content }) = self.pending.remove(&ack.request_id) else {
+        let Some(Request::Append { id, content } | Request::Resend { id, content }) = self.pending.remove(&ack.request_id.0)
+        else {
             return Err(format!("ack for an unknown request: {ack:?}"));
         };
         self.acknowledged += 1;
         let model = self.models.get_mut(&id).ok_or("ack for a deleted partition")?;
         if let Some(known) = model.batches.values().find(|batch| batch.content == content) {
-            if known.base != ack.base {
+            if known.base != ack.base.0 {
                 return Err(format!("{id:?}: batch {content} is acknowledged at {} and at {}", known.base, ack.base));
             }
         } else {
-            model.observe(ack.leader_epoch, ack.base, content)?;
+            model.observe(ack.leader_epoch, ack.base.0, content)?;
         }
         model.acknowledged(ack, content);
         Ok(())

@@ -7,6 +7,7 @@ use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::io::IoError;
 use crate::protocol::records::batch::HEADER_SIZE;
 use crate::storage::log::config::LogConfig;
+use crate::storage::types::Offset;
 use crate::storage::{AppendError, OpenError, PartitionOp, ReadError};
 use crate::testing::sim::harness::small_log;
 use std::path::PathBuf;
@@ -79,7 +80,7 @@ fn row_17_bit_flip_below_the_recovery_point_affects_only_its_batch() {
             assert!(corrupt.iter().all(|base| *base >= damaged), "{path:?} at {position}: {corrupt:?}");
             assert_eq!(closed_log.fixture.disk.file(&path).expect("a segment").len(), size, "the segment is not truncated");
             assert_eq!(closed_log.fixture.contents(id(2)), vec![100, 101, 102, 103, 104]);
-            assert_eq!(closed_log.fixture.append(id(1), &batch_of(77, 100)).base, 20, "appends still work");
+            assert_eq!(closed_log.fixture.append(id(1), &batch_of(77, 100)).base, Offset(20), "appends still work");
         }
     }
 }
@@ -167,12 +168,12 @@ fn row_24_offsets_below_the_log_start_never_reappear() {
             let directory = id(1).directory();
             fixture.disk.set_faults(FaultPlan::new().always(OpKind::Sync, &directory, Fault::Error(IoError::MEDIA)));
         }
-        assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: 15 }), Response::Done);
+        assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: Offset(15) }), Response::Done);
         fixture.run_until(|fixture| fixture.store().io().in_flight() == 0);
         for _ in 0..2 {
             fixture.reopen_after_power_loss(seed);
             assert_eq!(fixture.contents(id(1)), (15..20).collect::<Vec<u64>>(), "seed {seed}");
-            assert_eq!(fixture.read(id(1), 14), Err(ReadError::OutOfRange { log_start: 15, end: 20 }));
+            assert_eq!(fixture.read(id(1), 14), Err(ReadError::OutOfRange { log_start: Offset(15), end: Offset(20) }));
         }
     }
 }
@@ -193,7 +194,7 @@ fn row_24_deletion_with_a_failed_sync_reports_failure_and_completes_on_recovery(
         assert_eq!(fixture.contents(id(2)), vec![2]);
         // A recreated topic with the same name has a new id and none of the old data.
         fixture.create(id(3), small_log());
-        assert_eq!(fixture.append(id(3), &batch_of(3, 100)).base, 0);
+        assert_eq!(fixture.append(id(3), &batch_of(3, 100)).base, Offset(0));
     }
 }
 
@@ -205,7 +206,7 @@ fn row_24_truncation_with_a_failed_sync_completes_on_recovery() {
         fixture.checkpoint();
         let directory = id(1).directory();
         fixture.disk.set_faults(FaultPlan::new().always(OpKind::Sync, &directory, Fault::Error(IoError::MEDIA)));
-        assert!(matches!(fixture.partition_op(id(1), PartitionOp::Truncate { to: 3 }), Response::Failed(_)));
+        assert!(matches!(fixture.partition_op(id(1), PartitionOp::Truncate { to: Offset(3) }), Response::Failed(_)));
         assert!(fixture.offline.is_some());
         fixture.reopen_after_power_loss(seed);
         // The truncation's journal entry was durable before any file was changed.
@@ -235,7 +236,7 @@ fn row_25_torn_index_or_tail_never_makes_a_healthy_partition_unavailable() {
             closed_log.fixture.open();
             assert_eq!(closed_log.corrupt_offsets(), Vec::<u64>::new(), "{name} after the end of the log");
             assert_eq!(closed_log.fixture.disk.file(log).expect("a segment").len(), whole.len(), "{name} was truncated");
-            assert_eq!(closed_log.fixture.append(id(1), &batch_of(20, 100)).base, 20, "{name} after the end of the log");
+            assert_eq!(closed_log.fixture.append(id(1), &batch_of(20, 100)).base, Offset(20), "{name} after the end of the log");
         }
         for truncated_size in [0, 1, 40, index.len() / 2, index.len() - 1] {
             closed_log.fixture.disk.restore(&closed_log.snapshot);
@@ -270,7 +271,7 @@ fn closed_log_of(count: usize) -> (Fixture, PathBuf) {
         fixture.append(id(1), &batch.finish());
     }
     fixture.close();
-    let index = fixture.paths().index(&id(1), 0);
+    let index = fixture.paths().index(&id(1), Offset(0));
     (fixture, index)
 }
 

@@ -7,6 +7,7 @@ use crate::ring::layout::payload_size_max;
 use crate::ring::ClaimError;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
+use crate::storage::types::Offset;
 use crate::storage::AppendError;
 use crate::testing::sim::harness::small_log;
 
@@ -44,7 +45,7 @@ fn follower_keeps_the_leaders_offsets_and_epochs_including_gaps() {
         let Response::Appended(ack) = fixture.append_as_follower(id(1), &from_leader(content, base, leader_epoch)) else {
             panic!("expected an ack")
         };
-        assert_eq!((ack.base, ack.leader_epoch), (base as u64, leader_epoch));
+        assert_eq!((ack.base, ack.leader_epoch), (Offset(base as u64), leader_epoch));
     }
     let read = |fixture: &mut Fixture| -> Vec<(i64, i32)> {
         fixture.batches(id(1)).iter().map(|(header, _)| (header.base_offset, header.leader_epoch)).collect()
@@ -67,7 +68,7 @@ fn follower_rejects_offsets_below_its_end_and_decreasing_epochs() {
         other => panic!("unexpected response {other:?}"),
     };
     let below = fixture.append_as_follower(id(1), &from_leader(2, 5, 3));
-    assert_eq!(rejection(below), AppendError::OffsetBelowEnd { end: 6, got: 5 });
+    assert_eq!(rejection(below), AppendError::OffsetBelowEnd { end: Offset(6), got: Offset(5) });
     let older_epoch = fixture.append_as_follower(id(1), &from_leader(2, 6, 2));
     assert_eq!(rejection(older_epoch), AppendError::LeaderEpochRegression { latest: 3, got: 2 });
     assert_eq!(fixture.contents(id(1)), vec![1], "nothing was written");
@@ -94,7 +95,7 @@ fn restart_raises_the_leader_epoch_even_if_the_last_epoch_left_no_data() {
 fn append_after_truncation_requires_a_new_leader_epoch() {
     let mut fixture = Fixture::with_partition(1, small_log());
     fixture.append_each(id(1), 0..4, 100);
-    assert_eq!(fixture.partition_op(id(1), crate::storage::PartitionOp::Truncate { to: 2 }), Response::Done);
+    assert_eq!(fixture.partition_op(id(1), crate::storage::PartitionOp::Truncate { to: Offset(2) }), Response::Done);
     let used = fixture.partition(id(1)).leader_epoch;
     assert_eq!(fixture.expect_rejection(id(1), &batch_of(9, 100)), AppendError::LeaderEpochUsed { needed: used + 1, got: used });
     fixture.raise_leader_epoch(id(1));
@@ -132,7 +133,7 @@ fn rejects_oversized_or_corrupt_batches_from_the_ring_or_a_buffer() {
     let mut damaged = batch_of(1, 100);
     damaged[80] ^= 1;
     assert!(matches!(fixture.expect_rejection(id(2), &damaged), AppendError::Batch(_)));
-    assert_eq!(fixture.append(id(2), &batch_of(2, 100)).base, 0, "the rejected batches were not written");
+    assert_eq!(fixture.append(id(2), &batch_of(2, 100)).base, Offset(0), "the rejected batches were not written");
 }
 
 #[test]

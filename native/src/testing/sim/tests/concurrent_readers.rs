@@ -1,7 +1,7 @@
 //! Partition operations under a constant stream of reads. The operations must complete, and every read must get a response.
 
 use super::fixture::{batch_of, buffered, contents_of, id, Fixture, Response};
-use crate::storage::types::Durability;
+use crate::storage::types::{Durability, Offset};
 use crate::storage::{PartitionOp, ReadError};
 use crate::testing::sim::harness::small_log;
 
@@ -55,7 +55,7 @@ fn durability_change_does_not_wait_for_readers() {
 fn truncation_waits_for_existing_readers_but_not_for_new_ones() {
     for seed in 0..10 {
         let mut fixture = two_cold_partitions(seed);
-        let truncation = fixture.request_partition_op(id(1), PartitionOp::Truncate { to: 15 });
+        let truncation = fixture.request_partition_op(id(1), PartitionOp::Truncate { to: Offset(15) });
         let (response, reads) = await_under_load(&mut fixture, truncation, |fixture, count| {
             fixture.request_read(id(1), count % 30, u64::MAX, 4 << 10)
         });
@@ -63,7 +63,7 @@ fn truncation_waits_for_existing_readers_but_not_for_new_ones() {
         for read in reads {
             match read {
                 Response::Read(Ok(_)) => {}
-                Response::Read(Err(ReadError::OutOfRange { end, .. })) => assert_eq!(end, 15, "seed {seed}"),
+                Response::Read(Err(ReadError::OutOfRange { end, .. })) => assert_eq!(end, Offset(15), "seed {seed}"),
                 other => panic!("seed {seed}: {other:?}"),
             }
         }
@@ -73,7 +73,7 @@ fn truncation_waits_for_existing_readers_but_not_for_new_ones() {
 #[test]
 fn truncation_does_not_wait_for_searches_of_other_partitions() {
     let mut fixture = two_cold_partitions(1);
-    let truncation = fixture.request_partition_op(id(1), PartitionOp::Truncate { to: 15 });
+    let truncation = fixture.request_partition_op(id(1), PartitionOp::Truncate { to: Offset(15) });
     let (response, searches) = await_under_load(&mut fixture, truncation, |fixture, _| fixture.request_find(id(2), 0));
     assert_eq!(response, Some(Response::Done));
     assert!(searches.iter().all(|search| matches!(search, Response::Found(Ok(Some(_))))), "{searches:?}");
@@ -83,7 +83,7 @@ fn truncation_does_not_wait_for_searches_of_other_partitions() {
 #[test]
 fn reads_and_searches_during_a_truncation_get_a_response() {
     for config in [small_log(), buffered()] {
-        for op in [PartitionOp::Truncate { to: 3 }, PartitionOp::Reset { to: 50 }] {
+        for op in [PartitionOp::Truncate { to: Offset(3) }, PartitionOp::Reset { to: Offset(50) }] {
             for steps in 0..30 {
                 let mut fixture = Fixture::with_partition(1, config);
                 fixture.append_each(id(1), 0..30, 2000);

@@ -6,6 +6,7 @@ use super::fixture::{batch_of, buffered, id, Fixture, Response};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimDisk};
 use crate::io::IoError;
 use crate::storage::log::config::LogConfig;
+use crate::storage::types::{FilePosition, Offset};
 use crate::storage::{AppendError, OfflineCause, OpenError, PartitionOp, ReadError, StoreConfig};
 use crate::testing::sim::harness::{small_config, small_log};
 use std::path::Path;
@@ -37,7 +38,10 @@ fn setup(seed: u64) -> Fixture {
 
 fn fill_a_block(fixture: &mut Fixture, partition: u8) {
     fixture.append(id(partition), &batch_of(1, BATCH));
-    assert!(fixture.run_until(|fixture| fixture.partition(id(partition)).direct_append_start(0).is_some_and(|start| start > 0)));
+    assert!(fixture.run_until(|fixture| fixture
+        .partition(id(partition))
+        .direct_append_start(Offset(0))
+        .is_some_and(|start| start > FilePosition::START)));
 }
 
 fn append(fixture: &mut Fixture, contents: std::ops::Range<u64>) {
@@ -152,7 +156,7 @@ fn recovery_syncs_direct_appends_left_unsynced_by_a_kill() {
         // At this point the journal and the segment may each hold any part of the journal write.
         (0..seed % 3).for_each(|_| _ = fixture.disk.step());
         fixture.kill();
-        let was_unsynced = fixture.disk.has_unsynced(&fixture.paths().log(&id(1), 0));
+        let was_unsynced = fixture.disk.has_unsynced(&fixture.paths().log(&id(1), Offset(0)));
         fixture.open();
         let found = fixture.contents(id(1));
         assert!(found == [0, 1, 2, 3] || found == [0, 1, 2, 3, 4], "seed {seed}: {found:?}");
@@ -190,7 +194,7 @@ fn log_start_can_advance_between_direct_appends() {
     for seed in 0..12 {
         let mut fixture = setup(seed);
         append(&mut fixture, 2..7);
-        assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: 5 }), Response::Done);
+        assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: Offset(5) }), Response::Done);
         append(&mut fixture, 7..9);
         fixture.reopen_after_power_loss(seed);
         assert_eq!(fixture.contents(id(1)).last(), Some(&8), "seed {seed}");
@@ -215,7 +219,7 @@ fn direct_appends_complete_when_another_partition_takes_the_shard_offline() {
         assert!(fixture.run_until(|fixture| fixture.offline.is_some()), "the failure was not detected");
         fixture.advance_ms(500);
         let restart = fixture.partition(id(1)).local_durable_offset();
-        assert_eq!(fixture.contents(id(1)), (0..restart).collect::<Vec<_>>(), "seed {seed}");
+        assert_eq!(fixture.contents(id(1)), (0..restart.0).collect::<Vec<_>>(), "seed {seed}");
         fixture.reopen_after_power_loss(seed);
         fixture.assert_no_acked_data_lost();
     }
@@ -252,7 +256,7 @@ fn damaged_segment_does_not_lose_other_partitions_data_in_the_last_journal_write
     ];
     for (number, damage) in damages.into_iter().enumerate() {
         let mut fixture = without_commit_marker(number as u64);
-        let (snapshot, segment) = (fixture.disk.snapshot(), fixture.paths().log(&id(1), 0));
+        let (snapshot, segment) = (fixture.disk.snapshot(), fixture.paths().log(&id(1), Offset(0)));
         let whole = fixture.disk.file(&segment).expect("written");
         damage(&fixture.disk, &segment);
         for _ in 0..2 {
@@ -289,7 +293,7 @@ fn last_journal_write_before_going_offline_gets_a_commit_marker() {
         assert!(fixture.run_until(|fixture| fixture.offline.is_some()), "the failure was not detected");
         fixture.advance_ms(50);
         fixture.kill();
-        fixture.disk.flip_bit(&fixture.paths().log(&id(1), 0), 5 * 4096, 1);
+        fixture.disk.flip_bit(&fixture.paths().log(&id(1), Offset(0)), 5 * 4096, 1);
         fixture.open();
         let read = [2, 3].map(|offset| fixture.read(id(1), offset).map(|bytes| bytes.len()));
         assert!(matches!(read, [Ok(_), Err(ReadError::Corrupt { .. })]), "seed {seed}: {read:?}");

@@ -5,6 +5,7 @@ use super::real_files::TempDir;
 use crate::io::{open_io, Io, IoChoice, PageCache};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::DataPaths;
+use crate::storage::types::{Offset, RequestId};
 use crate::storage::{Event, StoreConfig};
 use crate::testing::sim::harness::{drive, handles, small_config, Harness, RunningShard};
 
@@ -55,13 +56,13 @@ fn direct_io_writes_survive_kills_and_clean_shutdowns() {
     }
     let mut harness = harness(&directory);
     let config = LogConfig { batch_size_max: 64 << 10, ..LogConfig::default() };
-    let path = DataPaths::new(&harness.data).log(&id(1), 0);
+    let path = DataPaths::new(&harness.data).log(&id(1), Offset(0));
     for number in 0..RUNS {
         let mut shard = harness.open().expect("opens");
         if number == 0 {
             let epoch = shard.store.incarnation() as i32;
             harness.add_to_catalog(id(1), config);
-            shard.store.create(1, &[(id(1), config, epoch)]);
+            shard.store.create(RequestId(1), &[(id(1), config, epoch)]);
             tick_until(&harness, &mut shard, |event| matches!(event, Event::Done { .. }));
         }
         append(&harness, &mut shard, number * BATCHES..(number + 1) * BATCHES);

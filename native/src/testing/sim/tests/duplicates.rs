@@ -3,11 +3,12 @@
 
 use super::fixture::{batch_of, buffered, builder_of, id, sequenced, Fixture, Response};
 use crate::storage::log::partition::Ack;
+use crate::storage::types::Offset;
 use crate::storage::AppendError;
 use crate::testing::sim::harness::small_log;
 
 fn bases(acks: &[Ack]) -> Vec<u64> {
-    acks.iter().map(|ack| ack.base).collect()
+    acks.iter().map(|ack| ack.base.0).collect()
 }
 
 /// Appends six batches from one producer, at offsets 1 to 6.
@@ -66,7 +67,7 @@ fn last_five_batches_are_deduplicated_and_older_ones_are_out_of_order() {
 fn rejects_a_sequence_gap_or_stale_epoch_without_changing_state() {
     let mut fixture = with_six_batches(1);
     assert_eq!(fixture.expect_rejection(id(1), &sequenced(7, 7)), AppendError::OutOfOrderSequence { expected: 6, got: 7 });
-    assert_eq!(fixture.append(id(1), &sequenced(6, 6)).base, 7);
+    assert_eq!(fixture.append(id(1), &sequenced(6, 6)).base, Offset(7));
     let stale = builder_of(8, 50).producer(7, 1, 0).finish();
     fixture.append(id(1), &stale);
     assert_eq!(fixture.expect_rejection(id(1), &sequenced(7, 7)), AppendError::StaleProducerEpoch { current: 1, got: 0 });
@@ -98,7 +99,7 @@ fn producer_state_survives_every_kind_of_restart() {
             AppendError::OutOfOrderSequence { expected: 6, got: 9 },
             "after {name}"
         );
-        assert_eq!(fixture.append(id(1), &sequenced(6, 6)).base, 7, "after {name}");
+        assert_eq!(fixture.append(id(1), &sequenced(6, 6)).base, Offset(7), "after {name}");
         assert_eq!(fixture.contents(id(1)), vec![100, 0, 1, 2, 3, 4, 5, 6], "after {name}");
     }
 }
@@ -120,11 +121,15 @@ fn truncation_removes_only_the_producer_state_of_truncated_batches() {
             fixture.checkpoint();
         }
         fixture.truncate(id(1), 5);
-        assert_eq!(fixture.append(id(1), &sequenced(3, 3)).base, 4, "a batch below the truncation point is still a duplicate");
+        assert_eq!(
+            fixture.append(id(1), &sequenced(3, 3)).base,
+            Offset(4),
+            "a batch below the truncation point is still a duplicate"
+        );
         assert_eq!(fixture.expect_rejection(id(1), &sequenced(5, 5)), AppendError::OutOfOrderSequence { expected: 4, got: 5 });
-        assert_eq!(fixture.append(id(1), &sequenced(44, 4)).base, 5, "the truncated sequence can be reused");
+        assert_eq!(fixture.append(id(1), &sequenced(44, 4)).base, Offset(5), "the truncated sequence can be reused");
         fixture.reopen_after_power_loss(6);
-        assert_eq!(fixture.append(id(1), &sequenced(44, 4)).base, 5);
+        assert_eq!(fixture.append(id(1), &sequenced(44, 4)).base, Offset(5));
         assert_eq!(fixture.contents(id(1)), vec![100, 0, 1, 2, 3, 44]);
     }
 }

@@ -4,7 +4,7 @@ use super::fixture::{batch_of, buffered, builder_of, id, Fixture, Response};
 use super::full_disk::fill;
 use super::reads::log_files;
 use crate::storage::log::config::LogConfig;
-use crate::storage::types::Durability;
+use crate::storage::types::{Durability, Offset};
 use crate::storage::{AppendError, PartitionOp};
 use crate::testing::sim::harness::small_log;
 
@@ -26,14 +26,14 @@ fn idle_partition_expires_its_records_and_deletes_the_segment() {
             let mut fixture = with_old_records(seed, config);
             assert_eq!(fixture.store().apply_retention(), 1);
             fixture.run_until_idle();
-            assert_eq!((fixture.partition(id(1)).log_start, log_files(&fixture)), (4, vec![]), "seed {seed}");
+            assert_eq!((fixture.partition(id(1)).log_start, log_files(&fixture)), (Offset(4), vec![]), "seed {seed}");
             assert_eq!(fixture.contents(id(1)), Vec::<u64>::new());
             if seed % 2 == 1 {
                 fixture.reopen_after_power_loss(seed);
             }
-            assert_eq!(fixture.append(id(1), &batch_of(4, 1000)).base, 4, "seed {seed}: offsets are never reused");
+            assert_eq!(fixture.append(id(1), &batch_of(4, 1000)).base, Offset(4), "seed {seed}: offsets are never reused");
             fixture.reopen_after_kill();
-            assert_eq!((fixture.partition(id(1)).log_start, fixture.contents(id(1))), (4, vec![4]), "seed {seed}");
+            assert_eq!((fixture.partition(id(1)).log_start, fixture.contents(id(1))), (Offset(4), vec![4]), "seed {seed}");
         }
     }
 }
@@ -49,7 +49,7 @@ fn offset_gap_after_an_expired_segment_is_not_corruption() {
     let batch = builder_of(50, 100).base_offset(50).leader_epoch(leader_epoch).finish();
     assert!(matches!(fixture.append_as_follower(id(1), &batch), Response::Appended(_)));
     fixture.reopen_after_kill();
-    assert_eq!((fixture.partition(id(1)).log_start, fixture.contents(id(1))), (4, vec![50]));
+    assert_eq!((fixture.partition(id(1)).log_start, fixture.contents(id(1))), (Offset(4), vec![50]));
 }
 
 #[test]
@@ -111,8 +111,8 @@ fn power_loss_during_expiry_neither_restores_expired_nor_loses_new_records() {
             fixture.reopen_after_power_loss(count);
             let found = (fixture.partition(id(1)).log_start, fixture.contents(id(1)));
             let is_expected = match found.0 {
-                0 => found.1 == [0, 1, 2, 3] && fixture.acks.len() == 4,
-                4 => found.1 == [4] || (found.1.is_empty() && !is_durable),
+                Offset(0) => found.1 == [0, 1, 2, 3] && fixture.acks.len() == 4,
+                Offset(4) => found.1 == [4] || (found.1.is_empty() && !is_durable),
                 _ => false,
             };
             assert!(is_expected, "{:?}, power loss at {count}: {found:?}", config.durability);
@@ -135,7 +135,7 @@ fn retention_frees_space_on_a_full_disk() {
         assert_eq!(fixture.store().apply_retention(), 1);
         fixture.run_until_idle();
         assert_eq!(log_files(&fixture), Vec::<u64>::new());
-        assert_eq!(fixture.append(id(1), &batch_of(4, 20_000)).base, 4, "space was freed");
+        assert_eq!(fixture.append(id(1), &batch_of(4, 20_000)).base, Offset(4), "space was freed");
         assert_eq!(fixture.offline, None);
     }
 }
@@ -144,7 +144,7 @@ fn retention_frees_space_on_a_full_disk() {
 fn deleting_records_up_to_the_end_removes_all_segments() {
     let mut fixture = Fixture::with_partition(1, small_log());
     fixture.append_each(id(1), 0..3, 1000);
-    assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: 3 }), Response::Done);
+    assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: Offset(3) }), Response::Done);
     fixture.checkpoint();
     assert_eq!(log_files(&fixture), Vec::<u64>::new());
 }
@@ -154,7 +154,7 @@ fn deleting_records_up_to_the_end_removes_all_segments() {
 fn append_rolls_a_new_segment_when_the_active_one_is_below_the_log_start() {
     let mut fixture = Fixture::with_partition(1, small_log());
     fixture.append_each(id(1), 0..3, 1000);
-    assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: 3 }), Response::Done);
+    assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: Offset(3) }), Response::Done);
     fixture.append(id(1), &batch_of(3, 1000));
     fixture.checkpoint();
     assert_eq!(log_files(&fixture), vec![3]);

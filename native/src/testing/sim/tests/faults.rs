@@ -5,6 +5,7 @@ use super::fixture::{batch_of, contents_of, id, Fixture, Response};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::io::IoError;
 use crate::storage::log::partition::AppendOrigin;
+use crate::storage::types::Offset;
 use crate::storage::{AppendError, OfflineCause, PartitionOp, ReadError, StoreConfig, StoreError};
 use crate::testing::sim::harness::{small_config, small_log};
 
@@ -25,7 +26,7 @@ fn assert_goes_offline(mut fixture: Fixture, cause: OfflineCause, in_flight: &[u
     assert_eq!(fixture.offline, Some(cause));
     let acks_before = fixture.acks.len();
     assert_eq!(fixture.expect_rejection(id(1), &batch_of(90, 100)), AppendError::Offline);
-    assert_eq!(fixture.partition_op(id(1), PartitionOp::Truncate { to: 0 }), Response::Failed(StoreError::Offline));
+    assert_eq!(fixture.partition_op(id(1), PartitionOp::Truncate { to: Offset(0) }), Response::Failed(StoreError::Offline));
     fixture.advance_ms(500);
     assert_eq!(fixture.acks.len(), acks_before, "a batch was acknowledged after the failure");
     for request_id in in_flight {
@@ -70,7 +71,7 @@ fn failed_journal_write_fails_the_writes_after_it() {
             fixture.tick();
         }
         assert!(fixture.run_until(|fixture| fixture.offline.is_some()), "seed {seed}");
-        let bases: Vec<u64> = fixture.acks.iter().map(|(_, ack)| ack.base).collect();
+        let bases: Vec<u64> = fixture.acks.iter().map(|(_, ack)| ack.base.0).collect();
         assert!(
             bases.iter().enumerate().all(|(index, base)| index as u64 == *base),
             "gap in the acknowledged offsets: {bases:?}"
@@ -85,16 +86,19 @@ fn failed_journal_write_fails_the_writes_after_it() {
 fn acked_batches_reach_their_segment_after_a_journal_failure() {
     let mut fixture = Fixture::with_partition(1, small_log());
     fixture.append_each(id(1), 0..4, 1000);
-    assert!(fixture.partition(id(1)).written.offset < 4, "some batches have not been written to the segment yet");
+    assert!(fixture.partition(id(1)).written.offset < Offset(4), "some batches have not been written to the segment yet");
     fixture.disk.set_faults(FaultPlan::new().always(OpKind::Write, ".journal", EIO));
     let in_flight = fixture.submit(id(1), &batch_of(4, 1000));
     assert!(
-        fixture.run_until(|fixture| fixture.offline.is_some() && fixture.partition(id(1)).written.offset == 4),
+        fixture.run_until(|fixture| fixture.offline.is_some() && fixture.partition(id(1)).written.offset == Offset(4)),
         "the batches were never written to the segment"
     );
     assert_eq!(fixture.response(in_flight), Some(&Response::Rejected(AppendError::Unconfirmed)));
-    let segment = fixture.disk.file(&fixture.paths().log(&id(1), 0)).expect("a segment");
-    assert_eq!(contents_of(&segment[..segment.len().min(fixture.partition(id(1)).written.position as usize)]), vec![0, 1, 2, 3]);
+    let segment = fixture.disk.file(&fixture.paths().log(&id(1), Offset(0))).expect("a segment");
+    assert_eq!(
+        contents_of(&segment[..segment.len().min(fixture.partition(id(1)).written.position.0 as usize)]),
+        vec![0, 1, 2, 3]
+    );
 }
 
 #[test]
@@ -105,7 +109,7 @@ fn acked_batches_are_synced_after_a_journal_failure() {
     fixture.submit(id(1), &batch_of(4, 1000));
     assert!(fixture.run_until(|fixture| fixture.offline.is_some()));
     fixture.advance_ms(200);
-    let segment = fixture.disk.durable_file(&fixture.paths().log(&id(1), 0)).expect("a durable segment");
+    let segment = fixture.disk.durable_file(&fixture.paths().log(&id(1), Offset(0))).expect("a durable segment");
     assert_eq!(contents_of(&segment), vec![0, 1, 2, 3]);
 }
 
@@ -233,7 +237,7 @@ fn failed_read_affects_only_that_read() {
     assert_eq!(fixture.read(id(1), 0), Err(ReadError::Io(IoError::MEDIA)));
     assert_eq!(fixture.offline, None);
     assert_eq!(fixture.contents(id(1)), vec![0, 1, 2, 3]);
-    assert_eq!(fixture.append(id(1), &batch_of(4, 100)).base, 4);
+    assert_eq!(fixture.append(id(1), &batch_of(4, 100)).base, Offset(4));
 }
 
 #[test]

@@ -8,7 +8,7 @@ use crate::ring::ClaimError;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::{Ack, AppendOrigin, Partition};
 use crate::storage::log::segment::DataPaths;
-use crate::storage::types::{Durability, PartitionId, TopicId};
+use crate::storage::types::{BatchOffsets, Durability, Offset, PartitionId, RequestId, TopicId};
 use crate::storage::{
     AppendError, Event, OfflineCause, OpenError, PartitionOp, ReadError, ReadOutcome, Store, StoreConfig, StoreError,
     TimestampMatch,
@@ -152,7 +152,7 @@ impl Fixture {
         self.harness.add_to_catalog(id, config);
         let request_id = self.allocate_request_id();
         let leader_epoch = self.store().incarnation() as i32;
-        self.store().create(request_id, &[(id, config, leader_epoch)]);
+        self.store().create(RequestId(request_id), &[(id, config, leader_epoch)]);
         request_id
     }
 
@@ -182,7 +182,7 @@ impl Fixture {
                 let mut buffer = AlignedBuffer::new(bytes.len());
                 buffer.bytes_mut()[..bytes.len()].copy_from_slice(bytes);
                 shard.store.read_all_rings();
-                shard.store.append(handle, request_id, Rc::new(buffer), bytes.len(), origin);
+                shard.store.append(handle, RequestId(request_id), Rc::new(buffer), bytes.len(), origin);
             }
             Err(ClaimError::WouldBlock) => return None,
             Err(ClaimError::Closed) => unreachable!("the fixture never closes the ring"),
@@ -225,7 +225,7 @@ impl Fixture {
 
     pub fn request_partition_op(&mut self, id: PartitionId, op: PartitionOp) -> u64 {
         let (request_id, handle) = (self.allocate_request_id(), self.handle(id));
-        self.store().partition_op(handle, request_id, op);
+        self.store().partition_op(handle, RequestId(request_id), op);
         request_id
     }
 
@@ -236,7 +236,7 @@ impl Fixture {
 
     /// Truncates the log and raises the leader epoch, as rule 15 requires.
     pub fn truncate(&mut self, id: PartitionId, to: u64) {
-        assert_eq!(self.partition_op(id, PartitionOp::Truncate { to }), Response::Done);
+        assert_eq!(self.partition_op(id, PartitionOp::Truncate { to: Offset(to) }), Response::Done);
         self.raise_leader_epoch(id);
     }
 
@@ -254,7 +254,7 @@ impl Fixture {
 
     pub fn request_read(&mut self, id: PartitionId, offset: u64, limit: u64, size_max: usize) -> u64 {
         let (request_id, handle) = (self.allocate_request_id(), self.handle(id));
-        let result = match self.store().read(handle, request_id, offset, limit, size_max) {
+        let result = match self.store().read(handle, RequestId(request_id), Offset(offset), Offset(limit), size_max) {
             ReadOutcome::Hot(slices) => Ok(slices.iter().flat_map(|slice| slice.slice.bytes().to_vec()).collect()),
             ReadOutcome::Empty => Ok(Vec::new()),
             ReadOutcome::FileRegion(_) => unreachable!("a file region was not requested"),
@@ -283,7 +283,7 @@ impl Fixture {
 
     pub fn request_find(&mut self, id: PartitionId, timestamp: i64) -> u64 {
         let (request_id, handle) = (self.allocate_request_id(), self.handle(id));
-        self.store().find(handle, request_id, timestamp);
+        self.store().find(handle, RequestId(request_id), timestamp);
         request_id
     }
 
@@ -300,12 +300,12 @@ impl Fixture {
         let (mut offset, end) = (self.partition(id).log_start, self.partition(id).local_durable_offset());
         let mut batches = Vec::new();
         while offset < end {
-            let bytes = self.read(id, offset).unwrap_or_else(|error| panic!("{id:?} at {offset}: {error:?}"));
+            let bytes = self.read(id, offset.0).unwrap_or_else(|error| panic!("{id:?} at {offset}: {error:?}"));
             assert!(!bytes.is_empty(), "{id:?}: empty read at offset {offset}, below the end offset {end}");
             for batch in split_batches(&bytes) {
                 let batch = batch.expect("whole batches");
                 let header = BatchHeader::parse(batch).expect("a batch");
-                offset = header.next_offset() as u64;
+                offset = header.next();
                 batches.push((header, batch.to_vec()));
             }
         }
@@ -411,20 +411,20 @@ impl Fixture {
         for event in self.store().take_events() {
             match event {
                 Event::Appended { ack, .. } => {
-                    let (id, _) = self.submitted[&ack.request_id];
+                    let (id, _) = self.submitted[&ack.request_id.0];
                     self.acks.push((id, ack));
-                    self.record_response(ack.request_id, Response::Appended(ack));
+                    self.record_response(ack.request_id.0, Response::Appended(ack));
                 }
-                Event::Rejected { request_id, error, .. } => self.record_response(request_id, Response::Rejected(error)),
-                Event::Done { request_id, .. } => self.record_response(request_id, Response::Done),
-                Event::OpFailed { request_id, error, .. } => self.record_response(request_id, Response::Failed(error)),
+                Event::Rejected { request_id, error, .. } => self.record_response(request_id.0, Response::Rejected(error)),
+                Event::Done { request_id, .. } => self.record_response(request_id.0, Response::Done),
+                Event::OpFailed { request_id, error, .. } => self.record_response(request_id.0, Response::Failed(error)),
                 Event::Read { request_id, result: Ok(read), .. } if read.required_size > 0 => {
-                    self.record_response(request_id, Response::BufferTooSmall(read.required_size));
+                    self.record_response(request_id.0, Response::BufferTooSmall(read.required_size));
                 }
                 Event::Read { request_id, result, .. } => {
-                    self.record_response(request_id, Response::Read(result.map(|read| read.bytes().to_vec())))
+                    self.record_response(request_id.0, Response::Read(result.map(|read| read.bytes().to_vec())))
                 }
-                Event::TimestampFound { request_id, result, .. } => self.record_response(request_id, Response::Found(result)),
+                Event::TimestampFound { request_id, result, .. } => self.record_response(request_id.0, Response::Found(result)),
                 Event::FileRegion { .. } | Event::Recalled { .. } => unreachable!("the simulator never returns file regions"),
                 Event::Offline { cause, .. } => self.offline = Some(cause),
             }
@@ -502,8 +502,8 @@ impl Fixture {
             found.insert(id, batches.map(|(header, bytes)| (header.base_offset as u64, bytes)).collect());
         }
         for (id, ack) in acks {
-            let submitted = &self.submitted[&ack.request_id].1;
-            let found = found[&id].get(&ack.base).unwrap_or_else(|| panic!("{id:?}: the batch at {} is lost", ack.base));
+            let submitted = &self.submitted[&ack.request_id.0].1;
+            let found = found[&id].get(&ack.base.0).unwrap_or_else(|| panic!("{id:?}: the batch at {} is lost", ack.base));
             assert_eq!(&found[21..], &submitted[21..], "{id:?}: the batch at {} differs from the acknowledged one", ack.base);
         }
     }

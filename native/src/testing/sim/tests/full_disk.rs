@@ -7,7 +7,7 @@ use crate::io::disk::task::block_on;
 use crate::io::{IoError, Op, OpenMode};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
-use crate::storage::types::Durability;
+use crate::storage::types::{Durability, Offset};
 use crate::storage::{AppendError, PartitionOp, StoreConfig, StoreError};
 use crate::testing::sim::harness::{small_config, small_log};
 use std::path::Path;
@@ -46,7 +46,7 @@ fn append_on_a_full_disk_is_rejected_before_it_gets_an_offset() {
     for request_id in [first, second, other] {
         assert_eq!(fixture.await_response(request_id), Response::Rejected(AppendError::NoSpace));
     }
-    assert_eq!((fixture.partition(id(1)).end, fixture.offline), (0, None));
+    assert_eq!((fixture.partition(id(1)).end, fixture.offline), (Offset(0), None));
     fixture.disk.set_capacity(None);
     let missing = AppendError::OutOfOrderSequence { expected: 0, got: 1 };
     assert_eq!(
@@ -54,8 +54,8 @@ fn append_on_a_full_disk_is_rejected_before_it_gets_an_offset() {
         missing,
         "the second batch is out of order until the first is resent"
     );
-    assert_eq!(fixture.append(id(1), &sequenced(1, 0)).base, 0, "the rejected batches consumed no sequence numbers");
-    assert_eq!(fixture.append(id(1), &sequenced(2, 1)).base, 1);
+    assert_eq!(fixture.append(id(1), &sequenced(1, 0)).base, Offset(0), "the rejected batches consumed no sequence numbers");
+    assert_eq!(fixture.append(id(1), &sequenced(2, 1)).base, Offset(1));
     fixture.reopen_after_power_loss(1);
     assert_eq!(fixture.contents(id(1)), vec![1, 2]);
 }
@@ -65,7 +65,7 @@ fn smaller_batch_does_not_overtake_one_rejected_for_lack_of_space() {
     let mut fixture = Fixture::with_partition(1, LogConfig { segment_size_max: 1 << 20, ..small_log() });
     fixture.append_each(id(1), 0..1, 1000);
     fixture.run_until_idle();
-    let preallocated = fixture.partition(id(1)).reserved - fixture.partition(id(1)).end;
+    let preallocated = fixture.partition(id(1)).reserved - fixture.partition(id(1)).appended.position;
     fixture.disk.set_capacity(Some(0));
     // The first batch exceeds the preallocated space, but the second would fit.
     let large = builder_of(1, preallocated as usize).producer(7, 0, 0).finish();
@@ -74,8 +74,8 @@ fn smaller_batch_does_not_overtake_one_rejected_for_lack_of_space() {
         assert_eq!(fixture.await_response(request_id), Response::Rejected(AppendError::NoSpace));
     }
     fixture.disk.set_capacity(None);
-    assert_eq!(fixture.append(id(1), &large).base, 1);
-    assert_eq!(fixture.append(id(1), &sequenced(2, 1)).base, 2);
+    assert_eq!(fixture.append(id(1), &large).base, Offset(1));
+    assert_eq!(fixture.append(id(1), &sequenced(2, 1)).base, Offset(2));
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn segment_roll_on_a_full_disk_is_rejected_and_succeeds_later() {
             let request_id = fixture.submit(id(1), &batch_of(content, 3000));
             match fixture.await_response(request_id) {
                 Response::Appended(ack) => {
-                    assert_eq!(ack.base, content);
+                    assert_eq!(ack.base, Offset(content));
                     content += 1;
                 }
                 Response::Rejected(AppendError::NoSpace) => rejections += 1,
@@ -109,9 +109,9 @@ fn segment_roll_on_a_full_disk_is_rejected_and_succeeds_later() {
 fn append_with_retries(fixture: &mut Fixture, count: u64) -> usize {
     let mut rejections = 0;
     let mut content = fixture.partition(id(1)).end;
-    while content < count {
+    while content < Offset(count) {
         let request_id =
-            fixture.try_submit(id(1), &batch_of(content, 4000), AppendOrigin::Leader).expect("free space in the ring");
+            fixture.try_submit(id(1), &batch_of(content.0, 4000), AppendOrigin::Leader).expect("free space in the ring");
         match fixture.await_response(request_id) {
             Response::Appended(_) => content += 1,
             Response::Rejected(AppendError::NoSpace) => rejections += 1,

@@ -10,7 +10,7 @@ use crate::storage::journal::space::{batch_size_max, JournalSpace, JOURNAL_START
 use crate::storage::journal::writer::JournalConfig;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
-use crate::storage::types::PartitionId;
+use crate::storage::types::{Offset, PartitionId};
 use crate::storage::{AppendError, OpenError, PartitionOp, StoreConfig};
 use crate::testing::sim::harness::{small_config, small_log};
 
@@ -30,7 +30,7 @@ fn no_ack_while_the_journal_write_is_in_flight() {
     (0..5).for_each(|_| fixture.tick());
     assert!(fixture.store().io().in_flight() > 0, "the journal write is in flight");
     assert_eq!(fixture.response(request_id), None);
-    assert_eq!(fixture.partition(id(1)).local_durable_offset(), 1);
+    assert_eq!(fixture.partition(id(1)).local_durable_offset(), Offset(1));
     assert!(matches!(fixture.await_response(request_id), Response::Appended(_)));
 }
 
@@ -43,7 +43,7 @@ fn concurrent_journal_writes_are_acknowledged_in_order() {
             fixture.tick();
         }
         fixture.run_until_idle();
-        let bases: Vec<u64> = fixture.acks.iter().map(|(_, ack)| ack.base).collect();
+        let bases: Vec<u64> = fixture.acks.iter().map(|(_, ack)| ack.base.0).collect();
         assert_eq!(bases, (0..10).collect::<Vec<u64>>(), "seed {seed}");
     }
 }
@@ -236,9 +236,9 @@ fn checkpoints_free_a_full_journal_while_partition_operations_wait_for_it() {
             if index % 4 == round % 4 {
                 let end = fixture.partition(*id).end;
                 let op = if index % 2 == 0 {
-                    PartitionOp::Truncate { to: end.saturating_sub(1) }
+                    PartitionOp::Truncate { to: Offset(end.0.saturating_sub(1)) }
                 } else {
-                    PartitionOp::LogStart { to: 0 }
+                    PartitionOp::LogStart { to: Offset(0) }
                 };
                 request_ids.push(fixture.request_partition_op(*id, op));
             }
@@ -309,7 +309,7 @@ fn recovery_syncs_an_unsynced_journal_entry_before_applying_it() {
         fixture.checkpoint();
         fixture.disk.advance(100_000_000);
         // The journal write with the truncation is in flight when the process is killed.
-        fixture.request_partition_op(id(1), PartitionOp::Truncate { to: 2 });
+        fixture.request_partition_op(id(1), PartitionOp::Truncate { to: Offset(2) });
         let journal = fixture.journal_path();
         while !fixture.disk.has_unsynced(&journal) {
             fixture.tick();

@@ -4,6 +4,7 @@ use super::fixture::{batch_of, id, Fixture};
 use crate::protocol::records::batch::BatchError;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::leader_epochs::EpochEnd;
+use crate::storage::types::Offset;
 use crate::storage::{AppendError, PartitionOp, StoreError};
 use crate::testing::sim::harness::small_log;
 
@@ -53,11 +54,11 @@ fn epoch_stays_used_after_its_batches_are_truncated() {
     let mut fixture = Fixture::with_partition(3, small_log());
     assert_eq!(lead(&mut fixture, 5), Ok(()));
     fixture.append_each(id(1), 0..3, 100);
-    fixture.partition_op(id(1), PartitionOp::Truncate { to: 0 });
+    fixture.partition_op(id(1), PartitionOp::Truncate { to: Offset(0) });
     assert_eq!(lead(&mut fixture, 5), Err(StoreError::LeaderEpochUsed { used: 5, given: 5 }));
     assert!(matches!(fixture.expect_rejection(id(1), &batch_of(3, 100)), AppendError::LeaderEpochUsed { needed: 6, got: 5 }));
     assert_eq!(lead(&mut fixture, 6), Ok(()));
-    assert_eq!(fixture.append(id(1), &batch_of(4, 100)).base, 0);
+    assert_eq!(fixture.append(id(1), &batch_of(4, 100)).base, Offset(0));
 }
 
 #[test]
@@ -76,7 +77,7 @@ fn epoch_end_offset_is_the_start_of_the_next_epoch() {
     fixture.submit(id(1), &batch_of(6, 100));
     let now = fixture.harness.now();
     fixture.store().tick(now);
-    assert_eq!((fixture.partition(id(1)).end, end_of(&mut fixture, 9)), (7, last));
+    assert_eq!((fixture.partition(id(1)).end, end_of(&mut fixture, 9)), (Offset(7), last));
     assert_eq!(end_of(&mut fixture, 5), fifth);
     fixture.run_until_idle();
     for _ in 0..20 {

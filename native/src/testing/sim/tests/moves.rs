@@ -8,7 +8,7 @@ use crate::storage::journal::space::JOURNAL_START;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::Ack;
 use crate::storage::log::segment::DataPaths;
-use crate::storage::types::{Durability, PartitionId};
+use crate::storage::types::{Durability, Offset, PartitionId, RequestId};
 use crate::storage::{AppendError, Event, Handover, HandoverStep, OpenError, PartitionOp, StoreError};
 use crate::testing::sim::audit::read_all;
 use crate::testing::sim::harness::{drive, small_config, small_log, Harness, Node};
@@ -49,7 +49,7 @@ impl ShardPair {
         let node = Some(harness.open_node().expect("a fresh directory opens"));
         let mut pair = Self { disk, harness, node, next_request_id: 1, steps: Vec::new() };
         let request_id = pair.allocate_request_id();
-        pair.node().shards[OLD].store.create(request_id, &[(partition_id(), config, 1)]);
+        pair.node().shards[OLD].store.create(RequestId(request_id), &[(partition_id(), config, 1)]);
         assert!(matches!(pair.await_response(OLD, request_id), Response::Done));
         pair
     }
@@ -65,10 +65,14 @@ impl ShardPair {
 
     fn await_response(&mut self, shard: usize, request_id: u64) -> Response {
         let response_to = |event: &Event| match event {
-            Event::Appended { ack, .. } if ack.request_id == request_id => Some(Response::Appended(*ack)),
-            Event::Rejected { request_id: other, error, .. } if *other == request_id => Some(Response::Rejected(error.clone())),
-            Event::Done { request_id: other, .. } if *other == request_id => Some(Response::Done),
-            Event::OpFailed { request_id: other, error, .. } if *other == request_id => Some(Response::Failed(error.clone())),
+            Event::Appended { ack, .. } if ack.request_id == RequestId(request_id) => Some(Response::Appended(*ack)),
+            Event::Rejected { request_id: other, error, .. } if *other == RequestId(request_id) => {
+                Some(Response::Rejected(error.clone()))
+            }
+            Event::Done { request_id: other, .. } if *other == RequestId(request_id) => Some(Response::Done),
+            Event::OpFailed { request_id: other, error, .. } if *other == RequestId(request_id) => {
+                Some(Response::Failed(error.clone()))
+            }
             _ => None,
         };
         let harness = &self.harness;
@@ -121,21 +125,21 @@ impl ShardPair {
         let request_id = self.allocate_request_id();
         let store = &mut self.node().shards[shard].store;
         let handle = store.handle(&partition_id()).expect("the shard hosts the partition");
-        store.partition_op(handle, request_id, op);
+        store.partition_op(handle, RequestId(request_id), op);
         request_id
     }
 
     fn release(&mut self, shard: usize) -> Box<Handover> {
         let release_id = self.request_partition_op(shard, PartitionOp::Release);
         match self.step(shard) {
-            HandoverStep::Released { request_id, handover } if request_id == release_id => handover,
+            HandoverStep::Released { request_id, handover } if request_id == RequestId(release_id) => handover,
             other => panic!("unexpected response to a release: {other:?}"),
         }
     }
 
     fn adopt(&mut self, shard: usize, handover: &Handover) {
         let request_id = self.allocate_request_id();
-        self.node().shards[shard].store.adopt(request_id, handover).expect("the shard is online");
+        self.node().shards[shard].store.adopt(RequestId(request_id), handover).expect("the shard is online");
         assert!(matches!(self.await_response(shard, request_id), Response::Done));
     }
 
@@ -146,8 +150,8 @@ impl ShardPair {
 
     fn forget(&mut self, shard: usize) {
         let request_id = self.allocate_request_id();
-        self.node().shards[shard].store.forget(request_id, &partition_id());
-        assert_eq!(self.step(shard), HandoverStep::Forgotten { request_id });
+        self.node().shards[shard].store.forget(RequestId(request_id), &partition_id());
+        assert_eq!(self.step(shard), HandoverStep::Forgotten { request_id: RequestId(request_id) });
     }
 
     fn complete_move(&mut self, from: usize, to: usize) {
@@ -230,7 +234,7 @@ fn nothing_is_appended_before_the_adoption_is_durable() {
     let handover = pair.release(OLD);
     assert!(pair.node().shards[OLD].store.handle(&partition_id()).is_none(), "the old shard no longer hosts the partition");
     let request_id = pair.allocate_request_id();
-    pair.node().shards[NEW].store.adopt(request_id, &handover).expect("the shard is online");
+    pair.node().shards[NEW].store.adopt(RequestId(request_id), &handover).expect("the shard is online");
     let handle = pair.node().shards[NEW].store.handle(&partition_id()).expect("held");
     let bytes = batch_of(7, 100);
     let running = &mut pair.node().shards[NEW];
@@ -239,9 +243,9 @@ fn nothing_is_appended_before_the_adoption_is_durable() {
     running.ring.publish(claim, handle, 0, 99);
     let commits = running.store.journal_counters().writes;
     running.store.read_all_rings();
-    assert_eq!(running.store.partition(handle).expect("held").end, 3, "the batch waits");
+    assert_eq!(running.store.partition(handle).expect("held").end, Offset(3), "the batch waits");
     assert_eq!(running.store.journal_counters().writes, commits);
-    assert!(matches!(pair.await_response(NEW, 99), Response::Appended(ack) if ack.base == 3));
+    assert!(matches!(pair.await_response(NEW, 99), Response::Appended(ack) if ack.base == Offset(3)));
 }
 
 /// Otherwise a direct append could target a segment that only the old shard's checkpoints list (decision 0037).
@@ -252,8 +256,8 @@ fn adopted_partition_is_not_marked_as_checkpointed_on_the_new_shard() {
     let handover = pair.release(OLD);
     let request_id = pair.allocate_request_id();
     let store = &mut pair.node().shards[NEW].store;
-    let handle = store.adopt(request_id, &handover).expect("the shard is online");
-    assert!(!store.partition(handle).expect("held").is_segment_checkpointed(0));
+    let handle = store.adopt(RequestId(request_id), &handover).expect("the shard is online");
+    assert!(!store.partition(handle).expect("held").is_segment_checkpointed(Offset(0)));
 }
 
 #[test]
@@ -297,7 +301,7 @@ fn delete_and_release_are_rejected_until_the_previous_shard_forgets_the_partitio
 fn leader_epoch_used_before_a_truncation_stays_used_after_a_move() {
     let mut pair = ShardPair::new(8, small_log());
     pair.append_each(OLD, 0..4);
-    assert!(matches!(pair.partition_op(OLD, PartitionOp::Truncate { to: 2 }), Response::Done));
+    assert!(matches!(pair.partition_op(OLD, PartitionOp::Truncate { to: Offset(2) }), Response::Done));
     pair.complete_move(OLD, NEW);
     assert!(matches!(pair.append(NEW, 9), Response::Rejected(AppendError::LeaderEpochUsed { .. })));
 }
@@ -400,9 +404,9 @@ fn adoption_interrupted_by_a_disk_failure_fails_and_the_partition_stays_readable
     let handover = pair.release(OLD);
     fail_writes(&pair, "00001.journal");
     let request_id = pair.allocate_request_id();
-    pair.node().shards[NEW].store.adopt(request_id, &handover).expect("the shard is still online");
+    pair.node().shards[NEW].store.adopt(RequestId(request_id), &handover).expect("the shard is still online");
     assert!(matches!(pair.await_response(NEW, request_id), Response::Failed(StoreError::Offline)));
-    assert_eq!(pair.node().shards[NEW].store.adopt(99, &handover), Err(StoreError::Offline));
+    assert_eq!(pair.node().shards[NEW].store.adopt(RequestId(99), &handover), Err(StoreError::Offline));
     assert_eq!(pair.contents(), vec![0, 1, 2]);
     pair.disk.set_faults(FaultPlan::new());
     pair.reopen_after_power_loss(4, 2);
@@ -426,9 +430,9 @@ fn handover_steps_waiting_for_a_checkpoint_fail_when_the_shard_goes_offline() {
     pair.await_settled(NEW);
     fail_writes(&pair, "/checkpoint");
     for request_id in [50, 51] {
-        pair.node().shards[OLD].store.forget(request_id, &partition_id());
+        pair.node().shards[OLD].store.forget(RequestId(request_id), &partition_id());
         run_until_offline(&mut pair, OLD);
-        assert_eq!(pair.step(OLD), HandoverStep::ForgetFailed { request_id });
+        assert_eq!(pair.step(OLD), HandoverStep::ForgetFailed { request_id: RequestId(request_id) });
         assert!(pair.node().shards[OLD].store.take_handover_steps().is_empty(), "the failure was reported twice");
     }
     pair.disk.set_faults(FaultPlan::new());

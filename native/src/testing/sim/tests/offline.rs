@@ -6,7 +6,7 @@ use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::io::IoError;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
-use crate::storage::types::Durability;
+use crate::storage::types::{Durability, Offset};
 use crate::storage::{AppendError, OfflineCause, PartitionOp, ReadError, StoreError};
 use crate::testing::sim::harness::small_log;
 
@@ -42,11 +42,11 @@ fn fail_disk_during(op: PartitionOp, config: LogConfig, (kind, path): (OpKind, &
 #[test]
 fn every_partition_operation_gets_one_response_when_the_shard_goes_offline() {
     let ops = [
-        PartitionOp::Truncate { to: 2 },
-        PartitionOp::LogStart { to: 2 },
+        PartitionOp::Truncate { to: Offset(2) },
+        PartitionOp::LogStart { to: Offset(2) },
         PartitionOp::Durability(Durability::Buffered),
         PartitionOp::Durability(Durability::Fsync),
-        PartitionOp::Reset { to: 9 },
+        PartitionOp::Reset { to: Offset(9) },
         PartitionOp::Delete,
     ];
     let mut failed = 0;
@@ -120,11 +120,12 @@ fn append_is_unconfirmed_only_if_it_had_an_offset_when_the_shard_went_offline() 
 fn acked_batches_survive_a_truncation_interrupted_by_a_disk_failure() {
     for failure in FAILURE_MODES {
         for steps in 0..10 {
-            let (mut fixture, request_id) = fail_disk_during(PartitionOp::Truncate { to: 2 }, small_log(), failure, steps);
+            let (mut fixture, request_id) =
+                fail_disk_during(PartitionOp::Truncate { to: Offset(2) }, small_log(), failure, steps);
             let is_truncated = fixture.await_response(request_id) == Response::Done;
             let end = fixture.partition(id(1)).local_durable_offset();
             let served: Vec<u64> =
-                (0..end).flat_map(|at| contents_of(&fixture.read(id(1), at).expect("reads still work"))).collect();
+                (0..end.0).flat_map(|at| contents_of(&fixture.read(id(1), at).expect("reads still work"))).collect();
             assert!(served.contains(&0) && served.contains(&1), "{failure:?}, {steps} steps: {served:?}");
             assert!(!is_truncated || !served.contains(&2), "an acknowledged truncation was undone");
             fixture.reopen_after_power_loss(steps as u64);
@@ -180,7 +181,7 @@ fn journal_failure_during_a_checkpoint_leaves_all_acked_batches_durable() {
         assert!(fixture.run_until(|fixture| fixture.offline == Some(OfflineCause::Journal)));
         fixture.advance_ms(300);
         for (number, expected) in [(1, vec![1, 11]), (2, vec![2]), (3, vec![3]), (4, vec![4]), (5, vec![5]), (6, vec![16])] {
-            let segment = fixture.disk.durable_file(&fixture.paths().log(&id(number), 0)).unwrap_or_default();
+            let segment = fixture.disk.durable_file(&fixture.paths().log(&id(number), Offset(0))).unwrap_or_default();
             let contents = contents_of(&segment);
             // The segment may also contain a batch whose write was in flight.
             assert_eq!(contents[..contents.len().min(expected.len())], expected, "partition {number}, seed {seed}");
@@ -197,7 +198,9 @@ fn segment_with_a_failed_write_is_not_written_again_and_readers_get_the_error() 
     fixture.disk.set_faults(FaultPlan::new().nth(OpKind::Write, ".log", 1, EIO));
     // The batch is too large for the ring, so it can only be read from its segment.
     fixture.submit(id(1), &batch_of(1, 100 << 10));
-    assert!(fixture.run_until(|fixture| fixture.offline.is_some() && fixture.partition(id(1)).local_durable_offset() == 2));
+    assert!(
+        fixture.run_until(|fixture| fixture.offline.is_some() && fixture.partition(id(1)).local_durable_offset() == Offset(2))
+    );
     let request_id = fixture.request_read(id(1), 1, 2, 1 << 20);
     assert_eq!(fixture.await_response(request_id), Response::Read(Err(ReadError::Io(IoError::MEDIA))));
     let writes = fixture.store().counters().segment_writes;
@@ -221,11 +224,14 @@ fn reset_waits_for_pending_segment_unlinks() {
         let end = fixture.partition(id(1)).end;
         fixture.partition_op(id(1), PartitionOp::LogStart { to: end });
         assert!(fixture.partition(id(1)).segments.is_empty(), "the segments are being deleted");
-        assert_eq!(fixture.partition_op(id(1), PartitionOp::Reset { to: 0 }), Response::Done);
+        assert_eq!(fixture.partition_op(id(1), PartitionOp::Reset { to: Offset(0) }), Response::Done);
         fixture.raise_leader_epoch(id(1));
         fixture.append(id(1), &batch_of(77, 1000));
         fixture.run_until_idle();
-        assert!(fixture.disk.file(&fixture.paths().log(&id(1), 0)).is_some(), "seed {seed}: the new segment was unlinked");
+        assert!(
+            fixture.disk.file(&fixture.paths().log(&id(1), Offset(0))).is_some(),
+            "seed {seed}: the new segment was unlinked"
+        );
         fixture.checkpoint();
         fixture.reopen_after_power_loss(seed);
         assert_eq!(fixture.contents(id(1)), vec![77], "seed {seed}");
@@ -236,7 +242,7 @@ fn reset_waits_for_pending_segment_unlinks() {
 fn offline_shard_does_not_request_useless_ticks() {
     for failure in FAILURE_MODES {
         for steps in 0..14 {
-            let (mut fixture, _) = fail_disk_during(PartitionOp::Truncate { to: 2 }, small_log(), failure, steps);
+            let (mut fixture, _) = fail_disk_during(PartitionOp::Truncate { to: Offset(2) }, small_log(), failure, steps);
             fixture.advance_ms(5_000);
             fixture.tick();
             let now_ms = fixture.harness.now().monotonic_ms;

@@ -5,6 +5,7 @@ use super::fixture::{batch_of, buffered, builder_of, id, sequenced, Fixture, Res
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimIo};
 use crate::io::{Io, IoError};
 use crate::storage::log::partition::AppendOrigin;
+use crate::storage::types::Offset;
 use crate::storage::{AppendError, StoreError};
 use crate::testing::sim::harness::small_log;
 
@@ -16,8 +17,8 @@ const OUT_OF_FILES: Fault = Fault::Error(IoError::OUT_OF_FILES);
 fn an_append_whose_segment_cannot_be_opened_waits_and_is_not_overtaken() {
     let mut fixture = Fixture::with_partition(1, small_log());
     fixture.disk.set_faults(FaultPlan::new().nth(OpKind::Open, ".log", 1, OUT_OF_FILES));
-    assert_eq!(fixture.append(id(1), &sequenced(0, 0)).base, 0);
-    assert_eq!(fixture.append(id(1), &sequenced(1, 1)).base, 1);
+    assert_eq!(fixture.append(id(1), &sequenced(0, 0)).base, Offset(0));
+    assert_eq!(fixture.append(id(1), &sequenced(1, 1)).base, Offset(1));
     assert_eq!(fixture.offline, None);
 }
 
@@ -27,7 +28,7 @@ fn append_is_rejected_after_waiting_too_long_for_a_file_descriptor() {
     fixture.disk.set_faults(FaultPlan::new().chance(OpKind::Open, ".log", 1.0, OUT_OF_FILES));
     assert_eq!(fixture.expect_rejection(id(1), &batch_of(0, 100)), AppendError::OutOfFiles);
     fixture.disk.set_faults(FaultPlan::new());
-    assert_eq!(fixture.append(id(1), &batch_of(0, 100)).base, 0);
+    assert_eq!(fixture.append(id(1), &batch_of(0, 100)).base, Offset(0));
     assert_eq!(fixture.offline, None);
 }
 
@@ -42,9 +43,12 @@ fn batches_after_a_rejected_first_batch_are_out_of_order_until_it_is_resent() {
     let missing = |got| AppendError::OutOfOrderSequence { expected: 3, got };
     assert_eq!(fixture.expect_rejection(id(1), &sequenced(1, 4)), missing(4));
     let other_producer = builder_of(9, 100).producer(8, 0, 4).finish();
-    assert_eq!(fixture.append(id(1), &other_producer).base, 0);
+    assert_eq!(fixture.append(id(1), &other_producer).base, Offset(0));
     assert_eq!(fixture.expect_rejection(id(1), &sequenced(1, 4)), missing(4));
-    assert_eq!([fixture.append(id(1), &sequenced(0, 3)).base, fixture.append(id(1), &sequenced(1, 4)).base], [1, 2]);
+    assert_eq!(
+        [fixture.append(id(1), &sequenced(0, 3)).base, fixture.append(id(1), &sequenced(1, 4)).base],
+        [Offset(1), Offset(2)]
+    );
 }
 
 #[test]
@@ -53,8 +57,8 @@ fn producer_can_bump_its_epoch_after_abandoning_a_rejected_first_batch() {
     fixture.disk.set_faults(FaultPlan::new().chance(OpKind::Open, ".log", 1.0, OUT_OF_FILES));
     assert_eq!(fixture.expect_rejection(id(1), &sequenced(0, 0)), AppendError::OutOfFiles);
     fixture.disk.set_faults(FaultPlan::new());
-    assert_eq!(fixture.append(id(1), &builder_of(1, 100).producer(7, 1, 0).finish()).base, 0);
-    assert_eq!(fixture.append(id(1), &builder_of(2, 100).producer(7, 1, 1).finish()).base, 1);
+    assert_eq!(fixture.append(id(1), &builder_of(1, 100).producer(7, 1, 0).finish()).base, Offset(0));
+    assert_eq!(fixture.append(id(1), &builder_of(2, 100).producer(7, 1, 1).finish()).base, Offset(1));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 use super::fixture::{batch_of, buffered, builder_of, id, Fixture, Response};
 use crate::storage::log::config::LogConfig;
-use crate::storage::types::Durability;
+use crate::storage::types::{Durability, Offset};
 use crate::storage::{PartitionOp, StoreError};
 use crate::testing::sim::harness::small_log;
 
@@ -85,7 +85,7 @@ fn log_start_change_after_a_truncation_keeps_the_files_that_replay_needs() {
         fixture.append_each(id(1), 20..44, 3000);
         // The checkpoint predates the truncation, so replay starts at the truncation point and continues through the segment
         // files.
-        assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: 20 }), Response::Done);
+        assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: Offset(20) }), Response::Done);
         fixture.reopen_after_kill();
         assert_eq!(fixture.contents(id(1)), (37..44).collect::<Vec<u64>>(), "seed {seed}");
     }
@@ -96,7 +96,7 @@ fn appends_survive_after_truncating_to_a_log_start_inside_a_batch() {
     for config in [small_log(), buffered()] {
         let mut fixture = Fixture::with_partition(1, config);
         fixture.append(id(1), &builder_of(0, 100).value(b"second").value(b"third").finish());
-        assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: 2 }), Response::Done);
+        assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: Offset(2) }), Response::Done);
         // The whole batch is removed. Its segment is left empty, and the log continues in it at offset 2.
         fixture.truncate(id(1), 2);
         fixture.checkpoint();
@@ -116,7 +116,7 @@ fn checkpoint_includes_a_concurrent_truncation_only_once_it_is_synced() {
         for content in 0..4 {
             (1..12).for_each(|other| fixture.append_each(id(other), content..content + 1, 2000));
         }
-        let truncated = fixture.request_partition_op(id(1), PartitionOp::Truncate { to: 3 });
+        let truncated = fixture.request_partition_op(id(1), PartitionOp::Truncate { to: Offset(3) });
         (0..seed % 10).for_each(|_| fixture.tick_and_step());
         fixture.store().request_checkpoint();
         assert_eq!(fixture.await_response(truncated), Response::Done);
@@ -144,10 +144,10 @@ fn raised_log_start_never_moves_back() {
         for (name, restart) in RESTARTS {
             for seed in 0..6 {
                 let mut fixture = setup(seed, config);
-                assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: 6 }), Response::Done);
+                assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: Offset(6) }), Response::Done);
                 sync_if_buffered(&mut fixture, config);
                 restart(&mut fixture, seed);
-                assert_eq!(fixture.partition(id(1)).log_start, 6, "{:?} after {name}, seed {seed}", config.durability);
+                assert_eq!(fixture.partition(id(1)).log_start, Offset(6), "{:?} after {name}, seed {seed}", config.durability);
                 assert_eq!(fixture.contents(id(1)), vec![6, 7], "{:?} after {name}, seed {seed}", config.durability);
             }
         }
@@ -160,14 +160,19 @@ fn reset_removes_all_batches_and_continues_at_its_offset() {
         for (name, restart) in RESTARTS {
             for seed in 0..6 {
                 let mut fixture = setup(seed, config);
-                assert_eq!(fixture.partition_op(id(1), PartitionOp::Reset { to: 100 }), Response::Done);
+                assert_eq!(fixture.partition_op(id(1), PartitionOp::Reset { to: Offset(100) }), Response::Done);
                 fixture.raise_leader_epoch(id(1));
                 assert_eq!(fixture.contents(id(1)), Vec::<u64>::new());
-                assert_eq!(fixture.append(id(1), &batch_of(30, 500)).base, 100);
+                assert_eq!(fixture.append(id(1), &batch_of(30, 500)).base, Offset(100));
                 sync_if_buffered(&mut fixture, config);
                 restart(&mut fixture, seed);
                 let state = fixture.partition(id(1));
-                assert_eq!((state.log_start, state.end), (100, 101), "{:?} after {name}, seed {seed}", config.durability);
+                assert_eq!(
+                    (state.log_start, state.end),
+                    (Offset(100), Offset(101)),
+                    "{:?} after {name}, seed {seed}",
+                    config.durability
+                );
                 assert_eq!(fixture.contents(id(1)), vec![30]);
             }
         }
@@ -230,11 +235,11 @@ fn deleted_partition_and_its_journal_entries_never_reappear() {
 #[test]
 fn rejects_concurrent_and_out_of_range_partition_operations() {
     let mut fixture = setup(0, small_log());
-    let out_of_range = StoreError::OutOfRange { start: 0, end: 8 };
-    assert_eq!(fixture.partition_op(id(1), PartitionOp::Truncate { to: 9 }), Response::Failed(out_of_range.clone()));
-    assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: 9 }), Response::Failed(out_of_range));
-    let first = fixture.request_partition_op(id(1), PartitionOp::Truncate { to: 3 });
-    let second = fixture.request_partition_op(id(1), PartitionOp::Truncate { to: 2 });
+    let out_of_range = StoreError::OutOfRange { start: Offset(0), end: Offset(8) };
+    assert_eq!(fixture.partition_op(id(1), PartitionOp::Truncate { to: Offset(9) }), Response::Failed(out_of_range.clone()));
+    assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: Offset(9) }), Response::Failed(out_of_range));
+    let first = fixture.request_partition_op(id(1), PartitionOp::Truncate { to: Offset(3) });
+    let second = fixture.request_partition_op(id(1), PartitionOp::Truncate { to: Offset(2) });
     assert_eq!(fixture.await_response(second), Response::Failed(StoreError::Busy));
     assert_eq!(fixture.await_response(first), Response::Done);
     assert_eq!(fixture.contents(id(1)), vec![0, 1, 2]);
@@ -275,9 +280,9 @@ fn operations_on_an_idle_shard_complete_without_extra_ticks() {
     let operations = [
         PartitionOp::Durability(Durability::Buffered),
         PartitionOp::Durability(Durability::Fsync),
-        PartitionOp::LogStart { to: 2 },
-        PartitionOp::Truncate { to: 5 },
-        PartitionOp::Reset { to: 20 },
+        PartitionOp::LogStart { to: Offset(2) },
+        PartitionOp::Truncate { to: Offset(5) },
+        PartitionOp::Reset { to: Offset(20) },
         PartitionOp::Delete,
     ];
     for reopen in [true, false] {

@@ -5,6 +5,7 @@ use super::fixture::{contents_of, id, Fixture, Response};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::io::IoError;
 use crate::storage::log::config::LogConfig;
+use crate::storage::types::{FilePosition, Offset, RequestId};
 use crate::storage::{PartitionOp, ReadError, StoreConfig};
 use crate::testing::sim::harness::{small_config, small_log};
 
@@ -72,9 +73,12 @@ fn read_ahead_stops_before_corruption_and_the_reader_gets_its_position() {
     let mut fixture = cold(1, 1);
     let size = fixture.batches(id(1))[0].1.len() as u64;
     fixture.reopen_after_close();
-    let path = fixture.paths().log(&id(1), 0);
+    let path = fixture.paths().log(&id(1), Offset(0));
     fixture.disk.flip_bit(&path, 30 * size + 500, 3);
-    assert_eq!(read_through(&mut fixture), (30, Some(ReadError::Corrupt { offset: 30, segment: 0, position: 30 * size })));
+    assert_eq!(
+        read_through(&mut fixture),
+        (30, Some(ReadError::Corrupt { offset: Offset(30), segment: Offset(0), position: FilePosition(30 * size) }))
+    );
     assert_eq!(read_ahead_bytes(&mut fixture), (30 - 4) * size);
 }
 
@@ -100,8 +104,12 @@ fn short_or_slow_read_ahead_jobs_do_not_affect_readers() {
 /// Of the five read-ahead jobs, three are queued.
 #[test]
 fn readers_waiting_for_read_ahead_are_notified_despite_partition_operations() {
-    let ops =
-        [PartitionOp::Truncate { to: 6 }, PartitionOp::Reset { to: 500 }, PartitionOp::LogStart { to: 90 }, PartitionOp::Delete];
+    let ops = [
+        PartitionOp::Truncate { to: Offset(6) },
+        PartitionOp::Reset { to: Offset(500) },
+        PartitionOp::LogStart { to: Offset(90) },
+        PartitionOp::Delete,
+    ];
     for (op, seed) in ops.into_iter().cycle().zip(0..24) {
         let mut fixture = cold(seed, 5);
         (1..=5).for_each(|number| assert_eq!(read_next(&mut fixture, number, 0), Ok(2)));
@@ -110,7 +118,7 @@ fn readers_waiting_for_read_ahead_are_notified_despite_partition_operations() {
         for (read, number) in reads.into_iter().zip(1..) {
             fixture.await_response(read);
             let (handle, request_id) = (fixture.handle(id(number)), 1_000_000 + u64::from(number));
-            waits.extend(fixture.store().await_read_ahead(handle, request_id, 4).then_some(request_id));
+            waits.extend(fixture.store().await_read_ahead(handle, RequestId(request_id), Offset(4)).then_some(request_id));
         }
         let change = if matches!(op, PartitionOp::Delete) {
             fixture.request_delete(id(5))

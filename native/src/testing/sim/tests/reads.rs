@@ -9,13 +9,14 @@ use crate::ring::layout::SLOT_HEADER_SIZE;
 use crate::ring::OwnedRing;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::base_of_log_name;
+use crate::storage::types::Offset;
 use crate::storage::{PartitionOp, ReadError};
 use crate::testing::sim::harness::small_log;
 
 pub fn log_files(fixture: &Fixture) -> Vec<u64> {
     let directory = fixture.paths().partition(&id(1));
     let names = fixture.disk.files().into_keys().filter(|path| path.starts_with(&directory));
-    names.filter_map(|path| base_of_log_name(path.file_name()?.to_str()?)).collect()
+    names.filter_map(|path| base_of_log_name(path.file_name()?.to_str()?)).map(|base| base.0).collect()
 }
 
 /// Writes twenty 2 KB batches in two segments, the first of which is sealed.
@@ -105,7 +106,7 @@ fn batch_is_not_readable_until_it_is_durable() {
         fixture.run_until_idle();
         let request_id = fixture.submit(id(1), &batch_of(2, 100));
         (0..5).for_each(|_| fixture.tick());
-        assert_eq!(fixture.partition(id(1)).end, 2, "the batch has an offset");
+        assert_eq!(fixture.partition(id(1)).end, Offset(2), "the batch has an offset");
         assert_eq!(fixture.read(id(1), 1), Ok(Vec::new()));
         assert_eq!(contents_of(&fixture.read(id(1), 0).expect("readable")), vec![1]);
         fixture.await_response(request_id);
@@ -116,10 +117,10 @@ fn batch_is_not_readable_until_it_is_durable() {
 #[test]
 fn out_of_range_read_reports_the_log_start_and_end() {
     let mut fixture = with_twenty_batches();
-    assert_eq!(fixture.read(id(1), 21), Err(ReadError::OutOfRange { log_start: 0, end: 20 }));
+    assert_eq!(fixture.read(id(1), 21), Err(ReadError::OutOfRange { log_start: Offset(0), end: Offset(20) }));
     assert_eq!(fixture.read(id(1), 20), Ok(Vec::new()));
-    assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: 7 }), Response::Done);
-    assert_eq!(fixture.read(id(1), 6), Err(ReadError::OutOfRange { log_start: 7, end: 20 }));
+    assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: Offset(7) }), Response::Done);
+    assert_eq!(fixture.read(id(1), 6), Err(ReadError::OutOfRange { log_start: Offset(7), end: Offset(20) }));
     assert_eq!(contents_of(&fixture.read(id(1), 7).expect("readable")).first(), Some(&7));
 }
 
@@ -152,24 +153,24 @@ fn a_raised_log_start_removes_whole_segments() {
     fixture.checkpoint();
     let bases = log_files(&fixture);
     assert!(bases.len() >= 2, "{bases:?}");
-    assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: bases[1] + 1 }), Response::Done);
+    assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: Offset(bases[1] + 1) }), Response::Done);
     fixture.run_until_idle();
     assert_eq!(log_files(&fixture), bases[1..].to_vec(), "the segment containing the log start is kept");
-    assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: 20 }), Response::Done);
+    assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: Offset(20) }), Response::Done);
     fixture.run_until_idle();
     fixture.checkpoint();
     assert_eq!(log_files(&fixture), Vec::<u64>::new(), "all segments are deleted");
-    assert_eq!(fixture.append(id(1), &batch_of(20, 100)).base, 20);
+    assert_eq!(fixture.append(id(1), &batch_of(20, 100)).base, Offset(20));
     fixture.reopen_after_power_loss(1);
     assert_eq!(fixture.contents(id(1)), vec![20]);
-    assert_eq!(fixture.partition(id(1)).log_start, 20);
+    assert_eq!(fixture.partition(id(1)).log_start, Offset(20));
 }
 
 #[test]
 fn segments_below_the_log_start_are_deleted_after_a_checkpoint() {
     let mut fixture = with_twenty_batches();
     let bases = log_files(&fixture);
-    assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: bases[1] }), Response::Done);
+    assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: Offset(bases[1]) }), Response::Done);
     fixture.checkpoint();
     assert_eq!(log_files(&fixture), bases[1..].to_vec());
     fixture.reopen_after_power_loss(2);
@@ -192,9 +193,9 @@ fn retention_moves_the_log_start_by_whole_segments_durably_and_keeps_the_active_
     let kept = log_files(&fixture);
     assert_eq!(kept, bases[bases.len() - 2..], "the remaining size is at the limit or at most one segment above it");
     let start = fixture.partition(id(1)).log_start;
-    assert_eq!(start, kept[0]);
+    assert_eq!(start, Offset(kept[0]));
     fixture.reopen_after_power_loss(3);
-    assert_eq!((fixture.partition(id(1)).log_start, fixture.contents(id(1))), (start, (start..40).collect()));
+    assert_eq!((fixture.partition(id(1)).log_start, fixture.contents(id(1))), (start, (start.0..40).collect()));
     assert_eq!(fixture.store().apply_retention(), 0, "nothing has expired since");
 }
 
@@ -207,7 +208,7 @@ fn segment_being_read_is_not_deleted_when_the_log_start_passes_it() {
         let bases = log_files(&fixture);
         // The read has opened its file and is waiting for data when the log start passes the segment.
         let read = fixture.request_read(id(1), 0, u64::MAX, 64 << 10);
-        let raise = fixture.request_partition_op(id(1), PartitionOp::LogStart { to: bases[1] });
+        let raise = fixture.request_partition_op(id(1), PartitionOp::LogStart { to: Offset(bases[1]) });
         let Response::Read(Ok(bytes)) = fixture.await_response(read) else { panic!("seed {seed}: the in-flight read failed") };
         assert_eq!(contents_of(&bytes).first(), Some(&0), "seed {seed}");
         assert_eq!(fixture.await_response(raise), Response::Done);

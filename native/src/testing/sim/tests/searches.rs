@@ -8,6 +8,7 @@ use crate::protocol::records::build::{BatchBuilder, NewRecord};
 use crate::protocol::records::decode::Records;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
+use crate::storage::types::{FilePosition, Offset};
 use crate::storage::{PartitionOp, ReadError};
 use crate::testing::sim::harness::small_log;
 use proptest::prelude::*;
@@ -40,7 +41,7 @@ fn with_times(config: LogConfig) -> Fixture {
 fn assert_times(fixture: &mut Fixture, after: &str) {
     for (timestamp, offset) in [(0, 0), (1, 1), (500, 1), (501, 2), (7000, 14), (7100, 15), (19_500, 39)] {
         let found = fixture.find(id(1), timestamp).unwrap_or_else(|| panic!("nothing at {timestamp} after {after}"));
-        assert_eq!(found.offset, offset, "the first record at or after {timestamp}, after {after}");
+        assert_eq!(found.offset, Offset(offset), "the first record at or after {timestamp}, after {after}");
     }
     assert_eq!(fixture.find(id(1), 19_501), None, "after {after}");
 }
@@ -58,7 +59,7 @@ fn search_completes_under_continuous_appends() {
         fixture.tick_and_step();
     };
     let unwritten = |fixture: &mut Fixture| {
-        fixture.partition(id(1)).local_durable_offset().saturating_sub(fixture.partition(id(1)).written.offset)
+        fixture.partition(id(1)).local_durable_offset().0.saturating_sub(fixture.partition(id(1)).written.offset.0)
     };
     while unwritten(&mut fixture) < 100 {
         append(&mut fixture);
@@ -77,7 +78,7 @@ fn search_completes_under_continuous_appends() {
     let Some(Response::Found(Ok(Some(found)))) = fixture.response(request_id) else {
         panic!("{:?}", fixture.response(request_id))
     };
-    assert_eq!(found.offset, 1);
+    assert_eq!(found.offset, Offset(1));
 }
 
 #[test]
@@ -110,13 +111,13 @@ fn search_skips_batches_that_the_index_shows_to_be_older() {
     const MAGIC: u64 = 16;
     let mut fixture = with_a_batch_a_second();
     fixture.close();
-    fixture.disk.flip_bit(&fixture.paths().log(&id(1), 0), MAGIC, 3);
+    fixture.disk.flip_bit(&fixture.paths().log(&id(1), Offset(0)), MAGIC, 3);
     fixture.open();
     let late = fixture.request_find(id(1), 8000);
     let Response::Found(found) = fixture.await_response(late) else { panic!("a search") };
-    assert_eq!(found.map(|found| found.map(|found| found.offset)), Ok(Some(8)));
+    assert_eq!(found.map(|found| found.map(|found| found.offset)), Ok(Some(Offset(8))));
     let early = fixture.request_find(id(1), 0);
-    let corrupt = ReadError::Corrupt { offset: 0, segment: 0, position: 0 };
+    let corrupt = ReadError::Corrupt { offset: Offset(0), segment: Offset(0), position: FilePosition::START };
     assert_eq!(
         fixture.await_response(early),
         Response::Found(Err(corrupt)),
@@ -134,12 +135,12 @@ fn segment_being_searched_is_not_deleted_when_the_log_start_passes_it() {
         fixture.disk.set_faults(FaultPlan::new().nth(OpKind::Read, ".log", 1, Fault::Late));
         let bases = log_files(&fixture);
         let search = fixture.request_find(id(1), 3000);
-        let raise = fixture.request_partition_op(id(1), PartitionOp::LogStart { to: bases[1] });
+        let raise = fixture.request_partition_op(id(1), PartitionOp::LogStart { to: Offset(bases[1]) });
         let Response::Found(Ok(Some(found))) = fixture.await_response(search) else {
             panic!("seed {seed}: {:?}", fixture.response(search))
         };
         assert_eq!(fixture.await_response(raise), Response::Done);
-        assert!(found.offset == 3 || found.offset == bases[1], "seed {seed}: {found:?}");
+        assert!(found.offset == Offset(3) || found.offset == Offset(bases[1]), "seed {seed}: {found:?}");
         fixture.checkpoint();
         assert_eq!(log_files(&fixture), bases[1..].to_vec(), "seed {seed}: the segment is deleted after the search completes");
     }
@@ -150,8 +151,8 @@ fn search_ignores_a_matching_record_below_the_log_start() {
     let mut fixture = Fixture::with_partition(1, small_log());
     fixture.append(id(1), &batch_at(0, &[9000, 10], 0));
     fixture.append(id(1), &batch_at(1, &[20, 5000], 0));
-    assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: 1 }), Response::Done);
-    assert_eq!(fixture.find(id(1), 100).map(|found| (found.offset, found.timestamp)), Some((3, 5000)));
+    assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: Offset(1) }), Response::Done);
+    assert_eq!(fixture.find(id(1), 100).map(|found| (found.offset, found.timestamp)), Some((Offset(3), 5000)));
     assert_eq!(fixture.find(id(1), 5001), None);
 }
 
@@ -161,12 +162,12 @@ fn search_ignores_a_matching_record_below_the_log_start() {
 fn stale_index_is_ignored_after_its_batches_are_replaced() {
     let with_old_batches = |count: u64| {
         let mut fixture = Fixture::with_partition(1, buffered());
-        (0..count).for_each(|content| assert_eq!(fixture.append(id(1), &batch_at(content, &[10], 2000)).base, content));
+        (0..count).for_each(|content| assert_eq!(fixture.append(id(1), &batch_at(content, &[10], 2000)).base, Offset(content)));
         fixture
     };
     let mut lost = with_old_batches(20);
     lost.close();
-    let path = lost.paths().index(&id(1), 0);
+    let path = lost.paths().index(&id(1), Offset(0));
     let index = lost.disk.file(&path).expect("a sealed segment has an index");
 
     let mut fixture = with_old_batches(4);
@@ -177,7 +178,7 @@ fn stale_index_is_ignored_after_its_batches_are_replaced() {
         fixture.append(id(1), &batch_at(content, &[if content == 5 { 1000 } else { 10 }], 2000));
     }
     fixture.reopen_after_close();
-    assert_eq!(fixture.find(id(1), 500).map(|found| found.offset), Some(5));
+    assert_eq!(fixture.find(id(1), 500).map(|found| found.offset), Some(Offset(5)));
 }
 
 #[derive(Clone, Debug)]
@@ -233,7 +234,7 @@ fn records_of(fixture: &mut Fixture) -> Vec<(u64, i64)> {
         let records = Records::open(&batch, 1 << 20).expect("a valid batch");
         found.extend(records.iter().map(|record| record.expect("whole")).map(|record| (record.offset as u64, record.timestamp)));
     }
-    found.retain(|(offset, _)| *offset >= log_start);
+    found.retain(|(offset, _)| *offset >= log_start.0);
     found
 }
 
@@ -256,7 +257,7 @@ proptest! {
             let stamped = records.iter().map(|(_, timestamp)| *timestamp).step_by(1 + records.len() / 3);
             for timestamp in stamped.chain(timestamps.iter().copied()).collect::<Vec<i64>>() {
                 let expected = records.iter().find(|(_, at)| *at >= timestamp).copied();
-                let found = fixture.find(id(1), timestamp).map(|found| (found.offset, found.timestamp));
+                let found = fixture.find(id(1), timestamp).map(|found| (found.offset.0, found.timestamp));
                 prop_assert_eq!(found, expected, "the first record at or after {}", timestamp);
             }
         }

@@ -2,12 +2,13 @@
 
 use super::fixture::{batch_of, contents_of, id, Fixture};
 use crate::ring::OwnedRing;
+use crate::storage::types::Offset;
 use crate::storage::{PartitionOp, Tail};
 use crate::testing::sim::harness::small_log;
 
 fn tail(fixture: &mut Fixture, from: u64, size_max: usize) -> Tail {
     let handle = fixture.handle(id(1));
-    fixture.store().tail(handle, from, size_max).expect("served")
+    fixture.store().tail(handle, Offset(from), size_max).expect("served")
 }
 
 fn contents(tail: &Tail) -> Vec<u64> {
@@ -22,9 +23,9 @@ fn tail_returns_only_durable_batches() {
     fixture.submit(id(1), &batch_of(3, 200));
     let now = fixture.harness.now();
     fixture.store().tick(now);
-    assert_eq!(fixture.partition(id(1)).end, 4, "the batch has an offset");
+    assert_eq!(fixture.partition(id(1)).end, Offset(4), "the batch has an offset");
     let seen = tail(&mut fixture, 1, 1 << 20);
-    assert_eq!((seen.log_start, seen.local_durable_offset, contents(&seen)), (0, 3, vec![1, 2]));
+    assert_eq!((seen.log_start, seen.local_durable_offset, contents(&seen)), (Offset(0), Offset(3), vec![1, 2]));
     assert_eq!(contents(&tail(&mut fixture, 1, 1)), vec![1], "at least one batch is returned");
     assert!(tail(&mut fixture, 3, 1 << 20).slices.is_empty(), "nothing new");
     fixture.run_until_idle();
@@ -36,14 +37,14 @@ fn tail_returns_only_durable_batches() {
 fn tail_reports_the_log_start_and_returns_nothing_below_it() {
     let mut fixture = Fixture::with_partition(2, small_log());
     fixture.append_each(id(1), 0..4, 200);
-    fixture.partition_op(id(1), PartitionOp::LogStart { to: 2 });
+    fixture.partition_op(id(1), PartitionOp::LogStart { to: Offset(2) });
     let seen = tail(&mut fixture, 1, 1 << 20);
-    assert_eq!((seen.log_start, seen.local_durable_offset, seen.slices.len()), (2, 4, 0));
+    assert_eq!((seen.log_start, seen.local_durable_offset, seen.slices.len()), (Offset(2), Offset(4), 0));
     fixture.truncate(id(1), 3);
     assert_eq!(contents(&tail(&mut fixture, 2, 1 << 20)), vec![2]);
     let handle = fixture.handle(id(1));
     let request_id = fixture.request_delete(id(1));
-    assert!(fixture.store().tail(handle, 2, 1).is_none());
+    assert!(fixture.store().tail(handle, Offset(2), 1).is_none());
     fixture.await_response(request_id);
 }
 
@@ -62,8 +63,8 @@ fn slice_is_valid_until_the_ring_floor_passes_it() {
     }
     // The floor has passed the slice, so a lease on it would be denied and tail reads no longer return it.
     let now = tail(&mut fixture, 0, 1 << 20);
-    assert!(now.slices.is_empty() && now.local_durable_offset > 0, "the reader must fall back to reading by offset");
-    let from = fixture.partition(id(1)).end - 1;
+    assert!(now.slices.is_empty() && now.local_durable_offset > Offset(0), "the reader must fall back to reading by offset");
+    let from = fixture.partition(id(1)).end - Offset(1);
     assert_eq!(contents(&tail(&mut fixture, from, 1)), vec![content - 1]);
 }
 
@@ -76,7 +77,7 @@ fn tail_reads_continue_when_the_shard_is_offline() {
     fixture.submit(id(1), &batch_of(3, 200));
     assert!(fixture.run_until(|fixture| fixture.offline.is_some()));
     let seen = tail(&mut fixture, 0, 1 << 20);
-    assert_eq!((seen.local_durable_offset, contents(&seen)), (3, vec![0, 1, 2]));
+    assert_eq!((seen.local_durable_offset, contents(&seen)), (Offset(3), vec![0, 1, 2]));
 }
 
 /// Otherwise the partition's list of in-memory batches would grow for as long as the other ring is idle.

@@ -7,6 +7,7 @@ use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::ring::OwnedRing;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
+use crate::storage::types::Offset;
 use crate::storage::StoreConfig;
 use crate::testing::sim::scale::Scale;
 
@@ -29,7 +30,7 @@ fn fill(fixture: &mut Fixture, count: u64) {
             .run_until(|fixture| !fixture.disk.has_power() || fixture.try_submit(id(1), &bytes, AppendOrigin::Leader).is_some());
         assert!(is_submitted, "the ring never freed any space");
     }
-    fixture.run_until(|fixture| !fixture.disk.has_power() || fixture.partition(id(1)).written.offset == count);
+    fixture.run_until(|fixture| !fixture.disk.has_power() || fixture.partition(id(1)).written.offset == Offset(count));
     let direct_writes = fixture.disk.direct_writes() - first;
     assert!(
         !fixture.disk.has_power() || direct_writes == count / 4,
@@ -117,7 +118,7 @@ fn index_is_written_through_the_page_cache() {
     }
     let direct_writes = fixture.disk.direct_writes();
     fixture.checkpoint();
-    let index = fixture.disk.file(&fixture.paths().index(&id(2), 0)).expect("an idle partition saves its index");
+    let index = fixture.disk.file(&fixture.paths().index(&id(2), Offset(0))).expect("an idle partition saves its index");
     assert!(index.len() >= 128 << 10, "{} bytes", index.len());
     assert_eq!(fixture.disk.direct_writes(), direct_writes);
 }
@@ -187,8 +188,8 @@ fn aged_data_is_written_completely_even_if_split_into_several_writes() {
     fixture.disk.advance(60_000 * 1_000_000);
     fixture.append(id(11), &batch_of(0, 100));
     fixture.disk.advance(60_000 * 1_000_000);
-    assert!(fixture.run_until(|fixture| fixture.partition(id(10)).written.offset == 10));
-    assert_eq!((fixture.disk.direct_writes(), fixture.partition(id(11)).written.offset), (1, 0));
+    assert!(fixture.run_until(|fixture| fixture.partition(id(10)).written.offset == Offset(10)));
+    assert_eq!((fixture.disk.direct_writes(), fixture.partition(id(11)).written.offset), (1, Offset(0)));
 }
 
 /// Creates partition 10, which is flushed only when it has a full-size write or reaches the age limit.

@@ -6,7 +6,7 @@ use super::real_files::TempDir;
 use crate::io::{open_io, Io, IoChoice, PageCache, SharedFile};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::DataPaths;
-use crate::storage::types::Durability;
+use crate::storage::types::{Durability, Offset, RequestId};
 use crate::storage::{Event, FileRegion, PartitionOp, ReadError, ReadOutcome, StoreConfig, TryRead};
 use crate::testing::sim::harness::{small_config, Harness, RunningShard};
 use crate::testing::sim::scale::Scale;
@@ -71,7 +71,7 @@ impl Fixture {
     fn create(&mut self, number: u8, config: LogConfig) {
         let epoch = self.shard().store.incarnation() as i32;
         self.harness.add_to_catalog(id(number), config);
-        self.handle = self.shard().store.create(1, &[(id(number), config, epoch)])[0];
+        self.handle = self.shard().store.create(RequestId(1), &[(id(number), config, epoch)])[0];
         self.await_event(|event| matches!(event, Event::Done { .. }));
     }
 
@@ -119,7 +119,7 @@ impl Fixture {
     fn request_read_sized(&mut self, offset: u64, size_max: usize) -> ReadOutcome {
         self.request_id += 1;
         let (handle, request_id) = (self.handle, self.request_id);
-        self.shard().store.read_zero_copy(handle, request_id, offset, u64::MAX, size_max)
+        self.shard().store.read_zero_copy(handle, RequestId(request_id), Offset(offset), Offset::MAX, size_max)
     }
 
     /// Gets a region of the first segment, then evicts one of its pages. Returns the region and the page's position.
@@ -159,17 +159,17 @@ impl Fixture {
     }
 
     fn path(&self, base: u64) -> PathBuf {
-        DataPaths::new(&self.harness.data).log(&id(1), base)
+        DataPaths::new(&self.harness.data).log(&id(1), Offset(base))
     }
 
     fn base_of(&mut self, offset: u64) -> u64 {
         let handle = self.handle;
         let state = self.shard().store.partition(handle).expect("a partition");
-        state.segments[state.segment_of(offset).expect("a segment")].base
+        state.segments[state.segment_of(Offset(offset)).expect("a segment")].base.0
     }
 
     fn bytes(&mut self, slice: &FileRegion) -> Vec<u8> {
-        let base = self.base_of(slice.base);
+        let base = self.base_of(slice.base.0);
         let mut bytes = vec![0; slice.span.size];
         let file = std::fs::File::open(self.path(base)).expect("the segment");
         file.read_exact_at(&mut bytes, slice.span.position).expect("the whole region is in the file");
@@ -199,12 +199,12 @@ impl Fixture {
 
     fn partition_op(&mut self, partition_op: PartitionOp) {
         let handle = self.handle;
-        self.shard().store.partition_op(handle, 9, partition_op);
+        self.shard().store.partition_op(handle, RequestId(9), partition_op);
     }
 
     fn is_op_done(&mut self) -> bool {
         self.run_ticks();
-        self.events.iter().any(|event| matches!(event, Event::Done { request_id: 9, .. }))
+        self.events.iter().any(|event| matches!(event, Event::Done { request_id: RequestId(9), .. }))
     }
 
     fn is_recalled(&self, slice: &FileRegion) -> bool {
@@ -219,11 +219,11 @@ fn data_written_in_this_run_is_served_as_file_regions() {
     loop {
         match fixture.ask(offset) {
             ReadOutcome::FileRegion(slice) => {
-                assert_eq!(slice.base, offset);
+                assert_eq!(slice.base, Offset(offset));
                 assert!(slice.span.size <= READ);
                 contents.extend(contents_of(&fixture.bytes(&slice)));
-                assert_eq!(contents.len() as u64, slice.next);
-                offset = slice.next;
+                assert_eq!(contents.len() as u64, slice.next.0);
+                offset = slice.next.0;
                 fixture.release(&slice);
             }
             ReadOutcome::Hot(_) => break,
@@ -234,7 +234,7 @@ fn data_written_in_this_run_is_served_as_file_regions() {
                     panic!("a read");
                 };
                 contents.extend(contents_of(read.bytes()));
-                offset = read.next;
+                offset = read.next.0;
             }
             other => panic!("{other:?}"),
         }
@@ -251,7 +251,7 @@ fn data_from_an_earlier_run_is_verified_before_zero_copy() {
     let first = fixture.read(0).expect("whole");
     let slice = fixture.expect_region(0);
     assert_eq!(fixture.bytes(&slice), first);
-    fixture.read(slice.next).expect("the following range is not verified yet, so it is copied");
+    fixture.read(slice.next.0).expect("the following range is not verified yet, so it is copied");
     // Corruption in an unverified range is detected and never served as a file region.
     let base = fixture.base_of(40);
     let file = std::fs::File::options().write(true).open(fixture.path(base)).expect("the segment");
@@ -306,7 +306,7 @@ fn only_an_evicted_page_is_reread_and_the_whole_region_is_returned() {
     let event = fixture.await_event(|event| matches!(event, Event::FileRegion { .. } | Event::Read { .. }));
     let Event::FileRegion { slice, .. } = event else { panic!("{event:?}") };
     assert_eq!((slice.base, slice.next, slice.span.size), (whole.base, whole.next, whole.span.size));
-    assert_eq!(contents_of(&fixture.bytes(&slice)), (0..slice.next).collect::<Vec<_>>());
+    assert_eq!(contents_of(&fixture.bytes(&slice)), (0..slice.next.0).collect::<Vec<_>>());
     assert!(slice.span.position <= evicted_position && evicted_position < slice.span.position + slice.span.size as u64);
     fixture.release(&slice);
     assert!(
@@ -331,8 +331,8 @@ fn evicted_page_that_rereads_as_corrupt_is_excluded_from_the_region() {
         "the region must end before the corrupt page: {slice:?}"
     );
     fixture.release(&slice);
-    let read = fixture.read(slice.next).expect("the intact batches are readable");
-    assert_eq!(contents_of(&read).first(), Some(&slice.next));
+    let read = fixture.read(slice.next.0).expect("the intact batches are readable");
+    assert_eq!(contents_of(&read).first(), Some(&slice.next.0));
     assert!(slice.span.size + read.len() <= evicted_position as usize, "the copying read also ends before the corrupt page");
 }
 
@@ -341,13 +341,13 @@ fn truncation_during_a_reread_falls_back_to_a_copying_read() {
     let mut fixture = Fixture::new("cut-hole");
     fixture.with_evicted_page(|_| {});
     assert!(matches!(fixture.request_read_sized(0, LARGE), ReadOutcome::Pending));
-    fixture.partition_op(PartitionOp::Truncate { to: 3 });
+    fixture.partition_op(PartitionOp::Truncate { to: Offset(3) });
     let Event::Read { result, .. } = fixture.await_event(|event| matches!(event, Event::FileRegion { .. } | Event::Read { .. }))
     else {
         panic!("got a file region while a truncation is pending");
     };
     assert_eq!(contents_of(result.expect("whole").bytes())[..3], [0, 1, 2]);
-    fixture.await_event(|event| matches!(event, Event::Done { request_id: 9, .. }));
+    fixture.await_event(|event| matches!(event, Event::Done { request_id: RequestId(9), .. }));
 }
 
 #[test]
@@ -364,15 +364,15 @@ fn truncation_recalls_file_regions_and_waits_for_their_release() {
     let mut fixture = Fixture::new("cut");
     let slice = fixture.expect_region(0);
     let before = fixture.bytes(&slice);
-    fixture.partition_op(PartitionOp::Truncate { to: 3 });
+    fixture.partition_op(PartitionOp::Truncate { to: Offset(3) });
     assert!(!fixture.is_op_done());
     assert!(fixture.is_recalled(&slice));
     assert_eq!(fixture.bytes(&slice), before, "a partly sent response must still see the same bytes");
     assert!(matches!(fixture.ask(10), ReadOutcome::Pending), "no new regions are handed out during the truncation");
     fixture.release(&slice);
-    fixture.await_event(|event| matches!(event, Event::Done { request_id: 9, .. }));
+    fixture.await_event(|event| matches!(event, Event::Done { request_id: RequestId(9), .. }));
     let response = fixture.await_event(|event| matches!(event, Event::Read { .. }));
-    let is_out_of_range = matches!(response, Event::Read { result: Err(ReadError::OutOfRange { end: 3, .. }), .. });
+    let is_out_of_range = matches!(response, Event::Read { result: Err(ReadError::OutOfRange { end: Offset(3), .. }), .. });
     assert!(is_out_of_range, "a read during the truncation must see the truncated log: {response:?}");
     // Earlier verification does not apply to data appended after the truncation.
     let epoch = fixture.shard().store.incarnation() as i32 + 1;
@@ -389,9 +389,9 @@ fn retention_recalls_file_regions_and_waits_for_their_release() {
     let mut fixture = Fixture::new("retention");
     let slice = fixture.expect_region(0);
     let to = fixture.base_of(40);
-    fixture.partition_op(PartitionOp::LogStart { to });
+    fixture.partition_op(PartitionOp::LogStart { to: Offset(to) });
     // The log start moves immediately. Only the file's deletion waits.
-    fixture.await_event(|event| matches!(event, Event::Done { request_id: 9, .. }));
+    fixture.await_event(|event| matches!(event, Event::Done { request_id: RequestId(9), .. }));
     fixture.checkpoint();
     fixture.await_event(|event| matches!(event, Event::Recalled { lease, .. } if *lease == slice.lease));
     assert!(fixture.path(0).exists());
@@ -417,7 +417,7 @@ fn deletion_recalls_file_regions_and_waits_for_their_release() {
     fixture.release(&one);
     assert!(!fixture.is_op_done());
     fixture.release(&other);
-    fixture.await_event(|event| matches!(event, Event::Done { request_id: 9, .. }));
+    fixture.await_event(|event| matches!(event, Event::Done { request_id: RequestId(9), .. }));
 }
 
 #[test]
@@ -442,8 +442,8 @@ fn frequently_sent_file_stays_open() {
     let paths = DataPaths::new(&fixture.harness.data);
     let file_of = |fixture: &mut Fixture, (number, handle): (u8, u32)| {
         // Under memory pressure the kernel may already have evicted the recent writes.
-        std::fs::read(paths.log(&id(number), 0)).expect("readable");
-        match fixture.shard().store.try_read(handle, 0, u64::MAX, READ, true) {
+        std::fs::read(paths.log(&id(number), Offset(0))).expect("readable");
+        match fixture.shard().store.try_read(handle, Offset(0), Offset::MAX, READ, true) {
             TryRead::InFile { span, .. } => span.file,
             other => panic!("partition {number}: {other:?}"),
         }
