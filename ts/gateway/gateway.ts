@@ -35,7 +35,6 @@ import { MetricsSampler } from './metrics-sampler.js';
 import { Fetch } from './operations/fetch.js';
 import { Groups } from './operations/groups.js';
 import { MissingTopics } from './operations/missing-topics.js';
-import { MultiFetch } from './operations/multi-fetch.js';
 import type { Operations } from './operations/operations.js';
 import { Produce } from './operations/produce.js';
 import { type RoutedPartition, Routing } from './routing.js';
@@ -122,7 +121,6 @@ export class Gateway implements Deadline {
   readonly #http: HttpHandler;
   readonly #admission: Admission;
   readonly #fetch: Fetch;
-  readonly #multiFetch: MultiFetch;
   readonly #fetchMemory: MemoryBudget;
   readonly kafkaServer: KafkaServer | undefined;
   readonly #traffic: TrafficSampler;
@@ -145,9 +143,8 @@ export class Gateway implements Deadline {
       routing,
       new Framer((routed, batches, done) => this.#reread(routed, batches, done)),
     );
-    this.#fetch = new Fetch({ routing, tails: this.#tails, deadlines: this.#deadlines, waitingMax: settings.waitingFetchesMax });
     this.#fetchMemory = new MemoryBudget(settings.fetchMemoryMax);
-    this.#multiFetch = new MultiFetch({
+    this.#fetch = new Fetch({
       tails: this.#tails,
       deadlines: this.#deadlines,
       memory: this.#fetchMemory,
@@ -192,7 +189,6 @@ export class Gateway implements Deadline {
       sendBudget: this.#sendBudget,
       subscriptions: this.#subscriptions,
       fetch: this.#fetch,
-      multiFetch: this.#multiFetch,
       connectionsCount: () => this.#connections.size,
     });
     ports.cluster.onChange((changed) => {
@@ -226,7 +222,6 @@ export class Gateway implements Deadline {
     for (const connection of [...this.#connections]) connection.sendGoodbye(reason, options.reconnectAfterMs);
     this.kafkaServer?.drain();
     this.#fetch.completeAll();
-    this.#multiFetch.completeAll();
     const endMs = this.#ports.clock.monotonicMs() + options.waitMs;
     while (this.#hasRequestsInFlight() && this.#ports.clock.monotonicMs() < endMs) {
       await new Promise<void>((resolve) => void this.#ports.clock.after(5, resolve));
@@ -330,7 +325,6 @@ export class Gateway implements Deadline {
       missing,
       produce,
       fetch: this.#fetch,
-      multiFetch: this.#multiFetch,
       groups,
       node,
       clock,
@@ -367,12 +361,12 @@ export class Gateway implements Deadline {
     });
   }
 
-  #reread(routed: RoutedPartition, { base, next, size }: Batches, done: (bytes: Uint8Array | undefined) => void): void {
-    this.#multiFetch.reread(routed, { base, next, size, chunks: [] }, (result) => {
+  #reread(routed: RoutedPartition, batches: Batches, done: (bytes: Uint8Array | undefined) => void): void {
+    this.#fetch.reread(routed, batches, (result) => {
       // Defer until the current batch of shard replies has been processed, because it holds a lease of its own
       // (ts/ring/link/held.ts).
       queueMicrotask(() => {
-        done(result && concatPieces(result.pieces, size));
+        done(result && concatPieces(result.pieces, batches.size));
         result?.release();
       });
     });

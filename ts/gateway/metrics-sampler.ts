@@ -2,7 +2,6 @@ import type { FastPathCounters } from './kafka/fast-path.js';
 import type { KafkaServer, NetCounters } from './kafka/server.js';
 import type { GatewayMetrics } from './metrics.js';
 import type { Fetch } from './operations/fetch.js';
-import type { MultiFetch } from './operations/multi-fetch.js';
 import type { ShardCalls } from './shard-calls.js';
 import type { SendBudget } from './subscriptions/backpressure.js';
 import type { Subscriptions } from './subscriptions/subscriptions.js';
@@ -19,7 +18,6 @@ export interface MetricsSources {
   readonly sendBudget: SendBudget;
   readonly subscriptions: Subscriptions;
   readonly fetch: Fetch;
-  readonly multiFetch: MultiFetch;
   readonly connectionsCount: () => number;
 }
 
@@ -69,7 +67,7 @@ export class MetricsSampler {
   }
 
   #sampleGauges(fastPath: FastPathCounters | undefined): void {
-    const { counts, kafkaServer, sendBudget, subscriptions, fetch, multiFetch, connectionsCount } = this.#sources;
+    const { counts, kafkaServer, sendBudget, subscriptions, fetch, connectionsCount } = this.#sources;
     counts.set('connections', connectionsCount());
     counts.set('subscriptions', subscriptions.count);
     counts.set('unsent', sendBudget.used);
@@ -78,7 +76,7 @@ export class MetricsSampler {
     counts.set('kafkaPostponed', kafkaServer?.postponedCount ?? 0);
     counts.set('kafkaFetchSessions', kafkaServer?.sessions.count ?? 0);
     counts.set('kafkaFetchSessionsSize', kafkaServer?.sessions.size ?? 0);
-    counts.set('waitingFetches', fetch.waitingCount + multiFetch.waiting.size + (fastPath?.waiting ?? 0));
+    counts.set('waitingFetches', fetch.waiting.size + (fastPath?.waiting ?? 0));
     counts.set(
       'waitingCalls',
       this.#sum(({ waiting }) => waiting.count),

@@ -138,6 +138,8 @@ export interface HeldBatches {
   readonly size: number;
   readonly base: Offset;
   readonly next: Offset;
+  /** Leader epoch of the last batch. */
+  readonly leaderEpoch: number;
   readonly chunks: readonly HeldChunk[];
 }
 

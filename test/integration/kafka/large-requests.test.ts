@@ -58,7 +58,7 @@ test('completes hundreds of concurrent fetches of many small batches, each retur
   const entry = { routed: routed.value, offset: 0 as Offset, sizeMax: 256 * 128 };
   const counts = Array.from({ length: 300 }, () => {
     return new Promise<number>((resolve) => {
-      harness.operations.multiFetch.start(
+      harness.operations.fetch.start(
         { entries: [entry], sizeMax: entry.sizeMax, sizeMin: 0, waitMs: 0 },
         ({ results, release }) => {
           const [result] = results;

@@ -1,13 +1,15 @@
 import { expect, test } from 'vitest';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
-import { Fetch, type Fetched } from '../../../ts/gateway/operations/fetch.js';
+import { Fetch } from '../../../ts/gateway/operations/fetch.js';
 import { type ListedOffsets, listOffsets } from '../../../ts/gateway/operations/list-offsets.js';
+import { type Fetched, fetchPartition } from '../../../ts/gateway/operations/partition-fetch.js';
 import { Routing } from '../../../ts/gateway/routing.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
 import { Tails } from '../../../ts/gateway/tails.js';
 import type { Offset } from '../../../ts/model/offset.js';
 import type { Failure, ReadResult, SubmitStatus } from '../../../ts/model/ports.js';
 import type { Result } from '../../../ts/model/result.js';
+import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 
@@ -35,6 +37,17 @@ test('a timestamp lookup with no match returns an offset before any concurrent a
   expect(results).toMatchObject([{ ok: true, value: { offsets: [{ result: { ok: true, value: { offset: 3 } } }] } }]);
 });
 
+function portsOf(memory: MemoryBudget) {
+  return {
+    tails: new Tails(),
+    deadlines: new Deadlines(new ManualClock()),
+    memory,
+    sizeMax: 100,
+    waitingMax: 10,
+    allowsZeroCopy: false,
+  };
+}
+
 /** A shard that delays read results, so that more can be appended in between. */
 class LateReads extends MemoryShard {
   readonly delayedResults: (() => void)[] = [];
@@ -52,7 +65,7 @@ class LateReads extends MemoryShard {
 test('a waiting fetch counts data appended during its read', () => {
   const shard = new LateReads();
   const { routing, store, partition } = harness(shard);
-  const fetch = new Fetch({ routing, tails: new Tails(), deadlines: new Deadlines(new ManualClock()), waitingMax: 10 });
+  const fetch = new Fetch(portsOf(new MemoryBudget(1000)));
   const results: Result<Fetched, Failure>[] = [];
   const where = { topic: 't', partition: 0, offset: 0 as Offset, topicId: undefined, leaderEpoch: undefined };
   const completeRead = () => {
@@ -60,7 +73,9 @@ test('a waiting fetch counts data appended during its read', () => {
     shard.delayedResults.shift()?.();
     shard.runAll();
   };
-  fetch.start({ ...where, sizeMax: 1000, sizeMin: 300, waitMs: 30_000 }, (fetched) => results.push(fetched));
+  fetchPartition({ routing, fetch }, { ...where, sizeMax: 1000, sizeMin: 300, waitMs: 30_000 }, (fetched) =>
+    results.push(fetched),
+  );
   completeRead();
   // Without the batches in the tail, their size is unknown, so the fetch must read.
   partition.tailHasBatches = false;
@@ -72,4 +87,31 @@ test('a waiting fetch counts data appended during its read', () => {
   expect(results).toEqual([]);
   completeRead();
   expect(results).toMatchObject([{ ok: true, value: { batches: { size: 300 } } }]);
+});
+
+test('a WebSocket fetch is served while Kafka clients hold all fetch memory, also when an append wakes it', () => {
+  const { shard, routing, store, partition } = harness();
+  const memory = new MemoryBudget(1000);
+  memory.reserve(1000, () => undefined);
+  const operations = { routing, fetch: new Fetch(portsOf(memory)) };
+  const results: Result<Fetched, Failure>[] = [];
+  const where = {
+    topic: 't',
+    partition: 0,
+    topicId: undefined,
+    leaderEpoch: undefined,
+    sizeMax: 1000,
+    sizeMin: 1,
+    waitMs: 30_000,
+  };
+  partition.leaderEpoch = 7;
+  store(200);
+  for (const offset of [0, 1] as Offset[]) fetchPartition(operations, { ...where, offset }, (fetched) => results.push(fetched));
+  shard.runAll();
+  expect(results.length).toBe(1);
+  store(300);
+  shard.runAll();
+  expect(results).toMatchObject(
+    [200, 300].map((size) => ({ ok: true, value: { batches: { size, leaderEpoch: 7, parts: [{ length: size }] } } })),
+  );
 });

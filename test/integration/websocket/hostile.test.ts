@@ -5,7 +5,6 @@ import type { Frame } from '../../../ts/gateway/frame.js';
 import { Fetch } from '../../../ts/gateway/operations/fetch.js';
 import { Groups } from '../../../ts/gateway/operations/groups.js';
 import { MissingTopics } from '../../../ts/gateway/operations/missing-topics.js';
-import { MultiFetch } from '../../../ts/gateway/operations/multi-fetch.js';
 import { Routing } from '../../../ts/gateway/routing.js';
 import { defaultLimits } from '../../../ts/gateway/settings.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
@@ -82,7 +81,6 @@ class Harness implements Socket {
       },
     });
     const missing = new MissingTopics(routing, cluster, 1 << 20);
-    this.fetch = new Fetch({ routing, tails, deadlines, waitingMax: 3 });
     const node = {
       version: '0',
       uptimeMs: () => 1.5,
@@ -99,12 +97,12 @@ class Harness implements Socket {
     const produce = newProduce({ routing, missing, node, deadlines, clock });
     const counts = () => ({ connections: 1, subscriptions: 0 });
     const none = () => undefined;
-    const multiFetch = new MultiFetch({
+    this.fetch = new Fetch({
       tails: this.tails,
       deadlines,
       memory: new MemoryBudget(1 << 20),
       sizeMax: 1 << 20,
-      waitingMax: 10,
+      waitingMax: 3,
       allowsZeroCopy: false,
     });
     const nodeCommands = { setLogLevel: async () => ok(undefined), listConnections: async () => ok([]) };
@@ -116,7 +114,6 @@ class Harness implements Socket {
         missing,
         produce,
         fetch: this.fetch,
-        multiFetch,
         groups: new Groups({ routing, commands: cluster, coordinators: [] }),
         node,
         clock,
@@ -327,13 +324,14 @@ test('a connection keeps its invariants for arbitrary client input', { timeout: 
       for (let round = 0; round < 40; round++) {
         harness.shard.runAll();
         harness.clock.advance(20_000);
+        harness.tails.sweep();
       }
       expect(harness.closes).toBeLessThanOrEqual(1);
       expect([
         harness.subscriptions.count,
         harness.sendBudget.used,
         harness.tails.count,
-        harness.fetch.waitingCount,
+        harness.fetch.waiting.size,
         harness.deadlines.count,
       ]).toEqual([0, 0, 0, 0, 0]);
     },

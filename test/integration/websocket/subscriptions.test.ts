@@ -96,8 +96,8 @@ class Client implements SocketWriter {
       if (detail.kind === 'added') expect(this.expected.has(partition)).toBe(false);
       // An event right after the subscribe response explains why its offset differs from the requested one.
       const known = this.expected.get(partition);
-      if (detail.kind === 'history-lost' && known !== detail.offset) expect(detail.wanted).toBe(known ?? detail.wanted);
-      if (detail.kind === 'history-lost') expect(detail.offset).toBeGreaterThan(detail.wanted);
+      if (detail.kind === 'offset-out-of-range' && known !== detail.offset) expect(detail.requested).toBe(known ?? detail.requested);
+      if (detail.kind === 'offset-out-of-range') expect(detail.offset).toBeGreaterThan(detail.requested);
       if (detail.kind === 'renewed') this.renewed.add(partition);
       this.expected.set(partition, detail.offset);
     }

@@ -285,6 +285,6 @@ export class MemoryShard implements ShardPort {
   }
 }
 
-function heldOf({ parts, size, base, next }: Batches): HeldBatches {
-  return { size, base, next, chunks: parts.map((bytes) => ({ size: bytes.length, isOwn: true, bytes: () => bytes })) };
+function heldOf({ parts, size, base, next, leaderEpoch }: Batches): HeldBatches {
+  return { size, base, next, leaderEpoch, chunks: parts.map((bytes) => ({ size: bytes.length, isOwn: true, bytes: () => bytes })) };
 }

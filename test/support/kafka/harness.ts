@@ -17,7 +17,6 @@ import type { FinishedResponse, Task } from '../../../ts/gateway/kafka/pipeline.
 import { Fetch } from '../../../ts/gateway/operations/fetch.js';
 import { Groups } from '../../../ts/gateway/operations/groups.js';
 import { MissingTopics } from '../../../ts/gateway/operations/missing-topics.js';
-import { MultiFetch } from '../../../ts/gateway/operations/multi-fetch.js';
 import type { Operations } from '../../../ts/gateway/operations/operations.js';
 import { ProducerSequenceGuard } from '../../../ts/gateway/operations/sequence-guard.js';
 import { Routing } from '../../../ts/gateway/routing.js';
@@ -160,9 +159,8 @@ export class KafkaHarness implements Peer {
       nodeCommands: { setLogLevel: async () => ok(undefined), listConnections: async () => ok([]) },
       missing,
       produce: newProduce({ routing, missing, node, deadlines, clock }, batchSizeMax),
-      fetch: new Fetch({ routing, tails, deadlines, waitingMax: 10 }),
       groups: new Groups({ routing, commands: controller, coordinators: [] }),
-      multiFetch: new MultiFetch({
+      fetch: new Fetch({
         tails,
         deadlines,
         memory: new MemoryBudget(8 << 20),

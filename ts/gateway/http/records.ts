@@ -4,6 +4,7 @@ import { failed, ok, type Result } from '../../model/result.js';
 import { concatBytes } from '../../wire/concat.js';
 import type { ListedOffsets } from '../operations/list-offsets.js';
 import { listOffsets } from '../operations/list-offsets.js';
+import { fetchPartition } from '../operations/partition-fetch.js';
 import type { ProduceResult } from '../operations/produce.js';
 import type { Start } from '../operations/start.js';
 import { isNonNegativeInteger, jsonBody, unknownField } from './body.js';
@@ -234,7 +235,7 @@ async function read(context: RouteContext, { topic, partition, offset, countMax 
   const { sizeMax } = context;
   const request = { topic, partition, offset, sizeMax, sizeMin: 0, waitMs: 0, topicId: undefined, leaderEpoch: undefined };
   const fetched = await new Promise<Result<FetchedBytes, Failure>>((resolve) => {
-    context.operations.fetch.start(request, (result) => {
+    fetchPartition(context.operations, request, (result) => {
       if (!result.ok) return resolve(result);
       const { batches, divergence, logStart, highWatermark } = result.value;
       if (divergence !== undefined) {

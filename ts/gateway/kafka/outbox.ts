@@ -1,7 +1,7 @@
 import type { FileLocation, HeldBatches, HeldChunk } from '../../model/ports.js';
 import type { Encoded, Span } from '../../wire/kafka/writer.js';
+import type { Fetch } from '../operations/fetch.js';
 import type { RereadPieces } from '../operations/fetch-types.js';
-import type { MultiFetch } from '../operations/multi-fetch.js';
 import type { RoutedPartition } from '../routing.js';
 import type { FinishedResponse } from './pipeline.js';
 
@@ -15,9 +15,9 @@ interface HeldSpan extends Span {
   readonly reread: (done: (reread: RereadPieces | undefined) => void) => void;
 }
 
-export function spanOf(multiFetch: MultiFetch, routed: RoutedPartition, batches: HeldBatches): HeldSpan {
+export function spanOf(fetch: Fetch, routed: RoutedPartition, batches: HeldBatches): HeldSpan {
   const { size, chunks } = batches;
-  return { size, pieces: chunks, reread: (done) => multiFetch.reread(routed, batches, done) };
+  return { size, pieces: chunks, reread: (done) => fetch.reread(routed, batches, done) };
 }
 
 interface Part {

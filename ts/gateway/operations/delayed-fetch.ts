@@ -1,14 +1,22 @@
 import type { Offset } from '../../model/offset.js';
-import type { Failure, HeldRead, LargerBatch, PartitionDescription, PartitionOffsets, Tail } from '../../model/ports.js';
+import type {
+  Failure,
+  HeldRead,
+  LargerBatch,
+  PartitionDescription,
+  PartitionOffsets,
+  ReadResult,
+  Tail,
+} from '../../model/ports.js';
 import { ok, type Result } from '../../model/result.js';
 import type { Deadline } from '../deadlines.js';
 import { EntryFollower, type OnArrived } from './entry-follower.js';
 import {
   type FetchEntry,
   type FetchedPartition,
+  type FetchPorts,
+  type FetchRequest,
   type FetchResult,
-  type MultiFetchPorts,
-  type MultiFetchRequest,
   releasePieces,
   reservedSizeOf,
 } from './fetch-types.js';
@@ -23,17 +31,17 @@ const concurrentLookupsMax = 256;
 const freeFractionMin = 1 / 16;
 
 /**
- * One multi-partition fetch in progress. It makes passes over all entries, each pass starting from scratch, until one
+ * One fetch in progress. It makes passes over all entries, each pass starting from scratch, until one
  * yields enough bytes or the wait time is over.
  *
  * An entry is skipped if its log is known to end at its fetch offset. For watched partitions that is known from `Tails`,
  * and for others from an earlier read or describe call.
  */
 export class DelayedFetch implements Deadline {
-  readonly #ports: MultiFetchPorts;
+  readonly #ports: FetchPorts;
   /** The shared set of waiting fetches. It includes this one while it waits. */
   readonly #waiting: Set<DelayedFetch>;
-  readonly #request: MultiFetchRequest;
+  readonly #request: FetchRequest;
   readonly #done: (result: FetchResult) => void;
   #results: (Result<FetchedPartition, Failure> | undefined)[] = [];
   /** The last known offsets of each entry's log. */
@@ -61,12 +69,7 @@ export class DelayedFetch implements Deadline {
   #followers: readonly EntryFollower[] | undefined;
   #arrivedSize = 0;
 
-  constructor(
-    ports: MultiFetchPorts,
-    waiting: Set<DelayedFetch>,
-    request: MultiFetchRequest,
-    done: (result: FetchResult) => void,
-  ) {
+  constructor(ports: FetchPorts, waiting: Set<DelayedFetch>, request: FetchRequest, done: (result: FetchResult) => void) {
     this.#ports = ports;
     this.#waiting = waiting;
     this.#request = request;
@@ -99,8 +102,8 @@ export class DelayedFetch implements Deadline {
       wanted += (entries[index] as FetchEntry).sizeMax;
     }
     this.#unread = unread;
-    this.#reserved = Math.min(wanted, sizeMax);
-    if (wanted === 0) this.#startRound();
+    this.#reserved = this.#request.isBorrowed ? 0 : Math.min(wanted, sizeMax);
+    if (this.#reserved === 0) this.#startRound();
     else this.#ports.memory.reserve(this.#reserved, () => this.#startRound());
   }
 
@@ -154,7 +157,9 @@ export class DelayedFetch implements Deadline {
   #read(index: number, { routed, offset }: FetchEntry, size: number): void {
     routed.calls.call<HeldRead | LargerBatch>(
       (port, done) =>
-        port.hold(routed.route.handle, { offset, sizeMax: size, allowFileRegion: this.#ports.allowsZeroCopy }, done),
+        this.#request.isBorrowed
+          ? port.read(routed.route.handle, offset, size, (result) => done(result.ok ? ok(asChunks(result.value)) : result))
+          : port.hold(routed.route.handle, { offset, sizeMax: size, allowFileRegion: this.#ports.allowsZeroCopy }, done),
       (result) => {
         if (!result.ok) this.#results[index] = result;
         else if ('sizeNeeded' in result.value) this.#oversized.push({ index, size: result.value.sizeNeeded });
@@ -398,6 +403,13 @@ export class DelayedFetch implements Deadline {
     };
     this.#done({ results, release });
   }
+}
+
+function asChunks({ logStart, highWatermark, batches }: ReadResult): HeldRead {
+  if (batches === undefined) return { logStart, highWatermark, batches };
+  const { parts, size, base, next, leaderEpoch } = batches;
+  const chunks = parts.map((part) => ({ size: part.length, isOwn: false, bytes: () => part }));
+  return { logStart, highWatermark, batches: { size, base, next, leaderEpoch, chunks } };
 }
 
 function withoutBatches({ logStart, highWatermark }: PartitionOffsets): FetchedPartition {

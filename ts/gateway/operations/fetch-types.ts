@@ -5,26 +5,36 @@ import type { MemoryBudget } from '../../ring/memory-budget.js';
 import type { Deadlines } from '../deadlines.js';
 import type { RoutedPartition } from '../routing.js';
 import type { Tails } from '../tails.js';
+import type { EpochEnd } from './end-of-epoch.js';
 
-/** One partition to read in a multi-partition fetch. */
+/** One partition to read in a fetch. */
 export interface FetchEntry {
   readonly routed: RoutedPartition;
   readonly offset: Offset;
   readonly sizeMax: number;
+  /** Leader epoch of the last record that a Kafka consumer read. Absent or negative if unknown. */
+  readonly lastEpoch?: number;
 }
 
-export interface MultiFetchRequest {
+export interface FetchRequest {
   readonly entries: readonly FetchEntry[];
   /** Maximum bytes across all entries. At least one batch is returned, even if it is larger. */
   readonly sizeMax: number;
   /** The fetch waits until this many bytes are available. */
   readonly sizeMin: number;
   readonly waitMs: number;
+  /**
+   * Set by a caller that copies the batches before its callback returns. They are then borrowed from the shard's reply and
+   * need no fetch memory. Only for a single entry, because a reply does not outlive its own callback.
+   */
+  readonly isBorrowed?: boolean;
 }
 
 export interface FetchedPartition extends PartitionOffsets {
   /** `undefined` if there is no data, or no space left in the response. */
   readonly batches: HeldBatches | undefined;
+  /** Set if `lastEpoch` has diverged from the log: the last epoch they share and its end offset. Nothing was read. */
+  readonly divergence?: EpochEnd;
 }
 
 export interface FetchResult {
@@ -40,7 +50,7 @@ export interface RereadPieces {
   release(): void;
 }
 
-export interface MultiFetchPorts {
+export interface FetchPorts {
   readonly tails: Tails;
   readonly deadlines: Deadlines;
   readonly memory: MemoryBudget;

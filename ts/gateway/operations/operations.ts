@@ -4,7 +4,6 @@ import type { SessionLimits } from '../websocket/session.js';
 import type { Fetch } from './fetch.js';
 import type { Groups } from './groups.js';
 import type { MissingTopics } from './missing-topics.js';
-import type { MultiFetch } from './multi-fetch.js';
 import type { Produce } from './produce.js';
 
 /** The protocol-independent operations that the Kafka, WebSocket and HTTP handlers share. */
@@ -16,7 +15,6 @@ export interface Operations {
   readonly produce: Produce;
   readonly fetch: Fetch;
   readonly groups: Groups;
-  readonly multiFetch: MultiFetch;
   readonly node: NodeView;
   readonly clock: Clock;
   readonly limits: SessionLimits;

@@ -20,8 +20,8 @@ export type Start =
 
 /** Why a consumer cannot continue at its requested offset, and the offset at which it continues instead. */
 export interface Divergence {
-  readonly kind: 'history-lost' | 'truncated' | 'recreated';
-  readonly wanted: Offset;
+  readonly kind: 'offset-out-of-range' | 'truncated' | 'recreated';
+  readonly requested: Offset;
   readonly offset: Offset;
 }
 
@@ -34,8 +34,8 @@ type Done = (result: Result<ResolvedStart, Failure>) => void;
 
 const startAt = (offset: Offset): Result<ResolvedStart, Failure> => ok({ offset });
 
-function diverged(kind: Divergence['kind'], wanted: Offset, offset: Offset): Result<ResolvedStart, Failure> {
-  return ok({ offset, divergence: { kind, wanted, offset } });
+function diverged(kind: Divergence['kind'], requested: Offset, offset: Offset): Result<ResolvedStart, Failure> {
+  return ok({ offset, divergence: { kind, requested, offset } });
 }
 
 /**
@@ -88,12 +88,12 @@ function findStartWithin(routed: RoutedPartition, ends: PartitionOffsets, start:
   }
 }
 
-function withinLog(ends: PartitionOffsets, wanted: Offset): Result<ResolvedStart, Failure> {
-  if (wanted < ends.logStart) return diverged('history-lost', wanted, ends.logStart);
-  if (wanted <= ends.highWatermark) return startAt(wanted);
+function withinLog(ends: PartitionOffsets, requested: Offset): Result<ResolvedStart, Failure> {
+  if (requested < ends.logStart) return diverged('offset-out-of-range', requested, ends.logStart);
+  if (requested <= ends.highWatermark) return startAt(requested);
   return failed({
     error: 'offset-out-of-range',
-    message: `offset ${wanted} is beyond the high watermark, ${ends.highWatermark}`,
+    message: `offset ${requested} is beyond the high watermark, ${ends.highWatermark}`,
   });
 }
 
@@ -107,7 +107,7 @@ function resume(routed: RoutedPartition, ends: PartitionOffsets, position: Posit
     // If the log ends below the consumer's position, it has lost records that the consumer read.
     const common = Math.min(known, ends.highWatermark) as Offset;
     if (common < offset) return done(diverged('truncated', offset, Math.max(common, ends.logStart) as Offset));
-    done(offset < ends.logStart ? diverged('history-lost', offset, ends.logStart) : startAt(offset));
+    done(offset < ends.logStart ? diverged('offset-out-of-range', offset, ends.logStart) : startAt(offset));
   };
   if (leaderEpoch === undefined) {
     finish(offset);

@@ -266,7 +266,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     const { batches, logStart, highWatermark } = result;
     if (logStart > this.#next) {
       batches?.file?.release?.();
-      this.#moveTo({ kind: 'history-lost', wanted: this.#next, offset: logStart });
+      this.#moveTo({ kind: 'offset-out-of-range', requested: this.#next, offset: logStart });
       return;
     }
     if (batches === undefined) {
@@ -336,9 +336,9 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   }
 
   #resumeWithin({ logStart, highWatermark }: PartitionOffsets): void {
-    const wanted = this.#next;
-    if (wanted < logStart) this.#moveTo({ kind: 'history-lost', wanted, offset: logStart });
-    else if (wanted > highWatermark) this.#moveTo({ kind: 'truncated', wanted, offset: highWatermark });
+    const requested = this.#next;
+    if (requested < logStart) this.#moveTo({ kind: 'offset-out-of-range', requested, offset: logStart });
+    else if (requested > highWatermark) this.#moveTo({ kind: 'truncated', requested, offset: highWatermark });
     else this.#pause();
     this.advance();
   }
@@ -347,7 +347,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     if (this.#state === 'over' || this.#state === 'starting' || this.#state === 'lost') return;
     if (this.next <= highWatermark) return;
     this.#dropRead();
-    this.#moveTo({ kind: 'truncated', wanted: this.next, offset: highWatermark });
+    this.#moveTo({ kind: 'truncated', requested: this.next, offset: highWatermark });
     this.advance();
   }
 

@@ -149,8 +149,8 @@ export class GatewayEnd implements ShardPort, Sleeper {
   }
 
   #readInPlace(slot: ReplySlot, words: Float64Array): ReadResult {
-    const { logStart, highWatermark, leaderEpoch, batches } = this.#decodeFileRegion(slot, words);
-    const { base, next, size, chunks } = batches;
+    const { logStart, highWatermark, batches } = this.#decodeFileRegion(slot, words);
+    const { base, next, size, leaderEpoch, chunks } = batches;
     return { logStart, highWatermark, batches: { parts: [], file: chunks[0], size, base, next, leaderEpoch } };
   }
 

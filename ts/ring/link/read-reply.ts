@@ -80,7 +80,7 @@ export function decodeHeldRead(slot: ReplySlot, words: Float64Array, hot: HotMem
   const pieces = bytes === undefined ? slices.map((slice) => new SlicePiece(hot, slice)) : [new BytesPiece(bytes, onRelease)];
   let size = 0;
   for (const piece of pieces) size += piece.size;
-  return { logStart, highWatermark, batches: { size, base, next, chunks: pieces } };
+  return { logStart, highWatermark, batches: { size, base, next, leaderEpoch: words[slot.word + 4] ?? 0, chunks: pieces } };
 }
 
 /** Decodes a read reply that holds a file region. */
@@ -89,8 +89,7 @@ export function decodeFileRegionReply({ word }: ReplySlot, words: Float64Array) 
   return {
     logStart: offsetOf(at(0)),
     highWatermark: offsetOf(at(1)),
-    batches: { base: offsetOf(at(2)), next: offsetOf(at(3)) },
-    leaderEpoch: at(4),
+    batches: { base: offsetOf(at(2)), next: offsetOf(at(3)), leaderEpoch: at(4) },
     size: at(countWord),
     lease: at(readWords),
     place: { file: at(readWords + 1), position: at(readWords + 2) },

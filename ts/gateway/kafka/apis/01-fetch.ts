@@ -2,9 +2,9 @@ import type { Offset } from '../../../model/offset.js';
 import type { ClusterView } from '../../../model/ports.js';
 import { effectiveConfig } from '../../../model/topic-config.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
-import { fetch } from '../../../wire/kafka/schema/01-fetch.js';
-import { type EpochFetchEntry, type EpochFetchResults, fetchWithEpochCheck } from '../../operations/epoch-checked-fetch.js';
-import type { MultiFetch } from '../../operations/multi-fetch.js';
+import { fetch as fetchApi } from '../../../wire/kafka/schema/01-fetch.js';
+import type { Fetch } from '../../operations/fetch.js';
+import type { FetchEntry, FetchResult } from '../../operations/fetch-types.js';
 import type { PartitionRequest, PartitionResponse, TopicRequest, TopicResponse } from '../fetch-session.js';
 import { spanOf } from '../outbox.js';
 import { type EpochCheck, epochErrorCode } from './epochs.js';
@@ -14,9 +14,9 @@ import { resolveTopicName } from './topics.js';
 /** Cap on the fetch wait time. A client that wants to wait longer fetches again. */
 const waitMsMax = 300_000;
 
-export const fetchHandler = apiHandler(fetch, (context, request, respond, version) => {
+export const fetchHandler = apiHandler(fetchApi, (context, request, respond, version) => {
   context.runInOrder(() => {
-    const { clock, multiFetch } = context.operations;
+    const { clock, fetch } = context.operations;
     const fetchContext = context.sessions.resolve(request, version >= 13, clock.monotonicMs());
     if (!fetchContext.ok) {
       respond({ errorCode: fetchContext.error, sessionId: 0, responses: [] });
@@ -30,7 +30,7 @@ export const fetchHandler = apiHandler(fetch, (context, request, respond, versio
       sizeMin: hasErrors || plan.entries.length === 0 ? 0 : request.minBytes,
       waitMs: plan.entries.length === 0 || hasErrors ? 0 : Math.min(request.maxWaitMs, waitMsMax),
     };
-    return fetchWithEpochCheck(multiFetch, fetchRequest, (results, release) => {
+    return fetch.start(fetchRequest, ({ results, release }) => {
       respond(fetchContext.value.buildResponse(plan.mapResults(results), clock.monotonicMs()), release);
     });
   });
@@ -52,8 +52,8 @@ function isZstd(view: ClusterView, name: string): boolean {
 /** The source of a partition's response: the index of a fetch entry, or an error code determined before reading. */
 type ResponseSource = { readonly entry: number } | { readonly code: number };
 
-function planOf({ operations: { routing, multiFetch } }: RequestContext, topics: readonly TopicRequest[], version: number) {
-  const entries: EpochFetchEntry[] = [];
+function planOf({ operations: { routing, fetch } }: RequestContext, topics: readonly TopicRequest[], version: number) {
+  const entries: FetchEntry[] = [];
   let hasRejections = false;
   /** Adds a fetch entry and returns 0, or returns an error code. */
   const add = (name: string, partitionRequest: PartitionRequest): number => {
@@ -78,25 +78,25 @@ function planOf({ operations: { routing, multiFetch } }: RequestContext, topics:
       return { code };
     });
   });
-  const mapResults = (results: EpochFetchResults): readonly TopicResponse[] =>
+  const mapResults = (results: FetchResult['results']): readonly TopicResponse[] =>
     topics.map(({ topic, topicId, partitions }, at) => ({
       topic,
       topicId,
       partitions: partitions.map(({ partition }, index) =>
-        partitionResponse({ multiFetch, entries, results }, partition, sources[at]?.[index]),
+        partitionResponse({ fetch, entries, results }, partition, sources[at]?.[index]),
       ),
     }));
   return { entries, hasRejections, mapResults };
 }
 
 interface Outcome {
-  readonly multiFetch: MultiFetch;
-  readonly entries: readonly EpochFetchEntry[];
-  readonly results: EpochFetchResults;
+  readonly fetch: Fetch;
+  readonly entries: readonly FetchEntry[];
+  readonly results: FetchResult['results'];
 }
 
 function partitionResponse(
-  { multiFetch, entries, results }: Outcome,
+  { fetch, entries, results }: Outcome,
   partitionIndex: number,
   source: ResponseSource | undefined,
 ): PartitionResponse {
@@ -114,7 +114,7 @@ function partitionResponse(
     logStartOffset: logStart,
     divergingEpoch: divergence && { epoch: divergence.leaderEpoch, endOffset: divergence.end },
     abortedTransactions: null,
-    records: batches === undefined || routed === undefined ? none : spanOf(multiFetch, routed, batches),
+    records: batches === undefined || routed === undefined ? none : spanOf(fetch, routed, batches),
   };
 }
 

@@ -12,10 +12,10 @@ export function wireEvent({ subscriptionId, topicId, partition, detail }: Subscr
 
 function wireDetail(detail: SubscriberEvent['detail'], currentId: Uint8Array): EventDetail {
   switch (detail.kind) {
-    case 'history-lost':
-      return { offsetOutOfRange: { requestedOffset: detail.wanted, offset: detail.offset } };
+    case 'offset-out-of-range':
+      return { offsetOutOfRange: { requestedOffset: detail.requested, offset: detail.offset } };
     case 'truncated':
-      return { truncated: { requestedOffset: detail.wanted, offset: detail.offset } };
+      return { truncated: { requestedOffset: detail.requested, offset: detail.offset } };
     // The client subscribed with a position in an earlier topic of this name. The subscription is to the current topic.
     case 'recreated':
       return { recreated: { newTopicId: currentId, offset: detail.offset } };

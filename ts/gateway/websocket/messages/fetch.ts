@@ -2,7 +2,7 @@ import { topicIdBytes, topicIdOf } from '../../../model/ids.js';
 import type { Offset } from '../../../model/offset.js';
 import type { FetchRequest, FetchResponse } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
-import type { Fetched } from '../../operations/fetch.js';
+import { type Fetched, fetchPartition } from '../../operations/partition-fetch.js';
 import type { MessageHandler } from './handler.js';
 
 const waitMsMax = 60_000;
@@ -23,7 +23,7 @@ export const fetch: MessageHandler<'fetch'> = (context, requestId, body) => {
     topicId,
     leaderEpoch: body.leaderEpoch ?? undefined,
   };
-  operations.fetch.start(request, (result) => {
+  fetchPartition(operations, request, (result) => {
     if (result.ok) context.respondWithBatches(requestId, replyTo(body, result.value), result.value.batches);
     else context.fail(requestId, result.error);
   });
@@ -42,8 +42,8 @@ function replyTo(
     leaderEpoch: batches?.leaderEpoch ?? routed.route.leaderEpoch,
   };
   if (divergence === undefined) return reply;
-  const lost = { requestedOffset: divergence.wanted, offset: divergence.offset };
-  if (divergence.kind === 'history-lost') return { ...reply, offsetOutOfRange: lost };
+  const lost = { requestedOffset: divergence.requested, offset: divergence.offset };
+  if (divergence.kind === 'offset-out-of-range') return { ...reply, offsetOutOfRange: lost };
   if (divergence.kind === 'truncated') return { ...reply, truncated: lost };
   return { ...reply, recreated: { newTopicId: topicId, offset: divergence.offset } };
 }

@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
+import { Fetch } from '../../../ts/gateway/operations/fetch.js';
 import type { FetchResult } from '../../../ts/gateway/operations/fetch-types.js';
-import { MultiFetch } from '../../../ts/gateway/operations/multi-fetch.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
 import { Tails } from '../../../ts/gateway/tails.js';
 import type { Offset } from '../../../ts/model/offset.js';
@@ -13,7 +13,7 @@ import { routedTopic } from './routed-topic.js';
 
 const memorySize = 1000;
 
-/** A `MultiFetch` over one in-memory shard, which responds only when the test lets it. */
+/** A `Fetch` over one in-memory shard, which responds only when the test lets it. */
 class Harness {
   readonly shard = new MemoryShard();
   readonly tails = new Tails();
@@ -22,7 +22,7 @@ class Harness {
   readonly results: FetchResult[] = [];
   #now = 0;
   readonly deadlines: Deadlines;
-  readonly multiFetch: MultiFetch;
+  readonly fetch: Fetch;
   #timers: { readonly at: number; readonly callback: () => void }[] = [];
 
   constructor() {
@@ -38,7 +38,7 @@ class Harness {
       },
     };
     this.deadlines = new Deadlines(clock);
-    this.multiFetch = new MultiFetch({
+    this.fetch = new Fetch({
       tails: this.tails,
       deadlines: this.deadlines,
       memory: this.memory,
@@ -52,9 +52,9 @@ class Harness {
     return { ...routedTopic(handle), calls: this.calls };
   }
 
-  fetch(sizeMin: number, waitMs = 1000, offsets: readonly number[] = [0, 0], sizeMax = 200): () => void {
+  start(sizeMin: number, waitMs = 1000, offsets: readonly number[] = [0, 0], sizeMax = 200): () => void {
     const entries = offsets.map((offset, handle) => ({ routed: this.routed(handle), offset: offset as Offset, sizeMax }));
-    return this.multiFetch.start({ entries, sizeMax: 400, sizeMin, waitMs }, (result) => this.results.push(result));
+    return this.fetch.start({ entries, sizeMax: 400, sizeMin, waitMs }, (result) => this.results.push(result));
   }
 
   /** Appends a 100-byte batch whose tail notification includes the batch. */
@@ -121,7 +121,7 @@ test('responds once and leaks no memory if an already watched partition grows du
   for (const handle of [0, 1])
     harness.tails.follow(harness.routed(handle), { onOpened: () => undefined, onTail: () => undefined });
   harness.settle();
-  harness.fetch(250);
+  harness.start(250);
   harness.runOne();
   for (const handle of [0, 1]) harness.append(handle);
   harness.runOne();
@@ -138,7 +138,7 @@ test('responds once and leaks no memory if an already watched partition grows du
 test('does not wait when the minimum size exceeds what a partition may return', () => {
   const harness = new Harness();
   for (let count = 0; count < 5; count++) harness.append(0);
-  harness.fetch(250, 1000, [0], 250);
+  harness.start(250, 1000, [0], 250);
   harness.settle();
   expect(harness.takeEndOffsets()).toEqual([2]);
 });
@@ -147,32 +147,32 @@ test('responds as soon as the response is full, and a cancelled wait completes o
   const harness = new Harness();
   for (let count = 0; count < 3; count++) for (const handle of [0, 1]) harness.append(handle);
   // 400 of the 600 bytes fit, and the minimum size can never be reached.
-  harness.fetch(100_000);
+  harness.start(100_000);
   harness.settle();
   expect(harness.results.length).toBe(1);
   harness.results.pop()?.release();
-  const cancel = harness.fetch(100_000, 60_000);
+  const cancel = harness.start(100_000, 60_000);
   harness.settle();
   expect(harness.results.length).toBe(1);
   harness.results.pop()?.release();
   cancel();
   const empty = new Harness();
-  const cancelWait = empty.fetch(1, 60_000);
+  const cancelWait = empty.start(1, 60_000);
   empty.settle();
-  expect([empty.results.length, empty.multiFetch.waiting.size, empty.tails.count]).toEqual([0, 1, 2]);
+  expect([empty.results.length, empty.fetch.waiting.size, empty.tails.count]).toEqual([0, 1, 2]);
   cancelWait();
   cancelWait();
-  empty.multiFetch.completeAll();
+  empty.fetch.completeAll();
   empty.advanceTime(100_000);
   empty.settle();
-  expect([empty.results.length, empty.multiFetch.waiting.size, empty.deadlines.count]).toEqual([1, 0, 0]);
+  expect([empty.results.length, empty.fetch.waiting.size, empty.deadlines.count]).toEqual([1, 0, 0]);
   for (const result of empty.results) result.release();
   expect([harness.isMemoryFree, empty.isMemoryFree]).toEqual([true, true]);
 });
 
 test('a repeated fetch waits without reading, then reads only the partitions that grew', () => {
   const harness = new Harness();
-  harness.fetch(1);
+  harness.start(1);
   expect(harness.runPending()).toEqual({ hold: 2 });
   expect(harness.runPending()).toEqual({ watch: 2 });
   harness.grow(1);
@@ -180,7 +180,7 @@ test('a repeated fetch waits without reading, then reads only the partitions tha
   expect(harness.runPending()).toEqual({ hold: 1 });
   expect(harness.takeEndOffsets()).toEqual([undefined, 1]);
   // From now on, the offsets are known from the watches.
-  harness.fetch(150, 1000, [0, 1]);
+  harness.start(150, 1000, [0, 1]);
   expect(harness.shard.pending).toEqual([]);
   harness.grow(0);
   expect(harness.runPending()).toEqual({ tail: 1 });
@@ -190,7 +190,7 @@ test('a repeated fetch waits without reading, then reads only the partitions tha
   expect(harness.runPending()).toEqual({ hold: 2 });
   expect(harness.takeEndOffsets()).toEqual([1, 2]);
   // Nothing arrived, so the response uses the cached offsets.
-  harness.fetch(1, 1000, [1, 2]);
+  harness.start(1, 1000, [1, 2]);
   harness.advanceTime(1100);
   expect([harness.shard.pending.length, harness.results[0]?.results]).toEqual([
     0,
@@ -198,7 +198,7 @@ test('a repeated fetch waits without reading, then reads only the partitions tha
   ]);
   expect(harness.takeEndOffsets()).toEqual([undefined, undefined]);
   // A fetch that does not wait ignores cached offsets.
-  harness.fetch(1, 0, [1, 2]);
+  harness.start(1, 0, [1, 2]);
   expect(harness.runPending()).toEqual({ hold: 2 });
   harness.takeEndOffsets();
   for (const count of [2, 2, 0]) {
@@ -210,7 +210,7 @@ test('a repeated fetch waits without reading, then reads only the partitions tha
 
 test('wakes a waiting fetch for data that arrives between a read and the watch, or during other reads', () => {
   const late = new Harness();
-  late.fetch(1);
+  late.start(1);
   expect(late.runPending()).toEqual({ hold: 2 });
   late.grow(0);
   expect(late.runPending()).toEqual({ watch: 2 });
@@ -220,7 +220,7 @@ test('wakes a waiting fetch for data that arrives between a read and the watch, 
   const harness = new Harness();
   harness.tails.follow(harness.routed(0), { onOpened: () => undefined, onTail: () => undefined });
   harness.settle();
-  harness.fetch(1);
+  harness.start(1);
   harness.grow(0);
   harness.shard.runOne(1);
   expect(harness.runPending()).toEqual({ hold: 1 });
@@ -234,7 +234,7 @@ test('reports a change of only the log start offset within ten sweeps', () => {
   for (const handle of [0, 1]) harness.grow(handle);
   const starts = () => harness.results.pop()?.results.map((result) => result.ok && result.value.logStart);
   const runFetch = () => {
-    harness.fetch(1, 1000, [1, 1]);
+    harness.start(1, 1000, [1, 1]);
     harness.settle();
     harness.advanceTime(1100);
     harness.settle();
@@ -258,7 +258,7 @@ test('stops reading when the response is nearly full, and looks up the remaining
   const harness = new Harness();
   const offsets = Array.from({ length: 12 }, () => 0);
   for (const handle of offsets.keys()) harness.append(handle, 190);
-  harness.fetch(100_000, 60_000, offsets);
+  harness.start(100_000, 60_000, offsets);
   expect(harness.runPending()).toEqual({ hold: 2, watch: 10 });
   expect(harness.shard.pending).toEqual([]);
   const [response] = harness.results;
@@ -271,7 +271,7 @@ test('stops reading when the response is nearly full, and looks up the remaining
   // If no more data exists, a nearly full response still waits for its minimum size.
   const empty = new Harness();
   for (const handle of [0, 1]) empty.append(handle, 190);
-  empty.fetch(400, 1000, [0, 0, 0]);
+  empty.start(400, 1000, [0, 0, 0]);
   empty.settle();
   expect(empty.results).toEqual([]);
   empty.advanceTime(1100);
@@ -286,7 +286,7 @@ test('a lagging consumer gets current offsets for partitions that do not fit, wi
   const offsets = [...Array.from({ length: 11 }, () => 0), 1];
   for (const handle of offsets.keys()) harness.append(handle, 190);
   const runFetch = (waitMs: number) => {
-    harness.fetch(1, waitMs, offsets);
+    harness.start(1, waitMs, offsets);
     const calls = harness.runPending();
     const ends = harness.results.at(-1)?.results.map((result) => result.ok && result.value.highWatermark);
     harness.takeEndOffsets();
@@ -308,7 +308,7 @@ test('looks up any number of partitions in one round if they became watched in t
   const harness = new Harness();
   const offsets = Array.from({ length: 2000 }, () => 0);
   harness.grow(1999);
-  harness.fetch(1, 1000, offsets);
+  harness.start(1, 1000, offsets);
   const firstRound = harness.shard.pending.splice(0);
   for (let handle = firstRound.length; handle < offsets.length; handle++)
     harness.tails.peek(harness.routed(handle), () => undefined);
@@ -322,7 +322,7 @@ test('looks up many empty partitions in bulk instead of reading them in turn', (
   const harness = new Harness();
   const offsets = Array.from({ length: 600 }, () => 0);
   harness.grow(599);
-  harness.fetch(1, 1000, offsets);
+  harness.start(1, 1000, offsets);
   // Each round has as many reads as could fill the response, plus lookups for the next partitions.
   expect(harness.runPending()).toEqual({ hold: 2, watch: 256 });
   expect(harness.runPending()).toEqual({ hold: 2, watch: 256 });
@@ -372,7 +372,7 @@ class Reader extends Harness {
     if (this.isFetching) return;
     this.isFetching = true;
     this.#isEager = sizeMin <= 1;
-    this.fetch(sizeMin, waitMs, [...this.#positions]);
+    this.start(sizeMin, waitMs, [...this.#positions]);
     this.#receive();
   }
 
@@ -427,7 +427,7 @@ class Reader extends Harness {
     }
     this.grow(1);
     this.#settle();
-    expect([this.isFetching, this.multiFetch.waiting.size, this.deadlines.count]).toEqual([false, 0, 0]);
+    expect([this.isFetching, this.fetch.waiting.size, this.deadlines.count]).toEqual([false, 0, 0]);
     expect(this.isMemoryFree).toBe(true);
   }
 }
@@ -446,7 +446,7 @@ test('returns an oversized batch alone once memory for it is available', () => {
   for (const handle of [0, 1]) harness.append(handle, 300);
   // Most of the budget is in use. The requested size would fit, but the actual batch does not.
   harness.memory.reserve(800, () => undefined);
-  harness.fetch(1, 1000, [0, 0], 20);
+  harness.start(1, 1000, [0, 0], 20);
   harness.settle();
   expect(harness.results.length).toBe(0);
   harness.memory.release(800);
@@ -463,7 +463,7 @@ test('does not starve an oversized batch when other partitions always have data'
   const harness = new Harness();
   harness.append(0, 300);
   for (let count = 0; count < 4; count++) harness.append(1, 100);
-  harness.fetch(1);
+  harness.start(1);
   harness.settle();
   expect(harness.results[0]?.results).toMatchObject([
     { value: { highWatermark: 1, batches: { size: 300 } } },
@@ -477,7 +477,7 @@ test('returns an oversized batch alone, never holding more memory than was reser
   const harness = new Harness();
   const offsets = Array.from({ length: 12 }, () => 0);
   for (const handle of offsets.keys()) harness.append(handle, handle === 0 ? 300 : 190);
-  harness.fetch(1, 1000, offsets);
+  harness.start(1, 1000, offsets);
   harness.settle();
   expect(harness.takeEndOffsets()).toEqual([1, ...offsets.slice(1).map(() => undefined)]);
   expect(harness.isMemoryFree).toBe(true);
@@ -487,7 +487,7 @@ test('returns the first batch without looking for a smaller one when every batch
   const harness = new Harness();
   const offsets = Array.from({ length: 12 }, () => 0);
   for (const handle of offsets.keys()) harness.append(handle, 450);
-  harness.fetch(1, 1000, offsets, 450);
+  harness.start(1, 1000, offsets, 450);
   expect(harness.runPending()).toEqual({ hold: 1, watch: 11 });
   expect(harness.runPending()).toEqual({ hold: 1 });
   expect(harness.takeEndOffsets()).toEqual([1, ...offsets.slice(1).map(() => undefined)]);
@@ -496,7 +496,7 @@ test('returns the first batch without looking for a smaller one when every batch
   const large = new Harness();
   const many = Array.from({ length: 300 }, () => 0);
   for (const handle of many.keys()) large.append(handle, 450);
-  large.fetch(1, 1000, many, 450);
+  large.start(1, 1000, many, 450);
   expect(large.runPending()).toEqual({ hold: 1, watch: 256 });
   expect(large.runPending()).toEqual({ watch: 43 });
   expect(large.runPending()).toEqual({ hold: 1 });
@@ -507,7 +507,7 @@ test('returns an oversized batch with others if the reservation covers it', () =
   const harness = new Harness();
   harness.append(0, 50);
   harness.append(1, 250);
-  harness.fetch(1, 1000, [0, 0], 150);
+  harness.start(1, 1000, [0, 0], 150);
   harness.settle();
   expect(harness.results[0]?.results).toMatchObject([
     { value: { batches: { size: 50 } } },
@@ -520,16 +520,16 @@ test('returns an oversized batch with others if the reservation covers it', () =
 test('serves a single-partition fetch from the tail, and reads if the tail is too large, too small or evicted', () => {
   const harness = new Harness();
   harness.grow(0);
-  harness.fetch(1, 1000, [0]);
+  harness.start(1, 1000, [0]);
   expect(harness.runPending()).toEqual({ hold: 1 });
   expect(harness.takeEndOffsets()).toEqual([1]);
-  harness.fetch(1, 1000, [1]);
+  harness.start(1, 1000, [1]);
   harness.settle();
   harness.grow(0);
   expect(harness.runPending()).toEqual({ tail: 1 });
   expect([harness.shard.pending, harness.takeEndOffsets()]).toEqual([[], [2]]);
   // The tail is larger than the requested maximum.
-  harness.fetch(1, 1000, [2], 50);
+  harness.start(1, 1000, [2], 50);
   harness.settle();
   harness.grow(0);
   expect(harness.runPending()).toEqual({ tail: 1 });
@@ -537,7 +537,7 @@ test('serves a single-partition fetch from the tail, and reads if the tail is to
   harness.settle();
   expect(harness.takeEndOffsets()).toEqual([3]);
   // The tail is smaller than the requested minimum.
-  harness.fetch(150, 1000, [3]);
+  harness.start(150, 1000, [3]);
   harness.settle();
   harness.grow(0);
   expect(harness.runPending()).toEqual({ tail: 1 });
@@ -547,7 +547,7 @@ test('serves a single-partition fetch from the tail, and reads if the tail is to
   expect(harness.runPending()).toEqual({ hold: 1 });
   expect(harness.takeEndOffsets()).toEqual([5]);
   // The tail's batches were evicted from memory.
-  harness.fetch(1, 1000, [5]);
+  harness.start(1, 1000, [5]);
   harness.settle();
   harness.shard.partition(0).tailHasBatches = false;
   harness.grow(0);

@@ -1,0 +1,86 @@
+// Adapts the fetch operation for WebSocket and REST clients, which read one partition and are told where to resume if their
+// position is not in the log.
+
+import { assert } from '../../model/assert.js';
+import type { Offset } from '../../model/offset.js';
+import type { Batches, Failure, HeldBatches, PartitionDescription, PartitionOffsets } from '../../model/ports.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import type { RoutedPartition } from '../routing.js';
+import type { FetchRequest } from './fetch-types.js';
+import type { Operations } from './operations.js';
+import { type Divergence, findCommonOffset, type Position } from './start.js';
+
+export interface PartitionFetchRequest extends Position, Pick<FetchRequest, 'sizeMax' | 'sizeMin' | 'waitMs'> {
+  readonly topic: string;
+  readonly partition: number;
+}
+
+export interface Fetched extends PartitionOffsets {
+  readonly routed: RoutedPartition;
+  /** Valid only while `done` runs. */
+  readonly batches: Batches | undefined;
+  readonly divergence: Divergence | undefined;
+}
+
+/** `done` is called once, possibly before this returns. */
+export function fetchPartition(
+  { routing, fetch }: Pick<Operations, 'routing' | 'fetch'>,
+  { topic, partition, topicId, offset, leaderEpoch, sizeMax, sizeMin, waitMs }: PartitionFetchRequest,
+  done: (result: Result<Fetched, Failure>) => void,
+): void {
+  const found = routing.find(topic, partition);
+  if (!found.ok) {
+    done(found);
+    return;
+  }
+  const routed = found.value;
+
+  const reportDivergence = (kind: Divergence['kind'], common = 0) =>
+    routed.calls.call<PartitionDescription>(
+      (port, callback) => port.describe(routed.route.handle, callback),
+      (result) => {
+        if (!result.ok) return done(result);
+        const { logStart, highWatermark } = result.value;
+        // An offset above the log end is an error: there is no position to resume at.
+        if (kind === 'offset-out-of-range' && offset >= logStart) return done(failed({ error: 'offset-out-of-range' }));
+        const divergence = { kind, requested: offset, offset: Math.max(common, logStart) as Offset };
+        done(ok({ routed, logStart, highWatermark, batches: undefined, divergence }));
+      },
+    );
+
+  const read = () => {
+    const entries = [{ routed, offset, sizeMax }];
+    // A fetch that will not wait must read the current offsets, so it must not look like one that may wait.
+    fetch.start(
+      { entries, sizeMax, sizeMin, waitMs: sizeMin === 0 ? 0 : waitMs, isBorrowed: true },
+      ({ results: [result], release }) => {
+        assert(result !== undefined, () => 'a fetch has no result for its partition');
+        if (result.ok) done(ok({ ...result.value, routed, batches: borrow(result.value.batches), divergence: undefined }));
+        else if (result.error.error === 'offset-out-of-range') reportDivergence('offset-out-of-range');
+        else done(result);
+        release();
+      },
+    );
+  };
+
+  if (topicId !== undefined && topicId !== routed.topic.topicId) reportDivergence('recreated');
+  else if (leaderEpoch === undefined) read();
+  else {
+    findCommonOffset(routed, offset, leaderEpoch, (common) => {
+      if (!common.ok) done(common);
+      else if (common.value < offset) reportDivergence('truncated', common.value);
+      else read();
+    });
+  }
+}
+
+function borrow(batches: HeldBatches | undefined): Batches | undefined {
+  if (batches === undefined) return undefined;
+  const { chunks, ...range } = batches;
+  const parts = chunks.map((chunk) => {
+    const bytes = chunk.bytes();
+    assert(bytes !== undefined, () => 'borrowed batches were evicted before the response');
+    return bytes;
+  });
+  return { ...range, parts };
+}
