@@ -10,7 +10,7 @@ test('parses URL hashes into routes', () => {
   expect(routeOf('#/node')).toEqual({ view: 'node' });
   expect(routeOf('#/topics/a%2Fb')).toEqual({ view: 'topic', topic: 'a/b', tab: 'records' });
   for (const wrong of ['#/x', '#/topics/a/b', '#/topics/a/records/x', '#/topics/%zz', '#/node/x']) {
-    expect(routeOf(wrong)).toEqual({ view: 'nowhere' });
+    expect(routeOf(wrong)).toEqual({ view: 'not-found' });
   }
 });
 

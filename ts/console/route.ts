@@ -5,16 +5,16 @@ export type Route =
   | { readonly view: 'topics' }
   | { readonly view: 'topic'; readonly topic: string; readonly tab: Tab }
   | { readonly view: 'node' }
-  | { readonly view: 'nowhere' };
+  | { readonly view: 'not-found' };
 
 /** Parses the URL hash into a route. */
 export function routeOf(hash: string): Route {
   const [first = '', name = '', tab = 'records', ...more] = hash.replace(/^#?\/?/, '').split('/');
-  if (more.length > 0) return { view: 'nowhere' };
+  if (more.length > 0) return { view: 'not-found' };
   if (first === '' || (first === 'topics' && name === '')) return { view: 'topics' };
   if (first === 'node' && name === '') return { view: 'node' };
   const topic = decoded(name);
-  if (first !== 'topics' || topic === undefined || !isTab(tab)) return { view: 'nowhere' };
+  if (first !== 'topics' || topic === undefined || !isTab(tab)) return { view: 'not-found' };
   return { view: 'topic', topic, tab };
 }
 

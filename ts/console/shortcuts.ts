@@ -31,7 +31,7 @@ export const shortcuts: readonly Shortcut[] = [
   { keys: ['c'], action: 'create', description: 'Create a topic', where: 'topics' },
   { keys: ['p'], action: 'produce', description: 'Produce a record', where: 'topic' },
   { keys: [' '], action: 'pause', description: 'Pause or resume', where: 'records' },
-  { keys: ['e'], action: 'end', description: 'Jump to the end (live)', where: 'records' },
+  { keys: ['e'], action: 'end', description: 'Jump to the newest records (live)', where: 'records' },
   { keys: ['b'], action: 'beginning', description: 'Jump to the beginning', where: 'records' },
   { keys: ['g'], action: 'jump', description: 'Jump to an offset or time', where: 'records' },
   { keys: ['j', 'ArrowDown'], action: 'next', description: 'Next record', where: 'records' },

@@ -112,6 +112,7 @@ export const gatewayMetricDefinitions = {
     'Bytes sent to WebSocket clients zero-copy, directly from the page cache.',
   ),
   received: counter('gateway_websocket_received', 'bytes', 'Bytes of messages received from WebSocket clients.'),
+  sent: counter('gateway_websocket_sent', 'bytes', 'Bytes sent to WebSocket clients, counted once per recipient.'),
   pushed: counter(
     'gateway_pushed',
     'bytes',

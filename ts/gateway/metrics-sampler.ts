@@ -40,6 +40,8 @@ export class MetricsSampler {
     // Read the getter only once, because it scans all connections.
     const { counters } = listener;
     if (counters !== undefined) counts.sockets(counters);
+    // uWebSockets.js has no counters, but it copies exactly what it sends.
+    counts.sent(counters?.sentSize ?? listener.copied.library);
     counts.fullSockets([sockets, counters]);
     this.#sampleStalled();
     this.#sampleGauges(fastPath);

@@ -126,6 +126,11 @@ export class GatewayMetrics implements ConnectionCounts {
     raiseTo(this.#page.counter('sentFromFiles'), fileSize);
   }
 
+  /** Updates the bytes sent to WebSocket clients from their running total. */
+  sent(total: number): void {
+    raiseTo(this.#page.counter('sent'), total);
+  }
+
   kafkaSockets({ crossings, receivedSize, sentSize, fileSize, resumedSize }: NetCounters, isFallback: boolean): void {
     raiseTo(this.#page.counter('kafkaCrossings'), crossings);
     raiseTo(this.#page.counter('kafkaReceived'), receivedSize);

@@ -73,7 +73,7 @@ export async function produce(
   await dialog.getByRole('button', { name: 'Close', exact: true }).last().click();
 }
 
-export async function jumpTo(page: Page, kind: 'End (live)' | 'Beginning' | 'Offset' | 'Time', text?: string): Promise<void> {
+export async function jumpTo(page: Page, kind: 'Newest (live)' | 'Beginning' | 'Offset' | 'Time', text?: string): Promise<void> {
   const form = page.getByRole('form', { name: 'Jump' });
   await form.getByLabel('Jump to').selectOption(kind);
   if (text !== undefined) await form.getByRole('textbox', { name: kind }).fill(text);
@@ -82,7 +82,7 @@ export async function jumpTo(page: Page, kind: 'End (live)' | 'Beginning' | 'Off
 
 /** Parses the counts from a label such as "Showing 12 of 3,400 received". */
 export async function shownCounts(page: Page): Promise<{ readonly shown: number; readonly received: number }> {
-  const text = (await page.getByText(/^Shown [\d,]+ of /).textContent()) ?? '';
+  const text = (await page.getByText(/^Showing [\d,]+ of /).textContent()) ?? '';
   const numbers = [...text.matchAll(/[\d,]+/g)].map(([digits]) => Number(digits.replaceAll(',', '')));
   return { shown: numbers[0] ?? 0, received: numbers.at(-1) ?? 0 };
 }

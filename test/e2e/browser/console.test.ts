@@ -4,6 +4,11 @@ import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
 import { type Client, connect } from '../../../ts/sdk/node/index.js';
+import { produce as produceApi } from '../../../ts/wire/kafka/schema/00-produce.js';
+import { fetch as fetchApi } from '../../../ts/wire/kafka/schema/01-fetch.js';
+import { findCoordinator } from '../../../ts/wire/kafka/schema/10-find-coordinator.js';
+import { batchOf } from '../../support/gateway/test-gateway.js';
+import { KafkaSocket } from '../../support/kafka/socket.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
 import { launch } from './chromium.js';
 import {
@@ -74,8 +79,8 @@ test('creates a topic, lists it with its usage, and deletes it', async () => {
   await page.getByRole('link', { name: 'Settings' }).click();
   await page.getByRole('searchbox', { name: 'Filter settings' }).fill('retention.ms');
   await page
-    .getByRole('table', { name: 'Settings' })
-    .getByRole('row', { name: /604800000/ })
+    .getByRole('table', { name: 'Settings', exact: true })
+    .getByRole('row', { name: /7 days/ })
     .first()
     .waitFor();
   await page.getByRole('link', { name: 'Topics', exact: true }).click();
@@ -87,7 +92,7 @@ test('creates a topic, lists it with its usage, and deletes it', async () => {
   await page.getByRole('button', { name: 'Delete topic' }).click();
   const dialog = page.getByRole('dialog', { name: 'Delete listed' });
   expect(await dialog.getByRole('button', { name: 'Delete' }).isDisabled()).toBe(true);
-  await dialog.getByLabel('Type listed to delete it').fill('listed');
+  await dialog.getByLabel('Type “listed” to confirm').fill('listed');
   await dialog.getByRole('button', { name: 'Delete' }).click();
   await page.getByRole('status', { name: 'Last action' }).filter({ hasText: 'deleted' }).waitFor();
   await expect.poll(() => page.getByRole('link', { name: 'listed' }).count()).toBe(0);
@@ -98,14 +103,14 @@ test("changes a setting, shows the node's error for an invalid value, and resets
   await page.getByRole('link', { name: 'Settings' }).click();
   await page.getByRole('searchbox', { name: 'Filter settings' }).fill('retention.ms');
   const row = page
-    .getByRole('table', { name: 'Settings' })
+    .getByRole('table', { name: 'Settings', exact: true })
     .getByRole('row')
     .filter({ has: page.getByRole('rowheader', { name: 'retention.ms', exact: true }) });
   const shown = async () => (await row.getByRole('cell').allInnerTexts()).slice(0, 2);
-  await expect.poll(shown).toEqual(['604800000', 'default']);
+  await expect.poll(shown).toEqual(['7 days', 'default']);
   await row.getByRole('button', { name: 'Change retention.ms', exact: true }).click();
   const dialog = page.getByRole('dialog', { name: 'Change retention.ms' });
-  expect(await dialog.getByRole('button', { name: 'Set back to the default' }).count()).toBe(0);
+  expect(await dialog.getByRole('button', { name: 'Reset to default' }).count()).toBe(0);
   await dialog.getByRole('textbox', { name: 'Value' }).fill('a week');
   await dialog.getByRole('button', { name: 'Change', exact: true }).click();
   await dialog.getByRole('alert').filter({ hasText: 'retention.ms' }).waitFor();
@@ -113,18 +118,18 @@ test("changes a setting, shows the node's error for an invalid value, and resets
   await dialog.getByRole('button', { name: 'Change', exact: true }).click();
   await page
     .getByRole('status', { name: 'Last action' })
-    .filter({ hasText: 'retention.ms of configured is 3600000 now' })
+    .filter({ hasText: 'Set retention.ms of configured to 3600000' })
     .waitFor();
-  await expect.poll(shown).toEqual(['3600000', 'set for this topic']);
+  await expect.poll(shown).toEqual(['1 hour', 'set for this topic']);
   const { configs } = await client.admin.describeTopic('configured');
   expect(configs.find(({ name }) => name === 'retention.ms')).toMatchObject({ value: '3600000', source: 'topic' });
 
   await page.getByRole('searchbox', { name: 'Filter settings' }).fill('');
   await page.getByRole('checkbox', { name: 'Set for this topic' }).check();
   await row.getByRole('button', { name: 'Change retention.ms', exact: true }).click();
-  await dialog.getByRole('button', { name: 'Set back to the default' }).click();
+  await dialog.getByRole('button', { name: 'Reset to default' }).click();
   await page.getByRole('checkbox', { name: 'Set for this topic' }).uncheck();
-  await expect.poll(shown).toEqual(['604800000', 'default']);
+  await expect.poll(shown).toEqual(['7 days', 'default']);
 });
 
 test("shows an invalid name at its field, and shows the node's errors", async () => {
@@ -184,9 +189,9 @@ test('the filter applies to both existing and new records', async () => {
   await producer.close();
   await rowOf(page, 'odd 19').waitFor();
   expect(await rowOf(page, 'even').count()).toBe(0);
-  await page.getByText('Shown 11 of 11 that match, of 22 received').waitFor();
+  await page.getByText('Showing 11 of 11 matching, 22 received').waitFor();
   await jumpTo(page, 'Beginning');
-  await page.getByText('Shown 11 of 11 that match, of 22 received').waitFor();
+  await page.getByText('Showing 11 of 11 matching, 22 received').waitFor();
   expect(await rowOf(page, 'odd').count()).toBe(11);
 });
 
@@ -204,7 +209,7 @@ test('shows no new records while paused, and misses none after resuming', async 
   expect(await rowOf(page, 'while').count()).toBe(0);
   await page.getByRole('button', { name: 'Resume' }).click();
   await rowOf(page, 'while 29.').waitFor();
-  await page.getByText('Shown 31 of 31 received').waitFor();
+  await page.getByText('Showing 31 of 31 received').waitFor();
 });
 
 test('jumps to an offset and to a time, and explains invalid targets', async () => {
@@ -220,17 +225,17 @@ test('jumps to an offset and to a time, and explains invalid targets', async () 
   await rowOf(page, 'record 1500.').waitFor();
   expect(await rowOf(page, 'record 1499.').count()).toBe(0);
   await page.getByRole('status', { name: 'Reading' }).filter({ hasText: 'Page full' }).waitFor();
-  await page.getByText('Shown 1,000 of 1,000 received').waitFor();
+  await page.getByText('Showing 1,000 of 1,000 received').waitFor();
   await page.getByRole('button', { name: 'Next page' }).click();
-  await page.getByText('Shown 1,500 of 1,500 received').waitFor();
+  await page.getByText('Showing 1,500 of 1,500 received').waitFor();
   await waitUntilLive(page);
   await jumpTo(page, 'Time', new Date(start + 2_990_000).toISOString());
   await rowOf(page, 'record 2990.').waitFor();
-  await page.getByText('Shown 10 of 10 received').waitFor();
+  await page.getByText('Showing 10 of 10 received').waitFor();
   await jumpTo(page, 'Offset', '5000');
-  await rowOf(page, 'Offset 5,000 is not written yet').waitFor();
+  await rowOf(page, 'Offset 5,000 does not exist yet').waitFor();
   await jumpTo(page, 'Time', 'some day');
-  await page.getByRole('alert').filter({ hasText: 'A time is' }).waitFor();
+  await page.getByRole('alert').filter({ hasText: 'Enter a time' }).waitFor();
 });
 
 test('supports keyboard navigation, themes and the shortcut list', async () => {
@@ -249,7 +254,7 @@ test('supports keyboard navigation, themes and the shortcut list', async () => {
   await page.keyboard.press('k');
   await record.getByText('row 0.').waitFor();
   await page.keyboard.press('?');
-  await page.getByRole('dialog', { name: 'Keyboard shortcuts' }).getByText('Pause and go on').waitFor();
+  await page.getByRole('dialog', { name: 'Keyboard shortcuts' }).getByText('Pause or resume').waitFor();
   await page.keyboard.press('Escape');
   const backgroundColor = () => page.evaluate('getComputedStyle(document.body).backgroundColor');
   await page.getByRole('combobox', { name: 'Theme' }).selectOption('Dark');
@@ -266,7 +271,7 @@ test("shows the node's health and load", async () => {
   await page.getByRole('link', { name: 'Node', exact: true }).click();
   await page.getByRole('status', { name: 'Readiness' }).filter({ hasText: 'Ready' }).waitFor();
   const facts = page.getByRole('table', { name: 'Node' });
-  await facts.getByRole('row', { name: /Connections [1-9]/ }).waitFor();
+  await facts.getByRole('row', { name: /WebSocket connections [1-9]/ }).waitFor();
   await facts.getByRole('row', { name: /Disk free .* [GT]iB/ }).waitFor();
   const producer = client.producer();
   await producer.send({ topic: 'load', value: 'x' });
@@ -276,6 +281,87 @@ test("shows the node's health and load", async () => {
     .getByText(/In.*\/s/)
     .waitFor();
   await page.getByRole('figure', { name: 'Produce latency' }).getByText('p99').waitFor();
+});
+
+test('the throughput chart and the connection count include Kafka clients', async () => {
+  await client.admin.createTopic('by-kafka', { configs: { durability: 'buffered' } });
+  await page.getByRole('link', { name: 'Node', exact: true }).click();
+  const socket = await KafkaSocket.open(node.kafka);
+  const topicData = [{ name: 'by-kafka', partitionData: [{ index: 0, records: batchOf(['x'.repeat(500_000)]) }] }];
+  const topics = [{ topic: 'by-kafka', partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 600_000 }] }];
+  const transferAndReadLegend = async () => {
+    await socket.request(produceApi, 9, { acks: -1, timeoutMs: 10_000, topicData });
+    await socket.request(fetchApi, 4, { replicaId: -1, maxWaitMs: 0, minBytes: 0, maxBytes: 1 << 20, topics });
+    return page.getByRole('figure', { name: 'Throughput' }).textContent();
+  };
+  // The console's own traffic is a few KiB/s.
+  const large = /In (\d{3,} Ki|[\d.]+ Mi)B\/s.*Out (\d{3,} Ki|[\d.]+ Mi)B\/s/;
+  await expect.poll(transferAndReadLegend, { timeout: 20_000 }).toMatch(large);
+  await page.getByRole('table', { name: 'Node' }).getByRole('row', { name: 'Kafka connections 1' }).waitFor();
+  socket.close();
+});
+
+test('a topic opens on its newest records in time order, and continues live without a gap or a duplicate', async () => {
+  await client.admin.createTopic('history', { partitions: 2 });
+  const producer = client.producer();
+  const send = (index: number) =>
+    producer.send({ topic: 'history', partition: index % 2, value: `old ${index}.`, timestamp: index });
+  await Promise.all(Array.from({ length: 5_000 }, (_, index) => send(index)));
+  await page.getByRole('link', { name: 'history' }).click();
+  await rowOf(page, 'old 4999.').waitFor();
+  await page.getByText('Showing 200 of 200 received').waitFor();
+  await send(5_000);
+  await producer.close();
+  await rowOf(page, 'old 5000.').waitFor();
+  await page.getByText('Showing 201 of 201 received').waitFor();
+  const values = await records(page)
+    .getByText(/^old \d+\.$/)
+    .allInnerTexts();
+  expect(values.slice(-5)).toEqual(['old 4996.', 'old 4997.', 'old 4998.', 'old 4999.', 'old 5000.']);
+});
+
+test('lists common settings first with readable values, and folds away those without effect', async () => {
+  await createTopic(page, 'readable');
+  await page.getByRole('link', { name: 'Settings' }).click();
+  const table = page.getByRole('table', { name: 'Settings', exact: true });
+  await table.waitFor();
+  const names = await table.getByRole('rowheader').allInnerTexts();
+  expect(names.slice(0, 2)).toEqual(['retention.ms', 'retention.bytes']);
+  expect(names).not.toContain('local.retention.ms');
+  expect(await table.getByTitle('9223372036854775807').textContent()).toBe('unlimited');
+  expect(await table.getByTitle('1073741824').textContent()).toBe('1 GiB');
+  const folded = page.getByRole('rowheader', { name: 'local.retention.ms' });
+  expect(await folded.isVisible()).toBe(false);
+  await page.getByText(/^Settings without effect/).click();
+  await folded.waitFor();
+});
+
+test('lists internal topics last, and offers no changes to them', async () => {
+  await client.admin.createTopic('zebra');
+  const socket = await KafkaSocket.open(node.kafka);
+  await socket.request(findCoordinator, 1, { key: 'group', keyType: 0 });
+  socket.close();
+  const links = page.getByRole('table', { name: 'Topics' }).getByRole('link');
+  await expect
+    .poll(async () => (await links.allInnerTexts()).slice(-2), { timeout: 20_000 })
+    .toEqual(['zebra', '__consumer_offsets']);
+  await links.last().click();
+  await waitUntilLive(page);
+  expect(await page.getByRole('button', { name: /Delete topic|Produce record/ }).count()).toBe(0);
+});
+
+test('colors JSON in the list and in the record details', async () => {
+  await createTopic(page, 'colored');
+  await waitUntilLive(page);
+  await produce(page, '{"state":"paid","sum":12}');
+  await rowOf(page, 'paid').click();
+  for (const place of [rowOf(page, 'paid'), page.getByRole('region', { name: 'Value' })]) {
+    const colorOf = (text: string) =>
+      place
+        .getByText(text, { exact: true })
+        .evaluate((element) => element.ownerDocument.defaultView.getComputedStyle(element).color);
+    expect(new Set(await Promise.all(['"state"', '"paid"', '12'].map(colorOf))).size).toBe(3);
+  }
 });
 
 test('at 50,000 records per second, samples, indicates it, and stays responsive', async () => {
@@ -338,7 +424,7 @@ test('resumes without gaps or duplicates after the node is killed under load and
   const backgroundSend = send(100);
   await node.kill('SIGKILL');
   await page.getByRole('status', { name: 'Connection' }).filter({ hasText: 'Reconnecting' }).waitFor();
-  await page.getByRole('alert').filter({ hasText: 'The connection to the node is lost' }).waitFor();
+  await page.getByRole('alert').filter({ hasText: 'Lost connection to the node' }).waitFor();
   // The last known rows stay on screen.
   expect(await rowOf(page, 'record 49.').count()).toBe(1);
   node = await startNode(data, ['--gateway', node.gateway]);
@@ -347,7 +433,7 @@ test('resumes without gaps or duplicates after the node is killed under load and
   await Promise.all(sent);
   await producer.close();
   await rowOf(page, 'record 149.').waitFor();
-  await page.getByText('Shown 150 of 150 received').waitFor();
+  await page.getByText('Showing 150 of 150 received').waitFor();
   const last = (await offsetsOf(page)).slice(-10);
   expect(last).toEqual(['140', '141', '142', '143', '144', '145', '146', '147', '148', '149']);
 });

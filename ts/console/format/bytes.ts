@@ -45,7 +45,7 @@ export function hex(bytes: Uint8Array, linesMax = 1024): string {
     lines.push(`${hexOf(at, 8)}  ${digits.padEnd(perLine * 3)} ${ascii}`);
   }
   const rest = bytes.length - linesMax * perLine;
-  return rest > 0 ? `${lines.join('\n')}\n… ${rest} bytes more` : lines.join('\n');
+  return rest > 0 ? `${lines.join('\n')}\n… ${rest} more bytes` : lines.join('\n');
 }
 
 /** A one-line preview of the start of the bytes, with control characters made visible. */

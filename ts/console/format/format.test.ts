@@ -71,7 +71,7 @@ test('formats bytes as a hex dump', () => {
     '00000000  30 31 32 33 34 35 36 37 38 39 61 62 63 64 65 66  0123456789abcdef\n' +
       '00000010  00 5a                                            .Z',
   );
-  expect(hex(new Uint8Array(40), 1)).toMatch(/24 bytes more$/);
+  expect(hex(new Uint8Array(40), 1)).toMatch(/24 more bytes$/);
 });
 
 test('any bytes round-trip through hex', () => {

@@ -12,8 +12,6 @@ export interface NodeInfo {
   readonly version: string;
   readonly uptimeMs: number;
   readonly shards: number;
-  readonly connections: number;
-  readonly subscriptions: number;
   readonly dataSize: number;
   readonly diskFree: number;
 }
@@ -24,14 +22,26 @@ export interface Readiness {
   readonly reasons: readonly string[];
 }
 
-/** Counters whose rates are charted: bytes received, and bytes sent to live and to catching-up consumers. */
-const inbound = ['millrace_gateway_websocket_received_bytes_total'];
-const outbound = ['millrace_gateway_pushed_bytes_total', 'millrace_gateway_catch_up_bytes_total'];
+/** Open connections and subscriptions, summed over all gateway threads. */
+export interface ClientCounts {
+  readonly kafka: number;
+  readonly webSocket: number;
+  readonly subscriptions: number;
+}
+
+/** Counters whose rates are charted. They include the traffic of the native fast path. */
+const inbound = ['millrace_gateway_kafka_received_bytes_total', 'millrace_gateway_websocket_received_bytes_total'];
+const outbound = ['millrace_gateway_kafka_sent_bytes_total', 'millrace_gateway_websocket_sent_bytes_total'];
 const produced = 'millrace_gateway_produce_duration_seconds';
 
 const pollIntervalMs = 1_000;
 const timeoutMs = 5_000;
 const pointsMax = 300;
+/**
+ * Rates are averaged over this many polls. Gateway threads publish their counters once per second, so two consecutive polls
+ * can be zero or two updates apart.
+ */
+const averagedPolls = 4;
 
 /** Polls the node's health and metrics every second. */
 export class NodeMonitor {
@@ -39,8 +49,9 @@ export class NodeMonitor {
   readonly #readiness = signal<Loaded<Readiness>>(loading);
   readonly #throughput = signal(History.of(2, pointsMax));
   readonly #latency = signal(History.of(2, pointsMax));
-  #inbound: CounterSample | undefined;
-  #outbound: CounterSample | undefined;
+  readonly #clients = signal<ClientCounts | undefined>(undefined);
+  /** The counters at the most recent polls, oldest first. */
+  #samples: readonly { readonly received: CounterSample; readonly sent: CounterSample }[] = [];
   #produced: ReadonlyMap<number, number> | undefined;
 
   get facts(): ReadonlySignal<Loaded<NodeInfo>> {
@@ -51,7 +62,11 @@ export class NodeMonitor {
     return this.#readiness;
   }
 
-  /** Bytes per second received from clients and sent to subscribers. */
+  get clients(): ReadonlySignal<ClientCounts | undefined> {
+    return this.#clients;
+  }
+
+  /** Bytes per second received from and sent to Kafka and WebSocket clients. */
   get throughput(): ReadonlySignal<History> {
     return this.#throughput;
   }
@@ -103,16 +118,20 @@ export class NodeMonitor {
     const sum = (names: readonly string[]) => names.reduce((all, name) => all + (total(metrics, name) ?? 0), 0);
     const [received, sent] = [inbound, outbound].map((names) => ({ atMs, value: sum(names) })) as [CounterSample, CounterSample];
     const times = buckets(metrics, produced);
-    const isFirst = this.#inbound === undefined;
-    const intervalBuckets = isFirst ? new Map<number, number>() : bucketsBetween(this.#produced, times);
+    const [oldest] = this.#samples;
+    const intervalBuckets = oldest === undefined ? new Map<number, number>() : bucketsBetween(this.#produced, times);
     const now = Date.now();
     this.#throughput.value = this.#throughput.value.with(now, [
-      rateBetween(this.#inbound, received),
-      rateBetween(this.#outbound, sent),
+      rateBetween(oldest?.received, received),
+      rateBetween(oldest?.sent, sent),
     ]);
     this.#latency.value = this.#latency.value.with(now, [quantile(0.5, intervalBuckets), quantile(0.99, intervalBuckets)]);
-    this.#inbound = received;
-    this.#outbound = sent;
+    this.#clients.value = {
+      kafka: sum(['millrace_gateway_kafka_connections']),
+      webSocket: sum(['millrace_gateway_websocket_connections']),
+      subscriptions: sum(['millrace_gateway_subscriptions']),
+    };
+    this.#samples = [...this.#samples, { received, sent }].slice(-averagedPolls);
     this.#produced = times;
   }
 

@@ -4,10 +4,11 @@ import { eventText } from '../tail/event-text.js';
 import { type Filter, parseFilter } from '../tail/filter.js';
 import type { From } from '../tail/jump.js';
 import { initialState, mayRead, nextState, pageCapacity, type ReadEvent, type ReadState } from '../tail/reading.js';
-import { rowOf, sourceOf } from '../tail/row.js';
+import { type Row, rowOf, sourceOf } from '../tail/row.js';
 import { RowBuffer } from '../tail/row-buffer.js';
 import { Sampler } from '../tail/sampler.js';
 import { codeOf, messageOf } from './loaded.js';
+import { readNewestRows } from './newest-rows.js';
 import { nextFrame } from './polling.js';
 import { resolveStartPositions } from './start-positions.js';
 
@@ -52,6 +53,8 @@ export class Tail {
   #filter: Filter = parseFilter('');
   #generation = 0;
   #consumer: Consumer | undefined;
+  /** Cancels the read of the newest existing records. */
+  #newestRead: AbortController | undefined;
   #wake: (() => void) | undefined;
   #isRenderScheduled = false;
   #isIndicatorTimerArmed = false;
@@ -103,8 +106,9 @@ export class Tail {
       this.#reading.value = initialState;
     });
     this.#scheduleRender();
-    this.#read(this.#generation, from, partition).catch((error: unknown) => {
-      this.#dispatch({ type: 'failed', why: messageOf(error) });
+    const generation = this.#generation;
+    this.#read(generation, from, partition).catch((error: unknown) => {
+      if (generation === this.#generation) this.#dispatch({ type: 'failed', why: messageOf(error) });
     });
   }
 
@@ -112,7 +116,7 @@ export class Tail {
   setFilter(query: string): void {
     this.#filter = parseFilter(query);
     const received = this.rows.count;
-    this.rows.retain((row) => row.kind === 'event' || this.#filter.matches(sourceOf(row)));
+    this.rows.retain((row) => this.#passesFilter(row));
     this.#pendingCounts = { ...noCounts, received, matched: this.rows.count, shown: this.rows.count };
     this.#scheduleRender();
   }
@@ -132,6 +136,7 @@ export class Tail {
 
   #stop(): void {
     this.#generation++;
+    this.#newestRead?.abort();
     this.#wake?.();
     this.#consumer?.close().catch(() => undefined);
     this.#consumer = undefined;
@@ -156,9 +161,28 @@ export class Tail {
     this.#consumer = consumer;
     await consumer.ready();
     if (generation !== this.#generation) return;
+    if (from === 'end') await this.#showNewest(consumer);
+    if (generation !== this.#generation) return;
     this.#dispatch({ type: 'opened', places: places.places });
     await this.#readAll(generation, consumer);
     if (generation === this.#generation) this.#dispatch({ type: 'ended', why: 'The topic was deleted.' });
+  }
+
+  /** Shows the last records before the position of a consumer that has just subscribed at the end. */
+  async #showNewest(consumer: Consumer): Promise<void> {
+    this.#newestRead = new AbortController();
+    const { signal } = this.#newestRead;
+    const rows = await readNewestRows(this.#client, this.topic, consumer.positions().get(this.topic) ?? new Map(), signal);
+    if (signal.aborted) return;
+    const records = rows.filter((row) => row.kind === 'record');
+    const kept = rows.filter((row) => this.#passesFilter(row));
+    for (const row of kept) this.rows.push(row);
+    const matched = kept.length - (rows.length - records.length);
+    this.#pendingCounts = { ...noCounts, received: records.length, matched, shown: matched };
+  }
+
+  #passesFilter(row: Row): boolean {
+    return row.kind === 'event' || this.#filter.matches(sourceOf(row));
   }
 
   /** Reads until the consumer ends. A corrupt batch is shown as an event and skipped, but too many of them fail the read. */

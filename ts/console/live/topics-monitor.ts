@@ -1,4 +1,5 @@
 import { type ReadonlySignal, signal } from '@preact/signals';
+import { isInternalTopic } from '../../model/internal-topics.js';
 import type { Admin, TopicDescription } from '../../sdk/browser/index.js';
 import { type Usage, usageOf } from '../metrics/usage.js';
 import { type Loaded, loadFailure, loading, ready } from './loaded.js';
@@ -6,6 +7,10 @@ import { startPolling } from './polling.js';
 
 const pollIntervalMs = 1_000;
 const concurrencyMax = 4;
+
+function byNameWithInternalLast(a: TopicDescription, b: TopicDescription): number {
+  return Number(isInternalTopic(a.name)) - Number(isInternalTopic(b.name)) || (a.name < b.name ? -1 : 1);
+}
 
 /** Polls the topic list, and the size and growth rate of the topics on screen. */
 export class TopicsMonitor {
@@ -38,7 +43,7 @@ export class TopicsMonitor {
   async refresh(): Promise<void> {
     try {
       const topics = await this.#admin.listTopics();
-      this.#topics.value = ready([...topics].sort((a, b) => (a.name < b.name ? -1 : 1)));
+      this.#topics.value = ready([...topics].sort(byNameWithInternalLast));
       await this.#describe(topics);
     } catch (error) {
       if (this.#topics.value.is !== 'ready') this.#topics.value = loadFailure(error);

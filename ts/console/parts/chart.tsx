@@ -21,6 +21,8 @@ interface ChartProps {
 }
 
 const height = 150;
+/** The time axis covers at least this long, so that its labels stay distinct while there are few points. */
+const spanSecondsMin = 60;
 const powersOfTwo = Array.from({ length: 50 }, (_, exponent) => 2 ** exponent);
 
 /** A time series chart. The legend shows the current values as text, because screen readers cannot read a canvas. */
@@ -82,7 +84,10 @@ function optionsOf(
     legend: { show: false },
     cursor: { show: false },
     padding: [8, 4, 0, 0],
-    scales: { y: { range: (_plot, _min, max) => [0, max > 0 ? max * 1.1 : 1] } },
+    scales: {
+      x: { range: (_plot, min, max) => [Math.min(min, max - spanSecondsMin), max] },
+      y: { range: (_plot, _min, max) => [0, max > 0 ? max * 1.1 : 1] },
+    },
     axes: [
       { ...axis, size: 24, values: '{HH}:{mm}:{ss}', space: 90 },
       {

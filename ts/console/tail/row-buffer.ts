@@ -47,6 +47,11 @@ export class RowBuffer {
     return number >= this.#first && number < this.#end ? this.#rows[number % this.#limits.countMax] : undefined;
   }
 
+  /** The rows, oldest first. */
+  toArray(): Row[] {
+    return Array.from({ length: this.count }, (_, index) => this.at(this.#first + index)).filter((row) => row !== undefined);
+  }
+
   push(row: Row): void {
     if (this.count === this.#limits.countMax) this.#evictOldest();
     this.#rows[this.#end % this.#limits.countMax] = row;
@@ -64,11 +69,7 @@ export class RowBuffer {
 
   /** Keeps only the rows that satisfy `predicate`. They get new numbers, so old numbers no longer refer to any row. */
   retain(predicate: (row: Row) => boolean): void {
-    const kept: Row[] = [];
-    for (let number = this.#first; number < this.#end; number++) {
-      const row = this.at(number);
-      if (row !== undefined && predicate(row)) kept.push(row);
-    }
+    const kept = this.toArray().filter(predicate);
     this.clear();
     for (const row of kept) this.push(row);
   }

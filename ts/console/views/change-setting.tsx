@@ -1,5 +1,6 @@
 import { useSignal } from '@preact/signals';
 import type { Client, TopicConfig } from '../../sdk/browser/index.js';
+import { hasEffect, readableValue } from '../format/topic-settings.js';
 import { messageOf } from '../live/loaded.js';
 import { Dialog } from '../parts/dialog.js';
 import { Field } from '../parts/field.js';
@@ -21,6 +22,8 @@ export function ChangeSetting({ client, topic, setting, onClose, onChanged }: Ch
   const value = useSignal(setting.value);
   const problem = useSignal<string | undefined>(undefined);
   const isBusy = useSignal(false);
+  const typed = value.value.trim();
+  const readable = readableValue(name, typed);
 
   const change = async (newValue: string | null) => {
     isBusy.value = true;
@@ -40,7 +43,7 @@ export function ChangeSetting({ client, topic, setting, onClose, onChanged }: Ch
       <form
         onSubmit={(event) => {
           event.preventDefault();
-          void change(value.value.trim());
+          void change(typed);
         }}
       >
         <Field label="Value" problem={problem.value} hint={documentation}>
@@ -55,7 +58,12 @@ export function ChangeSetting({ client, topic, setting, onClose, onChanged }: Ch
             }}
           />
         </Field>
-        <p>The change takes effect immediately and applies to {topic} only.</p>
+        {readable !== typed && (
+          <p>
+            This value means <b>{readable}</b>.
+          </p>
+        )}
+        {hasEffect(name) && <p>The change takes effect immediately and applies to {topic} only.</p>}
         <div class="actions">
           {source === 'topic' && (
             <button type="button" disabled={isBusy.value} onClick={() => void change(null)}>

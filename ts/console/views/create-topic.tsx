@@ -68,7 +68,7 @@ export function CreateTopic() {
         </Field>
         <Field
           label="Durability"
-          hint="fsync: acknowledged once on stable media. buffered: acknowledged once in the page cache, as in Kafka."
+          hint="fsync: a write is acknowledged after it is synced to disk. buffered: acknowledged from the page cache, as in Kafka."
         >
           <select
             value={form.value.durability}

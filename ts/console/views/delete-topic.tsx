@@ -34,7 +34,7 @@ export function DeleteTopic({ client, topic }: { readonly client: Client; readon
         }}
       >
         <p>This permanently deletes the topic and all its records.</p>
-        <Field label={`Type ${topic} to delete it`}>
+        <Field label={`Type “${topic}” to confirm`}>
           <input
             type="text"
             autocomplete="off"

@@ -52,7 +52,7 @@ function View() {
       return <TopicView key={route.topic} topic={route.topic} tab={route.tab} />;
     case 'node':
       return <NodeView />;
-    case 'nowhere':
+    case 'not-found':
       return (
         <section class="empty">
           <h1>Page not found</h1>

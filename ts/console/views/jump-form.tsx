@@ -5,7 +5,7 @@ import { type From, type JumpKind, parseJump } from '../tail/jump.js';
 import { useActions } from './context.js';
 
 const kinds: readonly (readonly [JumpKind, string])[] = [
-  ['end', 'End (live)'],
+  ['end', 'Newest (live)'],
   ['beginning', 'Beginning'],
   ['offset', 'Offset'],
   ['time', 'Time'],

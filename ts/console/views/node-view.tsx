@@ -58,7 +58,7 @@ function Ready() {
   const readiness = useConsole().node.readiness.value;
   const [text, kind] =
     readiness.is === 'loading'
-      ? ['Asking…', 'connecting']
+      ? ['Checking…', 'connecting']
       : readiness.is === 'failed'
         ? ['Unreachable', 'bad']
         : readiness.value.isReady
@@ -87,19 +87,21 @@ function Reasons() {
 }
 
 function Facts({ facts }: { readonly facts: NodeInfo }) {
+  const clients = useConsole().node.clients.value;
   return (
     <div class="scroll fit">
       <table class="pairs" aria-label="Node">
         <tbody>
           <Row name="Version">{facts.version}</Row>
-          <Row name="Node">{facts.nodeId}</Row>
-          <Row name="Cluster">
+          <Row name="Node ID">{facts.nodeId}</Row>
+          <Row name="Cluster ID">
             <code>{facts.clusterId}</code>
           </Row>
           <Row name="Uptime">{duration(facts.uptimeMs)}</Row>
           <Row name="Shards">{count(facts.shards)}</Row>
-          <Row name="Connections">{count(facts.connections)}</Row>
-          <Row name="Subscriptions">{count(facts.subscriptions)}</Row>
+          <Row name="Kafka connections">{count(clients?.kafka ?? Number.NaN)}</Row>
+          <Row name="WebSocket connections">{count(clients?.webSocket ?? Number.NaN)}</Row>
+          <Row name="WebSocket subscriptions">{count(clients?.subscriptions ?? Number.NaN)}</Row>
           <Row name="Data on disk">{size(facts.dataSize)}</Row>
           <Row name="Disk free">{size(facts.diskFree)}</Row>
         </tbody>

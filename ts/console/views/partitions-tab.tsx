@@ -28,7 +28,7 @@ export function PartitionsTab({ watch }: { readonly watch: TopicMonitor }) {
         <Fact name="Records" value={count(usage.records)} />
         <Fact name="Size" value={size(usage.size)} />
         <Fact name="Durability" value={details.value.durability} />
-        <Fact name="Topic id" value={details.value.topicId} />
+        <Fact name="Topic ID" value={details.value.topicId} />
       </dl>
       <Chart title="Appended" lines={lines} history={watch.growth.value} format={recordRate} theme={theme.renderVersion.value} />
       <div class="scroll">

@@ -3,6 +3,7 @@ import { useEffect } from 'preact/hooks';
 import { hex, json, text, utf8 } from '../format/bytes.js';
 import { size } from '../format/numbers.js';
 import { dateTime, utc } from '../format/times.js';
+import { Json } from '../parts/json.js';
 import type { RecordRow, TruncatedBytes } from '../tail/row.js';
 import { useConsole } from './context.js';
 
@@ -92,7 +93,8 @@ function Bytes({ name, kept }: { readonly name: string; readonly kept: Truncated
     );
   }
   const format = selectedFormat.value ?? detectFormat(bytes);
-  const shown = format === 'hex' ? hex(bytes) : format === 'json' ? (json(bytes) ?? 'Not valid JSON.') : text(bytes);
+  const indented = format === 'json' ? json(bytes) : undefined;
+  const shown = format === 'hex' ? hex(bytes) : format === 'json' ? (indented ?? 'Not valid JSON.') : text(bytes);
   const copy = () =>
     navigator.clipboard.writeText(shown).then(
       () => app.notify(`${name} copied.`),
@@ -121,7 +123,7 @@ function Bytes({ name, kept }: { readonly name: string; readonly kept: Truncated
           Showing the first {size(bytes.length)} of {size(kept.size)}.
         </p>
       )}
-      <pre class="bytes">{shown === '' ? ' ' : shown}</pre>
+      <pre class="bytes">{indented === undefined ? shown || ' ' : <Json source={indented} />}</pre>
     </section>
   );
 }

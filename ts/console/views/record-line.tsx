@@ -3,6 +3,7 @@
 import { memo } from 'preact/compat';
 import { preview } from '../format/bytes.js';
 import { clock, dateTime } from '../format/times.js';
+import { Json } from '../parts/json.js';
 import type { Row, TruncatedBytes } from '../tail/row.js';
 
 /** In CSS pixels. Must match --row-height in the style sheet. */
@@ -69,5 +70,7 @@ export const RecordLine = memo(
 function Bytes({ kept }: { readonly kept: TruncatedBytes }) {
   if (kept.bytes === null) return <i class="none">none</i>;
   if (kept.size === 0) return <i class="none">empty</i>;
-  return <>{preview(kept.bytes)}</>;
+  const text = preview(kept.bytes);
+  // The preview may be cut off, so JSON is recognized by its start. A log line such as "[2026-01-31] …" does not match.
+  return /^ ?(\{ ?"|\[ ?[[{"])/.test(text) ? <Json source={text} /> : text;
 }

@@ -2,6 +2,7 @@
 // biome-ignore-all lint/a11y/useFocusableInteractive: the grid is a single tab stop and identifies the selected row
 import { type Signal, useSignal } from '@preact/signals';
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
+import { isInternalTopic } from '../../model/internal-topics.js';
 import type { Tail } from '../live/tail.js';
 import { Empty } from '../parts/empty.js';
 import { rangeOf, scrollToRow, type Viewport } from '../tail/range.js';
@@ -151,14 +152,22 @@ function EmptyList({ tail, filter }: { readonly tail: Tail; readonly filter: str
   if (phase.name !== 'live') return <Empty title={filter === '' ? 'Reading…' : 'No records match the filter so far'} />;
   return (
     <Empty title={filter === '' ? 'Waiting for records' : 'No records match the filter so far'}>
-      <p>New records appear here. To see earlier records, jump to the beginning, an offset or a time.</p>
       <p>
-        <button type="button" onClick={() => app.perform('beginning')}>
-          Jump to the beginning
-        </button>{' '}
-        <button type="button" onClick={() => app.open('produce')}>
-          Produce record
-        </button>
+        New records appear here as they are produced.
+        {filter !== '' && ' To search older records, jump to the beginning, an offset or a time.'}
+      </p>
+      <p>
+        {filter !== '' ? (
+          <button type="button" onClick={() => app.perform('beginning')}>
+            Jump to the beginning
+          </button>
+        ) : (
+          !isInternalTopic(tail.topic) && (
+            <button type="button" onClick={() => app.open('produce')}>
+              Produce record
+            </button>
+          )
+        )}
       </p>
     </Empty>
   );

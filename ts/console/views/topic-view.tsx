@@ -1,4 +1,5 @@
 import { useEffect, useMemo } from 'preact/hooks';
+import { isInternalTopic } from '../../model/internal-topics.js';
 import { TopicMonitor } from '../live/topic-monitor.js';
 import { Empty, Loading } from '../parts/empty.js';
 import { hashOf, type Tab, tabs } from '../route.js';
@@ -32,7 +33,7 @@ export function TopicView({ topic, tab }: { readonly topic: string; readonly tab
           </nav>
         )}
         <span class="grow" />
-        {!isMissing && (
+        {!isMissing && !isInternalTopic(topic) && (
           <>
             <button type="button" onClick={() => app.open('delete')}>
               Delete topic

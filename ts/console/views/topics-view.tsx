@@ -1,5 +1,6 @@
 import { useSignal } from '@preact/signals';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
+import { isInternalTopic } from '../../model/internal-topics.js';
 import type { TopicDescription } from '../../sdk/browser/index.js';
 import { count, recordRate, size, sizeRate } from '../format/numbers.js';
 import { TopicsMonitor } from '../live/topics-monitor.js';
@@ -144,6 +145,7 @@ function TopicRow({ topic, usage }: { readonly topic: TopicDescription; readonly
     <tr>
       <th scope="row">
         <a href={hashOf({ view: 'topic', topic: topic.name, tab: 'records' })}>{topic.name}</a>
+        {isInternalTopic(topic.name) && <span class="tag">internal</span>}
       </th>
       <td class="number">{count(topic.partitions.length)}</td>
       <td class="number">{count(usage?.records ?? Number.NaN)}</td>
