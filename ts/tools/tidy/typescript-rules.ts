@@ -25,7 +25,8 @@ export const timeAndChance: Rule = (tree) =>
   matchingLines(tree, {
     in: /^ts\/(gateway|shard|coordinator|cluster)\//,
     notIn: testFile,
-    pattern: /\b(Date\.now|new Date\(\)|Math\.random|setTimeout|setInterval|setImmediate|performance\.now|process\.hrtime)\b/,
+    // `socket.setTimeout` configures a real socket, which simulations do not have.
+    pattern: /\b(?<!socket\.)(Date\.now|new Date\(\)|Math\.random|setTimeout|setInterval|setImmediate|performance\.now|process\.hrtime)\b/,
     text: 'subsystems must use the injected Clock and Random, so that a seed can replay a run',
   });
 
