@@ -1,28 +1,28 @@
-// Entry point of `npm run bench`: builds the native benchmarks, runs the scenarios sequentially, checks their targets and
+// Entry point of `npm run bench`: builds the load generator, runs the scenarios sequentially, checks their goals and
 // prints the results.
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { withinBudget } from './harness/budget.js';
 import { killChild, runChild } from './harness/child.js';
-import { checkCounters } from './harness/counter-check.js';
 import { readDurations } from './harness/durations.js';
-import { isFailure } from './harness/gate.js';
+import { isFailure } from './harness/goals.js';
 import { describeMachine, startSession } from './harness/machine.js';
 import { type BenchPaths, measureAll, percentOf } from './harness/measuring.js';
 import { help, type Options, parseOptions } from './harness/options.js';
 import { type PlannedCase, planCases } from './harness/plan.js';
 import { openScratch, removeScratch } from './harness/scratch.js';
 import { type Measured, resultsOf } from './report/results.js';
-import { createValidator, writeResults } from './report/results-file.js';
+import { writeResults } from './report/results-file.js';
 import { baselineOf, type ResultStore, subcommands, writePage } from './report/subcommands.js';
 import { tableOf } from './report/table.js';
+import { buildComparison } from './scenarios/produce-scenarios.js';
 import { scenarios } from './scenarios/table.js';
 import { soakCase } from './soak/run.js';
 
 // The compiled file is two directories below the repository root.
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const manifest = join(root, 'bench/native/Cargo.toml');
-// Always use a separate target directory: the core library has the same file name when built for the benchmarks and as the
+// Always use a separate target directory: the core library has the same file name when built for the load generator and as the
 // addon.
 const shared = process.env['CARGO_TARGET_DIR'];
 const target = shared === undefined ? join(root, 'bench/native/target') : join(shared, 'bench');
@@ -36,7 +36,6 @@ const paths: BenchPaths = {
 const store: ResultStore = {
   latest: join(root, 'bench/results/latest.json'),
   baselines: join(root, 'bench/baselines'),
-  check: createValidator(join(root, 'bench/report/results.schema.json')),
 };
 const buildSecondsMax = 1_200;
 
@@ -62,12 +61,11 @@ async function main(args: readonly string[]): Promise<number> {
 }
 
 async function work(options: Options, directory: string): Promise<number> {
-  if (options.wantsCounterCheck) return checkCounters(paths.programOf('scenarios/facade.js'), directory);
   const runs = options.soak === undefined ? selectCases(options, directory) : [soakCase(options.soak)];
   if (typeof runs === 'string') return usageError(runs);
   const failure = await build();
   if (failure !== undefined) {
-    console.error(`failed to build the native benchmarks: ${failure}`);
+    console.error(`failed to build the load generator: ${failure}`);
     return 1;
   }
   return runAll(runs, options, directory);
@@ -75,7 +73,8 @@ async function work(options: Options, directory: string): Promise<number> {
 
 /** Returns the cases to run, or an error message if there are none. */
 function selectCases(options: Options, directory: string): readonly PlannedCase[] | string {
-  const runs = planCases(scenarios, options);
+  const isComparison = options.against !== undefined || options.topicConfigs.length > 0;
+  const runs = planCases(isComparison ? buildComparison : scenarios, options);
   const { budgetSeconds, isQuick } = options;
   if (typeof runs === 'string' || budgetSeconds === undefined) return runs;
   const baseline = baselineOf(describeMachine(root, directory, startSession()), store);
@@ -91,7 +90,7 @@ function usageError(text: string): number {
 }
 
 async function build(): Promise<string | undefined> {
-  console.log('compiling the native benchmarks');
+  console.log('compiling the load generator');
   const args = ['build', '--release', '--locked', '--quiet', '--manifest-path', manifest, '--target-dir', target];
   return runChild({ file: 'cargo', args, secondsMax: buildSecondsMax, onLine: console.log });
 }
@@ -102,19 +101,19 @@ async function runAll(runs: readonly PlannedCase[], options: Options, directory:
   const sessionStart = startSession();
   const save = (rows: readonly Measured[]) => {
     const results = resultsOf(rows, describeMachine(root, directory, sessionStart), options.isQuick);
-    return { results, schemaError: writeResults(file, results, store.check) };
+    return { results, schemaError: writeResults(file, results) };
   };
   const rows = await measureAll(runs, directory, options, paths, save);
   const { results, schemaError } = save(rows);
   const { machine } = results;
   const { type, device } = machine.filesystem;
   console.log(
-    `\n${machine.cores} cores, ${machine.kernel}, ${type} on ${device}, load ${machine.loadBefore} to ${machine.loadAfter}, ${percentOf(machine.stolenShare)} steal time`,
+    `\n${machine.cores} cores, ${machine.kernel}, ${type} on ${device}, load ${machine.loadBefore} to ${machine.loadAfter}, ${percentOf(machine.stealShare)} steal time`,
   );
-  console.log(`${tableOf(results.figures)}\n`);
+  console.log(`${tableOf(results.measurements)}\n`);
   if (schemaError !== undefined) console.error(`the results do not match their schema: ${schemaError}`);
   else console.log(`HTML report with plots: ${writePage(file, results)}`);
-  const failed = rows.filter((row) => isFailure(row, options.isGate || isSoak));
+  const failed = rows.filter((row) => isFailure(row, options.failsOnMiss || isSoak));
   console.log(`${rows.length} run, ${failed.length} failed`);
   return failed.length === 0 && rows.length > 0 && schemaError === undefined ? 0 : 1;
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Result, Results } from '../report/results.js';
+import type { Baseline } from '../report/baseline.js';
 import { cases, type Scenario } from '../scenarios/definition.js';
 import { type History, withinBudget } from './budget.js';
 import type { PlannedCase } from './plan.js';
@@ -7,11 +7,13 @@ import type { PlannedCase } from './plan.js';
 const runOf = (name: string, secondsMax = 500): PlannedCase => ({
   scenario: { name, secondsMax, cases: cases('c') } as Scenario,
   case: 'c',
-  spinners: ['off', 'on'],
+  coresAwake: ['off', 'on'],
 });
 const on = (day: number) => `2026-01-0${day}T00:00:00.000Z`;
-const baselineEntry = (name: string, day: number, spinners: Result['spinners']) =>
-  ({ scenario: name, case: 'c', spinners, numbers: {}, origin: { date: on(day) } }) as unknown as Result;
+const baselineEntry = (name: string, day: number, mode: 'off' | 'on') => ({
+  name: mode === 'on' ? `${name}/c, cores awake` : `${name}/c`,
+  date: on(day),
+});
 
 const namesOf = (names: readonly string[], seconds: number, past: Partial<History>) =>
   withinBudget(
@@ -35,14 +37,14 @@ test('fills the time budget with never-measured cases first, then the least rece
 });
 
 test('dates a case in the baseline by its oldest measurement', () => {
-  const figures = [
+  const measurements = [
     baselineEntry('a', 5, 'off'),
     baselineEntry('a', 2, 'on'),
     baselineEntry('b', 3, 'off'),
     baselineEntry('b', 3, 'on'),
     baselineEntry('half', 1, 'off'),
   ];
-  const baseline = { figures } as unknown as Results;
+  const baseline = { measurements } as unknown as Baseline;
   expect(namesOf(['b', 'a', 'half'], 1000, { baseline })).toEqual(['half', 'a', 'b']);
   // A later measurement counts even if it did not enter the baseline. Otherwise a case that is always disturbed would always
   // come first.

@@ -1,5 +1,5 @@
-import { originOf } from '../report/origin.js';
-import type { Results } from '../report/results.js';
+import type { Baseline } from '../report/baseline.js';
+import { nameOf } from '../report/results.js';
 import { type Durations, durationKey } from './durations.js';
 import type { PlannedCase } from './plan.js';
 import { expectedSeconds } from './progress.js';
@@ -8,7 +8,7 @@ import { expectedSeconds } from './progress.js';
 export interface History {
   readonly durations: Durations;
   /** The baseline for this hardware, if there is one. */
-  readonly baseline: Results | undefined;
+  readonly baseline: Baseline | undefined;
 }
 
 /**
@@ -41,12 +41,7 @@ function lastMeasuredDate(run: PlannedCase, isQuick: boolean, { durations, basel
 }
 
 /** Returns the date of the oldest baseline measurement among those that this case must produce. */
-function baselineDate({ scenario, case: name, spinners }: PlannedCase, { figures, machine }: Results): string {
-  const dates = spinners.map((mode) => {
-    const stored = figures.find(
-      (figure) => figure.scenario === scenario.name && figure.case === name && figure.spinners === mode,
-    );
-    return stored === undefined ? '' : originOf(stored, machine).date;
-  });
-  return dates.toSorted()[0] ?? '';
+function baselineDate(run: PlannedCase, { measurements }: Baseline): string {
+  const names = run.coresAwake.map((coresAwake) => nameOf({ scenario: run.scenario.name, case: run.case, coresAwake }));
+  return names.map((name) => measurements.find((summary) => summary.name === name)?.date ?? '').toSorted()[0] ?? '';
 }

@@ -6,7 +6,7 @@ import { planCases } from './plan.js';
 
 test('parses every option that `millrace bench` accepts', () => {
   for (const [name, spec] of Object.entries(command.options)) {
-    const value = spec.kind === 'choice' ? spec.choices[0] : '60';
+    const value = spec.kind === 'choice' ? spec.choices[0] : name === 'topic-config' ? 'a=1' : '60';
     expect(parseOptions(spec.kind === 'flag' ? [`--${name}`] : [`--${name}`, value ?? ''])).toBeTypeOf('object');
   }
 });

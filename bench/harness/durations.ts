@@ -16,11 +16,7 @@ export function durationKey(run: PlannedCase, isQuick: boolean): string {
 /** Reads the stored durations. Returns an empty record on a machine that has not run any benchmark yet. */
 export function readDurations(file: string): Durations {
   try {
-    const entries = Object.entries(
-      JSON.parse(readFileSync(file, 'utf8')) as Readonly<Record<string, Durations[string] | number>>,
-    );
-    // The older format stored only the seconds.
-    return Object.fromEntries(entries.map(([key, last]) => [key, typeof last === 'number' ? { seconds: last, date: '' } : last]));
+    return JSON.parse(readFileSync(file, 'utf8')) as Durations;
   } catch {
     return {};
   }
@@ -28,12 +24,12 @@ export function readDurations(file: string): Durations {
 
 export function rememberDurations(file: string, rows: readonly Measured[], isQuick: boolean): void {
   // A failed case may have stopped early, so its duration is not representative.
-  const completed = rows.filter(({ verdict }) => verdict !== 'absent');
+  const completed = rows.filter(({ verdict }) => verdict !== 'failed');
   const date = new Date().toISOString();
-  const taken = completed.map(({ run, taken: { seconds } }) => [
+  const entries = completed.map(({ run, conditions: { seconds } }) => [
     durationKey(run, isQuick),
     { seconds: Math.round(seconds), date },
   ]);
   mkdirSync(dirname(file), { recursive: true });
-  writeFileSync(file, `${JSON.stringify({ ...readDurations(file), ...Object.fromEntries(taken) }, undefined, 2)}\n`);
+  writeFileSync(file, `${JSON.stringify({ ...readDurations(file), ...Object.fromEntries(entries) }, undefined, 2)}\n`);
 }

@@ -18,13 +18,12 @@ export interface Machine {
   readonly loadBefore: number;
   readonly loadAfter: number;
   /** Steal time during the session: the share of the demanded CPU time that the hypervisor withheld. */
-  readonly stolenShare: number;
+  readonly stealShare: number;
 }
 
-/** Identifies the session that produced a measurement, by what can differ between sessions on the same hardware. */
-export interface Origin extends Pick<Machine, 'date' | 'commit' | 'kernel' | 'node'> {
-  /** Load average at the time of the measurement. */
-  readonly load: number;
+/** What must be equal for two sets of results to be comparable. */
+export interface Hardware extends Pick<Machine, 'cores' | 'processor' | 'memoryGib'> {
+  readonly filesystem: Pick<Mount, 'type'>;
 }
 
 export interface Mount {
@@ -37,7 +36,7 @@ export interface Mount {
  * Returns a name for the hardware that is usable as a file name. Only results with the same profile are compared. Kernel
  * and Node versions are not part of it, because their effect is worth measuring.
  */
-export function profileOf({ cores, memoryGib, processor, filesystem }: Machine): string {
+export function profileOf({ cores, memoryGib, processor, filesystem }: Hardware): string {
   const description = `${cores} cores ${memoryGib} gib ${processor} ${filesystem.type}`.toLowerCase();
   // "(R)", "CPU" and the like carry no information, and not every kernel reports them.
   const plain = description.replace(/\((r|tm)\)|\b(cpu|processor)\b|@.*ghz/g, ' ');
@@ -66,7 +65,7 @@ export function describeMachine(root: string, directory: string, start: SessionS
     filesystem: mountOf(readFileSync('/proc/self/mountinfo', 'utf8'), realpathSync(directory)),
     loadBefore: start.load,
     loadAfter: loadNow(),
-    stolenShare: start.stolen(),
+    stealShare: start.stolen(),
   };
 }
 

@@ -5,19 +5,19 @@ import { median } from './statistics.js';
 export interface Measurement {
   readonly scenario: string;
   readonly case: string;
-  /** Whether spinner processes kept the cores awake (rule 24 of DURABILITY.md), or `none` if that does not affect the case. */
-  readonly spinners: Spinners;
+  /** Whether idle-priority threads kept the cores awake, or `none` if that does not affect the case. */
+  readonly coresAwake: CoresAwake;
   /** Descriptive fields, such as what an ack guaranteed and how data was synced. */
   readonly texts: Readonly<Record<string, string>>;
   /** Numeric metrics. For a metric measured in every run, this is the median. */
   readonly numbers: Readonly<Record<string, number>>;
   /** The per-run values. Their spread shows whether a difference between two results is significant. */
-  readonly laps: Readonly<Record<string, readonly number[]>>;
+  readonly runs: Readonly<Record<string, readonly number[]>>;
   /** Latency distributions by variant. */
   readonly latencies: Readonly<Record<string, Distribution>>;
 }
 
-export type Spinners = 'off' | 'on' | 'none';
+export type CoresAwake = 'off' | 'on' | 'none';
 
 /** The fields of an output line other than scenario and case. An array holds one value per run. */
 export interface Fields {
@@ -29,22 +29,22 @@ export type Numbers = Readonly<Record<string, number | readonly number[]>>;
 export function parseMeasurement(line: string): Measurement | string {
   const fields = parseObject(line);
   if (fields === undefined) return `not a measurement: ${line}`;
-  const { scenario, case: caseName, spinners = 'none', latencies = {}, ...rest } = fields;
+  const { scenario, case: caseName, coresAwake = 'none', latencies = {}, ...rest } = fields;
   if (typeof scenario !== 'string' || typeof caseName !== 'string') return `measurement lacks a scenario or case: ${line}`;
-  if (spinners !== 'off' && spinners !== 'on' && spinners !== 'none') return `spinners must be off, on or none: ${line}`;
+  if (coresAwake !== 'off' && coresAwake !== 'on' && coresAwake !== 'none') return `coresAwake must be off, on or none: ${line}`;
   const entries = Object.entries(rest);
   // A value that could not be computed arrives as null and is dropped.
   const texts = entries.filter((entry): entry is [string, string] => typeof entry[1] === 'string');
-  const laps = entries.filter((entry): entry is [string, number[]] => isNumberArray(entry[1]));
+  const runs = entries.filter((entry): entry is [string, number[]] => isNumberArray(entry[1]));
   const single = entries.filter((entry): entry is [string, number] => typeof entry[1] === 'number');
-  const numbers = [...single, ...laps.map(([name, values]) => [name, median(values)] as const)];
+  const numbers = [...single, ...runs.map(([name, values]) => [name, median(values)] as const)];
   return {
     scenario,
     case: caseName,
-    spinners,
+    coresAwake,
     texts: Object.fromEntries(texts),
     numbers: Object.fromEntries(numbers),
-    laps: Object.fromEntries(laps),
+    runs: Object.fromEntries(runs),
     // The shape is validated later, with the rest of the results.
     latencies: latencies as Measurement['latencies'],
   };

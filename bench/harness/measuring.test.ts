@@ -21,26 +21,24 @@ afterEach(() => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-/** A stand-in for the native benchmark program, called as: SCENARIO --directory DIR --case CASE. */
-const program = `#!/bin/sh
-echo "{\\"scenario\\":\\"$1\\",\\"case\\":\\"$5\\",\\"ours_s\\":1}"
-`;
+/** A stand-in for a scenario program, called as: --scenario NAME --case CASE … */
+const program = 'console.log(JSON.stringify({ scenario: process.argv[3], case: process.argv[5], ours_s: 1 }));';
 
 const scenario: Scenario = {
   name: 's',
-  program: 'native',
+  program: 's.js',
   cases: [{ name: 'one' }, { name: 'two' }],
-  spinners: ['none'],
-  shown: { ours: 'ours_s', unit: 's' },
-  targets: [],
+  coresAwake: ['none'],
+  headline: { ours: 'ours_s', unit: 's' },
+  goals: [],
   remarks: [],
   secondsMax: 60,
 };
 
 function prepare(script: string) {
-  const nativeProgram = join(directory, 'program');
-  writeFileSync(nativeProgram, script, { mode: 0o755 });
-  const places = { nativeProgram, cache: '', durations: join(directory, 'durations.json'), programOf: (name: string) => name };
+  const file = join(directory, 'program.mjs');
+  writeFileSync(file, script);
+  const places = { nativeProgram: '', cache: '', durations: join(directory, 'durations.json'), programOf: () => file };
   const options = parseOptions(['--quick']);
   const runs = typeof options === 'string' ? options : planCases([scenario], options);
   if (typeof options === 'string' || typeof runs === 'string') throw new Error('invalid test options');
@@ -48,7 +46,7 @@ function prepare(script: string) {
 }
 
 test('skips the next case when the previous one overran the time budget', async () => {
-  const { places, options, runs } = prepare(`${program}sleep 0.3\n`);
+  const { places, options, runs } = prepare(`${program} setTimeout(() => undefined, 300);`);
   const known = { seconds: 3, date: '' };
   writeFileSync(places.durations, JSON.stringify({ 'quick s/one': known, 'quick s/two': known }));
   const budgetSeconds = known.seconds + 0.2;
@@ -64,8 +62,8 @@ test('saves the results after each case, before recording the case as measured',
     saved.push([cases, Object.keys(readDurations(places.durations))]);
   });
   expect(saved).toEqual([
-    [['one: no target'], []],
-    [['one: no target', 'two: no target'], ['quick s/one']],
+    [['one: no goal'], []],
+    [['one: no goal', 'two: no goal'], ['quick s/one']],
   ]);
   expect(existsSync(join(directory, 'scratch/0'))).toBe(false);
 });

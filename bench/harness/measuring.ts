@@ -5,15 +5,15 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Measured, MeasurementConditions } from '../report/results.js';
 import { runChild } from './child.js';
+import { inEachMode } from './cores-awake.js';
 import { readDurations, rememberDurations } from './durations.js';
-import { judge } from './gate.js';
+import { judge } from './goals.js';
 import { type Measurement, parseMeasurement } from './measurement.js';
 import { disturbanceMeter, isDisturbedByHostAlone } from './meters/disturbance.js';
 import { idleStealMeter } from './meters/idle-disk-steal.js';
 import type { Options } from './options.js';
 import type { PlannedCase } from './plan.js';
 import { expectedSeconds, formatDuration, progressLine, secondsLeft } from './progress.js';
-import { inEachMode } from './spinners.js';
 import { syncFilesystem } from './sync-filesystem.js';
 
 /** Paths of the programs and files that the harness uses. */
@@ -95,9 +95,9 @@ function showProgress(lineNow: () => string, staticLine: string): (title: string
 
 function outcomeOf(measured: readonly Measured[]): string {
   const verdicts = measured.map(({ verdict }) => verdict).join(', ');
-  const { seconds = 0, stolenShare = 0, stolenAtRestShare, othersShare = 0 } = measured[0]?.taken ?? {};
-  const whileIdle = stolenAtRestShare === undefined ? '' : `, ${percentOf(stolenAtRestShare)} with idle disks`;
-  const shares = `${percentOf(stolenShare)} steal time${whileIdle}, ${percentOf(othersShare)} used by other processes`;
+  const { seconds = 0, stealShare = 0, idleDiskStealShare, otherProcessesShare = 0 } = measured[0]?.conditions ?? {};
+  const whileIdle = idleDiskStealShare === undefined ? '' : `, ${percentOf(idleDiskStealShare)} with idle disks`;
+  const shares = `${percentOf(stealShare)} steal time${whileIdle}, ${percentOf(otherProcessesShare)} used by other processes`;
   return `${verdicts} (${Math.round(seconds)} s, ${shares})`;
 }
 
@@ -114,20 +114,20 @@ async function measure(run: PlannedCase, directory: string, options: Options, pl
     ...commandOf(run, directory, options, places),
     secondsMax: run.scenario.secondsMax,
     onLine: (line) => {
-      const figure = parseMeasurement(line);
-      if (typeof figure !== 'string') measurements.push(figure);
+      const measurement = parseMeasurement(line);
+      if (typeof measurement !== 'string') measurements.push(measurement);
       else if (run.scenario.showsLines === true) showLine(line);
-      else problems.push(figure);
+      else problems.push(measurement);
     },
   });
   if (failure !== undefined) problems.push(failure);
-  const taken = await finishTracking();
+  const conditions = await finishTracking();
   rmSync(directory, { recursive: true, force: true });
   // Flush the disk work caused by the removal, so that it does not affect the next case.
   if (!options.isQuick) syncFilesystem(dirname(directory));
-  const measured = judge(run, measurements, options.isQuick).map(
+  const measured = judge(run, measurements).map(
     // If the child fails, even after printing its last measurement, none of its measurements can be trusted.
-    (row): Measured => ({ ...row, ...(failure === undefined ? {} : { verdict: 'absent', misses: [failure] }), taken }),
+    (row): Measured => ({ ...row, ...(failure === undefined ? {} : { verdict: 'failed', misses: [failure] }), conditions }),
   );
   return { measured, problems };
 }
@@ -138,33 +138,31 @@ const idleSecondsMax = 10;
 function startDisturbanceTracking(nativeProgram: string, isQuick: boolean): () => Promise<MeasurementConditions> {
   const [startTime, disturbance, idleSteal] = [performance.now(), disturbanceMeter(), idleStealMeter()];
   return async () => {
-    const taken = { seconds: (performance.now() - startTime) / 1000, ...disturbance() };
+    const conditions = { seconds: (performance.now() - startTime) / 1000, ...disturbance() };
     // A case that wrote continuously does not show whether its steal time came from our disk I/O or from other VMs. Keeping
     // the cores busy afterwards, with idle disks, does.
-    if (!isQuick && isDisturbedByHostAlone(taken) && idleSteal.share() === undefined) {
+    if (!isQuick && isDisturbedByHostAlone(conditions) && idleSteal.share() === undefined) {
       await inEachMode(nativeProgram, ['on'], async () => {
         for (let seconds = 0; seconds < idleSecondsMax && idleSteal.share() === undefined; seconds++) await sleep(1000);
       });
     }
     idleSteal.stop();
-    const stolenAtRestShare = idleSteal.share();
-    return stolenAtRestShare === undefined ? taken : { ...taken, stolenAtRestShare };
+    const idleDiskStealShare = idleSteal.share();
+    return idleDiskStealShare === undefined ? conditions : { ...conditions, idleDiskStealShare };
   };
 }
 
 function commandOf(run: PlannedCase, directory: string, options: Options, { nativeProgram, cache, programOf }: BenchPaths) {
   const { program, name } = run.scenario;
-  const { isQuick, spinners, wantsSystemCalls } = options;
-  const rest = ['--directory', directory, '--case', run.case, '--spinners', spinners, ...(isQuick ? ['--quick'] : [])];
-  return program === 'native'
-    ? { file: nativeProgram, args: [name, ...rest] }
-    : {
-        file: process.execPath,
-        args: [
-          programOf(`scenarios/${program}`),
-          ...['--scenario', name, ...rest, '--native', nativeProgram, '--cache', cache],
-          // The native benchmarks always count their own system calls.
-          ...(wantsSystemCalls ? ['--system-calls'] : []),
-        ],
-      };
+  const { isQuick, coresAwake, wantsSystemCalls, against, topicConfigs } = options;
+  const args = [
+    programOf(`scenarios/${program}`),
+    ...['--scenario', name, '--case', run.case, '--directory', directory, '--keep-cores-awake', coresAwake],
+    ...['--native', nativeProgram, '--cache', cache],
+    ...(isQuick ? ['--quick'] : []),
+    ...(wantsSystemCalls ? ['--count-syscalls'] : []),
+    ...(against === undefined ? [] : ['--against', against]),
+    ...topicConfigs.flatMap((config) => ['--topic-config', config]),
+  ];
+  return { file: process.execPath, args };
 }

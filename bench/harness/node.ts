@@ -1,3 +1,4 @@
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Server, startServer } from './child-server.js';
 import { millraceProgram, sdk } from './product.js';
@@ -9,10 +10,14 @@ export interface MillraceNode extends Server {
   readonly kafka: string;
 }
 
-const program = fileURLToPath(millraceProgram);
-
 /** Starts the installed `millrace` command in a separate process. */
-export async function startMillrace(data: string, ...options: string[]): Promise<MillraceNode> {
+export function startMillrace(data: string, ...options: string[]): Promise<MillraceNode> {
+  return startBuild(undefined, data, ...options);
+}
+
+/** Like `startMillrace`, with the build of another checkout if one is given. */
+export async function startBuild(checkout: string | undefined, data: string, ...options: string[]): Promise<MillraceNode> {
+  const program = checkout === undefined ? fileURLToPath(millraceProgram) : join(checkout, 'dist/cli/main.js');
   const ports = ['--gateway', '127.0.0.1:0', '--kafka', '127.0.0.1:0'];
   const server = await startServer({
     file: process.execPath,
@@ -23,9 +28,6 @@ export async function startMillrace(data: string, ...options: string[]): Promise
   const address = gateway.replace('http://', '');
   return { ...server, address, port: Number(address.split(':')[1]), kafka: kafka[0] ?? '' };
 }
-
-/** Flags that select the WebSocket implementation (decision 0031). */
-export const webSocketsOf = (sockets: 'native' | 'library') => ['--websocket-implementation', sockets] as const;
 
 export type Durability = 'fsync' | 'buffered';
 

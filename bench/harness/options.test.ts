@@ -3,41 +3,52 @@ import { scenarios } from '../scenarios/table.js';
 import { help, parseOptions } from './options.js';
 import { planCases } from './plan.js';
 
-test('defaults', () => {
+test('without arguments, selects every scenario in both modes', () => {
   expect(parseOptions([])).toEqual({
-    targets: [],
-    spinners: 'both',
+    names: [],
+    topicConfigs: [],
+    coresAwake: 'both',
     isQuick: false,
-    isGate: false,
+    failsOnMiss: false,
     wantsSystemCalls: false,
-    wantsCounterCheck: false,
     wantsHelp: false,
   });
 });
 
-test('accepts comma-separated and repeated --target values', () => {
-  expect(parseOptions(['--target', 'a,b', '--target', 'c', '--gate'])).toMatchObject({ targets: ['a', 'b', 'c'], isGate: true });
+test('accepts comma-separated and repeated --scenario values', () => {
+  const args = ['--scenario', 'a,b', '--scenario', 'c', '--fail-on-miss'];
+  expect(parseOptions(args)).toMatchObject({ names: ['a', 'b', 'c'], failsOnMiss: true });
 });
 
-test('parses --scenario as an alias of --target, and the soak options', () => {
-  expect(parseOptions(['--scenario', 'a', '--target', 'b/c'])).toMatchObject({ targets: ['b/c', 'a'] });
+test('parses the soak options', () => {
   expect(parseOptions(['--soak'])).toMatchObject({ soak: { seconds: 600, rate: undefined } });
-  expect(parseOptions(['--soak', '--seconds', '60', '--rate', '500'])).toMatchObject({ soak: { seconds: 60, rate: 500 } });
+  const args = ['--soak', '--soak-seconds', '60', '--soak-rate', '500'];
+  expect(parseOptions(args)).toMatchObject({ soak: { seconds: 60, rate: 500 } });
 });
 
-test('parses --budget as a positive number of minutes', () => {
-  expect(parseOptions(['--budget', '30', '--system-calls'])).toMatchObject({ budgetSeconds: 1800, wantsSystemCalls: true });
-  for (const budget of ['0', 'soon']) expect(parseOptions(['--budget', budget])).toBe('--budget is a number of minutes');
+test('parses --time-budget as a positive number of minutes', () => {
+  expect(parseOptions(['--time-budget', '30', '--count-syscalls'])).toMatchObject({
+    budgetSeconds: 1800,
+    wantsSystemCalls: true,
+  });
+  for (const budget of ['0', 'soon'])
+    expect(parseOptions(['--time-budget', budget])).toBe('--time-budget must be a positive number of minutes');
+});
+
+test('makes the path of --against absolute, and collects every --topic-config', () => {
+  const args = ['--against', 'old', '--topic-config', 'a=1', '--topic-config', 'b=x,y'];
+  expect(parseOptions(args)).toMatchObject({ against: `${process.cwd()}/old`, topicConfigs: ['a=1', 'b=x,y'] });
 });
 
 test('returns an error message for invalid arguments', () => {
   for (const args of [
-    ['--spinners', 'maybe'],
+    ['--keep-cores-awake', 'maybe'],
     ['--fast'],
     ['--json'],
     ['word'],
-    ['--soak', '--seconds', 'ten'],
-    ['--soak', '--rate', '0'],
+    ['--topic-config', 'retention.ms'],
+    ['--soak', '--soak-seconds', 'ten'],
+    ['--soak', '--soak-rate', '0'],
   ])
     expect(parseOptions(args)).toBeTypeOf('string');
 });

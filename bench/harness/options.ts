@@ -1,51 +1,55 @@
+import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import type { Soak } from '../soak/run.js';
 import type { CaseSelection } from './plan.js';
 
 export interface Options extends CaseSelection {
+  readonly isQuick: boolean;
   readonly directory: string | undefined;
   readonly json: string | undefined;
-  readonly isGate: boolean;
+  readonly failsOnMiss: boolean;
   /** Scenarios count system calls where they can. */
   readonly wantsSystemCalls: boolean;
   /** Time budget for measuring, or `undefined` to run all selected cases. */
   readonly budgetSeconds: number | undefined;
-  /** Check the system call counters instead of benchmarking. */
-  readonly wantsCounterCheck: boolean;
+  /** Absolute path of another built checkout to compare this build with. */
+  readonly against: string | undefined;
+  /** Topic configs of the form `KEY=VALUE` that only this build gets in a comparison. */
+  readonly topicConfigs: readonly string[];
   /** Run a soak test instead of benchmarking. */
   readonly soak: Soak | undefined;
   readonly wantsHelp: boolean;
 }
 
-export const help = `Benchmarks the storage engine against bare loops that make only the system calls for the same bytes, and a node against its peers.
+export const help = `Benchmarks a node against Apache Kafka and other servers, or against another build.
 
 usage: npm run bench [-- OPTIONS]
        npm run bench -- compare [BEFORE.json] [AFTER.json] [--json]
        npm run bench -- report [FILE.json]
-       npm run bench -- keep [FILE.json]
+       npm run bench -- save-baseline [FILE.json]
 
-  --target NAME[,NAME]  run only these scenarios, or single cases as SCENARIO/CASE; --scenario is an alias
-  --quick               fewer and shorter runs: a smoke test whose numbers should not be quoted
-  --spinners MODE       on, off or both (default): keep the cores awake while measuring synced writes
-  --directory DIR       where data files go; its filesystem is the one measured (default: next to the build)
-  --json FILE           results file (see bench/report/results.schema.json); an HTML report is written next to it
-                        (default: bench/results/latest.json)
-  --budget MINUTES      run as many cases as fit: never measured first, then least recently measured
-  --system-calls        also count the system calls of each variant, in an extra run
-  --gate                exit with code 1 if a target is missed; absolute targets have twofold slack
-  --check-counters      instead of benchmarking, check the system call counters against strace
-  --soak                instead of benchmarking, check that a node's memory stays flat under high load
-  --seconds N           duration of the soak test (default: 600)
-  --rate N              records per second in the soak test (default: as many as one client can send)
-  --help                show this text
+  --scenario NAME[,NAME]    run only these scenarios, or single cases as SCENARIO/CASE
+  --quick                   fewer and shorter runs: a smoke test whose numbers should not be quoted
+  --against DIR             run the "builds" scenario: compare this build with the build in another checkout
+  --topic-config KEY=VALUE  run the "builds" scenario: compare a topic that has this config with one that does not
+  --keep-cores-awake MODE   on, off or both (default): keep CPU cores out of idle states while measuring synced writes
+  --directory DIR           where data files go; its filesystem is the one measured (default: next to the build)
+  --json FILE               results file, with an HTML report next to it (default: bench/results/latest.json)
+  --time-budget MINUTES     run as many cases as fit: never measured first, then least recently measured
+  --count-syscalls          also count the system calls of each server, in an extra run (requires perf)
+  --fail-on-miss            exit with code 1 if a goal is missed
+  --soak                    instead of benchmarking, check that a node's memory stays flat under high load
+  --soak-seconds N          duration of the soak test (default: 600)
+  --soak-rate N             records per second in the soak test (default: as many as one client can send)
+  --help                    show this text
 
-  compare               show what got better or worse and what is noise. Exit code 1 if something got worse, 2 if the results
-                        are not comparable. With one file or none, compare that file or the latest results with the baseline
-                        for this hardware. With --json, print every metric as an array
-  report                print the table again and write the HTML report next to the file
-  keep                  merge the measurements into the baseline for this hardware: see bench/baselines/README.md
+  compare                   show what got better or worse and what is noise. Exit code 1 if something got worse, 2 if the
+                            results are not comparable. With one file or none, compare that file or the latest results with
+                            the baseline for this hardware. With --json, print every metric as an array
+  report                    print the table again and write the HTML report next to the file
+  save-baseline             merge a summary of the results into the baseline for this hardware
 
-example: npm run bench -- --quick --target many-partitions/16,read-warm --spinners off
+example: npm run bench -- --quick --scenario idle-topics,http-endpoints/readyz
 
 How to read the results: bench/README.md
 `;
@@ -58,53 +62,57 @@ const modes = ['on', 'off', 'both'] as const;
 export function parseOptions(args: readonly string[]): Options | string {
   const parsed = parse(args);
   if (typeof parsed === 'string') return parsed;
-  const spinners = modes.find((mode) => mode === parsed.spinners);
-  if (spinners === undefined) return `--spinners must be one of ${modes.join(', ')}, not "${parsed.spinners}"`;
-  const budgetSeconds = parsed.budget === undefined ? undefined : Number(parsed.budget) * 60;
-  if (budgetSeconds !== undefined && !(budgetSeconds > 0)) return '--budget must be a positive number of minutes';
-  const soak = soakOf(parsed);
+  const { directory, json, 'keep-cores-awake': mode, 'time-budget': minutes, 'topic-config': topicConfigs } = parsed;
+  const coresAwake = modes.find((known) => known === mode);
+  if (coresAwake === undefined) return `--keep-cores-awake must be one of ${modes.join(', ')}, not "${mode}"`;
+  const budgetSeconds = minutes === undefined ? undefined : Number(minutes) * 60;
+  if (budgetSeconds !== undefined && !(budgetSeconds > 0)) return '--time-budget must be a positive number of minutes';
+  const malformed = topicConfigs.find((config) => !/^[^=]+=/.test(config));
+  if (malformed !== undefined) return `--topic-config must have the form KEY=VALUE, not "${malformed}"`;
+  const soak = soakOf(parsed['soak-seconds'], parsed['soak-rate']);
   if (typeof soak === 'string') return soak;
-  const { directory, json, quick: isQuick, gate: isGate, help: wantsHelp } = parsed;
-  const { 'check-counters': wantsCounterCheck, 'system-calls': wantsSystemCalls } = parsed;
   return {
-    targets: [...parsed.target, ...parsed.scenario].flatMap((names) => names.split(',')),
-    ...{ spinners, isQuick, isGate, wantsSystemCalls, wantsCounterCheck, wantsHelp },
-    ...{ directory, json, budgetSeconds, soak: parsed.soak ? soak : undefined },
+    names: parsed.scenario.flatMap((names) => names.split(',')),
+    ...{ coresAwake, directory, json, budgetSeconds, topicConfigs },
+    against: parsed.against === undefined ? undefined : resolve(parsed.against),
+    soak: parsed.soak ? soak : undefined,
+    isQuick: parsed.quick,
+    failsOnMiss: parsed['fail-on-miss'],
+    wantsSystemCalls: parsed['count-syscalls'],
+    wantsHelp: parsed.help,
   };
 }
 
-function soakOf(parsed: { readonly seconds: string; readonly rate: string | undefined }): Soak | string {
-  const seconds = Number(parsed.seconds);
+function soakOf(secondsText: string, rateText: string | undefined): Soak | string {
+  const seconds = Number(secondsText);
   if (!(Number.isInteger(seconds) && seconds >= soakSecondsMin))
-    return `--seconds must be an integer of at least ${soakSecondsMin}`;
-  const rate = parsed.rate === undefined ? undefined : Number(parsed.rate);
+    return `--soak-seconds must be an integer of at least ${soakSecondsMin}`;
+  const rate = rateText === undefined ? undefined : Number(rateText);
   const isRate = rate === undefined || (Number.isInteger(rate) && rate > 0);
-  return isRate ? { seconds, rate } : '--rate must be a positive integer (records per second)';
+  return isRate ? { seconds, rate } : '--soak-rate must be a positive integer (records per second)';
 }
 
 function parse(args: readonly string[]) {
   try {
-    const { values } = parseArgs({
+    return parseArgs({
       args: [...args],
       options: {
-        target: { type: 'string', multiple: true, default: [] },
         scenario: { type: 'string', multiple: true, default: [] },
         quick: { type: 'boolean', default: false },
-        spinners: { type: 'string', default: 'both' },
+        against: { type: 'string' },
+        'topic-config': { type: 'string', multiple: true, default: [] },
+        'keep-cores-awake': { type: 'string', default: 'both' },
         directory: { type: 'string' },
         json: { type: 'string' },
-        budget: { type: 'string' },
-        'system-calls': { type: 'boolean', default: false },
-        gate: { type: 'boolean', default: false },
-        'check-counters': { type: 'boolean', default: false },
+        'time-budget': { type: 'string' },
+        'count-syscalls': { type: 'boolean', default: false },
+        'fail-on-miss': { type: 'boolean', default: false },
         soak: { type: 'boolean', default: false },
-        seconds: { type: 'string', default: '600' },
-        rate: { type: 'string' },
+        'soak-seconds': { type: 'string', default: '600' },
+        'soak-rate': { type: 'string' },
         help: { type: 'boolean', short: 'h', default: false },
       },
-    });
-    const { directory, json, budget, rate } = values;
-    return { ...values, directory, json, budget, rate };
+    }).values;
   } catch (error) {
     return error instanceof Error ? error.message : String(error);
   }

@@ -1,44 +1,44 @@
 import type { Scenario } from '../scenarios/definition.js';
-import type { Measurement, Spinners } from './measurement.js';
+import type { CoresAwake, Measurement } from './measurement.js';
 
-/** One case to run in a child process. It must produce one measurement for each entry of `spinners`. */
+/** One case to run in a child process. It must produce one measurement for each entry of `coresAwake`. */
 export interface PlannedCase {
   readonly scenario: Scenario;
   readonly case: string;
-  readonly spinners: readonly Spinners[];
+  readonly coresAwake: readonly CoresAwake[];
 }
 
 export interface CaseSelection {
   /** Names of the form `SCENARIO` or `SCENARIO/CASE`. An empty list selects everything. */
-  readonly targets: readonly string[];
-  readonly isQuick: boolean;
-  readonly spinners: 'on' | 'off' | 'both';
+  readonly names: readonly string[];
+  readonly coresAwake: 'on' | 'off' | 'both';
 }
 
 /** Returns the selected cases in scenario table order, or an error message if a name is unknown. */
 export function planCases(scenarios: readonly Scenario[], choice: CaseSelection): readonly PlannedCase[] | string {
-  const names = new Set(scenarios.flatMap(({ name, cases }) => [name, ...cases.map((row) => `${name}/${row.name}`)]));
-  const unknown = choice.targets.filter((target) => !names.has(target));
-  if (unknown.length > 0) return `no target ${unknown.join(', ')}: expected one of ${[...names].join(', ')}`;
+  const known = new Set(scenarios.flatMap(({ name, cases }) => [name, ...cases.map((row) => `${name}/${row.name}`)]));
+  const unknown = choice.names.filter((name) => !known.has(name));
+  if (unknown.length > 0) return `unknown scenario ${unknown.join(', ')}: expected one of ${[...known].join(', ')}`;
   const isChosen = ({ name }: Scenario, caseName: string) =>
-    choice.targets.length === 0 || choice.targets.includes(name) || choice.targets.includes(`${name}/${caseName}`);
+    choice.names.length === 0 || choice.names.includes(name) || choice.names.includes(`${name}/${caseName}`);
   return scenarios.flatMap((scenario) =>
     scenario.cases
-      .filter(({ name, isLeftOutOfQuick }) => isChosen(scenario, name) && !(choice.isQuick && isLeftOutOfQuick === true))
-      .map(({ name }) => ({ scenario, case: name, spinners: selectedModes(scenario.spinners, choice.spinners) })),
+      .filter(({ name }) => isChosen(scenario, name))
+      .map(({ name }) => ({ scenario, case: name, coresAwake: selectedModes(scenario.coresAwake, choice.coresAwake) })),
   );
 }
 
-function selectedModes(spinners: readonly Spinners[], choice: CaseSelection['spinners']): readonly Spinners[] {
-  return spinners.filter((mode) => mode === 'none' || choice === 'both' || choice === mode);
+function selectedModes(coresAwake: readonly CoresAwake[], choice: CaseSelection['coresAwake']): readonly CoresAwake[] {
+  return coresAwake.filter((mode) => mode === 'none' || choice === 'both' || choice === mode);
 }
 
 export function findMeasurement(
   { scenario, case: caseName }: PlannedCase,
-  spinners: Spinners,
+  coresAwake: CoresAwake,
   measurements: readonly Measurement[],
 ): Measurement | undefined {
   return measurements.find(
-    (measurement) => measurement.scenario === scenario.name && measurement.case === caseName && measurement.spinners === spinners,
+    (measurement) =>
+      measurement.scenario === scenario.name && measurement.case === caseName && measurement.coresAwake === coresAwake,
   );
 }

@@ -1,6 +1,6 @@
 import { loadavg } from 'node:os';
 import { parseArgs } from 'node:util';
-import type { Fields, Spinners } from './measurement.js';
+import type { CoresAwake, Fields } from './measurement.js';
 
 /** The arguments that the runner passes to a scenario program. */
 export interface ScenarioContext {
@@ -10,14 +10,17 @@ export interface ScenarioContext {
   readonly scenario: string;
   readonly case: string;
   readonly isQuick: boolean;
-  /** Path of the native benchmark program, which contains the load generator. */
+  /** Path of the native load generator. */
   readonly native: string;
   /** Persistent directory for peer software that was built or downloaded. */
   readonly cache: string;
   /** Whether to count system calls. That takes an extra run, because counting has overhead. */
   readonly countsSystemCalls: boolean;
-  /** The spinner modes in which to measure synced writes. */
-  readonly spinners: readonly Spinners[];
+  /** The cores-awake modes in which to measure synced writes. */
+  readonly coresAwake: readonly CoresAwake[];
+  /** When two builds are compared: the other checkout, and the topic configs that only this build gets. */
+  readonly against: string | undefined;
+  readonly topicConfigs: Readonly<Record<string, string>>;
 }
 
 export function parseScenarioContext(): ScenarioContext {
@@ -29,17 +32,31 @@ export function parseScenarioContext(): ScenarioContext {
       quick: { type: 'boolean', default: false },
       native: { type: 'string', default: '' },
       cache: { type: 'string', default: '' },
-      'system-calls': { type: 'boolean', default: false },
-      spinners: { type: 'string', default: 'both' },
+      'count-syscalls': { type: 'boolean', default: false },
+      'keep-cores-awake': { type: 'string', default: 'both' },
+      against: { type: 'string' },
+      'topic-config': { type: 'string', multiple: true, default: [] },
     },
   });
-  const { directory, scenario, case: caseName, quick: isQuick, native, cache, spinners } = values;
+  const { directory, scenario, case: caseName, quick: isQuick, native, cache, against } = values;
   if (directory === undefined) throw new Error('--directory is required: it sets where files are written');
-  const countsSystemCalls = values['system-calls'];
-  return { directory, scenario, case: caseName, isQuick, native, cache, countsSystemCalls, spinners: spinnersOf(spinners) };
+  const countsSystemCalls = values['count-syscalls'];
+  const topicConfigs = Object.fromEntries(values['topic-config'].map((config) => config.split(/=(.*)/)));
+  return {
+    directory,
+    scenario,
+    case: caseName,
+    isQuick,
+    native,
+    cache,
+    countsSystemCalls,
+    coresAwake: modesOf(values['keep-cores-awake']),
+    against,
+    topicConfigs,
+  };
 }
 
-function spinnersOf(mode: string): readonly Spinners[] {
+function modesOf(mode: string): readonly CoresAwake[] {
   if (mode === 'both') return ['off', 'on'];
   return [mode === 'on' ? 'on' : 'off'];
 }
@@ -49,9 +66,9 @@ export function printMeasurement(scenario: string, caseName: string, fields: Fie
   console.log(JSON.stringify({ scenario, case: caseName, load: loadavg()[0], ...fields }));
 }
 
-/** Reports, for every expected spinner mode, that a dependency of a synced measurement is missing. */
-export function printMissingDependency(context: ScenarioContext, scenario: string, lacks: string): void {
-  for (const spinners of context.spinners) printMeasurement(scenario, context.case, { spinners, lacks });
+/** Reports, for every expected cores-awake mode, that a dependency of a synced measurement is missing. */
+export function printMissingDependency(context: ScenarioContext, scenario: string, unavailable: string): void {
+  for (const coresAwake of context.coresAwake) printMeasurement(scenario, context.case, { coresAwake, unavailable });
 }
 
 /** Returns the number of runs. A quick run is only a smoke test and has one. */

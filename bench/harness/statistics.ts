@@ -18,7 +18,10 @@ export function spreadOf(values: readonly number[]): number | undefined {
 
 /** Formats the spread of the runs as a suffix for their median. */
 export function formatSpread(runs: readonly number[] = []): string {
-  const spread = spreadOf(runs);
+  return spreadSuffix(spreadOf(runs));
+}
+
+export function spreadSuffix(spread: number | undefined): string {
   return spread === undefined ? '' : ` ±${(spread * 100).toFixed(0)}%`;
 }
 

@@ -34,22 +34,29 @@ export function keyedBatch(count: number, valueSize: number): CountedBatch {
 
 export type Codec = keyof typeof codecLoaders;
 
+const logLineSize = 100;
+
 /**
- * Builds a compressed batch of web server log lines of about 100 bytes each. As in a producer, `batchSize` limits the
- * uncompressed size.
+ * Builds a compressed batch. Each value consists of web server log lines and has about `valueSize` bytes. As in a producer,
+ * `batchSize` limits the uncompressed size.
  */
-export async function compressedBatch(codec: Codec, batchSize: number): Promise<CountedBatch> {
+export async function compressedBatch(codec: Codec, batchSize: number, valueSize: number): Promise<CountedBatch> {
   const writer = new BatchWriter();
-  for (let line = 0; writer.size < batchSize - 128; line++) {
-    // Random-looking but deterministic values.
-    const [page, user, ms] = [(line * 7919) % 211, (line * 104_729) % 9973, (line * 31) % 997];
-    const value = `{"time":${1_700_000_000_000 + line * 13},"page":"/shop/${page}","user":"user-${user}","status":200,"ms":${ms}}`;
-    writer.append(Date.now(), null, text(value));
+  const linesPerValue = Math.max(Math.round(valueSize / logLineSize), 1);
+  for (let line = 0; writer.size < batchSize - 128 * linesPerValue; line += linesPerValue) {
+    const lines = Array.from({ length: linesPerValue }, (_, index) => logLine(line + index));
+    writer.append(Date.now(), null, text(lines.join('\n')));
   }
   const { compress } = await codecLoaders[codec]();
   const batch = writer.finish(codec, await compress(writer.records()));
   stampBatch(batch, crc32c);
   return { batch, count: writer.count };
+}
+
+/** Returns a log line whose values look random but depend only on the line number. */
+function logLine(line: number): string {
+  const [page, user, ms] = [(line * 7919) % 211, (line * 104_729) % 9973, (line * 31) % 997];
+  return `{"time":${1_700_000_000_000 + line * 13},"page":"/shop/${page}","user":"user-${user}","status":200,"ms":${ms}}`;
 }
 
 function text(line: string): Uint8Array {

@@ -15,14 +15,14 @@ test('merging adds the counts of equal buckets and concatenates the time series'
       [0.5, 1],
       [2, 3],
     ],
-    courses: [[[0, 1, 2, 3]]],
+    timeSeries: [[[0, 1, 2, 3]]],
   } as const;
   const second = {
     histogram: [
       [0.25, 4],
       [2, 5],
     ],
-    courses: [[[0, 4, 5, 6]]],
+    timeSeries: [[[0, 4, 5, 6]]],
   } as const;
   expect(mergeDistributions([first, second])).toEqual({
     histogram: [
@@ -30,6 +30,6 @@ test('merging adds the counts of equal buckets and concatenates the time series'
       [0.5, 1],
       [2, 8],
     ],
-    courses: [[[0, 1, 2, 3]], [[0, 4, 5, 6]]],
+    timeSeries: [[[0, 1, 2, 3]], [[0, 4, 5, 6]]],
   });
 });

@@ -1,9 +1,9 @@
-/** A latency histogram and time series, in the format that the native benchmarks print. */
+/** A latency histogram and time series, in the format that the native load generator prints. */
 export interface Distribution {
   /** Buckets as [lower bound in ms, count]. Each extends to the next bound. */
   readonly histogram: readonly Bucket[];
   /** One time series per run, with a point for every quarter second that had samples. */
-  readonly courses: readonly (readonly TimeSeriesPoint[])[];
+  readonly timeSeries: readonly (readonly TimeSeriesPoint[])[];
 }
 
 export type Bucket = readonly [ms: number, count: number];
@@ -12,7 +12,7 @@ export type TimeSeriesPoint = readonly [second: number, p50: number, p99: number
 
 const bucketsPerDoubling = 4;
 
-/** Builds a histogram with the same bucket bounds as the native benchmarks. */
+/** Builds a histogram with the same bucket bounds as the native load generator. */
 export function histogramOf(latenciesMs: readonly number[]): readonly Bucket[] {
   const counts = new Map<number, number>();
   for (const ms of latenciesMs) {
@@ -27,5 +27,5 @@ export function histogramOf(latenciesMs: readonly number[]): readonly Bucket[] {
 export function mergeDistributions(runs: readonly Distribution[]): Distribution {
   const counts = new Map<number, number>();
   for (const [ms, count] of runs.flatMap(({ histogram }) => histogram)) counts.set(ms, (counts.get(ms) ?? 0) + count);
-  return { histogram: [...counts].sort(([a], [b]) => a - b), courses: runs.flatMap(({ courses }) => courses) };
+  return { histogram: [...counts].sort(([a], [b]) => a - b), timeSeries: runs.flatMap(({ timeSeries }) => timeSeries) };
 }

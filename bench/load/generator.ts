@@ -20,8 +20,8 @@ export interface LoadRun {
   readonly p99_ms: number;
   readonly max_ms: number;
   /** How far the load generator fell behind its own schedule: the maximum and the 99th percentile. */
-  readonly behind_ms: number;
-  readonly behind_p99_ms: number;
+  readonly send_delay_ms: number;
+  readonly send_delay_p99_ms: number;
   readonly wall_s: number;
   /** Deliveries that arrived after the end of the run, and the time spent waiting for them. */
   readonly drained: number;
@@ -56,8 +56,8 @@ export async function meterWriteRun(
 export function pacedNumbers(variant: string, runs: readonly MeteredRun[]): Numbers {
   return {
     ...usageNumbers(variant, runs, 'million', ({ delivered, drained }) => (delivered + drained) / 1e6),
-    [`${variant}_behind_ms`]: Math.max(...runs.map(({ behind_ms }) => behind_ms)),
-    [`${variant}_behind_p99_ms`]: perRun(runs, ({ behind_p99_ms }) => behind_p99_ms),
+    [`${variant}_send_delay_ms`]: Math.max(...runs.map(({ send_delay_ms }) => send_delay_ms)),
+    [`${variant}_send_delay_p99_ms`]: perRun(runs, ({ send_delay_p99_ms }) => send_delay_p99_ms),
   };
 }
 

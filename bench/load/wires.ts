@@ -21,7 +21,7 @@ export interface LoadOptions {
   /** If false, the clients only subscribe. */
   readonly publishes?: boolean;
   /** Sends records that are due at the same time together, the way clients of each protocol batch them. */
-  readonly gathers?: boolean;
+  readonly batchesRecords?: boolean;
   /** Number of publishing connections, used round-robin. */
   readonly publishers?: number;
 }
@@ -138,8 +138,8 @@ function httpRequest(path: string, content: unknown): string {
 
 /** Appends entries to a Redis stream. */
 export function redisWire(options: LoadOptions): LoadSpec {
-  const words = ['XADD', options.topic, '*', 'value', 'x'.repeat(options.recordSize)];
-  const request = `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
+  const parts = ['XADD', options.topic, '*', 'value', 'x'.repeat(options.recordSize)];
+  const request = `*${parts.length}\r\n${parts.map((part) => `$${part.length}\r\n${part}\r\n`).join('')}`;
   return { args: [...connectionArgs(options, 'redis'), ...publicationArgs(options, text(request))] };
 }
 
@@ -169,7 +169,7 @@ export function kafkaProduceWire(options: ProduceOptions, batch: Uint8Array): Lo
     args: [
       ...connectionArgs(producingOf(options, batch), 'kafka'),
       ...batchArgs(options, batch, requestTo),
-      ...(options.acks === 'none' ? ['--unanswered'] : []),
+      ...(options.acks === 'none' ? ['--unacknowledged'] : []),
     ],
   };
 }
@@ -183,7 +183,7 @@ export function kafkaBootstrapWire(options: LoadOptions): LoadSpec {
     encodeRequest(apiVersions, 3, header, software).bytes,
     encodeRequest(metadata, 9, header, { topics, allowAutoTopicCreation: false }).bytes,
   ];
-  return { args: [...connectionArgs(options, 'kafka-visit'), ...handshakeArgs(options, 'subscriber', handshake, 2)] };
+  return { args: [...connectionArgs(options, 'kafka-bootstrap'), ...handshakeArgs(options, 'subscriber', handshake, 2)] };
 }
 
 export function sinkWire(options: ProduceOptions, batch: Uint8Array): LoadSpec {
@@ -220,8 +220,14 @@ function producingOf(options: ProduceOptions, batch: Uint8Array): LoadOptions {
 function connectionArgs(options: LoadOptions, protocol: string): readonly string[] {
   const { port, subscribers, recordSize, publishers = 1 } = options;
   const numbers = { port, subscribers, publishers, 'record-size': recordSize };
-  const words = Object.entries(numbers).flatMap(([name, value]) => [`--${name}`, String(value)]);
-  return ['clients', '--protocol', protocol, ...words, ...(options.gathers === true ? ['--gathered', options.topic] : [])];
+  const parts = Object.entries(numbers).flatMap(([name, value]) => [`--${name}`, String(value)]);
+  return [
+    'clients',
+    '--protocol',
+    protocol,
+    ...parts,
+    ...(options.batchesRecords === true ? ['--batched-topic', options.topic] : []),
+  ];
 }
 
 function handshakeArgs(
@@ -230,7 +236,7 @@ function handshakeArgs(
   messages: readonly Uint8Array[],
   responseCount: number,
 ) {
-  return [`--${role}-opening`, fileOfMessages(options, role, messages), `--${role}-answers`, String(responseCount)];
+  return [`--${role}-handshake`, fileOfMessages(options, role, messages), `--${role}-responses`, String(responseCount)];
 }
 
 type RequestTo = (topic: string, partition: number, acks: Acks) => Uint8Array;
@@ -243,17 +249,17 @@ function batchArgs(options: ProduceOptions, batch: Uint8Array, requestTo: Reques
   const { topic, topics = [topic], partitions = 1, acks = 'all' } = options;
   const first = requestTo(topic, 0, acks);
   const restSize = first.length - Buffer.from(first).indexOf(batch);
-  const headsFor = (name: string, acks: Acks) => {
-    const headsOf = (topic: string) =>
+  const prefixesFor = (name: string, acks: Acks) => {
+    const prefixesOf = (topic: string) =>
       Array.from({ length: partitions }, (_, partition) => requestTo(topic, partition, acks).slice(0, -restSize));
-    const heads = topics.flatMap(headsOf);
-    return [`--${name}`, fileOfMessages(options, name, heads)];
+    const prefixes = topics.flatMap(prefixesOf);
+    return [`--${name}`, fileOfMessages(options, name, prefixes)];
   };
   return [
     ...publicationArgs(options, first.subarray(-restSize)),
-    ...headsFor('heads', acks),
+    ...prefixesFor('prefixes', acks),
     // A server handles a connection's requests in order, so acknowledging the last one confirms all earlier ones.
-    ...(acks === 'none' ? headsFor('last-heads', 'leader') : []),
+    ...(acks === 'none' ? prefixesFor('last-prefixes', 'leader') : []),
   ];
 }
 

@@ -16,7 +16,7 @@ export const centrifugoVersion = 'v6.9.1';
 export async function startCentrifugo(cache: string, directory: string): Promise<Peer<CentrifugoServer>> {
   const module = 'github.com/centrifugal/centrifugo/v6';
   const program = buildGoProgram(cache, { folder: 'centrifugo', module, version: centrifugoVersion });
-  if (!isAvailable(program)) return { lacks: `no Centrifugo: ${program.lacks}` };
+  if (!isAvailable(program)) return { unavailable: `no Centrifugo: ${program.unavailable}` };
   mkdirSync(directory, { recursive: true });
   const [port, settings] = [await freePort(), join(directory, 'centrifugo.json')];
   writeFileSync(settings, JSON.stringify(settingsOf(port)));

@@ -11,5 +11,5 @@ test('accepts an installed program only if its package has the pinned checksum',
   writeFileSync(join(prefix, 'conda-meta/server-1.0-b_0.json'), JSON.stringify({ sha256: 'right' }));
   const pinnedAs = (sha256: string) => condaProgram({ name: 'server', version: '1.0', build: 'b_0', sha256 }, prefix);
   expect(pinnedAs('right')).toEqual({ value: join(prefix, 'bin/server') });
-  expect(pinnedAs('wrong')).toEqual({ lacks: 'not what was pinned: server 1.0' });
+  expect(pinnedAs('wrong')).toEqual({ unavailable: 'checksum does not match the pin: server 1.0' });
 });

@@ -20,8 +20,8 @@ export function condaProgram({ name, version, build, sha256 }: CondaPackage, pre
   if (!existsSync(receipt)) {
     const args = ['create', '--quiet', '--yes', '--prefix', prefix, '--override-channels', '--channel', 'conda-forge'];
     const failure = runTool('micromamba', [...args, `${name}=${version}=${build}`], { secondsMax: fetchSecondsMax });
-    if (failure !== undefined) return { lacks: failure };
+    if (failure !== undefined) return { unavailable: failure };
   }
   const isPinned = JSON.parse(readFileSync(receipt, 'utf8')).sha256 === sha256;
-  return isPinned ? { value: join(prefix, 'bin', name) } : { lacks: `checksum does not match the pin: ${name} ${version}` };
+  return isPinned ? { value: join(prefix, 'bin', name) } : { unavailable: `checksum does not match the pin: ${name} ${version}` };
 }

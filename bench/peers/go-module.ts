@@ -23,5 +23,5 @@ export function buildGoProgram(cache: string, { folder, module, version }: GoPro
   const cwd = fileURLToPath(new URL(`../../../bench/peers/${folder}`, import.meta.url));
   const args = ['build', '-mod=readonly', '-o', program, module];
   const failure = runTool('go', args, { cwd, secondsMax: buildSecondsMax });
-  return failure === undefined ? { value: program } : { lacks: failure };
+  return failure === undefined ? { value: program } : { unavailable: failure };
 }

@@ -20,5 +20,5 @@ test('accepts existing jars only if they have the pinned checksum', () => {
     return fetchJars(directory, join(directory, 'jars'));
   };
   expect(fetchedWith('right')).toBeUndefined();
-  expect(fetchedWith('wrong')).toBe('not what was pinned: a.jar');
+  expect(fetchedWith('wrong')).toBe('jars are missing or do not match their pinned checksums: a.jar');
 });

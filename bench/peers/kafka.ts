@@ -27,7 +27,7 @@ export function kafkaJars(cache: string): Peer<string> {
   const jars = join(cache, 'kafka');
   // A full JDK is required, because kafka/RunAgain.java is compiled at launch.
   const failure = fetchJars(folder, jars) ?? runTool('javac', ['-version'], { secondsMax: toolSecondsMax });
-  return failure === undefined ? { value: jars } : { lacks: `no Kafka: ${failure}` };
+  return failure === undefined ? { value: jars } : { unavailable: `no Kafka: ${failure}` };
 }
 
 /** Starts a combined broker and controller with a 1 GiB heap. It acknowledges from the page cache. */
@@ -46,7 +46,7 @@ export async function startKafkaFromJars(jars: string, directory: string): Promi
   writeFileSync(join(directory, 'log4j2.properties'), logging);
   const format = [...java, 'kafka.tools.StorageTool', 'format', '--standalone', '-t', clusterId, '-c', properties];
   const formatFailure = runTool('java', format, { secondsMax: toolSecondsMax });
-  if (formatFailure !== undefined) return { lacks: `no Kafka: ${formatFailure}` };
+  if (formatFailure !== undefined) return { unavailable: `no Kafka: ${formatFailure}` };
   return { value: await launch([...java, 'kafka.Kafka', properties], `127.0.0.1:${port}`) };
 }
 

@@ -26,7 +26,7 @@ interface Server {
 interface LogServer {
   /** The prefix of its metric names. */
   readonly name: string;
-  readonly words: string;
+  readonly description: string;
   /** Describes its sync setting when it syncs after acknowledging, and when it syncs before. */
   readonly sync: { readonly later: string; readonly before: string };
   start(context: ScenarioContext, directory: string, isSynced: boolean): Promise<Peer<Server>>;
@@ -37,7 +37,7 @@ interface LogServer {
 const servers: readonly LogServer[] = [
   {
     name: 'jetstream',
-    words: 'NATS JetStream',
+    description: 'NATS JetStream',
     sync: { later: 'synced every two minutes', before: 'sync_interval always' },
     start: async ({ cache }, directory, isSynced) => {
       const nats = await startNats(cache, directory, isSynced);
@@ -47,7 +47,7 @@ const servers: readonly LogServer[] = [
   },
   {
     name: 'redis',
-    words: 'Redis',
+    description: 'Redis',
     sync: { later: 'appendfsync everysec', before: 'appendfsync always' },
     start: ({ cache }, directory, isSynced) => startRedis(cache, directory, isSynced ? 'always' : 'everysec'),
     wire: redisWire,
@@ -59,7 +59,7 @@ interface Variant {
   readonly server: Server;
   readonly load: LoadGenerator;
   readonly count: number;
-  readonly laps: MeteredRun[];
+  readonly runs: MeteredRun[];
 }
 
 interface LogOptions {
@@ -71,30 +71,32 @@ interface LogOptions {
 /** Other log servers (JetStream, Redis), measured message by message alongside the main variants. */
 export interface OtherLogs {
   /** One function per available server that performs a run. They join the rotation of the other variants. */
-  readonly turns: readonly (() => Promise<void>)[];
+  readonly steps: readonly (() => Promise<void>)[];
   /** For each server, its version and sync setting, or why it is unavailable. */
-  readonly words: readonly string[];
+  readonly description: readonly string[];
   numbers(): Numbers;
   end(): Promise<void>;
 }
 
-export const noOtherLogs: OtherLogs = { turns: [], words: [], numbers: () => ({}), end: async () => undefined };
+export const noOtherLogs: OtherLogs = { steps: [], description: [], numbers: () => ({}), end: async () => undefined };
 
 /** Starts fresh, empty servers and warms them up. */
 export async function startOtherLogs(context: ScenarioContext, { recordSize, isSynced }: LogOptions): Promise<OtherLogs> {
   const variants: Variant[] = [];
-  const words: string[] = [];
+  const description: string[] = [];
   const directory = mkdtempSync(join(context.directory, 'logs-'));
   for (const log of servers) {
     const server = await log.start(context, join(directory, log.name), isSynced);
-    words.push(
-      isAvailable(server) ? `${log.words} ${server.value.version}, ${isSynced ? log.sync.before : log.sync.later}` : server.lacks,
+    description.push(
+      isAvailable(server)
+        ? `${log.description} ${server.value.version}, ${isSynced ? log.sync.before : log.sync.later}`
+        : server.unavailable,
     );
     if (isAvailable(server)) variants.push(await createVariant(context, log, server.value, recordSize));
   }
   return {
-    turns: variants.map((variant) => () => runOnce(context, variant)),
-    words,
+    steps: variants.map((variant) => () => runOnce(context, variant)),
+    description,
     numbers: () => Object.assign({}, ...variants.map(numbersOf)),
     async end() {
       for (const { load, server } of variants) await load.end().then(() => server.end());
@@ -108,21 +110,21 @@ async function createVariant(context: ScenarioContext, log: LogServer, server: S
   await load.produce(warmUpCount, window);
   const { wall_s } = await load.produce(warmUpCount, window);
   const count = Math.ceil((warmUpCount / wall_s) * (context.isQuick ? quickRunSeconds : runSeconds));
-  return { log, server, load, count, laps: [] };
+  return { log, server, load, count, runs: [] };
 }
 
-async function runOnce({ directory }: ScenarioContext, { server, load, count, laps }: Variant): Promise<void> {
+async function runOnce({ directory }: ScenarioContext, { server, load, count, runs }: Variant): Promise<void> {
   const result = await meterWriteRun(server.pid, directory, load, () => load.produce(count, window));
   if (result.delivered !== count) throw new Error(`only ${result.delivered} of ${count} messages were acknowledged`);
-  laps.push(result);
+  runs.push(result);
 }
 
 const millions = ({ delivered }: MeteredRun) => delivered / 1e6;
 
-function numbersOf({ log: { name }, laps }: Variant): Numbers {
+function numbersOf({ log: { name }, runs }: Variant): Numbers {
   return {
-    [`${name}_krecords_per_s`]: perRun(laps, ({ delivered, wall_s }) => delivered / wall_s / 1000),
-    [`${name}_cpu_per_million`]: perRun(laps, (run) => serverSeconds(run) / millions(run)),
-    ...usageNumbers(name, laps, 'million', millions),
+    [`${name}_krecords_per_s`]: perRun(runs, ({ delivered, wall_s }) => delivered / wall_s / 1000),
+    [`${name}_cpu_per_million`]: perRun(runs, (run) => serverSeconds(run) / millions(run)),
+    ...usageNumbers(name, runs, 'million', millions),
   };
 }

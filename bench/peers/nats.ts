@@ -19,7 +19,7 @@ export const natsVersion = 'v2.15.2';
 /** Starts a NATS server. By default it syncs periodically, and with `isSynced` before each acknowledgement. */
 export async function startNats(cache: string, directory: string, isSynced = false): Promise<Peer<NatsServer>> {
   const program = buildGoProgram(cache, { folder: 'nats', module: 'github.com/nats-io/nats-server/v2', version: natsVersion });
-  if (!isAvailable(program)) return { lacks: `no NATS server: ${program.lacks}` };
+  if (!isAvailable(program)) return { unavailable: `no NATS server: ${program.unavailable}` };
   const listening = /Listening for client connections on 127\.0\.0\.1:(\d+)/;
   mkdirSync(directory, { recursive: true });
   const settings = join(directory, 'nats.conf');

@@ -3,7 +3,7 @@ import { missingPeersOf } from './outcome.js';
 
 test('lists every unavailable peer, and nothing if all are available', () => {
   expect(missingPeersOf([{ value: 1 }])).toEqual({});
-  expect(missingPeersOf([{ lacks: 'no NATS' }, { value: 1 }, { lacks: 'no Centrifugo' }])).toEqual({
-    lacks: 'no NATS; no Centrifugo',
+  expect(missingPeersOf([{ unavailable: 'no NATS' }, { value: 1 }, { unavailable: 'no Centrifugo' }])).toEqual({
+    unavailable: 'no NATS; no Centrifugo',
   });
 });

@@ -31,7 +31,7 @@ export async function startRedis(cache: string, directory: string, appendfsync: 
   const file = isAvailable(fetched) ? fetched.value : pinned.name;
   const version = toolVersion(file, '--version');
   if (!isAvailable(version))
-    return { lacks: `no Redis: ${isAvailable(fetched) ? '' : `${fetched.lacks}, and `}${version.lacks}` };
+    return { unavailable: `no Redis: ${isAvailable(fetched) ? '' : `${fetched.unavailable}, and `}${version.unavailable}` };
   mkdirSync(directory, { recursive: true });
   const port = await freePort();
   // Disable AOF rewrites, which would otherwise run during the runs of other variants.

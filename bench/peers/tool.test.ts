@@ -3,7 +3,7 @@ import { runTool, toolVersion } from './tool.js';
 
 test('returns the version of a tool, or that it is not installed', () => {
   expect(toolVersion(process.execPath, '--version')).toEqual({ value: process.versions.node });
-  expect(toolVersion('no-such-tool', '--version')).toEqual({ lacks: 'no-such-tool is not installed' });
+  expect(toolVersion('no-such-tool', '--version')).toEqual({ unavailable: 'no-such-tool is not installed' });
 });
 
 test('reports the last output line of a failed tool', () => {

@@ -9,7 +9,7 @@ interface Options {
 /** Runs a tool to completion. Returns a one-line error message if it failed. */
 export function runTool(file: string, args: readonly string[], options: Options): string | undefined {
   const outcome = captureTool(file, args, options);
-  return isAvailable(outcome) ? undefined : outcome.lacks;
+  return isAvailable(outcome) ? undefined : outcome.unavailable;
 }
 
 const versionSecondsMax = 10;
@@ -26,8 +26,8 @@ function captureTool(file: string, args: readonly string[], { cwd, secondsMax }:
     return { value: execFileSync(file, args, { cwd, timeout: secondsMax * 1000, stdio, encoding: 'utf8' }) };
   } catch (error) {
     const { code, stderr, stdout, message } = error as NodeJS.ErrnoException & { stderr?: string; stdout?: string };
-    if (code === 'ENOENT') return { lacks: `${file} is not installed` };
+    if (code === 'ENOENT') return { unavailable: `${file} is not installed` };
     const lastLine = `${stdout ?? ''}\n${stderr ?? ''}`.trim().split('\n').at(-1);
-    return { lacks: `${file} ${args[0] ?? ''} failed: ${lastLine === undefined || lastLine === '' ? message : lastLine}` };
+    return { unavailable: `${file} ${args[0] ?? ''} failed: ${lastLine === undefined || lastLine === '' ? message : lastLine}` };
   }
 }

@@ -1,34 +1,35 @@
 import { expect, test } from 'vitest';
 import type { Machine } from '../harness/machine.js';
+import { updateBaseline } from './baseline.js';
 import { compareResults, differenceTable } from './compare.js';
 import type { Result, Results } from './results.js';
 
 const machine = { cores: 2, memoryGib: 8, processor: 'p', filesystem: { type: 'ext4' } } as Machine;
 
 const measurementOf = (
-  laps: Readonly<Record<string, readonly [number, number, number]>>,
+  runs: Readonly<Record<string, readonly [number, number, number]>>,
   more: Partial<Result> = {},
 ): Result => ({
   scenario: 's',
   case: 'c',
-  spinners: 'none',
+  coresAwake: 'none',
   verdict: 'met',
   misses: [],
-  targets: [{ metric: 'cpu_ratio', bound: 'at most', value: 1 }],
-  shown: { ours: 'ours_mb_per_s', unit: 'MB/s' },
+  goals: [{ metric: 'cpu_ratio', bound: 'at most', value: 1 }],
+  headline: { ours: 'ours_mb_per_s', unit: 'MB/s' },
   remarks: [],
-  taken: { seconds: 1, stolenShare: 0, othersShare: 0 },
+  conditions: { seconds: 1, stealShare: 0, otherProcessesShare: 0 },
   texts: {},
-  numbers: Object.fromEntries(Object.entries(laps).map(([name, [, middle]]) => [name, middle])),
-  laps,
+  numbers: Object.fromEntries(Object.entries(runs).map(([name, [, middle]]) => [name, middle])),
+  runs,
   latencies: {},
   ...more,
 });
-const resultsOf = (figure: Result, more: Partial<Results> = {}): Results => ({
-  formatVersion: 2,
+const resultsOf = (measurement: Result, more: Partial<Results> = {}): Results => ({
+  formatVersion: 3,
   isQuick: false,
   machine,
-  figures: [figure],
+  measurements: [measurement],
   ...more,
 });
 const verdictsOf = (before: Result, after: Result) => {
@@ -36,7 +37,7 @@ const verdictsOf = (before: Result, after: Result) => {
   return typeof differences === 'string' ? differences : differences.map(({ metric, verdict }) => `${metric} ${verdict}`);
 };
 
-test('rates higher throughput as better, higher latency as worse, and follows the bound of a target', () => {
+test('rates higher throughput as better, higher latency as worse, and follows the bound of a goal', () => {
   const before = measurementOf({ ours_mb_per_s: [99, 100, 101], ours_p99_ms: [1, 1, 1], cpu_ratio: [1, 1, 1] });
   const after = measurementOf({ ours_mb_per_s: [129, 130, 131], ours_p99_ms: [2, 2, 2], cpu_ratio: [0.5, 0.5, 0.5] });
   expect(verdictsOf(before, after)).toEqual(['ours_mb_per_s better', 'ours_p99_ms worse', 'cpu_ratio better']);
@@ -50,15 +51,16 @@ test('treats a change within the spread between runs as noise', () => {
 
 test('counts other load on the machine as noise, except for ratios', () => {
   const before = measurementOf({ ours_mb_per_s: [100, 100, 100], cpu_ratio: [1, 1, 1] });
-  const taken = { seconds: 1, stolenShare: 0.05, othersShare: 0.2 };
-  const after = measurementOf({ ours_mb_per_s: [80, 80, 80], cpu_ratio: [1.2, 1.2, 1.2] }, { taken });
+  const conditions = { seconds: 1, stealShare: 0.05, otherProcessesShare: 0.2 };
+  const after = measurementOf({ ours_mb_per_s: [80, 80, 80], cpu_ratio: [1.2, 1.2, 1.2] }, { conditions });
   expect(verdictsOf(before, after)).toEqual(['ours_mb_per_s within noise', 'cpu_ratio worse']);
 });
 
 test('allows for a threefold change when other load used two thirds of the machine', () => {
-  const taken = { seconds: 1, stolenShare: 0.1, othersShare: 0.56 };
-  const before = measurementOf({ ours_mb_per_s: [200, 200, 200] }, { taken });
-  const after = (rate: number) => measurementOf({ ours_mb_per_s: [rate, rate, rate] }, { taken: { ...taken, othersShare: 0.4 } });
+  const conditions = { seconds: 1, stealShare: 0.1, otherProcessesShare: 0.56 };
+  const before = measurementOf({ ours_mb_per_s: [200, 200, 200] }, { conditions });
+  const after = (rate: number) =>
+    measurementOf({ ours_mb_per_s: [rate, rate, rate] }, { conditions: { ...conditions, otherProcessesShare: 0.4 } });
   expect(verdictsOf(before, after(420))).toEqual(['ours_mb_per_s within noise']);
   expect(verdictsOf(before, after(620))).toEqual(['ours_mb_per_s better']);
 });
@@ -69,77 +71,85 @@ test('attributes a change that the peer shares to the machine, and gives the pee
   expect(verdictsOf(before, after)).toEqual(['ours_mb_per_s within noise']);
 });
 
-test('rates a measurement that became absent as worse and ignores its leftover numbers', () => {
+test('rates a measurement that failed as worse and ignores its leftover numbers', () => {
   const before = measurementOf({ ours_mb_per_s: [100, 100, 100], cpu_ratio: [1, 1, 1] });
-  const silent = measurementOf({}, { verdict: 'absent' });
-  const failed = measurementOf({ ours_mb_per_s: [200, 200, 200], cpu_ratio: [0.5, 0.5, 0.5] }, { verdict: 'absent' });
+  const silent = measurementOf({}, { verdict: 'failed' });
+  const failed = measurementOf({ ours_mb_per_s: [200, 200, 200], cpu_ratio: [0.5, 0.5, 0.5] }, { verdict: 'failed' });
   expect([verdictsOf(before, silent), verdictsOf(before, failed)]).toEqual([['ours_mb_per_s worse'], ['ours_mb_per_s worse']]);
-  expect(verdictsOf(failed, before)).toBe('they have no figure in common');
+  expect(verdictsOf(failed, before)).toBe('the results have no measurement in common');
   const differences = compareResults(resultsOf(before), resultsOf(silent));
   expect(typeof differences === 'string' ? differences : differenceTable(differences)).toMatch(
-    /^s\/c +ours_mb_per_s +100 +absent .* worse$/m,
+    /^s\/c +ours_mb_per_s +100 +failed .* worse$/m,
   );
 });
 
 test('applies machine noise to every metric that is not a ratio, whatever its name', () => {
-  const targets = [{ metric: 'ready_s', bound: 'at most', value: 0.5 }] as const;
-  const taken = { seconds: 1, stolenShare: 0.1, othersShare: 0.2 };
+  const goals = [{ metric: 'ready_s', bound: 'at most', value: 0.5 }] as const;
+  const conditions = { seconds: 1, stealShare: 0.1, otherProcessesShare: 0.2 };
   const of = (seconds: number, more: Partial<Result> = {}) =>
-    measurementOf({ ready_s: [seconds, seconds, seconds] }, { targets, ...more });
+    measurementOf({ ready_s: [seconds, seconds, seconds] }, { goals, ...more });
   expect(verdictsOf(of(0.3), of(0.4))).toEqual(['ready_s worse']);
-  expect(verdictsOf(of(0.3), of(0.4, { taken }))).toEqual(['ready_s within noise']);
+  expect(verdictsOf(of(0.3), of(0.4, { conditions }))).toEqual(['ready_s within noise']);
   const withPeer = (ready: number, bare: number) =>
-    measurementOf({ ready_s: [ready, ready, ready], bare_ready_s: [bare, bare, bare] }, { targets });
+    measurementOf({ ready_s: [ready, ready, ready], bare_ready_s: [bare, bare, bare] }, { goals });
   expect(verdictsOf(withPeer(0.3, 0.15), withPeer(0.4, 0.2))).toEqual(['ready_s within noise']);
 });
 
-test('gives no verdict for harness and peer metrics, even if they have a target', () => {
-  const targets = ['bare_missing', 'laps_not_borne'].map((metric) => ({ metric, bound: 'at most' as const, value: 0 }));
+test('gives no verdict for harness and peer metrics, even if they have a goal', () => {
+  const goals = ['bare_missing', 'runs_not_sustained'].map((metric) => ({ metric, bound: 'at most' as const, value: 0 }));
   const of = (value: number) =>
     measurementOf(
       {
         ours_mb_per_s: [1, 1, 1],
-        ours_behind_ms: [value, value, value],
+        ours_send_delay_ms: [value, value, value],
         ours_client_per_gb: [value, value, value],
         bare_missing: [value - 1, value - 1, value - 1],
-        laps_not_borne: [value - 1, value - 1, value - 1],
+        runs_not_sustained: [value - 1, value - 1, value - 1],
       },
-      { targets },
+      { goals },
     );
   expect(verdictsOf(of(1), of(50))).toEqual(['ours_mb_per_s within noise']);
 });
 
-test('treats halving and doubling as equally large changes, and any rise from a zero target as worse', () => {
-  const targets = [{ metric: 'ours_missing', bound: 'at most', value: 0 }] as const;
-  const before = measurementOf({ ours_mb_per_s: [60, 100, 140], ours_missing: [0, 0, 0] }, { targets });
-  const after = measurementOf({ ours_mb_per_s: [40, 40, 40], ours_missing: [0, 1, 1] }, { targets });
+test('treats halving and doubling as equally large changes, and any rise from a zero goal as worse', () => {
+  const goals = [{ metric: 'ours_missing', bound: 'at most', value: 0 }] as const;
+  const before = measurementOf({ ours_mb_per_s: [60, 100, 140], ours_missing: [0, 0, 0] }, { goals });
+  const after = measurementOf({ ours_mb_per_s: [40, 40, 40], ours_missing: [0, 1, 1] }, { goals });
   expect(verdictsOf(before, after)).toEqual(['ours_mb_per_s worse', 'ours_missing worse']);
   expect(verdictsOf(before, before)).toEqual(['ours_mb_per_s within noise', 'ours_missing within noise']);
 });
 
 test('assumes a wide noise band when there is only one run', () => {
-  const one = (rate: number) => ({ ...measurementOf({ ours_mb_per_s: [rate, rate, rate] }), laps: {} });
+  const one = (rate: number) => ({ ...measurementOf({ ours_mb_per_s: [rate, rate, rate] }), runs: {} });
   expect([verdictsOf(one(100), one(140)), verdictsOf(one(100), one(150))]).toEqual([
     ['ours_mb_per_s within noise'],
     ['ours_mb_per_s better'],
   ]);
 });
 
-test('gives no verdict for the tail latency of a single run unless it has a target', () => {
+test('gives no verdict for the tail latency of a single run unless it has a goal', () => {
   const one = (ms: number, more: Partial<Result> = {}) => ({
     ...measurementOf({ ours_p99_ms: [ms, ms, ms], ours_p50_ms: [1, 1, 1] }, more),
-    laps: {},
+    runs: {},
   });
   expect(verdictsOf(one(60), one(15))).toEqual(['ours_p50_ms within noise']);
-  const targets = [{ metric: 'ours_p99_ms', bound: 'at most', value: 20 }] as const;
-  expect(verdictsOf(one(60, { targets }), one(15, { targets }))).toContain('ours_p99_ms better');
+  const goals = [{ metric: 'ours_p99_ms', bound: 'at most', value: 20 }] as const;
+  expect(verdictsOf(one(60, { goals }), one(15, { goals }))).toContain('ours_p99_ms better');
+});
+
+test('compares with a baseline by its stored medians and spreads', () => {
+  const saved = resultsOf(measurementOf({ ours_mb_per_s: [90, 100, 110] }), { machine: { ...machine, commit: 'a'.repeat(40) } });
+  const { baseline } = updateBaseline(undefined, saved);
+  const compareAt = (rate: number) => compareResults(baseline, resultsOf(measurementOf({ ours_mb_per_s: [rate, rate, rate] })));
+  expect([91, 88].map(compareAt)).toMatchObject([[{ before: 100, verdict: 'within noise' }], [{ verdict: 'worse' }]]);
+  expect(compareResults(baseline, { ...saved, isQuick: true })).toContain('quick');
 });
 
 test('returns an explanation when results are not comparable', () => {
   const results = resultsOf(measurementOf({ ours_mb_per_s: [1, 1, 1] }));
   expect(compareResults(results, { ...results, machine: { ...machine, cores: 64 } })).toContain('64-cores-8-gib-p-ext4');
   expect(compareResults(results, { ...results, isQuick: true })).toContain('quick');
-  expect(compareResults(results, resultsOf(measurementOf({}, { case: 'd' })))).toBe('they have no figure in common');
+  expect(compareResults(results, resultsOf(measurementOf({}, { case: 'd' })))).toBe('the results have no measurement in common');
 });
 
 test('omits unchanged metrics from the table, except headline metrics', () => {

@@ -1,82 +1,71 @@
-import type { Judged, Verdict } from '../harness/gate.js';
-import type { Machine, Origin } from '../harness/machine.js';
+import type { Judged, Verdict } from '../harness/goals.js';
+import type { Machine } from '../harness/machine.js';
 import type { Measurement } from '../harness/measurement.js';
 import { boundClients } from '../harness/meters/client-bound.js';
 import { type Disturbance, disturbanceWarning } from '../harness/meters/disturbance.js';
 import { unmeteredVariants } from '../harness/meters/usage.js';
 import { compareVariants, variantOf } from '../harness/variants.js';
-import type { HeadlineMetrics, Remark, Target } from '../scenarios/definition.js';
+import type { Goal, HeadlineMetrics, Remark } from '../scenarios/definition.js';
 
 /** The output of a benchmark session (bench/report/results.schema.json). All tables and plots can be regenerated from it. */
 export interface Results {
-  readonly formatVersion: 2;
+  readonly formatVersion: 3;
   readonly isQuick: boolean;
   readonly machine: Machine;
-  readonly figures: readonly Result[];
+  readonly measurements: readonly Result[];
 }
 
 /** An expected measurement with its verdict. It has no numbers if the case did not produce it. */
 export interface Result extends Measurement {
   readonly verdict: Verdict;
   readonly misses: readonly string[];
-  readonly targets: readonly Pick<Target, 'metric' | 'bound' | 'value' | 'quoted'>[];
-  readonly shown: HeadlineMetrics;
+  readonly goals: readonly Goal[];
+  readonly headline: HeadlineMetrics;
   /** What the number in the case name counts, if the cases are points of a scaling curve. */
   readonly growsWith?: string;
   /** Additional notes for the report. */
   readonly remarks: readonly string[];
-  readonly taken: MeasurementConditions;
-  /** The session that produced this measurement. Set when it is merged into a baseline. */
-  readonly origin?: Origin;
+  readonly conditions: MeasurementConditions;
 }
 
-/** Duration and disturbance of a case, covering all its spinner modes. */
+/** Duration and disturbance of a case, covering all its cores-awake modes. */
 export interface MeasurementConditions extends Disturbance {
   readonly seconds: number;
 }
 
 export interface Measured extends Judged {
-  readonly taken: MeasurementConditions;
+  readonly conditions: MeasurementConditions;
 }
 
 export function resultsOf(rows: readonly Measured[], machine: Machine, isQuick: boolean): Results {
-  return { formatVersion: 2, isQuick, machine, figures: rows.map(resultOf) };
+  return { formatVersion: 3, isQuick, machine, measurements: rows.map(resultOf) };
 }
 
-function resultOf({ run, spinners, figure, verdict, misses, targets, taken }: Measured): Result {
-  const { name, shown, growsWith, remarks, program } = run.scenario;
-  const { numbers = {}, texts = {} } = figure ?? {};
-  const { ack } = texts;
-  const disturbance = disturbanceWarning(taken);
-  // The bare loops of the native benchmarks provide the same durability that Millrace acknowledges.
-  const peer = program === 'native' && shown.bare !== undefined && ack !== undefined ? { peer: `bare loop, ${ack}` } : {};
+function resultOf({ run, coresAwake, measurement, verdict, misses, conditions }: Measured): Result {
+  const { name, headline, growsWith, remarks, goals } = run.scenario;
+  const { numbers = {}, texts = {} } = measurement ?? {};
+  const disturbance = disturbanceWarning(conditions);
   return {
     scenario: name,
     case: run.case,
-    spinners,
+    coresAwake,
     verdict,
     misses,
-    targets: targets.map(({ metric, bound, value, quoted }) => ({
-      metric,
-      bound,
-      value,
-      ...(quoted === undefined ? {} : { quoted }),
-    })),
-    shown,
+    goals,
+    headline,
     ...(growsWith === undefined ? {} : { growsWith }),
     remarks: [
       ...(disturbance === undefined ? [] : [disturbance]),
       ...clientBottleneckRemarks(numbers),
-      // Native benchmarks run their bare loops in-process, so they have no server to meter.
-      ...(program === 'native' ? [] : missingUsageRemarks(shown, numbers)),
-      ...remarksOf(remarks, numbers, figure?.texts ?? {}),
+      ...missingUsageRemarks(headline, numbers),
+      ...remarksOf(remarks, numbers, texts),
       ...systemCallsOf(numbers),
     ],
-    taken,
-    texts: { ...peer, ...texts },
+    conditions,
+    texts,
     numbers,
-    laps: figure?.laps ?? {},
-    latencies: figure?.latencies ?? {},
+    runs: measurement?.runs ?? {},
+    latencies: measurement?.latencies ?? {},
   };
 }
 
@@ -85,8 +74,8 @@ function clientBottleneckRemarks(numbers: Measurement['numbers']): readonly stri
   return clients.length === 0 ? [] : [`THE CLIENT WAS THE BOTTLENECK for ${clients.join('; ')}`];
 }
 
-function missingUsageRemarks(shown: HeadlineMetrics, numbers: Measurement['numbers']): readonly string[] {
-  const variants = unmeteredVariants(shown, numbers).map((variant) => variantOf(variant).label);
+function missingUsageRemarks(headline: HeadlineMetrics, numbers: Measurement['numbers']): readonly string[] {
+  const variants = unmeteredVariants(headline, numbers).map((variant) => variantOf(variant).label);
   return variants.length === 0 ? [] : [`NOT REPORTED: server resource usage of ${variants.join(' and ')}`];
 }
 
@@ -98,7 +87,7 @@ function remarksOf(remarks: readonly Remark[], numbers: Measurement['numbers'], 
   });
 }
 
-/** Turns the metrics from `--system-calls`, such as `ours_system_calls_per_batch`, into one remark per unit of work. */
+/** Turns the metrics from `--count-syscalls`, such as `ours_system_calls_per_batch`, into one remark per unit of work. */
 function systemCallsOf(numbers: Measurement['numbers']): readonly string[] {
   const variantsByUnit = new Map<string, string[]>();
   for (const metric of Object.keys(numbers)) {
@@ -111,6 +100,15 @@ function systemCallsOf(numbers: Measurement['numbers']): readonly string[] {
     });
     return `system calls per ${unit.replaceAll('_', ' ')}: ${counts.join(' and ')}`;
   });
+}
+
+/** Names a measurement uniquely: `SCENARIO/CASE`, with the mode if the case is measured in several. */
+export function nameOf(result: Pick<Result, 'scenario' | 'case' | 'coresAwake'>): string {
+  return `${result.scenario}/${caseOf(result)}`;
+}
+
+export function caseOf({ case: name, coresAwake }: Pick<Result, 'case' | 'coresAwake'>): string {
+  return coresAwake === 'on' ? `${name}, cores awake` : name;
 }
 
 /** Formats a number with about three significant digits. */

@@ -1,20 +1,19 @@
 import { formatSpread } from '../harness/statistics.js';
-import { describeOrigin } from './origin.js';
-import { formatNumber, type Result } from './results.js';
+import { caseOf, formatNumber, type Result } from './results.js';
 import { usageRows } from './usage-rows.js';
 
 /** Width of a narrow terminal. */
 const widthMax = 120;
-const headers = ['', 'ours', 'beside', 'unit', 'wall', 'CPU', 'verdict'];
+const headers = ['', 'Millrace', 'peer', 'unit', 'rate ratio', 'CPU ratio', 'verdict'];
 
 /**
  * Formats the results table: one line per measurement, with its notes below. Information shared by consecutive lines, above
  * all the ack guarantee of each variant, is printed once above them.
  */
-export function tableOf(figures: readonly Result[]): string {
-  const [head = '', ...rows] = columnsOf([headers, ...figures.map(cellsOf)]).split('\n');
-  const sharedHeaders = figures.map((measurement) => sharedHeaderOf(measurement).join('\n'));
-  const blocks = figures.flatMap((measurement, index) => [
+export function tableOf(measurements: readonly Result[]): string {
+  const [head = '', ...rows] = columnsOf([headers, ...measurements.map(cellsOf)]).split('\n');
+  const sharedHeaders = measurements.map((measurement) => sharedHeaderOf(measurement).join('\n'));
+  const blocks = measurements.flatMap((measurement, index) => [
     ...(sharedHeaders[index] === sharedHeaders[index - 1] ? [] : ['', sharedHeaders[index] ?? '']),
     rows[index] ?? '',
     ...wrapped(notesOf(measurement), '      '),
@@ -40,32 +39,36 @@ function usageLines({ numbers }: Result): readonly string[] {
         .map((line) => `      ${line}`);
 }
 
-/** The notes that follow a verdict: missed targets, remarks and origin. */
-export function notesOf({ misses, remarks, origin }: Result): string {
-  return [...misses, ...remarks, ...(origin === undefined ? [] : [`measured ${describeOrigin(origin)}`])].join(', ');
+/** The notes that follow a verdict: missed goals and remarks. */
+export function notesOf({ misses, remarks }: Result): string {
+  return [...misses, ...remarks].join(', ');
 }
 
-function sharedHeaderOf({ scenario, texts: { ack, sync, peer }, targets }: Result): readonly string[] {
+function sharedHeaderOf({ scenario, texts: { ack, sync, peer }, goals }: Result): readonly string[] {
   const lines = [
     ['ack', [ack, sync].filter((text) => text !== undefined).join(', ')],
-    ['beside', peer ?? ''],
-    ['target', targets.length === 0 ? '' : describeTargets(targets)],
+    ['peer', peer ?? ''],
+    ['goal', goals.length === 0 ? '' : describeGoals(goals)],
   ] as const;
-  return [scenario, ...lines.flatMap(([name, words]) => (words === '' ? [] : wrapped(`${name}: ${words}`, '  ')))];
+  return [
+    scenario,
+    ...lines.flatMap(([name, description]) => (description === '' ? [] : wrapped(`${name}: ${description}`, '  '))),
+  ];
 }
 
-function cellsOf({ case: name, spinners, shown, numbers, laps, verdict }: Result): readonly string[] {
+function cellsOf(result: Result): readonly string[] {
+  const { headline, numbers, runs, verdict } = result;
   const cellOf = (metric: string | undefined, text: (value: number) => string) => {
     const value = metric === undefined ? undefined : numbers[metric];
-    return value === undefined ? '-' : `${text(value)}${formatSpread(laps[metric ?? ''])}`;
+    return value === undefined ? '-' : `${text(value)}${formatSpread(runs[metric ?? ''])}`;
   };
   const ratio = (value: number) => value.toFixed(2);
   return [
-    `  ${name}${spinners === 'none' ? '' : `, spinners ${spinners}`}`,
-    cellOf(shown.ours, formatNumber),
-    cellOf(shown.bare, formatNumber),
-    shown.unit,
-    cellOf('wall_ratio', ratio),
+    `  ${caseOf(result)}`,
+    cellOf(headline.ours, formatNumber),
+    cellOf(headline.peer, formatNumber),
+    headline.unit,
+    cellOf('rate_ratio', ratio),
     cellOf('cpu_ratio', ratio),
     verdict,
   ];
@@ -82,13 +85,12 @@ function wrapped(text: string, indent: string): readonly string[] {
   return lines;
 }
 
-const targetNames: Readonly<Record<string, string>> = { wall_ratio: 'wall', cpu_ratio: 'CPU' };
+const goalNames: Readonly<Record<string, string>> = { rate_ratio: 'rate', cpu_ratio: 'CPU' };
 
-export function describeTargets(targets: Result['targets']): string {
-  if (targets.length === 0) return '-';
-  const words = targets.map(({ metric, bound, value }) => {
-    return `${targetNames[metric] ?? metric} ${bound === 'at most' ? '<=' : '>='} ${formatNumber(value)}`;
+export function describeGoals(goals: Result['goals']): string {
+  if (goals.length === 0) return '-';
+  const description = goals.map(({ metric, bound, value }) => {
+    return `${goalNames[metric] ?? metric} ${bound === 'at most' ? '<=' : '>='} ${formatNumber(value)}`;
   });
-  const quoted = new Set(targets.flatMap((target) => target.quoted ?? []));
-  return [...words, ...[...quoted].map((source) => `quoted from ${source}`)].join(', ');
+  return description.join(', ');
 }

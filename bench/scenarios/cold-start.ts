@@ -42,7 +42,7 @@ interface Variant {
   /** The prefix of its metric names. */
   readonly prefix: '' | 'kafka_' | 'nats_' | 'bare_';
   readonly start: () => Promise<Start>;
-  readonly laps: Run[];
+  readonly runs: Run[];
 }
 
 /** Prepares a variant and returns its start function. Each start uses a new directory, or the one left by a clean shutdown. */
@@ -85,7 +85,7 @@ async function prepareKafka(context: ScenarioContext, isNew: boolean): Promise<P
   const startNew = async () => {
     runIndex += 1;
     const started = await startKafka(context.cache, directoryOf(runIndex));
-    if (!isAvailable(started)) throw new Error(started.lacks);
+    if (!isAvailable(started)) throw new Error(started.unavailable);
     return started.value;
   };
   const start = async () => {
@@ -107,7 +107,7 @@ async function prepareNats(context: ScenarioContext, isNew: boolean): Promise<Pe
     if (isNew) rmSync(data, { recursive: true });
     const startTime = performance.now();
     const server = await startNats(context.cache, data, true);
-    if (!isAvailable(server)) throw new Error(server.lacks);
+    if (!isAvailable(server)) throw new Error(server.unavailable);
     await storeOne(server.value.port);
     return { server: server.value, ackSeconds: (performance.now() - startTime) / 1000 };
   };
@@ -131,38 +131,38 @@ async function fill({ native }: ScenarioContext, wire: LoadSpec, count: number):
   if (delivered !== count) throw new Error(`only ${delivered} of ${count} requests were acknowledged`);
 }
 
-async function runOnce({ start, laps }: Variant): Promise<void> {
+async function runOnce({ start, runs }: Variant): Promise<void> {
   const spent = meter(process.pid);
   const { server, ackSeconds } = await start();
   const client = spent();
   await sleep(idleMs);
-  laps.push({ readySeconds: server.readyMs / 1000, ackSeconds, server: usageSinceStart(server.pid), client });
+  runs.push({ readySeconds: server.readyMs / 1000, ackSeconds, server: usageSinceStart(server.pid), client });
   await server.end();
 }
 
-function numbersOf({ prefix, laps }: Variant): Numbers {
+function numbersOf({ prefix, runs }: Variant): Numbers {
   return {
-    [`${prefix}ready_s`]: perRun(laps, ({ readySeconds }) => readySeconds),
-    [`${prefix}first_ack_s`]: perRun(laps, ({ ackSeconds }) => ackSeconds),
-    [`${prefix}first_ack_max_s`]: Math.max(...laps.map(({ ackSeconds }) => ackSeconds)),
-    [`${prefix}resident_mib`]: perRun(laps, ({ server }) => server.residentKib / 1024),
-    ...usageNumbers(prefix === '' ? 'ours' : prefix.slice(0, -1), laps, 'start', () => 1),
+    [`${prefix}ready_s`]: perRun(runs, ({ readySeconds }) => readySeconds),
+    [`${prefix}first_ack_s`]: perRun(runs, ({ ackSeconds }) => ackSeconds),
+    [`${prefix}first_ack_max_s`]: Math.max(...runs.map(({ ackSeconds }) => ackSeconds)),
+    [`${prefix}resident_mib`]: perRun(runs, ({ server }) => server.residentKib / 1024),
+    ...usageNumbers(prefix === '' ? 'ours' : prefix.slice(0, -1), runs, 'start', () => 1),
   };
 }
 
 const context = parseScenarioContext();
 const variants: Variant[] = [];
-const lacks: string[] = [];
+const unavailable: string[] = [];
 for (const [prefix, prepare] of starts) {
   const variant = await prepare(context, context.case === 'new directory');
-  if (isAvailable(variant)) variants.push({ prefix, start: variant.value, laps: [] });
-  else lacks.push(variant.lacks);
+  if (isAvailable(variant)) variants.push({ prefix, start: variant.value, runs: [] });
+  else unavailable.push(variant.unavailable);
 }
 await interleave(variants, runCountOf(context, 5), runOnce);
 printMeasurement('cold-start', context.case, {
   ack: guarantees.fsync,
   peer: 'Apache Kafka and NATS JetStream, also synced; uWebSockets.js on Node, first HTTP response',
-  laps: variants[0]?.laps.length ?? 0,
+  runs: variants[0]?.runs.length ?? 0,
   ...Object.assign({}, ...variants.map(numbersOf)),
-  ...(lacks.length === 0 ? {} : { lacks: lacks.join('; ') }),
+  ...(unavailable.length === 0 ? {} : { unavailable: unavailable.join('; ') }),
 });

@@ -37,7 +37,7 @@ interface Variant {
   readonly pid: number;
   readonly storm: LoadSpec;
   readonly steady: LoadGenerator;
-  readonly laps: Storm[];
+  readonly runs: Storm[];
   end(): Promise<void>;
 }
 
@@ -59,7 +59,7 @@ async function createVariant(
   { storm, steady }: Wires,
 ): Promise<Variant> {
   const load = await LoadGenerator.start(native, steady.args);
-  return { name, pid: server.pid, storm, steady: load, laps: [], end: () => load.end().then(() => server.end()) };
+  return { name, pid: server.pid, storm, steady: load, runs: [], end: () => load.end().then(() => server.end()) };
 }
 
 function webSocketVariant(
@@ -127,14 +127,14 @@ async function runOnce({ pid, storm, steady: load }: Variant, native: string, is
   return { connectSeconds: first.seconds, reconnectSeconds: second.seconds, server, client, steady: delivered };
 }
 
-function numbersOf({ name, laps }: Variant, count: number): Fields {
+function numbersOf({ name, runs }: Variant, count: number): Fields {
   return {
-    [`${name}_connections_per_s`]: perRun(laps, (storm) => count / storm.connectSeconds),
-    [`${name}_reconnections_per_s`]: perRun(laps, (storm) => count / storm.reconnectSeconds),
-    [`${name}_cpu_us`]: perRun(laps, ({ server }) => (server.cpuSeconds / (2 * count)) * 1e6),
-    ...usageNumbers(name, laps, 'million', () => (2 * count) / 1e6),
-    [`${name}_steady_p99_ms`]: perRun(laps, (storm) => storm.steady.p99_ms),
-    [`${name}_steady_missing`]: laps.reduce((sum, storm) => sum + storm.steady.expected - storm.steady.delivered, 0),
+    [`${name}_connections_per_s`]: perRun(runs, (storm) => count / storm.connectSeconds),
+    [`${name}_reconnections_per_s`]: perRun(runs, (storm) => count / storm.reconnectSeconds),
+    [`${name}_cpu_us`]: perRun(runs, ({ server }) => (server.cpuSeconds / (2 * count)) * 1e6),
+    ...usageNumbers(name, runs, 'million', () => (2 * count) / 1e6),
+    [`${name}_steady_p99_ms`]: perRun(runs, (storm) => storm.steady.p99_ms),
+    [`${name}_steady_missing`]: runs.reduce((sum, storm) => sum + storm.steady.expected - storm.steady.delivered, 0),
   };
 }
 
@@ -166,18 +166,18 @@ async function measure(context: ScenarioContext, count: number): Promise<void> {
   const others = isAvailable(theirs) ? [theirs.value] : [];
   const variants = [ours, ...others];
   await interleave(variants, runCountOf(context) + 1, async (variant) => {
-    variant.laps.push(await runOnce(variant, context.native, context.isQuick));
+    variant.runs.push(await runOnce(variant, context.native, context.isQuick));
   });
   // Discard each variant's first run, which was JIT warm-up.
-  for (const { laps } of variants) laps.shift();
+  for (const { runs } of variants) runs.shift();
   printMeasurement(context.scenario, context.case, {
     peer,
-    laps: ours.laps.length,
+    runs: ours.runs.length,
     connections: count,
     ...Object.assign(
       {},
       ...variants.map((variant) => numbersOf(variant, count)),
-      ...others.map(({ laps }) => ratios(ours.laps, laps)),
+      ...others.map(({ runs }) => ratios(ours.runs, runs)),
     ),
     ...(isAvailable(theirs) ? {} : theirs),
   });

@@ -137,7 +137,7 @@ if (isAvailable(kafka)) {
 printMeasurement('crash-start', context.case, {
   ack: guarantees.fsync,
   peer: 'Apache Kafka: data written with default settings, the first record synced',
-  laps: millraceRestarts.length,
+  runs: millraceRestarts.length,
   ...numbersOf('ours', millraceRestarts),
-  ...(isAvailable(kafka) ? numbersOf('kafka', kafkaRestarts) : { lacks: kafka.lacks }),
+  ...(isAvailable(kafka) ? numbersOf('kafka', kafkaRestarts) : { unavailable: kafka.unavailable }),
 });

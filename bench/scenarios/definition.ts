@@ -1,25 +1,20 @@
-// Types and helpers for defining benchmark scenarios: their cases, targets and reported metrics.
+// Types and helpers for defining benchmark scenarios: their cases, goals and reported metrics.
 
-import type { Spinners } from '../harness/measurement.js';
+import type { CoresAwake } from '../harness/measurement.js';
 
-/** A bound that a metric must meet. A ratio target is exact. An absolute target has twofold slack, because machines vary. */
-export interface Target {
+/** A bound that a metric should meet. docs/BENCHMARKS.md explains the goals. */
+export interface Goal {
   readonly metric: string;
   readonly bound: 'at most' | 'at least';
   readonly value: number;
-  readonly kind: 'ratio' | 'absolute';
-  /** Overrides the value for one case in which the normal one is arithmetically impossible. State the reason next to it. */
-  readonly of?: { readonly case: string; readonly value: number };
-  /** Skips the target in a quick run, which does too little work to meet it. */
-  readonly isFullRunOnly?: boolean;
-  /** The source of the number that the target is derived from, if it is quoted instead of measured in the same session. */
-  readonly quoted?: string;
+  /** A miss by at most this fraction of the value counts as nearly met. */
+  readonly tolerance?: number;
 }
 
 /** The headline metrics of Millrace and of the variant it is compared with. Ratios are shown separately. */
 export interface HeadlineMetrics {
   readonly ours: string;
-  readonly bare?: string;
+  readonly peer?: string;
   readonly unit: string;
 }
 
@@ -31,22 +26,21 @@ export interface Remark {
 
 export interface Case {
   readonly name: string;
-  readonly isLeftOutOfQuick?: boolean;
 }
 
 /** The definition of a scenario. To add one, write a definition and a program that prints its measurements. */
 export interface Scenario {
   readonly name: string;
-  /** The native benchmark program, or a program in this folder. */
-  readonly program: 'native' | `${string}.js`;
+  /** The program in this folder that measures a case. */
+  readonly program: `${string}.js`;
   /** Each case runs in its own process. */
   readonly cases: readonly Case[];
-  /** The spinner modes for which each case must produce a measurement. */
-  readonly spinners: readonly Spinners[];
-  readonly shown: HeadlineMetrics;
+  /** The cores-awake modes for which each case must produce a measurement. */
+  readonly coresAwake: readonly CoresAwake[];
+  readonly headline: HeadlineMetrics;
   /** What the number in the case names counts, if the cases are points of a scaling curve. */
   readonly growsWith?: string;
-  readonly targets: readonly Target[];
+  readonly goals: readonly Goal[];
   readonly remarks: readonly Remark[];
   /** Time limit per case. A case that exceeds it fails. */
   readonly secondsMax: number;
@@ -58,11 +52,16 @@ export interface Scenario {
 
 export const cases = (...names: string[]): readonly Case[] => names.map((name) => ({ name }));
 export const remark = (metric: string, text: string): Remark => ({ metric, remark: text });
-export const bothSpinnerModes: readonly Spinners[] = ['off', 'on'];
+export const asleepAndAwake: readonly CoresAwake[] = ['off', 'on'];
 
-export const atMost = (metric: string, value: number): Target => ({ metric, bound: 'at most', value, kind: 'ratio' });
-export const atMostAbsolute = (metric: string, value: number): Target => ({ metric, bound: 'at most', value, kind: 'absolute' });
-export const atLeast = (metric: string, value: number): Target => ({ metric, bound: 'at least', value, kind: 'ratio' });
+export const atMost = (metric: string, value: number): Goal => ({ metric, bound: 'at most', value });
+export const atLeast = (metric: string, value: number): Goal => ({ metric, bound: 'at least', value });
+
+/** Marks a goal that holds an earlier result. Results vary from day to day, so only a miss by more than 15 % is a regression. */
+export const hold = (goal: Goal): Goal => ({ ...goal, tolerance: 0.15 });
+
+/** The goals of a workload in which the peer does the same work with the same guarantee. */
+export const noWorseThanPeer: readonly Goal[] = [atMost('cpu_ratio', 1), atLeast('rate_ratio', 1)];
 
 /** Remarks for the servers that peers/logs.ts measures. */
 export const otherLogs: readonly Remark[] = [
@@ -70,6 +69,6 @@ export const otherLogs: readonly Remark[] = [
   remark('redis_krecords_per_s', 'k/s Redis'),
 ];
 
-/** With `--system-calls`, lists the most frequent calls by name. */
-export const systemCalls = (side: string, name: string, unit: string): Remark =>
-  remark(`${side}_calls_of_a_${unit}`, `per ${unit.replaceAll('_', ' ')} by ${name}`);
+/** With `--count-syscalls`, lists the most frequent calls by name. */
+export const systemCalls = (variant: string, name: string, unit: string): Remark =>
+  remark(`${variant}_top_calls_per_${unit}`, `per ${unit.replaceAll('_', ' ')} by ${name}`);

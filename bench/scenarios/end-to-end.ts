@@ -3,15 +3,12 @@
 // ```
 // node dist/bench/scenarios/end-to-end.js --directory DIR --case buffered --native PROGRAM --cache DIR [--quick]
 // ```
-import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Fields, Numbers } from '../harness/measurement.js';
 import { hostPauseNumbers, retryOnHostPause, type WithHostPauses } from '../harness/meters/host-pauses.js';
-import { createTopic, type Durability, guarantees, type MillraceNode, startMillrace, syncMethod } from '../harness/node.js';
+import { createTopic, guarantees, type MillraceNode, startMillrace } from '../harness/node.js';
 import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
-import { inEachMode } from '../harness/spinners.js';
 import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
-import { batchOf } from '../load/batches.js';
 import { LoadGenerator, type LoadRun, latenciesOf, type MeteredRun, meterRun, pacedNumbers } from '../load/generator.js';
 import { type LoadSpec, millraceWire, natsWire, uwsWire } from '../load/wires.js';
 import { natsVersion, startNats, stream } from '../peers/nats.js';
@@ -21,7 +18,7 @@ import { startUws } from '../peers/uws.js';
 const ratesScenario = 'end-to-end-rates';
 const topic = 'latency';
 const recordSize = 100;
-/** Records per second in the end-to-end and end-to-end-synced scenarios. */
+/** Records per second in the end-to-end scenario. */
 const defaultRate = 1000;
 
 /** A server that receives and delivers records, together with its clients. */
@@ -29,7 +26,7 @@ interface Variant {
   readonly name: string;
   readonly pid: number;
   readonly load: LoadGenerator;
-  readonly laps: WithHostPauses<MeteredRun>[];
+  readonly runs: WithHostPauses<MeteredRun>[];
   end(): Promise<void>;
 }
 
@@ -40,11 +37,18 @@ async function createVariant(
   wire: LoadSpec,
 ): Promise<Variant> {
   const load = await LoadGenerator.start(native, wire.args);
-  return { name, pid: server.pid, load, laps: [], end: () => load.end().then(() => server.end()) };
+  return { name, pid: server.pid, load, runs: [], end: () => load.end().then(() => server.end()) };
 }
 
 function optionsIn({ directory, scenario }: ScenarioContext, name: string, port: number) {
-  return { directory: join(directory, name), port, subscribers: 1, topic, recordSize, gathers: scenario === ratesScenario };
+  return {
+    directory: join(directory, name),
+    port,
+    subscribers: 1,
+    topic,
+    recordSize,
+    batchesRecords: scenario === ratesScenario,
+  };
 }
 
 function startNode({ directory }: ScenarioContext): Promise<MillraceNode> {
@@ -52,9 +56,9 @@ function startNode({ directory }: ScenarioContext): Promise<MillraceNode> {
   return startMillrace(join(directory, 'data'), '--requests-max', '65536');
 }
 
-async function startOurs(context: ScenarioContext, durability: Durability): Promise<Variant> {
+async function startOurs(context: ScenarioContext): Promise<Variant> {
   const node = await startNode(context);
-  await createTopic(node, topic, durability);
+  await createTopic(node, topic, 'buffered');
   return createVariant('ours', node, context, millraceWire(optionsIn(context, 'ours', node.port)));
 }
 
@@ -89,37 +93,29 @@ async function startBare(context: ScenarioContext): Promise<Variant> {
   return createVariant('uws', uws, context, uwsWire(optionsIn(context, 'uws', uws.port)));
 }
 
-/** Starts the bare writer, which has no socket or protocol but the same arrivals, queue depth and bytes. */
-async function startWriter({ directory, native }: ScenarioContext): Promise<Variant> {
-  const writerDirectory = join(directory, 'writer');
-  mkdirSync(writerDirectory, { recursive: true });
-  const load = await LoadGenerator.start(native, ['open-loop-writer', writerDirectory, String(batchOf(1, recordSize).length)]);
-  return { name: 'bare', pid: load.pid, load, laps: [], end: () => load.end() };
-}
-
 async function measure(context: ScenarioContext, variants: readonly Variant[], rate = defaultRate): Promise<void> {
   const seconds = context.isQuick ? 1 : 3;
   let seed = 1;
   for (const variant of variants) {
-    variant.laps.length = 0;
+    variant.runs.length = 0;
     await variant.load.deliver(rate, context.isQuick ? 1 : 2, seed);
   }
-  await interleave(variants, runCountOf(context), async ({ load, laps, pid }) => {
+  await interleave(variants, runCountOf(context), async ({ load, runs, pid }) => {
     // Adjacent runs of different variants get the same arrival times.
-    seed = laps.length + 2;
-    laps.push(await retryOnHostPause(() => meterRun(pid, load, () => load.deliver(rate, seconds, seed))));
+    seed = runs.length + 2;
+    runs.push(await retryOnHostPause(() => meterRun(pid, load, () => load.deliver(rate, seconds, seed))));
   });
 }
 
-function numbersOf({ name, laps }: Variant): Numbers {
-  const missing = laps.reduce((sum, { expected, delivered }) => sum + expected - delivered, 0);
+function numbersOf({ name, runs }: Variant): Numbers {
+  const missing = runs.reduce((sum, { expected, delivered }) => sum + expected - delivered, 0);
   return {
-    [`${name}_p50_ms`]: perRun(laps, p50),
-    [`${name}_p99_ms`]: perRun(laps, p99),
-    [`${name}_max_ms`]: Math.max(...laps.map(({ max_ms }) => max_ms)),
-    [`${name}_cpu_ms_per_thousand`]: perRun(laps, cpuPerThousand),
-    ...pacedNumbers(name, laps),
-    ...hostPauseNumbers(name, laps),
+    [`${name}_p50_ms`]: perRun(runs, p50),
+    [`${name}_p99_ms`]: perRun(runs, p99),
+    [`${name}_max_ms`]: Math.max(...runs.map(({ max_ms }) => max_ms)),
+    [`${name}_cpu_ms_per_thousand`]: perRun(runs, cpuPerThousand),
+    ...pacedNumbers(name, runs),
+    ...hostPauseNumbers(name, runs),
     [`${name}_missing`]: missing,
   };
 }
@@ -130,18 +126,18 @@ const p99 = ({ p99_ms }: LoadRun) => p99_ms;
 const cpuPerThousand = ({ server, delivered }: MeteredRun) => (server.cpuSeconds / delivered) * 1e6;
 
 function allFields(variants: readonly Variant[]): Fields {
-  const latencies = Object.fromEntries(variants.map(({ name, laps }) => [name, latenciesOf(laps)]));
-  return Object.assign({ laps: variants[0]?.laps.length ?? 0, latencies }, ...variants.map(numbersOf));
+  const latencies = Object.fromEntries(variants.map(({ name, runs }) => [name, latenciesOf(runs)]));
+  return Object.assign({ runs: variants[0]?.runs.length ?? 0, latencies }, ...variants.map(numbersOf));
 }
 
 async function measureBuffered(context: ScenarioContext): Promise<void> {
-  const ours = await startOurs(context, 'buffered');
+  const ours = await startOurs(context);
   const bare = await startBare(context);
   const nats = await startNatsVariants(context);
   const variants = [ours, bare, ...(isAvailable(nats) ? nats.value : [])];
   await measure(context, variants);
   const ratioTo = (name: string, number: (run: MeteredRun) => number) =>
-    ratiosPerRun(ours.laps, variants.find((variant) => variant.name === name)?.laps ?? [], number);
+    ratiosPerRun(ours.runs, variants.find((variant) => variant.name === name)?.runs ?? [], number);
   printMeasurement('end-to-end', context.case, {
     ack: guarantees.buffered,
     peer: 'NATS core and uWebSockets.js: memory; JetStream: page cache, file storage',
@@ -165,28 +161,6 @@ async function measureAtRate(context: ScenarioContext): Promise<void> {
   for (const variant of variants.toReversed()) await variant.end();
 }
 
-async function measureSynced(context: ScenarioContext): Promise<void> {
-  const ours = await startOurs(context, 'fsync');
-  const writer = await startWriter(context);
-  await inEachMode(context.native, context.spinners, async (spinners) => {
-    await measure(context, [ours, writer]);
-    const above = (number: (run: LoadRun) => number) =>
-      ours.laps.map((run, index) => number(run) - number(writer.laps[index] as LoadRun));
-    printMeasurement('end-to-end-synced', context.case, {
-      spinners,
-      ack: guarantees.fsync,
-      peer: 'a writer with the same arrivals and depth, no socket',
-      sync: syncMethod,
-      ...allFields([ours, writer]),
-      p50_above_bare_ms: above(p50),
-      p99_above_bare_ms: above(p99),
-    });
-  });
-  await Promise.all([ours.end(), writer.end()]);
-}
-
 const context = parseScenarioContext();
 if (context.scenario === ratesScenario) await measureAtRate(context);
-else if (context.case === 'buffered') await measureBuffered(context);
-else if (context.case === 'fsync') await measureSynced(context);
-else throw new Error(`unknown case "${context.case}": expected buffered or fsync`);
+else await measureBuffered(context);

@@ -6,14 +6,14 @@
 import { join } from 'node:path';
 import type { Fields, Numbers } from '../harness/measurement.js';
 import { systemCallsOf } from '../harness/meters/system-calls.js';
-import { copiedAt, createTopic, guarantees, metricOf, startMillrace, webSocketsOf } from '../harness/node.js';
+import { copiedAt, createTopic, guarantees, metricOf, startMillrace } from '../harness/node.js';
 import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../harness/scenario.js';
 import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
 import { LoadGenerator, type LoadRun, latenciesOf, type MeteredRun, meterRun, pacedNumbers } from '../load/generator.js';
 import { highestSustained, lowerUntilSustained } from '../load/sustained-rate.js';
 import { millraceWire, uwsWire } from '../load/wires.js';
 import { isAvailable, missingPeersOf, type Peer } from '../peers/outcome.js';
-import { type PubSubPeer, pubSubPeers, pubSubPeersDescription } from '../peers/pushers.js';
+import { type PubSubPeer, pubSubPeers, pubSubPeersDescription } from '../peers/pub-sub.js';
 import { startUws } from '../peers/uws.js';
 
 const recordSize = 100;
@@ -35,10 +35,10 @@ const settleMs = 1500;
 /** A server with its subscribers and its runs so far. */
 interface Variant {
   /** The prefix of its metric names. */
-  readonly name: 'ours' | 'library' | 'bare' | PubSubPeer['name'];
+  readonly name: 'ours' | 'bare' | PubSubPeer['name'];
   readonly pid: number;
   readonly load: LoadGenerator;
-  readonly laps: MeteredRun[];
+  readonly runs: MeteredRun[];
   /** Returns the copies per byte (a count, not a timing) for everything that the server has sent. */
   copies?(): Promise<Numbers>;
   end(): Promise<void>;
@@ -49,35 +49,24 @@ const perMillion = (seconds: number, { delivered, drained }: LoadRun) =>
   delivered === 0 ? Number.NaN : (seconds / (delivered + drained)) * 1e6;
 const isSustained = ({ delivered, expected, p99_ms }: LoadRun) => delivered === expected && p99_ms < p99MsMaxOf(subscribers);
 
-type StartVariant = (context: ScenarioContext, subscribers: number) => Promise<Variant>;
-
-async function startNode(
-  { directory, native }: ScenarioContext,
-  subscribers: number,
-  name: 'ours' | 'library',
-  ...options: string[]
-): Promise<Variant> {
+async function startNode({ directory, native }: ScenarioContext, subscribers: number): Promise<Variant> {
   const limits = ['--connections-max', '20000', '--idle-seconds-max', '3600', '--requests-max', '65536'];
-  const node = await startMillrace(join(directory, `data-${name}`), ...limits, ...options);
+  const node = await startMillrace(join(directory, 'data'), ...limits);
   await createTopic(node, topic, 'buffered');
-  const wire = millraceWire({ directory: join(directory, name), port: node.port, subscribers, topic, recordSize });
+  const wire = millraceWire({ directory: join(directory, 'ours'), port: node.port, subscribers, topic, recordSize });
   const load = await LoadGenerator.start(native, wire.args);
   const copies = async () => {
     const published = await metricOf(node, 'millrace_gateway_pushed_bytes_total');
-    const [frames, library] = [await copiedAt(node, 'frame'), await copiedAt(node, 'library')];
-    return {
-      copies_per_published_byte: frames / published,
-      library_copies_per_delivered_byte: library / (published * subscribers),
-    };
+    return { copies_per_published_byte: (await copiedAt(node, 'frame')) / published };
   };
-  return { name, pid: node.pid, load, laps: [], copies, end: () => load.end().then(() => node.end()) };
+  return { name: 'ours', pid: node.pid, load, runs: [], copies, end: () => load.end().then(() => node.end()) };
 }
 
 async function startBare({ directory, native }: ScenarioContext, subscribers: number): Promise<Variant> {
   const server = await startUws('publish', directory);
   const wire = uwsWire({ directory: join(directory, 'bare'), port: server.port, subscribers, topic, recordSize });
   const load = await LoadGenerator.start(native, wire.args);
-  return { name: 'bare', pid: server.pid, load, laps: [], end: () => load.end().then(() => server.end()) };
+  return { name: 'bare', pid: server.pid, load, runs: [], end: () => load.end().then(() => server.end()) };
 }
 
 async function startPubSubPeer(
@@ -90,29 +79,8 @@ async function startPubSubPeer(
   const { port, pid, end } = server.value;
   const options = { directory: join(context.directory, `${name}-wire`), port, subscribers, topic, recordSize };
   const load = await LoadGenerator.start(context.native, wire(options).args);
-  return { value: { name, pid, load, laps: [], end: () => load.end().then(() => end()) } };
+  return { value: { name, pid, load, runs: [], end: () => load.end().then(() => end()) } };
 }
-
-interface Comparison {
-  readonly peer: string;
-  readonly ours: StartVariant;
-  readonly other: StartVariant;
-  readonly shown: readonly PubSubPeer[];
-}
-
-const againstBare: Comparison = {
-  peer: `uWebSockets.js publish, ${pubSubPeersDescription}: no log, at-most-once delivery`,
-  ours: (context, subscribers) => startNode(context, subscribers, 'ours'),
-  other: startBare,
-  shown: pubSubPeers,
-};
-
-const againstLibrary: Comparison = {
-  peer: 'the same node, WebSockets by uWebSockets.js',
-  ours: (context, subscribers) => startNode(context, subscribers, 'ours', ...webSocketsOf('native')),
-  other: (context, subscribers) => startNode(context, subscribers, 'library', ...webSocketsOf('library')),
-  shown: [],
-};
 
 interface Highest {
   readonly rate: number;
@@ -140,9 +108,9 @@ interface Measured {
 }
 
 async function measureAt(rate: number, variants: readonly Variant[], context: ScenarioContext): Promise<void> {
-  for (const variant of variants) variant.laps.length = 0;
-  await interleave(variants, runCountOf(context), async ({ pid, load, laps }) => {
-    laps.push(await meterRun(pid, load, () => load.deliver(rate, context.isQuick ? 2 : 3)));
+  for (const variant of variants) variant.runs.length = 0;
+  await interleave(variants, runCountOf(context), async ({ pid, load, runs }) => {
+    runs.push(await meterRun(pid, load, () => load.deliver(rate, context.isQuick ? 2 : 3)));
   });
 }
 
@@ -157,14 +125,14 @@ async function measure(context: ScenarioContext, variants: readonly Variant[], p
   for (const variant of variants) found.push(await highestRate(variant, rateMin));
   // If even the lowest rate is not sustained, the machine is busy with other load. The cost ratio is still valid at that rate.
   const highest = Math.max(Math.min(...found.map((one) => one.rate)), rateMin);
-  const countUnsustained = () => variants.flatMap(({ laps }) => laps).filter((run) => !isSustained(run)).length;
+  const countUnsustained = () => variants.flatMap(({ runs }) => runs).filter((run) => !isSustained(run)).length;
   const rate = await lowerUntilSustained(highest, async (one) => {
     await sleep(settleMs);
     await measureAt(one, variants, context);
     return countUnsustained() === 0;
   });
   const numbers = variants.map(({ name }, index) => highestNumbers(name, found[index]));
-  return { rate, highest: Object.assign({ laps_not_borne: countUnsustained() }, ...numbers) };
+  return { rate, highest: Object.assign({ runs_not_sustained: countUnsustained() }, ...numbers) };
 }
 
 function highestNumbers(name: string, highest: Highest | undefined): Numbers {
@@ -174,13 +142,13 @@ function highestNumbers(name: string, highest: Highest | undefined): Numbers {
 
 const server = (measured: MeteredRun) => perMillion(measured.server.cpuSeconds, measured);
 
-function numbersOf({ name, laps }: Variant): Numbers {
+function numbersOf({ name, runs }: Variant): Numbers {
   return {
-    [`${name}_cpu_per_million`]: perRun(laps, server),
-    [`${name}_p50_ms`]: perRun(laps, ({ p50_ms }) => p50_ms),
-    [`${name}_p99_ms`]: perRun(laps, ({ p99_ms }) => p99_ms),
-    ...pacedNumbers(name, laps),
-    [`${name}_missing`]: laps.reduce((sum, { expected, delivered }) => sum + expected - delivered, 0),
+    [`${name}_cpu_per_million`]: perRun(runs, server),
+    [`${name}_p50_ms`]: perRun(runs, ({ p50_ms }) => p50_ms),
+    [`${name}_p99_ms`]: perRun(runs, ({ p99_ms }) => p99_ms),
+    ...pacedNumbers(name, runs),
+    [`${name}_missing`]: runs.reduce((sum, { expected, delivered }) => sum + expected - delivered, 0),
   };
 }
 
@@ -190,30 +158,29 @@ const subscribers = Number(count);
 if (!(subscribers > 0))
   throw new Error(`unknown case "${context.case}": expected a form like "1000 at 50", "1000 highest" or "1000"`);
 const pace = given ?? String(deliveriesPerSecond / subscribers);
-const comparison = context.scenario === 'fan-out-sockets' ? againstLibrary : againstBare;
-const [ours, other] = [await comparison.ours(context, subscribers), await comparison.other(context, subscribers)];
-const shown: Peer<Variant>[] = [];
-for (const pubSubPeer of comparison.shown) shown.push(await startPubSubPeer(context, subscribers, pubSubPeer));
-const variants = [ours, other, ...shown.filter(isAvailable).map(({ value }) => value)];
+const [ours, other] = [await startNode(context, subscribers), await startBare(context, subscribers)];
+const optionalPeers: Peer<Variant>[] = [];
+for (const pubSubPeer of pubSubPeers) optionalPeers.push(await startPubSubPeer(context, subscribers, pubSubPeer));
+const variants = [ours, other, ...optionalPeers.filter(isAvailable).map(({ value }) => value)];
 const { rate, highest } = await measure(context, variants, pace);
-const all = variants.flatMap(({ laps }) => laps);
+const all = variants.flatMap(({ runs }) => runs);
 const calls: Fields[] = [];
 for (const { name, pid, load } of variants)
   calls.push(
-    await systemCallsOf(context, { side: name, unit: 'delivery' }, pid, async () => (await load.deliver(rate, 2)).delivered),
+    await systemCallsOf(context, { variant: name, unit: 'delivery' }, pid, async () => (await load.deliver(rate, 2)).delivered),
   );
 const copies = await ours.copies?.();
 printMeasurement(context.scenario, context.case, {
   ack: guarantees.buffered,
-  peer: comparison.peer,
+  peer: `uWebSockets.js publish, ${pubSubPeersDescription}: no log, at-most-once delivery`,
   rate_per_s: rate,
   ...highest,
-  laps: ours.laps.length,
+  runs: ours.runs.length,
   ...Object.assign({}, ...variants.map(numbersOf), ...calls),
-  cpu_ratio: ratiosPerRun(ours.laps, other.laps, server),
-  latencies: Object.fromEntries(variants.map(({ name, laps }) => [name, latenciesOf(laps)])),
+  cpu_ratio: ratiosPerRun(ours.runs, other.runs, server),
+  latencies: Object.fromEntries(variants.map(({ name, runs }) => [name, latenciesOf(runs)])),
   ...copies,
-  client_behind_ms: Math.max(...all.map(({ behind_ms }) => behind_ms)),
-  ...missingPeersOf(shown),
+  client_send_delay_ms: Math.max(...all.map(({ send_delay_ms }) => send_delay_ms)),
+  ...missingPeersOf(optionalPeers),
 });
 await Promise.all(variants.map((variant) => variant.end()));

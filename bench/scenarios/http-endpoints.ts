@@ -66,7 +66,7 @@ interface Variant {
   readonly pid: number;
   readonly port: number;
   readonly endpoint: HttpRequest;
-  readonly laps: Run[];
+  readonly runs: Run[];
 }
 
 async function measure(context: ScenarioContext, endpoint: HttpRequest): Promise<void> {
@@ -74,29 +74,29 @@ async function measure(context: ScenarioContext, endpoint: HttpRequest): Promise
   const node = await startMillrace(join(context.directory, 'data'));
   await createTopic(node, topic, 'buffered');
   const uws = await startUws('publish', context.directory);
-  const ours: Variant = { name: 'ours', pid: node.pid, port: node.port, endpoint, laps: [] };
-  const bare: Variant = { name: 'bare', pid: uws.pid, port: uws.port, endpoint: { path: '/' }, laps: [] };
+  const ours: Variant = { name: 'ours', pid: node.pid, port: node.port, endpoint, runs: [] };
+  const bare: Variant = { name: 'bare', pid: uws.pid, port: uws.port, endpoint: { path: '/' }, runs: [] };
   // Produce first, so that there are records to read.
   await runOnce(ours.pid, ours.port, produced, 1);
   await interleave([ours, bare], runCountOf(context) + 1, async (variant) => {
-    variant.laps.push(await runOnce(variant.pid, variant.port, variant.endpoint, seconds));
+    variant.runs.push(await runOnce(variant.pid, variant.port, variant.endpoint, seconds));
   });
   // Discard each variant's first run, which was JIT warm-up.
-  for (const { laps } of [ours, bare]) laps.shift();
-  const numbers = [ours, bare].map(({ name, laps }) => ({
-    [`${name}_requests_per_s`]: perRun(laps, ({ perSecond }) => perSecond),
-    [`${name}_p50_ms`]: perRun(laps, ({ p50Ms }) => p50Ms),
-    [`${name}_p99_ms`]: perRun(laps, ({ p99Ms }) => p99Ms),
-    [`${name}_cpu_us`]: perRun(laps, ({ server, requests }) => (server.cpuSeconds / requests) * 1e6),
-    ...usageNumbers(name, laps, 'million', ({ requests }) => requests / 1e6),
+  for (const { runs } of [ours, bare]) runs.shift();
+  const numbers = [ours, bare].map(({ name, runs }) => ({
+    [`${name}_requests_per_s`]: perRun(runs, ({ perSecond }) => perSecond),
+    [`${name}_p50_ms`]: perRun(runs, ({ p50Ms }) => p50Ms),
+    [`${name}_p99_ms`]: perRun(runs, ({ p99Ms }) => p99Ms),
+    [`${name}_cpu_us`]: perRun(runs, ({ server, requests }) => (server.cpuSeconds / requests) * 1e6),
+    ...usageNumbers(name, runs, 'million', ({ requests }) => requests / 1e6),
   }));
   printMeasurement('http-endpoints', context.case, {
     ...(endpoint === produced ? { ack: guarantees.buffered } : {}),
     peer: 'uWebSockets.js, a five-byte response',
-    laps: ours.laps.length,
+    runs: ours.runs.length,
     connections,
     ...Object.assign({}, ...numbers),
-    rate_ratio: ratiosPerRun(ours.laps, bare.laps, ({ perSecond }) => perSecond),
+    rate_ratio: ratiosPerRun(ours.runs, bare.runs, ({ perSecond }) => perSecond),
   });
   await Promise.all([node.end(), uws.end()]);
 }

@@ -11,7 +11,7 @@ import { interleave, perRun } from '../harness/statistics.js';
 import { LoadGenerator } from '../load/generator.js';
 import { type LoadSpec, millraceWire, uwsWire } from '../load/wires.js';
 import { isAvailable, missingPeersOf, type Peer } from '../peers/outcome.js';
-import { type PubSubPeer, pubSubPeers, pubSubPeersDescription } from '../peers/pushers.js';
+import { type PubSubPeer, pubSubPeers, pubSubPeersDescription } from '../peers/pub-sub.js';
 import { startUws } from '../peers/uws.js';
 
 const topic = 'idle';
@@ -84,12 +84,12 @@ async function measure(
 const context = parseScenarioContext();
 const count = Number(context.case);
 if (!(count > 1)) throw new Error(`unknown case "${context.case}": expected a number of subscribers`);
-const results = variants.map((side) => ({ side, laps: [] as Peer<MemoryPerSubscriber>[] }));
-await interleave(results, runCountOf(context), async ({ side, laps }) => {
-  laps.push(await measure(context, count, side, laps.length));
+const results = variants.map((variant) => ({ variant, runs: [] as Peer<MemoryPerSubscriber>[] }));
+await interleave(results, runCountOf(context), async ({ variant, runs }) => {
+  runs.push(await measure(context, count, variant, runs.length));
 });
-const numbers = results.map(({ side: { name }, laps }) => {
-  const each = laps.filter(isAvailable).map(({ value }) => value);
+const numbers = results.map(({ variant: { name }, runs }) => {
+  const each = runs.filter(isAvailable).map(({ value }) => value);
   return {
     [`${name}_kib`]: perRun(each, ({ whole }) => whole),
     [`${name}_max_kib`]: Math.max(...each.map(({ whole }) => whole)),
@@ -99,7 +99,7 @@ const numbers = results.map(({ side: { name }, laps }) => {
 });
 printMeasurement('idle-subscribers', context.case, {
   peer: `uWebSockets.js, ${pubSubPeersDescription}`,
-  laps: runCountOf(context),
+  runs: runCountOf(context),
   ...Object.assign({}, ...numbers),
-  ...missingPeersOf(results.flatMap(({ laps }) => laps.slice(0, 1))),
+  ...missingPeersOf(results.flatMap(({ runs }) => runs.slice(0, 1))),
 });

@@ -26,7 +26,7 @@ for (let runIndex = 0; runIndex < runCountOf(context); runIndex++) {
   shares.push((cpuSeconds / wallSeconds) * 100);
 }
 printMeasurement('idle-topics', context.case, {
-  laps: shares.length,
+  runs: shares.length,
   ours_core_percent: shares,
   ours_resident_mib: residentKibOf(node.pid) / 1024,
 });

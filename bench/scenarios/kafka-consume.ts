@@ -14,7 +14,7 @@ import { fetchedNumbers, readWorkCounters } from '../load/kafka/copies.js';
 import type { PersistentTool } from '../load/kafka/java.js';
 import { type PerfConsumed, perfConsume, perfProduce, startProducer, writePayloads } from '../load/kafka/perf-tools.js';
 import { createTopic, deleteTopic } from '../load/kafka/topics.js';
-import { type BrokerVariant, meterUntilFlushed, rateRatioUnlessBound, synced, unsynced } from '../load/kafka/variant.js';
+import { type BrokerVariant, meterUntilFlushed, synced, unsynced } from '../load/kafka/variant.js';
 import { kafkaJars, startKafka } from '../peers/kafka.js';
 import { isAvailable } from '../peers/outcome.js';
 
@@ -35,16 +35,14 @@ interface TopicContents {
 }
 
 const cases = new Map<string, TopicContents>([
-  ['100 B for the first time', { recordSize: 100, partitions: 8, isFirstRead: true }],
-  ['1 KiB for the first time', { recordSize: 1024, partitions: 8, isFirstRead: true }],
+  ['100 B first read', { recordSize: 100, partitions: 8, isFirstRead: true }],
+  ['1 KiB first read', { recordSize: 1024, partitions: 8, isFirstRead: true }],
   ['100 B', { recordSize: 100, partitions: 8 }],
   ['1 KiB', { recordSize: 1024, partitions: 8 }],
   // More partitions than fit into one fetch response at the consumer's default size per partition.
   ['1 KiB of 32 partitions', { recordSize: 1024, partitions: 32 }],
 ]);
 const writtenSize = 3 * 2 ** 30;
-/** The scenario's target for the rate ratio. */
-const targetRateRatio = 0.95;
 const quickWrittenSize = 96 << 20;
 
 /** Kafka's tools and the contents of each topic. */
@@ -78,7 +76,7 @@ async function consumeOnce(
 }
 
 async function consumeFreshTopic(work: Work, variant: ConsumeVariant): Promise<ConsumeRun> {
-  const topic = `consumed-${variant.laps.length}`;
+  const topic = `consumed-${variant.runs.length}`;
   await fill(work, variant, topic);
   const first = await consumeOnce(work, variant, topic);
   await deleteTopic(variant.broker.address, topic);
@@ -90,30 +88,30 @@ const rate = ({ megabytesPerSecond }: ConsumeRun) => megabytesPerSecond;
 const processCpu = ({ server, gigabytes }: ConsumeRun) => server.cpuSeconds / gigabytes;
 const cpu = (run: ConsumeRun) => serverSeconds(run) / run.gigabytes;
 
-function numbersOf({ name, laps }: ConsumeVariant): Numbers {
+function numbersOf({ name, runs }: ConsumeVariant): Numbers {
   return {
-    [`${name}_mb_per_s`]: perRun(laps, rate),
-    [`${name}_cpu_per_gb`]: perRun(laps, cpu),
-    ...usageNumbers(name, laps, 'gb', ({ gigabytes }) => gigabytes),
-    [`${name}_busiest_client_thread`]: perRun(laps, ({ busiestThreadShare }) => busiestThreadShare),
+    [`${name}_mb_per_s`]: perRun(runs, rate),
+    [`${name}_cpu_per_gb`]: perRun(runs, cpu),
+    ...usageNumbers(name, runs, 'gb', ({ gigabytes }) => gigabytes),
+    [`${name}_busiest_client_thread`]: perRun(runs, ({ busiestThreadShare }) => busiestThreadShare),
   };
 }
 
 async function measure(context: ScenarioContext, written: TopicContents): Promise<void> {
   const { recordSize, isFirstRead = false } = written;
   const jars = kafkaJars(context.cache);
-  if (!isAvailable(jars)) return printMeasurement('kafka-consume', context.case, { lacks: jars.lacks });
+  if (!isAvailable(jars)) return printMeasurement('kafka-consume', context.case, { unavailable: jars.unavailable });
   // Neither broker delays a group's first rebalance.
   const node = await startMillrace(join(context.directory, 'data'), '--group-initial-rebalance-delay-ms', '0');
   const kafka = await startKafka(context.cache, join(context.directory, 'kafka'));
-  if (!isAvailable(kafka)) throw new Error(kafka.lacks);
+  if (!isAvailable(kafka)) throw new Error(kafka.unavailable);
   const ours: ConsumeVariant = {
     name: 'ours',
     broker: { pid: node.pid, address: node.kafka },
     configs: isFirstRead ? synced : unsynced,
-    laps: [],
+    runs: [],
   };
-  const kafkaVariant: ConsumeVariant = { name: 'kafka', broker: kafka.value, configs: {}, laps: [] };
+  const kafkaVariant: ConsumeVariant = { name: 'kafka', broker: kafka.value, configs: {}, runs: [] };
   const payloads = writePayloads(context.directory, recordSize);
   const count = Math.floor((context.isQuick ? quickWrittenSize : writtenSize) / recordSize);
   const producer = await startProducer(jars.value);
@@ -124,20 +122,19 @@ async function measure(context: ScenarioContext, written: TopicContents): Promis
   await interleave(variants, context.isQuick ? 0 : 4, async (variant) => void (await consumeOnce(work, variant, topic)));
   const before = await readWorkCounters(node);
   await interleave(variants, runCountOf(context), async (variant) => {
-    variant.laps.push(await (isFirstRead ? consumeFreshTopic(work, variant) : consumeOnce(work, variant, topic)));
+    variant.runs.push(await (isFirstRead ? consumeFreshTopic(work, variant) : consumeOnce(work, variant, topic)));
   });
   const after = await readWorkCounters(node);
   producer.stop();
   printMeasurement('kafka-consume', context.case, {
     ack: isFirstRead ? guarantees.fsync : guarantees.buffered,
     peer: `Apache Kafka: ${guarantees.buffered}`,
-    laps: ours.laps.length,
+    runs: ours.runs.length,
     ...numbersOf(ours),
     ...numbersOf(kafkaVariant),
-    rate_ratio: ratiosPerRun(ours.laps, kafkaVariant.laps, rate),
-    rate_ratio_unless_bound: rateRatioUnlessBound(ours.laps, kafkaVariant.laps, rate, targetRateRatio),
-    cpu_ratio: ratiosPerRun(ours.laps, kafkaVariant.laps, cpu),
-    process_cpu_ratio: ratiosPerRun(ours.laps, kafkaVariant.laps, processCpu),
+    rate_ratio: ratiosPerRun(ours.runs, kafkaVariant.runs, rate),
+    cpu_ratio: ratiosPerRun(ours.runs, kafkaVariant.runs, cpu),
+    process_cpu_ratio: ratiosPerRun(ours.runs, kafkaVariant.runs, processCpu),
     // The node's counters do not separate the fetches from the produce requests between them.
     ...(isFirstRead ? {} : fetchedNumbers(before, after)),
   });

@@ -4,11 +4,11 @@
 // node dist/bench/scenarios/kafka-end-to-end.js --directory DIR --case "1000 buffered" --native PROGRAM --cache DIR [--quick]
 // ```
 import { join } from 'node:path';
+import { inEachMode } from '../harness/cores-awake.js';
 import type { Numbers } from '../harness/measurement.js';
 import { hostPauseNumbers, retryOnHostPause, type WithHostPauses } from '../harness/meters/host-pauses.js';
 import { guarantees, startMillrace, syncMethod } from '../harness/node.js';
 import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
-import { inEachMode } from '../harness/spinners.js';
 import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
 import { LoadGenerator, latenciesOf, type MeteredRun, meterRun, pacedNumbers } from '../load/generator.js';
 import { createTopic } from '../load/kafka/topics.js';
@@ -47,27 +47,27 @@ async function createVariant(
   await createTopic(broker.address, { name: topic, partitions: 1, configs });
   const port = broker.address.split(':')[1] ?? '';
   const load = await LoadGenerator.start(context.native, ['kafka-clients', port, topic, String(recordSize)]);
-  return { name, broker, configs, laps: [], load };
+  return { name, broker, configs, runs: [], load };
 }
 
 async function measure(context: ScenarioContext, variants: readonly LoadedVariant[], rate: number): Promise<void> {
-  for (const { laps } of variants) laps.splice(0);
-  await interleave(variants, runCountOf(context, 5), async ({ load, laps, broker }) => {
+  for (const { runs } of variants) runs.splice(0);
+  await interleave(variants, runCountOf(context, 5), async ({ load, runs, broker }) => {
     // Adjacent runs of different variants get the same arrival times.
-    const deliver = () => load.deliver(rate, context.isQuick ? 2 : 6, laps.length + 2);
-    laps.push(await retryOnHostPause(() => meterRun(broker.pid, load, deliver)));
+    const deliver = () => load.deliver(rate, context.isQuick ? 2 : 6, runs.length + 2);
+    runs.push(await retryOnHostPause(() => meterRun(broker.pid, load, deliver)));
   });
 }
 
-function numbersOf({ name, laps }: LoadedVariant): Numbers {
+function numbersOf({ name, runs }: LoadedVariant): Numbers {
   return {
-    [`${name}_p50_ms`]: perRun(laps, p50),
-    [`${name}_p99_ms`]: perRun(laps, p99),
-    [`${name}_max_ms`]: Math.max(...laps.map(({ max_ms }) => max_ms)),
-    [`${name}_cpu_ms_per_thousand`]: perRun(laps, cpuPerThousand),
-    ...pacedNumbers(name, laps),
-    ...hostPauseNumbers(name, laps),
-    [`${name}_missing`]: laps.reduce((sum, { expected, delivered }) => sum + expected - delivered, 0),
+    [`${name}_p50_ms`]: perRun(runs, p50),
+    [`${name}_p99_ms`]: perRun(runs, p99),
+    [`${name}_max_ms`]: Math.max(...runs.map(({ max_ms }) => max_ms)),
+    [`${name}_cpu_ms_per_thousand`]: perRun(runs, cpuPerThousand),
+    ...pacedNumbers(name, runs),
+    ...hostPauseNumbers(name, runs),
+    [`${name}_missing`]: runs.reduce((sum, { expected, delivered }) => sum + expected - delivered, 0),
   };
 }
 
@@ -88,22 +88,22 @@ async function measureAll(context: ScenarioContext, rate: number, durability: ke
   for (const { load } of variants) {
     for (let runIndex = 0; runIndex < warmUps; runIndex++) await load.deliver(rate, context.isQuick ? 1 : 5, 1);
   }
-  await inEachMode(context.native, durability === 'fsync' ? context.spinners : ['none'], async (spinners) => {
+  await inEachMode(context.native, durability === 'fsync' ? context.coresAwake : ['none'], async (coresAwake) => {
     await measure(context, variants, rate);
     printMeasurement(scenario, context.case, {
-      spinners,
+      coresAwake,
       ack: guarantees[durability],
       ...(durability === 'fsync' ? { sync: syncMethod } : {}),
       peer,
-      laps: ours.laps.length,
+      runs: ours.runs.length,
       ...Object.assign({}, ...variants.map(numbersOf)),
-      latencies: Object.fromEntries(variants.map(({ name, laps }) => [name, latenciesOf(laps)])),
+      latencies: Object.fromEntries(variants.map(({ name, runs }) => [name, latenciesOf(runs)])),
       ...(kafkaVariant === undefined
-        ? { lacks: isAvailable(kafka) ? '' : kafka.lacks }
+        ? { unavailable: isAvailable(kafka) ? '' : kafka.unavailable }
         : {
-            p50_ratio: ratiosPerRun(ours.laps, kafkaVariant.laps, p50),
-            p99_ratio: ratiosPerRun(ours.laps, kafkaVariant.laps, p99),
-            cpu_ratio: ratiosPerRun(ours.laps, kafkaVariant.laps, cpuPerThousand),
+            p50_ratio: ratiosPerRun(ours.runs, kafkaVariant.runs, p50),
+            p99_ratio: ratiosPerRun(ours.runs, kafkaVariant.runs, p99),
+            cpu_ratio: ratiosPerRun(ours.runs, kafkaVariant.runs, cpuPerThousand),
           }),
     });
   });

@@ -4,6 +4,7 @@
 // node dist/bench/scenarios/kafka-partitions.js --directory DIR --case 2000 --cache DIR [--quick]
 // ```
 import { join } from 'node:path';
+import { inEachMode } from '../harness/cores-awake.js';
 import type { Numbers } from '../harness/measurement.js';
 import { residentKibOf } from '../harness/meters/processes.js';
 import { guarantees, startMillrace, syncMethod } from '../harness/node.js';
@@ -15,7 +16,6 @@ import {
   type ScenarioContext,
   sleep,
 } from '../harness/scenario.js';
-import { inEachMode } from '../harness/spinners.js';
 import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
 import { perfProduce, startProducer, writePayloads } from '../load/kafka/perf-tools.js';
 import {
@@ -49,7 +49,7 @@ async function loadOf(context: ScenarioContext, jars: string, partitions: number
     firstCount: context.isQuick ? 5000 : 200_000,
     runSeconds: context.isQuick ? 1 : 30,
     countMax: 50e6,
-    laps: runCountOf(context),
+    runs: runCountOf(context),
   };
 }
 
@@ -65,8 +65,8 @@ async function measureCreations(context: ScenarioContext, variants: readonly Pro
   const creations = new Map<ProduceVariant, Creation[]>(variants.map((variant) => [variant, []]));
   const warmUps = context.isQuick ? 0 : 1;
   await interleave(variants, runCountOf(context) + warmUps, async (variant) => {
-    const laps = creations.get(variant) ?? [];
-    laps.push(await createOnce(variant, partitions, laps.length));
+    const runs = creations.get(variant) ?? [];
+    runs.push(await createOnce(variant, partitions, runs.length));
   });
   return variants.map((variant) => (creations.get(variant) ?? []).slice(warmUps));
 }
@@ -75,17 +75,17 @@ async function measureCreations(context: ScenarioContext, variants: readonly Pro
 async function measureBoth(context: ScenarioContext, jars: string, partitions: number): Promise<void> {
   const node = await startMillrace(join(context.directory, 'data'));
   const kafka = await startKafka(context.cache, join(context.directory, 'kafka'));
-  if (!isAvailable(kafka)) throw new Error(kafka.lacks);
-  const ours: ProduceVariant = { name: 'ours', broker: { pid: node.pid, address: node.kafka }, configs: synced, laps: [] };
-  const peer: ProduceVariant = { name: 'kafka', broker: kafka.value, configs: {}, laps: [] };
+  if (!isAvailable(kafka)) throw new Error(kafka.unavailable);
+  const ours: ProduceVariant = { name: 'ours', broker: { pid: node.pid, address: node.kafka }, configs: synced, runs: [] };
+  const peer: ProduceVariant = { name: 'kafka', broker: kafka.value, configs: {}, runs: [] };
   const variants = [ours, peer];
   const load = await loadOf(context, jars, partitions);
   const paces = await warmUp(variants, load);
-  await inEachMode(context.native, context.spinners, async (spinners) => {
+  await inEachMode(context.native, context.coresAwake, async (coresAwake) => {
     const creations = await measureCreations(context, variants, partitions);
     await measureProduce(paces, load);
     printMeasurement('kafka-partitions', context.case, {
-      spinners,
+      coresAwake,
       ack: guarantees.fsync,
       sync: syncMethod,
       peer: 'Apache Kafka: page cache, 1 of 1 replicas',
@@ -100,11 +100,11 @@ async function measureBoth(context: ScenarioContext, jars: string, partitions: n
 
 function compared(ours: ProduceVariant, peer: ProduceVariant): Numbers {
   return {
-    laps: ours.laps.length,
+    runs: ours.runs.length,
     ...numbersOf(ours),
     ...numbersOf(peer),
-    rate_ratio: ratiosPerRun(ours.laps, peer.laps, rate),
-    cpu_ratio: ratiosPerRun(ours.laps, peer.laps, cpuPerMillion),
+    rate_ratio: ratiosPerRun(ours.runs, peer.runs, rate),
+    cpu_ratio: ratiosPerRun(ours.runs, peer.runs, cpuPerMillion),
   };
 }
 
@@ -115,8 +115,8 @@ function comparedCreations([ours = [], peer = []]: readonly (readonly Creation[]
   return {
     ours_created_ms: perRun(ours, servedTime),
     kafka_created_ms: perRun(peer, servedTime),
-    ours_create_answered_ms: perRun(ours, responseTime),
-    kafka_create_answered_ms: perRun(peer, responseTime),
+    ours_create_response_ms: perRun(ours, responseTime),
+    kafka_create_response_ms: perRun(peer, responseTime),
     creation_ratio: ratiosPerRun(ours, peer, servedTime),
   };
 }
@@ -163,6 +163,6 @@ const partitions = context.isQuick ? fullCount / quickDivisor : fullCount;
 const jars = kafkaJars(context.cache);
 if (fullCount === 2000) {
   if (isAvailable(jars)) await measureBoth(context, jars.value, partitions);
-  else printMissingDependency(context, 'kafka-partitions', jars.lacks);
+  else printMissingDependency(context, 'kafka-partitions', jars.unavailable);
 } else if (isAvailable(jars)) await measureMany(context, jars.value, partitions);
-else printMeasurement('kafka-many-partitions', context.case, { lacks: jars.lacks });
+else printMeasurement('kafka-many-partitions', context.case, { unavailable: jars.unavailable });

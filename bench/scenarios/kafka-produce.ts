@@ -4,6 +4,7 @@
 // node dist/bench/scenarios/kafka-produce.js --directory DIR --case "100 B" --cache DIR [--quick]
 // ```
 import { join } from 'node:path';
+import { inEachMode } from '../harness/cores-awake.js';
 import { freeSizeOf } from '../harness/free-space.js';
 import type { Numbers } from '../harness/measurement.js';
 import { guarantees, startMillrace, syncMethod } from '../harness/node.js';
@@ -15,7 +16,6 @@ import {
   runCountOf,
   type ScenarioContext,
 } from '../harness/scenario.js';
-import { inEachMode } from '../harness/spinners.js';
 import { ratiosPerRun } from '../harness/statistics.js';
 import { producedNumbers, readWorkCounters } from '../load/kafka/copies.js';
 import { startProducer, writePayloads } from '../load/kafka/perf-tools.js';
@@ -29,7 +29,7 @@ import {
   rate,
   warmUp,
 } from '../load/kafka/produce-runs.js';
-import { rateRatioUnlessBound, synced, unsynced } from '../load/kafka/variant.js';
+import { synced, unsynced } from '../load/kafka/variant.js';
 import { kafkaJars, startKafka } from '../peers/kafka.js';
 import { noOtherLogs, type OtherLogs, startOtherLogs } from '../peers/logs.js';
 import { isAvailable } from '../peers/outcome.js';
@@ -44,8 +44,6 @@ interface Workload {
   readonly memory: 'as it is' | 'empty' | 'full';
   readonly theirs: ProduceVariant['configs'];
   readonly peer: string;
-  /** The scenario's target for the rate ratio. */
-  readonly targetRateRatio: number;
   /** Size of the first calibration run: about what the slowest variant handles in a few seconds. */
   readonly firstSize: number;
 }
@@ -56,7 +54,6 @@ const defaults = {
   memory: 'as it is',
   theirs: {},
   peer: 'Apache Kafka: page cache, 1 of 1 replicas',
-  targetRateRatio: 0.95,
   firstSize: 1 << 28,
 } as const;
 const bothSynced = {
@@ -65,7 +62,6 @@ const bothSynced = {
   memory: 'as it is',
   theirs: synced,
   peer: 'Apache Kafka with flush.messages=1: stable media, 1 of 1 replicas',
-  targetRateRatio: 5,
   firstSize: 1 << 27,
 } as const;
 
@@ -81,14 +77,14 @@ const loads = new Map<string, Workload>([
 function memoryPreparation(
   { memory }: Workload,
   context: ScenarioContext,
-): { readonly prepare?: () => void; readonly lacks?: string } {
+): { readonly prepare?: () => void; readonly unavailable?: string } {
   if (memory === 'as it is') return {};
   if (memory === 'full') {
     const filler = new CacheFiller(context.directory);
     return { prepare: () => filler.fill(context.isQuick ? quickFillSize : undefined) };
   }
-  const lacks = emptyPageCache();
-  return lacks === undefined ? { prepare: () => void emptyPageCache() } : { lacks };
+  const unavailable = emptyPageCache();
+  return unavailable === undefined ? { prepare: () => void emptyPageCache() } : { unavailable };
 }
 
 /** The other logs are left out when memory must be full, because Redis keeps its records in memory. */
@@ -100,15 +96,15 @@ async function measure(context: ScenarioContext, load: Workload): Promise<void> 
   const { scenario, recordSize, partitions } = load;
   const jars = kafkaJars(context.cache);
   const memory = memoryPreparation(load, context);
-  const lacks = isAvailable(jars) ? memory.lacks : jars.lacks;
-  if (lacks !== undefined || !isAvailable(jars)) return printMissingDependency(context, scenario, lacks ?? '');
+  const unavailable = isAvailable(jars) ? memory.unavailable : jars.unavailable;
+  if (unavailable !== undefined || !isAvailable(jars)) return printMissingDependency(context, scenario, unavailable ?? '');
   const node = await startMillrace(join(context.directory, 'data'));
   const kafka = await startKafka(context.cache, join(context.directory, 'kafka'));
-  if (!isAvailable(kafka)) throw new Error(kafka.lacks);
+  if (!isAvailable(kafka)) throw new Error(kafka.unavailable);
   const broker = { pid: node.pid, address: node.kafka };
-  const ours: ProduceVariant = { name: 'ours', broker, configs: synced, laps: [] };
-  const unsyncedVariant: ProduceVariant = { name: 'buffered', broker, configs: unsynced, laps: [] };
-  const kafkaVariant: ProduceVariant = { name: 'kafka', broker: kafka.value, configs: load.theirs, laps: [] };
+  const ours: ProduceVariant = { name: 'ours', broker, configs: synced, runs: [] };
+  const unsyncedVariant: ProduceVariant = { name: 'buffered', broker, configs: unsynced, runs: [] };
+  const kafkaVariant: ProduceVariant = { name: 'kafka', broker: kafka.value, configs: load.theirs, runs: [] };
   const variants = [ours, unsyncedVariant, kafkaVariant] as const;
   const produceLoad: ProduceLoad = {
     producer: await startProducer(jars.value),
@@ -120,19 +116,19 @@ async function measure(context: ScenarioContext, load: Workload): Promise<void> 
     runSeconds: context.isQuick ? 1 : 30,
     // Use at most half the free space, because a node rejects records before its disk is full.
     countMax: Math.floor(freeSizeOf(context.directory) / 2 / recordSize),
-    laps: runCountOf(context),
+    runs: runCountOf(context),
   };
   const paces = await warmUp(variants, produceLoad);
-  await inEachMode(context.native, context.spinners, async (spinners) => {
+  await inEachMode(context.native, context.coresAwake, async (coresAwake) => {
     const others = await otherLogsOf(context, load);
-    await measureProduce(paces, produceLoad, others.turns);
+    await measureProduce(paces, produceLoad, others.steps);
     printMeasurement(scenario, context.case, {
-      spinners,
+      coresAwake,
       ack: guarantees.fsync,
       sync: syncMethod,
-      peer: [load.peer, ...others.words].join('; '),
+      peer: [load.peer, ...others.description].join('; '),
       page_cache: load.memory,
-      ...compared(variants, load.targetRateRatio),
+      ...compared(variants),
       ...producedNumbers(await readWorkCounters(node)),
       ...others.numbers(),
     });
@@ -142,18 +138,17 @@ async function measure(context: ScenarioContext, load: Workload): Promise<void> 
   await Promise.all([node.end(), kafka.value.end()]);
 }
 
-function compared(variants: readonly [ProduceVariant, ProduceVariant, ProduceVariant], targetRateRatio: number): Numbers {
+function compared(variants: readonly [ProduceVariant, ProduceVariant, ProduceVariant]): Numbers {
   const [ours, unsyncedVariant, kafkaVariant] = variants;
   return {
-    laps: ours.laps.length,
+    runs: ours.runs.length,
     ...Object.assign({}, ...variants.map(numbersOf)),
-    rate_ratio: ratiosPerRun(ours.laps, kafkaVariant.laps, rate),
-    rate_ratio_unless_bound: rateRatioUnlessBound(ours.laps, kafkaVariant.laps, rate, targetRateRatio),
-    cpu_ratio: ratiosPerRun(ours.laps, kafkaVariant.laps, cpuPerMillion),
-    process_cpu_ratio: ratiosPerRun(ours.laps, kafkaVariant.laps, processPerMillion),
-    rate_to_unsynced: ratiosPerRun(ours.laps, unsyncedVariant.laps, rate),
-    buffered_rate_ratio: ratiosPerRun(unsyncedVariant.laps, kafkaVariant.laps, rate),
-    buffered_cpu_ratio: ratiosPerRun(unsyncedVariant.laps, kafkaVariant.laps, cpuPerMillion),
+    rate_ratio: ratiosPerRun(ours.runs, kafkaVariant.runs, rate),
+    cpu_ratio: ratiosPerRun(ours.runs, kafkaVariant.runs, cpuPerMillion),
+    process_cpu_ratio: ratiosPerRun(ours.runs, kafkaVariant.runs, processPerMillion),
+    rate_to_unsynced: ratiosPerRun(ours.runs, unsyncedVariant.runs, rate),
+    buffered_rate_ratio: ratiosPerRun(unsyncedVariant.runs, kafkaVariant.runs, rate),
+    buffered_cpu_ratio: ratiosPerRun(unsyncedVariant.runs, kafkaVariant.runs, cpuPerMillion),
   };
 }
 

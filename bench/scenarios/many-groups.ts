@@ -3,12 +3,12 @@
 // node dist/bench/scenarios/many-groups.js --directory DIR --case 1000 --native PROGRAM --cache DIR [--quick]
 // ```
 import { join } from 'node:path';
+import { inEachMode } from '../harness/cores-awake.js';
 import type { Numbers } from '../harness/measurement.js';
 import { meter, residentKibOf } from '../harness/meters/processes.js';
 import { type ResourceUsage, serverSeconds, usageNumbers } from '../harness/meters/usage.js';
 import { guarantees, startMillrace, syncMethod } from '../harness/node.js';
 import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
-import { inEachMode } from '../harness/spinners.js';
 import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
 import { Groups } from '../load/kafka/groups.js';
 import { createTopic } from '../load/kafka/topics.js';
@@ -45,7 +45,7 @@ async function createVariant(
   const [resident, startTime] = [residentKibOf(broker.pid), performance.now()];
   await groups.join(Array.from({ length: count }, (_, index) => `group-${index}`));
   const joinSeconds = (performance.now() - startTime) / 1000;
-  return { name, broker, configs, laps: [], groups, joinSeconds, grownMib: (residentKibOf(broker.pid) - resident) / 1024 };
+  return { name, broker, configs, runs: [], groups, joinSeconds, grownMib: (residentKibOf(broker.pid) - resident) / 1024 };
 }
 
 async function runOnce({ directory }: ScenarioContext, { broker, groups }: GroupVariant, commits: number): Promise<Run> {
@@ -60,11 +60,11 @@ async function runOnce({ directory }: ScenarioContext, { broker, groups }: Group
 /** Server CPU microseconds per offset commit. */
 const serverUs = (run: Run) => (serverSeconds(run) / run.commits) * 1e6;
 
-function numbersOf({ name, laps, joinSeconds, grownMib }: GroupVariant): Numbers {
+function numbersOf({ name, runs, joinSeconds, grownMib }: GroupVariant): Numbers {
   return {
-    [`${name}_commits_per_s`]: perRun(laps, ({ commits, client }) => commits / client.wallSeconds),
-    [`${name}_cpu_us`]: perRun(laps, serverUs),
-    ...usageNumbers(name, laps, 'million', ({ commits }) => commits / 1e6),
+    [`${name}_commits_per_s`]: perRun(runs, ({ commits, client }) => commits / client.wallSeconds),
+    [`${name}_cpu_us`]: perRun(runs, serverUs),
+    ...usageNumbers(name, runs, 'million', ({ commits }) => commits / 1e6),
     [`${name}_joined_s`]: joinSeconds,
     [`${name}_grown_mib`]: grownMib,
   };
@@ -80,22 +80,22 @@ async function measure(context: ScenarioContext, count: number): Promise<void> {
   const variants = [ours, ...peers];
   for (const variant of variants)
     await untilCompiled(context, variant === ours ? 'ours' : 'kafka', () => variant.groups.commit(commits / 10));
-  await inEachMode(context.native, context.spinners, async (spinners) => {
-    for (const { laps } of variants) laps.splice(0);
+  await inEachMode(context.native, context.coresAwake, async (coresAwake) => {
+    for (const { runs } of variants) runs.splice(0);
     await interleave(
       variants,
       runCountOf(context),
-      async (variant) => void variant.laps.push(await runOnce(context, variant, commits)),
+      async (variant) => void variant.runs.push(await runOnce(context, variant, commits)),
     );
     printMeasurement('many-groups', context.case, {
-      spinners,
+      coresAwake,
       ack: guarantees.fsync,
       sync: syncMethod,
       peer: 'Apache Kafka: page cache, 1 of 1 replicas',
-      laps: ours.laps.length,
+      runs: ours.runs.length,
       ...Object.assign({}, ...variants.map(numbersOf)),
-      ...Object.assign({}, ...peers.map(({ laps }) => ({ cpu_ratio: ratiosPerRun(ours.laps, laps, serverUs) }))),
-      ...(isAvailable(kafka) ? {} : { lacks: kafka.lacks }),
+      ...Object.assign({}, ...peers.map(({ runs }) => ({ cpu_ratio: ratiosPerRun(ours.runs, runs, serverUs) }))),
+      ...(isAvailable(kafka) ? {} : { unavailable: kafka.unavailable }),
     });
   });
   for (const { groups } of variants) groups.close();

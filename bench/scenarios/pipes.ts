@@ -29,7 +29,7 @@ interface Variant {
   /** The version, if the program comes from this machine. */
   readonly version?: string;
   readonly pid: number;
-  readonly laps: Run[];
+  readonly runs: Run[];
   produce(topic: string): string;
   consume(topic: string, count: number): string;
   end(): Promise<void>;
@@ -48,7 +48,7 @@ async function startOurs({ directory }: ScenarioContext): Promise<Variant> {
   return {
     name: 'ours',
     pid: node.pid,
-    laps: [],
+    runs: [],
     produce: (topic) => `${millrace} produce ${topic} ${to}`,
     consume: (topic, count) => `${millrace} consume ${topic} --from beginning --max ${count} ${to}`,
     end: () => node.end(),
@@ -57,15 +57,15 @@ async function startOurs({ directory }: ScenarioContext): Promise<Variant> {
 
 async function startPeer({ cache, directory }: ScenarioContext): Promise<Variant | string> {
   const version = toolVersion('kcat', '-V');
-  if (!isAvailable(version)) return `no peer: ${version.lacks}`;
+  if (!isAvailable(version)) return `no peer: ${version.unavailable}`;
   const kafka = await startKafka(cache, join(directory, 'kafka'));
-  if (!isAvailable(kafka)) return kafka.lacks;
+  if (!isAvailable(kafka)) return kafka.unavailable;
   const { address, pid, end } = kafka.value;
   return {
     name: 'kcat',
     version: version.value,
     pid,
-    laps: [],
+    runs: [],
     produce: (topic) => `kcat -P -q -b ${address} -t ${topic}`,
     consume: (topic, count) => `kcat -C -q -b ${address} -t ${topic} -o beginning -c ${count}`,
     end,
@@ -127,19 +127,19 @@ async function measure(context: ScenarioContext, variants: readonly Variant[]): 
       context.case === 'consume' ? consumeRun(variant, 'consumed') : produceRun(variant, `produced-${topicCount++}`);
     if (context.case === 'consume') await timed(`seq ${lines} | ${variant.produce('consumed')}`);
     await untilCompiled(context, variant.name === 'ours' ? 'ours' : 'kafka', runOnce);
-    steps.push(async () => void variant.laps.push(await runOnce()));
+    steps.push(async () => void variant.runs.push(await runOnce()));
   }
   await interleave(steps, runCountOf(context), (step) => step());
 }
 
 const rate = ({ client, oneSeconds }: Run) => (lines - 1) / (client.wallSeconds - oneSeconds);
 
-function numbersOf({ name, laps }: Variant): Numbers {
+function numbersOf({ name, runs }: Variant): Numbers {
   return {
-    [`${name}_krecords_per_s`]: perRun(laps, (run) => rate(run) / 1000),
-    [`${name}_whole_s`]: perRun(laps, ({ client }) => client.wallSeconds),
-    [`${name}_one_s`]: perRun(laps, ({ oneSeconds }) => oneSeconds),
-    ...usageNumbers(name, laps, 'million', () => lines / 1e6),
+    [`${name}_krecords_per_s`]: perRun(runs, (run) => rate(run) / 1000),
+    [`${name}_whole_s`]: perRun(runs, ({ client }) => client.wallSeconds),
+    [`${name}_one_s`]: perRun(runs, ({ oneSeconds }) => oneSeconds),
+    ...usageNumbers(name, runs, 'million', () => lines / 1e6),
   };
 }
 
@@ -153,10 +153,10 @@ await measure(context, variants);
 printMeasurement('pipes', context.case, {
   ack: guarantees.fsync,
   peer: 'kcat and Apache Kafka: page cache, 1 of 1 replicas',
-  laps: ours.laps.length,
+  runs: ours.runs.length,
   ...Object.assign({}, ...variants.map(numbersOf)),
   ...(typeof peer === 'string'
-    ? { lacks: peer }
-    : { versions: `kcat ${peer.version}`, rate_ratio: ratiosPerRun(ours.laps, peer.laps, rate) }),
+    ? { unavailable: peer }
+    : { versions: `kcat ${peer.version}`, rate_ratio: ratiosPerRun(ours.runs, peer.runs, rate) }),
 });
 await Promise.all(variants.map((variant) => variant.end()));

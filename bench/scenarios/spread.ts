@@ -1,4 +1,4 @@
-// Spreads the same load over more data threads of a node, or over more topics on one thread.
+// Spreads the same load over more shards of a node, or over more topics on one shard.
 // ```
 // node dist/bench/scenarios/spread.js --directory DIR --scenario many-topics --case "100 by WebSocket" --native PROGRAM [--quick]
 // ```
@@ -30,7 +30,7 @@ interface Work {
 type Start = (context: ScenarioContext, count: number, suffix: string) => Promise<Work | undefined>;
 
 const starts: ReadonlyMap<string, Start> = new Map([
-  ['data-threads', startThreads],
+  ['shards', startShards],
   ['many-topics', startTopics],
 ]);
 
@@ -40,10 +40,10 @@ const batches: ReadonlyMap<string, CountedBatch> = new Map([
 ]);
 
 /**
- * Uses enough connections and partitions to cover all threads. Both are used round-robin and their counts differ, so every
+ * Uses enough connections and partitions to cover all shards. Both are used round-robin and their counts differ, so every
  * connection writes to every partition.
  */
-async function startThreads(context: ScenarioContext, count: number, suffix: string): Promise<Work | undefined> {
+async function startShards(context: ScenarioContext, count: number, suffix: string): Promise<Work | undefined> {
   const filled = batches.get(suffix);
   if (filled === undefined) return undefined;
   const node = await startMillrace(join(context.directory, 'data'), '--shards', String(count));
@@ -79,16 +79,16 @@ async function measure(context: ScenarioContext, { node, topic, wire, filled }: 
   const runOnce = (count: number) => sendRequests(context, node, wire, { count, window });
   const runCount = runCountOf(context);
   const count = await warmUp(context, 'ours', { count: runCount, batchSize: filled.batch.length }, () => runOnce(warmUpRunCount));
-  const laps: MeteredRun[] = [];
-  for (let runIndex = 0; runIndex < runCount; runIndex++) laps.push(await runOnce(count));
+  const runs: MeteredRun[] = [];
+  for (let runIndex = 0; runIndex < runCount; runIndex++) runs.push(await runOnce(count));
   const counts = await recordCounts(node.kafka, topic.name, topic.partitions);
   if (counts.includes(0)) throw new Error('some partitions received no records');
   printMeasurement(context.scenario, context.case, {
     ack: guarantees.buffered,
-    laps: runCount,
-    ...requestNumbers('ours', laps),
-    ours_krecords_per_s: perRun(laps, ({ delivered, wall_s }) => (delivered * filled.count) / wall_s / 1000),
-    ours_cpu_per_million: perRun(laps, (run) => cpuMicrosecondsPerRequest(run) / filled.count),
+    runs: runCount,
+    ...requestNumbers('ours', runs),
+    ours_krecords_per_s: perRun(runs, ({ delivered, wall_s }) => (delivered * filled.count) / wall_s / 1000),
+    ours_cpu_per_million: perRun(runs, (run) => cpuMicrosecondsPerRequest(run) / filled.count),
   });
   await node.end();
 }

@@ -83,12 +83,13 @@ async function measure(context: ScenarioContext, count: number): Promise<void> {
     await stalled.end();
     await sleep(1000);
   }
+  if (most.count < count * stalledShareMin) throw new Error(`only ${most.count} of ${count} subscribers stalled`);
   const p99 = ({ p99_ms }: LoadRun) => p99_ms;
   const missing = [...without, ...withStalled].reduce((sum, { expected, delivered }) => sum + expected - delivered, 0);
   printMeasurement('stalled-subscribers', context.case, {
     ack: guarantees.buffered,
     peer: 'the same without stalled subscribers',
-    laps: withStalled.length,
+    runs: withStalled.length,
     stalled_seen: most.count,
     unsent_mib: most.unsentBytes / 2 ** 20,
     resident_mib: most.residentMib,
@@ -96,9 +97,6 @@ async function measure(context: ScenarioContext, count: number): Promise<void> {
     healthy_p99_ms: perRun(withStalled, p99),
     without_p99_ms: perRun(without, p99),
     without_p99_max_ms: Math.max(...without.map(p99)),
-    // Above 1 means worse than the worst run without stalled subscribers.
-    p99_to_worst_without: perRun(withStalled, (run) => p99(run) / Math.max(...without.map(p99))),
-    stalled_seen_ratio: most.count / count,
     healthy_missing: missing,
     ...pacedNumbers('healthy', withStalled),
     ...pacedNumbers('without', without),

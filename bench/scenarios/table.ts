@@ -2,7 +2,6 @@ import type { Scenario } from './definition.js';
 import { kafkaScenarios } from './kafka-scenarios.js';
 import { nodeScenarios } from './node-scenarios.js';
 import { produceScenarios } from './produce-scenarios.js';
-import { storageScenarios } from './storage-scenarios.js';
 
 /** All scenarios, in the order in which they run. */
-export const scenarios: readonly Scenario[] = [...storageScenarios, ...nodeScenarios, ...produceScenarios, ...kafkaScenarios];
+export const scenarios: readonly Scenario[] = [...nodeScenarios, ...produceScenarios, ...kafkaScenarios];

@@ -28,9 +28,9 @@ export function soakCase(soak: Soak): PlannedCase {
     name: 'soak',
     program: '../soak/soak.js',
     cases: [{ name }],
-    spinners: ['none'],
-    shown: { ours: 'ours_p99_ms', unit: 'ms p99' },
-    targets: [atMost('ours_growing', 0), atMost('ours_missing', 0)],
+    coresAwake: ['none'],
+    headline: { ours: 'ours_p99_ms', unit: 'ms p99' },
+    goals: [atMost('ours_growing', 0), atMost('ours_missing', 0)],
     remarks: [
       remark('ours_krecords_per_s', 'k records/s'),
       remark('ours_resident_mib', 'MiB resident'),
@@ -40,5 +40,5 @@ export function soakCase(soak: Soak): PlannedCase {
     seconds,
     showsLines: true,
   };
-  return { scenario, case: name, spinners: scenario.spinners };
+  return { scenario, case: name, coresAwake: scenario.coresAwake };
 }

@@ -37,8 +37,8 @@ function latenciesOf(intervals: readonly Measured[]): Distribution {
   const timeSeries = intervals.map(
     ({ sample, traffic }): TimeSeriesPoint => [sample.seconds, traffic.p50Ms, traffic.p99Ms, traffic.maxMs],
   );
-  const { histogram } = mergeDistributions(intervals.map(({ traffic }) => ({ histogram: traffic.histogram, courses: [] })));
-  return { histogram, courses: [timeSeries.filter((point) => point.every(Number.isFinite))] };
+  const { histogram } = mergeDistributions(intervals.map(({ traffic }) => ({ histogram: traffic.histogram, timeSeries: [] })));
+  return { histogram, timeSeries: [timeSeries.filter((point) => point.every(Number.isFinite))] };
 }
 
 async function soak({ directory, case: name }: ScenarioContext): Promise<void> {

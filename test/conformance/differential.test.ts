@@ -27,7 +27,7 @@ let configNames: readonly string[] = [];
 beforeAll(async () => {
   node = await startNode(join(await newDirectory(), 'data'), ['--group-initial-rebalance-delay-ms', '0']);
   const started = await startKafkaFromJars(await installedJars('../../bench/peers/kafka'), join(await newDirectory(), 'kafka'));
-  if (!isAvailable(started)) throw new Error(started.lacks);
+  if (!isAvailable(started)) throw new Error(started.unavailable);
   kafka = started.value;
   const kafkaProbe = new BrokerProbe(kafka.address);
   await Promise.all([new BrokerProbe(node.kafka), kafkaProbe].map(coordinatorsReady));

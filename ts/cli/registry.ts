@@ -23,7 +23,7 @@ export const registry: readonly CommandEntry[] = [
   // Commands are matched by prefix, so longer names must come first.
   { commandName: 'bench compare', load: () => import('./commands/bench-compare.js') },
   { commandName: 'bench report', load: () => import('./commands/bench-report.js') },
-  { commandName: 'bench keep', load: () => import('./commands/bench-keep.js') },
+  { commandName: 'bench save-baseline', load: () => import('./commands/bench-save-baseline.js') },
   { commandName: 'bench', load: () => import('./commands/bench.js') },
   { commandName: 'tune', load: () => import('./commands/tune.js') },
   { commandName: 'log append', load: () => import('./commands/log-append.js') },

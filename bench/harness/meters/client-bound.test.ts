@@ -13,6 +13,6 @@ test('checks the client of each variant, and its read-back client, separately', 
 });
 
 test('flags an open-loop client that fell behind its own schedule', () => {
-  expect(boundClients({ ours_behind_p99_ms: 3, ours_p99_ms: 5 })).toEqual(['Millrace (late)']);
-  expect(boundClients({ ours_behind_p99_ms: 0.3, ours_p99_ms: 5 })).toEqual([]);
+  expect(boundClients({ ours_send_delay_p99_ms: 3, ours_p99_ms: 5 })).toEqual(['Millrace (late)']);
+  expect(boundClients({ ours_send_delay_p99_ms: 0.3, ours_p99_ms: 5 })).toEqual([]);
 });

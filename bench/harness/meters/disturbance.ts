@@ -1,6 +1,6 @@
 import { availableParallelism } from 'node:os';
 import { cpuSecondsWithChildrenOf, ticksPerSecond } from './processes.js';
-import { stolenShare, timesNow } from './steal-time.js';
+import { stealShare, timesNow } from './steal-time.js';
 
 /**
  * Largest tolerated share of the machine for other load. A baseline is kept for months, so it must come from a quiet
@@ -16,17 +16,17 @@ const ownDiskShareMax = 0.15;
 /** Other load on the machine while a case was measured. */
 export interface Disturbance {
   /** Steal time: the share of the demanded CPU time that the hypervisor withheld. */
-  readonly stolenShare: number;
+  readonly stealShare: number;
   /** Steal time while all disks were idle, if it could be measured. The remainder is caused by our own virtual disk. */
-  readonly stolenAtRestShare?: number;
+  readonly idleDiskStealShare?: number;
   /** Share of the capacity of all cores used by anything but this process and its children, including kernel threads. */
-  readonly othersShare: number;
+  readonly otherProcessesShare: number;
 }
 
 /** Returns the share of the machine used by other VMs on the host and by other processes. */
-export function foreignShare({ stolenShare, stolenAtRestShare = stolenShare, othersShare }: Disturbance): number {
-  const ownDiskShare = Math.min(Math.max(stolenShare - stolenAtRestShare, 0), ownDiskShareMax);
-  return stolenShare - ownDiskShare + othersShare;
+export function foreignShare({ stealShare, idleDiskStealShare = stealShare, otherProcessesShare }: Disturbance): number {
+  const ownDiskShare = Math.min(Math.max(stealShare - idleDiskStealShare, 0), ownDiskShareMax);
+  return stealShare - ownDiskShare + otherProcessesShare;
 }
 
 /** Returns a warning if there was too much other load for the measurement to be reliable. */
@@ -37,7 +37,7 @@ export function disturbanceWarning(disturbance: Disturbance): string | undefined
 
 /** True if the disturbance exceeds the limit only because of steal time, which our own disk I/O may have caused. */
 export function isDisturbedByHostAlone(disturbance: Disturbance): boolean {
-  return foreignShare(disturbance) > disturbanceMax && disturbance.othersShare <= disturbanceMax;
+  return foreignShare(disturbance) > disturbanceMax && disturbance.otherProcessesShare <= disturbanceMax;
 }
 
 /**
@@ -51,12 +51,12 @@ export function disturbanceMeter(): () => Disturbance {
     const own = ownSeconds() - ownBefore;
     const all = (after.used - before.used) / ticksPerSecond;
     const capacity = ((performance.now() - startTime) / 1000) * availableParallelism();
-    return { stolenShare: stolenShare(before, after), othersShare: othersShare(all, own, capacity) };
+    return { stealShare: stealShare(before, after), otherProcessesShare: otherProcessesShare(all, own, capacity) };
   };
 }
 
 /** Machine and process ticks are sampled at different moments, so a slightly negative difference is clamped to zero. */
-export function othersShare(all: number, own: number, capacity: number): number {
+export function otherProcessesShare(all: number, own: number, capacity: number): number {
   return capacity > 0 ? Math.min(Math.max(all - own, 0) / capacity, 1) : 0;
 }
 

@@ -14,7 +14,7 @@ async function acceptedAttempt(...attempts: readonly (readonly [number, number])
     return { max_ms, wall_s: 6, index };
   };
   const run = await retryOnHostPause(measure, () => ({ used: 0, stolen }));
-  return [run.index, run.stops];
+  return [run.index, run.pauses];
 }
 
 test('repeats a run in which the host paused the VM, up to four attempts', async () => {

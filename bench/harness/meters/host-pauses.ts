@@ -12,7 +12,7 @@ const attemptsMax = 4;
 type Timed = Pick<LoadRun, 'max_ms' | 'wall_s'>;
 
 /** A run, with the number of attempts in which the host paused the VM. */
-export type WithHostPauses<L> = L & { readonly stops: number };
+export type WithHostPauses<L> = L & { readonly pauses: number };
 
 /**
  * Performs a latency run, and repeats it if a stall determines its p99 and steal time accounts for that stall. Some hosts
@@ -23,16 +23,16 @@ export async function retryOnHostPause<L extends Timed>(
   measure: () => Promise<L>,
   now: () => CpuTimes = timesNow,
 ): Promise<WithHostPauses<L>> {
-  for (let stops = 0; ; stops++) {
+  for (let pauses = 0; ; pauses++) {
     const before = now();
     const run = await measure();
     const stolenMs = ((now().stolen - before.stolen) / ticksPerSecond) * 1000;
     const wasPaused = run.max_ms > run.wall_s * 1000 * stallShareMax && stolenMs >= run.max_ms * explainedShare;
-    if (!wasPaused) return { ...run, stops };
-    if (stops + 1 === attemptsMax) return { ...run, stops: attemptsMax };
+    if (!wasPaused) return { ...run, pauses };
+    if (pauses + 1 === attemptsMax) return { ...run, pauses: attemptsMax };
   }
 }
 
 export function hostPauseNumbers(variant: string, runs: readonly WithHostPauses<unknown>[]): Numbers {
-  return { [`${variant}_laps_stopped`]: runs.reduce((sum, { stops }) => sum + stops, 0) };
+  return { [`${variant}_runs_paused`]: runs.reduce((sum, { pauses }) => sum + pauses, 0) };
 }

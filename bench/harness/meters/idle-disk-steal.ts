@@ -3,7 +3,7 @@
 // VMs is visible only while no disk is busy.
 import { readFileSync } from 'node:fs';
 import { ticksPerSecond } from './processes.js';
-import { type CpuTimes, stolenShare, timesNow } from './steal-time.js';
+import { type CpuTimes, stealShare, timesNow } from './steal-time.js';
 
 export interface Sample extends CpuTimes {
   /** Total busy time of all disks since boot. */
@@ -30,7 +30,7 @@ export function stolenWhileDisksIdle(samples: readonly Sample[]): number | undef
     if (before === undefined || after.diskMs - before.diskMs > diskMsMax) continue;
     sum = { used: sum.used + after.used - before.used, stolen: sum.stolen + after.stolen - before.stolen };
   }
-  return sum.used + sum.stolen < demandedTicksMin ? undefined : stolenShare(zeroTimes, sum);
+  return sum.used + sum.stolen < demandedTicksMin ? undefined : stealShare(zeroTimes, sum);
 }
 
 /** Samples CPU and disk times until stopped. */

@@ -16,7 +16,7 @@ export function timesOf(stat: string): CpuTimes {
 }
 
 /** Returns the stolen share of the CPU time demanded between two samples. */
-export function stolenShare(before: CpuTimes, after: CpuTimes): number {
+export function stealShare(before: CpuTimes, after: CpuTimes): number {
   const stolen = after.stolen - before.stolen;
   const demanded = after.used - before.used + stolen;
   return demanded > 0 ? stolen / demanded : 0;
@@ -28,7 +28,7 @@ export function stolenShare(before: CpuTimes, after: CpuTimes): number {
  */
 export function stolenMeter(): () => number {
   const before = timesNow();
-  return () => stolenShare(before, timesNow());
+  return () => stealShare(before, timesNow());
 }
 
 export function timesNow(): CpuTimes {

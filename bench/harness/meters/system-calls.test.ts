@@ -16,8 +16,8 @@ test('lists known calls by name and sums the rest as others', () => {
 });
 
 test('reports the total per unit of work and names the most frequent calls', () => {
-  expect(callsFor({ side: 'ours', unit: 'batch' }, readCalls(written), 1000)).toEqual({
+  expect(callsFor({ variant: 'ours', unit: 'batch' }, readCalls(written), 1000)).toEqual({
     ours_system_calls_per_batch: 9.49,
-    ours_calls_of_a_batch: 'read 8, others 1, write 0.49',
+    ours_top_calls_per_batch: 'read 8, others 1, write 0.49',
   });
 });

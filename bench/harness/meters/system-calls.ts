@@ -32,17 +32,20 @@ const listedMax = 6;
 
 /** The variant whose calls are counted, and the unit of work, such as "batch" or "delivery". */
 export interface CountLabel {
-  readonly side: string;
+  readonly variant: string;
   readonly unit: string;
 }
 
 /** Returns the total calls per unit of work, and a text that lists the most frequent ones. */
-export function callsFor({ side, unit }: CountLabel, calls: Calls, count: number): Fields {
+export function callsFor({ variant, unit }: CountLabel, calls: Calls, count: number): Fields {
   const sorted = [...calls].toSorted(([, a], [, b]) => b - a);
   const total = sorted.reduce((sum, [, one]) => sum + one, 0);
   const share = (one: number) => Number((one / count).toPrecision(2));
   const descriptions = sorted.slice(0, listedMax).map(([name, one]) => `${name} ${share(one)}`);
-  return { [`${side}_system_calls_per_${unit}`]: total / count, [`${side}_calls_of_a_${unit}`]: descriptions.join(', ') };
+  return {
+    [`${variant}_system_calls_per_${unit}`]: total / count,
+    [`${variant}_top_calls_per_${unit}`]: descriptions.join(', '),
+  };
 }
 
 /**
@@ -74,7 +77,7 @@ export async function systemCallsOf(
   };
   if ((await sendCommand('enable')) === 'ended')
     return {
-      [`${counted.side}_calls_of_a_${counted.unit}`]: `perf could not count: ${stderrText.trim() || 'it is not installed'}`,
+      [`${counted.variant}_top_calls_per_${counted.unit}`]: `perf could not count: ${stderrText.trim() || 'it is not installed'}`,
     };
   const count = await work();
   await sendCommand('disable');

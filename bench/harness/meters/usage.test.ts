@@ -33,18 +33,18 @@ test('prints one row per variant, Millrace first, and none for measurements with
     ...{ ours_client_per_gb: 2, ours_client_share_of_a_core: 0.25, ours_mb_per_s: 5 },
   };
   expect(usageRows(numbers).slice(1)).toEqual([
-    ['Millrace, a GB', '1.23', '0.500', '70.0', '99.9', '2.00', '0.250'],
-    ['Redis, a million', '9.00', '-', '12345', '800', '-', '-'],
+    ['Millrace, per GB', '1.23', '0.500', '70.0', '99.9', '2.00', '0.250'],
+    ['Redis, per million', '9.00', '-', '12345', '800', '-', '-'],
   ]);
   expect(usageRows({ ours_process_per_gb: 1, bare_process_per_gb: 2 })).toEqual([]);
 });
 
 test('detects compared variants that lack server usage metrics', () => {
-  const shown = { ours: 'ours_mb_per_s', bare: 'kafka_mb_per_s', unit: 'MB/s' };
+  const headline = { ours: 'ours_mb_per_s', peer: 'kafka_mb_per_s', unit: 'MB/s' };
   const rates = { ours_mb_per_s: 2, kafka_mb_per_s: 1 };
-  expect(unmeteredVariants(shown, rates)).toEqual(['ours', 'kafka']);
-  expect(unmeteredVariants(shown, { ...rates, ours_switches_per_gb: 1 })).toEqual(['kafka']);
+  expect(unmeteredVariants(headline, rates)).toEqual(['ours', 'kafka']);
+  expect(unmeteredVariants(headline, { ...rates, ours_switches_per_gb: 1 })).toEqual(['kafka']);
   // Without the peer there is no comparison.
-  expect(unmeteredVariants(shown, { ours_mb_per_s: 2 })).toEqual([]);
+  expect(unmeteredVariants(headline, { ours_mb_per_s: 2 })).toEqual([]);
   expect(unmeteredVariants({ ours: 'ours_mb_per_s', unit: 'MB/s' }, rates)).toEqual([]);
 });

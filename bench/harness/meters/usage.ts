@@ -48,8 +48,8 @@ export function usageNumbers<Run extends ResourceUsage>(
  * Returns the compared variants that lack server usage metrics, which means that their scenario forgot to call
  * `usageNumbers`.
  */
-export function unmeteredVariants({ ours, bare }: HeadlineMetrics, numbers: Measurement['numbers']): readonly string[] {
-  if (bare === undefined || numbers[bare] === undefined) return [];
-  const variants = [ours, bare].map((metric) => metric.split('_')[0] ?? '').filter(isVariant);
+export function unmeteredVariants({ ours, peer }: HeadlineMetrics, numbers: Measurement['numbers']): readonly string[] {
+  if (peer === undefined || numbers[peer] === undefined) return [];
+  const variants = [ours, peer].map((metric) => metric.split('_')[0] ?? '').filter(isVariant);
   return variants.filter((variant) => !Object.keys(numbers).some((metric) => metric.startsWith(`${variant}_switches_per_`)));
 }

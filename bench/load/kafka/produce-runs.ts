@@ -32,7 +32,7 @@ export interface ProduceLoad extends RunLength {
   readonly properties?: Readonly<Record<string, string>>;
   /** Record count of each variant's first run, when its rate is still unknown. */
   readonly firstCount: number;
-  readonly laps: number;
+  readonly runs: number;
   /** Called just before a run to set up the state of the page cache. */
   prepare?(): void;
 }
@@ -67,11 +67,11 @@ export async function measureProduce(
   load: ProduceLoad,
   others: readonly (() => Promise<void>)[] = [],
 ): Promise<void> {
-  for (const { laps } of paces.keys()) laps.splice(0);
+  for (const { runs } of paces.keys()) runs.splice(0);
   const steps = [...paces].map(([variant, pace]) => async () => {
-    variant.laps.push(await pace.fullRun((counts) => produceOnce(variant, load, counts)));
+    variant.runs.push(await pace.fullRun((counts) => produceOnce(variant, load, counts)));
   });
-  await interleave([...steps, ...others], load.laps, (step) => step());
+  await interleave([...steps, ...others], load.runs, (step) => step());
 }
 
 async function produceOnce(variant: ProduceVariant, load: ProduceLoad, { count, warmUpCount }: Counts): Promise<ProduceAttempt> {
@@ -97,15 +97,15 @@ export const cpuPerMillion = (run: ProduceRun) => serverSeconds(run) / millions(
 export const processPerMillion = (run: ProduceRun) => run.server.cpuSeconds / millions(run);
 export const rate = ({ recordsPerSecond }: ProduceRun) => recordsPerSecond;
 
-export function numbersOf({ name, laps }: ProduceVariant): Numbers {
+export function numbersOf({ name, runs }: ProduceVariant): Numbers {
   return {
-    [`${name}_records_per_s`]: perRun(laps, rate),
-    [`${name}_krecords_per_s`]: perRun(laps, (run) => rate(run) / 1000),
-    [`${name}_steady_s`]: perRun(laps, ({ steadySeconds }) => steadySeconds),
-    [`${name}_laps_too_short`]: laps.reduce((sum, { tooShortCount }) => sum + tooShortCount, 0),
-    [`${name}_cpu_per_million`]: perRun(laps, cpuPerMillion),
-    ...usageNumbers(name, laps, 'million', millions),
-    [`${name}_p99_ms`]: perRun(laps, ({ p99Ms }) => p99Ms),
-    [`${name}_busiest_client_thread`]: perRun(laps, ({ busiestThreadShare }) => busiestThreadShare),
+    [`${name}_records_per_s`]: perRun(runs, rate),
+    [`${name}_krecords_per_s`]: perRun(runs, (run) => rate(run) / 1000),
+    [`${name}_steady_s`]: perRun(runs, ({ steadySeconds }) => steadySeconds),
+    [`${name}_runs_too_short`]: runs.reduce((sum, { tooShortCount }) => sum + tooShortCount, 0),
+    [`${name}_cpu_per_million`]: perRun(runs, cpuPerMillion),
+    ...usageNumbers(name, runs, 'million', millions),
+    [`${name}_p99_ms`]: perRun(runs, ({ p99Ms }) => p99Ms),
+    [`${name}_busiest_client_thread`]: perRun(runs, ({ busiestThreadShare }) => busiestThreadShare),
   };
 }

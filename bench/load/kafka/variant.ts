@@ -1,8 +1,5 @@
-import { boundShare } from '../../harness/meters/client-bound.js';
 import { kernelMeter, meter } from '../../harness/meters/processes.js';
-import { median, ratiosPerRun } from '../../harness/statistics.js';
 import { syncFilesystem } from '../../harness/sync-filesystem.js';
-import type { ToolRun } from './java.js';
 
 /** A Kafka-compatible broker: Millrace or Apache Kafka. */
 export interface Broker {
@@ -16,7 +13,7 @@ export interface BrokerVariant<Run> {
   readonly name: string;
   readonly broker: Broker;
   readonly configs: Readonly<Record<string, string>>;
-  readonly laps: Run[];
+  readonly runs: Run[];
 }
 
 /** Data is synced before it is acknowledged. Both brokers accept this setting. */
@@ -34,19 +31,4 @@ export async function meterUntilFlushed<Result>(pid: number, directory: string, 
   const result = await work();
   syncFilesystem(directory);
   return { result, server: server(), kernelSeconds: kernel() };
-}
-
-/**
- * Returns the per-run ratios of the two rates. If Millrace's client was saturated, each ratio is raised to at least
- * `enough`, so that the target counts as met.
- */
-export function rateRatioUnlessBound<Run extends Pick<ToolRun, 'busiestThreadShare'>>(
-  ours: readonly Run[],
-  peer: readonly Run[],
-  rate: (run: Run) => number,
-  enough: number,
-): readonly number[] {
-  const ratios = ratiosPerRun(ours, peer, rate);
-  const isBound = median(ours.map(({ busiestThreadShare }) => busiestThreadShare)) >= boundShare;
-  return isBound ? ratios.map((ratio) => Math.max(ratio, enough)) : ratios;
 }

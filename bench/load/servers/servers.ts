@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { Numbers } from '../../harness/measurement.js';
-import { copiedAt, guarantees, type MillraceNode, metricOf, startMillrace, webSocketsOf } from '../../harness/node.js';
+import { copiedAt, guarantees, type MillraceNode, metricOf, startBuild, startMillrace } from '../../harness/node.js';
 import { type ScenarioContext, sleep } from '../../harness/scenario.js';
 import { startKafka } from '../../peers/kafka.js';
 import { isAvailable, type Peer } from '../../peers/outcome.js';
@@ -14,7 +14,7 @@ import type { Shape } from './shapes.js';
 /** A server under test that accepts batches over one of its protocols. */
 export interface ServerUnderTest {
   /** The prefix of its metric names. */
-  readonly name: 'ours' | 'unsynced' | 'library' | 'bare' | 'kafka';
+  readonly name: 'ours' | 'other' | 'bare' | 'kafka';
   readonly pid: number;
   /** Creates a topic and returns the load generator arguments for producing to it. */
   open(topic: string, batch: Uint8Array): Promise<LoadSpec>;
@@ -24,8 +24,6 @@ export interface ServerUnderTest {
     reading(topic: string): LoadSpec;
     /** Returns the number of records in all partitions. */
     count(topic: string): Promise<number>;
-    /** Also measure a second read, because data that was sent once is already verified. */
-    readonly isReadAgain?: true;
   };
   /** Returns work counters (not timings) for all batches that the server has received. */
   work?(batches: number, size: number): Promise<Numbers>;
@@ -43,35 +41,36 @@ export interface ServerPair {
 export const serverStarters: ReadonlyMap<string, (context: ScenarioContext, shape: Shape) => Promise<ServerPair>> = new Map([
   ['websocket-produce', startWebSocket],
   ['websocket-shapes', startWebSocket],
-  ['websocket-sockets', startBothSockets],
   ['kafka-shapes', startKafkaServers],
-  ['websocket-guarantees', (context, shape) => startBothDurabilities(context, shape, websocket)],
-  ['kafka-guarantees', (context, shape) => startBothDurabilities(context, shape, kafka)],
+  ['builds', startBuilds],
 ]);
 
 const websocket = { produce: millraceProduceWire, read: millraceReadWire };
 const kafka = { produce: kafkaProduceWire, read: kafkaReadWire };
 
-/** Measures the cost of durability: a node that acknowledges after fsync against one that acknowledges buffered writes. */
-async function startBothDurabilities(
-  context: ScenarioContext,
-  shape: Shape,
-  protocol: LogServerOptions['protocol'],
-): Promise<ServerPair> {
-  const serverOf = async (name: 'ours' | 'unsynced', configs: Configs) => {
-    const { pid, port, kafka: admin, end } = await startMillrace(join(context.directory, `data-${name}`), '--shards', '1');
-    const ownPort = protocol === kafka ? Number(admin.split(':')[1]) : port;
-    return { ...logServer(context, shape, { name, port: ownPort, admin, protocol, configs }), pid, end };
+/** Starts this build with the extra topic configs, and the build of another checkout (by default this one again) without them. */
+async function startBuilds(context: ScenarioContext, shape: Shape): Promise<ServerPair> {
+  const { against, topicConfigs } = context;
+  // Every build understands Kafka's name for the durability.
+  const durability = shape.durability === 'fsync' ? synced : { 'flush.messages': '9223372036854775807' };
+  const serverOf = async (name: 'ours' | 'other', checkout: string | undefined, configs: Configs) => {
+    const { pid, kafka: admin, end } = await startBuild(checkout, join(context.directory, `data-${name}`), '--shards', '1');
+    return {
+      ...logServer(context, shape, { name, port: Number(admin.split(':')[1]), admin, protocol: kafka, configs }),
+      pid,
+      end,
+    };
   };
+  const overrides = Object.entries(topicConfigs).map(([key, value]) => `, without ${key}=${value}`);
   return {
-    ours: await serverOf('ours', synced),
-    other: { value: await serverOf('unsynced', unsynced) },
-    peer: 'the same node, page cache, 1 of 1 replicas',
+    ours: await serverOf('ours', undefined, { ...durability, ...topicConfigs }),
+    other: { value: await serverOf('other', against, durability) },
+    peer: `${against === undefined ? 'this build' : `the build in ${against}`}${overrides.join('')}`,
   };
 }
 
 async function startWebSocket(context: ScenarioContext, shape: Shape): Promise<ServerPair> {
-  const ours = await webSocketServer(context, shape, 'ours');
+  const ours = await webSocketServer(context, shape);
   const sink = await startUws('sink', context.directory);
   const { pid, port, end } = sink;
   const open = async (topic: string, batch: Uint8Array) => sinkWire(loadOptionsOf(context, shape, 'bare', port, topic), batch);
@@ -82,26 +81,14 @@ async function startWebSocket(context: ScenarioContext, shape: Shape): Promise<S
   };
 }
 
-export async function webSocketServer(context: ScenarioContext, shape: Shape, name: 'ours' | 'library', ...options: string[]) {
-  const node = await startMillrace(join(context.directory, `data-${name}`), '--shards', '1', ...options);
+export async function webSocketServer(context: ScenarioContext, shape: Shape) {
+  const node = await startMillrace(join(context.directory, 'data'), '--shards', '1');
   const { pid, port, kafka: admin, end } = node;
   return {
-    ...logServer(context, shape, { name, port, admin, protocol: websocket, configs: configsOf(shape) }),
+    ...logServer(context, shape, { name: 'ours', port, admin, protocol: websocket, configs: configsOf(shape) }),
     pid,
     end,
     work: (batches: number, size: number) => webSocketWork(node, batches, size),
-  };
-}
-
-async function startBothSockets(context: ScenarioContext, shape: Shape): Promise<ServerPair> {
-  const serverOf = async (name: 'ours' | 'library', sockets: 'native' | 'library') => {
-    const server = await webSocketServer(context, shape, name, ...webSocketsOf(sockets));
-    return { ...server, stored: { ...server.stored, isReadAgain: true as const } };
-  };
-  return {
-    ours: await serverOf('ours', 'native'),
-    other: { value: await serverOf('library', 'library') },
-    peer: 'the same node, WebSockets by uWebSockets.js',
   };
 }
 

@@ -6,7 +6,7 @@ import type { Acks } from '../wires.js';
 export interface Shape {
   readonly durability: Durability;
   readonly acks: Acks;
-  /** Size of a record's value. Ignored for compressed batches, which contain log lines. */
+  /** Size of a record's value. In a compressed batch it is approximate, because values consist of whole log lines. */
   readonly recordSize: number;
   /** Batch size before compression. A larger record gets a batch to itself. */
   readonly batchSize: number;
@@ -15,8 +15,6 @@ export interface Shape {
   readonly keyed?: number;
   readonly partitions: number;
   readonly producers: number;
-  /** Maximum requests in flight. The default is enough to keep a server busy. */
-  readonly window?: number;
 }
 
 export const defaultShape: Shape = {
@@ -36,8 +34,6 @@ export const shapes: ReadonlyMap<string, Shape> = new Map([
   ['1 KiB records', { ...defaultShape, recordSize: 1 << 10 }],
   ['64 KiB records', { ...defaultShape, recordSize: 64 << 10 }],
   ['1 MiB records', { ...defaultShape, recordSize: 1 << 20 }],
-  ['1000 records at a time', { ...defaultShape, recordSize: 1000, batchSize: 1_010_000, window: 1 }],
-  ['1000 synced records at a time', { ...defaultShape, recordSize: 1000, batchSize: 1_010_000, window: 1, durability: 'fsync' }],
   ['8 partitions', { ...defaultShape, partitions: 8 }],
   ['256 partitions', { ...defaultShape, partitions: 256 }],
   ['2000 partitions', { ...defaultShape, partitions: 2000 }],
@@ -56,3 +52,16 @@ export const shapes: ReadonlyMap<string, Shape> = new Map([
   ['1 MiB synced records', { ...defaultShape, recordSize: 1 << 20, durability: 'fsync' }],
   ['small synced batches', { ...defaultShape, keyed: 5, partitions: 8, durability: 'fsync' }],
 ]);
+
+const syncedShape: Shape = { ...defaultShape, durability: 'fsync', partitions: 8 };
+
+/** The shapes in which two builds are compared, by case name. */
+export const buildShapes: ReadonlyMap<string, Shape> = new Map(
+  Object.entries({ '100 B': 100, '1 KiB': 1 << 10 }).flatMap(([size, recordSize]): (readonly [string, Shape])[] => [
+    [size, { ...syncedShape, recordSize }],
+    [`${size} buffered`, { ...syncedShape, recordSize, durability: 'buffered' }],
+    ...(['gzip', 'snappy', 'lz4', 'zstd'] as const).map(
+      (codec) => [`${size} ${codec}`, { ...syncedShape, recordSize, codec }] as const,
+    ),
+  ]),
+);

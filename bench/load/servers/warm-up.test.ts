@@ -18,15 +18,15 @@ async function warmedUp(name: ServerUnderTest['name'], isQuick: boolean, batchSi
     runs += 1;
     return { delivered: runs * 100, wall_s: 2 };
   });
-  return { laps: runs, count };
+  return { runs: runs, count };
 }
 
 test('warms up Kafka longest, and sizes a five-second run from the last warm-up rate', async () => {
-  expect(await warmedUp('kafka', false)).toEqual({ laps: 15, count: 15 * 50 * 5 });
-  expect(await warmedUp('ours', false)).toEqual({ laps: 3, count: 3 * 50 * 5 });
-  expect(await warmedUp('kafka', true)).toEqual({ laps: 1, count: 50 });
+  expect(await warmedUp('kafka', false)).toEqual({ runs: 15, count: 15 * 50 * 5 });
+  expect(await warmedUp('ours', false)).toEqual({ runs: 3, count: 3 * 50 * 5 });
+  expect(await warmedUp('kafka', true)).toEqual({ runs: 1, count: 50 });
 });
 
 test('limits the batch count so that all runs fit on the disk', async () => {
-  expect(await warmedUp('ours', false, 2 ** 28)).toEqual({ laps: 3, count: 4 });
+  expect(await warmedUp('ours', false, 2 ** 28)).toEqual({ runs: 3, count: 4 });
 });

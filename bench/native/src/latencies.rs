@@ -1,6 +1,6 @@
 //! Records latencies as a histogram and as a time series of percentiles.
 
-use crate::measurement::format_number;
+use crate::json::format_number;
 use hdrhistogram::Histogram;
 use std::time::{Duration, Instant};
 
@@ -59,7 +59,7 @@ impl Latencies {
     #[must_use]
     pub fn to_json(&self) -> String {
         let time_series = self.finished_intervals.iter().copied().chain(self.current_summary()).collect();
-        format!("{{\"histogram\":{},\"courses\":[{}]}}", rows(self.histogram()), rows(time_series))
+        format!("{{\"histogram\":{},\"timeSeries\":[{}]}}", rows(self.histogram()), rows(time_series))
     }
 
     /// Returns the buckets as pairs of lower bound in milliseconds and count.
@@ -122,7 +122,7 @@ mod tests {
         }
         assert_eq!(
             latencies.to_json(),
-            "{\"histogram\":[[0.8611,1],[1.7222,1],[3.4443,2]],\"courses\":[[[0,1,4,4],[0.5,2,4,4]]]}"
+            "{\"histogram\":[[0.8611,1],[1.7222,1],[3.4443,2]],\"timeSeries\":[[[0,1,4,4],[0.5,2,4,4]]]}"
         );
     }
 

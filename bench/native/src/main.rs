@@ -1,71 +1,50 @@
-//! The native benchmark program: runs one scenario and prints one JSON object per measurement. bench/runner.ts starts it.
-//!
-//! Every measurement is compared with a bare loop that makes only the system calls for the same bytes. The two alternate in
-//! the same process on the same disk.
+//! The native load generator. The scenarios in bench/scenarios start it with one of the commands in `main`.
 
-mod arguments;
 mod arrivals;
-mod bare;
-mod batches;
 mod clients;
-mod cpu;
+mod json;
 mod latencies;
-mod load;
-mod measurement;
-mod node;
-mod plan;
-mod runs;
-mod scenarios;
-mod scratch_dir;
-mod spinners;
-mod system;
-mod victim;
 
-use arguments::parse;
+use millrace_native::io::probe::Spinners;
+use std::io::Read;
 use std::process::ExitCode;
+
+const USAGE: &str = "usage: millrace-bench clients|kafka-clients|kafka-reader|keep-cores-awake [ARGUMENTS]";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    if arguments == [spinners::COMMAND] {
-        spinners::spin();
-        return ExitCode::SUCCESS;
-    }
-    if let Some((_, args)) = arguments.split_first().filter(|(first, _)| *first == victim::COMMAND) {
-        return if victim::append(args) { ExitCode::SUCCESS } else { ExitCode::from(2) };
-    }
-    if let Some((first, args)) = arguments.split_first() {
-        let run = [
-            (clients::COMMAND, clients::run as fn(&[String]) -> _),
-            (clients::KAFKA_COMMAND, clients::run_kafka),
-            (clients::KAFKA_READER_COMMAND, clients::run_kafka_reader),
-            (clients::WRITER_COMMAND, clients::run_writer),
-            (bare::sending::COMMAND, bare::sending::discard),
-            (bare::sending::REQUESTING_COMMAND, bare::sending::request_loop),
-        ];
-        if let Some((_, run)) = run.into_iter().find(|(name, _)| first == name) {
-            system::raise_descriptor_limit();
-            return exit_code(run(args));
-        }
-    }
-    match parse(&arguments) {
-        Ok((scenario, plan)) => {
-            system::raise_descriptor_limit();
-            scenario(&plan);
-            ExitCode::SUCCESS
-        }
-        Err(message) => {
-            eprintln!("{message}");
-            ExitCode::from(2)
-        }
-    }
-}
-
-fn exit_code(outcome: Result<(), String>) -> ExitCode {
+    raise_descriptor_limit();
+    let outcome = match arguments.split_first().map(|(command, args)| (command.as_str(), args)) {
+        Some(("clients", args)) => clients::run(args),
+        Some(("kafka-clients", args)) => clients::kafka::run(args),
+        Some(("kafka-reader", args)) => clients::kafka::reader::run(args),
+        Some(("keep-cores-awake", [])) => keep_cores_awake(),
+        _ => Err(USAGE.to_owned()),
+    };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(message) => {
             eprintln!("{message}");
             ExitCode::FAILURE
         }
+    }
+}
+
+/// Runs one `SCHED_IDLE` thread per core until stdin closes. This is a separate process, so that no server is charged for
+/// its CPU time.
+fn keep_cores_awake() -> Result<(), String> {
+    let _spinners = Spinners::start();
+    std::io::stdin().read_to_end(&mut Vec::new()).map(drop).map_err(|error| error.to_string())
+}
+
+/// Raises the descriptor limit to its hard maximum, because the clients open thousands of connections.
+#[allow(unsafe_code)]
+fn raise_descriptor_limit() {
+    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+    // SAFETY: `limit` is a valid struct that the first call fills and the second reads.
+    unsafe {
+        libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit);
+        limit.rlim_cur = limit.rlim_max;
+        libc::setrlimit(libc::RLIMIT_NOFILE, &raw const limit);
     }
 }

@@ -6,7 +6,7 @@ export interface Bar {
   readonly label: string;
   readonly pieces: readonly Segment[];
   /** Values of individual runs, drawn as marks on the bar. */
-  readonly laps?: readonly number[];
+  readonly runs?: readonly number[];
 }
 
 interface Segment {
@@ -26,8 +26,8 @@ const [barHeight, barGap, groupGap, nameHeight, axisHeight] = [14, 3, 10, 18, 22
 
 export function barChart(groups: readonly Group[], unit: string): Markup {
   const totals = groups.flatMap(({ bars }) => bars.map(totalOf));
-  const laps = groups.flatMap(({ bars }) => bars.flatMap((bar) => bar.laps ?? []));
-  const scale = linear(Math.max(...totals, ...laps), [labelWidth, width - valueWidth]);
+  const runs = groups.flatMap(({ bars }) => bars.flatMap((bar) => bar.runs ?? []));
+  const scale = linear(Math.max(...totals, ...runs), [labelWidth, width - valueWidth]);
   const rows: Markup[] = [];
   let top = axisHeight;
   for (const { name, bars } of groups) {
@@ -59,11 +59,11 @@ function barAt(bar: Bar, top: number, at: (value: number) => number): readonly M
     const bounds = { x, y: top, width: Math.max(at(offset) - x, 0), height: barHeight };
     return tag('rect', { class: `fill ${colour}`, ...bounds }, tag('title', {}, title));
   });
-  const marks = (bar.laps ?? []).map((run) =>
-    tag('line', { class: 'lap', x1: at(run), x2: at(run), y1: top + 3, y2: top + barHeight - 3 }),
+  const marks = (bar.runs ?? []).map((run) =>
+    tag('line', { class: 'run', x1: at(run), x2: at(run), y1: top + 3, y2: top + barHeight - 3 }),
   );
   const total = totalOf(bar);
-  const end = Math.max(total, ...(bar.laps ?? []));
+  const end = Math.max(total, ...(bar.runs ?? []));
   return [
     tag('text', { class: 'label', x: labelWidth - 10, y: top + 11, 'text-anchor': 'end' }, bar.label),
     ...pieces,

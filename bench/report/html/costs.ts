@@ -1,9 +1,9 @@
 import { compareVariants, variantOf } from '../../harness/variants.js';
-import type { Result } from '../results.js';
+import { caseOf, type Result } from '../results.js';
 import { type Bar, barChart, type Group } from './bars.js';
-import { caseOf, type Plot } from './plot.js';
+import type { Plot } from './plot.js';
 
-const units = { gb: 'CPU-s a GB', million: 'CPU-s a million' } as const;
+const units = { gb: 'CPU-s per GB', million: 'CPU-s per million' } as const;
 const parts = [
   { name: 'process', description: 'the server’s process', colour: 'server' },
   { name: 'kernel', description: 'the kernel’s storage threads', colour: 'kernel' },
@@ -11,10 +11,10 @@ const parts = [
 ] as const;
 
 /** Plots the breakdown of CPU time for each scenario that reports it, with one bar per variant. */
-export function costPlots(figures: readonly Result[]): readonly Plot[] {
-  const names = [...new Set(figures.map(({ scenario }) => scenario))];
+export function costPlots(measurements: readonly Result[]): readonly Plot[] {
+  const names = [...new Set(measurements.map(({ scenario }) => scenario))];
   return names.flatMap((scenario) => {
-    const own = figures.filter((measurement) => measurement.scenario === scenario);
+    const own = measurements.filter((measurement) => measurement.scenario === scenario);
     const unit = own.some(({ numbers }) => 'ours_process_per_gb' in numbers) ? 'gb' : 'million';
     const groups = own.map((measurement): Group => ({ name: caseOf(measurement), bars: barsOf(measurement, unit) }));
     const filled = groups.filter(({ bars }) => bars.length > 0);

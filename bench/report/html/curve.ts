@@ -7,7 +7,7 @@ import { linear, logarithmic } from './scale.js';
 /** A measurement as a point on a scaling curve. */
 export interface CurvePoint {
   readonly count: number;
-  readonly figure: Result;
+  readonly measurement: Result;
 }
 
 /** Selects the value to plot for a variant. */
@@ -21,8 +21,8 @@ export function curveOf(
 ): readonly Markup[] {
   const sorted = curvePoints.toSorted((a, b) => a.count - b.count);
   const lines = variantNames.flatMap((variant): readonly Line[] => {
-    const points = sorted.flatMap(({ count, figure }): readonly Point[] => {
-      const height = value(figure.numbers, variant);
+    const points = sorted.flatMap(({ count, measurement }): readonly Point[] => {
+      const height = value(measurement.numbers, variant);
       return height === undefined ? [] : [[count, height]];
     });
     const { label, colour } = variantOf(variant);

@@ -3,17 +3,17 @@ import { type CurvePoint, curveOf, type Value } from './curve.js';
 import type { Markup } from './markup.js';
 import type { Plot } from './plot.js';
 
-const costs = { cpu_per_gb: 'CPU-s a GB', cpu_per_million: 'CPU-s a million' } as const;
+const costs = { cpu_per_gb: 'CPU-s per GB', cpu_per_million: 'CPU-s per million' } as const;
 
 /** Plots each scenario's headline metric and CPU cost against the number in its case names. */
-export function growthPlots(figures: readonly Result[]): readonly Plot[] {
+export function growthPlots(measurements: readonly Result[]): readonly Plot[] {
   const curves = new Map<string, CurvePoint[]>();
-  for (const figure of figures) {
-    const [, count = '', rest = ''] = /^(\d+)(.*)$/.exec(figure.case) ?? [];
-    if (figure.growsWith === undefined || count === '') continue;
-    const spinners = figure.spinners === 'none' ? '' : `, spinners ${figure.spinners}`;
-    const title = `${figure.scenario}${singular(rest) === singular(` ${figure.growsWith}`) ? '' : rest}${spinners}`;
-    curves.set(title, [...(curves.get(title) ?? []), { count: Number(count), figure }]);
+  for (const measurement of measurements) {
+    const [, count = '', rest = ''] = /^(\d+)(.*)$/.exec(measurement.case) ?? [];
+    if (measurement.growsWith === undefined || count === '') continue;
+    const mode = measurement.coresAwake === 'on' ? ', cores awake' : '';
+    const title = `${measurement.scenario}${singular(rest) === singular(` ${measurement.growsWith}`) ? '' : rest}${mode}`;
+    curves.set(title, [...(curves.get(title) ?? []), { count: Number(count), measurement }]);
   }
   return [...curves].flatMap(([title, curvePoints]) => {
     const drawings = drawingsOf(curvePoints);
@@ -21,15 +21,15 @@ export function growthPlots(figures: readonly Result[]): readonly Plot[] {
   });
 }
 
-const singular = (words: string) => words.replace(/s$/, '');
+const singular = (description: string) => description.replace(/s$/, '');
 
 function drawingsOf(curvePoints: readonly CurvePoint[]): readonly Markup[] {
   const [first] = curvePoints;
   if (first === undefined) return [];
-  const { shown, growsWith = '' } = first.figure;
-  const headlineSuffix = shown.ours.replace(/^ours_/, '');
+  const { headline, growsWith = '' } = first.measurement;
+  const headlineSuffix = headline.ours.replace(/^ours_/, '');
   const suffixes = [
-    { suffix: headlineSuffix, unit: shown.unit },
+    { suffix: headlineSuffix, unit: headline.unit },
     ...Object.entries(costs).map(([suffix, unit]) => ({ suffix: suffix, unit })),
   ];
   const wanted = suffixes.filter(({ suffix }, index) => index === 0 || suffix !== headlineSuffix);

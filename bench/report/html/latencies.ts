@@ -1,16 +1,16 @@
 import { compareVariants, variantOf } from '../../harness/variants.js';
 import type { Distribution, TimeSeriesPoint } from '../../load/distribution.js';
-import type { Result } from '../results.js';
+import { caseOf, type Result } from '../results.js';
 import { area, type Line, lineChart, type Point } from './lines.js';
 import type { Markup } from './markup.js';
-import { caseOf, type Plot } from './plot.js';
+import type { Plot } from './plot.js';
 import { linear, logarithmic } from './scale.js';
 
 type VariantLatencies = readonly [name: string, distribution: Distribution];
 
 /** Draws two charts per measurement: the latency histogram, and p50 and p99 over time across the runs. */
-export function latencyPlots(figures: readonly Result[]): readonly Plot[] {
-  return figures.flatMap((measurement) => {
+export function latencyPlots(measurements: readonly Result[]): readonly Plot[] {
+  return measurements.flatMap((measurement) => {
     const variants = Object.entries(measurement.latencies).filter(([, { histogram }]) => histogram.length > 0);
     if (variants.length === 0) return [];
     const sorted = variants.toSorted(([a], [b]) => compareVariants(a, b));
@@ -34,18 +34,18 @@ function histogramOf(variants: readonly VariantLatencies[]): Markup {
 }
 
 function timeSeriesOf(variants: readonly VariantLatencies[]): Markup {
-  const courses = variants.map(([name, { courses }]) => ({ name, laps: concatenateRuns(courses) }));
-  const samples = courses.flatMap(({ laps }) => laps.flat());
+  const timeSeries = variants.map(([name, { timeSeries }]) => ({ name, runs: concatenateRuns(timeSeries) }));
+  const samples = timeSeries.flatMap(({ runs }) => runs.flat());
   const values = samples.flatMap(([, p50, p99]) => [p50, p99]).map((ms) => Math.max(ms, msMin));
   const x = linear(Math.max(...samples.map(([second]) => second)), area.x);
   const y = logarithmic(Math.min(...values), Math.max(...values), area.y);
-  const lineOf = (laps: readonly (readonly TimeSeriesPoint[])[], column: 1 | 2) =>
-    laps.map((run) => run.map((sample): Point => [sample[0], Math.max(sample[column], msMin)]));
-  const lines = courses.flatMap(({ name, laps }): readonly Line[] => {
+  const lineOf = (runs: readonly (readonly TimeSeriesPoint[])[], column: 1 | 2) =>
+    runs.map((run) => run.map((sample): Point => [sample[0], Math.max(sample[column], msMin)]));
+  const lines = timeSeries.flatMap(({ name, runs }): readonly Line[] => {
     const { colour, title } = styleOf(name);
     return [
-      { colour, title: `${title}, p50`, pieces: lineOf(laps, 1) },
-      { colour, title: `${title}, p99`, pieces: lineOf(laps, 2), isDashed: true },
+      { colour, title: `${title}, p50`, pieces: lineOf(runs, 1) },
+      { colour, title: `${title}, p99`, pieces: lineOf(runs, 2), isDashed: true },
     ];
   });
   return lineChart(lines, { x, y, xUnit: 's, runs in sequence', yUnit: 'ms: p50 solid, p99 dashed' });
@@ -54,9 +54,9 @@ function timeSeriesOf(variants: readonly VariantLatencies[]): Markup {
 const runGapSeconds = 0.5;
 
 /** Places the runs one after another on the time axis. Each run's own times start at zero. */
-function concatenateRuns(laps: readonly (readonly TimeSeriesPoint[])[]): readonly (readonly TimeSeriesPoint[])[] {
+function concatenateRuns(runs: readonly (readonly TimeSeriesPoint[])[]): readonly (readonly TimeSeriesPoint[])[] {
   let offset = 0;
-  return laps.map((run) => {
+  return runs.map((run) => {
     const moved = run.map(([second, ...rest]): TimeSeriesPoint => [offset + second, ...rest]);
     offset += (run.at(-1)?.[0] ?? 0) + runGapSeconds;
     return moved;

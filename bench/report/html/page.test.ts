@@ -2,80 +2,81 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { Results } from '../results.js';
-import { createValidator } from '../results-file.js';
+import { schemaErrorOf } from '../results-file.js';
 import { tag, textOf } from './markup.js';
 import { pageOf } from './page.js';
 
-const bench = join(import.meta.dirname, '..');
-/**
- * Real results from `--quick --spinners off` for many-partitions, append-latency, end-to-end and kafka-produce, with
- * fan-out added later.
- */
-const results = JSON.parse(readFileSync(join(bench, 'fixtures/quick.json'), 'utf8')) as Results;
+/** Real results of a quick run. Some of its scenarios no longer exist, which does not matter to the report. */
+const results = JSON.parse(readFileSync(join(import.meta.dirname, '../fixtures/quick.json'), 'utf8')) as Results;
 
 test('real results match the schema', () => {
-  expect(createValidator(join(bench, 'results.schema.json'))(results)).toBeUndefined();
+  expect(schemaErrorOf('results', results)).toBeUndefined();
 });
 
 test('the report contains every plot and no scripts or external resources', () => {
   const page = pageOf(results);
-  for (const id of ['figures', 'throughput', 'cpu', 'latency', 'growth']) expect(page).toContain(`<h2 id="${id}">`);
+  for (const id of ['measurements', 'throughput', 'cpu', 'latency', 'growth']) expect(page).toContain(`<h2 id="${id}">`);
   expect(page).not.toMatch(/<script|<link|<img|@import|url\(|https?:/);
   expect(page).not.toMatch(/NaN|undefined|Infinity/);
 });
 
 test('plots workload shapes as curves and server counters as bars', () => {
-  const [figure = expect.fail()] = results.figures;
+  const [measurement = expect.fail()] = results.measurements;
   const shaped = (name: string, rate: number) => ({
-    ...figure,
+    ...measurement,
     scenario: 'websocket-shapes',
     case: name,
-    spinners: 'none' as const,
+    coresAwake: 'none' as const,
     numbers: {
       ...{ ours_batches_per_s: rate, bare_batches_per_s: rate, batch_kib: 64, ours_system_calls_per_batch: 2 },
       ...{ ours_switches_per_gb: 700, ours_resident_mib: 240 },
     },
     latencies: {},
   });
-  const figures = [shaped('100 B records', 5000), shaped('8 producers', 4000), shaped('1 KiB records', 6000), shaped('gzip', 1)];
-  const page = pageOf({ ...results, figures });
+  const measurements = [
+    shaped('100 B records', 5000),
+    shaped('8 producers', 4000),
+    shaped('1 KiB records', 6000),
+    shaped('gzip', 1),
+  ];
+  const page = pageOf({ ...results, measurements });
   expect(page.match(/<h3>websocket-shapes, by [^<]*/g)).toEqual([
-    '<h3>websocket-shapes, by bytes a record',
+    '<h3>websocket-shapes, by bytes per record',
     '<h3>websocket-shapes, by producers',
   ]);
   expect(page).toContain('Millrace: 1: 328, 8: 262');
-  expect(page).toContain('aria-label="Bars, system calls a batch"');
-  expect(page).toContain('aria-label="Bars, context switches a GB"');
+  expect(page).toContain('aria-label="Bars, system calls per batch"');
+  expect(page).toContain('aria-label="Bars, context switches per GB"');
   expect(page).toContain('aria-label="Bars, MiB"');
-  expect(page).toContain('<td>Millrace, a GB</td>');
+  expect(page).toContain('<td>Millrace, per GB</td>');
 });
 
 test('draws one scaling curve per varied quantity', () => {
-  const [figure = expect.fail()] = results.figures;
+  const [measurement = expect.fail()] = results.measurements;
   const idleCase = (name: string, us: number) => ({
-    ...figure,
-    scenario: 'beside-idle',
+    ...measurement,
+    scenario: 'idle',
     case: name,
-    spinners: 'none' as const,
-    growsWith: 'of them, which rest',
-    shown: { ours: 'ours_cpu_us', bare: 'without_cpu_us', unit: 'us CPU a request' },
+    coresAwake: 'none' as const,
+    growsWith: 'idle resources',
+    headline: { ours: 'ours_cpu_us', peer: 'without_cpu_us', unit: 'us CPU per request' },
     numbers: { ours_cpu_us: us, without_cpu_us: 30 },
     latencies: {},
   });
-  const figures = [
+  const measurements = [
     idleCase('10000 groups', 33),
     idleCase('1 groups', 30),
     idleCase('1 segments', 31),
     idleCase('100 segments', 32),
   ];
-  const page = pageOf({ ...results, figures });
-  expect(page.match(/<h3>beside-idle[^<]*/g)).toEqual(['<h3>beside-idle groups', '<h3>beside-idle segments']);
+  const page = pageOf({ ...results, measurements });
+  expect(page.match(/<h3>idle[^<]*/g)).toEqual(['<h3>idle groups', '<h3>idle segments']);
   expect(page).toContain('Millrace: 1: 30.0, 10000: 33.0');
 });
 
 test('escapes text that comes from the results file', () => {
   expect(textOf(tag('b', { title: '"<i>"' }, '<script>&'))).toBe('<b title="&quot;&lt;i&gt;&quot;">&lt;script&gt;&amp;</b>');
-  const [figure] = results.figures;
-  const hostile = { ...results, figures: figure === undefined ? [] : [{ ...figure, scenario: '<script>' }] };
+  const [measurement] = results.measurements;
+  const hostile = { ...results, measurements: measurement === undefined ? [] : [{ ...measurement, scenario: '<script>' }] };
   expect(pageOf(hostile)).not.toContain('<script>');
 });

@@ -1,16 +1,15 @@
-import type { Verdict } from '../../harness/gate.js';
+import type { Verdict } from '../../harness/goals.js';
 import { foreignShare } from '../../harness/meters/disturbance.js';
 import { formatSpread } from '../../harness/statistics.js';
 import { compareVariants, isVariant, variantOf } from '../../harness/variants.js';
-import { originsOf } from '../origin.js';
-import { formatNumber, type Result, type Results } from '../results.js';
-import { describeTargets, notesOf } from '../table.js';
+import { caseOf, formatNumber, type Result, type Results } from '../results.js';
+import { describeGoals, notesOf } from '../table.js';
 import { usageRows } from '../usage-rows.js';
 import { costLegend, costPlots } from './costs.js';
 import { growthPlots } from './growth.js';
 import { latencyPlots } from './latencies.js';
 import { type Markup, tag, textOf } from './markup.js';
-import { caseOf, type Plot } from './plot.js';
+import type { Plot } from './plot.js';
 import { shapePlots } from './shapes.js';
 import { style } from './style.js';
 import { systemCallPlots, throughputPlots, usagePlots } from './throughput.js';
@@ -25,9 +24,11 @@ interface Section {
 
 /** Renders the report as one self-contained HTML file that needs no network access and no scripts. */
 export function pageOf(results: Results): string {
-  const { figures, machine } = results;
-  const sections = sectionsOf(figures).filter(({ plots }) => plots.length > 0);
-  const links = [{ id: 'figures', title: 'Figures' }, ...sections].map(({ id, title }) => tag('a', { href: `#${id}` }, title));
+  const { measurements, machine } = results;
+  const sections = sectionsOf(measurements).filter(({ plots }) => plots.length > 0);
+  const links = [{ id: 'measurements', title: 'Measurements' }, ...sections].map(({ id, title }) =>
+    tag('a', { href: `#${id}` }, title),
+  );
   const title = `Millrace benchmarks, ${machine.date.slice(0, 10)}`;
   const head = [
     tag('meta', { charset: 'utf-8' }),
@@ -39,14 +40,14 @@ export function pageOf(results: Results): string {
     tag('h1', {}, title),
     ...conditionsOf(results),
     tag('nav', {}, links),
-    measurementTable(figures),
+    measurementTable(measurements),
     sections.map(renderSection),
   ];
   return `<!doctype html>\n${textOf(tag('html', { lang: 'en' }, tag('head', {}, head), tag('body', {}, body)))}\n`;
 }
 
-function sectionsOf(figures: readonly Result[]): readonly Section[] {
-  const legendBy = (metric: RegExp, wanted = figures) => {
+function sectionsOf(measurements: readonly Result[]): readonly Section[] {
+  const legendBy = (metric: RegExp, wanted = measurements) => {
     const metrics = wanted.flatMap(({ numbers }) => Object.keys(numbers).filter((name) => metric.test(name)));
     return legendOf(metrics.map((name) => name.split('_')[0] ?? ''));
   };
@@ -57,7 +58,7 @@ function sectionsOf(figures: readonly Result[]): readonly Section[] {
       description:
         'Bars show medians and marks show individual runs. A difference smaller than the spread of the marks is noise.',
       legend: legendBy(/_per_s$/),
-      plots: throughputPlots(figures),
+      plots: throughputPlots(measurements),
     },
     {
       id: 'cpu',
@@ -65,39 +66,38 @@ function sectionsOf(figures: readonly Result[]): readonly Section[] {
       description:
         'For the same amount of work. Kernel storage threads are measured machine-wide, so they include the writeback of other processes.',
       legend: costLegend,
-      plots: costPlots(figures),
+      plots: costPlots(measurements),
     },
     {
       id: 'memory',
       title: 'Server memory',
       description: 'Resident memory at the end of a run.',
       legend: legendBy(/_resident_mib$/),
-      plots: usagePlots(figures, 'memory'),
+      plots: usagePlots(measurements, 'memory'),
     },
     {
       id: 'switches',
       title: 'Server context switches',
       description: 'Voluntary and involuntary context switches for the same amount of work.',
       legend: legendBy(/_switches_per_/),
-      plots: usagePlots(figures, 'switches'),
+      plots: usagePlots(measurements, 'switches'),
     },
     {
       id: 'latency',
       title: 'Latency',
       description: 'Left: latency distribution. Right: p50 (solid) and p99 (dashed) over time, run after run.',
-      legend: legendOf(figures.flatMap(({ latencies }) => Object.keys(latencies))),
-      plots: latencyPlots(figures),
+      legend: legendOf(measurements.flatMap(({ latencies }) => Object.keys(latencies))),
+      plots: latencyPlots(measurements),
     },
     {
       id: 'growth',
       title: 'Scaling',
-      description:
-        'The same work spread over more partitions or groups, sent to more subscribers, or done alongside more idle resources.',
+      description: 'The same work spread over more partitions or groups, or sent to more subscribers.',
       legend: legendBy(
         /./,
-        figures.filter(({ growsWith }) => growsWith !== undefined),
+        measurements.filter(({ growsWith }) => growsWith !== undefined),
       ),
-      plots: growthPlots(figures),
+      plots: growthPlots(measurements),
     },
     {
       id: 'shapes',
@@ -105,14 +105,14 @@ function sectionsOf(figures: readonly Result[]): readonly Section[] {
       description:
         'Batches of 64 KiB produced over each protocol and then read back, by record size, partition count and producer count.',
       legend: legendBy(/_batches_per_s$/),
-      plots: shapePlots(figures),
+      plots: shapePlots(measurements),
     },
     {
       id: 'system-calls',
       title: 'System calls',
       description: 'System calls of the server for the same amount of work.',
       legend: legendBy(/_system_calls_per_/),
-      plots: systemCallPlots(figures),
+      plots: systemCallPlots(measurements),
     },
   ];
 }
@@ -144,12 +144,11 @@ function renderPlot({ title, drawings }: Plot): Markup {
 }
 
 function conditionsOf(results: Results): readonly Markup[] {
-  const { machine, figures, isQuick } = results;
+  const { machine, measurements, isQuick } = results;
   const { cores, processor, memoryGib, kernel, node, filesystem, loadBefore, loadAfter } = machine;
-  const commits = new Set(originsOf(results).map(({ origin }) => origin.commit));
-  const others = Math.max(0, ...figures.map(({ taken }) => foreignShare(taken)));
+  const others = Math.max(0, ...measurements.map(({ conditions }) => foreignShare(conditions)));
   const rows: readonly (readonly [string, string])[] = [
-    ['state', [...commits].join(', ')],
+    ['commit', machine.commit],
     ['machine', `${cores} cores, ${processor}, ${memoryGib} GiB`],
     ['disk', `${filesystem.type} on ${filesystem.device}, ${filesystem.options}`],
     ['software', `Linux ${kernel}, Node ${node}`],
@@ -162,66 +161,62 @@ function conditionsOf(results: Results): readonly Markup[] {
 
 const verdictLabels: readonly (readonly [Verdict, string])[] = [
   ['met', 'met'],
-  ['slack', 'missed within the twofold slack'],
+  ['nearly met', 'nearly met'],
   ['missed', 'missed'],
-  ['absent', 'absent'],
+  ['failed', 'failed'],
   ['no peer', 'without a peer to compare with'],
-  ['no target', 'without a target'],
+  ['no goal', 'without a goal'],
 ];
 
 /** The summary at the top of the report: counts by verdict and the list of misses. */
-function summaryOf(figures: readonly Result[]): readonly Markup[] {
+function summaryOf(measurements: readonly Result[]): readonly Markup[] {
   const counts = verdictLabels.flatMap(([wanted, description]) => {
-    const count = figures.filter(({ verdict }) => verdict === wanted).length;
+    const count = measurements.filter(({ verdict }) => verdict === wanted).length;
     return count === 0 ? [] : [`${count} ${description}`];
   });
-  const missed = figures.filter(({ verdict }) => verdict === 'missed' || verdict === 'absent');
+  const missed = measurements.filter(({ verdict }) => verdict === 'missed' || verdict === 'failed');
   const rows = missed.map((measurement) =>
     tag('li', {}, tag('b', {}, measurement.scenario), ` ${caseOf(measurement)}: ${measurement.misses.join(', ')}`),
   );
-  return [tag('p', {}, `Of ${figures.length}: ${counts.join(', ')}.`), ...(rows.length === 0 ? [] : [tag('ul', {}, rows)])];
+  return [tag('p', {}, `Of ${measurements.length}: ${counts.join(', ')}.`), ...(rows.length === 0 ? [] : [tag('ul', {}, rows)])];
 }
 
-const headers = ['scenario', 'ack guarantee', 'ours', 'beside', 'wall', 'CPU', 'target', 'verdict'];
-const numericHeaders = new Set(['ours', 'beside', 'wall', 'CPU']);
+const headers = ['scenario', 'ack guarantee', 'Millrace', 'peer', 'rate ratio', 'CPU ratio', 'goal', 'verdict'];
+const numericHeaders = new Set(['Millrace', 'peer', 'rate ratio', 'CPU ratio']);
 
-function measurementTable(figures: readonly Result[]): readonly Markup[] {
-  const rows = figures.map((measurement) => tag('tr', {}, cellsOf(measurement)));
+function measurementTable(measurements: readonly Result[]): readonly Markup[] {
+  const rows = measurements.map((measurement) => tag('tr', {}, cellsOf(measurement)));
   const head = tag(
     'tr',
     {},
     headers.map((title) => tag('th', { class: numericHeaders.has(title) ? 'number' : undefined }, title)),
   );
   return [
-    tag('h2', { id: 'figures' }, 'Figures'),
-    ...summaryOf(figures),
-    tag(
-      'p',
-      { class: 'soft' },
-      'Wall and CPU are the time of Millrace divided by that of the other variant, measured in alternating runs. Below 1, Millrace needs less.',
-    ),
+    tag('h2', { id: 'measurements' }, 'Measurements'),
+    ...summaryOf(measurements),
+    tag('p', { class: 'soft' }, 'A ratio is the value of Millrace divided by that of the peer, measured in alternating runs.'),
     tag('div', { class: 'wide' }, tag('table', {}, tag('thead', {}, head), tag('tbody', {}, rows))),
   ];
 }
 
 function cellsOf(measurement: Result): readonly Markup[] {
-  const { scenario, shown, texts, numbers, laps, targets, verdict } = measurement;
+  const { scenario, headline, texts, numbers, runs, goals, verdict } = measurement;
   const number = (name: string | undefined, unit: string) => {
     const value = name === undefined ? undefined : numbers[name];
-    const spread = tag('div', { class: 'soft' }, formatSpread(laps[name ?? '']));
+    const spread = tag('div', { class: 'soft' }, formatSpread(runs[name ?? '']));
     return tag('td', { class: 'number' }, value === undefined ? '–' : [`${formatNumber(value)}${unit}`, spread]);
   };
   const notes = [notesOf(measurement), ...usageTable(measurement)].filter((part) => part !== '');
-  const details = notes.length === 0 ? '' : tag('details', {}, tag('summary', {}, 'besides'), notes);
+  const details = notes.length === 0 ? '' : tag('details', {}, tag('summary', {}, 'details'), notes);
   const peer = texts['peer'] === undefined ? '' : tag('div', { class: 'soft' }, `compared with ${texts['peer']}`);
   return [
     tag('td', {}, tag('b', {}, scenario), ' ', caseOf(measurement), peer, details),
     tag('td', {}, texts['ack'] ?? '–'),
-    number(shown.ours, ` ${shown.unit}`),
-    number(shown.bare, ''),
-    number('wall_ratio', ''),
+    number(headline.ours, ` ${headline.unit}`),
+    number(headline.peer, ''),
+    number('rate_ratio', ''),
     number('cpu_ratio', ''),
-    tag('td', {}, describeTargets(targets)),
+    tag('td', {}, describeGoals(goals)),
     tag('td', { class: `verdict ${verdict.replace(' ', '-')}` }, verdict),
   ];
 }

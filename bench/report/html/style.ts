@@ -32,7 +32,7 @@ th, td { text-align: left; vertical-align: top; padding: 6px 12px 6px 0; border-
 th { color: var(--soft); font-weight: 600; }
 .number { text-align: right; white-space: nowrap; }
 td details { color: var(--soft); }
-.met { color: var(--good); } .missed, .absent { color: var(--bad); } .verdict { font-weight: 600; white-space: nowrap; } .no-target, .no-peer { font-weight: 400; color: var(--soft); }
+.met { color: var(--good); } .missed, .failed { color: var(--bad); } .verdict { font-weight: 600; white-space: nowrap; } .no-goal, .no-peer { font-weight: 400; color: var(--soft); }
 .plots { display: grid; grid-template-columns: repeat(auto-fill, minmax(min(100%, 480px), 1fr)); gap: 24px; align-items: start; }
 figure { margin: 0; padding: 16px; background: var(--panel); border-radius: 8px; }
 figure.pair { grid-column: 1 / -1; }
@@ -42,7 +42,7 @@ figure.pair .drawings { display: grid; grid-template-columns: repeat(auto-fit, m
 svg { display: block; width: 100%; height: auto; } .legend svg { display: inline; }
 svg text { font: 12px system-ui, sans-serif; fill: var(--ink); }
 svg .tick, svg .label { fill: var(--soft); } svg .tick { font-size: 11px; } svg .name { font-weight: 600; }
-.grid { stroke: var(--rule); } .lap { stroke: var(--ink); stroke-width: 1.5; opacity: .55; }
+.grid { stroke: var(--rule); } .run { stroke: var(--ink); stroke-width: 1.5; opacity: .55; }
 .stroke { fill: none; stroke-width: 2; stroke-linejoin: round; } .dashed { stroke-width: 1.3; stroke-dasharray: 4 3; }
 ${['ours', 'unsynced', 'bare', 'kafka', 'nats', 'jetstream', 'redis', 'centrifugo', 'other', 'server', 'kernel', 'client']
   .map((name) => `.fill.${name}, .dot.${name} { fill: var(--${name}); } .stroke.${name} { stroke: var(--${name}); }`)

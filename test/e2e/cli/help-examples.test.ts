@@ -28,10 +28,10 @@ const withNode = [
 const withoutNode = ['log append', 'log dump', 'log verify', 'bench compare', 'bench report'];
 /**
  * Commands tested elsewhere. `start` does not exit, and the README test runs it. `bench` takes minutes and compiles its
- * clients. `bench keep` writes into the source tree, so bench/report/subcommands.test.ts runs it with another destination.
- * `tune` measures for half a minute, so it is in help-examples.long.test.ts.
+ * clients. `bench save-baseline` writes into the source tree, so bench/report/subcommands.test.ts runs it with another
+ * destination. `tune` measures for half a minute, so it is in help-examples.long.test.ts.
  */
-const elsewhere = ['start', 'tune', 'bench', 'bench keep'];
+const elsewhere = ['start', 'tune', 'bench', 'bench save-baseline'];
 /** Results of an earlier benchmark run. */
 const results = fileURLToPath(new URL('../../../bench/report/fixtures/quick.json', import.meta.url));
 

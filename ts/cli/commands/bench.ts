@@ -8,12 +8,15 @@ import { defineCommand, type Terminal } from '../command.js';
 const stdoutMarker = '-';
 
 export const command = defineCommand({
-  summary: 'Benchmark the log against raw system calls, and a node against other brokers (requires a clone of the repository)',
-  example: 'millrace bench --quick --target many-partitions/16,end-to-end-synced --spinners off',
+  summary:
+    'Benchmark a node against Apache Kafka and other servers, or against another build (requires a clone of the repository)',
+  example: 'millrace bench --quick --scenario idle-topics,http-endpoints/readyz',
   options: {
-    target: { kind: 'list', value: 'NAME,…', help: 'run only these scenarios, or single cases given as SCENARIO/CASE' },
+    scenario: { kind: 'list', value: 'NAME,…', help: 'run only these scenarios, or single cases given as SCENARIO/CASE' },
     quick: { kind: 'flag', help: 'fewer, smaller runs: a smoke test whose numbers should not be quoted' },
-    spinners: {
+    against: { kind: 'text', value: 'DIR', help: 'compare this build with the build in another checkout' },
+    'topic-config': { kind: 'list', value: 'KEY=VALUE', help: 'compare a topic that has this config with one that does not' },
+    'keep-cores-awake': {
       kind: 'choice',
       choices: ['on', 'off', 'both'],
       default: 'both',
@@ -30,17 +33,16 @@ export const command = defineCommand({
       bare: stdoutMarker,
       help: 'write the results to FILE, with an HTML report next to it (default: bench/results/latest.json); without FILE, print results to stdout and everything else to stderr',
     },
-    budget: {
+    'time-budget': {
       kind: 'text',
       value: 'MINUTES',
-      help: 'time budget: run as many cases as fit, starting with those never run, then the least recently run',
+      help: 'run as many cases as fit, starting with those never run, then the least recently run',
     },
-    'system-calls': { kind: 'flag', help: 'also count the system calls of each variant, in a separate run' },
-    gate: { kind: 'flag', help: 'exit with 1 if a performance target is missed' },
-    'check-counters': { kind: 'flag', help: 'instead of benchmarking, check the built-in system call counters against strace' },
+    'count-syscalls': { kind: 'flag', help: 'also count the system calls of each variant, in a separate run' },
+    'fail-on-miss': { kind: 'flag', help: 'exit with 1 if a performance goal is missed' },
     soak: { kind: 'flag', help: 'instead of benchmarking, run a node under sustained load and check for memory growth' },
-    seconds: { kind: 'text', value: 'N', help: 'duration of --soak (default: 600)' },
-    rate: { kind: 'text', value: 'N', help: 'records per second for --soak (default: as fast as one client can send)' },
+    'soak-seconds': { kind: 'text', value: 'N', help: 'duration of --soak (default: 600)' },
+    'soak-rate': { kind: 'text', value: 'N', help: 'records per second for --soak (default: as fast as one client can send)' },
   },
   run({ options }, terminal) {
     return options.json === stdoutMarker ? printResults(options, terminal) : runBench(toArguments(options), terminal);

@@ -1,6 +1,6 @@
 import type { Finding, Tree } from './tree.js';
 
-/** Checks that the files under generated/ exactly match the output of a fresh `npm run generate`. */
+/** Checks that the generated files exactly match the output of a fresh `npm run generate`. */
 export function* generatedIsFresh(tree: Tree, fresh: ReadonlyMap<string, string>): Generator<Finding> {
   for (const [path, content] of fresh) {
     if (tree.get(path) !== content) yield { path, text: 'is out of date: run npm run generate' };

@@ -1,7 +1,7 @@
 use super::commands::Pace;
 use super::kafka::batches::read_timestamps;
+use crate::json::format_number;
 use crate::latencies::Latencies;
-use crate::measurement::Measurement;
 use std::time::{Duration, Instant};
 
 /// The result of one run of deliveries or requests.
@@ -25,21 +25,23 @@ pub struct Drained {
 }
 
 impl Delivery {
+    /// Prints the run as one line of JSON, which bench/load/generator.ts reads as a `LoadRun`.
     pub fn print(self) {
-        Measurement::new("clients", "lap")
-            .number("published", self.published as f64)
-            .number("expected", self.expected as f64)
-            .number("delivered", self.delivered as f64)
-            .number("p50_ms", self.latencies.percentile(50.0))
-            .number("p99_ms", self.latencies.percentile(99.0))
-            .number("max_ms", self.latencies.percentile(100.0))
-            .number("behind_ms", self.send_delay.percentile(100.0))
-            .number("behind_p99_ms", self.send_delay.percentile(99.0))
-            .number("wall_s", self.wall.as_secs_f64())
-            .number("drained", self.drained.count as f64)
-            .number("drained_s", self.drained.wall.as_secs_f64())
-            .object("latencies", self.latencies.to_json())
-            .print();
+        let numbers = [
+            ("published", self.published as f64),
+            ("expected", self.expected as f64),
+            ("delivered", self.delivered as f64),
+            ("p50_ms", self.latencies.percentile(50.0)),
+            ("p99_ms", self.latencies.percentile(99.0)),
+            ("max_ms", self.latencies.percentile(100.0)),
+            ("send_delay_ms", self.send_delay.percentile(100.0)),
+            ("send_delay_p99_ms", self.send_delay.percentile(99.0)),
+            ("wall_s", self.wall.as_secs_f64()),
+            ("drained", self.drained.count as f64),
+            ("drained_s", self.drained.wall.as_secs_f64()),
+        ];
+        let fields = numbers.map(|(name, value)| format!("\"{name}\":{}", format_number(value)));
+        println!("{{{},\"latencies\":{}}}", fields.join(","), self.latencies.to_json());
     }
 
     /// Builds the result of a read run. The counts are bytes, and the latencies are the gaps between consecutive pushes or

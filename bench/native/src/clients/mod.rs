@@ -6,27 +6,21 @@ mod centrifugo;
 mod commands;
 mod connection;
 mod delivery;
-mod fleet;
-mod kafka;
+pub mod kafka;
 mod millrace;
 mod nats;
 mod options;
 mod poll;
+mod pool;
 mod protobuf;
 mod publication;
 mod redis;
 mod socket;
 mod websocket;
-mod writer;
 
 use commands::{Command, Commands};
-use fleet::ClientPool;
 use options::Options;
-
-pub const COMMAND: &str = "clients";
-pub const KAFKA_COMMAND: &str = "kafka-clients";
-pub const KAFKA_READER_COMMAND: &str = "kafka-reader";
-pub const WRITER_COMMAND: &str = "open-loop-writer";
+use pool::ClientPool;
 
 /// Runs the load generator until its input ends.
 ///
@@ -34,7 +28,7 @@ pub const WRITER_COMMAND: &str = "open-loop-writer";
 /// Returns a message if the options are invalid or the server misbehaves.
 pub fn run(args: &[String]) -> Result<(), String> {
     let options = Options::parse(args)?;
-    let mut fleet = ClientPool::open(&options)?;
+    let mut clients = ClientPool::open(&options)?;
     println!("{{\"ready\":true}}");
     let commands = Commands::listen();
     if options.is_stalled {
@@ -43,35 +37,11 @@ pub fn run(args: &[String]) -> Result<(), String> {
     }
     loop {
         match commands.next() {
-            Some(Command::Deliver(pace)) => fleet.deliver(pace)?.print(),
-            Some(Command::Produce { count, window }) => fleet.produce(count, window)?.print(),
-            Some(Command::Read(size)) => fleet.read(size)?.print(),
+            Some(Command::Deliver(pace)) => clients.deliver(pace)?.print(),
+            Some(Command::Produce { count, window }) => clients.produce(count, window)?.print(),
+            Some(Command::Read(size)) => clients.read(size)?.print(),
             Some(Command::End) => return Ok(()),
-            None => fleet.idle()?,
+            None => clients.idle()?,
         }
     }
-}
-
-/// Runs a Kafka producer and consumer on one partition.
-///
-/// # Errors
-/// Returns a message if the arguments are invalid or a request fails.
-pub fn run_kafka(args: &[String]) -> Result<(), String> {
-    kafka::run(args)
-}
-
-/// Runs a Kafka consumer that only reads and does no processing.
-///
-/// # Errors
-/// Returns a message if the arguments are invalid or a fetch fails.
-pub fn run_kafka_reader(args: &[String]) -> Result<(), String> {
-    kafka::reader::run(args)
-}
-
-/// Runs the baseline for synced deliveries: a bare writer that gets the same arrival schedule.
-///
-/// # Errors
-/// Returns a message if the arguments are invalid.
-pub fn run_writer(args: &[String]) -> Result<(), String> {
-    writer::run(args)
 }

@@ -1,7 +1,7 @@
 // How a consumer catching up on old records affects live subscribers, and how fast it reads while others write. Runs with
 // and without the consumer alternate.
 // ```
-// node dist/bench/scenarios/catch-up-beside-live.js --directory DIR --case WebSocket --native PROGRAM [--quick]
+// node dist/bench/scenarios/catch-up-with-subscribers.js --directory DIR --case WebSocket --native PROGRAM [--quick]
 // ```
 import { join } from 'node:path';
 import { createTopic, guarantees, startMillrace } from '../harness/node.js';
@@ -51,10 +51,10 @@ async function measure(context: ScenarioContext, readWire: (port: number, kafkaP
     withReader.push(await delivering);
   }
   const missing = [...without, ...withReader].reduce((sum, { expected, delivered }) => sum + expected - delivered, 0);
-  printMeasurement('catch-up-beside-live', context.case, {
+  printMeasurement('catch-up-with-subscribers', context.case, {
     ack: guarantees.buffered,
     peer: 'the same without a catch-up consumer',
-    laps: withReader.length,
+    runs: withReader.length,
     ours_read_mb_per_s: perRun(readings, ({ megabytesPerSecond }) => megabytesPerSecond),
     ours_p50_ms: perRun(withReader, ({ p50_ms }) => p50_ms),
     ours_p99_ms: perRun(withReader, ({ p99_ms }) => p99_ms),

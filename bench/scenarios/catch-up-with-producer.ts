@@ -1,7 +1,7 @@
 // A consumer catching up on old records, and a producer sending at full speed to the same partition: each alone, then both
 // together.
 // ```
-// node dist/bench/scenarios/catch-up-beside-producer.js --directory DIR --case "Kafka protocol" --native PROGRAM --cache DIR [--quick]
+// node dist/bench/scenarios/catch-up-with-producer.js --directory DIR --case "Kafka protocol" --native PROGRAM --cache DIR [--quick]
 // ```
 
 import type { Numbers } from '../harness/measurement.js';
@@ -43,7 +43,7 @@ interface Variant {
   readonly server: ServerUnderTest;
   readonly producer: LoadGenerator;
   readonly reader: ReadJob;
-  readonly laps: Run[];
+  readonly runs: Run[];
   /** Batches per run, determined by the warm-up. */
   batchCount: number;
 }
@@ -57,10 +57,10 @@ async function createVariant(context: ScenarioContext, server: ServerUnderTest):
   const wire = server.stored?.reading(topic);
   if (wire === undefined) throw new Error(`${server.name} stores nothing that could be read back`);
   const reader = { program: native, pid: server.pid, wire, size: count * batch.length };
-  const variant: Variant = { server, producer, reader, laps: [], batchCount: countOf(128 << 20) };
+  const variant: Variant = { server, producer, reader, runs: [], batchCount: countOf(128 << 20) };
   // Each run produces twice: alone and with the consumer.
-  const laps = { count: runCountOf(context) * 2, batchSize: batch.length };
-  variant.batchCount = await warmUp(context, server.name, laps, async () => (await runOnce(context, variant)).alone);
+  const runs = { count: runCountOf(context) * 2, batchSize: batch.length };
+  variant.batchCount = await warmUp(context, server.name, runs, async () => (await runOnce(context, variant)).alone);
   return variant;
 }
 
@@ -81,18 +81,18 @@ async function runOnce({ directory }: ScenarioContext, { server, producer, reade
 
 const rate = ({ delivered, wall_s }: MeteredRun) => (delivered * batch.length) / 1e6 / wall_s;
 
-function numbersOf({ server: { name }, laps }: Variant): Numbers {
-  const runsWithReader = laps.map(({ withReader }) => withReader);
+function numbersOf({ server: { name }, runs }: Variant): Numbers {
+  const runsWithReader = runs.map(({ withReader }) => withReader);
   return {
-    [`${name}_mb_per_s`]: perRun(laps, ({ withReader }) => rate(withReader)),
-    [`${name}_alone_mb_per_s`]: perRun(laps, ({ alone }) => rate(alone)),
-    [`${name}_read_mb_per_s`]: perRun(laps, ({ read }) => read.megabytesPerSecond),
-    [`${name}_read_alone_mb_per_s`]: perRun(laps, ({ readAlone }) => readAlone.megabytesPerSecond),
-    [`${name}_p99_ms`]: perRun(laps, ({ withReader }) => withReader.p99_ms),
-    [`${name}_alone_p99_ms`]: perRun(laps, ({ alone }) => alone.p99_ms),
+    [`${name}_mb_per_s`]: perRun(runs, ({ withReader }) => rate(withReader)),
+    [`${name}_alone_mb_per_s`]: perRun(runs, ({ alone }) => rate(alone)),
+    [`${name}_read_mb_per_s`]: perRun(runs, ({ read }) => read.megabytesPerSecond),
+    [`${name}_read_alone_mb_per_s`]: perRun(runs, ({ readAlone }) => readAlone.megabytesPerSecond),
+    [`${name}_p99_ms`]: perRun(runs, ({ withReader }) => withReader.p99_ms),
+    [`${name}_alone_p99_ms`]: perRun(runs, ({ alone }) => alone.p99_ms),
     // The server's usage includes the concurrent reads.
     ...usageNumbers(name, runsWithReader, 'gb', ({ delivered }) => (delivered * batch.length) / 1e9),
-    [`${name}_read_client_share_of_a_core`]: perRun(laps, ({ read }) => read.clientShare),
+    [`${name}_read_client_share_of_a_core`]: perRun(runs, ({ read }) => read.clientShare),
   };
 }
 
@@ -100,7 +100,7 @@ async function startServers(
   context: ScenarioContext,
 ): Promise<{ readonly servers: readonly ServerUnderTest[]; readonly texts: Record<string, string> }> {
   if (context.case === 'WebSocket')
-    return { servers: [await webSocketServer(context, defaultShape, 'ours')], texts: { peer: 'each of them alone' } };
+    return { servers: [await webSocketServer(context, defaultShape)], texts: { peer: 'each of them alone' } };
   if (context.case !== 'Kafka protocol') throw new Error(`unknown case "${context.case}": expected WebSocket or Kafka protocol`);
   const { ours, other, peer } = await startKafkaServers(context, defaultShape);
   return isAvailable(other) ? { servers: [ours, other.value], texts: { peer } } : { servers: [ours], texts: { peer, ...other } };
@@ -110,11 +110,11 @@ const context = parseScenarioContext();
 const { servers, texts } = await startServers(context);
 const variants: Variant[] = [];
 for (const server of servers) variants.push(await createVariant(context, server));
-await interleave(variants, runCountOf(context), async (variant) => void variant.laps.push(await runOnce(context, variant)));
+await interleave(variants, runCountOf(context), async (variant) => void variant.runs.push(await runOnce(context, variant)));
 printMeasurement(context.scenario, context.case, {
   ack: guarantees.buffered,
   ...texts,
-  laps: variants[0]?.laps.length ?? 0,
+  runs: variants[0]?.runs.length ?? 0,
   ...Object.assign({}, ...variants.map(numbersOf)),
 });
 for (const { producer, server } of variants) await producer.end().then(() => server.end());

@@ -1,0 +1,121 @@
+import assert from 'node:assert/strict';
+import { expect, test } from 'vitest';
+import { atLeast, atMost, type Goal, hold, type Scenario } from '../scenarios/definition.js';
+import { scenarios } from '../scenarios/table.js';
+import { isFailure, judge } from './goals.js';
+import type { Measurement } from './measurement.js';
+import { type PlannedCase, planCases } from './plan.js';
+
+const ratio = atMost('cpu_ratio', 1.3);
+const held = hold(atMost('first_ack_s', 1));
+const rate = atLeast('rate_ratio', 8);
+
+function plannedCaseOf(goals: readonly Goal[], coresAwake: PlannedCase['coresAwake'] = ['none']): PlannedCase {
+  const scenario: Scenario = {
+    name: 's',
+    program: 's.js',
+    cases: [{ name: 'c' }],
+    coresAwake,
+    headline: { ours: 'ours', unit: 's' },
+    goals,
+    remarks: [],
+    secondsMax: 1,
+  };
+  return { scenario, case: 'c', coresAwake };
+}
+
+const measurementOf = (numbers: Measurement['numbers'], coresAwake: Measurement['coresAwake'] = 'none'): Measurement => ({
+  scenario: 's',
+  case: 'c',
+  coresAwake,
+  texts: {},
+  numbers: { ours: 1, ...numbers },
+  runs: {},
+  latencies: {},
+});
+
+const verdictOf = (goal: Goal, numbers: Measurement['numbers']) =>
+  judge(plannedCaseOf([goal]), [measurementOf(numbers)])[0]?.verdict;
+
+test('a goal without a tolerance is missed by any excess', () => {
+  expect(verdictOf(ratio, { cpu_ratio: 1.3 })).toBe('met');
+  expect(verdictOf(ratio, { cpu_ratio: 1.3001 })).toBe('missed');
+});
+
+test('a missed goal reports the spread of its runs', () => {
+  const measurement = { ...measurementOf({ cpu_ratio: 1.4 }), runs: { cpu_ratio: [1.2, 1.4, 1.54] } };
+  expect(judge(plannedCaseOf([ratio]), [measurement])[0]?.misses).toEqual(['cpu_ratio 1.4 ±14%, at most 1.3']);
+});
+
+test('a held goal is nearly met up to 15 % beyond its bound, in either direction', () => {
+  expect([1, 1.14, 1.16].map((first_ack_s) => verdictOf(held, { first_ack_s }))).toEqual(['met', 'nearly met', 'missed']);
+  expect([8, 6.9, 6.7].map((rate_ratio) => verdictOf(hold(rate), { rate_ratio }))).toEqual(['met', 'nearly met', 'missed']);
+});
+
+test('a lower bound is met by equal or higher values', () => {
+  expect([7, 8, 9].map((rate_ratio) => verdictOf(rate, { rate_ratio }))).toEqual(['missed', 'met', 'met']);
+});
+
+test('the worst outcome of several goals is the verdict, and every miss is listed', () => {
+  const measurement = measurementOf({ cpu_ratio: 2, first_ack_s: 1.1, rate_ratio: 9 });
+  const [row] = judge(plannedCaseOf([rate, held, ratio]), [measurement]);
+  expect(row).toMatchObject({ verdict: 'missed', misses: ['first_ack_s 1.1, at most 1', 'cpu_ratio 2, at most 1.3'] });
+});
+
+test('a missing or NaN goal metric fails the measurement', () => {
+  expect(verdictOf(ratio, {})).toBe('failed');
+  expect(verdictOf(ratio, { cpu_ratio: Number.NaN })).toBe('failed');
+});
+
+test('a missing measurement gets a row and fails even without --fail-on-miss', () => {
+  const rows = judge(plannedCaseOf([], ['off', 'on']), [measurementOf({}, 'off')]);
+  expect(rows.map(({ coresAwake, verdict }) => [coresAwake, verdict])).toEqual([
+    ['off', 'no goal'],
+    ['on', 'failed'],
+  ]);
+  expect(rows.map((row) => isFailure(row, false))).toEqual([false, true]);
+});
+
+test('ignores a measurement that belongs to another case', () => {
+  expect(judge(plannedCaseOf([]), [{ ...measurementOf({}), case: 'd' }])[0]?.verdict).toBe('failed');
+});
+
+test('a missed goal fails only with --fail-on-miss, and a miss within the tolerance never fails', () => {
+  const missed = judge(plannedCaseOf([ratio]), [measurementOf({ cpu_ratio: 2 })]);
+  const nearlyMet = judge(plannedCaseOf([held]), [measurementOf({ first_ack_s: 1.1 })]);
+  expect([...missed, ...nearlyMet].map((row) => [isFailure(row, false), isFailure(row, true)])).toEqual([
+    [false, true],
+    [false, false],
+  ]);
+});
+
+test('a missing peer waives only the goals that need it', () => {
+  const lacking = (numbers: Measurement['numbers']): Measurement => ({
+    ...measurementOf(numbers),
+    texts: { unavailable: 'go is not installed' },
+  });
+  const verdictWith = (numbers: Measurement['numbers']) => judge(plannedCaseOf([ratio, held]), [lacking(numbers)])[0];
+  expect(verdictWith({ first_ack_s: 1 })).toMatchObject({ verdict: 'no peer', misses: ['go is not installed'] });
+  expect(verdictWith({ first_ack_s: 3 })).toMatchObject({ verdict: 'missed' });
+  expect(isFailure(judge(plannedCaseOf([ratio]), [lacking({})])[0] ?? expect.fail(), true)).toBe(false);
+});
+
+test('no measurement is expected when the client that drives Millrace is not installed', () => {
+  const empty: Measurement = { ...measurementOf({}), texts: { unavailable: 'java is not installed' }, numbers: {} };
+  expect(judge(plannedCaseOf([ratio]), [empty])[0]).toMatchObject({
+    verdict: 'no peer',
+    misses: ['java is not installed'],
+  });
+  expect(judge(plannedCaseOf([ratio]), [{ ...empty, texts: {} }])[0]).toMatchObject({ verdict: 'failed' });
+});
+
+test('the highest fan-out rate must be sustained by all variants in every run', () => {
+  const [run] = planCases(scenarios, { names: ['fan-out/1000 highest'], coresAwake: 'both' });
+  assert(typeof run === 'object');
+  const numbers = { ours_cpu_per_million: 1, cpu_ratio: 0.9, ours_missing: 0, bare_missing: 0 };
+  const verdictAt = (runs_not_sustained: number) => {
+    const measurement = { ...measurementOf({ ...numbers, runs_not_sustained }), scenario: 'fan-out', case: run.case };
+    return judge(run, [measurement])[0]?.verdict;
+  };
+  expect([0, 1].map(verdictAt)).toEqual(['met', 'missed']);
+});

@@ -1,0 +1,106 @@
+// Selects the workloads and metrics that docs/BENCHMARKS.md shows.
+
+export interface Table {
+  readonly title: string;
+  readonly description: string;
+  /** Metrics by column title. Without them, the table shows each scenario's headline metrics. */
+  readonly columns?: Readonly<Record<string, string>>;
+  /** Workload descriptions by measurement name. */
+  readonly rows: Readonly<Record<string, string>>;
+}
+
+const ratios = { 'CPU ratio': 'cpu_ratio', 'Rate ratio': 'rate_ratio' } as const;
+const recordRates = { 'Millrace k records/s': 'ours_krecords_per_s', 'Kafka k records/s': 'kafka_krecords_per_s' } as const;
+
+export const produce: Table = {
+  title: 'Produce, against Apache Kafka',
+  description: 'Kafka’s `ProducerPerformance` with `acks=all`, `linger.ms=5` and 64 KiB batches (16 KiB for 2000 partitions).',
+  columns: { ...ratios, ...recordRates },
+  rows: {
+    'kafka-produce/100 B': '100 B, 8 partitions',
+    'kafka-produce/1 KiB on empty page cache': '1 KiB, 8 partitions',
+    'kafka-produce/1 KiB on full page cache': '1 KiB, 8 partitions, memory full',
+    'kafka-partitions/2000': '100 B, 2000 partitions',
+    'kafka-produce-synced/8 partitions': '1 KiB, 8 partitions, both synced',
+    'kafka-produce-synced/1 partition': '1 KiB, 1 partition, both synced',
+  },
+};
+
+export const consume: Table = {
+  title: 'Consume, against Apache Kafka',
+  description: 'Kafka’s `ConsumerPerformance` reads 3 GiB. The guarantees are those with which the data was written.',
+  columns: { ...ratios, 'Millrace MB/s': 'ours_mb_per_s', 'Kafka MB/s': 'kafka_mb_per_s' },
+  rows: {
+    'kafka-consume/100 B first read': '100 B, first reader',
+    'kafka-consume/1 KiB first read': '1 KiB, first reader',
+    'kafka-consume/100 B': '100 B, from the page cache',
+    'kafka-consume/1 KiB': '1 KiB, from the page cache',
+  },
+};
+
+export const tables: readonly Table[] = [
+  produce,
+  consume,
+  {
+    title: 'Other kinds of batches, against Apache Kafka',
+    description:
+      'A native client replays one prepared batch, so that the broker is the bottleneck. Records have 100 B unless stated.',
+    columns: { ...ratios, ...recordRates },
+    rows: {
+      'kafka-shapes/100 B records': '64 KiB batches',
+      'kafka-shapes/1 MiB records': '1 MiB records',
+      'kafka-shapes/lz4': 'lz4',
+      'kafka-shapes/zstd': 'zstd',
+      'kafka-shapes/small keyed batches': '5 records per batch',
+      'kafka-shapes/small synced batches': '5 records per batch, both synced',
+      'kafka-shapes/64 synced producers': '64 producers, both synced',
+    },
+  },
+  {
+    title: 'End-to-end latency, against Apache Kafka',
+    description: 'From the scheduled send time of a 100 B record to its arrival at a consumer.',
+    columns: {
+      ...{ 'p50 ratio': 'p50_ratio', 'p99 ratio': 'p99_ratio', 'CPU ratio': 'cpu_ratio' },
+      ...{ 'Millrace p50 ms': 'ours_p50_ms', 'Millrace p99 ms': 'ours_p99_ms' },
+    },
+    rows: {
+      'kafka-end-to-end/1000 buffered': '1000 records/s',
+      'kafka-end-to-end/50000 buffered': '50,000 records/s',
+      'kafka-end-to-end-synced/1000 fsync': '1000 records/s, both synced',
+      'kafka-end-to-end-synced/50000 fsync': '50,000 records/s, both synced',
+    },
+  },
+  {
+    title: 'WebSocket fan-out, against bare uWebSockets.js',
+    description: 'One publisher sends 100 B records to many subscribers. CPU is in seconds per million deliveries.',
+    columns: {
+      ...{ 'CPU ratio': 'cpu_ratio', 'Millrace CPU': 'ours_cpu_per_million', 'uWebSockets.js CPU': 'bare_cpu_per_million' },
+      ...{ 'NATS core CPU': 'nats_cpu_per_million', 'Centrifugo CPU': 'centrifugo_cpu_per_million' },
+    },
+    rows: {
+      'fan-out/1000 at 50': '1000 subscribers, 50 records/s',
+      'fan-out/1000 highest': '1000 subscribers, highest common rate',
+      'fan-out/5000 at 50': '5000 subscribers, 50 records/s',
+      'fan-out-growth/1': '1 subscriber, 20,000 records/s',
+    },
+  },
+  {
+    title: 'Other workloads',
+    description: 'The ratio is that of the two medians. Lower is better, except for rates.',
+    rows: {
+      'cold-start/new directory': 'Start to first durable ack, against Kafka',
+      'crash-start/2 GB': 'The same after `kill -9` with 2 GB stored',
+      'many-groups/1': 'Offset commits of 1 group, against Kafka',
+      'many-groups/1000': 'Offset commits of 1000 groups, against Kafka',
+      'kafka-connection-storm/5000': '5000 Kafka clients connect, against Kafka',
+      'pipes/produce': '`millrace produce`, against kcat with Kafka',
+      'end-to-end/buffered': 'WebSocket latency at 1000 records/s, against NATS core',
+      'websocket-produce/page cache': 'WebSocket produce, against a bare server that writes to a file',
+      'websocket-produce/synced': 'The same, and only Millrace syncs',
+      'idle-subscribers/10000': 'Memory per idle subscriber, against bare uWebSockets.js',
+      'stalled-subscribers/10000': 'Latency with 10,000 stalled subscribers, against none stalled',
+      'catch-up-with-subscribers/Kafka protocol': 'Latency while a consumer catches up, against no such consumer',
+      'idle-topics/1000': 'Idle node with 1000 topics',
+    },
+  },
+];

@@ -1,0 +1,46 @@
+import { expect, test } from 'vitest';
+import type { Baseline, Summary } from './baseline.js';
+import { tables } from './benchmark-tables.js';
+import { benchmarksPage, committedBaselines, scenarioByName } from './benchmarks-page.js';
+
+const summaryOf = (name: string, cpuRatio: number): Summary => ({
+  ...{ name, date: '2026-01-02T00:00:00.000Z', commit: 'aaaaaaaa', software: 'Linux 6, Node 22', otherLoad: 0 },
+  ack: 'stable media, 1 of 1 replicas',
+  peer: 'Apache Kafka: page cache, 1 of 1 replicas',
+  metrics: { cpu_ratio: [cpuRatio, 0.05], rate_ratio: [1.3], ours_krecords_per_s: [1300], kafka_krecords_per_s: [1000] },
+});
+const baselineOf = (...measurements: Summary[]): Baseline => ({
+  hardware: { cores: 2, processor: 'Some CPU', memoryGib: 8, filesystem: { type: 'ext4' } },
+  measurements,
+});
+
+test('a row shows the guarantees, the ratios, the verdict, the date and the case', () => {
+  const page = benchmarksPage([baselineOf(summaryOf('kafka-produce/100 B', 0.43))], 'A note.');
+  expect(page).toContain(
+    '| 100 B, 8 partitions | fsync / page cache | **0.43** ±5% | **1.30** | 1300 | 1000 | met | 2026-01-02 | `kafka-produce/100 B` |',
+  );
+  expect(page).toContain('A note.');
+  expect(page).not.toContain('Goals not met');
+});
+
+test('lists a missed goal even if no table shows its case', () => {
+  const page = benchmarksPage([baselineOf(summaryOf('kafka-shapes/acks 0', 1.2))], '');
+  expect(page).toContain('| `kafka-shapes/acks 0` | CPU <= 1.00 | 1.20 | missed |');
+});
+
+test('every baseline entry belongs to an existing case', () => {
+  const names = committedBaselines().flatMap(({ measurements }) => measurements.map(({ name }) => name));
+  expect(names.filter((name) => !scenarioByName.has(name))).toEqual([]);
+});
+
+test('the most complete baseline has every metric that the tables show', () => {
+  const [{ measurements } = expect.fail()] = committedBaselines();
+  const missing = tables.flatMap(({ rows, columns = {} }) =>
+    Object.keys(rows).flatMap((name) => {
+      const metrics = measurements.find((summary) => summary.name === name)?.metrics ?? {};
+      const wanted = [scenarioByName.get(name)?.headline.ours ?? '', ...Object.values(columns)];
+      return wanted.filter((metric) => !(metric in metrics)).map((metric) => `${name}: ${metric}`);
+    }),
+  );
+  expect(missing).toEqual([]);
+});

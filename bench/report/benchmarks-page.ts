@@ -1,0 +1,134 @@
+// Renders the body of docs/BENCHMARKS.md from the baselines and bench/baselines/notes.md. `npm run generate` calls it.
+
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { benchFolder } from '../harness/bench-folder.js';
+import { outcomeOf, worstOf } from '../harness/goals.js';
+import { spreadSuffix } from '../harness/statistics.js';
+import type { Scenario } from '../scenarios/definition.js';
+import { scenarios } from '../scenarios/table.js';
+import type { Baseline, Summary } from './baseline.js';
+import { consume, produce, type Table, tables } from './benchmark-tables.js';
+import { formatNumber, nameOf } from './results.js';
+import { readBaseline } from './results-file.js';
+import { describeGoals } from './table.js';
+
+/** The scenario of every measurement that the suite produces, by measurement name. */
+export const scenarioByName: ReadonlyMap<string, Scenario> = new Map(
+  scenarios.flatMap((scenario) =>
+    scenario.cases.flatMap(({ name }) =>
+      scenario.coresAwake.map((coresAwake) => [nameOf({ scenario: scenario.name, case: name, coresAwake }), scenario] as const),
+    ),
+  ),
+);
+
+const introduction = `Each result compares one Millrace node with a peer on the same machine, in alternating runs.
+
+- A **ratio** is the value of Millrace divided by that of the peer. Lower is better for CPU and latency, and higher for rates.
+  CPU is server CPU time for the same work. Where data is written, it includes the kernel's storage threads.
+- Values are medians of at least three runs, and **±** is the distance to the farthest run. The machines are small shared VMs,
+  so expect the ratios to carry over to other hardware better than the absolute numbers.
+- **Ack** is what an acknowledgement guarantees, for Millrace / for the peer: \`fsync\` means on stable media, and
+  \`page cache\` means written but not synced. By default Millrace syncs and Kafka does not.
+- † marks a result in which a client was the bottleneck, so its rate or latency understates the server.
+- The tables show normal runs. Synced cases are also run with the cores kept out of idle states ("cores awake").
+- To **reproduce** a row, run \`npm run bench -- --scenario 'CASE'\`. [bench/README.md](../bench/README.md) has the details.`;
+
+/** Reads the committed baselines, the most complete one first. */
+export function committedBaselines(): readonly Baseline[] {
+  const folder = join(benchFolder, 'baselines');
+  const files = readdirSync(folder).filter((name) => name.endsWith('.json'));
+  const baselines = files.toSorted().map((name) => {
+    const baseline = readBaseline(join(folder, name));
+    if (typeof baseline === 'string') throw new Error(baseline);
+    return baseline;
+  });
+  return baselines.toSorted((a, b) => b.measurements.length - a.measurements.length);
+}
+
+/** Shows every table for the first baseline, and only produce and consume for the others. */
+export function benchmarksPage(
+  baselines = committedBaselines(),
+  notes = readFileSync(join(benchFolder, 'baselines/notes.md'), 'utf8'),
+): string {
+  const [first = [], ...others] = baselines.map((baseline, index) => [
+    ...machineHeading(baseline),
+    ...(index === 0 ? tables : [produce, consume]).flatMap((table) => sectionOf(table, baseline, index === 0)),
+    ...unmetGoals(baseline),
+  ]);
+  return `${[introduction, ...first, notes.trim(), ...others.flat()].join('\n\n')}\n`;
+}
+
+function machineHeading({ hardware: { cores, processor, memoryGib, filesystem }, measurements }: Baseline): readonly string[] {
+  const software = [...new Set(measurements.map((summary) => summary.software))].join('; ');
+  return [`## Results on ${processor}`, `${cores} cores, ${memoryGib} GiB, ${filesystem.type}. ${software}.`];
+}
+
+function sectionOf(table: Table, { measurements }: Baseline, isDescribed: boolean): readonly string[] {
+  const rows = Object.entries(table.rows).flatMap(([name, workload]) => {
+    const summary = measurements.find((one) => one.name === name);
+    if (summary === undefined) return [];
+    const values = Object.values(table.columns ?? {}).map((metric) => formatMetric(summary, metric));
+    const label = summary.clientBound === undefined ? workload : `${workload} †`;
+    const cells = table.columns === undefined ? headlineCells(summary) : values;
+    return [[label, acksOf(summary), ...cells, verdictOf(summary), summary.date.slice(0, 10), `\`${name}\``]];
+  });
+  const columns = table.columns === undefined ? ['Millrace', 'Peer', 'Ratio'] : Object.keys(table.columns);
+  const head = ['Workload', 'Ack', ...columns, 'Goal', 'Date', 'Case'];
+  return rows.length === 0 ? [] : [`### ${table.title}`, ...(isDescribed ? [table.description] : []), markdownTable(head, rows)];
+}
+
+function formatMetric({ metrics }: Summary, metric: string): string {
+  const [median, spread] = metrics[metric] ?? [];
+  if (median === undefined) return '';
+  return metric.endsWith('_ratio') ? `**${median.toFixed(2)}**${spreadSuffix(spread)}` : formatNumber(median);
+}
+
+function headlineCells({ name, metrics }: Summary): readonly string[] {
+  const { ours = '', peer = '', unit = '' } = scenarioByName.get(name)?.headline ?? {};
+  const [ourValue = Number.NaN, peerValue] = [metrics[ours]?.[0], metrics[peer]?.[0]];
+  const comparison = peerValue === undefined ? ['', ''] : [formatNumber(peerValue), `**${(ourValue / peerValue).toFixed(2)}**`];
+  return [`${formatNumber(ourValue)} ${unit}`, ...comparison];
+}
+
+/** Short names for the guarantees that scenarios describe. The first match counts. */
+const shortGuarantees = [
+  [/stable media/, 'fsync'],
+  [/page cache/, 'page cache'],
+  [/synced/, 'fsync'],
+  [/memory|no log/, 'nothing stored'],
+] as const;
+
+/** Returns the guarantees of Millrace and of the first peer. */
+function acksOf({ ack = '', peer = '' }: Summary): string {
+  const texts = [ack, peer.split(';')[0] ?? ''];
+  return texts.flatMap((text) => shortGuarantees.find(([pattern]) => pattern.test(text))?.[1] ?? []).join(' / ');
+}
+
+/** Returns the performance goals. Goals with the value 0, such as "no record is missing", only validate a run. */
+function goalsOf({ name, metrics }: Summary) {
+  const goals = scenarioByName.get(name)?.goals ?? [];
+  return goals.filter(({ metric, value }) => value > 0 && metric in metrics);
+}
+
+function verdictOf(summary: Summary): string {
+  const outcomes = goalsOf(summary).map((goal) => outcomeOf(goal, summary.metrics[goal.metric]?.[0]));
+  return outcomes.length === 0 ? '' : worstOf(outcomes);
+}
+
+/** Lists every goal that the baseline does not meet, including those of cases that no table shows. */
+function unmetGoals({ measurements }: Baseline): readonly string[] {
+  const rows = measurements.flatMap((summary) =>
+    goalsOf(summary).flatMap((goal) => {
+      const median = summary.metrics[goal.metric]?.[0] ?? Number.NaN;
+      const outcome = outcomeOf(goal, median);
+      return outcome === 'met' ? [] : [[`\`${summary.name}\``, describeGoals([goal]), formatNumber(median), outcome]];
+    }),
+  );
+  return rows.length === 0 ? [] : ['### Goals not met', markdownTable(['Case', 'Goal', 'Measured', 'Verdict'], rows)];
+}
+
+function markdownTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
+  const line = (cells: readonly string[]) => `| ${cells.join(' | ')} |`;
+  return [line(head), `|${'---|'.repeat(head.length)}`, ...rows.map(line)].join('\n');
+}
