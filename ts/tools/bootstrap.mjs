@@ -3,7 +3,7 @@
 // imported and not spawned, so it receives signals, sets the exit code and keeps the original pid.
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { products } from './bootstrap/build.mjs';
+import { build, isBuilt } from './bootstrap/build.mjs';
 import { install, isInstalled } from './bootstrap/install.mjs';
 import { takeLock } from './bootstrap/lock.mjs';
 import { dist, nodeModules } from './bootstrap/paths.mjs';
@@ -31,7 +31,7 @@ const scripts = {
 };
 
 function isReady() {
-  return isInstalled() && products.every((product) => product.isFresh());
+  return isInstalled() && isBuilt();
 }
 
 async function prepare() {
@@ -42,9 +42,7 @@ async function prepare() {
   });
   try {
     if (!isInstalled()) await install(lock);
-    for (const product of products) {
-      if (!product.isFresh()) await product.make(lock);
-    }
+    await build(lock);
   } finally {
     lock.release();
   }

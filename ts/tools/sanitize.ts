@@ -22,7 +22,7 @@ async function buildAddon(): Promise<string> {
   const version = execFileSync('rustc', ['-vV'], { encoding: 'utf8' });
   const triple = /^host: (.*)$/m.exec(version)?.[1] ?? '';
   const pathOptions = ['--manifest-path', 'native/Cargo.toml', '--target', triple, '--target-dir', target];
-  const command = ['cargo', 'build', '--release', '--locked', '--lib', ...pathOptions] as const;
+  const command = ['cargo', 'rustc', '--release', '--locked', '--lib', '--crate-type', 'cdylib', ...pathOptions] as const;
   const built = await spawnStage(command, { name: 'compiling', secondsMax: 1_800, env: sanitizerEnv, isLive: false });
   if (built.exitCode !== 0) throw new Error(built.output);
   return join(target, triple, 'release', 'libmillrace_native.so');

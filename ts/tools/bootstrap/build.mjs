@@ -1,17 +1,16 @@
-import { chmodSync, copyFileSync, existsSync, mkdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import { chmodSync, copyFileSync, existsSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
+import { buildAddon, isAddonFresh } from './addon.mjs';
 import { buildBundle, isBundleFresh } from './bundle.mjs';
 import { buildConsole, consoleOutput, isConsoleFresh } from './console.mjs';
 import { filesUnder, fingerprint, readStamp, writeStamp } from './fingerprint.mjs';
-import { addon, cliMain, dist, nativeManifest, nodeModules, packageLock, root } from './paths.mjs';
-import { UserError } from './problem.mjs';
+import { cliMain, dist, nodeModules, packageLock, root } from './paths.mjs';
 import { buildProgram, isProgramComplete, programFolder, programSources } from './program.mjs';
 import { removeStale } from './stale.mjs';
 import { step } from './step.mjs';
 
 /**
  * @typedef {object} Product
- * @property {string} name
  * @property {() => boolean} isFresh
  * @property {(lock: import('./lock.mjs').Lock) => Promise<void>} make
  */
@@ -23,17 +22,37 @@ import { step } from './step.mjs';
 const packages = [join(dist, 'conformance', '/'), join(dist, 'client', '/')];
 
 const typescriptStamp = join(dist, '.typescript-stamp');
-const nativeStamp = join(dist, '.native-stamp');
 const commandLink = join(nodeModules, '.bin', 'millrace');
 
-/** @type {readonly Product[]} */
-export const products = [
-  { name: 'TypeScript', isFresh: isTypescriptFresh, make: buildTypescript },
-  { name: 'browser SDK', isFresh: isBundleFresh, make: buildBundle },
-  { name: 'console', isFresh: isConsoleFresh, make: buildConsole },
-  { name: 'native addon', isFresh: isNativeFresh, make: buildNative },
-  { name: 'command', isFresh: () => existsSync(commandLink), make: linkCommand },
+/**
+ * The chains are built in parallel, and the products of one chain in order. Cargo ends with one large crate that cannot keep
+ * every core busy.
+ * @type {readonly (readonly Product[])[]}
+ */
+const chains = [
+  [{ isFresh: isAddonFresh, make: buildAddon }],
+  [
+    { isFresh: isTypescriptFresh, make: buildTypescript },
+    { isFresh: isBundleFresh, make: buildBundle },
+    { isFresh: isConsoleFresh, make: buildConsole },
+    { isFresh: () => existsSync(commandLink), make: linkCommand },
+  ],
 ];
+
+export function isBuilt() {
+  return chains.flat().every((product) => product.isFresh());
+}
+
+/** Builds whatever is out of date. @param {import('./lock.mjs').Lock} lock */
+export async function build(lock) {
+  const results = await Promise.allSettled(
+    chains.map(async (chain) => {
+      for (const product of chain) if (!product.isFresh()) await product.make(lock);
+    }),
+  );
+  // A failure is reported only now, so that the lock is not released while the other chain is still writing.
+  for (const result of results) if (result.status === 'rejected') throw result.reason;
+}
 
 /** The console is compiled for the browser by a separate build product. */
 const consoleSources = join(root, 'ts', 'console', '/');
@@ -107,7 +126,7 @@ async function buildTypescript(lock) {
   for (const { name, configuration, record } of projects) {
     // The incremental build info does not notice deleted outputs.
     if (!hasAllOutputs) rmSync(join(dist, record), { force: true });
-    await step(`compiling ${name}`, process.execPath, [tsc, '-p', configuration], lock);
+    await step(`compiling ${name}`, process.execPath, [tsc, '-p', configuration], { lock });
   }
   for (const { source, output } of projects.flatMap(copiesOf)) {
     mkdirSync(dirname(output), { recursive: true });
@@ -117,41 +136,6 @@ async function buildTypescript(lock) {
   removeStale(dist, new Set([...outputs, cliMain]), [consoleOutput, ...packages, programFolder]);
   chmodSync(cliMain, 0o755);
   writeStamp(typescriptStamp, inputs);
-}
-
-function nativeInputs() {
-  const sources = filesUnder(join(root, 'native', 'src'));
-  const manifests = ['Cargo.toml', 'Cargo.lock', 'build.rs'].map((name) => join(root, 'native', name));
-  return fingerprint(root, [...sources, ...manifests]);
-}
-
-function isNativeFresh() {
-  return readStamp(nativeStamp) === nativeInputs() && existsSync(addon);
-}
-
-/** @param {import('./lock.mjs').Lock} lock */
-async function buildNative(lock) {
-  const inputs = nativeInputs();
-  const args = ['build', '--release', '--locked', '--lib', '--manifest-path', nativeManifest];
-  const output = await step('compiling the native addon', 'cargo', [...args, '--message-format=json-render-diagnostics'], lock);
-  mkdirSync(dist, { recursive: true });
-  // Replace the addon by renaming, so that a process that has the old one mapped is unaffected.
-  copyFileSync(libraryIn(output), `${addon}.draft`);
-  renameSync(`${addon}.draft`, addon);
-  writeStamp(nativeStamp, inputs);
-}
-
-// Takes the path from cargo's output, because CARGO_TARGET_DIR or a configured target can change it.
-/** @param {string} output cargo's messages, one JSON object per line @returns {string} */
-function libraryIn(output) {
-  for (const line of output.split('\n').filter((text) => text.startsWith('{'))) {
-    /** @type {{ reason: string, target?: { name: string }, filenames?: string[] }} */
-    const message = JSON.parse(line);
-    if (message.reason !== 'compiler-artifact' || message.target?.name !== 'millrace_native') continue;
-    const library = message.filenames?.find((name) => name.endsWith('.so'));
-    if (library !== undefined) return library;
-  }
-  throw new UserError('cargo reported no shared library for millrace_native');
 }
 
 async function linkCommand() {

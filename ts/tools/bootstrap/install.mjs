@@ -19,7 +19,7 @@ export async function install(lock) {
   // by hash and the lock file is untouched. --include=dev is needed because NODE_ENV=production would omit the compiler.
   requireLockedManifest();
   rmSync(nodeModules, { recursive: true, force: true });
-  await step('installing dependencies', 'npm', ['install', '--no-save', '--include=dev', '--no-audit', '--no-fund'], lock);
+  await step('installing dependencies', 'npm', ['install', '--no-save', '--include=dev', '--no-audit', '--no-fund'], { lock });
   dropForeignBinaries();
   writeStamp(stampFile, wantedStamp());
 }

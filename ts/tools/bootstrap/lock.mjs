@@ -17,8 +17,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 const retryMs = 100;
 
-/** A lock held by this process until `release`, or until both the process and its recorded child have exited. */
+/** A lock held by this process until `release`, or until both the process and its recorded children have exited. */
 export class Lock {
+  #pids = [process.pid];
+
   /** @param {string} file @param {string} draft */
   constructor(file, draft) {
     this.file = file;
@@ -27,7 +29,8 @@ export class Lock {
 
   /** @param {number} childPid */
   recordChild(childPid) {
-    this.#write([process.pid, childPid]);
+    this.#pids.push(childPid);
+    this.#write(this.#pids);
   }
 
   release() {

@@ -67,10 +67,12 @@ test('kill -9 of the holder frees the lock', async () => {
 
 test('a child that outlives a killed holder keeps the lock', async () => {
   const holder = startScript(`
-    import { spawn } from 'node:child_process';
+    import { spawn, spawnSync } from 'node:child_process';
     const lock = await takeLock(folder);
     const child = spawn('sleep', ['60'], { stdio: 'ignore' });
     lock.recordChild(child.pid);
+    // A parallel build step that has already finished must not replace it.
+    lock.recordChild(spawnSync('true').pid);
     console.log(child.pid);
     setInterval(() => {}, 1000);`);
   const childPid = Number(await firstLine(holder));
