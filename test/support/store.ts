@@ -40,7 +40,7 @@ export class EventRecorder implements LogEvents {
     this.completed.push(requestId);
   }
 
-  controlFailed(_partition: number, _requestId: number, failure: StoreFailure) {
+  operationFailed(_partition: number, _requestId: number, failure: StoreFailure) {
     this.failures.push(failure);
   }
 

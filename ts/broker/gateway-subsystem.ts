@@ -11,7 +11,7 @@ import { formatAddress } from '../model/quantities.js';
 import { ok, type Result } from '../model/result.js';
 import { describeConfigs } from '../model/topic-config.js';
 import { recordWork } from '../native/codec.js';
-import type { BindingConnectionLimiter } from '../native/net-binding.js';
+import type { BindingConnectionLimiter } from '../native/generated/addon.js';
 import { fatal } from '../native/process.js';
 import { ViewWatch } from './cluster-watch.js';
 import { exitOnFailure } from './fault.js';

@@ -30,14 +30,14 @@ export function openLogDirectory(
     pageCache: config['page-cache'],
     sync: config.sync,
     tuning: {
-      commitsMax: config['journal-writes-max'],
-      commitSizeMin: config['journal-write-size-min'],
-      depositSizeMin: config['direct-append-size-min'],
+      journalWritesMax: config['journal-writes-max'],
+      journalWriteSizeMin: config['journal-write-size-min'],
+      directAppendSizeMin: config['direct-append-size-min'],
       segmentWritesMax: config['segment-writes-max'],
-      segmentReserveMax: config['segment-preallocate-max'],
+      segmentPreallocateMax: config['segment-preallocate-max'],
     },
     mustExist: config['data-must-exist'],
-    setAsideCorrupt: config['quarantine-corrupt'],
+    quarantineCorrupt: config['quarantine-corrupt'],
     nodeId: config['node-id'],
   });
   if (!opened.ok) return failed(exitForOpenError(opened.error));

@@ -9,8 +9,8 @@ import type { NativeWebSocketServer, WebSocketSockets } from '../gateway/websock
 import { assert } from '../model/assert.js';
 import type { Clock } from '../model/ports.js';
 import type { MessageLimits } from '../native/fast-path.js';
+import type { BindingConnectionLimiter } from '../native/generated/addon.js';
 import { Net } from '../native/net.js';
-import type { BindingConnectionLimiter } from '../native/net-binding.js';
 import { allocateShared } from '../ring/memory.js';
 import type { TickLoop } from './threads/tick-loop.js';
 

@@ -79,7 +79,7 @@ export const gatewayMetricDefinitions = {
     'Bytes copied in user space, by location. kafka-receive: requests that cross a receive buffer boundary. waiting: batches queued for ring space. shard: batches sent to shards. frame: batches copied into frames. library: frames copied by the WebSocket library, once per socket. kafka-send: response bytes that a full socket did not accept.',
     valuesOf('where', copySites),
   ),
-  kafkaCrossings: counter(
+  kafkaNativeCalls: counter(
     'gateway_kafka_native_calls',
     'none',
     'Calls from JavaScript into the native socket layer for Kafka connections.',
@@ -101,7 +101,7 @@ export const gatewayMetricDefinitions = {
     'none',
     '1 if Kafka sockets use epoll because io_uring is unavailable. The log gives the reason.',
   ),
-  crossings: counter(
+  nativeCalls: counter(
     'gateway_websocket_native_calls',
     'none',
     'Calls from JavaScript into the native socket layer for WebSocket connections.',

@@ -121,8 +121,8 @@ export class GatewayMetrics implements ConnectionCounts {
     );
   }
 
-  sockets({ crossings, fileSize }: NetCounters): void {
-    raiseTo(this.#page.counter('crossings'), crossings);
+  sockets({ nativeCalls, fileSize }: NetCounters): void {
+    raiseTo(this.#page.counter('nativeCalls'), nativeCalls);
     raiseTo(this.#page.counter('sentFromFiles'), fileSize);
   }
 
@@ -131,8 +131,8 @@ export class GatewayMetrics implements ConnectionCounts {
     raiseTo(this.#page.counter('sent'), total);
   }
 
-  kafkaSockets({ crossings, receivedSize, sentSize, fileSize, resumedSize }: NetCounters, isFallback: boolean): void {
-    raiseTo(this.#page.counter('kafkaCrossings'), crossings);
+  kafkaSockets({ nativeCalls, receivedSize, sentSize, fileSize, resumedSize }: NetCounters, isFallback: boolean): void {
+    raiseTo(this.#page.counter('kafkaNativeCalls'), nativeCalls);
     raiseTo(this.#page.counter('kafkaReceived'), receivedSize);
     raiseTo(this.#page.counter('kafkaSent'), sentSize);
     raiseTo(this.#page.counter('kafkaSentFromFiles'), fileSize);

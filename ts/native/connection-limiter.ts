@@ -1,5 +1,5 @@
+import type { BindingConnectionLimiter } from './generated/addon.js';
 import { loadAddon } from './load.js';
-import type { BindingConnectionLimiter } from './net-binding.js';
 
 /** Creates the limit on connected clients across all threads, in total and per address. Any thread can open it by `id`. */
 export function createConnectionLimiter(countMax: number, perAddressMax = countMax): BindingConnectionLimiter {

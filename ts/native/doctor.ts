@@ -8,7 +8,7 @@ import type {
   BindingSend,
   BindingSockets,
   BindingUring,
-} from './doctor-binding.js';
+} from './generated/addon.js';
 import { loadAddon } from './load.js';
 
 export type {
@@ -19,7 +19,7 @@ export type {
   BindingSend,
   BindingSockets,
   BindingUring,
-} from './doctor-binding.js';
+} from './generated/addon.js';
 
 export function probeUring(): BindingUring {
   return loadAddon().probeUring();
@@ -37,8 +37,8 @@ export function measureDisk(path: string, workload: BindingDiskWorkload): Bindin
   return loadAddon().measureDisk(path, workload);
 }
 
-export function measureSend(path: string, way: 'sendfile' | 'buffer', budgetMs: number): BindingSend {
-  return loadAddon().measureSend(path, way, budgetMs);
+export function measureSend(path: string, method: 'sendfile' | 'buffer', budgetMs: number): BindingSend {
+  return loadAddon().measureSend(path, method, budgetMs);
 }
 
 export function measureRoundTrip(budgetMs: number): BindingRoundTrip {

@@ -1,31 +1,9 @@
 import { constants } from 'node:os';
 import { getSystemErrorMap } from 'node:util';
 import { failed, ok, type Result } from '../model/result.js';
+import type { Failure } from './generated/addon.js';
 
-/** Codes of the failures that native code returns instead of throwing. Must match native/src/binding/failure.rs. */
-export const failureCodes = [
-  'in-use',
-  'no-data',
-  'corrupt',
-  'newer-format',
-  'io',
-  'disk-failed',
-  'no-io',
-  'wrong-setting',
-  'unknown-partition',
-  'fenced',
-  'busy',
-  'not-leader',
-  'out-of-range',
-  'leader-epoch-used',
-  'closed',
-  'cancelled',
-] as const;
-
-export interface Failure {
-  readonly code: (typeof failureCodes)[number];
-  readonly message: string;
-}
+export type { Failure };
 
 /**
  * Converts a native return value to a `Result`. Failures are recognised by their `code`, which no other object of the

@@ -2,16 +2,16 @@ import { assert } from '../model/assert.js';
 import type {
   BindingFastPath,
   BindingRejection,
+  BindingWakeup,
   DelegatedFeed,
   FastPathCounters,
   FeedProgress,
   TopicPolicy,
-} from './fast-path-binding.js';
+} from './generated/addon.js';
 import { decodeRejectionReason, type RejectionReason } from './log-events.js';
-import type { BindingWakeup } from './ring-binding.js';
 import { wakeupOrThrow } from './wakeup.js';
 
-export type { FastPathCounters, MessageLimits, ProducePolicy, TopicPolicy } from './fast-path-binding.js';
+export type { FastPathCounters, MessageLimits, ProducePolicy, TopicPolicy } from './generated/addon.js';
 
 /** The outcome of one batch of a request. */
 export type FastPathOutcome =
@@ -25,7 +25,7 @@ export type FastPathOutcome =
       readonly isBuffered: boolean;
       readonly isDuplicate: boolean;
     }
-  | { readonly kind: 'refused'; readonly reason: RejectionReason }
+  | { readonly kind: 'rejected'; readonly reason: RejectionReason }
   | { readonly kind: 'timed-out' };
 
 /** A request with a batch that was not stored, or may not have been. Supply its response through `respondToRejected`. */
@@ -193,5 +193,5 @@ function outcomeAt(words: readonly number[], at: number): FastPathOutcome {
     return { kind: 'stored', base: first, logStart, timestampMs: second, leaderEpoch, isBuffered, isDuplicate };
   }
   if (kind === 3) return { kind: 'timed-out' };
-  return { kind: 'refused', reason: decodeRejectionReason(words, at + 2) };
+  return { kind: 'rejected', reason: decodeRejectionReason(words, at + 2) };
 }

@@ -1,11 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { failed, ok, type Result } from '../model/result.js';
 import { type Failure, resultOf } from './failure.js';
+import type { BindingInspection, BindingInspectOptions, BindingTopicName, Finding } from './generated/addon.js';
 import { loadAddon } from './load.js';
-import type { BindingInspection, BindingInspectOptions, BindingTopicName, Finding, IoName } from './log-binding.js';
+import type { IoName } from './log.js';
 
 export type { Failure } from './failure.js';
-export type { Finding } from './log-binding.js';
+export type { Finding } from './generated/addon.js';
 
 /** Progress reporting and cancellation for an inspection. */
 export interface InspectionWatch {

@@ -1,14 +1,7 @@
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
-import type { DoctorBinding } from './doctor-binding.js';
-import type { LogBinding } from './log-binding.js';
-import type { NetBinding } from './net-binding.js';
-import type { ProcessBinding } from './process-binding.js';
-import type { RingBinding, WakeupBinding } from './ring-binding.js';
-
-/** Everything that native/src/binding exports. All wrappers in this folder get their native functions through this type. */
-export type Addon = DoctorBinding & LogBinding & NetBinding & ProcessBinding & RingBinding & WakeupBinding;
+import type { Addon } from './generated/addon.js';
 
 // The path is the same from ts/native and dist/native, because both are two levels below the root.
 const addonFile = fileURLToPath(new URL('../../dist/millrace.node', import.meta.url));

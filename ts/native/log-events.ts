@@ -34,7 +34,7 @@ export const rejectionCodes = [
   'leader-epoch-went-back',
   'leader-epoch-used',
   'no-space',
-  'fenced',
+  'offline',
   'unknown-partition',
   'damaged',
   'log-full',
@@ -50,7 +50,7 @@ export const storeCodes = [
   'io',
   'unknown-partition',
   'damaged',
-  'fenced',
+  'offline',
   'busy',
   'out-of-range',
   'corrupt',
@@ -108,7 +108,7 @@ export interface LogEvents {
   appended(ack: Ack): void;
   rejected(rejection: Rejection): void;
   done(partition: number, requestId: number): void;
-  controlFailed(partition: number, requestId: number, failure: StoreFailure): void;
+  operationFailed(partition: number, requestId: number, failure: StoreFailure): void;
   read(partition: number, requestId: number, result: Result<FileRead, StoreFailure>): void;
   /** The result is undefined if no record is that recent. */
   found(partition: number, requestId: number, result: Result<TimestampMatch | undefined, StoreFailure>): void;
@@ -126,7 +126,7 @@ const deliveries: readonly (Deliver | undefined)[] = [
   deliverAppended,
   deliverRejected,
   (words, at, events) => events.done(word(words, at + 1), word(words, at + 2)),
-  (words, at, events) => events.controlFailed(word(words, at + 1), word(words, at + 2), storeFailure(words, at + 3)),
+  (words, at, events) => events.operationFailed(word(words, at + 1), word(words, at + 2), storeFailure(words, at + 3)),
   deliverRead,
   deliverFound,
   deliverOffline,
@@ -229,7 +229,7 @@ export function storeFailureOf(index: number, first: number, second: number, thi
       return { code, message: 'the partition does not exist' };
     case 'damaged':
       return { code, message: 'the partition is damaged' };
-    case 'fenced':
+    case 'offline':
       return { code, message: 'the log directory is offline because a write or sync failed' };
     case 'busy':
       return { code, message: 'another operation on this partition is in progress' };

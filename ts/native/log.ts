@@ -3,26 +3,25 @@ import { assert } from '../model/assert.js';
 import { failed, ok, type Result } from '../model/result.js';
 import type { TopicSettings } from '../model/topic-settings.js';
 import { type Failure, resultOf } from './failure.js';
-import type { BindingFastPath } from './fast-path-binding.js';
-import { loadAddon } from './load.js';
 import type {
   BindingDataDirectory,
+  BindingDoorbell,
+  BindingFastPath,
+  BindingOpenOptions,
   BindingStore,
+  BindingWakeup,
   EpochEnd,
-  IoName,
   LogTuning,
   NewPartition,
-  PageCacheUse,
-  PartitionOperation,
   PartitionState,
   RecoveryReport,
   StoreCounters,
   Topic,
   TopicUsage,
-} from './log-binding.js';
+} from './generated/addon.js';
+import { loadAddon } from './load.js';
 import { deliverEvents, eventWords, headerWords, type LogEvents, type StoreFailure, storeFailureOf } from './log-events.js';
 import { Consensus } from './raft.js';
-import type { BindingDoorbell, BindingWakeup } from './ring-binding.js';
 import { decodeFileRegion, decodeSlice, type FileRegion, type HotSlice, logSliceWords } from './slices.js';
 import { type TailCallback, TailReader, type TailRequest } from './tails.js';
 import type { IoTrace } from './trace.js';
@@ -31,18 +30,19 @@ import { wakeupOrThrow } from './wakeup.js';
 export type { TopicSettings } from '../model/topic-settings.js';
 export type {
   EpochEnd,
-  IoName,
   NewPartition,
-  PartitionOperation,
   PartitionState,
   RecoveryReport,
   StoreCounters,
   Topic,
   TopicUsage,
-} from './log-binding.js';
+} from './generated/addon.js';
 export type { Ack, FileRead, LogEvents, Rejection, RejectionReason, StoreFailure, TimestampMatch } from './log-events.js';
 export type { FileRegion, HotSlice } from './slices.js';
 export type { Tail, TailCallback, TailRequest } from './tails.js';
+
+export type IoName = BindingOpenOptions['io'];
+export type PartitionOperation = Parameters<BindingStore['startOperation']>[2];
 
 /** The log's time source. It is injected so that a simulator can replace it. */
 export interface LogClock {
@@ -62,11 +62,11 @@ export interface DataDirectoryOptions {
   readonly batchSizeMax: number;
   readonly clock: LogClock;
   readonly io?: IoName;
-  readonly pageCache?: PageCacheUse;
-  readonly sync?: 'linked' | 'dsync';
+  readonly pageCache?: BindingOpenOptions['pageCache'];
+  readonly sync?: BindingOpenOptions['sync'];
   /** Fail instead of initializing a directory that no node has used before. */
   readonly mustExist?: boolean;
-  readonly setAsideCorrupt?: boolean;
+  readonly quarantineCorrupt?: boolean;
   readonly tuning?: LogTuning;
   /** Id of the opening node. An unowned directory is assigned to it. If absent, any owner is accepted. */
   readonly nodeId?: number;
@@ -102,11 +102,20 @@ export class DataDirectory {
       io = 'auto',
       pageCache = 'auto',
       sync = 'linked',
-      setAsideCorrupt = false,
+      quarantineCorrupt = false,
       mustExist = false,
       ...rest
     } = options;
-    const complete = { ...rest, io, pageCache, sync, setAsideCorrupt, mustExist, nonce: randomBytes(16), wallMs: clock.wallMs() };
+    const complete = {
+      ...rest,
+      io,
+      pageCache,
+      sync,
+      quarantineCorrupt,
+      mustExist,
+      nonce: randomBytes(16),
+      wallMs: clock.wallMs(),
+    };
     const opened = resultOf(loadAddon().openDataDirectory(complete, trace?.native));
     return opened.ok ? ok(new DataDirectory(opened.value)) : opened;
   }
@@ -161,7 +170,7 @@ export interface Extent {
   readonly end: number;
 }
 
-/** What a native read (native/src/binding/store.rs) returns when the result is a zero-copy file region. */
+/** What a native read (native/src/binding/read_abi.rs) returns when the result is a zero-copy file region. */
 const fileRegionResult = -100;
 
 /** Numbers per producer: id, epoch, last sequence and timestamp. */
@@ -247,14 +256,14 @@ export class LogStore {
   }
 
   /**
-   * Starts a partition operation, which ends with a `done` or `controlFailed` event. `to` is the offset for operations that
+   * Starts a partition operation, which ends with a `done` or `operationFailed` event. `to` is the offset for operations that
    * take one.
    */
-  control(partition: number, requestId: number, operation: PartitionOperation, to = 0): Failure | undefined {
-    return this.#native.control(partition, exact(requestId), operation, exact(to)) ?? undefined;
+  startOperation(partition: number, requestId: number, operation: PartitionOperation, to = 0): Failure | undefined {
+    return this.#native.startOperation(partition, exact(requestId), operation, exact(to)) ?? undefined;
   }
 
-  /** Applies new topic settings. Absent fields stay unchanged, and durability changes only through `control`. */
+  /** Applies new topic settings. Absent fields stay unchanged, and durability changes only through `startOperation`. */
   configure(partition: number, settings: TopicSettings): Failure | undefined {
     return this.#native.configure(partition, settings) ?? undefined;
   }
@@ -264,8 +273,8 @@ export class LogStore {
    * have written to the partition. A recovered partition expects this call: batches appended before it are stamped with the
    * directory's incarnation number.
    */
-  lead(partition: number, leaderEpoch: number): Failure | undefined {
-    return this.#native.lead(partition, leaderEpoch) ?? undefined;
+  becomeLeader(partition: number, leaderEpoch: number): Failure | undefined {
+    return this.#native.becomeLeader(partition, leaderEpoch) ?? undefined;
   }
 
   /**

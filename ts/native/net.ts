@@ -3,7 +3,19 @@ import type { FileLocation } from '../model/ports.js';
 import { failed, ok, type Result } from '../model/result.js';
 import { type Failure, resultOf } from './failure.js';
 import { FastPath } from './fast-path.js';
-import type { BindingFastPathOptions, MessageLimits } from './fast-path-binding.js';
+import type {
+  BindingConnectionLimiter,
+  BindingFastPathOptions,
+  BindingNet,
+  BindingNetOptions,
+  BindingWakeup,
+  ConnectionTraffic,
+  DetachedSocket,
+  Listener,
+  MessageLimits,
+  NetCounters,
+  RequestHead,
+} from './generated/addon.js';
 import { loadAddon } from './load.js';
 import type { LogStore } from './log.js';
 import {
@@ -19,23 +31,17 @@ import {
   type SlowPathState,
   slowPathStates,
 } from './net-abi.js';
-import type {
-  BindingConnectionLimiter,
-  BindingNet,
-  BindingNetOptions,
-  ConnectionTraffic,
-  DetachedSocket,
-  Listener,
-  ListenOptions,
-  NetCounters,
-  RequestHead,
-} from './net-binding.js';
-import type { BindingWakeup } from './ring-binding.js';
 import { SendQueue } from './send-queue.js';
 import { wakeupOrThrow } from './wakeup.js';
 
+export type { Listener, NetCounters } from './generated/addon.js';
 export type { NetEvents } from './net-abi.js';
-export type { Listener, NetCounters } from './net-binding.js';
+
+export interface ListenOptions {
+  readonly sharesPort?: boolean;
+  /** Kernel buffer sizes of each connection. An absent size leaves the choice to the kernel. */
+  readonly buffers?: { readonly receive?: number | undefined; readonly send?: number | undefined };
+}
 
 export interface NetOptions {
   /**

@@ -1,9 +1,9 @@
 import { assert } from '../model/assert.js';
 import type { Result } from '../model/result.js';
 import { type Failure, resultOf } from './failure.js';
-import type { BindingConsensus, ConsensusReady, ConsensusState, LogEntry, LogPosition } from './raft-binding.js';
+import type { BindingConsensus, ConsensusReady, ConsensusState, LogEntry, LogPosition } from './generated/addon.js';
 
-export type { ConsensusReady, ConsensusState, LogEntry, LogPosition } from './raft-binding.js';
+export type { ConsensusReady, ConsensusState, LogEntry, LogPosition } from './generated/addon.js';
 
 /**
  * The metadata log: Raft on top of the metadata journal. Every call blocks until its result is durable. After a disk

@@ -1,5 +1,5 @@
+import type { BindingDoorbell, BindingRingReader, BindingRingWriter, BindingSlot } from './generated/addon.js';
 import { loadAddon } from './load.js';
-import type { BindingDoorbell, BindingRingReader, BindingRingWriter, BindingSlot } from './ring-binding.js';
 
 /** Every constant of the native ring layout, by name. */
 export function describeRingLayout(): Readonly<Record<string, string>> {

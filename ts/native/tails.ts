@@ -1,5 +1,5 @@
 import { assert } from '../model/assert.js';
-import type { BindingStore } from './log-binding.js';
+import type { BindingStore } from './generated/addon.js';
 import { decodeSlice, type HotSlice, logSliceWords } from './slices.js';
 
 /** A live reader's request for the newest batches of one partition. */

@@ -1,7 +1,7 @@
 import { ok, type Result } from '../model/result.js';
 import { type Failure, resultOf } from './failure.js';
+import type { BindingTrace } from './generated/addon.js';
 import { loadAddon } from './load.js';
-import type { BindingTrace } from './log-binding.js';
 
 /** Kinds of trace markers. The payload of an `ack` marker is the whole output line. */
 export const noteKinds = { ack: 1 } as const;

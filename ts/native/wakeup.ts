@@ -1,5 +1,5 @@
+import type { BindingDoorbell, BindingWakeup } from './generated/addon.js';
 import { loadAddon } from './load.js';
-import type { BindingDoorbell, BindingWakeup } from './ring-binding.js';
 
 /**
  * Creates a doorbell that any thread can open by `id`. It exists until its last holder is gone, so the code that starts the

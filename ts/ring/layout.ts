@@ -46,7 +46,7 @@ export const layout = {
   slotState: 4,
   slotTarget: 8,
   slotFlags: 12,
-  slotTicket: 16,
+  slotRequestId: 16,
   wordMagic: 0,
   wordFormat: 8,
   wordLeaseCount: 12,

@@ -80,6 +80,6 @@ export const slotWord = {
   state: layout.slotState / 4,
   target: layout.slotTarget / 4,
   flags: layout.slotFlags / 4,
-  requestIdLow: layout.slotTicket / 4,
-  requestIdHigh: layout.slotTicket / 4 + 1,
+  requestIdLow: layout.slotRequestId / 4,
+  requestIdHigh: layout.slotRequestId / 4 + 1,
 } as const;

@@ -26,7 +26,7 @@ function setUp(...handles: readonly number[]) {
     partitions: (): readonly PartitionState[] => handles.map(stateOf),
     partition: stateOf,
     configure: () => undefined,
-    control: (_: number, requestId: number) => void requestIds.push(requestId),
+    startOperation: (_: number, requestId: number) => void requestIds.push(requestId),
     createPartitions: (requestId: number) => {
       requestIds.push(requestId);
       return { ok: true, value: [created.push(created.length) - 1] };
@@ -50,7 +50,7 @@ function setUp(...handles: readonly number[]) {
 test('keeps hosting a partition whose durability change failed, and reports the failure', () => {
   const { control, host, responses, takeRequestId } = setUp(0);
   host(hosted({ durability: 'buffered' }));
-  control.failed(0, takeRequestId(), { code: 'fenced', message: 'the journal failed' });
+  control.failed(0, takeRequestId(), { code: 'offline', message: 'the journal failed' });
   const failure = { error: 'storage-failed', message: 'the journal failed' };
   expect(responses).toEqual([[{ ...name, handle: 0, failure }]]);
   host(hosted());

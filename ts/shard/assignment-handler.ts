@@ -139,7 +139,7 @@ export class AssignmentHandler {
     const partition = this.#byName.get(keyOf(topicId, index));
     assert(partition !== undefined, 'the partition is known');
     const { handle } = partition;
-    const leadFailure = leaderEpoch > partition.leaderEpoch ? this.#store.lead(handle, leaderEpoch) : undefined;
+    const leadFailure = leaderEpoch > partition.leaderEpoch ? this.#store.becomeLeader(handle, leaderEpoch) : undefined;
     const failure = leadFailure ?? this.#store.configure(handle, settings);
     if (failure !== undefined) {
       pending.failures.set(keyOf(topicId, index), { error: 'storage-failed', message: failure.message });

@@ -7,7 +7,7 @@ const rejectionOf = (code: (typeof rejectionCodes)[number], first = 0) =>
   ({ partition: 0, requestId: 0, code, details: [first, 0, 0] }) as const;
 
 test.each([
-  ['fenced', 'storage-failed'],
+  ['offline', 'storage-failed'],
   ['unconfirmed', 'unconfirmed'],
 ] as const)('%s: passes on the reason why the log directory is offline', (code, error) => {
   expect(failureOfRejection(rejectionOf(code), 'a sync failed')).toEqual({ error, message: 'a sync failed' });

@@ -30,7 +30,7 @@ const rejectionErrors: Readonly<Record<Rejection['code'], ErrorName>> = {
   'leader-epoch-went-back': 'not-leader',
   'leader-epoch-used': 'not-leader',
   'no-space': 'disk-full',
-  fenced: 'storage-failed',
+  offline: 'storage-failed',
   'unknown-partition': 'unknown-partition',
   damaged: 'storage-failed',
   'log-full': 'internal',
@@ -89,7 +89,7 @@ function errorOf({ code, details }: RejectionReason): ErrorName {
 /** `offlineReason` says why the log directory is offline, if it is. */
 export function failureOfRejection(rejection: RejectionReason, offlineReason: string | undefined): Failure {
   const { code, details } = rejection;
-  const isOffline = code === 'fenced' || code === 'unconfirmed';
+  const isOffline = code === 'offline' || code === 'unconfirmed';
   const message = isOffline ? offlineReason : messages[code]?.(...details);
   const error = errorOf(rejection);
   return message === undefined ? { error } : { error, message };
@@ -100,7 +100,7 @@ const storeErrors: Readonly<Record<StoreFailure['code'], ErrorName>> = {
   'no-space': 'disk-full',
   'unknown-partition': 'unknown-partition',
   damaged: 'storage-failed',
-  fenced: 'storage-failed',
+  offline: 'storage-failed',
   busy: 'overloaded',
   'out-of-range': 'offset-out-of-range',
   corrupt: 'corrupt-log',

@@ -49,7 +49,7 @@ class Harness {
       target.set(this.stored);
       return true;
     },
-    control: (_handle, requestId, _operation, to = 0) => {
+    startOperation: (_handle, requestId, _operation, to = 0) => {
       this.trims.push({ requestId, to });
       return undefined;
     },

@@ -21,7 +21,7 @@ interface Load {
 }
 
 /** The part of the shard's store that internal logs use. */
-export type InternalStore = Pick<LogStore, 'appendInternal' | 'read' | 'takeRead' | 'control' | 'extent'>;
+export type InternalStore = Pick<LogStore, 'appendInternal' | 'read' | 'takeRead' | 'startOperation' | 'extent'>;
 
 export interface InternalLogPorts {
   readonly store: InternalStore;
@@ -188,7 +188,7 @@ export class InternalLog implements CoordinatorLog {
     const { store, requestId: newRequestId, wake } = this.#ports;
     const requestId = newRequestId(this);
     this.#trims.set(requestId, done);
-    const failure = store.control(this.#partition.handle, requestId, 'log-start', to);
+    const failure = store.startOperation(this.#partition.handle, requestId, 'log-start', to);
     if (failure !== undefined) queueMicrotask(() => this.trimEnded(requestId, { error: 'internal', message: failure.message }));
     wake();
   }

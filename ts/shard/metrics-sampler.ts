@@ -3,32 +3,32 @@ import type { LogStore, TopicUsage } from '../native/log.js';
 import { shardMetrics } from './metrics.js';
 
 const counted = [
-  'turns',
+  'ticks',
   'appendedBatches',
   'appendedSize',
-  'commits',
-  'commitTime',
+  'journalWrites',
+  'journalBusyTime',
   'journalSize',
   'journalEntries',
   'segmentWrites',
   'segmentSize',
-  'stagedSize',
+  'bouncedSize',
   'checkpoints',
   'fileSyncs',
   'readAheadSize',
   'systemCalls',
-  'crossings',
-  'takenSize',
+  'nativeCalls',
+  'readCopiedSize',
 ] as const satisfies readonly (keyof typeof shardMetrics)[];
 
 const gauges = [
   'partitions',
-  'commitBusy',
+  'journalBusy',
   'journalUsed',
   'dataSize',
   'segments',
   'unremoved',
-  'isFenced',
+  'isOffline',
 ] as const satisfies readonly (keyof typeof shardMetrics)[];
 
 /** Copies the log's counters into the shard's metrics buffer. Sampling scans every partition, so it runs only periodically. */
@@ -38,7 +38,7 @@ export class MetricsSampler {
   readonly #gauges: Readonly<Record<(typeof gauges)[number], Gauge>>;
   readonly #commitLatency: Histogram;
   #usage: readonly TopicUsage[] = [];
-  #lastSample = { atMs: 0, commitTime: 0 };
+  #lastSample = { atMs: 0, journalBusyTime: 0 };
 
   constructor(store: LogStore, buffer: MetricsBuffer) {
     const writer = new MetricsWriter(buffer);
@@ -56,7 +56,7 @@ export class MetricsSampler {
   }
 
   setOffline(): void {
-    this.#gauges.isFenced.set(1);
+    this.#gauges.isOffline.set(1);
   }
 
   /** Sets the number of deleted partitions whose files still exist. */
@@ -66,7 +66,7 @@ export class MetricsSampler {
 
   sample(nowMs: number): void {
     const counters = this.#store.counters();
-    this.#setCommitBusy(nowMs, counters.commitTime);
+    this.#setJournalBusy(nowMs, counters.journalBusyTime);
     for (const [name, counter] of this.#counters) counter.add(counters[name] - counter.value);
     this.#commitLatency.add(this.#store.takeJournalWriteTimes());
     this.#gauges.journalUsed.set(counters.journalUsed);
@@ -76,10 +76,10 @@ export class MetricsSampler {
     this.#gauges.segments.set(sumOf(this.#usage, ({ segmentsCount }) => segmentsCount));
   }
 
-  #setCommitBusy(atMs: number, commitTime: number): void {
-    const { atMs: beforeMs, commitTime: before } = this.#lastSample;
-    if (atMs > beforeMs) this.#gauges.commitBusy.set(((commitTime - before) * 1000) / (atMs - beforeMs));
-    this.#lastSample = { atMs, commitTime };
+  #setJournalBusy(atMs: number, journalBusyTime: number): void {
+    const { atMs: beforeMs, journalBusyTime: before } = this.#lastSample;
+    if (atMs > beforeMs) this.#gauges.journalBusy.set(((journalBusyTime - before) * 1000) / (atMs - beforeMs));
+    this.#lastSample = { atMs, journalBusyTime };
   }
 }
 

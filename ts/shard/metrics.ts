@@ -2,12 +2,12 @@ import { counter, gauge, histogram, latencyBounds } from '../metrics/definitions
 
 /** A shard's metrics. The log counts most of them itself, and they are copied here periodically for /metrics. */
 export const shardMetrics = {
-  turns: counter('shard_ticks', 'none', 'Ticks of the shard: one per wake-up, plus more while work remains.'),
+  ticks: counter('shard_ticks', 'none', 'Ticks of the shard: one per wake-up, plus more while work remains.'),
   appendedBatches: counter('shard_appended_batches', 'none', 'Batches appended and acknowledged.'),
   appendedSize: counter('shard_appended', 'bytes', 'Bytes of batches appended and acknowledged.'),
-  commits: counter('shard_journal_writes', 'none', 'Journal writes (group commits), each one synced write.'),
-  commitTime: counter('shard_journal_busy', 'seconds', 'Time during which at least one journal write was in flight.'),
-  commitBusy: gauge(
+  journalWrites: counter('shard_journal_writes', 'none', 'Journal writes (group commits), each one synced write.'),
+  journalBusyTime: counter('shard_journal_busy', 'seconds', 'Time during which at least one journal write was in flight.'),
+  journalBusy: gauge(
     'shard_journal_busy',
     'ratio',
     'Fraction of the last few seconds during which at least one journal write was in flight.',
@@ -27,18 +27,18 @@ export const shardMetrics = {
   journalEntries: counter('shard_journal_entries', 'none', 'Journal entries written, for batches and partition operations.'),
   segmentWrites: counter('shard_segment_writes', 'none', 'Writes to segment files.'),
   segmentSize: counter('shard_segment_written', 'bytes', 'Bytes written to segment files.'),
-  stagedSize: counter('shard_bounce_buffer_copied', 'bytes', 'Segment bytes copied into aligned bounce buffers for direct I/O.'),
+  bouncedSize: counter('shard_bounce_buffer_copied', 'bytes', 'Segment bytes copied into aligned bounce buffers for direct I/O.'),
   checkpoints: counter('shard_checkpoints', 'none', 'Checkpoints, each of which syncs segments and frees journal space.'),
   fileSyncs: counter('shard_file_syncs', 'none', 'Syncs of segment files and directories.'),
   readAheadSize: counter('shard_read_ahead', 'bytes', 'Segment bytes prefetched and verified by read-ahead.'),
   systemCalls: counter('shard_system_calls', 'none', 'System calls made by the log.'),
-  crossings: counter('shard_native_calls', 'none', 'N-API calls from JavaScript into the log.'),
-  takenSize: counter('shard_read_copied', 'bytes', 'Bytes read from segment files and copied into response buffers.'),
+  nativeCalls: counter('shard_native_calls', 'none', 'N-API calls from JavaScript into the log.'),
+  readCopiedSize: counter('shard_read_copied', 'bytes', 'Bytes read from segment files and copied into response buffers.'),
   partitions: gauge('shard_partitions', 'none', 'Partitions led by this shard.'),
   dataSize: gauge('shard_data', 'bytes', 'Total size of all segments.'),
   segments: gauge('shard_segments', 'none', 'Number of segment files.'),
   unremoved: gauge('shard_orphaned_partitions', 'none', 'Partitions of deleted topics whose files could not be removed.'),
-  isFenced: gauge(
+  isOffline: gauge(
     'shard_log_directory_offline',
     'none',
     '1 if the log directory is offline after a disk failure and acknowledges no more writes.',

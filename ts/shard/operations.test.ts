@@ -9,7 +9,7 @@ function setUp() {
   let nowMs = 0;
   let isClosed = false;
   const store = {
-    control: (handle: number, requestId: number, kind: string, to: number) => {
+    startOperation: (handle: number, requestId: number, kind: string, to: number) => {
       if (isClosed) return { code: 'closed', message: 'the log is closed' };
       calls.push({ handle, requestId, kind, to });
       return undefined;
@@ -77,5 +77,5 @@ test('fails every operation on a closed store and ignores unknown request ids', 
   start(1, 10);
   start(1, 11);
   advance(0);
-  expect(ends).toEqual(['1 to 10: fenced', '1 to 11: fenced']);
+  expect(ends).toEqual(['1 to 10: offline', '1 to 11: offline']);
 });

@@ -51,8 +51,8 @@ export class Operations {
     const { handle, kind, to } = operation;
     const requestId = this.#requestIds.next();
     this.#inFlight.set(requestId, operation);
-    const failure = this.#store.control(handle, requestId, kind, to);
-    if (failure !== undefined) this.ended(requestId, { code: 'fenced', message: failure.message });
+    const failure = this.#store.startOperation(handle, requestId, kind, to);
+    if (failure !== undefined) this.ended(requestId, { code: 'offline', message: failure.message });
   }
 
   /** Returns false if the request id does not belong to an operation. */

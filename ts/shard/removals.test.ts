@@ -7,7 +7,7 @@ import { RequestIds } from './request-ids.js';
 test('retries a removal that is busy or out of space, and leaves other failures to the next start', () => {
   const requestIds: number[] = [];
   let nowMs = 0;
-  const store = { control: (_: number, requestId: number) => void requestIds.push(requestId) } as unknown as LogStore;
+  const store = { startOperation: (_: number, requestId: number) => void requestIds.push(requestId) } as unknown as LogStore;
   const clock = { monotonicMs: () => nowMs, wallMs: () => 0, after: () => () => undefined };
   const overdue: number[] = [];
   const removals = new Removals(store, new RequestIds(), clock, (count) => overdue.push(count));

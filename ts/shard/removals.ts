@@ -53,8 +53,8 @@ export class Removals {
   #attempt(removal: Removal): void {
     const requestId = this.#requestIds.next();
     this.#inFlight.set(requestId, removal);
-    const failure = this.#store.control(removal.handle, requestId, 'delete');
-    if (failure !== undefined) this.ended(requestId, { code: 'fenced', message: failure.message });
+    const failure = this.#store.startOperation(removal.handle, requestId, 'delete');
+    if (failure !== undefined) this.ended(requestId, { code: 'offline', message: failure.message });
   }
 
   /** Returns false if the request id does not belong to a removal. */

@@ -280,7 +280,7 @@ export class Shard implements LogEvents {
     if (!this.internalLogs.controlEnded(requestId)) this.assignments.done(requestId);
   }
 
-  controlFailed(partition: number, requestId: number, failure: StoreFailure): void {
+  operationFailed(partition: number, requestId: number, failure: StoreFailure): void {
     if (!this.internalLogs.controlEnded(requestId, failureOfStore(failure)))
       this.assignments.failed(partition, requestId, failure);
   }

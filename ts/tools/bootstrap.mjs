@@ -1,12 +1,14 @@
 // Entry point of every npm script. It must work on a fresh clone with nothing installed, so this file and bootstrap/ import
 // only Node built-ins. It brings the dependencies and the build up to date and then runs the requested tool. The tool is
 // imported and not spawned, so it receives signals, sets the exit code and keeps the original pid.
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { currentAddonTypes } from './bootstrap/addon-types.mjs';
 import { build, isBuilt } from './bootstrap/build.mjs';
 import { install, isInstalled } from './bootstrap/install.mjs';
 import { takeLock } from './bootstrap/lock.mjs';
-import { dist, nodeModules } from './bootstrap/paths.mjs';
+import { addonTypes, dist, nodeModules } from './bootstrap/paths.mjs';
 import { UserError } from './bootstrap/problem.mjs';
 import { requireHost, requireTools } from './bootstrap/requirements.mjs';
 import { usageOf } from './bootstrap/usage.mjs';
@@ -34,7 +36,8 @@ function isReady() {
   return isInstalled() && isBuilt();
 }
 
-async function prepare() {
+/** @param {boolean} regeneratesAddonTypes */
+async function prepare(regeneratesAddonTypes) {
   await requireTools();
   // The lock is next to node_modules and not inside it, because npm ci deletes that folder.
   const lock = await takeLock(join(nodeModules, '..', '.bootstrap-lock'), () => {
@@ -42,6 +45,7 @@ async function prepare() {
   });
   try {
     if (!isInstalled()) await install(lock);
+    if (regeneratesAddonTypes) writeFileSync(addonTypes, await currentAddonTypes(lock));
     await build(lock);
   } finally {
     lock.release();
@@ -58,7 +62,8 @@ async function main([script = '', ...args]) {
     return;
   }
   requireHost({ platform: process.platform, nodeVersion: process.versions.node });
-  if (!isReady()) await prepare();
+  const isGenerating = script === 'generate';
+  if (isGenerating || !isReady()) await prepare(isGenerating);
   const [module, ...first] = target;
   if (module === undefined) return;
   const path = join(dist, module);

@@ -1,6 +1,6 @@
 //! Exports checksums, memory copies and record batch inspection to JavaScript.
 
-use super::failure::BindingFailure;
+use super::failure::{BindingFailure, FailureCode};
 use super::guarded;
 use super::shared_memory::SharedMemory;
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE, NO_TIMESTAMP};
@@ -37,7 +37,7 @@ pub fn copy_into(target: SharedMemory, at: u32, source: SharedMemory) -> bool {
 pub fn decompress_records(batch: &[u8], size_max: u32) -> Either<Uint8Array, BindingFailure> {
     guarded(|| match records_of(batch, size_max as usize) {
         Ok(records) => Either::A(records.into()),
-        Err(message) => Either::B(BindingFailure::new("corrupt", message)),
+        Err(message) => Either::B(BindingFailure::new(FailureCode::Corrupt, message)),
     })
 }
 
@@ -61,11 +61,11 @@ pub fn first_record_older_than(batch: &[u8], timestamp: f64, size_max: u32) -> E
 pub fn recompress_batch(batch: &[u8], compression: u32, level: i32, size_max: u32) -> Option<Either<Uint8Array, BindingFailure>> {
     guarded(|| {
         let Some(to) = u8::try_from(compression).ok().and_then(Compression::from_id) else {
-            return Some(Either::B(BindingFailure::new("corrupt", format!("unknown compression type {compression}"))));
+            return Some(Either::B(BindingFailure::new(FailureCode::Corrupt, format!("unknown compression type {compression}"))));
         };
         match recompress(batch, to, Some(level), size_max as usize).transpose()? {
             Ok(compressed) => Some(Either::A(compressed.into())),
-            Err(error) => Some(Either::B(BindingFailure::new("corrupt", error.to_string()))),
+            Err(error) => Some(Either::B(BindingFailure::new(FailureCode::Corrupt, error.to_string()))),
         }
     })
 }
@@ -73,7 +73,7 @@ pub fn recompress_batch(batch: &[u8], compression: u32, level: i32, size_max: u3
 fn first_record(batch: &[u8], size_max: u32, predicate: impl Fn(&Record<'_>) -> bool) -> Either<i32, BindingFailure> {
     guarded(|| match position(batch, size_max as usize, predicate) {
         Ok(found) => Either::A(found.map_or(-1, |index| index as i32)),
-        Err(error) => Either::B(BindingFailure::new("corrupt", error.to_string())),
+        Err(error) => Either::B(BindingFailure::new(FailureCode::Corrupt, error.to_string())),
     })
 }
 

@@ -29,6 +29,7 @@ impl BindingConnectionLimiter {
         self.id
     }
 
+    /// The requested limit, or the number of sockets this process may have if that is lower.
     #[napi(getter)]
     pub fn count_max(&self) -> f64 {
         self.limiter.count_max() as f64

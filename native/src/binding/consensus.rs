@@ -13,7 +13,7 @@ use napi_derive::napi;
 use std::sync::Arc;
 
 /// A log entry: its content, its index, and the term of the leader that proposed it.
-#[napi(object)]
+#[napi(object, js_name = "LogEntry")]
 pub struct BindingLogEntry {
     pub index: f64,
     pub quorum_epoch: f64,
@@ -21,9 +21,11 @@ pub struct BindingLogEntry {
     pub content: Uint8Array,
 }
 
-#[napi(object)]
+/// A position in the metadata log.
+#[napi(object, js_name = "LogPosition")]
 pub struct BindingLogPosition {
     pub index: f64,
+    /// Raft's term.
     pub quorum_epoch: f64,
 }
 
@@ -33,7 +35,7 @@ pub struct BindingOutgoing {
     pub message: Uint8Array,
 }
 
-#[napi(object)]
+#[napi(object, js_name = "ConsensusReady")]
 pub struct BindingReady {
     /// If present, replaces all state delivered so far and must be applied before `committed`.
     pub snapshot: Option<BindingLogEntry>,
@@ -41,7 +43,7 @@ pub struct BindingReady {
     pub outgoing: Vec<BindingOutgoing>,
 }
 
-#[napi(object)]
+#[napi(object, js_name = "ConsensusState")]
 pub struct BindingConsensusState {
     pub node: f64,
     /// The leader's node id, or 0 if no leader is known.

@@ -10,7 +10,7 @@
 
 use super::consensus::BindingConsensus;
 use super::event_abi::exact;
-use super::failure::BindingFailure;
+use super::failure::{BindingFailure, FailureCode};
 use super::guarded;
 use super::trace::BindingTrace;
 use super::tuning::BindingTuning;
@@ -41,15 +41,16 @@ pub struct BindingOpenOptions {
     pub shards: u32,
     /// Maximum size of one journal, in bytes.
     pub journal_size: f64,
-    /// "linked" or "dsync".
+    #[napi(ts_type = "'linked' | 'dsync'")]
     pub sync: String,
     pub batch_size_max: f64,
-    pub set_aside_corrupt: bool,
+    pub quarantine_corrupt: bool,
     /// Id of the opening node, 1 or greater. An unowned directory is assigned to it. If absent, any owner is accepted.
     pub node_id: Option<u32>,
-    /// "auto", "uring" or "fallback".
+    #[napi(ts_type = "'auto' | 'uring' | 'fallback'")]
     pub io: String,
-    /// "auto", "direct", "dontcache" or "buffered".
+    /// Page cache mode for large segment writes. `auto` avoids the page cache where the kernel and the filesystem allow it.
+    #[napi(ts_type = "'auto' | 'direct' | 'dontcache' | 'buffered'")]
     pub page_cache: String,
     pub tuning: Option<BindingTuning>,
     /// 16 fresh random bytes.
@@ -61,7 +62,7 @@ pub struct BindingOpenOptions {
 #[napi(object)]
 #[derive(Default)]
 pub struct BindingTopicConfig {
-    /// "fsync" or "buffered".
+    #[napi(ts_type = "'fsync' | 'buffered'")]
     pub durability: Option<String>,
     pub batch_size_max: Option<f64>,
     pub segment_size_max: Option<f64>,
@@ -73,35 +74,37 @@ pub struct BindingTopicConfig {
     pub retention_size: Option<f64>,
 }
 
-#[napi(object)]
+#[napi(object, js_name = "Topic")]
 pub struct BindingTopic {
     /// The topic id as 32 hexadecimal digits.
     pub id: String,
     pub name: String,
     pub partitions: u32,
-    /// Every field is present.
+    /// The complete settings with which the topic's partitions are created.
+    #[napi(ts_type = "Required<BindingTopicConfig>")]
     pub settings: BindingTopicConfig,
 }
 
-#[napi(object)]
+#[napi(object, js_name = "RecoveryReport")]
 pub struct BindingRecoveryReport {
     pub is_fresh: bool,
-    pub commits: f64,
+    pub journal_writes: f64,
     pub entries: f64,
     pub size: f64,
-    pub cut_size: f64,
+    pub truncated_size: f64,
     /// Final journal writes whose direct appends did not all reach their segments. They were never acknowledged and are
     /// discarded.
-    pub torn_commits: Vec<String>,
-    pub set_aside: Vec<String>,
+    pub torn_writes: Vec<String>,
+    pub quarantined: Vec<String>,
     pub damaged: Vec<String>,
     /// Number of times the directory has been opened. Used as the leader epoch of appends made without a broker.
     pub incarnation: f64,
-    /// "uring" or "fallback".
+    #[napi(ts_type = "'uring' | 'fallback'")]
     pub io: String,
     /// Why "auto" did not choose io_uring, or empty.
     pub why_not_uring: String,
-    /// "direct", "dontcache" or "buffered".
+    /// The mode in use for large segment writes: direct I/O, dropped from the page cache once on disk, or buffered.
+    #[napi(ts_type = "'direct' | 'dontcache' | 'buffered'")]
     pub page_cache: String,
     /// The requested maximum batch size, reduced if a journal cannot hold a batch that large.
     pub batch_size_max: f64,
@@ -165,8 +168,10 @@ fn register(directory: &Arc<Directory>) -> u32 {
 pub(super) fn take_shard(id: u32, shard: u32) -> Result<(Arc<Directory>, RecoveredShard), BindingFailure> {
     let directory = locked(&DIRECTORIES).directories.get(&id).and_then(Weak::upgrade).ok_or_else(BindingFailure::closed)?;
     let sendable = match locked(&directory.shards).get_mut(shard as usize) {
-        Some(slot) => slot.take().ok_or_else(|| BindingFailure::new("busy", format!("shard {shard} has already been opened")))?,
-        None => return Err(BindingFailure::new("wrong-setting", format!("shard {shard} does not exist"))),
+        Some(slot) => {
+            slot.take().ok_or_else(|| BindingFailure::new(FailureCode::Busy, format!("shard {shard} has already been opened")))?
+        }
+        None => return Err(BindingFailure::new(FailureCode::WrongSetting, format!("shard {shard} does not exist"))),
     };
     Ok((directory, sendable.0))
 }
@@ -203,7 +208,7 @@ fn open(options: &BindingOpenOptions, trace: Option<Trace>) -> Result<BindingDat
     let (mut io, why_not_uring) = open_traced(choice, PageCache::Buffered, trace.as_ref())?;
     let node = options.node_id.map(u64::from);
     if node == Some(0) {
-        return Err(BindingFailure::new("wrong-setting", "the node id must be at least 1"));
+        return Err(BindingFailure::new(FailureCode::WrongSetting, "the node id must be at least 1"));
     }
     if options.must_exist && !absent_is_empty(was_initialized(io.as_mut(), &core.data)).unwrap_or(true) {
         return Err(BindingFailure::no_data(&core.data));
@@ -290,7 +295,7 @@ pub(super) fn open_traced(
     page_cache: PageCache,
     trace: Option<&Trace>,
 ) -> Result<(Box<dyn Io>, String), BindingFailure> {
-    let opened = open_io(choice, page_cache).map_err(|why| BindingFailure::new("no-io", why))?;
+    let opened = open_io(choice, page_cache).map_err(|why| BindingFailure::new(FailureCode::NoIo, why))?;
     let io: Box<dyn Io> = match trace {
         Some(trace) => Box::new(TraceIo::new(opened.io, trace)),
         None => opened.io,
@@ -306,14 +311,17 @@ fn page_cache_of(name: &str, data: &Path) -> Result<PageCache, BindingFailure> {
         "direct" => PageCache::Direct,
         other => {
             let why = format!("page-cache must be auto, direct, dontcache or buffered, not {other}");
-            return Err(BindingFailure::new("wrong-setting", why));
+            return Err(BindingFailure::new(FailureCode::WrongSetting, why));
         }
     };
     if wanted.is_supported_in(data) {
         return Ok(wanted);
     }
     let why = "this mode is not supported in the data directory: 'dontcache' requires Linux 6.14 and filesystem support for uncached writes, and 'direct' also requires O_DIRECT";
-    Err(BindingFailure::new("wrong-setting", format!("page-cache {name}: {why}; use 'auto' to select the best supported mode")))
+    Err(BindingFailure::new(
+        FailureCode::WrongSetting,
+        format!("page-cache {name}: {why}; use 'auto' to select the best supported mode"),
+    ))
 }
 
 pub(super) fn page_cache_name(page_cache: PageCache) -> String {
@@ -330,9 +338,10 @@ pub(super) fn io_choice(name: &str) -> Result<IoChoice, BindingFailure> {
         "auto" => Ok(IoChoice::Auto),
         "uring" => Ok(IoChoice::Uring),
         "fallback" => Ok(IoChoice::Fallback),
-        other => {
-            Err(BindingFailure::new("wrong-setting", format!("unknown I/O backend {other}: expected auto, uring or fallback")))
-        }
+        other => Err(BindingFailure::new(
+            FailureCode::WrongSetting,
+            format!("unknown I/O backend {other}: expected auto, uring or fallback"),
+        )),
     }
 }
 
@@ -341,7 +350,7 @@ fn describe_torn((shard, number, position): &(u32, u64, u64)) -> String {
 }
 
 fn core_options(options: &BindingOpenOptions) -> Result<OpenOptions, BindingFailure> {
-    let invalid = |what: &str| BindingFailure::new("wrong-setting", what);
+    let invalid = |what: &str| BindingFailure::new(FailureCode::WrongSetting, what);
     let nonce = options.nonce.as_ref().try_into().map_err(|_| invalid("the nonce must be 16 bytes"))?;
     let sync = match options.sync.as_str() {
         "linked" => SyncMethod::Linked,
@@ -357,7 +366,7 @@ fn core_options(options: &BindingOpenOptions) -> Result<OpenOptions, BindingFail
         shards: options.shards,
         journal: journal_config(options.journal_size as u64, sync),
         batch_size_max: options.batch_size_max as u64,
-        quarantine_corrupt: options.set_aside_corrupt,
+        quarantine_corrupt: options.quarantine_corrupt,
         nonce,
         wall_ms: options.wall_ms as i64,
     })
@@ -399,12 +408,12 @@ impl BindingDataDirectory {
     pub fn report(&self) -> BindingRecoveryReport {
         guarded(|| BindingRecoveryReport {
             is_fresh: self.report.is_fresh,
-            commits: exact(self.report.journal_writes),
+            journal_writes: exact(self.report.journal_writes),
             entries: exact(self.report.entries),
             size: exact(self.report.bytes),
-            cut_size: exact(self.report.truncated_size),
-            torn_commits: self.report.torn_writes.iter().map(describe_torn).collect(),
-            set_aside: self.report.quarantined.clone(),
+            truncated_size: exact(self.report.truncated_size),
+            torn_writes: self.report.torn_writes.iter().map(describe_torn).collect(),
+            quarantined: self.report.quarantined.clone(),
             damaged: self.report.damaged.clone(),
             incarnation: exact(self.incarnation),
             io: self.io_name.to_owned(),
@@ -443,7 +452,8 @@ impl BindingDataDirectory {
         fresh_id: &[u8],
     ) -> Result<BindingTopic, BindingFailure> {
         let directory = self.directory.as_ref().ok_or_else(BindingFailure::closed)?;
-        let fresh_id = fresh_id.try_into().map_err(|_| BindingFailure::new("wrong-setting", "a topic id must be 16 bytes"))?;
+        let fresh_id =
+            fresh_id.try_into().map_err(|_| BindingFailure::new(FailureCode::WrongSetting, "a topic id must be 16 bytes"))?;
         let known = self.topics.get(name).map_or_else(LogConfig::default, |topic| topic.config);
         let config = log_config(config, known)?;
         self.topics.ensure(locked(&directory.io).0.as_mut(), name, partitions, &config, fresh_id)?;
@@ -457,7 +467,7 @@ impl BindingDataDirectory {
             let Some(directory) = &self.directory else { return Either::B(BindingFailure::closed()) };
             match self.topics.take_consensus() {
                 Some(consensus) => Either::A(BindingConsensus::new(consensus, directory.clone())),
-                None => Either::B(BindingFailure::new("busy", "the metadata log has already been taken")),
+                None => Either::B(BindingFailure::new(FailureCode::Busy, "the metadata log has already been taken")),
             }
         })
     }
@@ -503,7 +513,7 @@ fn settings_of(config: &LogConfig) -> BindingTopicConfig {
 
 pub(super) fn partition_id(topic: &str, index: u32) -> Result<PartitionId, BindingFailure> {
     let topic = TopicId::from_hex(topic)
-        .ok_or_else(|| BindingFailure::new("wrong-setting", format!("{topic} is not a valid topic id")))?;
+        .ok_or_else(|| BindingFailure::new(FailureCode::WrongSetting, format!("{topic} is not a valid topic id")))?;
     Ok(PartitionId { topic, index })
 }
 
@@ -518,7 +528,7 @@ pub(super) fn durability(name: &str) -> Result<Durability, BindingFailure> {
     match name {
         "fsync" => Ok(Durability::Fsync),
         "buffered" => Ok(Durability::Buffered),
-        other => Err(BindingFailure::new("wrong-setting", format!("unknown durability {other}"))),
+        other => Err(BindingFailure::new(FailureCode::WrongSetting, format!("unknown durability {other}"))),
     }
 }
 

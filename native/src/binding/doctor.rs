@@ -41,26 +41,33 @@ pub struct BindingDirectory {
     /// 0 if the kernel or the filesystem does not report it.
     pub direct_memory_alignment: u32,
     pub direct_position_alignment: u32,
-    pub tells_residency: bool,
-    /// The default page cache mode for large writes: "direct", "dontcache" or "buffered".
+    /// Whether the kernel reports which pages are in the page cache.
+    pub has_cachestat: bool,
+    /// The default page cache mode for large writes. Empty if `error` is set.
+    #[napi(ts_type = "'direct' | 'dontcache' | 'buffered' | ''")]
     pub page_cache: String,
 }
 
 #[napi(object)]
 pub struct BindingDiskWorkload {
-    /// "uring" or "fallback".
+    #[napi(ts_type = "'uring' | 'fallback'")]
     pub io: String,
     /// The workload to measure:
     ///
     /// - "linked" or "dsync": synced journal writes.
     /// - "direct", "dontcache" or "buffered": segment writes with this page cache mode.
     /// - "stored-linked" or "stored-dsync": the same bytes written to both the journal and a segment.
-    /// - "deposited": direct appends to a segment, bypassing the journal.
-    /// - "reserved": preallocation of segment space.
+    /// - "direct-append": direct appends to a segment, bypassing the journal.
+    /// - "preallocate": preallocation of segment space.
     /// - "read": reads that bypass the page cache.
-    pub way: String,
+    #[napi(
+        ts_type = "'linked' | 'dsync' | 'direct' | 'dontcache' | 'buffered' | 'stored-linked' | 'stored-dsync' | 'direct-append' | 'preallocate' | 'read'"
+    )]
+    pub method: String,
+    /// Whether to keep every core busy meanwhile, so that no wake-up from an idle state is measured.
     pub are_cores_awake: bool,
     pub size: u32,
+    /// Number of operations in flight at once.
     pub depth: u32,
     /// Minimum time between the starts of two operations. If absent, they run back to back.
     pub interval_us: Option<u32>,
@@ -103,6 +110,7 @@ pub struct BindingSend {
 #[napi(object)]
 pub struct BindingSpace {
     pub error: String,
+    /// Bytes available to an unprivileged process.
     pub free_size: f64,
     pub total_size: f64,
 }
@@ -161,7 +169,7 @@ pub fn binding_probe_directory(path: String) -> BindingDirectory {
                 direct_error: probe.direct.err().map(|error| error.to_string()).unwrap_or_default(),
                 direct_memory_alignment: alignment.map_or(0, |alignment| alignment.memory),
                 direct_position_alignment: alignment.map_or(0, |alignment| alignment.position),
-                tells_residency: probe.reports_residency,
+                has_cachestat: probe.reports_residency,
                 page_cache: page_cache_name(probe.page_cache),
             }
         }
@@ -169,6 +177,7 @@ pub fn binding_probe_directory(path: String) -> BindingDirectory {
     })
 }
 
+/// Blocks for at most the time budget, or for one write if that takes longer.
 #[napi(js_name = "measureDisk")]
 pub fn binding_measure_disk(path: String, workload: BindingDiskWorkload) -> BindingDiskTimings {
     guarded(|| match measure(Path::new(&path), &workload) {
@@ -193,13 +202,13 @@ fn measure(directory: &Path, workload: &BindingDiskWorkload) -> Result<DiskMeasu
         "fallback" => IoChoice::Fallback,
         other => return Err(format!("unknown I/O backend {other}")),
     };
-    let (work, page_cache) = match workload.way.as_str() {
+    let (work, page_cache) = match workload.method.as_str() {
         "linked" => (DiskWorkload::Synced(SyncMethod::Linked), PageCache::Buffered),
         "dsync" => (DiskWorkload::Synced(SyncMethod::Dsync), PageCache::Buffered),
         "stored-linked" => (DiskWorkload::Stored(SyncMethod::Linked), PageCache::best_in(directory)),
         "stored-dsync" => (DiskWorkload::Stored(SyncMethod::Dsync), PageCache::best_in(directory)),
-        "deposited" => (DiskWorkload::DirectAppend, PageCache::best_in(directory)),
-        "reserved" => (DiskWorkload::Preallocate, PageCache::Buffered),
+        "direct-append" => (DiskWorkload::DirectAppend, PageCache::best_in(directory)),
+        "preallocate" => (DiskWorkload::Preallocate, PageCache::Buffered),
         "direct" => (DiskWorkload::SequentialWrite, PageCache::Direct),
         "dontcache" => (DiskWorkload::SequentialWrite, PageCache::DontCache),
         "buffered" => (DiskWorkload::SequentialWrite, PageCache::Buffered),
@@ -225,11 +234,15 @@ fn measure(directory: &Path, workload: &BindingDiskWorkload) -> Result<DiskMeasu
     measure_disk(opened.io.as_mut(), directory, &params).map_err(|error| error.to_string())
 }
 
-/// Measures how fast one thread can send data from the page cache, using the fetch strategy "sendfile" or "buffer".
+/// Measures how fast one thread can send data from the page cache.
 #[napi(js_name = "measureSend")]
-pub fn binding_measure_send(path: String, way: String, budget_ms: u32) -> BindingSend {
-    let way = if way == "sendfile" { SendMethod::Sendfile } else { SendMethod::Buffer };
-    guarded(|| match measure_send(Path::new(&path), way, Duration::from_millis(budget_ms.into())) {
+pub fn binding_measure_send(
+    path: String,
+    #[napi(ts_arg_type = "'sendfile' | 'buffer'")] method: String,
+    budget_ms: u32,
+) -> BindingSend {
+    let method = if method == "sendfile" { SendMethod::Sendfile } else { SendMethod::Buffer };
+    guarded(|| match measure_send(Path::new(&path), method, Duration::from_millis(budget_ms.into())) {
         Ok(SendMeasurement { size, elapsed, cpu }) => BindingSend {
             error: String::new(),
             size: size as f64,

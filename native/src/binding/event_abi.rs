@@ -21,7 +21,6 @@
 //! ```
 //! ts/native/log-events.ts is the decoder.
 
-use super::failure::FAILURE_CODES;
 use super::guarded;
 use crate::protocol::records::batch::BatchError;
 use crate::storage::types::Durability;
@@ -58,7 +57,7 @@ pub const REJECTION_CODES: [&str; 31] = [
     "leader-epoch-went-back",
     "leader-epoch-used",
     "no-space",
-    "fenced",
+    "offline",
     "unknown-partition",
     "damaged",
     "log-full",
@@ -68,14 +67,14 @@ pub const REJECTION_CODES: [&str; 31] = [
 
 /// Reasons why a partition operation or a read failed. Index 0 means success.
 pub const STORE_CODES: [&str; 9] =
-    ["none", "io", "unknown-partition", "damaged", "fenced", "busy", "out-of-range", "corrupt", "leader-epoch-used"];
+    ["none", "io", "unknown-partition", "damaged", "offline", "busy", "out-of-range", "corrupt", "leader-epoch-used"];
 
-/// Returns all code lists as JSON, so that tests can compare them with those in ts/native.
+/// Returns both code lists as JSON, so that tests can compare them with those in ts/native.
 #[napi]
 pub fn describe_log_codes() -> String {
     let list = |codes: &[&str]| codes.iter().map(|code| format!("\"{code}\"")).collect::<Vec<_>>().join(",");
-    let (refusals, store, failures) = (list(&REJECTION_CODES), list(&STORE_CODES), list(&FAILURE_CODES));
-    guarded(|| format!("{{\"refusals\":[{refusals}],\"store\":[{store}],\"failures\":[{failures}]}}"))
+    let (rejections, store) = (list(&REJECTION_CODES), list(&STORE_CODES));
+    guarded(|| format!("{{\"rejections\":[{rejections}],\"store\":[{store}]}}"))
 }
 
 /// Converts to a JavaScript number. Doubles are exact up to 2^53 - 1, which no offset, size or counter reaches.
@@ -179,7 +178,7 @@ pub(super) fn rejection(error: &AppendError) -> Details {
         AppendError::LeaderEpochUsed { needed, got } => ("leader-epoch-used", pair(f64::from(needed), f64::from(got))),
         AppendError::NoSpace => ("no-space", [0.0; 3]),
         AppendError::OutOfFiles => ("out-of-files", [0.0; 3]),
-        AppendError::Offline => ("fenced", [0.0; 3]),
+        AppendError::Offline => ("offline", [0.0; 3]),
         AppendError::Unconfirmed => ("unconfirmed", [0.0; 3]),
         AppendError::UnknownPartition => ("unknown-partition", [0.0; 3]),
         AppendError::Damaged => ("damaged", [0.0; 3]),
@@ -228,7 +227,7 @@ fn store_failure(error: &StoreError) -> Details {
         StoreError::Io(error) => ("io", pair(f64::from(error.0), 0.0)),
         StoreError::UnknownPartition => ("unknown-partition", [0.0; 3]),
         StoreError::Damaged => ("damaged", [0.0; 3]),
-        StoreError::Offline => ("fenced", [0.0; 3]),
+        StoreError::Offline => ("offline", [0.0; 3]),
         StoreError::Busy => ("busy", [0.0; 3]),
         StoreError::LeaderEpochUsed { used, given } => ("leader-epoch-used", pair(f64::from(used), f64::from(given))),
         StoreError::OutOfRange { start, end } => ("out-of-range", pair(start.0 as f64, end.0 as f64)),

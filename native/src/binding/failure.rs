@@ -1,5 +1,4 @@
-//! Errors returned to JavaScript as values. The code comes from a fixed list that ts/native/failure.ts repeats, and the
-//! message is for humans.
+//! Errors returned to JavaScript as values.
 
 use crate::consensus::ConsensusError;
 use crate::io::IoError;
@@ -7,48 +6,50 @@ use crate::storage::{OpenError, StoreError};
 use napi_derive::napi;
 use std::path::Path;
 
-#[napi(object)]
+/// An error that native code returns instead of throwing. The code is for programs, the message for humans.
+#[napi(object, js_name = "Failure")]
+#[derive(Clone)]
 pub struct BindingFailure {
-    pub code: String,
+    pub code: FailureCode,
     pub message: String,
 }
 
-/// Every code of a `BindingFailure`.
-pub const FAILURE_CODES: [&str; 16] = [
-    "in-use",
-    "no-data",
-    "corrupt",
-    "newer-format",
-    "io",
-    "disk-failed",
-    "no-io",
-    "wrong-setting",
-    "unknown-partition",
-    "fenced",
-    "busy",
-    "not-leader",
-    "out-of-range",
-    "leader-epoch-used",
-    "closed",
-    "cancelled",
-];
+#[napi(string_enum = "kebab-case")]
+#[derive(Clone, Copy)]
+pub enum FailureCode {
+    InUse,
+    NoData,
+    Corrupt,
+    NewerFormat,
+    Io,
+    DiskFailed,
+    NoIo,
+    WrongSetting,
+    UnknownPartition,
+    Offline,
+    Busy,
+    NotLeader,
+    OutOfRange,
+    LeaderEpochUsed,
+    Closed,
+    Cancelled,
+}
 
 impl BindingFailure {
     #[must_use]
-    pub fn new(code: &'static str, message: impl Into<String>) -> Self {
-        assert!(FAILURE_CODES.contains(&code), "{code} is not a known failure code");
-        Self { code: code.to_owned(), message: message.into() }
+    pub fn new(code: FailureCode, message: impl Into<String>) -> Self {
+        Self { code, message: message.into() }
     }
 
     #[must_use]
     pub fn io(what: &str, error: IoError) -> Self {
-        Self::new("io", format!("{what}: {error}"))
+        Self::new(FailureCode::Io, format!("{what}: {error}"))
     }
 
     /// An I/O error while opening something. `culprit` is the file involved, if known.
     #[must_use]
     pub fn opening(what: &str, culprit: Option<&Path>, error: IoError) -> Self {
-        let code = if error.is_device_failure() { "disk-failed" } else { "io" };
+        let code = if error.is_device_failure() { FailureCode::DiskFailed } else { FailureCode::Io };
         let file = culprit.map(|path| format!(" ({})", path.display())).unwrap_or_default();
         Self::new(code, format!("{what}{file}: {error}"))
     }
@@ -56,24 +57,24 @@ impl BindingFailure {
     #[must_use]
     pub fn no_data(path: &Path) -> Self {
         let why = "no node has initialized it. Check that the path is correct and that its volume is mounted.";
-        Self::new("no-data", format!("{} is not a data directory: {why}", path.display()))
+        Self::new(FailureCode::NoData, format!("{} is not a data directory: {why}", path.display()))
     }
 
     #[must_use]
     pub fn closed() -> Self {
-        Self::new("closed", "already closed")
+        Self::new(FailureCode::Closed, "already closed")
     }
 }
 
 impl From<OpenError> for BindingFailure {
     fn from(error: OpenError) -> Self {
         match error {
-            OpenError::InUse => Self::new("in-use", "the data directory is in use by another process"),
-            OpenError::Io { what, error: IoError::CANCELLED } => Self::new("cancelled", format!("{what}: cancelled")),
+            OpenError::InUse => Self::new(FailureCode::InUse, "the data directory is in use by another process"),
+            OpenError::Io { what, error: IoError::CANCELLED } => Self::new(FailureCode::Cancelled, format!("{what}: cancelled")),
             OpenError::Io { what, error } => Self::io(&what, error),
-            OpenError::Corrupt(what) => Self::new("corrupt", what),
-            OpenError::NewerFormat(what) => Self::new("newer-format", what),
-            OpenError::Rejected(why) => Self::new("wrong-setting", format!("the data directory: {why}")),
+            OpenError::Corrupt(what) => Self::new(FailureCode::Corrupt, what),
+            OpenError::NewerFormat(what) => Self::new(FailureCode::NewerFormat, what),
+            OpenError::Rejected(why) => Self::new(FailureCode::WrongSetting, format!("the data directory: {why}")),
         }
     }
 }
@@ -82,16 +83,16 @@ impl From<StoreError> for BindingFailure {
     fn from(error: StoreError) -> Self {
         match error {
             StoreError::Io(error) => Self::io("the store", error),
-            StoreError::UnknownPartition => Self::new("unknown-partition", "the partition does not exist"),
-            StoreError::Damaged => Self::new("corrupt", "the partition is damaged"),
-            StoreError::Offline => Self::new("fenced", "the log directory is offline because a write or sync failed"),
-            StoreError::Busy => Self::new("busy", "another operation on this partition is in progress"),
+            StoreError::UnknownPartition => Self::new(FailureCode::UnknownPartition, "the partition does not exist"),
+            StoreError::Damaged => Self::new(FailureCode::Corrupt, "the partition is damaged"),
+            StoreError::Offline => Self::new(FailureCode::Offline, "the log directory is offline because a write or sync failed"),
+            StoreError::Busy => Self::new(FailureCode::Busy, "another operation on this partition is in progress"),
             StoreError::LeaderEpochUsed { used, given } => Self::new(
-                "leader-epoch-used",
+                FailureCode::LeaderEpochUsed,
                 format!("leader epoch {given} must be greater than {used}, which may already have written to this partition"),
             ),
             StoreError::OutOfRange { start, end } => {
-                Self::new("out-of-range", format!("offset out of range: the log spans offsets {start} to {end}"))
+                Self::new(FailureCode::OutOfRange, format!("offset out of range: the log spans offsets {start} to {end}"))
             }
         }
     }
@@ -101,14 +102,14 @@ impl From<ConsensusError> for BindingFailure {
     fn from(error: ConsensusError) -> Self {
         match error {
             ConsensusError::Io(error) => Self::io("the metadata journal", error),
-            ConsensusError::Corrupt(what) => Self::new("corrupt", what),
+            ConsensusError::Corrupt(what) => Self::new(FailureCode::Corrupt, what),
             ConsensusError::NewerFormat(format) => {
-                Self::new("newer-format", format!("the metadata journal uses newer format version {format}"))
+                Self::new(FailureCode::NewerFormat, format!("the metadata journal uses newer format version {format}"))
             }
-            ConsensusError::Rejected(why) => Self::new("wrong-setting", format!("the data directory: {why}")),
-            ConsensusError::NotLeader => Self::new("not-leader", "this node is not the leader of the metadata quorum"),
-            ConsensusError::Busy => Self::new("busy", "too many metadata proposals are waiting to be committed"),
-            ConsensusError::Malformed => Self::new("wrong-setting", "the message is not a valid Raft message"),
+            ConsensusError::Rejected(why) => Self::new(FailureCode::WrongSetting, format!("the data directory: {why}")),
+            ConsensusError::NotLeader => Self::new(FailureCode::NotLeader, "this node is not the leader of the metadata quorum"),
+            ConsensusError::Busy => Self::new(FailureCode::Busy, "too many metadata proposals are waiting to be committed"),
+            ConsensusError::Malformed => Self::new(FailureCode::WrongSetting, "the message is not a valid Raft message"),
         }
     }
 }

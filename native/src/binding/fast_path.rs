@@ -161,9 +161,13 @@ pub struct BindingFastPathOptions {
     pub shard: u32,
     /// The doorbell id of each shard's thread, indexed by shard.
     pub doorbells: Vec<u32>,
+    /// Maximum record bytes in one Fetch response.
     pub response_size_max: f64,
+    /// Memory budget, shared by all fetches, for records that must be read from disk before they can be sent.
     pub read_size_max: f64,
+    /// Whether file regions may be sent to sockets with zero-copy.
     pub sends_files: bool,
+    /// Memory budget for in-flight requests across all connections.
     pub request_size_max: f64,
     /// Lower bound on the timeout of a Kafka Produce request.
     pub produce_timeout_ms_min: f64,
@@ -173,7 +177,8 @@ pub struct BindingFastPathOptions {
     pub bounds: Vec<f64>,
 }
 
-#[napi(object)]
+/// What the fast path may do with requests for one topic.
+#[napi(object, js_name = "TopicPolicy")]
 pub struct BindingTopicPolicy {
     /// The topic id as 32 hexadecimal digits.
     pub topic: String,
@@ -185,7 +190,7 @@ pub struct BindingTopicPolicy {
     pub partitions: Vec<f64>,
 }
 
-#[napi(object)]
+#[napi(object, js_name = "ProducePolicy")]
 pub struct BindingProducePolicy {
     pub batch_size_max: f64,
     /// How far timestamps may be ahead of the broker's clock. Infinity disables the check.
@@ -213,11 +218,14 @@ pub struct BindingRejection {
 const OUTCOME_WORDS: usize = 6;
 
 /// Per-connection limits for WebSocket clients.
-#[napi(object)]
+#[napi(object, js_name = "MessageLimits")]
 pub struct BindingMessageLimits {
+    /// Maximum size of one message.
     pub size_max: f64,
+    /// Maximum number of in-flight requests. The next field limits their total size.
     pub requests_max: u32,
     pub in_flight_size_max: f64,
+    /// Maximum batch bytes in one push.
     pub push_size_max: f64,
 }
 
@@ -231,7 +239,7 @@ pub struct BindingMessageRejection {
 }
 
 /// A partition whose new batches the fast path is to push to subscribers.
-#[napi(object)]
+#[napi(object, js_name = "DelegatedFeed")]
 pub struct BindingFeed {
     pub channel: u32,
     /// The topic id as 32 hexadecimal digits.
@@ -239,23 +247,26 @@ pub struct BindingFeed {
     pub partition: u32,
     pub handle: u32,
     pub next: f64,
+    /// Bytes of credit that every subscriber has been granted.
     pub credit: f64,
+    /// JavaScript is notified when the credit falls below this.
     pub credit_min: f64,
 }
 
 /// Progress of a feed since it was delegated.
-#[napi(object)]
+#[napi(object, js_name = "FeedProgress")]
 pub struct BindingFeedProgress {
     pub next: f64,
     pub high_watermark: f64,
     pub log_start: f64,
+    /// Batch bytes pushed, counted once regardless of the number of subscribers.
     pub size: f64,
     pub pushes: f64,
     pub deliveries: f64,
 }
 
 /// Cumulative counters since the fast path was opened.
-#[napi(object)]
+#[napi(object, js_name = "FastPathCounters")]
 pub struct BindingFastPathCounters {
     pub requests: f64,
     pub copied_size: f64,

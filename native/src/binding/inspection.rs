@@ -11,7 +11,7 @@
 use super::borrowed_array::BorrowedArray;
 use super::data_directory::{io_choice, open_traced};
 use super::event_abi::exact;
-use super::failure::BindingFailure;
+use super::failure::{BindingFailure, FailureCode};
 use super::guarded;
 use crate::io::{CancellableIo, PageCache, ProgressHandle};
 use crate::storage::inspect::{inspect, inspect_segment, Finding, InspectedBatch, Inspection, VerifyOutcome};
@@ -33,14 +33,14 @@ pub struct BindingInspectOptions {
     pub is_segment: bool,
     /// The journal directory, if it is not the data directory.
     pub journals: Option<String>,
-    /// "auto", "uring" or "fallback".
+    #[napi(ts_type = "'auto' | 'uring' | 'fallback'")]
     pub io: String,
 }
 
-#[napi(object)]
+#[napi(object, js_name = "Finding")]
 #[derive(Clone)]
 pub struct BindingFinding {
-    /// "torn-tail", "torn-commit", "torn-metadata", "corrupt-batch", "corrupt", "damaged-copy" or "unknown".
+    #[napi(ts_type = "'torn-tail' | 'torn-write' | 'torn-metadata' | 'corrupt-batch' | 'corrupt' | 'damaged-copy' | 'unknown'")]
     pub kind: String,
     pub message: String,
     /// The topic name. Empty if the finding is not about one partition.
@@ -125,7 +125,7 @@ fn run_inspection(
     let mut inspection = match inspected {
         // A read that was cancelled may have been mistaken for corruption, so discard the result.
         Ok(_) | Err(_) if watch.is_cancelled() => {
-            return drop(report.send(Err(BindingFailure::new("cancelled", "the inspection was cancelled"))));
+            return drop(report.send(Err(BindingFailure::new(FailureCode::Cancelled, "the inspection was cancelled"))));
         }
         Ok(inspection) => inspection,
         Err(error) => return drop(report.send(Err(error.into()))),
@@ -219,10 +219,7 @@ impl BindingInspection {
     /// The reason why the inspection failed, or `None` if its results can be queried.
     #[napi]
     pub fn failure(&self) -> Option<BindingFailure> {
-        guarded(|| match self.report.as_ref().expect("the inspection has ended") {
-            Ok(_) => None,
-            Err(BindingFailure { code, message }) => Some(BindingFailure { code: code.clone(), message: message.clone() }),
-        })
+        guarded(|| self.report.as_ref().expect("the inspection has ended").as_ref().err().cloned())
     }
 
     /// Releases the directory. No other method may be called afterwards.
@@ -231,8 +228,8 @@ impl BindingInspection {
         guarded(|| self.shut_down());
     }
 
-    /// "clean", "torn-tail" or "corrupt": the worst of the findings.
-    #[napi]
+    /// The worst of the findings.
+    #[napi(ts_return_type = "'clean' | 'torn-tail' | 'corrupt'")]
     pub fn outcome(&self) -> &'static str {
         guarded(|| match self.report().outcome {
             VerifyOutcome::Clean => "clean",
@@ -289,7 +286,8 @@ impl BindingInspection {
 
     fn fetch(&self, number: u32) -> Outcome<Vec<u8>> {
         let batch = self.report().batches.get(number as usize);
-        let batch = *batch.ok_or_else(|| BindingFailure::new("out-of-range", format!("batch {number} does not exist")))?;
+        let batch =
+            *batch.ok_or_else(|| BindingFailure::new(FailureCode::OutOfRange, format!("batch {number} does not exist")))?;
         let requests = self.requests.as_ref().ok_or_else(BindingFailure::closed)?;
         let (reply, response) = channel();
         requests.send(BatchRequest { batch, reply }).map_err(|_| BindingFailure::closed())?;
@@ -306,7 +304,7 @@ fn describe_finding(finding: &Finding) -> (&'static str, Option<PartitionId>, St
         Finding::TornJournalWrite { shard, number, position } => {
             let message =
                 format!("journal {shard}: write {number} at position {position} is incomplete and was never acknowledged");
-            ("torn-commit", None, message)
+            ("torn-write", None, message)
         }
         Finding::TornMetadata { size } => {
             ("torn-metadata", None, format!("the metadata journal ends in {size} bytes that were never acknowledged"))

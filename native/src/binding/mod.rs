@@ -1,5 +1,7 @@
 //! The N-API binding, and the only code that uses the `napi` crate. Every exported type is named `Binding*`. Errors are
 //! returned as values and never thrown.
+//!
+//! ts/native/generated/addon.d.ts is generated from these signatures and comments: run `npm run generate` after changing them.
 #![allow(unsafe_code)]
 
 pub mod borrowed_array;
@@ -15,12 +17,15 @@ pub mod fast_path;
 pub mod inspection;
 pub mod net;
 pub mod net_abi;
+mod partition;
 mod poll;
 pub mod process;
+mod read_abi;
 mod registry;
 pub mod ring;
 pub mod shared_memory;
 pub mod store;
+mod store_counters;
 pub mod trace;
 pub mod tuning;
 mod typed_array;

@@ -9,7 +9,7 @@ use super::borrowed_array::BorrowedArray;
 use super::clocks::Clocks;
 use super::connection_limiter::BindingConnectionLimiter;
 use super::event_abi::exact;
-use super::failure::BindingFailure;
+use super::failure::{BindingFailure, FailureCode};
 use super::fast_path::{BindingFastPath, BindingFastPathOptions, BindingMessageLimits, DriverSlot, FastPathDriver};
 use super::guarded;
 use super::net_abi::{
@@ -32,9 +32,9 @@ use std::sync::Arc;
 
 #[napi(object)]
 pub struct BindingNetOptions {
-    /// "auto", "uring" or "epoll".
+    #[napi(ts_type = "'auto' | 'uring' | 'epoll'")]
     pub sockets: String,
-    /// "kafka" or "websocket".
+    #[napi(ts_type = "'kafka' | 'websocket'")]
     pub framing: String,
     pub frame_size_max: u32,
     pub chunk_size: u32,
@@ -47,7 +47,8 @@ pub struct BindingNetOptions {
     pub unsent_total_max: f64,
 }
 
-#[napi(object)]
+/// A listening socket.
+#[napi(object, js_name = "Listener")]
 pub struct BindingListener {
     /// Identifies the listener in events.
     pub index: u32,
@@ -55,40 +56,49 @@ pub struct BindingListener {
     pub port: u32,
 }
 
-#[napi(object)]
+/// Cumulative counters since the sockets were opened. Sizes are in bytes.
+#[napi(object, js_name = "NetCounters")]
 pub struct BindingNetCounters {
     /// Number of N-API calls into this object.
-    pub crossings: f64,
+    pub native_calls: f64,
     pub system_calls: f64,
-    pub turns: f64,
+    pub ticks: f64,
     pub accepted: f64,
-    pub refused: f64,
+    pub rejected: f64,
     pub closed: f64,
     pub frames: f64,
     pub received_size: f64,
     pub sent_size: f64,
+    /// The part of the sent bytes that was sent from files.
     pub file_size: f64,
+    /// Bytes whose sending was resumed by native code, without JavaScript.
     pub resumed_size: f64,
     pub receives: f64,
     pub sends: f64,
+    /// Inbound bytes copied because a partial frame moved to a larger receive buffer.
     pub moved_size: f64,
-    pub kept_size: f64,
+    /// Outbound bytes copied because a socket did not accept them.
+    pub buffered_size: f64,
+    /// Number of times a connection waited for receive memory.
     pub waits: f64,
     pub pool_used: f64,
     pub pool_used_max: f64,
+    /// Connections currently waiting for receive memory.
     pub waiting: u32,
+    /// Sockets whose send buffer is full.
     pub full_sockets: u32,
+    /// Full sockets that are waiting only for their peer to read. Approximate if there are many.
     pub unread_sockets: u32,
 }
 
 /// A connection's traffic since the last `mark_traffic`.
-#[napi(object)]
+#[napi(object, js_name = "ConnectionTraffic")]
 pub struct BindingConnectionTraffic {
     pub connection: f64,
     pub address: String,
     pub received: f64,
     pub sent: f64,
-    /// How long the socket has accepted none of its pending output.
+    /// How long the socket has accepted none of its pending output, or 0 if none is pending.
     pub blocked_ms: f64,
 }
 
@@ -109,7 +119,7 @@ pub struct BindingNet {
     events: Vec<NetEvent>,
     pub(super) parts: Vec<SendChunk>,
     pub(super) unfinished: Vec<Unfinished>,
-    pub(super) crossings: u64,
+    pub(super) native_calls: u64,
 }
 
 /// Opens the socket layer. `pool` is all the memory that frames are received into, apart from oversize buffers.
@@ -132,7 +142,7 @@ fn open(options: &BindingNetOptions, pool: SharedMemory, limiter: Arc<Connection
         "epoll" => SocketsChoice::Epoll,
         other => {
             return Err(BindingFailure::new(
-                "wrong-setting",
+                FailureCode::WrongSetting,
                 format!("unknown socket backend {other}: expected auto, uring or epoll"),
             ))
         }
@@ -141,7 +151,10 @@ fn open(options: &BindingNetOptions, pool: SharedMemory, limiter: Arc<Connection
         "kafka" => Framing::Kafka,
         "websocket" => Framing::WebSocket,
         other => {
-            return Err(BindingFailure::new("wrong-setting", format!("unknown framing {other}: expected kafka or websocket")))
+            return Err(BindingFailure::new(
+                FailureCode::WrongSetting,
+                format!("unknown framing {other}: expected kafka or websocket"),
+            ))
         }
     };
     let settings = NetSettings {
@@ -156,9 +169,11 @@ fn open(options: &BindingNetOptions, pool: SharedMemory, limiter: Arc<Connection
         unsent_max: options.unsent_max as usize,
         unsent_total_max: options.unsent_total_max as usize,
     };
-    let OpenedSockets { sockets, fallback_reason } = open_sockets(choice).map_err(|why| BindingFailure::new("no-io", why))?;
+    let OpenedSockets { sockets, fallback_reason } =
+        open_sockets(choice).map_err(|why| BindingFailure::new(FailureCode::NoIo, why))?;
     let name = sockets.name();
-    let net = Net::new(sockets, settings, slice_of(pool), limiter).map_err(|why| BindingFailure::new("wrong-setting", why))?;
+    let net = Net::new(sockets, settings, slice_of(pool), limiter)
+        .map_err(|why| BindingFailure::new(FailureCode::WrongSetting, why))?;
     Ok(BindingNet {
         net: Rc::new(RefCell::new(Some(net))),
         clocks: Rc::new(Cell::new(Clocks::synced(0.0, 0.0))),
@@ -170,7 +185,7 @@ fn open(options: &BindingNetOptions, pool: SharedMemory, limiter: Arc<Connection
         events: Vec::new(),
         parts: Vec::new(),
         unfinished: Vec::new(),
-        crossings: 1,
+        native_calls: 1,
     })
 }
 
@@ -184,12 +199,11 @@ pub(super) fn slice_of(memory: SharedMemory) -> RawSlice {
 #[napi]
 impl BindingNet {
     fn enter(&mut self) -> Option<RefMut<'_, ThreadNet>> {
-        self.crossings += 1;
+        self.native_calls += 1;
         RefMut::filter_map(self.net.borrow_mut(), Option::as_mut).ok()
     }
 
-    /// "uring" or "epoll".
-    #[napi(getter)]
+    #[napi(getter, ts_return_type = "'uring' | 'epoll'")]
     pub fn sockets(&self) -> String {
         self.name.to_owned()
     }
@@ -209,7 +223,7 @@ impl BindingNet {
                 (Ok(ip), Ok(port)) => SocketAddr::new(ip, port),
                 _ => {
                     return Either::B(BindingFailure::new(
-                        "wrong-setting",
+                        FailureCode::WrongSetting,
                         format!("cannot listen on {host}:{port}: not a valid IP address and port"),
                     ))
                 }
@@ -219,7 +233,7 @@ impl BindingNet {
                     Either::A(BindingListener { index, host: bound.ip().to_string(), port: u32::from(bound.port()) })
                 }
                 Err(error) if is_address_in_use(error) => {
-                    Either::B(BindingFailure::new("in-use", format!("{address} is in use by another listener")))
+                    Either::B(BindingFailure::new(FailureCode::InUse, format!("{address} is in use by another listener")))
                 }
                 Err(error) => Either::B(BindingFailure::io(&format!("listen on {address}"), error)),
             }
@@ -241,7 +255,7 @@ impl BindingNet {
     #[napi]
     pub fn tick(&mut self, monotonic_ms: f64, mut commands: BorrowedArray, commands_count: u32, mut words: BorrowedArray) {
         guarded(|| {
-            self.crossings += 1;
+            self.native_calls += 1;
             self.clocks.set(Clocks::synced(monotonic_ms, 0.0));
             let (header, body) = words.words().split_at_mut(NET_HEADER_WORDS);
             header.copy_from_slice(&[0.0, 0.0, -1.0, 0.0, 0.0, 0.0]);
@@ -287,7 +301,7 @@ impl BindingNet {
         mut words: BorrowedArray,
     ) {
         guarded(|| {
-            self.crossings += 1;
+            self.native_calls += 1;
             words.words()[..FLUSHED_HEADER_WORDS].copy_from_slice(&NOTHING_FLUSHED);
             let driver = self.driver.borrow().clone();
             {
@@ -319,7 +333,7 @@ impl BindingNet {
     #[napi]
     pub fn add_memory(&mut self, memory: SharedMemory) -> u32 {
         guarded(|| {
-            self.crossings += 1;
+            self.native_calls += 1;
             self.memories.push(memory);
             self.memories.len() as u32
         })
@@ -442,17 +456,17 @@ impl BindingNet {
     #[napi]
     pub fn counters(&mut self) -> Option<BindingNetCounters> {
         guarded(|| {
-            let crossings = self.crossings + 1;
+            let native_calls = self.native_calls + 1;
             let mut net = self.enter()?;
             let full = net.full_sockets();
             let (counters, system_calls) = (net.counters, net.sockets().system_calls());
             let pool = net.pool();
             Some(BindingNetCounters {
-                crossings: exact(crossings),
+                native_calls: exact(native_calls),
                 system_calls: exact(system_calls),
-                turns: exact(counters.ticks),
+                ticks: exact(counters.ticks),
                 accepted: exact(counters.accepted),
-                refused: exact(counters.rejected),
+                rejected: exact(counters.rejected),
                 closed: exact(counters.closed),
                 frames: exact(counters.frames),
                 received_size: exact(counters.received_size),
@@ -462,7 +476,7 @@ impl BindingNet {
                 receives: exact(counters.receives),
                 sends: exact(counters.sends),
                 moved_size: exact(counters.moved_size),
-                kept_size: exact(counters.buffered_size),
+                buffered_size: exact(counters.buffered_size),
                 waits: exact(counters.waits),
                 pool_used: exact(pool.used() as u64),
                 pool_used_max: exact(pool.used_max as u64),
@@ -477,7 +491,7 @@ impl BindingNet {
     #[napi]
     pub fn release(&mut self) {
         guarded(|| {
-            self.crossings += 1;
+            self.native_calls += 1;
             *self.driver.borrow_mut() = None;
             *self.messages_driver.borrow_mut() = None;
             *self.net.borrow_mut() = None;

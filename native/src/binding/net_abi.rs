@@ -85,7 +85,7 @@ pub const REJECT_CODES: [&str; 3] = ["too-many-connections", "too-many-per-addre
 #[napi]
 pub fn describe_net_codes() -> String {
     let list = |codes: &[&str]| codes.iter().map(|code| format!("\"{code}\"")).collect::<Vec<_>>().join(",");
-    guarded(|| format!("{{\"close\":[{}],\"refuse\":[{}]}}", list(&CLOSE_CODES), list(&REJECT_CODES)))
+    guarded(|| format!("{{\"close\":[{}],\"reject\":[{}]}}", list(&CLOSE_CODES), list(&REJECT_CODES)))
 }
 
 pub(super) fn encode(event: NetEvent, words: &mut [f64]) {

@@ -164,7 +164,7 @@ pub fn attach_ring_writer(memory: SharedMemory, consumer: Option<&BindingDoorbel
 #[napi]
 impl BindingRingWriter {
     /// Claims a slot, copies the payload and publishes it. Returns the reason if the claim fails.
-    #[napi(ts_return_type = "BindingClaimRefusal | null")]
+    #[napi(ts_return_type = "'would-block' | 'too-large' | 'closed' | null")]
     pub fn put(&mut self, target: u32, flags: u32, request_id: BigInt, payload: &[u8]) -> Option<&'static str> {
         guarded(|| match self.writer.claim(payload.len()) {
             Ok(claim) => {

@@ -8,26 +8,24 @@
 
 use super::borrowed_array::BorrowedArray;
 use super::clocks::Clocks;
-use super::data_directory::{
-    durability, durability_name, log_config, open_traced, partition_id, take_shard, BindingTopicConfig, Directory,
-};
-use super::event_abi::{
-    encode, encode_file_region, exact, index_of, read_failure, EVENT_WORDS, FILE_REGION_WORDS, HEADER_WORDS, STORE_CODES,
-};
-use super::failure::BindingFailure;
+use super::data_directory::{log_config, open_traced, take_shard, BindingTopicConfig, Directory};
+use super::event_abi::{encode, exact, EVENT_WORDS, HEADER_WORDS};
+use super::failure::{BindingFailure, FailureCode};
 use super::fast_path::DriverSlot;
 use super::guarded;
+use super::partition::{describe, new_partition, parse_operation, BindingEpochEnd, BindingNewPartition, BindingPartition};
+use super::read_abi::{encode_read, failed_read, put_tail};
 use super::shared_memory::SharedMemory;
+use super::store_counters::BindingStoreCounters;
 use super::usage::{usage_by_topic, BindingTopicUsage};
 use super::wakeup::{BindingDoorbell, BindingWakeup};
 use crate::fast_path::is_fast_path;
 use crate::io::{descriptors_max, AlignedBuffer, RawSlice};
 use crate::latency_histogram::LatencyHistogram;
 use crate::ring::RingReader;
-use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
-use crate::storage::types::{Offset, PartitionId, RequestId};
-use crate::storage::{shard_of, Event, HotSlice, Now, PartitionOp, ReadBytes, ReadOutcome, Store, StoreConfig, StoreError, Tail};
+use crate::storage::types::{Offset, RequestId};
+use crate::storage::{shard_of, Event, Now, ReadBytes, Store, StoreConfig, StoreError};
 use napi::bindgen_prelude::{Either, Env, Function};
 use napi_derive::napi;
 use std::cell::{Cell, RefCell, RefMut};
@@ -35,75 +33,8 @@ use std::collections::{HashMap, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// Numbers per batch that a read finds in ring memory: ring, high and low half of the slot position (which can exceed a
-/// double's exact range), byte offset in the ring's data area, size, base offset, next offset.
-const SLICE_WORDS: usize = 7;
-/// Returned by `read` when the result is a zero-copy file region. Lower than every failure code.
-const FILE_REGION_RESULT: i32 = -100;
 /// Numbers per producer.
 const PRODUCER_WORDS: usize = 4;
-/// Numbers that precede the slices of a tail.
-const TAIL_WORDS: usize = 3;
-
-#[napi(object)]
-pub struct BindingNewPartition {
-    /// The topic id as 32 hexadecimal digits.
-    pub topic: String,
-    pub index: u32,
-    pub leader_epoch: i32,
-    pub config: BindingTopicConfig,
-}
-
-#[napi(object)]
-pub struct BindingPartition {
-    pub handle: u32,
-    pub topic: String,
-    pub index: u32,
-    /// The epoch under which this node leads the partition. Before `lead`, the largest epoch that may have written to it, or
-    /// -1 if none.
-    pub leader_epoch: i32,
-    pub log_start: f64,
-    pub end: f64,
-    /// Readers may be served below this offset.
-    pub local_durable_offset: f64,
-    pub durability: String,
-    pub is_damaged: bool,
-    /// Total size of the segments, in bytes.
-    pub size: f64,
-    pub segments_count: u32,
-}
-
-/// The end offset of a leader epoch. `leader_epoch` is the largest known epoch that does not exceed the requested one.
-#[napi(object)]
-pub struct BindingEpochEnd {
-    pub leader_epoch: i32,
-    pub end: f64,
-}
-
-#[napi(object)]
-pub struct BindingStoreCounters {
-    /// Number of N-API calls into this store.
-    pub crossings: f64,
-    pub system_calls: f64,
-    pub turns: f64,
-    pub appended_batches: f64,
-    pub appended_size: f64,
-    pub segment_writes: f64,
-    pub segment_size: f64,
-    pub staged_size: f64,
-    pub checkpoints: f64,
-    pub file_syncs: f64,
-    pub read_ahead_size: f64,
-    pub commits: f64,
-    /// Seconds during which at least one journal write was in flight.
-    pub commit_time: f64,
-    pub journal_entries: f64,
-    pub journal_size: f64,
-    /// Fraction of the journal currently in use. 1 means that a write is waiting for space.
-    pub journal_used: f64,
-    /// Bytes read from files and copied out to JavaScript for sending.
-    pub taken_size: f64,
-}
 
 /// Runs on its shard's thread. JavaScript must keep the memory of attached rings alive until `release`.
 #[napi]
@@ -119,8 +50,8 @@ pub struct BindingStore {
     /// Completed file reads, kept until JavaScript has copied them.
     reads: HashMap<(u32, u64), ReadBytes>,
     /// Total bytes copied out of `reads`.
-    taken_size: u64,
-    crossings: u64,
+    read_copied_size: u64,
+    native_calls: u64,
 }
 
 /// Takes over a shard of an open data directory. Call on the thread that will own the shard.
@@ -152,8 +83,8 @@ fn open(directory: u32, shard: u32, clocks: Clocks) -> Result<BindingStore, Bind
         shard,
         events: VecDeque::new(),
         reads: HashMap::new(),
-        taken_size: 0,
-        crossings: 1,
+        read_copied_size: 0,
+        native_calls: 1,
     })
 }
 
@@ -161,7 +92,7 @@ fn open(directory: u32, shard: u32, clocks: Clocks) -> Result<BindingStore, Bind
 impl BindingStore {
     /// Counts an N-API call and returns the store, unless it has been released.
     fn enter(&mut self) -> Option<RefMut<'_, Store>> {
-        self.crossings += 1;
+        self.native_calls += 1;
         RefMut::filter_map(self.store.borrow_mut(), Option::as_mut).ok()
     }
 
@@ -173,7 +104,7 @@ impl BindingStore {
             // SAFETY: JavaScript keeps the memory alive until `release` and guarantees a single consumer.
             let reader = match unsafe { RingReader::attach(memory.pointer(), memory.size()) } {
                 Ok(reader) => reader,
-                Err(error) => return Either::B(BindingFailure::new("wrong-setting", error.to_string())),
+                Err(error) => return Either::B(BindingFailure::new(FailureCode::WrongSetting, error.to_string())),
             };
             let reader = match producer {
                 Some(doorbell) => reader.with_doorbell(doorbell.share()),
@@ -230,7 +161,7 @@ impl BindingStore {
         partitions: Vec<BindingNewPartition>,
     ) -> Either<Vec<u32>, BindingFailure> {
         guarded(|| {
-            self.crossings += 1;
+            self.native_calls += 1;
             match self.create(request_id as u64, &partitions) {
                 Ok(handles) => Either::A(handles),
                 Err(failure) => Either::B(failure),
@@ -247,10 +178,10 @@ impl BindingStore {
             // The next start would assign the partition to its home shard, which knows nothing of what this shard wrote.
             let home = shard_of(id, directory.shards_count);
             if home != self.shard {
-                return Err(BindingFailure::new("wrong-setting", format!("partition {id:?} belongs to shard {home}")));
+                return Err(BindingFailure::new(FailureCode::WrongSetting, format!("partition {id:?} belongs to shard {home}")));
             }
             if store.handle(id).is_some() {
-                return Err(BindingFailure::new("busy", format!("partition {id:?} already exists")));
+                return Err(BindingFailure::new(FailureCode::Busy, format!("partition {id:?} already exists")));
             }
         }
         Ok(store.create(RequestId(request_id), &wanted))
@@ -266,7 +197,7 @@ impl BindingStore {
                 0 => AppendOrigin::Leader,
                 1 => AppendOrigin::Coordinator,
                 2 => AppendOrigin::Follower,
-                other => return Some(BindingFailure::new("wrong-setting", format!("unknown append origin {other}"))),
+                other => return Some(BindingFailure::new(FailureCode::WrongSetting, format!("unknown append origin {other}"))),
             };
             let mut buffer = AlignedBuffer::new(batch.len());
             buffer.bytes_mut()[..batch.len()].copy_from_slice(batch);
@@ -277,25 +208,20 @@ impl BindingStore {
         })
     }
 
-    /// Starts a partition operation: "truncate", "log-start" or "reset" to the offset `to`, a change of durability to
-    /// "fsync" or "buffered", or "delete".
+    /// Starts a partition operation: a truncation, log start change or reset to the offset `to`, a change of durability, or
+    /// the deletion.
     #[napi]
-    pub fn control(&mut self, partition: u32, request_id: f64, operation: String, to: f64) -> Option<BindingFailure> {
+    pub fn start_operation(
+        &mut self,
+        partition: u32,
+        request_id: f64,
+        #[napi(ts_arg_type = "'truncate' | 'log-start' | 'reset' | 'delete' | 'fsync' | 'buffered'")] operation: String,
+        to: f64,
+    ) -> Option<BindingFailure> {
         guarded(|| {
             let Some(mut store) = self.enter() else { return Some(BindingFailure::closed()) };
-            let to = to as u64;
-            let control = match operation.as_str() {
-                "truncate" => PartitionOp::Truncate { to: Offset(to) },
-                "log-start" => PartitionOp::LogStart { to: Offset(to) },
-                "reset" => PartitionOp::Reset { to: Offset(to) },
-                "delete" => PartitionOp::Delete,
-                name => match durability(name) {
-                    Ok(durability) => PartitionOp::Durability(durability),
-                    Err(_) => return Some(BindingFailure::new("wrong-setting", format!("unknown partition operation {name}"))),
-                },
-            };
-            store.partition_op(partition, RequestId(request_id as u64), control);
-            None
+            let operation = parse_operation(&operation, Offset(to as u64));
+operation.map(|op| store.partition_op(partition, RequestId(request_id as u64), op)).err()
         })
     }
 
@@ -315,7 +241,7 @@ impl BindingStore {
 
     /// Makes this node the partition's leader under `leader_epoch`.
     #[napi]
-    pub fn lead(&mut self, partition: u32, leader_epoch: i32) -> Option<BindingFailure> {
+    pub fn become_leader(&mut self, partition: u32, leader_epoch: i32) -> Option<BindingFailure> {
         guarded(|| match self.enter() {
             Some(mut store) => store.become_leader(partition, leader_epoch).err().map(BindingFailure::from),
             None => Some(BindingFailure::closed()),
@@ -360,7 +286,7 @@ impl BindingStore {
     #[napi]
     pub fn take_advances(&mut self, mut words: BorrowedArray) -> u32 {
         guarded(|| {
-            self.crossings += 1;
+            self.native_calls += 1;
             let Some(driver) = self.driver.borrow().clone() else { return 0 };
             let targets = words.words().as_chunks_mut::<2>().0;
             let advances = driver.fast_path.borrow_mut().take_advances(targets.len());
@@ -397,7 +323,7 @@ impl BindingStore {
     #[napi]
     pub fn take_events(&mut self, mut words: BorrowedArray) {
         guarded(|| {
-            self.crossings += 1;
+            self.native_calls += 1;
             self.encode_events(words.words(), false);
         });
     }
@@ -433,7 +359,7 @@ impl BindingStore {
     /// Reads batches from `offset` up to `limit`. `words` receives the log start offset, followed by the result. The return
     /// value is:
     ///
-    /// - positive: the number of batches found in ring memory, `SLICE_WORDS` words each
+    /// - positive: the number of batches found in ring memory, encoded as in `read_abi.rs`
     /// - 0: no records yet
     /// - -1: the read is pending and completes with an event
     /// - -100 (only with `allow_file_region`): one file region, as lease, file, position, size, base offset and next offset
@@ -451,36 +377,12 @@ impl BindingStore {
         mut words: BorrowedArray,
     ) -> i32 {
         guarded(|| {
-            let Some(mut store) = self.enter() else { return -1 - index_of(&STORE_CODES, "unknown-partition") as i32 };
+            let Some(mut store) = self.enter() else { return failed_read("unknown-partition") };
             let log_start = store.partition(partition).map_or(0, |partition| partition.log_start.0);
             let read = if allow_file_region { Store::read_zero_copy } else { Store::read };
-            let outcome = read(
-                &mut store,
-                partition,
-                RequestId(request_id as u64),
-                Offset(offset as u64),
-                Offset(limit as u64),
-                size_max as usize,
-            );
-            let (head, rest) = words.words().split_at_mut(1);
-            head[0] = exact(log_start);
-            match outcome {
-                ReadOutcome::FileRegion(slice) => {
-                    rest[..FILE_REGION_WORDS].copy_from_slice(&encode_file_region(&slice));
-                    FILE_REGION_RESULT
-                }
-                ReadOutcome::Hot(slices) => {
-                    let targets = rest.chunks_exact_mut(SLICE_WORDS);
-                    slices.iter().zip(targets).map(|(slice, target)| put_slice(&store, slice, target)).count() as i32
-                }
-                ReadOutcome::Empty => 0,
-                ReadOutcome::Pending => -1,
-                ReadOutcome::Failed(error) => {
-                    let (code, details) = read_failure(&error);
-                    rest[..3].copy_from_slice(&details);
-                    -1 - index_of(&STORE_CODES, code) as i32
-                }
-            }
+            let (from, limit) = (Offset(offset as u64), Offset(limit as u64));
+let outcome = read(&mut store, partition, RequestId(request_id as u64), from, limit, size_max as usize);
+            encode_read(&store, log_start, outcome, words.words())
         })
     }
 
@@ -505,7 +407,7 @@ impl BindingStore {
 
     /// Reads the newly durable batches of watched partitions in a single N-API call. `wanted` has three words per partition:
     /// handle, start offset and maximum bytes. For each, `words` receives the log start offset (-1 if not served here), the
-    /// durable offset and the number of batches in ring memory, followed by `SLICE_WORDS` words per batch.
+    /// durable offset and the number of batches in ring memory, followed by the batches.
     ///
     /// Returns how many partitions fitted. The caller requests the rest again. At least one fits if `words` has space for
     /// one batch.
@@ -540,7 +442,7 @@ impl BindingStore {
     #[napi]
     pub fn take_read(&mut self, partition: u32, request_id: f64, target: SharedMemory) -> Option<u32> {
         guarded(|| {
-            self.crossings += 1;
+            self.native_calls += 1;
             let key = (partition, request_id as u64);
             let size = self.reads.get(&key)?.size;
             if size > target.size() {
@@ -549,7 +451,7 @@ impl BindingStore {
             // SAFETY: the caller's memory is at least `size` bytes, and stays alive with no other user during the call.
             let target = unsafe { RawSlice::from_raw(target.pointer(), size as u32) };
             target.write(0, self.reads.remove(&key)?.bytes());
-            self.taken_size += size as u64;
+            self.read_copied_size += size as u64;
             Some(size as u32)
         })
     }
@@ -601,28 +503,8 @@ impl BindingStore {
     #[napi]
     pub fn counters(&mut self) -> Option<BindingStoreCounters> {
         guarded(|| {
-            let (crossings, taken_size) = (self.crossings + 1, self.taken_size);
-            let store = self.enter()?;
-            let (counters, journal) = (store.counters(), store.journal_counters());
-            Some(BindingStoreCounters {
-                crossings: exact(crossings),
-                system_calls: exact(store.io().system_calls()),
-                turns: exact(counters.ticks),
-                appended_batches: exact(counters.appended_batches),
-                appended_size: exact(counters.appended_bytes),
-                segment_writes: exact(counters.segment_writes),
-                segment_size: exact(counters.segment_bytes),
-                staged_size: exact(store.io().bounced_size()),
-                checkpoints: exact(counters.checkpoints),
-                file_syncs: exact(counters.file_syncs),
-                read_ahead_size: exact(counters.read_ahead_bytes),
-                commits: exact(journal.writes),
-                commit_time: store.io().sync_busy_time().as_secs_f64(),
-                journal_entries: exact(journal.entries),
-                journal_size: exact(journal.bytes),
-                journal_used: store.journal_used_share(),
-                taken_size: exact(taken_size),
-            })
+            let (native_calls, read_copied_size) = (self.native_calls + 1, self.read_copied_size);
+            self.enter().map(|store| BindingStoreCounters::new(&store, native_calls, read_copied_size))
         })
     }
 
@@ -658,7 +540,7 @@ impl BindingStore {
     #[napi]
     pub fn release(&mut self) {
         guarded(|| {
-            self.crossings += 1;
+            self.native_calls += 1;
             self.reads.clear();
             *self.driver.borrow_mut() = None;
             *self.store.borrow_mut() = None;
@@ -673,58 +555,4 @@ fn is_fast_path_event(event: &Event) -> bool {
         Event::Rejected { request_id, .. } | Event::Read { request_id, .. } => is_fast_path(request_id.0),
         _ => false,
     }
-}
-
-fn describe(store: &Store, handle: u32) -> Option<BindingPartition> {
-    let partition = store.partition(handle)?;
-    Some(BindingPartition {
-        handle,
-        topic: partition.id.topic.to_string(),
-        index: partition.id.index,
-        leader_epoch: if partition.has_assigned_epoch { partition.leader_epoch } else { partition.leader_epoch_used() },
-        log_start: exact(partition.log_start.0),
-        end: exact(partition.end.0),
-        local_durable_offset: exact(partition.local_durable_offset().0),
-        durability: durability_name(partition.durability).to_owned(),
-        is_damaged: partition.is_quarantined(),
-        size: exact(partition.size()),
-        segments_count: partition.segments.len() as u32,
-    })
-}
-
-fn new_partition(wanted: &BindingNewPartition) -> Result<(PartitionId, LogConfig, i32), BindingFailure> {
-    Ok((partition_id(&wanted.topic, wanted.index)?, log_config(&wanted.config, LogConfig::default())?, wanted.leader_epoch))
-}
-
-/// Encodes one tail and returns the number of words used, or `None` if it does not fit. The first tail is truncated to fit.
-fn put_tail(store: &Store, tail: Option<&Tail>, words: &mut [f64], is_first: bool) -> Option<usize> {
-    let slices = tail.map_or(&[] as &[HotSlice], |tail| &tail.slices);
-    let capacity = words.len().checked_sub(TAIL_WORDS)? / SLICE_WORDS;
-    if slices.len() > capacity && !is_first {
-        return None;
-    }
-    let count = slices.len().min(capacity);
-    words[0] = tail.map_or(-1.0, |tail| exact(tail.log_start.0));
-    words[1] = tail.map_or(-1.0, |tail| exact(tail.local_durable_offset.0));
-    words[2] = count as f64;
-    let targets = words[TAIL_WORDS..].chunks_exact_mut(SLICE_WORDS);
-    slices.iter().zip(targets).for_each(|(slice, target)| put_slice(store, slice, target));
-    Some(TAIL_WORDS + count * SLICE_WORDS)
-}
-
-fn put_slice(store: &Store, slice: &HotSlice, words: &mut [f64]) {
-    let data = store.ring(slice.ring).data();
-    let at = (slice.slice.address() - data.address()) as f64;
-    let (high, low) = ((slice.ring_position >> 32) as u32, slice.ring_position as u32);
-    let position = [f64::from(high), f64::from(low)];
-    let [high, low] = position;
-    words.copy_from_slice(&[
-        f64::from(slice.ring),
-        high,
-        low,
-        at,
-        slice.slice.size() as f64,
-        exact(slice.base.0),
-        exact(slice.next.0),
-    ]);
 }

@@ -4,20 +4,20 @@ use crate::storage::journal::writer::JournalConfig;
 use crate::storage::StoreConfig;
 use napi_derive::napi;
 
-/// An absent field keeps its default.
+/// Hardware-specific settings for each shard's log. An absent field keeps its default.
 #[derive(Clone, Copy, Default)]
-#[napi(object)]
+#[napi(object, js_name = "LogTuning")]
 pub struct BindingTuning {
     /// Maximum in-flight writes per journal.
-    pub commits_max: Option<u32>,
+    pub journal_writes_max: Option<u32>,
     /// While other journal writes are in flight, a write waits until it has this many bytes or one of them completes.
-    pub commit_size_min: Option<f64>,
+    pub journal_write_size_min: Option<f64>,
     /// A partition with at least this many bytes in one journal write bypasses the journal with a direct append to its segment.
-    pub deposit_size_min: Option<f64>,
+    pub direct_append_size_min: Option<f64>,
     /// Maximum in-flight segment writes per shard.
     pub segment_writes_max: Option<u32>,
     /// Maximum bytes preallocated in a segment at once.
-    pub segment_reserve_max: Option<f64>,
+    pub segment_preallocate_max: Option<f64>,
 }
 
 impl BindingTuning {
@@ -28,13 +28,13 @@ impl BindingTuning {
         let count = |given: Option<u32>, default: usize| given.map_or(default, |count| count.max(1) as usize);
         StoreConfig {
             journal: JournalConfig {
-                depth: count(self.commits_max, journal.depth),
-                gather_size_min: size(self.commit_size_min, journal.gather_size_min).min(journal.write_size_max),
+                depth: count(self.journal_writes_max, journal.depth),
+                gather_size_min: size(self.journal_write_size_min, journal.gather_size_min).min(journal.write_size_max),
                 ..journal
             },
-            direct_append_size_min: size(self.deposit_size_min, defaults.direct_append_size_min).max(32 << 10),
+            direct_append_size_min: size(self.direct_append_size_min, defaults.direct_append_size_min).max(32 << 10),
             writes_max: count(self.segment_writes_max, defaults.writes_max),
-            reserve_size_max: (size(self.segment_reserve_max, defaults.reserve_size_max as usize) as u64).max(64 << 10),
+            reserve_size_max: (size(self.segment_preallocate_max, defaults.reserve_size_max as usize) as u64).max(64 << 10),
             ..defaults
         }
     }
@@ -50,11 +50,11 @@ mod tests {
         let untuned = BindingTuning::default().applied_to(journal);
         assert_eq!((untuned.journal.depth, untuned.writes_max), (journal.depth, StoreConfig::default().writes_max));
         let tuning = BindingTuning {
-            commits_max: Some(0),
-            commit_size_min: Some(1e9),
-            deposit_size_min: Some(1.0),
+            journal_writes_max: Some(0),
+            journal_write_size_min: Some(1e9),
+            direct_append_size_min: Some(1.0),
             segment_writes_max: Some(7),
-            segment_reserve_max: Some(1.0),
+            segment_preallocate_max: Some(1.0),
         };
         let tuned = tuning.applied_to(journal);
         assert_eq!((tuned.journal.depth, tuned.journal.gather_size_min), (1, 256 << 10));

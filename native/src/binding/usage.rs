@@ -6,7 +6,8 @@ use crate::storage::Store;
 use napi_derive::napi;
 use std::collections::BTreeMap;
 
-#[napi(object)]
+/// One topic's disk usage on a shard.
+#[napi(object, js_name = "TopicUsage")]
 #[derive(Default)]
 pub struct BindingTopicUsage {
     pub topic_id: String,

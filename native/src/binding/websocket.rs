@@ -13,7 +13,7 @@ use napi_derive::napi;
 use std::os::fd::IntoRawFd;
 
 /// The request line and headers of an HTTP request.
-#[napi(object)]
+#[napi(object, js_name = "RequestHead")]
 pub struct BindingRequestHead {
     pub method: String,
     pub target: String,
@@ -46,7 +46,8 @@ pub fn parse_request_head(bytes: &[u8]) -> Option<BindingRequestHead> {
     })
 }
 
-#[napi(object)]
+/// A connection detached from the native socket layer.
+#[napi(object, js_name = "DetachedSocket")]
 pub struct BindingDetachedSocket {
     /// The socket's file descriptor. The caller must close it.
     pub descriptor: i32,
@@ -70,7 +71,7 @@ impl BindingNet {
         mut words: BorrowedArray,
     ) {
         guarded(|| {
-            self.crossings += 1;
+            self.native_calls += 1;
             words.words()[..FLUSHED_HEADER_WORDS].copy_from_slice(&NOTHING_FLUSHED);
             {
                 let Some(net) = &mut *self.net.borrow_mut() else { return };
@@ -95,7 +96,7 @@ impl BindingNet {
     #[napi]
     pub fn resume_interrupted_send(&mut self, connection: f64, bytes: &[u8]) {
         guarded(|| {
-            self.crossings += 1;
+            self.native_calls += 1;
             if let Some(net) = &mut *self.net.borrow_mut() {
                 net.resume_interrupted_sendfile(connection as u64, bytes);
             }
@@ -106,7 +107,7 @@ impl BindingNet {
     #[napi]
     pub fn detach(&mut self, connection: f64) -> Option<BindingDetachedSocket> {
         guarded(|| {
-            self.crossings += 1;
+            self.native_calls += 1;
             let (descriptor, rest) = self.net.borrow_mut().as_mut()?.detach(connection as u64)?;
             Some(BindingDetachedSocket { descriptor: descriptor.into_raw_fd(), rest: rest.into() })
         })

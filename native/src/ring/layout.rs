@@ -119,7 +119,7 @@ fn describe() -> Vec<(&'static str, u64)> {
         ("slotState", std::mem::offset_of!(SlotHeader, state)),
         ("slotTarget", std::mem::offset_of!(SlotHeader, target)),
         ("slotFlags", std::mem::offset_of!(SlotHeader, flags)),
-        ("slotTicket", std::mem::offset_of!(SlotHeader, request_id)),
+        ("slotRequestId", std::mem::offset_of!(SlotHeader, request_id)),
     ];
     let states = [
         ("format", FORMAT),

@@ -96,7 +96,7 @@ class BrokerRun {
     for (const { topicId, partition } of remove) {
       const handle = known.get(`${topicId}/${partition}`)?.handle ?? -1;
       this.#lastRequestId += 1;
-      expect(store.control(handle, this.#lastRequestId, 'delete')).toBeUndefined();
+      expect(store.startOperation(handle, this.#lastRequestId, 'delete')).toBeUndefined();
     }
     tickUntil(store, this.events, () => store.isIdle());
     this.controller.assigned(number, shard, results);
@@ -144,7 +144,7 @@ test('topics, configs and partitions survive a restart, and leader epochs follow
   expect(second.directory.topics()).toMatchObject([
     { id, name: 'clicks', partitions: 4, settings: { durability: 'buffered', retentionMs: 5000 } },
   ]);
-  expect(second.directory.report).toMatchObject({ incarnation: 2, setAside: [] });
+  expect(second.directory.report).toMatchObject({ incarnation: 2, quarantined: [] });
   expect(second.view.topic('clicks')).toMatchObject({
     topicId: id,
     partitions: Array.from({ length: 4 }, () => ({ leaderEpoch: 2 })),

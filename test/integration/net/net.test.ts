@@ -6,7 +6,7 @@ import { closeCodes, rejectCodes } from '../../../ts/native/net-abi.js';
 import { Client, framed, pattern, TestServer, until } from './server.js';
 
 it('has the same close and rejection codes as the native side', () => {
-  expect(JSON.parse(loadAddon().describeNetCodes())).toEqual({ close: closeCodes, refuse: rejectCodes });
+  expect(JSON.parse(loadAddon().describeNetCodes())).toEqual({ close: closeCodes, reject: rejectCodes });
 });
 
 describe.each(['epoll', 'uring'] as const)('Kafka listener sockets with %s', (sockets) => {
@@ -160,9 +160,9 @@ describe.each(['epoll', 'uring'] as const)('Kafka listener sockets with %s', (so
     const client = await Client.connect(server.port);
     await until(() => server.accepted.length === 1);
     await new Promise((resolve) => setTimeout(resolve, 20));
-    const { turns } = server.net.counters();
+    const { ticks } = server.net.counters();
     for (let index = 0; index < 1000; index++) await new Promise((resolve) => setImmediate(resolve));
-    expect(server.net.counters().turns).toBe(turns);
+    expect(server.net.counters().ticks).toBe(ticks);
     server.clockOffsetMs = 61_000;
     server.tick();
     await until(() => client.hasEnded);

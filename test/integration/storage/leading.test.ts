@@ -12,12 +12,12 @@ removeDirectoriesAfterwards();
 
 test('a leader epoch can be used once, is stamped and acknowledged, and ends where the next one starts', async () => {
   const { directory, store, events, handle } = openLog(await newDirectory());
-  expect(store.lead(handle, 4)).toBeUndefined();
-  expect(store.lead(handle, 4)).toMatchObject({ code: 'leader-epoch-used' });
-  expect(store.lead(handle + 1, 9)).toMatchObject({ code: 'unknown-partition' });
+  expect(store.becomeLeader(handle, 4)).toBeUndefined();
+  expect(store.becomeLeader(handle, 4)).toMatchObject({ code: 'leader-epoch-used' });
+  expect(store.becomeLeader(handle + 1, 9)).toMatchObject({ code: 'unknown-partition' });
   store.appendLarge(handle, 1, batchOf(['a', 'b']));
   tickUntil(store, events, () => events.acks.length === 1);
-  expect(store.lead(handle, 6)).toBeUndefined();
+  expect(store.becomeLeader(handle, 6)).toBeUndefined();
   store.appendLarge(handle, 2, batchOf(['c']));
   tickUntil(store, events, () => events.acks.length === 2);
   expect(events.acks).toMatchObject([
@@ -41,13 +41,13 @@ test('after a restart a partition takes the epoch given by the metadata, regardl
   for (let start = 1; start <= 4; start++) {
     const { directory, store, events, handle } = openLog(data);
     // The first run creates the partition with the incarnation number as its epoch. Later runs assign unrelated epochs.
-    if (start === 2) expect(store.lead(handle, 40)).toBeUndefined();
+    if (start === 2) expect(store.becomeLeader(handle, 40)).toBeUndefined();
     if (start === 4) {
       expect(directory.report.incarnation).toBe(4);
       expect(store.partition(handle)?.leaderEpoch).toBe(40);
       expect(store.epochEnd(handle, 41)).toBeUndefined();
-      expect(store.lead(handle, 40)).toMatchObject({ code: 'leader-epoch-used' });
-      expect(store.lead(handle, 41)).toBeUndefined();
+      expect(store.becomeLeader(handle, 40)).toMatchObject({ code: 'leader-epoch-used' });
+      expect(store.becomeLeader(handle, 41)).toBeUndefined();
       expect(store.partition(handle)?.leaderEpoch).toBe(41);
     }
     if (start !== 3) {
@@ -113,11 +113,11 @@ test('the tails of many partitions are read from ring memory in one native call'
   tickUntil(store, events, () => events.acks.length === 604);
 
   const tails: (Tail | undefined)[] = [];
-  const before = store.counters().crossings;
+  const before = store.counters().nativeCalls;
   const few = [0, 1, 2, 3].map((at) => ({ handle: handles[at] ?? -1, from: at === 1 ? 1 : 0, sizeMax: at === 2 ? 1 : 1 << 20 }));
   store.readTails([...few, { handle: 9999, from: 0, sizeMax: 1 }], (_wanted, tail) => void tails.push(tail));
   // One call for the tails and one for the counters.
-  expect(store.counters().crossings - before).toBe(2);
+  expect(store.counters().nativeCalls - before).toBe(2);
   expect(tails.map((tail) => tail?.slices.map(({ base, next }) => [base, next]))).toEqual([
     [
       [0, 1],
@@ -135,12 +135,12 @@ test('the tails of many partitions are read from ring memory in one native call'
 
   tails.length = 0;
   const all = handles.map((one) => ({ handle: one, from: 0, sizeMax: 1 << 20 }));
-  const start = store.counters().crossings;
+  const start = store.counters().nativeCalls;
   store.readTails(all, (wanted, tail) => {
     expect(wanted).toBe(all[tails.length]);
     tails.push(tail);
   });
-  expect(store.counters().crossings - start).toBe(4);
+  expect(store.counters().nativeCalls - start).toBe(4);
   expect(tails.filter((tail) => tail?.slices[0]?.base === 0).length).toBe(601);
   store.release();
   directory.close();
@@ -181,12 +181,12 @@ test('an offline store rejects appends and still serves reads', async () => {
   publish(writer, handle, 3, batchOf(['lost']));
   tickUntil(store, events, () => events.offlineEvents.length === 1);
   store.appendLarge(other, 4, batchOf(['refused']));
-  expect(store.control(other, 5, 'truncate', 0)).toBeUndefined();
+  expect(store.startOperation(other, 5, 'truncate', 0)).toBeUndefined();
   tickUntil(store, events, () => events.rejections.length === 2 && events.failures.length === 1);
   expect(events.offlineEvents[0]).toContain('segment');
-  expect(events.rejections).toMatchObject([{ code: 'fenced' }, { code: 'fenced' }]);
-  expect(events.failures).toMatchObject([{ code: 'fenced' }]);
-  expect(store.lead(other, 99)).toMatchObject({ code: 'fenced' });
+  expect(events.rejections).toMatchObject([{ code: 'offline' }, { code: 'offline' }]);
+  expect(events.failures).toMatchObject([{ code: 'offline' }]);
+  expect(store.becomeLeader(other, 99)).toMatchObject({ code: 'offline' });
 
   expect(store.read(handle, 6, 0, 1, 1000)).toMatchObject({ ok: true, value: { found: [{ base: 0, next: 1 }] } });
   store.readTails([{ handle, from: 0, sizeMax: 1000 }], (_wanted, tail) => expect(tail?.slices.length).toBe(1));

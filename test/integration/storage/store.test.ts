@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
 import { crc32c } from '../../../ts/native/codec.js';
-import { failureCodes } from '../../../ts/native/failure.js';
 import { loadAddon } from '../../../ts/native/load.js';
 import { DataDirectory, LogStore } from '../../../ts/native/log.js';
 import { rejectionCodes, storeCodes } from '../../../ts/native/log-events.js';
@@ -22,7 +21,7 @@ removeDirectoriesAfterwards();
 
 test('Rust and TypeScript have the same codes in the same order', () => {
   const native = JSON.parse(loadAddon().describeLogCodes());
-  expect(native).toEqual({ refusals: rejectionCodes, store: storeCodes, failures: failureCodes });
+  expect(native).toEqual({ rejections: rejectionCodes, store: storeCodes });
 });
 
 test('a batch in a ring is acknowledged, read from the ring, and read from its file after a restart', async () => {
@@ -85,10 +84,10 @@ test('thousands of events are delivered in order, hundreds per native call', asy
   const calls = tickUntil(store, events, () => events.acks.length === count);
   expect(events.acks.map(({ requestId }) => requestId)).toEqual(Array.from({ length: count }, (_, requestId) => requestId));
   expect(events.acks.map(({ base }) => base)).toEqual(events.acks.map(({ requestId }) => requestId));
-  const { crossings, appendedBatches } = store.counters();
+  const { nativeCalls, appendedBatches } = store.counters();
   expect(appendedBatches).toBe(count);
   // Calls to tick and wait, a few for setup, and one more per 512 events, but none per batch.
-  expect(crossings).toBeLessThan(calls + 20 + count / 512);
+  expect(nativeCalls).toBeLessThan(calls + 20 + count / 512);
   store.release();
   directory.close();
 });
@@ -132,19 +131,19 @@ test('partition operations succeed or report why they failed', async () => {
   const { directory, store, events, handle } = openLog(await newDirectory());
   for (let index = 0; index < 5; index++) store.appendLarge(handle, index, batchOf(['a', 'b'], 1_000 + index));
   tickUntil(store, events, () => events.acks.length === 5);
-  const control = (requestId: number, ...rest: [Parameters<LogStore['control']>[2], number?]) => {
+  const operate = (requestId: number, ...rest: [Parameters<LogStore['startOperation']>[2], number?]) => {
     const before = events.completed.length + events.failures.length;
-    expect(store.control(handle, requestId, ...rest)).toBeUndefined();
+    expect(store.startOperation(handle, requestId, ...rest)).toBeUndefined();
     tickUntil(store, events, () => events.completed.length + events.failures.length > before);
   };
-  control(10, 'truncate', 6);
+  operate(10, 'truncate', 6);
   expect(store.partition(handle)).toMatchObject({ logStart: 0, end: 6 });
-  control(11, 'log-start', 2);
+  operate(11, 'log-start', 2);
   expect(store.partition(handle)).toMatchObject({ logStart: 2, end: 6 });
   expect(store.extent(handle)).toMatchObject({ logStart: 2, segmentsCount: 1 });
-  control(12, 'truncate', 1);
+  operate(12, 'truncate', 1);
   expect(events.failures).toEqual([{ code: 'out-of-range', message: 'offset out of range: the log spans offsets 2 to 6' }]);
-  control(13, 'buffered');
+  operate(13, 'buffered');
   expect(store.partition(handle)?.durability).toBe('buffered');
   expect(store.read(handle, 1, 0, 6, 100)).toEqual({
     ok: false,
@@ -161,9 +160,9 @@ test('partition operations succeed or report why they failed', async () => {
       [2, { ok: true, value: undefined }],
     ]),
   );
-  control(14, 'reset', 100);
+  operate(14, 'reset', 100);
   expect(store.partition(handle)).toMatchObject({ logStart: 100, end: 100 });
-  control(15, 'delete');
+  operate(15, 'delete');
   expect(store.partition(handle)).toBeUndefined();
   expect(store.extent(handle)).toBeUndefined();
   expect(store.read(handle, 1, 0, 6, 100)).toMatchObject({ ok: false, error: { code: 'unknown-partition' } });

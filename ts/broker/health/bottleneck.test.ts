@@ -57,7 +57,7 @@ test('uses the busiest thread and journal, and sums waiting work over all gatewa
   expect(bottlenecks()).toEqual(['clients']);
   new MetricsWriter(second(gateways)).gauge('kafkaConnections').set(20);
   expect(bottlenecks()).toEqual([]);
-  new MetricsWriter(second(shards)).gauge('commitBusy').set(0.6);
+  new MetricsWriter(second(shards)).gauge('journalBusy').set(0.6);
   expect(bottlenecks()).toEqual(['disk']);
   new MetricsWriter(machine).gauge('networkBusy').set(1);
   expect(bottlenecks()).toEqual(['network']);

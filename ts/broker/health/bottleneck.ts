@@ -88,7 +88,7 @@ function readIndicators(pages: readonly MetricsBuffer[]): LoadIndicators {
   return {
     coresBusy: Math.max(0, ...valuesIn(pages, machineMetrics, 'coresBusy')),
     threadBusy: Math.max(0, ...valuesIn(pages, threadMetrics, 'busy')),
-    journalBusy: Math.max(0, ...valuesIn(pages, shardMetrics, 'commitBusy')),
+    journalBusy: Math.max(0, ...valuesIn(pages, shardMetrics, 'journalBusy')),
     networkBusy: Math.max(0, ...valuesIn(pages, machineMetrics, 'networkBusy')),
     waitingCalls: sum('waitingCalls'),
     postponedConnections: sum('kafkaPostponed'),

@@ -8,8 +8,8 @@ function createFixture() {
   const threads = [0, 1].map((thread) => createMetricsBuffer(threadMetrics, { thread: String(thread) }));
   const shards = [0, 1].map((shard) => createMetricsBuffer(shardMetrics, { shard: String(shard) }));
   const wakes = threads.map((page) => new MetricsWriter(page).counter('wakes'));
-  const commits = shards.map((page) => new MetricsWriter(page).counter('commits'));
-  const busy = shards.map((page) => new MetricsWriter(page).gauge('commitBusy'));
+  const commits = shards.map((page) => new MetricsWriter(page).counter('journalWrites'));
+  const busy = shards.map((page) => new MetricsWriter(page).gauge('journalBusy'));
   let next = () => undefined as unknown;
   const clock = {
     monotonicMs: () => 0,

@@ -53,8 +53,8 @@ export class StallDetector {
     this.#threads = updateSamples(this.#threads, valuesIn(this.#pages, threadMetrics, 'wakes'));
     for (const thread of newlyStalled(this.#threads))
       this.#log.error({ thread }, 'data thread stalled, possibly on disk I/O; its clients are blocked');
-    const busy = valuesIn(this.#pages, shardMetrics, 'commitBusy');
-    const journalWrites = valuesIn(this.#pages, shardMetrics, 'commits');
+    const busy = valuesIn(this.#pages, shardMetrics, 'journalBusy');
+    const journalWrites = valuesIn(this.#pages, shardMetrics, 'journalWrites');
     this.#journalWrites = updateSamples(
       this.#journalWrites,
       journalWrites.map((count, shard) => ((busy[shard] ?? 0) > busyThreshold ? count : undefined)),

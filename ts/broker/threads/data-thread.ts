@@ -91,7 +91,7 @@ export class DataThread {
       doorbell: wiring.doorbell,
       coordinators,
       log: this.#log,
-      onOffline: (reason) => this.#send({ kind: 'fenced', shard, reason }),
+      onOffline: (reason) => this.#send({ kind: 'offline', shard, reason }),
       onNoSpace: () => this.#send({ kind: 'no-space' }),
       onGroupsProblem: (problem) => this.#send({ kind: 'groups-problem', shard, problem }),
     });

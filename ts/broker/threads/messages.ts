@@ -62,7 +62,7 @@ export type FromDataThread =
   | { readonly kind: 'usage'; readonly usage: ThreadUsage }
   | { readonly kind: 'connections'; readonly id: number; readonly connections: readonly ConnectionUsage[] }
   | { readonly kind: 'command'; readonly id: number; readonly call: CommandCall }
-  | { readonly kind: 'fenced'; readonly shard: number; readonly reason: string }
+  | { readonly kind: 'offline'; readonly shard: number; readonly reason: string }
   | { readonly kind: 'no-space' }
   | { readonly kind: 'groups-problem'; readonly shard: number; readonly problem: string }
   | { readonly kind: 'log'; readonly line: LogLine }

@@ -25,7 +25,7 @@ export interface ThreadEvents {
 
 type LifecycleStep = Exclude<
   FromDataThread['kind'],
-  'assigned' | 'viewed' | 'command' | 'fenced' | 'no-space' | 'groups-problem' | 'log' | 'usage' | 'connections'
+  'assigned' | 'viewed' | 'command' | 'offline' | 'no-space' | 'groups-problem' | 'log' | 'usage' | 'connections'
 >;
 
 /**
@@ -83,7 +83,7 @@ export class DataThreadHost {
         return;
       case 'command':
         return void this.#command(message.id, message.call);
-      case 'fenced':
+      case 'offline':
         this.#events.offline(message.shard, message.reason);
         return;
       case 'no-space':

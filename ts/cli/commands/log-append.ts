@@ -107,7 +107,7 @@ async function appendTo(flags: Options, trace: IoTrace | undefined, terminal: Te
 function printRecoveryWarnings({ report }: DataDirectory, terminal: Terminal): void {
   if (report.whyNotUring !== '')
     terminal.error(`millrace: io_uring is unavailable (${report.whyNotUring}); using a thread pool instead\n`);
-  for (const name of report.setAside) terminal.error(`millrace: ${name} is not in the metadata and was moved aside\n`);
+  for (const name of report.quarantined) terminal.error(`millrace: ${name} is not in the metadata and was moved aside\n`);
 }
 
 async function appendInto(directory: DataDirectory, flags: Options, trace: IoTrace | undefined, terminal: Terminal) {

@@ -98,7 +98,7 @@ async function measureSyncs(path: string, io: BindingDiskWorkload['io']): Promis
   for (const method of ['linked', 'dsync'] as const) {
     for (const areCoresAwake of [false, true]) {
       await nextTick();
-      const { error, p50Us, p99Us, count } = measureDisk(path, { io, way: method, areCoresAwake, ...syncProbeOptions });
+      const { error, p50Us, p99Us, count } = measureDisk(path, { io, method, areCoresAwake, ...syncProbeOptions });
       facts.push({ io, method, areCoresAwake, error, p50Us, p99Us, count });
     }
   }

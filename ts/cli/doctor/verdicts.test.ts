@@ -34,7 +34,7 @@ const healthy: Facts = {
     directError: '',
     directMemoryAlignment: 4,
     directPositionAlignment: 512,
-    tellsResidency: true,
+    hasCachestat: true,
     pageCache: 'direct',
   },
   syncs: [
@@ -82,7 +82,7 @@ test.each<[string, Partial<Facts>, string, string]>([
   ],
   [
     'a kernel that does not report page cache residency',
-    { directory: { ...healthy.directory, tellsResidency: false } },
+    { directory: { ...healthy.directory, hasCachestat: false } },
     'fetch strategy',
     'cachestat',
   ],

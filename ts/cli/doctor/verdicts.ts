@@ -55,7 +55,7 @@ function socketsRow({ sockets: { error, kind, fallbackReason } }: Facts): Row {
 // sendfile blocks on the device if pages are not cached, so it is used only when the kernel can report page cache residency.
 function fetchRow({ directory }: Facts): Row {
   const check = 'fetch strategy';
-  if (directory.error !== '' || directory.tellsResidency) return row(check, 'sendfile');
+  if (directory.error !== '' || directory.hasCachestat) return row(check, 'sendfile');
   const advice =
     'zero-copy fetch needs the cachestat system call; use Linux 6.5 or newer, and allow cachestat in any seccomp filter';
   return row(check, 'buffer', 'warn', advice);

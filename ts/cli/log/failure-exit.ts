@@ -5,7 +5,7 @@ import type { Terminal } from '../command.js';
 const reasons: Readonly<Partial<Record<Failure['code'], ExitReason>>> = {
   'in-use': 'directoryInUse',
   corrupt: 'corruption',
-  fenced: 'diskOffline',
+  offline: 'diskOffline',
   'disk-failed': 'diskOffline',
   'wrong-setting': 'wrongUsage',
 };

@@ -92,7 +92,7 @@ export class ShardFeed implements LogEvents {
     this.#partitions.set(handle.value, index);
     const hasDurabilityChanged =
       existing !== undefined && this.store.partition(existing)?.durability !== topic.settings.durability;
-    if (hasDurabilityChanged) this.store.control(handle.value, this.#nextRequestId(), topic.settings.durability);
+    if (hasDurabilityChanged) this.store.startOperation(handle.value, this.#nextRequestId(), topic.settings.durability);
     return handle;
   }
 
@@ -159,7 +159,7 @@ export class ShardFeed implements LogEvents {
   rejected({ partition, requestId, code, details }: Rejection): void {
     this.#settle(requestId);
     // The disk failure event arrives first and carries the cause.
-    if (code === 'fenced' || code === 'unconfirmed') return;
+    if (code === 'offline' || code === 'unconfirmed') return;
     const index = this.#partitions.get(partition);
     const message = code === 'no-space' ? 'no space left on device' : `${code} (${details.join(', ')})`;
     this.#owner.onStop({ reason: 'failed', message: `append to partition ${index} failed: ${message}` });
@@ -169,7 +169,7 @@ export class ShardFeed implements LogEvents {
     this.#settle(requestId);
   }
 
-  controlFailed(partition: number, requestId: number, { message }: StoreFailure): void {
+  operationFailed(partition: number, requestId: number, { message }: StoreFailure): void {
     this.#settle(requestId);
     this.#owner.onStop({ reason: 'failed', message: `partition ${this.#partitions.get(partition)}: ${message}` });
   }

@@ -25,8 +25,8 @@ const effectivelyDisabled = '8MiB';
 /** Chooses the smallest write size at which bypassing the journal pays off. */
 export function directAppendChoice(points: readonly DirectAppendPoint[]): readonly Choice[] {
   const setting = 'direct-append-size-min';
-  const rateOf = (size: number, way: DirectAppendPoint['way']) =>
-    points.find((point) => point.size === size && point.way === way)?.rate;
+  const rateOf = (size: number, method: DirectAppendPoint['method']) =>
+    points.find((point) => point.size === size && point.method === method)?.rate;
   const variants = directAppendSizes.flatMap((size) => {
     const [journal, segment] = [rateOf(size, 'journal'), rateOf(size, 'segment')];
     return journal === undefined || segment === undefined ? [] : [{ size, journal, segment }];

@@ -36,8 +36,8 @@ const server: Measurements = {
     { io: 'fallback', rate: 600, cpu: 0.3 },
   ],
   deposits: [
-    { way: 'journal', size: 384 * 1024, rate: 200 },
-    { way: 'segment', size: 384 * 1024, rate: 300 },
+    { method: 'journal', size: 384 * 1024, rate: 200 },
+    { method: 'segment', size: 384 * 1024, rate: 300 },
   ],
   reserving: { size: 2 ** 24, p50Us: 100, p99Us: 200 },
   others: 0,
@@ -45,8 +45,8 @@ const server: Measurements = {
   fillDepths: [4, 16, 64].map((depth) => ({ depth, rate: 1000 })),
   reads: [],
   sends: [
-    { way: 'sendfile', rate: 1900, cpu: 0.2 },
-    { way: 'buffer', rate: 2000, cpu: 0.3 },
+    { method: 'sendfile', rate: 1900, cpu: 0.2 },
+    { method: 'buffer', rate: 2000, cpu: 0.3 },
   ],
   roundTrip: { p50Us: 40, p99Us: 90 },
   copyRate: 6000,
@@ -136,8 +136,8 @@ test('sets the direct append threshold to the smallest size that pays off, or ve
     const deposits = rates.flatMap(([journal, segment], index): readonly DirectAppendPoint[] => {
       const size = [128, 384, 1024][index] ?? 0;
       return [
-        { way: 'journal', size: size * 1024, rate: journal },
-        { way: 'segment', size: size * 1024, rate: segment },
+        { method: 'journal', size: size * 1024, rate: journal },
+        { method: 'segment', size: size * 1024, rate: segment },
       ];
     });
     return chosen({ deposits })['direct-append-size-min'];
@@ -160,7 +160,7 @@ test('gives a reason for every setting, including those left at their default', 
 
 test('keeps the default for anything that could not be measured', () => {
   const nothing = { syncs: [], fills: [], fillDepths: [], stores: [], deposits: [], reserving: undefined };
-  const settings = chosen({ ...nothing, sends: [{ way: 'buffer', rate: 2000, cpu: 0.3 }] });
+  const settings = chosen({ ...nothing, sends: [{ method: 'buffer', rate: 2000, cpu: 0.3 }] });
   expect(Object.keys(settings)).toEqual(['shards', 'memory', 'journal']);
 });
 

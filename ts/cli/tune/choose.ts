@@ -206,7 +206,7 @@ function pageCacheChoice(fills: readonly SegmentWritePoint[]): readonly Choice[]
 }
 
 function fetchChoice(sends: readonly SendPoint[]): readonly Choice[] {
-  const [sendfile, buffer] = (['sendfile', 'buffer'] as const).map((way) => sends.find((point) => point.way === way));
+  const [sendfile, buffer] = (['sendfile', 'buffer'] as const).map((method) => sends.find((point) => point.method === method));
   if (sendfile === undefined || buffer === undefined) return [];
   const value = buffer.cpu < sendfile.cpu * significanceRatio ? 'buffer' : 'sendfile';
   const why = `CPU seconds per GB over loopback: sendfile ${sendfile.cpu.toFixed(2)}, buffer ${buffer.cpu.toFixed(2)}`;

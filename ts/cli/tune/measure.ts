@@ -140,7 +140,7 @@ export class MachineProbe {
 
   #sync(io: Measurements['io'], { method, ...params }: SyncParams): SyncPoint | undefined {
     const bounds = { budgetMs: this.#budgetMs / runCount, countMax: 1_000_000 };
-    const { error, p50Us, p99Us, count, elapsedMs } = measureDisk(this.#directory, { io, way: method, ...params, ...bounds });
+    const { error, p50Us, p99Us, count, elapsedMs } = measureDisk(this.#directory, { io, method, ...params, ...bounds });
     return error === '' ? { method, ...params, p50Us, p99Us, countPerSecond: (count * 1000) / elapsedMs } : undefined;
   }
 
@@ -155,7 +155,7 @@ export class MachineProbe {
   }
 
   #fill(use: PageCacheMode): SegmentWritePoint | undefined {
-    const params = { io: this.#io, way: use, areCoresAwake: false, size: MiB, depth: 4, budgetMs: this.#budgetMs * 2 };
+    const params = { io: this.#io, method: use, areCoresAwake: false, size: MiB, depth: 4, budgetMs: this.#budgetMs * 2 };
     const before = process.cpuUsage();
     const { error, count, elapsedMs } = measureDisk(this.#directory, { ...params, countMax: fillSizeMax / MiB });
     const { user, system } = process.cpuUsage(before);
@@ -175,7 +175,7 @@ export class MachineProbe {
 
   #store(io: StorePoint['io']): StorePoint | undefined {
     const depth = brokerSettings['journal-writes-max'].default;
-    const params = { io, way: 'stored-linked', areCoresAwake: false, size: MiB, depth, budgetMs: this.#budgetMs } as const;
+    const params = { io, method: 'stored-linked', areCoresAwake: false, size: MiB, depth, budgetMs: this.#budgetMs } as const;
     const before = process.cpuUsage();
     const { error, count, elapsedMs } = measureDisk(this.#directory, { ...params, countMax: fillSizeMax / MiB });
     const { user, system } = process.cpuUsage(before);
@@ -184,25 +184,32 @@ export class MachineProbe {
   }
 
   #directAppends(): Promise<readonly DirectAppendPoint[]> {
-    const variants = directAppendSizes.flatMap((size) => (['journal', 'segment'] as const).map((way) => ({ way, size })));
+    const variants = directAppendSizes.flatMap((size) => (['journal', 'segment'] as const).map((method) => ({ method, size })));
     return this.#bestOfRuns(
       variants,
-      ({ way, size }) => `${size / 1024} KiB appends to the ${way}`,
+      ({ method, size }) => `${size / 1024} KiB appends to the ${method}`,
       (variant) => this.#directAppend(variant),
       ({ rate }) => 1 / rate,
     );
   }
 
-  #directAppend({ way, size }: Pick<DirectAppendPoint, 'way' | 'size'>): DirectAppendPoint | undefined {
+  #directAppend({ method, size }: Pick<DirectAppendPoint, 'method' | 'size'>): DirectAppendPoint | undefined {
     const params = { io: this.#io, areCoresAwake: false, size, depth: 1, budgetMs: this.#budgetMs / 2 } as const;
-    const work = { way: way === 'journal' ? 'stored-linked' : 'deposited', countMax: fillSizeMax / size } as const;
+    const work = { method: method === 'journal' ? 'stored-linked' : 'direct-append', countMax: fillSizeMax / size } as const;
     const { error, count, elapsedMs } = measureDisk(this.#directory, { ...params, ...work });
-    return error === '' ? { way, size, rate: (count * size) / 1000 / elapsedMs } : undefined;
+    return error === '' ? { method, size, rate: (count * size) / 1000 / elapsedMs } : undefined;
   }
 
   #reserving(): PreallocationLatency | undefined {
     const size = 16 * MiB;
-    const params = { io: this.#io, way: 'reserved', areCoresAwake: false, size, depth: 1, budgetMs: this.#budgetMs } as const;
+    const params = {
+      io: this.#io,
+      method: 'preallocate',
+      areCoresAwake: false,
+      size,
+      depth: 1,
+      budgetMs: this.#budgetMs,
+    } as const;
     const { error, p50Us, p99Us } = measureDisk(this.#directory, { ...params, countMax: reservationsMax });
     return error === '' ? { size, p50Us, p99Us } : undefined;
   }
@@ -221,7 +228,7 @@ export class MachineProbe {
 
   #steadyCommits(budgetMs: number): Distribution {
     const bounds = { budgetMs, intervalUs: 1_000_000 / steady.ratePerSecond, countMax: 1_000_000 };
-    const params = { io: this.#io, way: 'linked', areCoresAwake: false, size: 4096, depth: 1, ...bounds } as const;
+    const params = { io: this.#io, method: 'linked', areCoresAwake: false, size: 4096, depth: 1, ...bounds } as const;
     return measureDisk(this.#directory, params).spreadUs.map((us) => us / 1000);
   }
 
@@ -232,7 +239,7 @@ export class MachineProbe {
     const depthPoint = (depth: number): DepthPoint | undefined => {
       const params = {
         io: this.#io,
-        way: pageCache || 'buffered',
+        method: pageCache || 'buffered',
         areCoresAwake: false,
         size,
         depth,
@@ -254,7 +261,7 @@ export class MachineProbe {
     for (const size of [4096, 64 * 1024, MiB]) {
       for (const depth of [1, 4, 16]) {
         const bounds = { budgetMs: this.#budgetMs / runCount, countMax: 1_000_000 };
-        const params = { io: this.#io, way: 'read', areCoresAwake: false, size, depth, ...bounds } as const;
+        const params = { io: this.#io, method: 'read', areCoresAwake: false, size, depth, ...bounds } as const;
         const label = `reads, ${size / 1024} KiB at queue depth ${depth}`;
         const { error, p50Us, p99Us, count, elapsedMs } = await this.#step(label, () => measureDisk(this.#directory, params));
         if (error === '') points.push({ size, depth, p50Us, p99Us, rate: (count * size) / 1000 / elapsedMs });
@@ -264,19 +271,19 @@ export class MachineProbe {
   }
 
   async #sends(): Promise<readonly SendPoint[]> {
-    const ways = ['sendfile', 'buffer'] as const;
+    const methods = ['sendfile', 'buffer'] as const;
     return this.#bestOfRuns(
-      ways,
-      (way) => `file to socket, ${way}`,
-      (way) => this.#send(way),
+      methods,
+      (method) => `file to socket, ${method}`,
+      (method) => this.#send(method),
       ({ cpu }) => cpu,
     );
   }
 
-  #send(way: SendPoint['way']): SendPoint | undefined {
-    const { error, size, elapsedMs, cpuMs } = measureSend(this.#directory, way, this.#budgetMs / 2);
+  #send(method: SendPoint['method']): SendPoint | undefined {
+    const { error, size, elapsedMs, cpuMs } = measureSend(this.#directory, method, this.#budgetMs / 2);
     const sent = size / million;
-    return error === '' ? { way, rate: (sent * 1000) / elapsedMs, cpu: cpuMs / sent } : undefined;
+    return error === '' ? { method, rate: (sent * 1000) / elapsedMs, cpu: cpuMs / sent } : undefined;
   }
 
   /** Measures memory copy throughput with a buffer larger than the CPU caches. */

@@ -50,7 +50,7 @@ export interface StorePoint {
 
 /** Sequential appends that either go through the journal and then to a segment, or directly to the segment. */
 export interface DirectAppendPoint {
-  readonly way: 'journal' | 'segment';
+  readonly method: 'journal' | 'segment';
   readonly size: number;
   /** Record throughput. */
   readonly rate: number;
@@ -79,7 +79,7 @@ export interface SteadyLatencies {
  * residency.
  */
 export interface SendPoint {
-  readonly way: 'sendfile' | 'buffer';
+  readonly method: 'sendfile' | 'buffer';
   readonly rate: number;
   /** CPU cost of the sending thread. */
   readonly cpu: number;

@@ -13,7 +13,7 @@ const million = 1e6;
 /** Formats the measurements, one row per subject. */
 export function measurementsText(measurements: Measurements): string {
   const { topology, roundTrip } = measurements;
-  const sends = measurements.sends.map(({ way, rate: sent }) => `, file transfer by ${way} ${rate(sent)}`);
+  const sends = measurements.sends.map(({ method, rate: sent }) => `, file transfer by ${method} ${rate(sent)}`);
   const nodes = topology.numaNodes.length;
   const rows: readonly (readonly [string, string])[] = [
     [

@@ -140,7 +140,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
 
   /** Bytes of records copied while sending: small batches, and data that a full socket did not accept. */
   get copiedSize(): number {
-    return this.#copiedSize + (this.counters?.keptSize ?? 0);
+    return this.#copiedSize + (this.counters?.bufferedSize ?? 0);
   }
 
   markTraffic(): void {

@@ -34,7 +34,7 @@ export function resultsOf(
 }
 
 function resultOf(outcome: FastPathOutcome, failureOf: FastPathSockets['failureOf']): AppendResult {
-  if (outcome.kind === 'refused') return failed(failureOf(outcome.reason));
+  if (outcome.kind === 'rejected') return failed(failureOf(outcome.reason));
   if (outcome.kind === 'timed-out') return failed(timedOut);
   const { base, logStart, timestampMs, leaderEpoch, isBuffered, isDuplicate } = outcome;
   return ok({

@@ -7,5 +7,6 @@ export const dist = at('dist');
 export const nodeModules = at('node_modules');
 export const packageLock = at('package-lock.json');
 export const addon = at('dist/millrace.node');
+export const addonTypes = at('ts/native/generated/addon.d.ts');
 export const nativeManifest = at('native/Cargo.toml');
 export const cliMain = at('dist/cli/main.js');

@@ -7,7 +7,7 @@ import { Progress } from './progress.mjs';
  * @typedef {object} StepOptions
  * @property {import('./lock.mjs').Lock | undefined} lock
  * @property {Readonly<Record<string, string>>} [env] variables to add to the environment
- * @property {(stderr: string) => string | undefined} [progressIn] extracts the progress from a chunk of stderr
+ * @property {(stderr: string) => string | undefined} [progressIn] extracts the progress from the end of stderr
  * @property {(stdout: string, stderr: string) => string} [errorsIn] selects the output to show on failure; all by default
  */
 
@@ -30,7 +30,8 @@ export async function step(name, command, args, { lock, env, progressIn, errorsI
   });
   child.stderr.setEncoding('utf8').on('data', (chunk) => {
     stderr += chunk;
-    progress.detail = progressIn?.(chunk) ?? progress.detail;
+    // Not just the chunk, which may end in the middle of a line.
+    progress.detail = progressIn?.(stderr.slice(-1_000)) ?? progress.detail;
   });
   /** @type {string | undefined} */
   const failure = await new Promise((resolve) => {

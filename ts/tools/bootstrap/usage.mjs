@@ -35,7 +35,10 @@ ${campaign}`,
     example: 'npm run mutants -- --seconds 60',
   },
   sanitize: { text: 'Tests the native binding under AddressSanitizer, including worker threads.', example: 'npm run sanitize' },
-  generate: { text: 'Regenerates docs/generated and the protocol code.', example: 'npm run generate' },
+  generate: {
+    text: 'Regenerates docs/generated, the protocol code and the types of the native addon.',
+    example: 'npm run generate',
+  },
 };
 
 /** @param {string} script */

@@ -42,6 +42,7 @@ const quickChecks: readonly Stage[] = [
   },
   { name: 'dead-exports', command: [bin('knip'), '--config', 'config/knip.json'], count: byExitCode },
   { name: 'tidy', command: [process.execPath, 'dist/tools/tidy.js'], count: byExitCode },
+  { name: 'addon-types', command: [process.execPath, 'ts/tools/check-addon-types.mjs'], count: byExitCode },
   { name: 'mutant-table', command: [process.execPath, 'dist/tools/mutants.js', '--check'], count: byExitCode },
   // The benchmark is a separate crate that no other stage builds. Its lock file must keep up with the core's dependencies.
   {

@@ -19,7 +19,7 @@ function tick() {
   return false;
 }
 
-/** @param {import('../../../../ts/native/ring-binding.js').BindingSlot} slot */
+/** @param {import('../../../../ts/native/generated/addon.js').BindingSlot} slot */
 function take(slot) {
   const requestId = Number(slot.requestId);
   if (requestId <= lastRequestId) throw new Error(`slot ${requestId} after slot ${lastRequestId}`);

@@ -50,7 +50,7 @@ const events = {
   },
   rejected: (rejection) => fail(rejection.code),
   done: () => undefined,
-  controlFailed: (_partition, _requestId, failure) => fail(failure.message),
+  operationFailed: (_partition, _requestId, failure) => fail(failure.message),
   read(partition, requestId, result) {
     if (!result.ok) fail(result.error.message);
     else if (!store.takeRead(partition, requestId, target)) fail('the bytes of a completed read could not be taken');

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
+import type { RequestHead } from '../../../native/generated/addon.js';
 import type { CloseCode } from '../../../native/net-abi.js';
-import type { RequestHead } from '../../../native/net-binding.js';
 import { checkUpgrade, hasToken, isHandshake, type Rejection, subprotocol, type WebSocketListenerPorts } from '../listener.js';
 
 // The WebSocket opening handshake (RFC 6455, section 4.2). Decides from a connection's first request whether to upgrade it,

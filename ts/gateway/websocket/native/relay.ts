@@ -1,7 +1,7 @@
 import { closeSync, openSync, rmSync } from 'node:fs';
 import { connect, Socket } from 'node:net';
 import type { Clock, ConnectionLimiter } from '../../../model/ports.js';
-import type { DetachedSocket } from '../../../native/net-binding.js';
+import type { DetachedSocket } from '../../../native/generated/addon.js';
 import type { Rejection } from '../listener.js';
 import { tooManyHttpConnections } from './handshake.js';
 

@@ -213,7 +213,7 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
   }
 
   get copied(): { readonly frame: number; readonly library: number } {
-    return { frame: this.#net.posts.copiedSize, library: this.counters?.keptSize ?? 0 };
+    return { frame: this.#net.posts.copiedSize, library: this.counters?.bufferedSize ?? 0 };
   }
 
   markTraffic(): void {

@@ -16,7 +16,7 @@ const { BatchPlan } = await import(new URL('wire/records/build.js', dist).href);
 const clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
 const shards = 2;
 /** Low enough that 40 kB batches are appended directly to their segment. */
-const tuning = { depositSizeMin: 1 << 15 };
+const tuning = { directAppendSizeMin: 1 << 15 };
 const directory = must(DataDirectory.open({ data, shards, journalSize: 1 << 20, batchSizeMax: 1 << 20, tuning, clock }));
 
 /** Small segments and indexes. Nothing expires, so that the directory's contents do not depend on the day it is opened. */
@@ -49,7 +49,7 @@ const events = {
   done: () => {
     outstandingCount -= 1;
   },
-  controlFailed: (_partition, _requestId, { message }) => fail(message),
+  operationFailed: (_partition, _requestId, { message }) => fail(message),
   read: () => undefined,
   found: () => undefined,
   offline: (_by, reason) => fail(reason),
@@ -94,8 +94,8 @@ function append({ store, shard, handle }, bytes) {
 }
 
 /** @param {ReturnType<typeof partition>} target @param {import('../../../../../ts/native/log.js').PartitionOperation} operation */
-function control({ store, shard, handle }, operation, to = 0) {
-  store.control(handle, shard, operation, to);
+function operate({ store, shard, handle }, operation, to = 0) {
+  store.startOperation(handle, shard, operation, to);
   outstandingCount += 1;
   waitForAll();
 }
@@ -175,18 +175,18 @@ function changeEverything() {
   const [truncated, reset, switched] = [partition('changed', 0), partition('changed', 1), partition('changed', 2)];
   const deleted = partition('deleted', 0);
   for (let round = 0; round < 4; round++) append(truncated, batch([`${round}`, 'cut']));
-  control(truncated, 'truncate', 4);
-  control(truncated, 'log-start', 2);
+  operate(truncated, 'truncate', 4);
+  operate(truncated, 'log-start', 2);
   append(reset, batch(['gone']));
-  control(reset, 'reset', 1000);
+  operate(reset, 'reset', 1000);
   append(deleted, batch(['gone with its directory']));
-  control(deleted, 'delete');
+  operate(deleted, 'delete');
   append(switched, batch(['synced']));
-  control(switched, 'buffered');
+  operate(switched, 'buffered');
   append(switched, batch(['replicated']));
   append(switched, batch(['replicated, and cut']));
   // After a truncation, a partition accepts no more appends in the same epoch.
-  control(switched, 'truncate', 2);
+  operate(switched, 'truncate', 2);
 }
 
 /** @template T @param {import('../../../../../ts/model/result.js').Result<T, { message: string }>} result @returns {T} */

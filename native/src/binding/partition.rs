@@ -1,0 +1,78 @@
+//! Partitions and partition operations as JavaScript sees them.
+
+use super::data_directory::{durability, durability_name, log_config, partition_id, BindingTopicConfig};
+use super::event_abi::exact;
+use super::failure::{BindingFailure, FailureCode};
+use crate::storage::log::config::LogConfig;
+use crate::storage::types::{Offset, PartitionId};
+use crate::storage::{PartitionOp, Store};
+use napi_derive::napi;
+
+#[napi(object, js_name = "NewPartition")]
+pub struct BindingNewPartition {
+    /// The topic id as 32 hexadecimal digits.
+    pub topic: String,
+    pub index: u32,
+    pub leader_epoch: i32,
+    pub config: BindingTopicConfig,
+}
+
+#[napi(object, js_name = "PartitionState")]
+pub struct BindingPartition {
+    pub handle: u32,
+    pub topic: String,
+    pub index: u32,
+    /// The epoch under which this node leads the partition. Before `becomeLeader`, the largest epoch that may have written to it, or
+    /// -1 if none.
+    pub leader_epoch: i32,
+    pub log_start: f64,
+    pub end: f64,
+    /// Readers may be served below this offset.
+    pub local_durable_offset: f64,
+    #[napi(ts_type = "'fsync' | 'buffered'")]
+    pub durability: String,
+    pub is_damaged: bool,
+    /// Total size of the segments, in bytes.
+    pub size: f64,
+    pub segments_count: u32,
+}
+
+/// The end offset of a leader epoch. `leader_epoch` is the largest known epoch that does not exceed the requested one.
+#[napi(object, js_name = "EpochEnd")]
+pub struct BindingEpochEnd {
+    pub leader_epoch: i32,
+    pub end: f64,
+}
+
+pub fn describe(store: &Store, handle: u32) -> Option<BindingPartition> {
+    let partition = store.partition(handle)?;
+    Some(BindingPartition {
+        handle,
+        topic: partition.id.topic.to_string(),
+        index: partition.id.index,
+        leader_epoch: if partition.has_assigned_epoch { partition.leader_epoch } else { partition.leader_epoch_used() },
+        log_start: exact(partition.log_start.0),
+        end: exact(partition.end.0),
+        local_durable_offset: exact(partition.local_durable_offset().0),
+        durability: durability_name(partition.durability).to_owned(),
+        is_damaged: partition.is_quarantined(),
+        size: exact(partition.size()),
+        segments_count: partition.segments.len() as u32,
+    })
+}
+
+pub fn new_partition(wanted: &BindingNewPartition) -> Result<(PartitionId, LogConfig, i32), BindingFailure> {
+    Ok((partition_id(&wanted.topic, wanted.index)?, log_config(&wanted.config, LogConfig::default())?, wanted.leader_epoch))
+}
+
+pub fn parse_operation(name: &str, to: Offset) -> Result<PartitionOp, BindingFailure> {
+    match name {
+        "truncate" => Ok(PartitionOp::Truncate { to }),
+        "log-start" => Ok(PartitionOp::LogStart { to }),
+        "reset" => Ok(PartitionOp::Reset { to }),
+        "delete" => Ok(PartitionOp::Delete),
+        _ => durability(name)
+            .map(PartitionOp::Durability)
+            .map_err(|_| BindingFailure::new(FailureCode::WrongSetting, format!("unknown partition operation {name}"))),
+    }
+}

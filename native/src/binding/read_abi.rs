@@ -1,0 +1,72 @@
+//! Encodes the results of reads as numbers in a `Float64Array` that JavaScript provides. A word is one array element.
+//! ts/native/slices.ts and ts/native/tails.ts are the decoders.
+
+use super::event_abi::{encode_file_region, exact, index_of, read_failure, FILE_REGION_WORDS, STORE_CODES};
+use crate::storage::{HotSlice, ReadOutcome, Store, Tail};
+
+/// Numbers per batch that a read finds in ring memory: ring, high and low half of the slot position (which can exceed a
+/// double's exact range), byte offset in the ring's data area, size, base offset, next offset.
+const SLICE_WORDS: usize = 7;
+/// Returned by `encode_read` when the result is a zero-copy file region. Lower than every failure code.
+const FILE_REGION_RESULT: i32 = -100;
+/// Numbers that precede the slices of a tail.
+const TAIL_WORDS: usize = 3;
+
+/// Fills `words` and returns the result of `BindingStore::read`, which describes both.
+pub fn encode_read(store: &Store, log_start: u64, outcome: ReadOutcome, words: &mut [f64]) -> i32 {
+    let (head, rest) = words.split_at_mut(1);
+    head[0] = exact(log_start);
+    match outcome {
+        ReadOutcome::FileRegion(slice) => {
+            rest[..FILE_REGION_WORDS].copy_from_slice(&encode_file_region(&slice));
+            FILE_REGION_RESULT
+        }
+        ReadOutcome::Hot(slices) => {
+            let targets = rest.chunks_exact_mut(SLICE_WORDS);
+            slices.iter().zip(targets).map(|(slice, target)| put_slice(store, slice, target)).count() as i32
+        }
+        ReadOutcome::Empty => 0,
+        ReadOutcome::Pending => -1,
+        ReadOutcome::Failed(error) => {
+            let (code, details) = read_failure(&error);
+            rest[..3].copy_from_slice(&details);
+            failed_read(code)
+        }
+    }
+}
+
+/// The result of a read that failed with one of `STORE_CODES`.
+pub fn failed_read(code: &'static str) -> i32 {
+    -1 - index_of(&STORE_CODES, code) as i32
+}
+
+/// Encodes one tail and returns the number of words used, or `None` if it does not fit. The first tail is truncated to fit.
+pub fn put_tail(store: &Store, tail: Option<&Tail>, words: &mut [f64], is_first: bool) -> Option<usize> {
+    let slices = tail.map_or(&[] as &[HotSlice], |tail| &tail.slices);
+    let capacity = words.len().checked_sub(TAIL_WORDS)? / SLICE_WORDS;
+    if slices.len() > capacity && !is_first {
+        return None;
+    }
+    let count = slices.len().min(capacity);
+    words[0] = tail.map_or(-1.0, |tail| exact(tail.log_start.0));
+    words[1] = tail.map_or(-1.0, |tail| exact(tail.local_durable_offset.0));
+    words[2] = count as f64;
+    let targets = words[TAIL_WORDS..].chunks_exact_mut(SLICE_WORDS);
+    slices.iter().zip(targets).for_each(|(slice, target)| put_slice(store, slice, target));
+    Some(TAIL_WORDS + count * SLICE_WORDS)
+}
+
+fn put_slice(store: &Store, slice: &HotSlice, words: &mut [f64]) {
+    let data = store.ring(slice.ring).data();
+    let at = (slice.slice.address() - data.address()) as f64;
+    let (high, low) = ((slice.ring_position >> 32) as u32, slice.ring_position as u32);
+    words.copy_from_slice(&[
+        f64::from(slice.ring),
+        f64::from(high),
+        f64::from(low),
+        at,
+        slice.slice.size() as f64,
+        exact(slice.base.0),
+        exact(slice.next.0),
+    ]);
+}
