@@ -391,7 +391,7 @@ impl BindingFastPath {
     /// Sets the number of watchers for which JavaScript is woken when the partition's end offset advances.
     #[napi]
     pub fn watch_partition(&mut self, partition: u32, watchers_count: u32) {
-        guarded(|| self.driver.fast_path.borrow_mut().watch(partition, watchers_count));
+        guarded(|| self.driver.fast_path.borrow_mut().advances.watch(partition, watchers_count));
     }
 
     #[napi]

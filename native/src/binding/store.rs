@@ -289,7 +289,7 @@ operation.map(|op| store.partition_op(partition, RequestId(request_id as u64), o
             self.native_calls += 1;
             let Some(driver) = self.driver.borrow().clone() else { return 0 };
             let targets = words.words().as_chunks_mut::<2>().0;
-            let advances = driver.fast_path.borrow_mut().take_advances(targets.len());
+            let advances = driver.fast_path.borrow_mut().advances.take(targets.len());
             advances.iter().zip(targets).for_each(|((handle, end), target)| *target = [f64::from(*handle), exact(*end)]);
             advances.len() as u32
         })

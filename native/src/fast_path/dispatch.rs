@@ -137,7 +137,7 @@ impl FastPath {
     fn remove_client<S: Sockets>(&mut self, net: &mut Net<S>, number: ConnectionNumber) {
         let Some(client) = self.clients.remove(&number) else { return };
         self.deadlines.remove(number, client.due_ms);
-        self.read_queue.leave(number);
+        self.read_memory.leave(number);
         for handle in client.awaited_partitions {
             if let Some(waiting) = self.delayed_fetches.get_mut(&handle) {
                 waiting.retain(|other| *other != number);

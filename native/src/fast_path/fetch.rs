@@ -145,7 +145,7 @@ impl FastPath {
         connection: ConnectionNumber,
         client: &mut Client,
     ) -> Option<Response> {
-        let op = PendingOp { connection: connection, request: client.first, entry: 0 };
+        let op = PendingOp { connection, request: client.first, entry: 0 };
         let Some(Request::Fetch(fetch)) = client.requests.front_mut() else { return None };
         if fetch.reads_count > 0 {
             return None;

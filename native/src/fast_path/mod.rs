@@ -19,6 +19,7 @@
 //! lease is held between calls: records that a socket does not accept are looked up again by offset, so a slow consumer
 //! costs only a stored offset.
 
+mod advances;
 mod budget;
 mod client;
 mod deadlines;
@@ -30,6 +31,7 @@ mod mailbox;
 mod messages;
 mod pending_ops;
 mod produce;
+mod read_memory;
 mod reading;
 mod rejection;
 mod response;
@@ -37,7 +39,6 @@ pub mod routing;
 mod sending;
 #[cfg(test)]
 mod tests;
-mod wait_queue;
 mod websocket_output;
 
 pub use links::{Link, Links};
@@ -51,16 +52,17 @@ use crate::latency_histogram::LatencyHistogram;
 use crate::net::{ConnectionNumber, Net, NetEvent};
 use crate::protocol::kafka::{FetchRequest, ProduceRequest};
 use crate::storage::{Event, Now, ReadError, Store};
-use budget::{Budget, Reservation};
+use advances::Advances;
+use budget::Budget;
 use client::Client;
 use deadlines::Deadlines;
 use mailbox::AppendResult;
 use pending_ops::{origin_shard_of, PendingOps};
+use read_memory::ReadMemory;
 use routing::RoutingTable;
 use rustc_hash::FxHashMap;
 use sending::SendRound;
 use std::collections::{HashMap, HashSet, VecDeque};
-use wait_queue::WaitQueue;
 
 #[derive(Clone, Copy, Debug)]
 pub struct FastPathSettings {
@@ -129,12 +131,9 @@ pub struct FastPath {
     /// Connections with a delayed fetch, by partition handle.
     delayed_fetches: FxHashMap<u32, Vec<ConnectionNumber>>,
     deadlines: Deadlines,
-    /// Memory budgets: this one for disk reads, the next for the state of in-flight requests.
-    read_budget: Budget,
+    read_memory: ReadMemory,
+    /// Memory budget for the state of in-flight requests.
     request_budget: Budget,
-    read_queue: WaitQueue,
-    /// Memory reserved for each in-flight read, by request id.
-    reads: HashMap<u64, Reservation>,
     has_appended: bool,
     /// Reads were queued but not yet submitted to the kernel.
     has_unsubmitted_reads: bool,
@@ -147,11 +146,7 @@ pub struct FastPath {
     // Output for JavaScript.
     js_events: VecDeque<NetEvent>,
     rejections: VecDeque<Rejection>,
-    /// Partitions whose end offset was advanced by fast-path appends, with the new end offset.
-    advances: FxHashMap<u32, u64>,
-    /// Partitions whose advances JavaScript wants to be notified of immediately, with the number of watchers.
-    watched: FxHashMap<u32, u32>,
-    has_watched_advances: bool,
+    pub advances: Advances,
     pub times: LatencyHistogram,
     pub counters: FastPathCounters,
 }
@@ -175,10 +170,8 @@ impl FastPath {
             ready_queue: VecDeque::new(),
             delayed_fetches: FxHashMap::default(),
             deadlines: Deadlines::default(),
-            read_budget: Budget::new(settings.read_size_max),
+            read_memory: ReadMemory::new(settings.read_size_max),
             request_budget: Budget::new(settings.request_size_max),
-            read_queue: WaitQueue::default(),
-            reads: HashMap::new(),
             has_appended: false,
             has_unsubmitted_reads: false,
             is_stopping: false,
@@ -187,9 +180,7 @@ impl FastPath {
             fetch: FetchRequest::default(),
             js_events: VecDeque::new(),
             rejections: VecDeque::new(),
-            advances: FxHashMap::default(),
-            watched: FxHashMap::default(),
-            has_watched_advances: false,
+            advances: Advances::default(),
             times,
             counters: FastPathCounters::default(),
         }
@@ -263,9 +254,7 @@ impl FastPath {
                 if !is_fast_path(ack.request_id.0) {
                     return Some(Event::Appended { partition, ack });
                 }
-                let end = self.advances.entry(partition).or_insert(0);
-                *end = ack.next.0.max(*end);
-                self.has_watched_advances |= self.has_js_watcher(partition);
+                self.advances.record(partition, ack.next.0, self.messages.feeds.covers(partition));
                 self.deliver_result(store, partition, ack.request_id.0, Outcome::Stored(ack));
             }
             Event::Rejected { partition, request_id, error } if is_fast_path(request_id.0) => {
@@ -275,12 +264,6 @@ impl FastPath {
             other => return Some(other),
         }
         None
-    }
-
-    /// Whether the partition has a watcher in JavaScript other than a feed delegated to the fast path.
-    fn has_js_watcher(&self, partition: u32) -> bool {
-        let served_here = u32::from(self.messages.feeds.covers(partition));
-        self.watched.get(&partition).is_some_and(|count| *count > served_here)
     }
 
     fn deliver_result(&mut self, store: &Store, partition: u32, request_id: u64, outcome: Outcome) {
@@ -323,7 +306,10 @@ impl FastPath {
 
     #[must_use]
     pub fn has_js_events(&self) -> bool {
-        !self.js_events.is_empty() || !self.rejections.is_empty() || self.has_watched_advances || self.messages.has_js_events()
+        !self.js_events.is_empty()
+            || !self.rejections.is_empty()
+            || self.advances.is_wakeup_due()
+            || self.messages.has_js_events()
     }
 
     /// Whether any frames are held until JavaScript has responded to earlier requests.
@@ -387,28 +373,6 @@ impl FastPath {
     pub fn force_slow_path(&mut self, connection: ConnectionNumber) {
         if let Some(client) = self.clients.get_mut(&connection) {
             client.is_slow_path_forced = true;
-        }
-    }
-
-    /// Returns up to `count_max` partitions whose end offset advanced since it was last reported, each with its new end offset.
-    pub fn take_advances(&mut self, count_max: usize) -> Vec<(u32, u64)> {
-        self.has_watched_advances = false;
-        if self.advances.len() <= count_max {
-            return self.advances.drain().collect();
-        }
-        let advances: Vec<(u32, u64)> = self.advances.iter().take(count_max).map(|(handle, end)| (*handle, *end)).collect();
-        for (handle, _) in &advances {
-            self.advances.remove(handle);
-        }
-        advances
-    }
-
-    /// Sets the number of watchers that want `has_js_events` to report advances of this partition.
-    pub fn watch(&mut self, partition: u32, watchers_count: u32) {
-        if watchers_count > 0 {
-            self.watched.insert(partition, watchers_count);
-        } else {
-            self.watched.remove(&partition);
         }
     }
 

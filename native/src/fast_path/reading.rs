@@ -35,15 +35,15 @@ pub enum ReadStart {
 impl FastPath {
     pub(super) fn start_read(&mut self, store: &mut Store, op: PendingOp, params: ReadParams) -> ReadStart {
         let reservation = match params.is_urgent {
-            true => self.read_queue.reserve_now(&self.read_budget, op.connection, params.size),
-            false => self.read_queue.reserve_or_enqueue(&self.read_budget, op.connection, params.size),
+            true => self.read_memory.reserve_now(op.connection, params.size),
+            false => self.read_memory.reserve_or_enqueue(op.connection, params.size),
         };
         let Some(reservation) = reservation else { return ReadStart::NoMemory };
         let request_id = self.pending_ops.register(op);
         let found = match store.read(params.handle, RequestId(request_id), Offset(params.from), Offset(params.until), params.size)
         {
             ReadOutcome::Pending => {
-                self.reads.insert(request_id, reservation);
+                self.read_memory.start_read(request_id, reservation);
                 self.has_unsubmitted_reads = true;
                 return ReadStart::Started;
             }
@@ -69,7 +69,7 @@ impl FastPath {
 
     pub(super) fn on_read_complete(&mut self, request_id: u64, result: Result<ReadBytes, ReadError>) {
         let op = self.pending_ops.complete(request_id);
-        let reservation = self.reads.remove(&request_id);
+        let reservation = self.read_memory.finish_read(request_id);
         let reservation = || reservation.expect("a read that returns data has a reservation");
         let Some(client) = self.clients.get_mut(&op.connection) else { return };
         let is_blocked = client.is_blocked;
@@ -107,7 +107,7 @@ impl FastPath {
 
     /// Grants freed read memory to waiting connections and schedules them.
     pub(super) fn grant_read_memory(&mut self) {
-        while let Some(connection) = self.read_queue.grant_next(&self.read_budget) {
+        while let Some(connection) = self.read_memory.grant_next() {
             self.schedule(connection);
         }
     }

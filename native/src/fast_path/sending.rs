@@ -150,7 +150,7 @@ impl FastPath {
             client.requests[0] = Request::Response(response);
         }
         let is_lost = !client.is_blocked && !self.queue_responses(store, connection, &mut client);
-        self.read_queue.release_grant(connection);
+        self.read_memory.release_grant(connection);
         let held = if client.requests.is_empty() { std::mem::take(&mut client.held) } else { Default::default() };
         self.clients.insert(connection, client);
         if is_lost {
@@ -168,7 +168,7 @@ impl FastPath {
         for (request, at) in client.requests.iter_mut().zip(client.first..) {
             let Request::Response(response) = request else { break };
             let has_records = response.has_records();
-            let op = PendingOp { connection: connection, request: at, entry: 0 };
+            let op = PendingOp { connection, request: at, entry: 0 };
             response.gather(&mut round, SendRound::queue_encoded, |round, range, is_next| {
                 let result = self.queue_range(store, round, is_next.then_some(op), range);
                 is_lost |= matches!(result, Err(Stop::Lost));
@@ -179,7 +179,7 @@ impl FastPath {
             }
         }
         if round.parts.len() > from {
-            round.connections.push(ConnectionParts { connection: connection, parts: from..round.parts.len() });
+            round.connections.push(ConnectionParts { connection, parts: from..round.parts.len() });
         }
         self.sending = round;
         !is_lost

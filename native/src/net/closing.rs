@@ -4,13 +4,11 @@ use super::connections::Connection;
 use super::event::{CloseReason, ConnectionNumber, NetEvent, PartialFrame};
 use super::frame::{FrameError, FrameScan, Framing};
 use super::pool::Kind;
-use super::{Connections, MemoryWait, Net, Phase, MALFORMED_SAMPLES_MAX};
+use super::{Connections, MemoryWait, Net, Phase};
 use crate::io::socket::{is_reset, Sockets};
 use crate::io::IoError;
 use std::os::fd::OwnedFd;
 
-/// The most bytes of malformed input that are kept for logging.
-const SAMPLE_SIZE_MAX: usize = 32;
 /// Minimum interval between timeout scans of all connections, however short their timeouts are.
 const EXPIRE_MIN_MS: u64 = 20;
 
@@ -61,7 +59,7 @@ impl<S: Sockets> Net<S> {
         match std::mem::replace(&mut connection.memory_wait, MemoryWait::NotWaiting) {
             MemoryWait::NotWaiting => {}
             MemoryWait::Buffer => self.wait_queue.leave(number),
-            MemoryWait::Oversize { oversize_id, .. } => drop(self.oversize_requests.remove(&oversize_id)),
+            MemoryWait::Oversize { oversize_id, .. } => drop(self.oversize_requests.remove(oversize_id)),
         }
     }
 
@@ -106,11 +104,7 @@ impl<S: Sockets> Net<S> {
     /// Handles malformed input. A Kafka connection is closed immediately. For a WebSocket, a `ProtocolViolation` event lets
     /// the caller send a Close frame first; the caller completes it like a frame.
     pub(super) fn reject_malformed(&mut self, number: ConnectionNumber, broken: FrameError, bytes: &[u8]) {
-        let sample = bytes[..bytes.len().min(SAMPLE_SIZE_MAX)].escape_ascii().to_string();
-        if self.malformed_samples.len() == MALFORMED_SAMPLES_MAX {
-            self.malformed_samples.pop_front();
-        }
-        self.malformed_samples.push_back((number, sample));
+        self.diagnostics.add_malformed_sample(number, bytes);
         if self.settings.framing == Framing::Kafka {
             return self.finish(number, CloseReason::Malformed(broken));
         }

@@ -27,7 +27,7 @@ impl<S: Sockets> Net<S> {
         let mut batch = std::mem::take(&mut self.receiving);
         while !self.queue.is_empty() && self.events.len() < events_max {
             while batch.numbers.len() < BATCH_MAX && self.events.len() < events_max {
-                let Some(number) = self.queue.pop_front() else { break };
+                let Some(number) = self.queue.pop() else { break };
                 if let Some(receive) = self.advance(number, events_max) {
                     batch.numbers.push(number);
                     batch.receives.push(receive);
@@ -41,7 +41,7 @@ impl<S: Sockets> Net<S> {
             // A connection that joined the wait queue may find the reserve free, and closed connections may have freed memory.
             self.serve_wait_queue();
         }
-        self.queue.append(&mut self.deferred);
+        self.queue.end_round();
         self.receiving = batch;
     }
 
@@ -119,11 +119,11 @@ impl<S: Sockets> Net<S> {
     /// Defers the connection to the start of the next tick.
     fn defer(&mut self, number: ConnectionNumber) {
         self.connections.get_mut(number).expect("a live connection").is_queued = true;
-        self.deferred.push_back(number);
+        self.queue.defer(number);
     }
 
     fn quota_left(&mut self, number: ConnectionNumber) -> usize {
-        let round = self.rounds;
+        let round = self.queue.round();
         let connection = self.connections.get_mut(number).expect("a live connection");
         if connection.round != round {
             connection.round = round;
@@ -253,9 +253,7 @@ impl<S: Sockets> Net<S> {
     }
 
     fn request_oversize(&mut self, number: ConnectionNumber, size: usize) {
-        self.last_oversize_id += 1;
-        let oversize_id = self.last_oversize_id;
-        self.oversize_requests.insert(oversize_id, number);
+        let oversize_id = self.oversize_requests.add(number);
         self.connections.get_mut(number).expect("a live connection").memory_wait = MemoryWait::Oversize { oversize_id, size };
         self.events.push_back(NetEvent::OversizeRequested { connection: number, oversize_id, size });
         self.schedule_deadline(self.now_ms + self.settings.slow_frame_ms);

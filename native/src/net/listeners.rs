@@ -128,7 +128,7 @@ impl<S: Sockets> Net<S> {
     fn admit(&mut self, listener: u32, socket: SocketId, peer: SocketAddr) {
         if let Err(reason) = self.acquire_slot(peer) {
             self.sockets.close(socket);
-            self.last_rejected = Some(peer.ip());
+            self.diagnostics.last_rejected = Some(peer.ip());
             return self.reject(listener, reason);
         }
         let number = self.connections.insert(Connection::new(socket, peer, &self.settings, self.now_ms));

@@ -18,12 +18,15 @@
 mod closing;
 mod connection_limiter;
 mod connections;
+mod diagnostics;
 pub mod event;
 pub mod frame;
 mod input;
 mod listeners;
 mod output;
+mod oversize_requests;
 pub mod pool;
+mod receive_queue;
 mod resume_send;
 mod send_buffered;
 mod send_queue;
@@ -48,13 +51,16 @@ pub use traffic::ConnectionUsage;
 use crate::io::socket::{Readiness, Sockets};
 use crate::io::{AlignedBuffer, RawSlice};
 use connections::{Connection, Connections, MemoryWait, Phase, RecvCursor};
+use diagnostics::Diagnostics;
 use input::ReceiveBatch;
 use listeners::Listeners;
 use output::FlushState;
+use oversize_requests::OversizeRequests;
 use pool::Pool;
+use receive_queue::ReceiveQueue;
 use resume_send::SendProgress;
 use send_buffered::Channels;
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use unsent_buffer::SpareBuffers;
@@ -62,8 +68,6 @@ use wait_queue::WaitQueue;
 
 /// Size of the scratch buffer for discarded input from lingering connections.
 const DISCARD_BUFFER_SIZE: usize = 16 << 10;
-/// The most samples of malformed input that are kept until `take_malformed_sample` fetches them.
-const MALFORMED_SAMPLES_MAX: usize = 64;
 /// How many times `tick_size_max` one connection may receive in a `poll_io` before JavaScript runs, even if no frame is
 /// complete.
 const POLL_ROUNDS_MAX: usize = 4;
@@ -77,22 +81,14 @@ pub struct Net<S: Sockets> {
     listeners: Listeners,
     connections: Connections,
     limiter: Arc<ConnectionLimiter>,
-    /// The address of the last rejected connection.
-    last_rejected: Option<IpAddr>,
     is_draining: bool,
     // Input.
     pool: Pool,
     wait_queue: WaitQueue,
-    /// Connections with input to process now (`queue`) and in the next tick (`deferred`).
-    queue: VecDeque<ConnectionNumber>,
-    deferred: VecDeque<ConnectionNumber>,
+    queue: ReceiveQueue,
     receiving: ReceiveBatch,
-    /// Counts receive rounds, in ticks and in `poll_io`. Each connection has a byte quota per round.
-    rounds: u64,
     discard: AlignedBuffer,
-    last_oversize_id: u64,
-    /// Pending requests for oversize buffers, with the connection that made each.
-    oversize_requests: HashMap<u64, ConnectionNumber>,
+    oversize_requests: OversizeRequests,
     // Output.
     flush_state: FlushState,
     /// Scratch list of the chunks from unsent buffers and send queues, used during a call.
@@ -104,7 +100,7 @@ pub struct Net<S: Sockets> {
     channels: Channels,
     // Pending notifications.
     events: VecDeque<NetEvent>,
-    malformed_samples: VecDeque<(ConnectionNumber, String)>,
+    diagnostics: Diagnostics,
     ready: Vec<Readiness>,
     /// The earliest time at which a connection may time out.
     deadline_ms: Option<u64>,
@@ -122,17 +118,13 @@ impl<S: Sockets> Net<S> {
             listeners: Listeners::default(),
             connections: Connections::default(),
             limiter,
-            last_rejected: None,
             is_draining: false,
             pool: Pool::new(memory, settings.chunk_size)?,
             wait_queue: WaitQueue::default(),
-            queue: VecDeque::new(),
-            deferred: VecDeque::new(),
+            queue: ReceiveQueue::default(),
             receiving: ReceiveBatch::default(),
-            rounds: 0,
             discard: AlignedBuffer::new(DISCARD_BUFFER_SIZE),
-            last_oversize_id: 0,
-            oversize_requests: HashMap::new(),
+            oversize_requests: OversizeRequests::default(),
             flush_state: FlushState::default(),
             resume_chunks: Vec::new(),
             send_progress: SendProgress::default(),
@@ -141,7 +133,7 @@ impl<S: Sockets> Net<S> {
             spare_buffers: SpareBuffers::default(),
             channels: Channels::default(),
             events: VecDeque::new(),
-            malformed_samples: VecDeque::new(),
+            diagnostics: Diagnostics::default(),
             ready: Vec::new(),
             deadline_ms: None,
             counters: NetCounters::default(),
@@ -152,7 +144,7 @@ impl<S: Sockets> Net<S> {
     pub fn tick(&mut self, now_ms: u64, events_max: usize, events: &mut Vec<NetEvent>) -> bool {
         self.now_ms = self.now_ms.max(now_ms);
         self.counters.ticks += 1;
-        self.rounds += 1;
+        self.queue.start_round();
         self.poll();
         self.accept_waiting();
         self.expire();
@@ -176,7 +168,7 @@ impl<S: Sockets> Net<S> {
         self.resume_send();
         self.serve_wait_queue();
         for _ in 0..POLL_ROUNDS_MAX {
-            self.rounds += 1;
+            self.queue.start_round();
             self.receive_all(POLLED_EVENTS_MAX);
             if self.queue.is_empty() || !self.events.is_empty() {
                 break;
@@ -225,7 +217,7 @@ impl<S: Sockets> Net<S> {
         let Some(connection) = self.connections.get_mut(number) else { return };
         if !connection.is_queued {
             connection.is_queued = true;
-            self.queue.push_back(number);
+            self.queue.push(number);
         }
     }
 
@@ -256,7 +248,7 @@ impl<S: Sockets> Net<S> {
     /// Provides the requested oversize buffer, which must fit the whole frame. Returns false, without using the buffer, if
     /// the connection is gone.
     pub fn grant_oversize(&mut self, oversize_id: u64, memory: RawSlice) -> bool {
-        let Some(number) = self.oversize_requests.remove(&oversize_id) else { return false };
+        let Some(number) = self.oversize_requests.remove(oversize_id) else { return false };
         let connection = self.connections.get_mut(number).expect("closing a connection withdraws its request");
         let MemoryWait::Oversize { size, .. } = connection.memory_wait else {
             panic!("the connection is not waiting for an oversize buffer")
@@ -270,21 +262,20 @@ impl<S: Sockets> Net<S> {
     }
 
     pub fn reject_oversize(&mut self, oversize_id: u64) {
-        if let Some(number) = self.oversize_requests.remove(&oversize_id) {
+        if let Some(number) = self.oversize_requests.remove(oversize_id) {
             self.finish(number, CloseReason::OversizeRejected);
         }
     }
 
     /// Takes the sample of malformed input from a connection that was closed for a framing error. Available only once.
     pub fn take_malformed_sample(&mut self, number: ConnectionNumber) -> Option<String> {
-        let index = self.malformed_samples.iter().position(|(broken, _)| *broken == number)?;
-        self.malformed_samples.remove(index).map(|(_, text)| text)
+        self.diagnostics.take_malformed_sample(number)
     }
 
     /// The address of the last connection that was rejected because of a limit.
     #[must_use]
     pub fn last_rejected(&self) -> Option<IpAddr> {
-        self.last_rejected
+        self.diagnostics.last_rejected
     }
 
     // Accessors.

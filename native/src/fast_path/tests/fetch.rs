@@ -248,10 +248,10 @@ fn read_memory_is_granted_in_fifo_order_skipping_closed_connections() {
         client.send(&fetch(1, FetchOptions { partition_size_max: size, wait_ms: 300_000, ..DEFAULT_FETCH }, "t", &[(0, 0)]));
         (0..50).for_each(|_| fixture.run());
     }
-    assert_eq!(fixture.fast_path.read_budget.used(), 600 << 10);
+    assert_eq!(fixture.fast_path.read_memory.used(), 600 << 10);
     clients.remove(1).reset();
     (0..50).for_each(|_| fixture.run());
-    assert_eq!(fixture.fast_path.read_budget.used(), 900 << 10);
+    assert_eq!(fixture.fast_path.read_memory.used(), 900 << 10);
     fixture.is_disk_stalled = false;
     for client in &mut clients {
         assert_eq!(contents_of(&fixture.await_fetch_response(client).1[0].records)[..3], [0, 1, 2]);

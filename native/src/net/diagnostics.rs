@@ -1,0 +1,31 @@
+use super::event::ConnectionNumber;
+use std::collections::VecDeque;
+use std::net::IpAddr;
+
+/// The most samples of malformed input that are kept until they are taken.
+const SAMPLES_MAX: usize = 64;
+/// The most bytes in one sample.
+const SAMPLE_SIZE_MAX: usize = 32;
+
+/// Details about misbehaving clients, kept for JavaScript's log messages because events carry only numbers.
+#[derive(Default)]
+pub struct Diagnostics {
+    /// The address of the last connection that was rejected because of a limit.
+    pub last_rejected: Option<IpAddr>,
+    malformed_samples: VecDeque<(ConnectionNumber, String)>,
+}
+
+impl Diagnostics {
+    /// Keeps the first bytes of a connection's malformed input in printable form, dropping the oldest sample if necessary.
+    pub fn add_malformed_sample(&mut self, number: ConnectionNumber, bytes: &[u8]) {
+        if self.malformed_samples.len() == SAMPLES_MAX {
+            self.malformed_samples.pop_front();
+        }
+        self.malformed_samples.push_back((number, bytes[..bytes.len().min(SAMPLE_SIZE_MAX)].escape_ascii().to_string()));
+    }
+
+    pub fn take_malformed_sample(&mut self, number: ConnectionNumber) -> Option<String> {
+        let index = self.malformed_samples.iter().position(|(broken, _)| *broken == number)?;
+        self.malformed_samples.remove(index).map(|(_, text)| text)
+    }
+}

@@ -1,0 +1,44 @@
+use super::event::ConnectionNumber;
+use std::collections::VecDeque;
+
+/// The round-robin order in which connections receive. In one round, each connection has a byte quota. A connection that has
+/// used its quota is deferred to the next round, so that one fast sender cannot starve the others.
+#[derive(Default)]
+pub struct ReceiveQueue {
+    current: VecDeque<ConnectionNumber>,
+    deferred: VecDeque<ConnectionNumber>,
+    round: u64,
+}
+
+impl ReceiveQueue {
+    /// Starts a round, which renews every connection's quota.
+    pub fn start_round(&mut self) {
+        self.round += 1;
+    }
+
+    /// Queues the deferred connections for the next round, after those that this round did not reach.
+    pub fn end_round(&mut self) {
+        self.current.append(&mut self.deferred);
+    }
+
+    pub fn round(&self) -> u64 {
+        self.round
+    }
+
+    pub fn push(&mut self, connection: ConnectionNumber) {
+        self.current.push_back(connection);
+    }
+
+    pub fn defer(&mut self, connection: ConnectionNumber) {
+        self.deferred.push_back(connection);
+    }
+
+    pub fn pop(&mut self) -> Option<ConnectionNumber> {
+        self.current.pop_front()
+    }
+
+    /// Whether `pop` would return `None`. Deferred connections do not count.
+    pub fn is_empty(&self) -> bool {
+        self.current.is_empty()
+    }
+}
