@@ -221,7 +221,7 @@ impl BindingStore {
         guarded(|| {
             let Some(mut store) = self.enter() else { return Some(BindingFailure::closed()) };
             let operation = parse_operation(&operation, Offset(to as u64));
-operation.map(|op| store.partition_op(partition, RequestId(request_id as u64), op)).err()
+            operation.map(|op| store.partition_op(partition, RequestId(request_id as u64), op)).err()
         })
     }
 
@@ -381,7 +381,7 @@ operation.map(|op| store.partition_op(partition, RequestId(request_id as u64), o
             let log_start = store.partition(partition).map_or(0, |partition| partition.log_start.0);
             let read = if allow_file_region { Store::read_zero_copy } else { Store::read };
             let (from, limit) = (Offset(offset as u64), Offset(limit as u64));
-let outcome = read(&mut store, partition, RequestId(request_id as u64), from, limit, size_max as usize);
+            let outcome = read(&mut store, partition, RequestId(request_id as u64), from, limit, size_max as usize);
             encode_read(&store, log_start, outcome, words.words())
         })
     }
