@@ -12,7 +12,6 @@
 //! then both, then only the new shard's. Recovery trusts the highest ownership number, regardless of the order in which it
 //! reads the journals, so a crash at any point leaves the partition with one of the two shards.
 
-use super::append::AppendPath;
 use super::checkpointer::Checkpointer;
 use super::environment::Environment;
 use super::partitions::Partitions;
@@ -160,30 +159,25 @@ impl Handovers {
         Ok(handle)
     }
 
+    /// Completes an adoption whose journal entry is durable.
     pub fn adopted(
         &mut self,
         env: &mut Environment,
         partitions: &mut Partitions,
-        appends: &mut AppendPath,
         checkpointer: &mut Checkpointer,
         handle: u32,
         request_id: RequestId,
         after: LogPosition,
     ) {
-        // The adoption was already failed when the store went offline.
-        if env.offline.is_some() {
-            return;
-        }
         self.arriving.retain(|(arriving, _)| *arriving != handle);
-        partitions.live(handle).advance_sequence(after.sequence);
         let state = partitions.live(handle);
+        state.advance_sequence(after.sequence);
         // The previous owner synced everything up to here.
         state.synced.sequence = after.sequence;
         state.is_paused = false;
         state.is_arriving = false;
         let id = state.id;
         self.unsettled.push((handle, id));
-        appends.resume(handle);
         checkpointer.note_change();
         checkpointer.request();
         env.events.push(Event::Done { partition: handle, request_id });

@@ -219,15 +219,13 @@ impl Store {
                 JournalTag::PartitionOp { partition, after } => {
                     self.with_ops(|ops, cx| ops.on_entry_durable(cx, partition, after))
                 }
-                JournalTag::Adopted { partition, request_id, after } => self.handovers.adopted(
-                    &mut self.env,
-                    &mut self.partitions,
-                    &mut self.appends,
-                    &mut self.checkpointer,
-                    partition,
-                    request_id,
-                    after,
-                ),
+                // The adoption was already failed when the store went offline.
+                JournalTag::Adopted { .. } if self.env.offline.is_some() => {}
+                JournalTag::Adopted { partition, request_id, after } => {
+                    let Self { env, partitions, checkpointer, handovers, appends, .. } = self;
+                    handovers.adopted(env, partitions, checkpointer, partition, request_id, after);
+                    appends.resume(partition);
+                }
             }
         }
         // Go offline only after acknowledging everything that became durable before the failure.
