@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, wr
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { version } from '../../../ts/sdk/core/version.js';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
@@ -34,7 +34,7 @@ export async function roundTrip(url: string): Promise<readonly [RecordMetadata, 
 /** Ambient declarations for the Node APIs that the README uses. */
 const ambientDeclarations = `
 declare module 'node:diagnostics_channel' {
-  export function channel(name: string): { subscribe(told: (detail: any) => void): void };
+  export function channel(name: string): { subscribe(listener: (detail: any) => void): void };
 }
 `;
 
@@ -59,9 +59,32 @@ function readmeProgram(): string {
   return [`import { ${types}, ${names.join(', ')} } from '@millrace/client';`, ...others, ...functions].join('\n');
 }
 
+const packageDirectory = join(folder, 'package');
+beforeAll(() => void run(process.execPath, [join(root, 'dist/tools/client-package.js'), packageDirectory], root));
+
+test('npm installs the package by folder path outside the clone, and the SDK and every codec load', () => {
+  const project = join(folder, 'by-path');
+  mkdirSync(project);
+  writeFileSync(join(project, 'package.json'), '{"type":"module"}');
+  run('npm', ['install', '--offline', '--no-audit', '--no-fund', packageDirectory], project);
+  const script = `
+    import { connect } from '@millrace/client';
+    const { codecLoaders } = await import('./node_modules/@millrace/client/lib/sdk/core/compression/loaders.js');
+    for (const load of Object.values(codecLoaders)) await (await load()).compress(new Uint8Array(8));
+    console.log(await connect('127.0.0.1:1', { connectTimeoutMs: 1 }).catch(({ code }) => code));`;
+  expect(run(process.execPath, ['--input-type=module', '-e', script], project)).toBe('connection-failed\n');
+});
+
+test('the package is not laid out over a folder that holds something else', () => {
+  const project = join(folder, 'precious');
+  mkdirSync(project);
+  writeFileSync(join(project, 'package.json'), '{"name":"mine"}');
+  const { status, stderr } = spawnSync(process.execPath, [join(root, 'dist/tools/client-package.js'), project]);
+  expect([status, String(stderr)]).toEqual([2, expect.stringContaining('is not empty')]);
+  expect(readFileSync(join(project, 'package.json'), 'utf8')).toBe('{"name":"mine"}');
+});
+
 test('the packed SDK is small, contains only JavaScript and types, and imports and type-checks in an empty project', () => {
-  const packageDirectory = join(folder, 'package');
-  run(process.execPath, [join(root, 'dist/tools/client-package.js'), packageDirectory], root);
   const [packed] = JSON.parse(run('npm', ['pack', '--json', '--silent', packageDirectory], folder)) as {
     filename: string;
     files: { path: string }[];

@@ -40,12 +40,12 @@ test('partitions by key, spreads keyless records batch by batch, and supports a 
   await producer.flush();
   expect([0, 1, 2].map((partition) => server.values('sticky', partition).length).every((count) => count > 100)).toBe(true);
   const [one, two] = await Promise.all([
-    producer.send({ topic: 't', key: 'a' }),
+    producer.send({ topic: 't', key: 'a', value: null }),
     producer.send({ topic: 't', key: 'a', value: 'x' }),
   ]);
   expect(one.partition).toBe(two.partition);
   const custom = client.producer({ partitioner: (_record, count) => count - 1 });
-  expect((await custom.send({ topic: 't', key: 'a' })).partition).toBe(2);
+  expect((await custom.send({ topic: 't', key: 'a', value: null })).partition).toBe(2);
 });
 
 for (const compression of ['gzip', 'snappy', 'lz4', 'zstd'] as const) {
@@ -73,11 +73,11 @@ test('serializers turn values into bytes', async () => {
   expect(server.values('t', 0)).toEqual(['{"a":[1]}']);
 });
 
-test('sends an undefined key or value as null without serializing it', async () => {
+test('sends an undefined key and a null value as null', async () => {
   const server = new ModelServer();
   const { client } = await connectToModel(server);
   const producer = client.producer({ keySerializer: text.serialize, valueSerializer: text.serialize });
-  await producer.send({ topic: 't', partition: 0 });
+  await producer.send({ topic: 't', partition: 0, value: null });
   const consumer = client.consumer({ topics: ['t'], from: 'beginning' });
   expect((await consumer[Symbol.asyncIterator]().next()).value).toMatchObject({ key: null, value: null });
 });

@@ -5,9 +5,23 @@ import type {
   PartitionDescription as WirePartition,
   TopicDescription as WireTopic,
 } from '../../wire/proto/generated/messages.js';
+import {
+  aBoolean,
+  aCount,
+  arrayOf,
+  aString,
+  checkArgument,
+  checkOptions,
+  checkTopicName,
+  isPlainObject,
+  partitionNumbers,
+  type Rule,
+  rule,
+  type Shape,
+} from './arguments.js';
 import { type StartPosition, startAt } from './consumer/start.js';
 import { type Context, withRetries } from './context.js';
-import { fromWireError, type MillraceError, ProtocolError } from './errors.js';
+import { fromWireError, MillraceError, ProtocolError } from './errors.js';
 
 export interface PartitionDescription {
   readonly partition: number;
@@ -69,14 +83,29 @@ export interface ListedOffset {
   readonly error: MillraceError | undefined;
 }
 
-export interface NewTopic {
+interface ChangeOptions {
+  /** Validates the request without applying it. */
+  readonly validateOnly?: boolean;
+}
+
+export interface NewTopic extends ChangeOptions {
   /** Number of partitions. Defaults to the node's `num.partitions`. */
   readonly partitions?: number;
   readonly replicationFactor?: number;
   /** Topic configs under their Kafka names, plus Millrace's `durability`. */
   readonly configs?: Readonly<Record<string, string>>;
-  /** Validates the request without creating the topic. */
-  readonly validateOnly?: boolean;
+}
+
+const changeShape: Shape<ChangeOptions> = { validateOnly: aBoolean };
+const topicShape: Shape<Omit<NewTopic, 'validateOnly'>> = {
+  partitions: aCount,
+  replicationFactor: aCount,
+  configs: objectOf('string', aString.test),
+};
+
+function objectOf(what: string, test: Rule['test']): Rule {
+  const expected = `an object with ${what} values, such as { 'retention.ms': '60000' }`;
+  return rule(expected, (value) => isPlainObject(value) && Object.values(value as object).every(test));
 }
 
 export interface ClusterDescription {
@@ -109,15 +138,32 @@ export class Admin {
 
   /** Describes the named topics, omitting those that do not exist. Lists all topics if `names` is empty. */
   async listTopics(names: readonly string[] = []): Promise<readonly TopicDescription[]> {
+    checkArgument('listTopics', 'names', names, arrayOf('strings', aString));
     const { topics } = await this.#query((ms) => this.#context.connection.call({ metadata: { topics: names } }, 'metadata', ms));
     return topics.map(topicOf);
   }
 
   /**
-   * Describes a topic, first creating it with the node's defaults if it does not exist. Resolves to undefined if the topic
-   * is missing and the node does not auto-create topics.
+   * Describes a topic, first creating it if it does not exist. An existing topic is left unchanged, whatever the options.
+   * Without options, this relies on auto-creation, and resolves to undefined if the node has that turned off.
    */
-  async ensureTopic(name: string): Promise<TopicDescription | undefined> {
+  async ensureTopic(name: string, options?: Omit<NewTopic, 'validateOnly'>): Promise<TopicDescription | undefined> {
+    checkTopicName('ensureTopic', name);
+    if (options === undefined) return this.#autoCreate(name);
+    checkOptions('ensureTopic', options, topicShape);
+    const [existing] = await this.listTopics([name]);
+    if (existing !== undefined) return existing;
+    try {
+      return await this.createTopic(name, options);
+    } catch (error) {
+      if (!(error instanceof MillraceError) || error.code !== 'topic-exists') throw error;
+      // Another client created it after the lookup above.
+      this.#context.recentTopics.add(name);
+      return this.describeTopic(name);
+    }
+  }
+
+  async #autoCreate(name: string): Promise<TopicDescription | undefined> {
     const metadata = { topics: [name], createMissing: true };
     const { topics } = await this.#query((ms) => this.#context.connection.call({ metadata }, 'metadata', ms));
     const [topic] = topics.map(topicOf);
@@ -127,6 +173,7 @@ export class Admin {
 
   /** Describes a topic's partitions, configs and sizes. If the topic does not exist, this fails at once instead of retrying. */
   async describeTopic(name: string): Promise<TopicDetails> {
+    checkTopicName('describeTopic', name);
     const { topic, configs, usage } = await this.#queryTopic(name, (ms) =>
       this.#context.connection.call({ describeTopic: { name } }, 'describeTopic', ms),
     );
@@ -140,18 +187,25 @@ export class Admin {
   }
 
   async createTopic(name: string, topic: NewTopic = {}): Promise<TopicDescription> {
+    checkTopicName('createTopic', name);
+    checkOptions('createTopic', topic, { ...topicShape, ...changeShape });
     const reply = await this.#context.connection.call({ createTopic: { name, ...topic } }, 'createTopic', this.#timeoutMs);
     if (topic.validateOnly !== true) this.#context.recentTopics.add(name);
     return topicOf(requireTopic(reply.topic));
   }
 
   async deleteTopic(name: string): Promise<void> {
+    checkTopicName('deleteTopic', name);
     await this.#context.connection.call({ deleteTopic: { name } }, 'deleteTopic', this.#timeoutMs);
     this.#context.recentTopics.delete(name);
   }
 
   /** Increases a topic's partition count. `partitions` is the new total, not the number to add. */
-  async createPartitions(name: string, partitions: number, { validateOnly = false } = {}): Promise<TopicDescription> {
+  async createPartitions(name: string, partitions: number, options: ChangeOptions = {}): Promise<TopicDescription> {
+    checkTopicName('createPartitions', name);
+    checkArgument('createPartitions', 'partitions', partitions, aCount);
+    checkOptions('createPartitions', options, changeShape);
+    const { validateOnly = false } = options;
     const body = { addPartitions: { name, partitions, validateOnly } };
     const reply = await this.#context.connection.call(body, 'addPartitions', this.#timeoutMs);
     return topicOf(requireTopic(reply.topic));
@@ -161,8 +215,17 @@ export class Admin {
   async alterTopicConfigs(
     name: string,
     configs: Readonly<Record<string, string | null>>,
-    { validateOnly = false } = {},
+    options: ChangeOptions = {},
   ): Promise<void> {
+    checkTopicName('alterTopicConfigs', name);
+    checkArgument(
+      'alterTopicConfigs',
+      'configs',
+      configs,
+      objectOf('string or null', (value) => value === null || aString.test(value)),
+    );
+    checkOptions('alterTopicConfigs', options, changeShape);
+    const { validateOnly = false } = options;
     const rows = Object.entries(configs);
     const set = Object.fromEntries(rows.filter((row): row is [string, string] => row[1] !== null));
     const reset = rows.flatMap(([config, value]) => (value === null ? [config] : []));
@@ -171,6 +234,8 @@ export class Admin {
 
   /** Resolves `from` to an offset in each of the given partitions, or in all partitions if none are given. */
   async listOffsets(topic: string, from: StartPosition, partitions: readonly number[] = []): Promise<readonly ListedOffset[]> {
+    checkTopicName('listOffsets', topic);
+    checkArgument('listOffsets', 'partitions', partitions, partitionNumbers);
     const body = { listOffsets: { topic, partitions, at: startAt(from) } };
     const { offsets } = await this.#queryTopic(topic, (ms) => this.#context.connection.call(body, 'listOffsets', ms));
     return offsets.map(({ partition, offset, timestampMs, error }) => ({
@@ -193,8 +258,8 @@ export class Admin {
     return this.#context.clock.monotonicMs() - startedAt;
   }
 
-  #queryTopic<T>(topic: string, ask: (timeoutMs: number) => Promise<T>): Promise<T> {
-    return this.#query((ms) => this.#context.recentTopics.request(topic, () => ask(ms)));
+  #queryTopic<T>(topic: string, request: (timeoutMs: number) => Promise<T>): Promise<T> {
+    return this.#query((ms) => this.#context.recentTopics.request(topic, () => request(ms)));
   }
 
   #query<T>(query: (timeoutMs: number) => Promise<T>): Promise<T> {

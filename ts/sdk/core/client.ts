@@ -1,6 +1,18 @@
 import type { Clock } from '../../model/ports.js';
 import { crc32c } from '../../wire/records/crc32c.js';
 import { Admin } from './admin.js';
+import {
+  aNumber,
+  anObject,
+  aString,
+  checkArgument,
+  checkOptions,
+  checkRange,
+  isPlainObject,
+  requestTimeoutMsMax,
+  type Shape,
+  timerMsMax,
+} from './arguments.js';
 import type { Random } from './clock.js';
 import { type CodecLoaders, Codecs } from './compression/codec.js';
 import { Connection, type KnownCluster } from './connection/connection.js';
@@ -10,12 +22,12 @@ import { ConnectionPool } from './consumer/connection-pool.js';
 import { Consumer } from './consumer/consumer.js';
 import { type FetchOptions, type FetchResult, fetchOnce } from './consumer/fetch.js';
 import type { ConsumerOptions } from './consumer/options.js';
-import { type RangeOptions, readRange } from './consumer/range.js';
+import { checkRangeOptions, type RangeOptions, readRange } from './consumer/range.js';
 import type { Context } from './context.js';
 import { ConnectionError, invalidArgument, MillraceError, moreSevere, ProtocolError, toMillraceError } from './errors.js';
 import type { Observer } from './observer.js';
-import { checkRange, type ProducerOptions, requestTimeoutMsMax, timerMsMax } from './producer/options.js';
-import { Producer, type ProducerCallbacks } from './producer/producer.js';
+import type { ProducerOptions } from './producer/options.js';
+import { Producer } from './producer/producer.js';
 import { RecentTopics } from './recent-topics.js';
 import type { Bytes } from './serde.js';
 
@@ -32,8 +44,16 @@ export interface ConnectOptions {
    */
   readonly closeTimeoutMs?: number;
   /** Backoff between connection attempts. It starts at `initialMs` and doubles up to `maxMs`. Default: 100 ms to 5 s. */
-  readonly reconnect?: { readonly initialMs: number; readonly maxMs: number };
+  readonly reconnect?: { readonly initialMs?: number; readonly maxMs?: number };
 }
+
+const connectShape: Shape<ConnectOptions> = {
+  clientId: aString,
+  connectTimeoutMs: aNumber,
+  requestTimeoutMs: aNumber,
+  closeTimeoutMs: aNumber,
+  reconnect: anObject,
+};
 
 /** Platform services that the SDK depends on. The Node and browser entry points each supply an implementation. */
 export interface Runtime {
@@ -85,12 +105,16 @@ export class Client {
   /** Internal. Use `connect` to create a client. */
   constructor(url: string, options: ConnectOptions, runtime: Runtime) {
     const requestTimeoutMs = checkRange('requestTimeoutMs', options.requestTimeoutMs ?? 30_000, 1, requestTimeoutMsMax);
+    const closeTimeoutMs = checkRange('closeTimeoutMs', options.closeTimeoutMs ?? 5_000, 0, timerMsMax);
     this.#requestTimeoutMs = requestTimeoutMs;
     const settings = {
       url: gatewayUrl(url),
       client: options.clientId ?? runtime.name,
       requestTimeoutMs,
-      backoff: { initialMs: options.reconnect?.initialMs ?? 100, maxMs: options.reconnect?.maxMs ?? 5_000 },
+      backoff: {
+        initialMs: checkRange('reconnect.initialMs', options.reconnect?.initialMs ?? 100, 0, timerMsMax),
+        maxMs: checkRange('reconnect.maxMs', options.reconnect?.maxMs ?? 5_000, 0, timerMsMax),
+      },
       connectTimeoutMs: attemptTimeoutMs,
       pingTimeoutMs,
     };
@@ -99,7 +123,6 @@ export class Client {
     const connection = connect();
     this.#connectionPool = new ConnectionPool(connection, connect);
     const { clock, random, observe } = runtime;
-    const closeTimeoutMs = checkRange('closeTimeoutMs', options.closeTimeoutMs ?? 5_000, 0, timerMsMax);
     const codecs = new Codecs(runtime.codecs);
     const recentTopics = new RecentTopics(clock);
     this.#context = { connection, clock, random, codecs, recentTopics, crc32c, observe, retryBackoff, closeTimeoutMs };
@@ -119,7 +142,7 @@ export class Client {
   /** Resolves once the client is connected. Rejects with a `ConnectionError` after `timeoutMs`. */
   async waitUntilConnected(timeoutMs: number): Promise<void> {
     try {
-      await this.#context.connection.opened(timeoutMs);
+      await this.#context.connection.opened(checkRange('timeoutMs', timeoutMs, 0, timerMsMax));
     } catch (error) {
       if (!(error instanceof MillraceError) || error.code !== 'connection-lost') throw error;
       const reason = this.#context.connection.lastFailure;
@@ -132,7 +155,7 @@ export class Client {
     }
   }
 
-  producer<Key = Bytes, Value = Bytes>(options: ProducerOptions<Key, Value> & ProducerCallbacks = {}): Producer<Key, Value> {
+  producer<Key = Bytes, Value = Bytes>(options: ProducerOptions<Key, Value> = {}): Producer<Key, Value> {
     const producer: Producer<Key, Value> = new Producer(this.#context, options, () => this.#producers.delete(producer));
     this.#producers.add(producer);
     return producer;
@@ -158,6 +181,7 @@ export class Client {
   read<Key = Uint8Array | null, Value = Uint8Array | null>(
     options: RangeOptions<Key, Value>,
   ): AsyncIterableIterator<ConsumerRecord<Key, Value>> {
+    checkRangeOptions(options);
     const { topic, partition } = options;
     return readRange(options, {
       fetch: (one) => this.fetch(one),
@@ -197,6 +221,11 @@ export class Client {
 }
 
 export async function connectWith(url: string, options: ConnectOptions, runtime: Runtime): Promise<Client> {
+  // kafkajs takes the addresses among the options. Checking them first gives the more helpful message.
+  if (isPlainObject(url)) checkOptions('connect', url, connectShape);
+  checkArgument('connect', 'the address', url, aString);
+  checkOptions('connect', options, connectShape);
+  checkOptions('connect', options.reconnect ?? {}, { initialMs: aNumber, maxMs: aNumber });
   const client = new Client(url, options, runtime);
   try {
     await client.waitUntilConnected(checkRange('connectTimeoutMs', options.connectTimeoutMs ?? 10_000, 1, timerMsMax));

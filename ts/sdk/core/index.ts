@@ -49,9 +49,9 @@ export {
 } from './errors.js';
 export type { InstrumentationEvents } from './observer.js';
 export type { BatchMetadata } from './producer/open-batch.js';
-export type { ProducerOptions } from './producer/options.js';
+export type { BatchFailure, ProducerCallbacks, ProducerOptions } from './producer/options.js';
 export type { Partitioner } from './producer/partitioner.js';
-export type { BatchFailure, Producer, ProducerCallbacks } from './producer/producer.js';
+export type { Producer } from './producer/producer.js';
 export type { ProducerRecord, RecordMetadata } from './producer/record.js';
 export { type Bytes, type Deserializer, json, type Serializer, text } from './serde.js';
 export { version } from './version.js';

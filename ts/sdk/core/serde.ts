@@ -9,14 +9,16 @@ export type Deserializer<T> = (bytes: Uint8Array | null, topic: string) => T;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true });
 
-export type Bytes = Uint8Array | string | null | undefined;
+export type Bytes = Uint8Array | string | null;
 
 /** The default serializer: passes bytes through, encodes strings as UTF-8, and maps null and undefined to null. */
-export const defaultSerializer: Serializer<Bytes> = (value) => {
+export const defaultSerializer: Serializer<Bytes | undefined> = (value) => {
   if (typeof value === 'string') return encoder.encode(value);
   if (value instanceof Uint8Array) return value;
   if (value === null || value === undefined) return null;
-  throw invalidArgument(`without a serializer, keys and values must be strings or bytes, but got ${typeof value}`);
+  throw invalidArgument(
+    `without a serializer, keys and values must be strings or bytes, but got ${typeof value}; for objects, create the producer with valueSerializer: json.serialize`,
+  );
 };
 
 /**
@@ -35,10 +37,20 @@ export const text: Serde<string | null> = {
   deserialize: (value) => (value === null ? null : decodeUtf8(value)),
 };
 
-/** JSON serializer and deserializer. `undefined` corresponds to a null key or value. */
-export const json: Serde<unknown> = {
-  serialize: (value) => (value === undefined ? null : encoder.encode(JSON.stringify(value))),
-  deserialize: (value) => (value === null ? undefined : parseJson(decodeUtf8(value))),
+interface JsonSerde {
+  // Without a type argument, TypeScript infers from the last signature, so a producer then accepts any value.
+  readonly serialize: { <T>(value: T): Uint8Array | null; (value: unknown): Uint8Array | null };
+  readonly deserialize: <T = unknown>(bytes: Uint8Array | null) => T;
+}
+
+/**
+ * JSON serializer and deserializer. `null` corresponds to a null key or value. A type argument, as in
+ * `json.deserialize<Order>`, declares the type and does not validate it. Use `Order | null` if the topic has tombstones.
+ */
+export const json: JsonSerde = {
+  serialize: (value: unknown) =>
+    value === null || value === undefined ? null : encoder.encode(JSON.stringify(value)),
+  deserialize: <T>(value: Uint8Array | null): T => (value === null ? null : parseJson(decodeUtf8(value))) as T,
 };
 
 function decodeUtf8(value: Uint8Array): string {

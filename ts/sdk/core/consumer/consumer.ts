@@ -1,12 +1,15 @@
 import { topicIdOf } from '../../../model/ids.js';
 import type { Push, SubscriptionEvent } from '../../../wire/proto/generated/messages.js';
 import type { BatchRecord } from '../../../wire/records/iterate.js';
+import { aCount, checkArgument, checkOptions, checkTopicName, partitionNumbers } from '../arguments.js';
 import type { Context } from '../context.js';
 import { closedError, invalidArgument, type MillraceError } from '../errors.js';
 import { type ConsumerBatch, type ConsumerRecord, deserializeRecord, RawBatch } from './batch.js';
 import type { ConnectionLease, ConnectionPool } from './connection-pool.js';
 import { Inbox } from './inbox.js';
 import {
+  type AssignOptions,
+  assignShape,
   type ConsumerOptions,
   type ConsumerSettings,
   consumerSettings,
@@ -15,7 +18,7 @@ import {
   type TopicSelection,
 } from './options.js';
 import type { PartitionReader } from './partition-reader.js';
-import { encodeToken, type Position, type Positions } from './positions.js';
+import { checkPosition, encodeToken, type Position, type Positions } from './positions.js';
 import { type DecodedBatch, PushReader } from './push-reader.js';
 import type { StartPosition } from './start.js';
 import { TopicReader } from './topic-reader.js';
@@ -79,11 +82,9 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
    * Replaces the assigned topics. All partitions, including those already being read, start at the position given by the
    * arguments. Buffered records are discarded.
    */
-  assign(
-    topics: readonly (string | TopicSelection)[],
-    { from, resumeToken }: { readonly from?: StartPosition; readonly resumeToken?: string } = {},
-  ): void {
-    const selections = selectionsOf(topics, from, resumeToken);
+  assign(topics: readonly (string | TopicSelection)[], options: AssignOptions = {}): void {
+    checkOptions('assign', options, assignShape);
+    const selections = selectionsOf(topics, options.from, options.resumeToken);
     if (this.#isClosed) throw closedError('the consumer');
     const previousLease = this.#lease;
     this.#lease = this.#connectionPool.acquire(topicsOf(selections), previousLease);
@@ -104,6 +105,9 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
 
   /** Moves a partition to a new position and discards its buffered records. */
   seek(topic: string, partition: number, from: StartPosition | Position): void {
+    checkTopicName('seek', topic);
+    checkArgument('seek', 'the partition', partition, aCount);
+    checkPosition('seek', from);
     this.#getReader(topic).seek(partition, from);
   }
 
@@ -112,11 +116,17 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
    * added later. Records already buffered are still returned.
    */
   pause(topic: string, partitions?: readonly number[]): void {
-    this.#getReader(topic).setPaused(partitions, true);
+    this.#setPaused('pause', topic, partitions);
   }
 
   resume(topic: string, partitions?: readonly number[]): void {
-    this.#getReader(topic).setPaused(partitions, false);
+    this.#setPaused('resume', topic, partitions);
+  }
+
+  #setPaused(method: 'pause' | 'resume', topic: string, partitions: readonly number[] | undefined): void {
+    checkTopicName(method, topic);
+    checkArgument(method, 'partitions', partitions ?? [], partitionNumbers);
+    this.#getReader(topic).setPaused(partitions, method === 'pause');
   }
 
   /**
@@ -124,6 +134,8 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
    * resolved.
    */
   position(topic: string, partition: number): Position | undefined {
+    checkTopicName('position', topic);
+    checkArgument('position', 'the partition', partition, aCount);
     return this.#readers.find(({ selection }) => selection.topic === topic)?.partitions.get(partition)?.delivered;
   }
 

@@ -1,13 +1,24 @@
 import { topicIdBytes, topicIdOf } from '../../../model/ids.js';
 import { isOffset } from '../../../model/offset.js';
 import type { FetchResponse } from '../../../wire/proto/generated/messages.js';
+import {
+  aCount,
+  aFunction,
+  aNumber,
+  aSignal,
+  aString,
+  checkOptions,
+  checkRange,
+  required,
+  rule,
+  type Shape,
+} from '../arguments.js';
 import { type Context, withRetries } from '../context.js';
 import { CorruptDataError, invalidArgument, ProtocolError } from '../errors.js';
-import { checkRange } from '../producer/options.js';
 import { type Deserializer, defaultDeserializer } from '../serde.js';
 import { type ConsumerRecord, checkCrc, decompressRecords, parseBatchHeader, StoredRecords } from './batch.js';
 import type { ConsumerEvent } from './events.js';
-import type { Position } from './positions.js';
+import { checkPosition, isPosition, type Position } from './positions.js';
 
 export interface FetchOptions<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly topic: string;
@@ -42,6 +53,23 @@ export interface FetchResult<Key = Uint8Array | null, Value = Uint8Array | null>
   readonly event: Extract<ConsumerEvent, { readonly type: 'offset-out-of-range' | 'truncated' | 'topic-recreated' }> | undefined;
 }
 
+/** The options that `fetch` and `read` share. */
+export const partitionReadShape = {
+  topic: required(aString),
+  partition: required(aCount),
+  maxBytes: aNumber,
+  keyDeserializer: aFunction,
+  valueDeserializer: aFunction,
+  signal: aSignal,
+};
+
+const fetchShape: Shape<FetchOptions> = {
+  ...partitionReadShape,
+  offset: required(rule('an offset or a position', (value) => typeof value === 'number' || isPosition(value as Position))),
+  minBytes: aNumber,
+  maxWaitMs: aNumber,
+};
+
 const waitMsMax = 60_000;
 
 /** Fetches records from one offset with a single request, retrying on retriable errors. */
@@ -50,7 +78,9 @@ export async function fetchOnce<Key, Value>(
   timeoutMs: number,
   options: FetchOptions<Key, Value>,
 ): Promise<FetchResult<Key, Value>> {
+  checkOptions('fetch', options, fetchShape);
   const { topic, partition, offset: at, signal } = options;
+  if (typeof at === 'object') checkPosition('fetch', at);
   const position: Partial<Position> & { readonly offset: number } = typeof at === 'number' ? { offset: at } : at;
   if (!isOffset(position.offset)) throw invalidArgument(`invalid offset: ${position.offset}`);
   const waitMs = checkRange('maxWaitMs', options.maxWaitMs ?? 0, 0, waitMsMax);

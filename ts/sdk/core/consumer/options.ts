@@ -1,5 +1,20 @@
+import {
+  aCount,
+  aFunction,
+  aNumber,
+  anArray,
+  aSignal,
+  aString,
+  checkArgument,
+  checkedLater,
+  checkOptions,
+  checkRange,
+  isPlainObject,
+  required,
+  rule,
+  type Shape,
+} from '../arguments.js';
 import { invalidArgument } from '../errors.js';
-import { checkRange } from '../producer/options.js';
 import { type Deserializer, defaultDeserializer } from '../serde.js';
 import type { ConsumerEvent } from './events.js';
 import { decodeToken, type Position } from './positions.js';
@@ -28,6 +43,23 @@ export interface ConsumerOptions<Key, Value> {
   readonly signal?: AbortSignal;
 }
 
+export type AssignOptions = Pick<ConsumerOptions<unknown, unknown>, 'from' | 'resumeToken'>;
+
+export const assignShape: Shape<AssignOptions> = { from: checkedLater, resumeToken: aString };
+
+const consumerShape: Shape<ConsumerOptions<unknown, unknown>> = {
+  topics: required(anArray),
+  ...assignShape,
+  keyDeserializer: aFunction,
+  valueDeserializer: aFunction,
+  maxBufferedBytes: aNumber,
+  onEvent: aFunction,
+  signal: aSignal,
+};
+
+const selectionShape: Shape<TopicSelection> = { topic: required(aString), partitions: anArray, from: checkedLater };
+const aTopic = rule('a name or { topic, partitions, from }', (value) => typeof value === 'string' || isPlainObject(value));
+
 /** The partitions to read from one topic and their start positions, with defaults applied. */
 export interface Selection {
   readonly topic: string;
@@ -46,6 +78,7 @@ export interface ConsumerSettings {
 }
 
 export function consumerSettings<Key, Value>(options: ConsumerOptions<Key, Value>): ConsumerSettings {
+  checkOptions('consumer', options, consumerShape);
   return {
     key: options.keyDeserializer ?? defaultDeserializer,
     value: options.valueDeserializer ?? defaultDeserializer,
@@ -59,17 +92,21 @@ export function selectionsOf(
   from: StartPosition = 'end',
   token?: string,
 ): readonly Selection[] {
+  checkArgument('consumer', 'topics', topics, anArray);
   const vector = token === undefined ? undefined : decodeToken(token);
   if (topics.length === 0) throw invalidArgument('a consumer needs at least one topic');
   const names = new Set<string>();
   return topics.map((entry) => {
+    checkArgument('consumer', 'a topic', entry, aTopic);
     const requested = typeof entry === 'string' ? { topic: entry } : entry;
+    checkOptions('consumer', requested, selectionShape);
     if (names.has(requested.topic)) throw invalidArgument(`topic '${requested.topic}' is listed more than once`);
     names.add(requested.topic);
     const fallback = requested.from ?? from;
     startAt(fallback);
     const partitions = requested.partitions?.map((item) => {
-      const row = typeof item === 'number' ? { partition: item, from: fallback } : item;
+      const row = typeof item === 'object' ? item : { partition: item, from: fallback };
+      checkOptions('consumer', row, { partition: required(aCount), from: required(checkedLater) });
       startAt(row.from);
       return [row.partition, row.from] as const;
     });

@@ -2,6 +2,7 @@ import { isTopicId, type TopicId, topicIdBytes } from '../../../model/ids.js';
 import { isOffset } from '../../../model/offset.js';
 import type { Position as WirePosition } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
+import { aCount, aNumber, checkOptions, required, rule, type Shape } from '../arguments.js';
 import { invalidArgument } from '../errors.js';
 import { type StartPosition, startAt } from './start.js';
 
@@ -23,7 +24,19 @@ export type Positions = ReadonlyMap<string, ReadonlyMap<number, Position>>;
 type ResumePositions = ReadonlyMap<string, ReadonlyMap<number, Position | StartPosition>>;
 
 export function isPosition(at: Position | StartPosition): at is Position {
-  return typeof at === 'object' && 'topicId' in at;
+  return typeof at === 'object' && at !== null && 'topicId' in at;
+}
+
+const positionShape: Shape<Position> = {
+  topicId: required(rule('a topic id', (value) => typeof value === 'string' && isTopicId(value))),
+  offset: required(aCount),
+  leaderEpoch: aNumber,
+};
+
+/** Throws unless `at` is a valid position or start position. */
+export function checkPosition(method: string, at: Position | StartPosition): void {
+  if (isPosition(at)) checkOptions(method, at, positionShape);
+  else startAt(at);
 }
 
 export function wirePosition({ topicId, offset, leaderEpoch }: Position): Draft<WirePosition> {

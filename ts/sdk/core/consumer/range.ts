@@ -1,8 +1,9 @@
+import { aCount, aFunction, checkedLater, checkOptions, type Shape } from '../arguments.js';
 import { UnknownTopicError } from '../errors.js';
 import type { ConsumerRecord } from './batch.js';
 import type { ConsumerEvent } from './events.js';
-import { type FetchOptions, type FetchResult, unlessAborted } from './fetch.js';
-import { isPosition, type Position } from './positions.js';
+import { type FetchOptions, type FetchResult, partitionReadShape, unlessAborted } from './fetch.js';
+import { checkPosition, isPosition, type Position } from './positions.js';
 import type { StartPosition } from './start.js';
 
 export interface RangeOptions<Key = Uint8Array | null, Value = Uint8Array | null>
@@ -15,6 +16,13 @@ export interface RangeOptions<Key = Uint8Array | null, Value = Uint8Array | null
   readonly onEvent?: (event: ConsumerEvent) => void;
   /** Aborting ends the iteration without an error. */
   readonly signal?: AbortSignal;
+}
+
+const rangeShape: Shape<RangeOptions> = { ...partitionReadShape, from: checkedLater, endOffset: aCount, onEvent: aFunction };
+
+export function checkRangeOptions(options: RangeOptions<unknown, unknown>): void {
+  checkOptions('read', options, rangeShape);
+  if (options.from !== undefined) checkPosition('read', options.from);
 }
 
 /** The client operations that `readRange` depends on. */

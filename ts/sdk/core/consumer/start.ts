@@ -1,6 +1,7 @@
 import { isOffset } from '../../../model/offset.js';
 import type { StartAt } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
+import { isPlainObject } from '../arguments.js';
 import { invalidArgument } from '../errors.js';
 
 /** Where to start reading. `time` selects the first record whose timestamp is at or after that time. */
@@ -9,9 +10,9 @@ export type StartPosition = 'beginning' | 'end' | { readonly offset: number } | 
 export function startAt(from: StartPosition): Draft<StartAt> {
   if (from === 'beginning') return { beginning: {} };
   if (from === 'end') return { end: {} };
-  if (typeof from === 'object' && 'offset' in from && isOffset(from.offset)) return { offset: from.offset };
-  if (typeof from === 'object' && 'time' in from) {
-    const timestampMs = Math.floor(Number(from.time));
+  if (isPlainObject(from) && Object.keys(from).length === 1) {
+    if ('offset' in from && isOffset(from.offset)) return { offset: from.offset };
+    const timestampMs = 'time' in from ? Math.floor(Number(from.time ?? Number.NaN)) : Number.NaN;
     if (isOffset(timestampMs)) return { timestampMs };
   }
   throw invalidArgument(`invalid start position ${JSON.stringify(from)}: expected 'beginning', 'end', { offset } or { time }`);

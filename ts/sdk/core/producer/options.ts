@@ -1,10 +1,37 @@
-import type { AckedDurability, Acks } from '../../../wire/proto/enums.js';
+import { type AckedDurability, type Acks, durabilities } from '../../../wire/proto/enums.js';
 import type { CompressionName } from '../../../wire/records/header.js';
-import { invalidArgument } from '../errors.js';
+import {
+  aBoolean,
+  aFunction,
+  aNumber,
+  checkOptions,
+  checkRange,
+  oneOf,
+  requestTimeoutMsMax,
+  type Shape,
+  timerMsMax,
+} from '../arguments.js';
+import { invalidArgument, type MillraceError } from '../errors.js';
 import { type Bytes, defaultSerializer, type Serializer } from '../serde.js';
+import type { BatchMetadata } from './open-batch.js';
 import type { Partitioner } from './partitioner.js';
 
-export interface ProducerOptions<Key = Bytes, Value = Bytes> {
+export interface BatchFailure {
+  readonly topic: string;
+  /** Undefined if no partition had been chosen yet. */
+  readonly partition: number | undefined;
+  readonly count: number;
+  readonly error: MillraceError;
+}
+
+export interface ProducerCallbacks {
+  /** Called for each acknowledged batch. */
+  readonly onDelivery?: (delivery: BatchMetadata) => void;
+  /** Called for each batch that failed permanently, and for each `write` that failed before it was added to a batch. */
+  readonly onError?: (failure: BatchFailure) => void;
+}
+
+export interface ProducerOptions<Key = Bytes, Value = Bytes> extends ProducerCallbacks {
   /**
    * How long a batch may wait for more records while earlier batches of its partition are in flight. If none are, it is
    * sent immediately. Default: 5 ms.
@@ -14,8 +41,11 @@ export interface ProducerOptions<Key = Bytes, Value = Bytes> {
   readonly maxBatchSize?: number;
   /** Maximum bytes of unacknowledged records. When the buffer is full, `send` and `write` wait. Default: 32 MiB. */
   readonly maxBufferedBytes?: number;
-  /** The acknowledgement to wait for. Default: `all`. With `none`, there is no confirmation that a record was stored. */
-  readonly acks?: Acks;
+  /**
+   * The acknowledgement to wait for: `all` (-1, the default), `leader` (1) or `none` (0). With `none`, there is no
+   * confirmation that a record was stored.
+   */
+  readonly acks?: Acks | -1 | 0 | 1;
   /** Prevents duplicates and reordering across retries. Default: true, unless `acks` is `none`. */
   readonly idempotent?: boolean;
   readonly compression?: CompressionName;
@@ -36,6 +66,25 @@ export interface ProducerOptions<Key = Bytes, Value = Bytes> {
   readonly minDurability?: Exclude<AckedDurability, 'none'>;
 }
 
+const shape: Shape<ProducerOptions> = {
+  lingerMs: aNumber,
+  maxBatchSize: aNumber,
+  maxBufferedBytes: aNumber,
+  acks: oneOf('all', 'leader', 'none', -1, 1, 0),
+  idempotent: aBoolean,
+  compression: oneOf('none', 'gzip', 'snappy', 'lz4', 'zstd'),
+  partitioner: aFunction,
+  keySerializer: aFunction,
+  valueSerializer: aFunction,
+  deliveryTimeoutMs: aNumber,
+  requestTimeoutMs: aNumber,
+  minDurability: oneOf(...Object.keys(durabilities).filter((name) => name !== 'none')),
+  onDelivery: aFunction,
+  onError: aFunction,
+};
+
+const acksByNumber = { [-1]: 'all', 0: 'none', 1: 'leader' } as const;
+
 export interface ProducerSettings {
   readonly lingerMs: number;
   readonly maxBatchSize: number;
@@ -52,7 +101,8 @@ export interface ProducerSettings {
 }
 
 export function producerSettings<Key, Value>(options: ProducerOptions<Key, Value>): ProducerSettings {
-  const acks = options.acks ?? 'all';
+  checkOptions('producer', options, shape);
+  const acks = typeof options.acks === 'number' ? acksByNumber[options.acks] : (options.acks ?? 'all');
   if (acks === 'none' && options.idempotent === true) throw invalidArgument("idempotent cannot be enabled when acks is 'none'");
   const deliveryTimeoutMs = checkRange('deliveryTimeoutMs', options.deliveryTimeoutMs ?? 120_000, 1, timerMsMax);
   const requestTimeoutMs = checkRange('requestTimeoutMs', options.requestTimeoutMs ?? 30_000, 1, requestTimeoutMsMax);
@@ -70,14 +120,4 @@ export function producerSettings<Key, Value>(options: ProducerOptions<Key, Value
     requestTimeoutMs: Math.min(requestTimeoutMs, deliveryTimeoutMs),
     minDurability: options.minDurability ?? 'none',
   };
-}
-
-/** JavaScript timers fire immediately if their delay exceeds this. */
-export const timerMsMax = 2 ** 31 - 1;
-/** Half the timer limit, because the client waits twice the server-side timeout for a response. */
-export const requestTimeoutMsMax = 2 ** 30 - 1;
-
-export function checkRange(name: string, value: number, min: number, max: number): number {
-  if (Number.isFinite(value) && value >= min && value <= max) return value;
-  throw invalidArgument(`${name} must be between ${min} and ${max}, but is ${value}`);
 }

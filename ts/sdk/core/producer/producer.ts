@@ -1,6 +1,7 @@
 import { durabilityNameOf } from '../../../wire/proto/enums.js';
 import type { ProduceResult } from '../../../wire/proto/generated/messages.js';
 import { type BatchWriter, recordSizeMax } from '../../../wire/records/batch-writer.js';
+import { checkArgument, checkTopicName, rule } from '../arguments.js';
 import { whenDisconnectedFor } from '../connection/disconnect-timeout.js';
 import type { Context } from '../context.js';
 import {
@@ -18,11 +19,19 @@ import type { Bytes } from '../serde.js';
 import { ProduceDispatcher } from './dispatch.js';
 import { Linger } from './linger.js';
 import { type BatchMetadata, OpenBatch } from './open-batch.js';
-import { type ProducerOptions, type ProducerSettings, producerSettings } from './options.js';
+import { type ProducerCallbacks, type ProducerOptions, type ProducerSettings, producerSettings } from './options.js';
 import type { PartitionQueue } from './partition-queue.js';
 import type { Settled } from './partition-sender.js';
 import { checkedPartition, StickyPartitioner } from './partitioner.js';
-import { type EncodedRecord, headersOf, type ProducerRecord, type RecordMetadata, timestampOf } from './record.js';
+import {
+  checkRecord,
+  type EncodedRecord,
+  headersOf,
+  type ProducerRecord,
+  type RecordMetadata,
+  serialize,
+  timestampOf,
+} from './record.js';
 import { type DeferredWrite, type PendingWrite, TopicQueues } from './topics.js';
 import { UnsettledBatches } from './unsettled.js';
 
@@ -34,20 +43,7 @@ const expiryChecks = 20;
 /** Space reserved in a message around a single batch, for the longest topic name and for the growth of incompressible data. */
 const messageOverhead = 2048;
 
-export interface BatchFailure {
-  readonly topic: string;
-  /** Undefined if no partition had been chosen yet. */
-  readonly partition: number | undefined;
-  readonly count: number;
-  readonly error: MillraceError;
-}
-
-export interface ProducerCallbacks {
-  /** Called for each acknowledged batch. */
-  readonly onDelivery?: (delivery: BatchMetadata) => void;
-  /** Called for each batch that failed permanently, and for each `write` that failed before it was added to a batch. */
-  readonly onError?: (failure: BatchFailure) => void;
-}
+const aBatchWriter = rule('a BatchWriter', (value) => typeof (value as BatchWriter | undefined)?.count === 'number');
 
 /**
  * Produces records. It groups records into batches and batches into requests, and retries until they are acknowledged.
@@ -75,7 +71,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
   #terminalError: MillraceError | undefined;
   #cancelExpiry: (() => void) | undefined;
 
-  constructor(context: Context, options: ProducerOptions<Key, Value> & ProducerCallbacks, onClosed: () => void) {
+  constructor(context: Context, options: ProducerOptions<Key, Value>, onClosed: () => void) {
     this.#context = context;
     this.#onClosed = onClosed;
     this.#settings = producerSettings(options);
@@ -129,6 +125,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
 
   /** Returns a topic's partition count, creating the topic if the server allows auto-creation. The result is cached. */
   async partitionCount(name: string): Promise<number> {
+    checkTopicName('partitionCount', name);
     this.#throwIfClosed();
     const topic = this.#topic(name);
     if (!topic.isKnown) await topic.refresh();
@@ -141,6 +138,8 @@ export class Producer<Key = Bytes, Value = Bytes> {
    * topic's metadata.
    */
   writeBatch(name: string, partition: number, records: BatchWriter): Promise<void> | undefined {
+    checkTopicName('writeBatch', name);
+    checkArgument('writeBatch', 'records', records, aBatchWriter);
     this.#throwIfClosed();
     const topic = this.#topic(name);
     const queue = topic.queues[checkedPartition(partition, name, topic.partitionsCount)] as PartitionQueue;
@@ -222,6 +221,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
   /** Accepts a record. Returns undefined if it was appended immediately and the caller does not want a delivery promise. */
   #enqueue(record: ProducerRecord<Key, Value>, isDeliveryWanted: boolean): Promise<RecordMetadata | undefined> | undefined {
     this.#throwIfClosed();
+    checkRecord(isDeliveryWanted ? 'send' : 'write', record);
     const topic = this.#topic(record.topic);
     if (!topic.isKnown || this.#isFull || topic.waiting.size > 0) return this.#deferRecord(topic, record, isDeliveryWanted);
     if (record.partition !== undefined && record.partition >= topic.partitionsCount) {
@@ -232,10 +232,9 @@ export class Producer<Key = Bytes, Value = Bytes> {
     return this.#append(topic, record.partition, this.#encode(record), isDeliveryWanted);
   }
 
-  /** Serializes a record. An undefined key or value becomes null without calling the serializer. */
   #encode(record: ProducerRecord<Key, Value>): EncodedRecord {
-    const key = record.key === undefined ? null : this.#settings.key(record.key, record.topic);
-    const value = record.value === undefined ? null : this.#settings.value(record.value, record.topic);
+    const key = serialize(this.#settings.key, record.key, record.topic);
+    const value = serialize(this.#settings.value, record.value, record.topic);
     const headers = headersOf(record.headers);
     const timestamp = timestampOf(record.timestamp, this.#context.clock.wallMs());
     return { key, value, headers, timestamp, size: recordSizeMax(key, value, headers) };
@@ -412,14 +411,14 @@ export class Producer<Key = Bytes, Value = Bytes> {
     );
   }
 
-  #handleSettled(queue: PartitionQueue, handleSettled: readonly Settled<OpenBatch>[]): void {
-    if (handleSettled.length === 0) return;
+  #handleSettled(queue: PartitionQueue, settled: readonly Settled<OpenBatch>[]): void {
+    if (settled.length === 0) return;
     // Release the buffer space before running callbacks, because they may write more records.
-    for (const { batch } of handleSettled) {
+    for (const { batch } of settled) {
       this.#bufferSize -= batch.reserved;
       this.#unsettled.settled(batch);
     }
-    for (const one of handleSettled) {
+    for (const one of settled) {
       if (one.error === undefined) this.#handleDelivered(queue, one.batch, one.result);
       else this.#handleFailed(queue, one.batch, one.error);
     }

@@ -1,12 +1,14 @@
 import type { AckedDurability } from '../../../wire/proto/enums.js';
 import type { RecordHeader } from '../../../wire/records/iterate.js';
+import { aString, checkArgument, describe, isPlainObject, unknownName } from '../arguments.js';
 import { invalidArgument } from '../errors.js';
-import { type Bytes, defaultSerializer } from '../serde.js';
+import { type Bytes, defaultSerializer, type Serializer } from '../serde.js';
 
 export interface ProducerRecord<Key = Bytes, Value = Bytes> {
   readonly topic: string;
-  readonly key?: Key;
-  readonly value?: Value;
+  readonly key?: Key | null | undefined;
+  /** Null is a tombstone. A null key or value is stored as null without calling the serializer. */
+  readonly value: Value | null;
   readonly headers?: Readonly<Record<string, Bytes>> | readonly (readonly [string, Bytes])[];
   /** A Date, or milliseconds since the Unix epoch. Defaults to the current time. */
   readonly timestamp?: number | Date;
@@ -37,18 +39,44 @@ export interface RecordMetadata {
   readonly isDuplicate: boolean;
 }
 
+const recordFields: readonly string[] = ['topic', 'key', 'value', 'headers', 'timestamp', 'partition'];
 const noHeaders: readonly RecordHeader[] = [];
 const encoder = new TextEncoder();
 
+/** Rejects a record with an unknown field or without a value. This runs for every record, so it allocates nothing. */
+export function checkRecord(method: string, record: ProducerRecord<unknown, unknown>): void {
+  if (typeof record !== 'object' || record === null || Array.isArray(record))
+    throw invalidArgument(`${method}: a record must be an object such as { topic, value }, not ${describe(record)}`);
+  for (const name in record) {
+    if (name === 'topic' || name === 'value' || name === 'key') continue;
+    if (!recordFields.includes(name)) throw unknownName(method, 'field', name, recordFields);
+  }
+  if (typeof record.topic !== 'string') checkArgument(method, 'topic', record.topic, aString);
+  if (record.value === undefined) throw invalidArgument(`${method}: value is required; pass value: null for a tombstone`);
+}
+
+export function serialize(serializer: Serializer<unknown>, value: unknown, topic: string): Uint8Array | null {
+  if (value === undefined || value === null) return null;
+  const bytes = serializer(value, topic);
+  if (bytes instanceof Uint8Array || bytes === null) return bytes;
+  throw invalidArgument(`a serializer must return a Uint8Array or null, not ${describe(bytes)}`);
+}
+
 export function headersOf(headers: ProducerRecord['headers']): readonly RecordHeader[] {
   if (headers === undefined) return noHeaders;
-  const rows = Array.isArray(headers) ? (headers as readonly (readonly [string, Bytes])[]) : Object.entries(headers);
+  const rows: unknown = isPlainObject(headers) ? Object.entries(headers) : headers;
+  if (!Array.isArray(rows) || !rows.every(isHeaderPair))
+    throw invalidArgument('headers must be an object such as { name: value }, or an array of [name, value] pairs');
   return rows.map(([name, value]) => ({ name: encoder.encode(name), value: defaultSerializer(value, '') }));
+}
+
+function isHeaderPair(row: unknown): row is readonly [string, Bytes] {
+  return Array.isArray(row) && row.length === 2 && typeof row[0] === 'string';
 }
 
 export function timestampOf(timestamp: number | Date | undefined, now: number): number {
   const value = timestamp === undefined ? now : Number(timestamp);
   const milliseconds = Math.floor(value);
-  if (Number.isSafeInteger(milliseconds) && milliseconds >= 0) return milliseconds;
+  if (timestamp !== null && Number.isSafeInteger(milliseconds) && milliseconds >= 0) return milliseconds;
   throw invalidArgument(`invalid timestamp ${String(timestamp)}: expected milliseconds since the Unix epoch`);
 }
