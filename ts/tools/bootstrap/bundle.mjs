@@ -1,4 +1,4 @@
-import { copyFileSync, existsSync } from 'node:fs';
+import { copyFileSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { filesUnder, fingerprint, readStamp, writeStamp } from './fingerprint.mjs';
 import { dist, nodeModules, packageLock, root } from './paths.mjs';
@@ -47,6 +47,26 @@ const withoutUnused = {
   },
 };
 
+/**
+ * Drops the generated protocol functions that only a server calls. A client encodes `ClientMessage`, decodes `ServerMessage`
+ * and needs whatever those two call. esbuild cannot drop the others, because they are assigned as properties.
+ * @type {import('esbuild').Plugin}
+ */
+const clientSideOnly = {
+  name: 'client-side-only',
+  setup(build) {
+    build.onLoad({ filter: /proto\/generated\/messages\.js$/ }, ({ path }) => {
+      const source = readFileSync(path, 'utf8');
+      const definition = /^( +)(\w+\.(?:en|de)code) = function[\s\S]*?^\1\};$/gm;
+      const bodies = new Map([...source.matchAll(definition)].map(([body, , name]) => [name, body]));
+      const used = new Set(['ClientMessage.encode', 'ServerMessage.decode']);
+      // Iterating over a Set also visits the entries added meanwhile.
+      for (const name of used) for (const callee of bodies.get(name)?.match(/\w+\.(?:en|de)code(?=\()/g) ?? []) used.add(callee);
+      return { contents: source.replace(definition, (body, _, name) => (used.has(name) ? body : '')) };
+    });
+  },
+};
+
 /** Builds the browser SDK: `sdk.js`, one file per codec, and the WebAssembly module that the zstd codec fetches. */
 export async function buildBundle() {
   const stamp = inputs();
@@ -65,7 +85,7 @@ export async function buildBundle() {
   await esbuild.build({
     ...options,
     entryPoints: { sdk: join(root, 'ts', 'sdk', 'browser', 'index.ts') },
-    plugins: [externalCodecs, withoutUnused],
+    plugins: [externalCodecs, withoutUnused, clientSideOnly],
   });
   await esbuild.build({
     ...options,
