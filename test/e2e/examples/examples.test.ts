@@ -9,7 +9,7 @@ import { connect } from '../../../ts/sdk/node/index.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
 
-// Runs every program in e2e/examples/ as a reader would, in the order of its README. The example page is tested in test/e2e/browser.
+// Runs every program in examples/ as a reader would, in the order of its README. The example page is tested in test/e2e/browser.
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
@@ -17,7 +17,7 @@ afterAll(killAll);
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const examples = join(root, 'examples');
 
-/** The top-level entries of e2e/examples/, excluding git-ignored files left by running them. */
+/** The top-level entries of examples/, excluding git-ignored files left by running them. */
 function shipped(): readonly string[] {
   const options = { cwd: examples, encoding: 'utf8' } as const;
   const names = execFileSync('git', ['ls-files', '--cached', '--others', '--exclude-standard'], options).trim().split('\n');
@@ -126,14 +126,14 @@ test('the resume example counts each order once across Ctrl-C and kill -9', asyn
   await client.close();
 });
 
-test('typed', async () => {
-  // As newer Node does by itself; its types are checked with those of the whole repository.
+test('the typed example prints its reading', async () => {
+  // Strips the types, as Node 22.18 does. They are checked with the rest of the repository.
   const { code } = transformSync(readFileSync(join(folder, 'typed.ts'), 'utf8'), { loader: 'ts', format: 'esm' });
   writeFileSync(join(folder, 'typed.mjs'), code);
   expect(await example('typed.mjs')).toBe('roof: 21.5 °C\n');
 });
 
-test('rest', async () => {
+test('the REST example creates, writes, reads and deletes a topic', async () => {
   const lines = (await run('sh', 'rest.sh')).trim().split('\n');
   expect(lines.length).toBe(9);
   const [created, stored, file, all, second, first, ready, described, deleted] = lines;
