@@ -71,7 +71,7 @@ export const command = defineCommand({
     const verification = shouldVerify ? await runTrials(directory, profile, predictions, measuring, showProgress) : undefined;
     showProgress('');
     if (json) terminal.out(`${JSON.stringify({ file, profile, choices, predictions, ...verification })}\n`);
-    else print(`\n${expectations(predictions, verification, measurements.waits)}`);
+    else print(`\n${expectations(predictions, verification, measurements.latencies)}`);
     return 'done';
   },
 });
@@ -83,7 +83,7 @@ function directoryInUseWarning(data: string, holder: number): string {
 interface Verification {
   readonly trials: readonly Trial[];
   /** Latencies measured again after the trials. */
-  readonly waits: SteadyLatencies;
+  readonly latencies: SteadyLatencies;
 }
 
 async function runTrials(
@@ -94,7 +94,7 @@ async function runTrials(
   showProgress: (what: string) => void,
 ): Promise<Verification> {
   const trials = await verify(directory, profile, predictions, trialMs, showProgress);
-  return { trials, waits: await measuring.waits() };
+  return { trials, latencies: await measuring.latencies() };
 }
 
 function expectations(
@@ -103,7 +103,7 @@ function expectations(
   before: SteadyLatencies,
 ): string {
   if (verification !== undefined)
-    return `Trial results:\n${trialsText(verification.trials)}\n${driftText(before, verification.waits, verification.trials)}`;
+    return `Trial results:\n${trialsText(verification.trials)}\n${driftText(before, verification.latencies, verification.trials)}`;
   return `Predicted performance with clients on this machine (check it with --verify):\n${predictionsText(predictions)}`;
 }
 

@@ -5,7 +5,7 @@ export interface Choice {
   readonly setting: ProfileSetting;
   /** Absent if the node's default is at least as good on this machine. */
   readonly value?: string | number;
-  readonly why: string;
+  readonly reason: string;
 }
 
 /** The ratio beyond which a difference counts as significant. Smaller differences are noise, and the default is kept. */

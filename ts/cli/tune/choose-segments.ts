@@ -13,7 +13,7 @@ export function segmentWritesChoice(points: readonly DepthPoint[]): readonly Cho
   const chosen = good.find(({ depth }) => depth === defaultDepth) ?? good[0];
   if (chosen === undefined) return [];
   const rates = points.map(({ depth, rate }) => `${depth}: ${Math.round(rate)}`).join(', ');
-  return [{ setting: 'segment-writes-max', value: chosen.depth, why: `MB/s for 256 KiB writes, by queue depth: ${rates}` }];
+  return [{ setting: 'segment-writes-max', value: chosen.depth, reason: `MB/s for 256 KiB writes, by queue depth: ${rates}` }];
 }
 
 const defaultDirectAppendSize = 384 * KiB;
@@ -31,17 +31,18 @@ export function directAppendChoice(points: readonly DirectAppendPoint[]): readon
     const [journal, segment] = [rateOf(size, 'journal'), rateOf(size, 'segment')];
     return journal === undefined || segment === undefined ? [] : [{ size, journal, segment }];
   });
-  if (variants.length === 0) return [{ setting, why: 'direct appends are unavailable here: they need io_uring and direct I/O' }];
+  if (variants.length === 0)
+    return [{ setting, reason: 'direct appends are unavailable here: they need io_uring and direct I/O' }];
   const rates = variants.map(
     ({ size, journal, segment }) => `${size / KiB} KiB: ${Math.round(journal)} vs ${Math.round(segment)}`,
   );
-  const why = `MB/s through the journal vs direct append, by write size: ${rates.join(', ')}`;
+  const reason = `MB/s through the journal vs direct append, by write size: ${rates.join(', ')}`;
   const chosen = variants.find(
     ({ size, journal, segment }) =>
       segment >= journal * (size < defaultDirectAppendSize ? 1 / significanceRatio : significanceRatio),
   );
-  if (chosen?.size === defaultDirectAppendSize) return [{ setting, why }];
-  return [{ setting, value: chosen === undefined ? effectivelyDisabled : `${chosen.size / KiB}KiB`, why }];
+  if (chosen?.size === defaultDirectAppendSize) return [{ setting, reason }];
+  return [{ setting, value: chosen === undefined ? effectivelyDisabled : `${chosen.size / KiB}KiB`, reason }];
 }
 
 const defaultReserve = 16 * MiB;
@@ -50,14 +51,17 @@ const defaultReserve = 16 * MiB;
  * Chooses the preallocation size. The next preallocation starts when a quarter of the previous one is left
  * (storage/append.rs). That quarter must last until it completes, or appends stall.
  */
-export function reserveChoice({ reserving, fills }: Pick<Measurements, 'reserving' | 'fills'>): readonly Choice[] {
-  const rate = Math.max(0, ...fills.map((fill) => fill.rate));
-  if (reserving === undefined || rate === 0) return [];
+export function reserveChoice({
+  preallocation,
+  segmentWrites,
+}: Pick<Measurements, 'preallocation' | 'segmentWrites'>): readonly Choice[] {
+  const rate = Math.max(0, ...segmentWrites.map((fill) => fill.rate));
+  if (preallocation === undefined || rate === 0) return [];
   // 1 MB/s is one byte per microsecond.
-  const growth = rate * reserving.p99Us;
+  const growth = rate * preallocation.p99Us;
   const setting = 'segment-preallocate-max';
-  const why = `preallocation takes ${Math.round(reserving.p99Us)} µs at p99, during which a segment grows by up to ${Math.ceil(growth / KiB)} KiB`;
-  if (growth * 4 <= defaultReserve) return [{ setting, why: `${why}; a quarter of the default covers that` }];
+  const reason = `preallocation takes ${Math.round(preallocation.p99Us)} µs at p99, during which a segment grows by up to ${Math.ceil(growth / KiB)} KiB`;
+  if (growth * 4 <= defaultReserve) return [{ setting, reason: `${reason}; a quarter of the default covers that` }];
   const size = Math.min(2 ** Math.ceil(Math.log2(growth * 4)), brokerSettings['segment-preallocate-max'].max);
-  return [{ setting, value: `${size / MiB}MiB`, why: `${why}; a quarter of this size must cover that` }];
+  return [{ setting, value: `${size / MiB}MiB`, reason: `${reason}; a quarter of this size must cover that` }];
 }

@@ -17,7 +17,7 @@ const server: Measurements = {
     physicalCores: cores(0, 8),
     numaNodes: [{ node: 0, cores: cores(0, 8) }],
     diskNode: undefined,
-    cards: [],
+    nics: [],
   },
   memorySize: 32 * GiB,
   io: 'uring',
@@ -27,22 +27,22 @@ const server: Measurements = {
     sync('dsync', 1, 4096, 98),
     ...[800, 1900, 2000, 2010].map((count, index) => sync('linked', index + 1, 256 * 1024, 500, count)),
   ],
-  fills: [
+  segmentWrites: [
     { use: 'direct', rate: 900, cpu: 0.3 },
     { use: 'buffered', rate: 1500, cpu: 0.5 },
   ],
-  stores: [
+  ioBackends: [
     { io: 'uring', rate: 500, cpu: 0.4 },
     { io: 'fallback', rate: 600, cpu: 0.3 },
   ],
-  deposits: [
+  directAppends: [
     { method: 'journal', size: 384 * 1024, rate: 200 },
     { method: 'segment', size: 384 * 1024, rate: 300 },
   ],
-  reserving: { size: 2 ** 24, p50Us: 100, p99Us: 200 },
-  others: 0,
-  waits: { commits: [0.1], answers: [0.2] },
-  fillDepths: [4, 16, 64].map((depth) => ({ depth, rate: 1000 })),
+  preallocation: { size: 2 ** 24, p50Us: 100, p99Us: 200 },
+  backgroundLoad: 0,
+  latencies: { journalWrites: [0.1], roundTrips: [0.2] },
+  segmentWriteDepths: [4, 16, 64].map((depth) => ({ depth, rate: 1000 })),
   reads: [],
   sends: [
     { method: 'sendfile', rate: 1900, cpu: 0.2 },
@@ -77,7 +77,7 @@ test("with two NUMA nodes, pins data threads to separate physical cores on the d
     { node: 0, cores: [...cores(0, 4), ...cores(8, 4)] },
     { node: 1, cores: [...cores(4, 4), ...cores(12, 4)] },
   ];
-  const topology = { cores: cores(0, 16), physicalCores: cores(0, 8), numaNodes, diskNode: 1, cards: [] };
+  const topology = { cores: cores(0, 16), physicalCores: cores(0, 8), numaNodes, diskNode: 1, nics: [] };
   expect(chosen({ topology })).toMatchObject({ shards: 3, cores: '5-7' });
 });
 
@@ -91,7 +91,7 @@ test('scales memory with the rings between threads, and limits shards when memor
     physicalCores: cores(0, 17),
     numaNodes: [{ node: 0, cores: cores(0, 17) }],
     diskNode: undefined,
-    cards: [],
+    nics: [],
   };
   expect(chosen({ topology: many, memorySize: 64 * GiB })).toMatchObject({ memory: '4096MiB' });
   expect(chosen({ topology: many, memorySize: 8 * GiB })).toMatchObject({ shards: 11, memory: '1936MiB' });
@@ -107,40 +107,43 @@ test('rates a sync method by its worst mode, and keeps the default unless the ot
 });
 
 test('keeps the default number of concurrent journal writes unless another is significantly faster', () => {
-  const commits = (...counts: readonly number[]) => {
+  const journalWrites = (...counts: readonly number[]) => {
     return { syncs: counts.map((count, index) => sync('linked', index + 2, 256 * 1024, 500, count)) };
   };
-  expect(chosen(commits(2000, 1900, 2100))).toMatchObject({ 'journal-writes-max': 3 });
-  expect(chosen(commits(1000, 1100, 2000))).toMatchObject({ 'journal-writes-max': 4 });
+  expect(chosen(journalWrites(2000, 1900, 2100))).toMatchObject({ 'journal-writes-max': 3 });
+  expect(chosen(journalWrites(1000, 1100, 2000))).toMatchObject({ 'journal-writes-max': 4 });
 });
 
 test('changes the write depth and the I/O backend when that is significantly faster', () => {
   const rates = [100, 200, 900].map((rate, index) => ({ depth: 4 ** (index + 1), rate }));
   const threads = { io: 'fallback', rate: 900, cpu: 0.3 } as const;
   const uring = { io: 'uring', rate: 500, cpu: 0.4 } as const;
-  expect(chosen({ fillDepths: rates, stores: [uring, threads] })).toMatchObject({ 'segment-writes-max': 64, io: 'fallback' });
-  expect(chosen({ stores: [threads] })).not.toHaveProperty('io');
+  expect(chosen({ segmentWriteDepths: rates, ioBackends: [uring, threads] })).toMatchObject({
+    'segment-writes-max': 64,
+    io: 'fallback',
+  });
+  expect(chosen({ ioBackends: [threads] })).not.toHaveProperty('io');
 });
 
 test('raises the minimum group commit size when the fixed cost per sync is high', () => {
-  const commits = (small: number, large: number) => {
+  const journalWrites = (small: number, large: number) => {
     return chosen({ syncs: [sync('linked', 1, 4096, small), sync('linked', 1, 256 * 1024, large)] });
   };
-  expect(commits(140, 680)).not.toHaveProperty('journal-write-size-min');
-  expect(commits(8000, 10_000)).toMatchObject({ 'journal-write-size-min': '1024KiB' });
-  expect(commits(20, 700)).toMatchObject({ 'journal-write-size-min': '16KiB' });
+  expect(journalWrites(140, 680)).not.toHaveProperty('journal-write-size-min');
+  expect(journalWrites(8000, 10_000)).toMatchObject({ 'journal-write-size-min': '1024KiB' });
+  expect(journalWrites(20, 700)).toMatchObject({ 'journal-write-size-min': '16KiB' });
 });
 
 test('sets the direct append threshold to the smallest size that pays off, or very high if none does', () => {
   const chosenBy = (...rates: readonly (readonly [journal: number, segment: number])[]) => {
-    const deposits = rates.flatMap(([journal, segment], index): readonly DirectAppendPoint[] => {
+    const directAppends = rates.flatMap(([journal, segment], index): readonly DirectAppendPoint[] => {
       const size = [128, 384, 1024][index] ?? 0;
       return [
         { method: 'journal', size: size * 1024, rate: journal },
         { method: 'segment', size: size * 1024, rate: segment },
       ];
     });
-    return chosen({ deposits })['direct-append-size-min'];
+    return chosen({ directAppends })['direct-append-size-min'];
   };
   expect(chosenBy([100, 110], [200, 190], [300, 500])).toBeUndefined();
   expect(chosenBy([100, 150], [200, 300], [300, 500])).toBe('128KiB');
@@ -149,7 +152,7 @@ test('sets the direct append threshold to the smallest size that pays off, or ve
 });
 
 test('preallocates enough to last until the next preallocation completes', () => {
-  const slow = (p99Us: number) => chosen({ reserving: { size: 2 ** 24, p50Us: 100, p99Us } })['segment-preallocate-max'];
+  const slow = (p99Us: number) => chosen({ preallocation: { size: 2 ** 24, p50Us: 100, p99Us } })['segment-preallocate-max'];
   // At 1500 MB/s, 4 MiB takes 2.8 ms.
   expect([2700, 2900, 1e9].map(slow)).toEqual([undefined, '32MiB', '1024MiB']);
 });
@@ -159,14 +162,23 @@ test('gives a reason for every setting, including those left at their default', 
 });
 
 test('keeps the default for anything that could not be measured', () => {
-  const nothing = { syncs: [], fills: [], fillDepths: [], stores: [], deposits: [], reserving: undefined };
+  const nothing = {
+    syncs: [],
+    segmentWrites: [],
+    segmentWriteDepths: [],
+    ioBackends: [],
+    directAppends: [],
+    preallocation: undefined,
+  };
   const settings = chosen({ ...nothing, sends: [{ method: 'buffer', rate: 2000, cpu: 0.3 }] });
   expect(Object.keys(settings)).toEqual(['shards', 'memory', 'journal']);
 });
 
 test('ignores a page cache mode that uses little CPU but is far too slow', () => {
   const slow = { use: 'direct', rate: 100, cpu: 0.1 } as const;
-  expect(chosen({ fills: [slow, { use: 'dontcache', rate: 1500, cpu: 0.4 }] })).toMatchObject({ 'page-cache': 'dontcache' });
+  expect(chosen({ segmentWrites: [slow, { use: 'dontcache', rate: 1500, cpu: 0.4 }] })).toMatchObject({
+    'page-cache': 'dontcache',
+  });
 });
 
 test('produces a valid profile for a very large machine', () => {

@@ -22,14 +22,14 @@ export function choose(measurements: Measurements): readonly Choice[] {
     shardsChoice(measurements.topology, shards),
     coresChoice(measurements.topology, localCores, shards),
     memoryChoice(measurements, shards),
-    journalChoice(measurements.fills),
+    journalChoice(measurements.segmentWrites),
     ...sync,
     ...journalWritesChoice(measurements.syncs, chosenSyncMethod(sync)),
     ...groupCommitSizeChoice(measurements.syncs, chosenSyncMethod(sync)),
-    ...directAppendChoice(measurements.deposits),
-    ...ioChoice(measurements.stores),
-    ...pageCacheChoice(measurements.fills),
-    ...segmentWritesChoice(measurements.fillDepths),
+    ...directAppendChoice(measurements.directAppends),
+    ...ioChoice(measurements.ioBackends),
+    ...pageCacheChoice(measurements.segmentWrites),
+    ...segmentWritesChoice(measurements.segmentWriteDepths),
     ...reserveChoice(measurements),
     ...fetchChoice(measurements.sends),
     ...socketChoices,
@@ -41,7 +41,7 @@ export function settingsOf(choices: readonly Choice[]): ProfileSettings {
 }
 
 export function reasonsOf(choices: readonly Choice[]): Readonly<Record<string, string>> {
-  return Object.fromEntries(choices.map(({ setting, why }) => [setting, why]));
+  return Object.fromEntries(choices.map(({ setting, reason }) => [setting, reason]));
 }
 
 /**
@@ -55,23 +55,23 @@ function coresNearDisk({ physicalCores, numaNodes, diskNode }: Topology): readon
 
 function shardsChoice({ physicalCores, numaNodes }: Topology, shards: number): Choice {
   const where = numaNodes.length < 2 ? `${physicalCores.length} cores` : `the cores of one of ${numaNodes.length} NUMA nodes`;
-  return { setting: 'shards', value: shards, why: `${where}, leaving one for the kernel and the cluster thread` };
+  return { setting: 'shards', value: shards, reason: `${where}, leaving one for the kernel and the cluster thread` };
 }
 
-function coresChoice({ numaNodes, diskNode, cards }: Topology, localCores: readonly number[], shards: number): Choice {
+function coresChoice({ numaNodes, diskNode, nics }: Topology, localCores: readonly number[], shards: number): Choice {
   if (numaNodes.length < 2 || localCores.length < 2)
     return {
       setting: 'cores',
-      why: 'no cores are closer to the disk than others, so thread placement is left to the kernel',
+      reason: 'no cores are closer to the disk than others, so thread placement is left to the kernel',
     };
-  const remoteNic = cards.find(({ numaNode }) => numaNode !== undefined && diskNode !== undefined && numaNode !== diskNode);
+  const remoteNic = nics.find(({ numaNode }) => numaNode !== undefined && diskNode !== undefined && numaNode !== diskNode);
   const nicNote =
     remoteNic === undefined
       ? ''
       : `, ${remoteNic.name} is on node ${remoteNic.numaNode}; disk latency matters more than network locality`;
-  const why =
+  const reason =
     diskNode === undefined ? 'keeps all ring memory on one NUMA node' : `the disk is on NUMA node ${diskNode}${nicNote}`;
-  return { setting: 'cores', value: formatCores(localCores.slice(-shards)), why };
+  return { setting: 'cores', value: formatCores(localCores.slice(-shards)), reason };
 }
 
 /** Ring memory per pair of threads. With less, the rings shrink to their minimum size and the node may fail to start. */
@@ -86,11 +86,11 @@ function memoryChoice({ memorySize }: Measurements, shards: number): Choice {
   const defaultSize = Math.min(Math.max(memorySize / 8, 256 * MiB), 2048 * MiB);
   const ringMemory = shards * shards * memoryPerThreadPair;
   const value = `${Math.floor(Math.max(defaultSize, ringMemory) / MiB)}MiB`;
-  const why =
+  const reason =
     ringMemory > defaultSize
       ? `needed for the rings between ${shards * shards} pairs of threads`
       : 'one eighth of RAM, at most 2 GiB';
-  return { setting: 'memory', value, why };
+  return { setting: 'memory', value, reason };
 }
 
 /** The default limit on journal data that a restart has to replay. */
@@ -100,14 +100,14 @@ const replayLimit = 128 * MiB;
  * Acks stall when the journal is full. It must hold the replay limit plus the data that arrives while a checkpoint syncs
  * the segments.
  */
-function journalChoice(fills: readonly SegmentWritePoint[]): Choice {
-  const rate = Math.max(0, ...fills.map(({ rate }) => rate)) * million;
+function journalChoice(segmentWrites: readonly SegmentWritePoint[]): Choice {
+  const rate = Math.max(0, ...segmentWrites.map(({ rate }) => rate)) * million;
   const size = 2 ** Math.ceil(Math.log2(replayLimit + rate / 2));
   const value = `${Math.min(Math.max(size, 256 * MiB), 1024 * MiB) / MiB}MiB`;
   return {
     setting: 'journal',
     value,
-    why: `the replay limit plus half a second of writes at ${Math.round(rate / million)} MB/s`,
+    reason: `the replay limit plus half a second of writes at ${Math.round(rate / million)} MB/s`,
   };
 }
 
@@ -125,7 +125,7 @@ function chooseSync(syncs: readonly SyncPoint[]): readonly Choice[] {
     {
       setting: 'sync',
       value,
-      why: `write + fdatasync ${text(linked)}, RWF_DSYNC ${text(dsync)} (the worse of idle and busy cores)`,
+      reason: `write + fdatasync ${text(linked)}, RWF_DSYNC ${text(dsync)} (the worse of idle and busy cores)`,
     },
   ];
 }
@@ -148,7 +148,7 @@ function journalWritesChoice(syncs: readonly SyncPoint[], method: SyncMethod): r
     {
       setting: 'journal-writes-max',
       value: chosen.depth,
-      why: `MB/s for 256 KiB journal writes, by queue depth: ${rates.join(', ')}`,
+      reason: `MB/s for 256 KiB journal writes, by queue depth: ${rates.join(', ')}`,
     },
   ];
 }
@@ -165,50 +165,50 @@ function groupCommitSizeChoice(syncs: readonly SyncPoint[], method: SyncMethod):
   const fixedCostBytes = (small / (large - small)) * (256 * 1024 - 4096);
   const size = 2 ** Math.round(Math.log2(2 * fixedCostBytes));
   const defaultSize = 128 * 1024;
-  const why = `the fixed cost of a journal write equals that of ${Math.round(fixedCostBytes / 1024)} KiB of data`;
+  const reason = `the fixed cost of a journal write equals that of ${Math.round(fixedCostBytes / 1024)} KiB of data`;
   // The curve is flat, so anything from half to double the default performs the same.
   if (size >= defaultSize / 2 && size <= defaultSize * 2)
-    return [{ setting: 'journal-write-size-min', why: `${why}; the default of 128 KiB fits` }];
-  return [{ setting: 'journal-write-size-min', value: `${Math.min(Math.max(size, 16 * 1024), MiB) / 1024}KiB`, why }];
+    return [{ setting: 'journal-write-size-min', reason: `${reason}; the default of 128 KiB fits` }];
+  return [{ setting: 'journal-write-size-min', value: `${Math.min(Math.max(size, 16 * 1024), MiB) / 1024}KiB`, reason }];
 }
 
-function ioChoice(stores: readonly StorePoint[]): readonly Choice[] {
-  const [uring, threads] = (['uring', 'fallback'] as const).map((io) => stores.find((point) => point.io === io));
+function ioChoice(ioBackends: readonly StorePoint[]): readonly Choice[] {
+  const [uring, threads] = (['uring', 'fallback'] as const).map((io) => ioBackends.find((point) => point.io === io));
   if (threads === undefined) return [];
-  if (uring === undefined) return [{ setting: 'io', why: 'io_uring is unavailable, which the node detects automatically' }];
+  if (uring === undefined) return [{ setting: 'io', reason: 'io_uring is unavailable, which the node detects automatically' }];
   const text = ({ rate, cpu }: StorePoint) => `${Math.round(rate)} MB/s at ${cpu.toFixed(2)} CPU seconds per GB`;
-  const why = `io_uring ${text(uring)}, thread pool ${text(threads)}`;
+  const reason = `io_uring ${text(uring)}, thread pool ${text(threads)}`;
   const areThreadsBetter = uring.rate < threads.rate * significanceRatio && threads.cpu < uring.cpu;
   return areThreadsBetter
-    ? [{ setting: 'io', value: 'fallback', why }]
-    : [{ setting: 'io', why: `${why}; no reason to change it` }];
+    ? [{ setting: 'io', value: 'fallback', reason }]
+    : [{ setting: 'io', reason: `${reason}; no reason to change it` }];
 }
 
 /** Settings whose default is best on every machine measured so far (docs/decisions/0027-hardware-profiles.md). */
 const socketChoices: readonly Choice[] = [
-  { setting: 'websocket-implementation', why: 'the native implementation used less CPU in every comparison' },
+  { setting: 'websocket-implementation', reason: 'the native implementation used less CPU in every comparison' },
   {
     setting: 'socket.receive.buffer.bytes',
-    why: 'the kernel autotunes the buffer of each connection, and setting a size disables that',
+    reason: 'the kernel autotunes the buffer of each connection, and setting a size disables that',
   },
-  { setting: 'socket.send.buffer.bytes', why: 'same as for the receive buffer' },
+  { setting: 'socket.send.buffer.bytes', reason: 'same as for the receive buffer' },
 ];
 
-function pageCacheChoice(fills: readonly SegmentWritePoint[]): readonly Choice[] {
-  const fastest = Math.max(0, ...fills.map(({ rate }) => rate));
-  const fastEnough = fills.filter(({ rate }) => rate >= fastest / 4);
+function pageCacheChoice(segmentWrites: readonly SegmentWritePoint[]): readonly Choice[] {
+  const fastest = Math.max(0, ...segmentWrites.map(({ rate }) => rate));
+  const fastEnough = segmentWrites.filter(({ rate }) => rate >= fastest / 4);
   const least = Math.min(...fastEnough.map(({ cpu }) => cpu));
   // Of the modes with similar CPU cost, take the first in the node's own order of preference.
   const cheapest = fastEnough.find(({ cpu }) => cpu * significanceRatio <= least);
   if (cheapest === undefined) return [];
-  const costs = fills.map(({ use, cpu, rate }) => `${use} ${cpu.toFixed(2)} at ${Math.round(rate)} MB/s`).join(', ');
-  return [{ setting: 'page-cache', value: cheapest.use, why: `CPU seconds per GB: ${costs}` }];
+  const costs = segmentWrites.map(({ use, cpu, rate }) => `${use} ${cpu.toFixed(2)} at ${Math.round(rate)} MB/s`).join(', ');
+  return [{ setting: 'page-cache', value: cheapest.use, reason: `CPU seconds per GB: ${costs}` }];
 }
 
 function fetchChoice(sends: readonly SendPoint[]): readonly Choice[] {
   const [sendfile, buffer] = (['sendfile', 'buffer'] as const).map((method) => sends.find((point) => point.method === method));
   if (sendfile === undefined || buffer === undefined) return [];
   const value = buffer.cpu < sendfile.cpu * significanceRatio ? 'buffer' : 'sendfile';
-  const why = `CPU seconds per GB over loopback: sendfile ${sendfile.cpu.toFixed(2)}, buffer ${buffer.cpu.toFixed(2)}`;
-  return [{ setting: 'fetch-strategy', value, why }];
+  const reason = `CPU seconds per GB over loopback: sendfile ${sendfile.cpu.toFixed(2)}, buffer ${buffer.cpu.toFixed(2)}`;
+  return [{ setting: 'fetch-strategy', value, reason }];
 }

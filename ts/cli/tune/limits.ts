@@ -1,11 +1,5 @@
 /** The bottleneck of a workload. */
-export type Bottleneck =
-  | 'the rate that was asked for'
-  | 'the client'
-  | 'a data thread'
-  | 'all cores'
-  | 'the disk'
-  | 'other programs';
+export type Bottleneck = 'target rate' | 'client' | 'data thread' | 'CPU' | 'disk' | 'other programs';
 
 /** CPU use during a workload, where 1 is one fully busy core. */
 export interface Load {
@@ -14,7 +8,7 @@ export interface Load {
   readonly thread: number;
   readonly node: number;
   /** CPU used by processes other than the client and the node. */
-  readonly others: number;
+  readonly backgroundLoad: number;
   readonly coresCount: number;
 }
 
@@ -28,10 +22,10 @@ const saturationThreshold = 0.85;
  * Identifies the bottleneck. If neither the client nor a data thread was saturated, they were waiting: for CPU if the cores
  * were busy (including time stolen by other VMs), and otherwise for the disk.
  */
-export function findBottleneck({ client, thread, node, others, coresCount }: Load, isPaced: boolean): Bottleneck {
-  if (isPaced) return 'the rate that was asked for';
-  if (client >= saturationThreshold && client >= thread) return 'the client';
-  if (thread >= saturationThreshold) return 'a data thread';
-  if (client + node + others < saturationThreshold * coresCount) return 'the disk';
-  return others > client + node ? 'other programs' : 'all cores';
+export function findBottleneck({ client, thread, node, backgroundLoad, coresCount }: Load, isPaced: boolean): Bottleneck {
+  if (isPaced) return 'target rate';
+  if (client >= saturationThreshold && client >= thread) return 'client';
+  if (thread >= saturationThreshold) return 'data thread';
+  if (client + node + backgroundLoad < saturationThreshold * coresCount) return 'disk';
+  return backgroundLoad > client + node ? 'other programs' : 'CPU';
 }

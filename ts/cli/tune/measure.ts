@@ -64,15 +64,15 @@ export class MachineProbe {
     return {
       topology: topologyAt(this.#directory),
       memorySize: totalmem(),
-      others: await this.others(),
+      backgroundLoad: await this.backgroundLoad(),
       io: this.#io,
       syncs: await this.#syncs(),
-      fills: await this.#fills(),
-      stores: await this.#stores(),
-      deposits: await this.#directAppends(),
-      reserving: await this.#step('segment preallocation', () => this.#reserving()),
-      waits: await this.waits(),
-      fillDepths: await this.#fillDepths(),
+      segmentWrites: await this.#segmentWrites(),
+      ioBackends: await this.#ioBackends(),
+      directAppends: await this.#directAppends(),
+      preallocation: await this.#step('segment preallocation', () => this.#preallocation()),
+      latencies: await this.latencies(),
+      segmentWriteDepths: await this.#segmentWriteDepths(),
       reads: await this.#reads(),
       sends: await this.#sends(),
       roundTrip: await this.#step('loopback round trip', () => measureRoundTrip(this.#budgetMs * 2)),
@@ -84,7 +84,7 @@ export class MachineProbe {
   }
 
   /** Measures the CPU used by other programs, in cores, while this process is idle. */
-  async others(): Promise<number> {
+  async backgroundLoad(): Promise<number> {
     this.#onProgress('background load');
     const cores = coresAllowed();
     const before = coresTime(cores);
@@ -144,7 +144,7 @@ export class MachineProbe {
     return error === '' ? { method, ...params, p50Us, p99Us, countPerSecond: (count * 1000) / elapsedMs } : undefined;
   }
 
-  #fills(): Promise<readonly SegmentWritePoint[]> {
+  #segmentWrites(): Promise<readonly SegmentWritePoint[]> {
     const uses = ['direct', 'dontcache', 'buffered'] as const;
     return this.#bestOfRuns(
       uses,
@@ -163,7 +163,7 @@ export class MachineProbe {
     return error === '' ? { use, rate: (written * 1000) / elapsedMs, cpu: (user + system) / 1000 / written } : undefined;
   }
 
-  #stores(): Promise<readonly StorePoint[]> {
+  #ioBackends(): Promise<readonly StorePoint[]> {
     const variants = this.#io === 'uring' ? (['uring', 'fallback'] as const) : (['fallback'] as const);
     return this.#bestOfRuns(
       variants,
@@ -200,7 +200,7 @@ export class MachineProbe {
     return error === '' ? { method, size, rate: (count * size) / 1000 / elapsedMs } : undefined;
   }
 
-  #reserving(): PreallocationLatency | undefined {
+  #preallocation(): PreallocationLatency | undefined {
     const size = 16 * MiB;
     const params = {
       io: this.#io,
@@ -218,22 +218,22 @@ export class MachineProbe {
    * Measures the latencies that single records depend on. They vary from minute to minute, so measure them again before
    * comparing.
    */
-  async waits(): Promise<SteadyLatencies> {
+  async latencies(): Promise<SteadyLatencies> {
     const budgetMs = this.#budgetMs * 5;
     return {
-      commits: await this.#step('single journal writes', () => this.#steadyCommits(budgetMs)),
-      answers: await this.#step('single round trips', async () => toDistribution(await measureEcho(budgetMs))),
+      journalWrites: await this.#step('single journal writes', () => this.#steadyJournalWrites(budgetMs)),
+      roundTrips: await this.#step('single round trips', async () => toDistribution(await measureEcho(budgetMs))),
     };
   }
 
-  #steadyCommits(budgetMs: number): Distribution {
+  #steadyJournalWrites(budgetMs: number): Distribution {
     const bounds = { budgetMs, intervalUs: 1_000_000 / steady.ratePerSecond, countMax: 1_000_000 };
     const params = { io: this.#io, method: 'linked', areCoresAwake: false, size: 4096, depth: 1, ...bounds } as const;
     return measureDisk(this.#directory, params).spreadUs.map((us) => us / 1000);
   }
 
   /** Measures segment write throughput by queue depth, to find the depth at which the disk saturates. */
-  #fillDepths(): Promise<readonly DepthPoint[]> {
+  #segmentWriteDepths(): Promise<readonly DepthPoint[]> {
     const size = 256 * 1024;
     const { pageCache } = probeDirectory(this.#directory);
     const depthPoint = (depth: number): DepthPoint | undefined => {
@@ -328,7 +328,7 @@ export class MachineProbe {
       points.push({
         name,
         rate: (count * text.length) / 1000 / (performance.now() - startedAt),
-        share: compressedSize / text.length,
+        ratio: compressedSize / text.length,
       });
     }
     return points;

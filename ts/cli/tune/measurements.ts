@@ -69,9 +69,9 @@ export type Distribution = readonly number[];
 /** Latencies measured at the request rate of the steady workload. */
 export interface SteadyLatencies {
   /** Small synced journal writes. */
-  readonly commits: Distribution;
+  readonly journalWrites: Distribution;
   /** Round trips to a process that does nothing but respond. */
-  readonly answers: Distribution;
+  readonly roundTrips: Distribution;
 }
 
 /**
@@ -89,23 +89,23 @@ export interface CodecPoint {
   readonly name: 'gzip' | 'snappy' | 'lz4' | 'zstd';
   readonly rate: number;
   /** Compressed size as a fraction of the original, for text records. */
-  readonly share: number;
+  readonly ratio: number;
 }
 
 export interface Measurements {
   readonly topology: Topology;
   readonly memorySize: number;
   /** CPU used by other programs during one idle second, where 1 is one core. */
-  readonly others: number;
+  readonly backgroundLoad: number;
   readonly io: 'uring' | 'fallback';
   readonly syncs: readonly SyncPoint[];
-  readonly fills: readonly SegmentWritePoint[];
-  readonly stores: readonly StorePoint[];
+  readonly segmentWrites: readonly SegmentWritePoint[];
+  readonly ioBackends: readonly StorePoint[];
   /** Contains no `segment` points if direct appends are unavailable. */
-  readonly deposits: readonly DirectAppendPoint[];
-  readonly reserving: PreallocationLatency | undefined;
-  readonly waits: SteadyLatencies;
-  readonly fillDepths: readonly DepthPoint[];
+  readonly directAppends: readonly DirectAppendPoint[];
+  readonly preallocation: PreallocationLatency | undefined;
+  readonly latencies: SteadyLatencies;
+  readonly segmentWriteDepths: readonly DepthPoint[];
   readonly reads: readonly ReadPoint[];
   readonly sends: readonly SendPoint[];
   /** Loopback round trip between threads that were asleep. */

@@ -6,17 +6,17 @@ const cores = [0, 1, 2, 3];
 
 /** A machine whose disk and sockets are fast relative to its clients. */
 const server: Measurements = {
-  topology: { cores, physicalCores: cores, numaNodes: [{ node: 0, cores }], diskNode: undefined, cards: [] },
+  topology: { cores, physicalCores: cores, numaNodes: [{ node: 0, cores }], diskNode: undefined, nics: [] },
   memorySize: 2 ** 34,
   io: 'uring',
   syncs: [],
-  fills: [],
-  stores: [{ io: 'uring', rate: 1000, cpu: 0.3 }],
-  deposits: [],
-  reserving: undefined,
-  others: 0,
-  waits: { commits: [0.1], answers: [0.2] },
-  fillDepths: [],
+  segmentWrites: [],
+  ioBackends: [{ io: 'uring', rate: 1000, cpu: 0.3 }],
+  directAppends: [],
+  preallocation: undefined,
+  backgroundLoad: 0,
+  latencies: { journalWrites: [0.1], roundTrips: [0.2] },
+  segmentWriteDepths: [],
   reads: [],
   sends: [],
   roundTrip: { p50Us: 40, p99Us: 90 },
@@ -34,7 +34,7 @@ function predicted(found: Partial<Measurements>) {
 
 test('with a fast disk the client is the bottleneck, and throughput scales with its speed', () => {
   const { ingest, catchUp } = predicted({});
-  expect([ingest.limit, catchUp.limit]).toEqual(['the client', 'the client']);
+  expect([ingest.limit, catchUp.limit]).toEqual(['client', 'client']);
   const quicker = predicted({ clientBatchUs: 200 });
   expect(quicker.ingest.rate).toBeCloseTo(2 * ingest.rate);
   expect(quicker.ingest.p99Ms).toBeCloseTo(ingest.p99Ms / 2);
@@ -42,29 +42,29 @@ test('with a fast disk the client is the bottleneck, and throughput scales with 
 
 test('steady latency is one journal write plus one round trip, with slow outliers showing at p99', () => {
   const before = predicted({}).steady;
-  const commits = [...Array.from({ length: 98 }, () => 5.1), 50, 50];
-  const slow = predicted({ waits: { commits, answers: [0.2] } }).steady;
+  const journalWrites = [...Array.from({ length: 98 }, () => 5.1), 50, 50];
+  const slow = predicted({ latencies: { journalWrites, roundTrips: [0.2] } }).steady;
   expect(slow.p50Ms - before.p50Ms).toBeCloseTo(5);
   expect(slow.p99Ms - before.p99Ms).toBeCloseTo(49.9);
   expect(slow.rate).toBe(1000);
 });
 
 test('a slow disk limits producers but not consumers', () => {
-  const disk = { stores: [{ io: 'uring', rate: 52.4288, cpu: 0.3 }] } as const;
+  const disk = { ioBackends: [{ io: 'uring', rate: 52.4288, cpu: 0.3 }] } as const;
   const { ingest, catchUp } = predicted(disk);
-  expect(ingest.limit).toBe('the disk');
+  expect(ingest.limit).toBe('disk');
   expect(ingest.rate * 1024).toBeCloseTo(50 * 2 ** 20);
-  expect(catchUp.limit).toBe('the client');
+  expect(catchUp.limit).toBe('client');
 });
 
 test('on a single core, CPU is the bottleneck', () => {
-  const one = { cores: [0], physicalCores: [0], numaNodes: [{ node: 0, cores: [0] }], diskNode: undefined, cards: [] };
-  expect(predicted({ topology: one }).ingest.limit).toBe('all cores');
+  const one = { cores: [0], physicalCores: [0], numaNodes: [{ node: 0, cores: [0] }], diskNode: undefined, nics: [] };
+  expect(predicted({ topology: one }).ingest.limit).toBe('CPU');
 });
 
 test('background load reduces the available cores, but to no less than half', () => {
-  const two = { cores: [0, 1], physicalCores: [0, 1], numaNodes: [{ node: 0, cores: [0, 1] }], diskNode: undefined, cards: [] };
-  const rate = (others: number) => predicted({ topology: two, others }).ingest.rate;
+  const two = { cores: [0, 1], physicalCores: [0, 1], numaNodes: [{ node: 0, cores: [0, 1] }], diskNode: undefined, nics: [] };
+  const rate = (backgroundLoad: number) => predicted({ topology: two, backgroundLoad }).ingest.rate;
   expect(rate(1) / rate(0.9)).toBeCloseTo(1 / 1.1);
   expect(rate(1.9)).toBe(rate(1));
 });

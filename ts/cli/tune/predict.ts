@@ -43,13 +43,13 @@ export function predict(measurements: Measurements): readonly Prediction[] {
  * measured distributions.
  */
 function predictSteady(measurements: Measurements): Prediction {
-  const { waits, clientBatchUs } = measurements;
-  const sums = convolve(waits.commits, waits.answers);
+  const { latencies, clientBatchUs } = measurements;
+  const sums = convolve(latencies.journalWrites, latencies.roundTrips);
   // Background load stretches the node's own processing time.
   const processingMs =
     (singleRecordCost * clientBatchUs * measurements.topology.cores.length) / availableCores(measurements) / 1000;
   const [p50Ms, p99Ms] = [quantileOf(sums, 0.5) + processingMs, quantileOf(sums, 0.99) + processingMs];
-  return { workload: 'steady', rate: steady.ratePerSecond, p50Ms, p99Ms, limit: 'the rate that was asked for' };
+  return { workload: 'steady', rate: steady.ratePerSecond, p50Ms, p99Ms, limit: 'target rate' };
 }
 
 /** Predicts a saturated workload. The slowest stage sets the rate, and `waiting` batches are queued in front of it. */
@@ -62,10 +62,10 @@ function predictSaturated(
   const { clientBatchUs } = measurements;
   const { client, thread, node, p50, p99 } = calibration[workload];
   const periods: readonly (readonly [Bottleneck, number])[] = [
-    ['the client', client * clientBatchUs],
-    ['a data thread', thread * clientBatchUs],
-    ['all cores', ((client + node) * clientBatchUs) / availableCores(measurements)],
-    ['the disk', disk],
+    ['client', client * clientBatchUs],
+    ['data thread', thread * clientBatchUs],
+    ['CPU', ((client + node) * clientBatchUs) / availableCores(measurements)],
+    ['disk', disk],
   ];
   const [limit, periodUs] = periods.reduce((one, other) => (other[1] > one[1] ? other : one));
   const meanMs = (waiting * periodUs) / 1000;
@@ -73,11 +73,11 @@ function predictSaturated(
 }
 
 /** Disk time per batch, which is written twice: to the journal and to its segment. */
-function diskUs({ stores }: Measurements): number {
-  return stores.length === 0 ? 0 : batchSize / Math.max(...stores.map(({ rate }) => rate));
+function diskUs({ ioBackends }: Measurements): number {
+  return ioBackends.length === 0 ? 0 : batchSize / Math.max(...ioBackends.map(({ rate }) => rate));
 }
 
 /** Cores not used by other programs. The scheduler is assumed to give us at least half of all cores. */
-function availableCores({ topology, others }: Measurements): number {
-  return Math.max(topology.cores.length - others, topology.cores.length / 2);
+function availableCores({ topology, backgroundLoad }: Measurements): number {
+  return Math.max(topology.cores.length - backgroundLoad, topology.cores.length / 2);
 }

@@ -18,19 +18,19 @@ export function measurementsText(measurements: Measurements): string {
   const rows: readonly (readonly [string, string])[] = [
     [
       'cores',
-      `${topology.physicalCores.length}, ${nodes} NUMA ${nodes === 1 ? 'node' : 'nodes'}; other programs used ${measurements.others.toFixed(1)} cores`,
+      `${topology.physicalCores.length}, ${nodes} NUMA ${nodes === 1 ? 'node' : 'nodes'}; other programs used ${measurements.backgroundLoad.toFixed(1)} cores`,
     ],
     ...(['linked', 'dsync'] as const).flatMap((method) =>
       syncRows(measurements.syncs.filter((point) => point.method === method)),
     ),
     ...readRows(measurements.reads),
-    ['segments', measurements.fills.map(({ use, rate: filled }) => `${use} ${rate(filled)}`).join(', ')],
-    ['network', nicsText(topology.cards)],
+    ['segments', measurements.segmentWrites.map(({ use, rate: filled }) => `${use} ${rate(filled)}`).join(', ')],
+    ['network', nicsText(topology.nics)],
     ['loopback', `${microseconds(roundTrip.p50Us)} round trip (p99 ${microseconds(roundTrip.p99Us)})${sends.join('')}`],
     ['memory', `copies ${rate(measurements.copyRate)}, checksums ${rate(measurements.crcRate)}`],
     [
       'compression',
-      measurements.codecs.map(({ name, rate: packed, share }) => `${name} ${rate(packed)} to ${percent(share)}`).join(', '),
+      measurements.codecs.map(({ name, rate: packed, ratio }) => `${name} ${rate(packed)} to ${percent(ratio)}`).join(', '),
     ],
   ];
   const width = Math.max(...rows.map(([name]) => name.length));
@@ -45,7 +45,7 @@ function syncRows(points: readonly SyncPoint[]): readonly (readonly [string, str
   if (first === undefined) return [];
   const single = points.filter(({ size, depth }) => size === 4096 && depth === 1);
   const latencies = single.map(({ areCoresAwake, p50Us, p99Us }) => {
-    return `${areCoresAwake ? 'awake' : 'idle'} ${microseconds(p50Us)} (p99 ${microseconds(p99Us)})`;
+    return `${areCoresAwake ? 'cores busy' : 'cores idle'} ${microseconds(p50Us)} (p99 ${microseconds(p99Us)})`;
   });
   const deep = points.filter(({ size, depth }) => size === 4096 && depth > 1);
   const counts = deep.map(({ depth, countPerSecond }) => `${depth}: ${Math.round(countPerSecond)}/s`);
@@ -72,19 +72,19 @@ function readRows(reads: readonly ReadPoint[]): readonly (readonly [string, stri
   });
 }
 
-function nicsText(cards: readonly NetworkCard[]): string {
+function nicsText(nics: readonly NetworkCard[]): string {
   const text = ({ name, speed, driver, packetSizeMax, receiveQueues, sendQueues }: NetworkCard) => {
     const speedText = speed === undefined ? 'speed unknown' : `${(speed * 8) / 1e9} Gbit/s`;
     return `${name} (${driver ?? 'no driver'}): ${speedText}, MTU ${packetSizeMax}, ${receiveQueues} RX and ${sendQueues} TX queues`;
   };
-  return cards.length === 0 ? 'no network interface is up' : cards.map(text).join('; ');
+  return nics.length === 0 ? 'no network interface is up' : nics.map(text).join('; ');
 }
 
 export function choicesText(choices: readonly Choice[]): string {
   return indented(
     columns(
-      ['setting', 'value', 'because'],
-      choices.map(({ setting, value, why }) => [setting, value === undefined ? 'default' : String(value), why]),
+      ['setting', 'value', 'reason'],
+      choices.map(({ setting, value, reason }) => [setting, value === undefined ? 'default' : String(value), reason]),
     ),
   );
 }
@@ -108,8 +108,8 @@ export function trialsText(trials: readonly Trial[]): string {
 }
 
 /** A row for how late the client sent its records. That delay is not included in the latencies. */
-function sendDelayRows({ behindP99Ms }: WorkloadResult): readonly (readonly string[])[] {
-  return behindP99Ms === undefined ? [] : [['', 'send delay (p99)', '', milliseconds(behindP99Ms), '', '']];
+function sendDelayRows({ sendDelayP99Ms }: WorkloadResult): readonly (readonly string[])[] {
+  return sendDelayP99Ms === undefined ? [] : [['', 'send delay (p99)', '', milliseconds(sendDelayP99Ms), '', '']];
 }
 
 /** Reports how much the machine's own latencies varied during the trial, which limits the accuracy of any prediction. */
@@ -119,8 +119,8 @@ export function driftText(before: SteadyLatencies, after: SteadyLatencies, trial
     return `  the p99 of single ${what} was ${milliseconds(p99Before)} before and ${milliseconds(p99After)} after the trial
 `;
   };
-  const others = trials.map(({ workload, load }) => `${workload} ${load.others.toFixed(1)}`).join(', ');
-  const backgroundLoad = `  cores used by other programs, out of ${trials[0]?.load.coresCount}: ${others}\n`;
+  const loads = trials.map(({ workload, load }) => `${workload} ${load.backgroundLoad.toFixed(1)}`).join(', ');
+  const loadLine = `  cores used by other programs, out of ${trials[0]?.load.coresCount}: ${loads}\n`;
   const seconds = trials.flatMap(({ measured: { secondsP99Ms } }) => {
     if (secondsP99Ms === undefined) return [];
     const [least, most] = secondsP99Ms.map(milliseconds);
@@ -128,9 +128,9 @@ export function driftText(before: SteadyLatencies, after: SteadyLatencies, trial
   });
   const text =
     seconds.join('') +
-    describeDrift('commits', before.commits, after.commits) +
-    describeDrift('answers', before.answers, after.answers) +
-    backgroundLoad;
+    describeDrift('journal writes', before.journalWrites, after.journalWrites) +
+    describeDrift('round trips', before.roundTrips, after.roundTrips) +
+    loadLine;
   return `Background variation during the trial, which limits the accuracy of p99 predictions:\n${text}`;
 }
 

@@ -77,7 +77,7 @@ test('detects two NUMA nodes, hyperthreads, an NVMe disk and a NIC', () => {
       { node: 1, cores: [4, 5, 6, 7, 12, 13, 14, 15] },
     ],
     diskNode: 1,
-    cards: [
+    nics: [
       {
         name: 'eth0',
         speed: 3.125e9,
@@ -109,7 +109,7 @@ test('assumes one NUMA node with all cores when /sys is unreadable', () => {
     physicalCores: [0, 1],
     numaNodes: [{ node: 0, cores: [0, 1] }],
     diskNode: undefined,
-    cards: [],
+    nics: [],
   };
   expect(topologyIn(sys, [0, 1], '8:1')).toEqual(nothing);
 });

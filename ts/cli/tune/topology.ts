@@ -14,7 +14,7 @@ export interface Topology {
   readonly numaNodes: readonly { readonly node: number; readonly cores: readonly number[] }[];
   /** The NUMA node that the disk is attached to. Undefined if the machine does not report it or has only one. */
   readonly diskNode: number | undefined;
-  readonly cards: readonly NetworkCard[];
+  readonly nics: readonly NetworkCard[];
 }
 
 export function topologyAt(directory: string): Topology {
@@ -28,7 +28,7 @@ export function topologyIn(sys: string, cores: readonly number[], device: string
     physicalCores: cores.filter((core) => core === firstSibling(sys, core, cores)),
     numaNodes: numaNodes(join(sys, 'devices/system/node'), cores),
     diskNode: nodeOfDisk(join(sys, 'dev/block', device)),
-    cards: networkCards(join(sys, 'class/net')),
+    nics: networkCards(join(sys, 'class/net')),
   };
 }
 

@@ -20,7 +20,7 @@ afterEach(() => rmSync(folder, { recursive: true, force: true }));
 const profile: HardwareProfile = { name: 'p', about: '', isVerified: false, settings: { shards: 1, journal: '1MiB' } };
 
 test('runs every workload on a real node and leaves no files behind', async () => {
-  const placeholder = { rate: 1, p50Ms: 1, p99Ms: 1, limit: 'the disk' } as const;
+  const placeholder = { rate: 1, p50Ms: 1, p99Ms: 1, limit: 'disk' } as const;
   const predictions: readonly Prediction[] = (['steady', 'ingest', 'catch-up'] as const).map((workload) => ({
     workload,
     ...placeholder,

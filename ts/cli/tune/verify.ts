@@ -90,7 +90,7 @@ function startLoadMeasurement(node: TrialNode): () => Load {
       client,
       thread: Math.max(...threads) / elapsedMs,
       node: nodeLoad,
-      others: Math.max(0, used - client - nodeLoad),
+      backgroundLoad: Math.max(0, used - client - nodeLoad),
       coresCount: cores.length,
     };
   };

@@ -12,7 +12,7 @@ export interface WorkloadResult {
   /** The lowest and highest per-second p99. If they differ widely, the p99 is not predictable. */
   readonly secondsP99Ms?: readonly [number, number];
   /** For scheduled workloads, the p99 of how late records were sent. The latencies do not include this delay. */
-  readonly behindP99Ms?: number;
+  readonly sendDelayP99Ms?: number;
 }
 
 export const workloadTexts: Readonly<Record<WorkloadName, string>> = {
@@ -48,8 +48,8 @@ export async function runSteady(client: Client, durationMs: number): Promise<Wor
   );
   const elapsedMs = performance.now() - begin - warmupMs;
   const secondsP99Ms = rangeOfSeconds(latencies);
-  const behindP99Ms = quantiles(sendDelays).p99Ms;
-  return { rate: (latencies.length * 1000) / elapsedMs, ...quantiles(latencies), secondsP99Ms, behindP99Ms };
+  const sendDelayP99Ms = quantiles(sendDelays).p99Ms;
+  return { rate: (latencies.length * 1000) / elapsedMs, ...quantiles(latencies), secondsP99Ms, sendDelayP99Ms };
 }
 
 function rangeOfSeconds(latencies: readonly number[]): readonly [number, number] {
