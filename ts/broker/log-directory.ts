@@ -7,6 +7,7 @@ import { failed, type Result } from '../model/result.js';
 import { lockHolder } from '../native/lock-holder.js';
 import { DataDirectory } from '../native/log.js';
 import { removeNodeFile } from './node-file.js';
+import { unmountedDisk } from './unmounted.js';
 
 export interface NodeExit {
   readonly reason: ExitReason;
@@ -58,11 +59,7 @@ export function exitForPortError(data: string, problem: string): NodeExit {
 }
 
 function logRecoveryReport({ report }: DataDirectory, config: BrokerConfig, log: Logger): void {
-  if (report.isFresh) {
-    const text =
-      'no existing data found; created a new data directory and a new cluster. If this is unexpected, check that the disk is mounted';
-    log.warn({ data: resolve(config.data) }, text);
-  }
+  if (report.isFresh) logNewDirectory(resolve(config.data), log);
   log.info({ recovery: report, profile: config.profile }, 'data directory opened');
   const { batchSizeMax } = report;
   if (batchSizeMax < config['message-size-max']) {
@@ -70,6 +67,13 @@ function logRecoveryReport({ report }: DataDirectory, config: BrokerConfig, log:
       'the journal is too small for a batch of message-size-max, so batches above batchSizeMax are rejected; raise journal or lower message-size-max';
     log.warn({ batchSizeMax, journal: config.journal, messageSizeMax: config['message-size-max'] }, text);
   }
+}
+
+function logNewDirectory(data: string, log: Logger): void {
+  const mountPoint = unmountedDisk(data);
+  const text = 'created a new data directory and a new cluster';
+  if (mountPoint === undefined) log.info({ data }, text);
+  else log.warn({ data, mountPoint }, `${text}, but the disk that /etc/fstab lists for ${mountPoint} is not mounted`);
 }
 
 function exitForOpenError({ code, message }: { readonly code: string; readonly message: string }): NodeExit {

@@ -64,6 +64,8 @@ const commandsThatCreateFiles: ReadonlySet<CommandName> = new Set<CommandName>([
  */
 const keepAlive: unknown[] = [];
 
+const loggedOnceKeysMax = 256;
+
 /**
  * A broker node: one process with its data directory, controller and data threads. Runs on the cluster thread, which is the
  * process's main thread.
@@ -109,6 +111,7 @@ export class Node {
     const { cores = [] } = config;
     keepAlive.push(connectionLimiter, ...doorbells);
     const viewed = new FanIn(threads.length, (version) => this.#controller.viewApplied(version));
+    const loggedOnce = new LogDeduplicator(clock, loggedOnceKeysMax);
     const events: ThreadEvents = {
       command: (call) => this.#command(call),
       assigned: (number, shard, results) => this.#assigned(number, shard, results),
@@ -116,7 +119,9 @@ export class Node {
       offline: (shard, reason) => this.#health.onOffline(shard, reason),
       noSpace: () => this.#disk.noSpace(),
       groupsProblem: (shard, problem) => log.error({ shard }, problem),
-      log: ({ level, fields, text }) => log[level](fields, text),
+      log: ({ level, fields, text, onceKey }) => {
+        if (onceKey === undefined || loggedOnce.isNew(onceKey, text)) log[level](fields, text);
+      },
       usage: (thread, usage) => this.#health.setUsage(thread, usage),
     };
     const topicDefaults = topicDefaultsOf(config);
@@ -160,7 +165,9 @@ export class Node {
       },
     );
     const [gatewayName = config.gateway] = config['gateway-advertised'] ?? [];
-    const nodes = [{ nodeId, gateway: formatAddress(gatewayName) }];
+    const nodes = [
+      { nodeId, gateway: formatAddress(gatewayName), kafka: (config['kafka-advertised'] ?? config.kafka).map(formatAddress) },
+    ];
     const facts = { nodeId, nodes, autoCreateTopics: config['auto.create.topics.enable'], topicDefaults };
     const { batchSizeMax } = directory.report;
     const gateway = gatewaySettings(config, memory, plan.length, batchSizeMax);

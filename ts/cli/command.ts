@@ -32,6 +32,14 @@ export interface Positional {
   readonly isOptional?: true;
 }
 
+/** A heading in a command's help, and the options under it. */
+export interface HelpSection {
+  readonly title: string;
+  readonly options: readonly string[];
+  /** Shown by `--help-all` only. */
+  readonly isAdvanced?: true;
+}
+
 interface Definition<T extends OptionTable> {
   /** One-line description for the command list. */
   readonly summary: string;
@@ -39,6 +47,8 @@ interface Definition<T extends OptionTable> {
   readonly example: string;
   readonly positionals?: readonly Positional[];
   readonly options: T;
+  /** For a command with many options. Options in no section are shown by `--help-all` only. */
+  readonly sections?: readonly HelpSection[];
   run(invocation: Invocation<T>, terminal: Terminal): Promise<ExitReason> | ExitReason;
 }
 
@@ -52,17 +62,19 @@ export interface Command {
   readonly example: string;
   readonly positionals: readonly Positional[];
   readonly options: OptionTable;
+  readonly sections: readonly HelpSection[];
   /** Parses the arguments and returns a function that runs the command. Throws `UsageError` if they are invalid. */
   bind(args: readonly string[]): (terminal: Terminal) => Promise<ExitReason>;
 }
 
 export function defineCommand<const T extends OptionTable>(definition: Definition<T>): Command {
-  const { summary, example, options, positionals = [] } = definition;
+  const { summary, example, options, positionals = [], sections = [] } = definition;
   return {
     summary,
     example,
     options,
     positionals,
+    sections,
     bind(args) {
       const invocation = parseArguments(options, args);
       checkPositionals(positionals, invocation.positionals);

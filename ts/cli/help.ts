@@ -1,9 +1,15 @@
-import type { Command } from './command.js';
+import type { Command, HelpSection } from './command.js';
 import type { OptionSpec } from './options.js';
 import { registry } from './registry.js';
 
+const lineWidth = 120;
+/** A longer option gets its description on the next line. */
+const nameWidthMax = 36;
+
+type Row = readonly [name: string, description: string];
+
 export function generalHelp(): Promise<string> {
-  return commandList('COMMAND', '', [['--version', 'Print the version']]);
+  return commandList('COMMAND', '', [['-V, --version', 'Print the version']]);
 }
 
 /** Help for the subcommands of a group, such as `topic`. */
@@ -11,7 +17,7 @@ export function groupHelp(group: string): Promise<string> {
   return commandList(`${group} COMMAND`, `${group} `, []);
 }
 
-async function commandList(usage: string, prefix: string, others: readonly (readonly [string, string])[]): Promise<string> {
+async function commandList(usage: string, prefix: string, others: readonly Row[]): Promise<string> {
   const matching = registry.filter(({ commandName }) => commandName.startsWith(prefix));
   const rows = await Promise.all(
     matching.map(async ({ commandName, load }) => [commandName, (await load()).command.summary] as const),
@@ -25,24 +31,49 @@ async function commandList(usage: string, prefix: string, others: readonly (read
   ]);
 }
 
-export function commandHelp(commandName: string, command: Command): string {
+/** A command's help. `isFull` includes the advanced options. */
+export function commandHelp(commandName: string, command: Command, isFull: boolean): string {
   const names = command.positionals.map(({ name, isOptional }) => (isOptional === true ? ` [${name}]` : ` ${name}`)).join('');
-  const argumentRows = command.positionals.map(({ name, help }) => [name, help] as const);
-  const options = Object.entries(command.options).map(([name, spec]) => [signature(name, spec), describe(spec)] as const);
   return lines([
     `Usage: millrace ${commandName}${names} [OPTIONS]`,
     '',
     command.summary,
     '',
-    ...columns([...argumentRows, ...options, ['--help', 'show this help']]),
+    ...(command.sections.length === 0 ? flatOptions(command) : groupedOptions(command, isFull)),
     '',
     `Example: ${command.example}`,
   ]);
 }
 
-function signature(name: string, spec: OptionSpec): string {
-  if (spec.kind === 'flag') return `--${name}`;
-  return `--${name} ${spec.kind === 'choice' ? spec.choices.join('/') : spec.value}`;
+function flatOptions({ positionals, options }: Command): readonly string[] {
+  const argumentRows = positionals.map(({ name, help }): Row => [name, help]);
+  return columns([...argumentRows, ...Object.entries(options).map(optionRow), ['-h, --help', 'show this help']]);
+}
+
+function groupedOptions({ options, sections }: Command, isFull: boolean): readonly string[] {
+  const listed = new Set(sections.flatMap((section) => section.options));
+  const other: HelpSection = {
+    title: 'Other',
+    options: Object.keys(options).filter((name) => !listed.has(name)),
+    isAdvanced: true,
+  };
+  const all = [...sections, other].filter((section) => section.options.length > 0);
+  const shown = all.filter(({ isAdvanced }) => isFull || !isAdvanced);
+  const blocks = shown.flatMap(({ title, options: names }) => {
+    const rows = names.flatMap((name) => (options[name] === undefined ? [] : [optionRow([name, options[name]])]));
+    return ['', `${title}:`, ...columns(rows, nameWidthMax)];
+  });
+  if (isFull) return blocks.slice(1);
+  const hidden = all.filter(({ isAdvanced }) => isAdvanced);
+  const count = hidden.flatMap((section) => section.options).length;
+  const titles = hidden.map(({ title }) => title.replace(/^[A-Z](?=[a-z])/, (first) => first.toLowerCase())).join(', ');
+  return [...blocks.slice(1), '', ...wrap(`--help-all shows ${count} more options: ${titles}.`, lineWidth)];
+}
+
+function optionRow([name, spec]: readonly [string, OptionSpec]): Row {
+  const names = `${spec.short === undefined ? '    ' : `-${spec.short}, `}--${name}`;
+  if (spec.kind === 'flag') return [names, describe(spec)];
+  return [`${names} ${spec.kind === 'choice' ? spec.choices.join('/') : spec.value}`, describe(spec)];
 }
 
 function describe(spec: OptionSpec): string {
@@ -51,9 +82,22 @@ function describe(spec: OptionSpec): string {
   return `${spec.help} (default: ${spec.default})`;
 }
 
-function columns(rows: readonly (readonly [string, string])[]): readonly string[] {
-  const width = Math.max(...rows.map(([left]) => left.length));
-  return rows.map(([left, right]) => `  ${left.padEnd(width)}  ${right}`);
+function columns(rows: readonly Row[], width = widthOf(rows)): readonly string[] {
+  const indent = ' '.repeat(width + 4);
+  return rows.flatMap(([name, description]) => {
+    const [first, ...rest] = wrap(description, lineWidth - indent.length);
+    const head = name.length <= width ? [`  ${name.padEnd(width)}  ${first}`] : [`  ${name}`, indent + first];
+    return [...head, ...rest.map((line) => indent + line)];
+  });
+}
+
+function widthOf(rows: readonly Row[]): number {
+  return Math.max(...rows.map(([name]) => name.length).filter((length) => length <= nameWidthMax));
+}
+
+/** Breaks text at spaces into lines of at most `width` characters. */
+function wrap(text: string, width: number): readonly string[] {
+  return text.match(new RegExp(`\\S.{0,${width - 1}}(?= |$)|\\S+`, 'g')) ?? [''];
 }
 
 function lines(texts: readonly string[]): string {

@@ -39,6 +39,21 @@ test('an option with an optional value does not consume the following option', (
   expect(parseArguments(outputs, ['--output', 'file']).options.output).toBe('file');
 });
 
+test('a short option takes its value as the next argument or attached', () => {
+  const shorts = {
+    max: { kind: 'count', short: 'n', value: 'N', help: '' },
+    json: { kind: 'flag', short: 'j', help: '' },
+  } as const;
+  for (const args of [
+    ['-n', '5', '-j'],
+    ['-j', '-n5'],
+    ['-n=5', '-j'],
+  ])
+    expect(parseArguments(shorts, args).options).toEqual({ max: 5, json: true });
+  expect(() => parseArguments(shorts, ['-json'])).toThrow('unknown option -json; did you mean --json?');
+  expect(() => parseArguments(shorts, ['-max', '5'])).toThrow('unknown option -max; did you mean --max?');
+});
+
 test('a list keeps every value in order', () => {
   expect(parse('--config', 'a=1', '--config=b=2').options.config).toEqual(['a=1', 'b=2']);
 });
@@ -63,7 +78,7 @@ test.each([
   [['--toString', 'x'], 'unknown option --toString'],
   [['--data'], '--data requires a value'],
   [['--json=1'], '--json must be true or false, not "1"'],
-  [['--data', '--json'], '--data requires a value (if it is --json: --data=--json)'],
+  [['--data', '--json'], '--data requires a value (to pass --json as the value, write --data=--json)'],
   [['--batch', '0'], '--batch must be between 1 and 100, not 0'],
   [['--batch', '101'], '--batch must be between 1 and 100, not 101'],
   [['--batch', '1.5'], '--batch must be a number, not "1.5"'],

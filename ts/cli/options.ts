@@ -4,6 +4,8 @@ import { UsageError } from './usage-error.js';
 
 interface WithHelp {
   readonly help: string;
+  /** A one-letter name, such as `n` for `-n 10`. */
+  readonly short?: string;
 }
 
 interface WithValue<T> extends WithHelp {
@@ -47,8 +49,8 @@ export interface ParsedArguments<T extends OptionTable> {
 type Values = Record<string, string | number | boolean | string[] | undefined>;
 
 /**
- * Parses a command line. Options may appear anywhere, as `--name value`, `--name=value`, `--flag` or `--flag=false`.
- * Everything after `--` is positional.
+ * Parses a command line. Options may appear anywhere, as `--name value`, `--name=value`, `-n value`, `-nvalue`, `--flag`
+ * or `--flag=false`. Everything after `--` is positional.
  */
 export function parseArguments<const T extends OptionTable>(table: T, args: readonly string[]): ParsedArguments<T> {
   const values = defaultsOf(table);
@@ -60,13 +62,23 @@ export function parseArguments<const T extends OptionTable>(table: T, args: read
     } else if (arg.startsWith('--')) {
       parseOption(table, arg, rest, values);
     } else if (arg.startsWith('-') && arg !== '-') {
-      throw unknownOption(arg, table);
+      parseOption(table, longForm(table, arg), rest, values);
     } else {
       positionals.push(arg);
     }
   }
   // The loop filled `values` from the table that defines T, but the compiler cannot prove that.
   return { options: values as OptionValues<T>, positionals };
+}
+
+/** Rewrites a short option, with any attached value, as the long option. */
+function longForm(table: OptionTable, arg: string): string {
+  const [name, spec] = Object.entries(table).find(([, { short }]) => short === arg[1]) ?? [];
+  const attached = arg.slice(2).replace(/^=/, '');
+  // `-partition 3` is a long option with a dash missing, not `-p artition`.
+  const isMistyped = Object.hasOwn(table, arg.slice(1)) || (spec?.kind === 'flag' && attached !== '');
+  if (name === undefined || isMistyped) throw unknownOption(arg, table);
+  return attached === '' ? `--${name}` : `--${name}=${attached}`;
 }
 
 function defaultsOf(table: OptionTable): Values {
@@ -134,7 +146,20 @@ function checkRange(name: string, spec: { min?: number; max?: number }, text: st
   return value;
 }
 
+/** Options of Kafka's command-line tools, and their counterparts here. */
+const kafkaOptions: ReadonlyMap<string, string> = new Map([
+  ['bootstrap-server', 'bootstrap'],
+  ['from-beginning', 'from beginning'],
+  ['offset', 'from'],
+  ['max-messages', 'max'],
+  ['timeout-ms', 'idle-exit SECONDS'],
+  ['add-config', 'config'],
+]);
+
 function unknownOption(typed: string, table: OptionTable): UsageError {
   const bare = typed.replace(/^-+/, '');
-  return new UsageError(`unknown option ${typed}${suggestion(bare, Object.keys(table), '--')}`);
+  const counterpart = kafkaOptions.get(bare) ?? '';
+  const hasCounterpart = Object.hasOwn(table, counterpart.replace(/ .*/, ''));
+  const hint = hasCounterpart ? `; did you mean --${counterpart}?` : suggestion(bare, Object.keys(table), '--');
+  return new UsageError(`unknown option ${typed}${hint}`);
 }

@@ -65,13 +65,15 @@ test('--version prints the package version', async () => {
 });
 
 test.each(registry.map(({ commandName }) => commandName))(
-  '%s --help shows its options and an example that parses',
+  '%s --help-all shows its options and an example that parses',
   async (commandName) => {
-    const { reason, out } = await millrace(...commandName.split(' '), '--help');
+    const { reason, out } = await millrace(...commandName.split(' '), '--help-all');
     expect(reason).toBe('done');
     const row = registry.find((candidate) => candidate.commandName === commandName);
     const command = (await row?.load())?.command;
     for (const name of Object.keys(command?.options ?? {})) expect(out).toContain(`--${name}`);
+    const shorts = ['h', ...Object.values(command?.options ?? {}).flatMap(({ short }) => short ?? [])];
+    expect(shorts).toEqual([...new Set(shorts)]);
     const example = command?.example ?? '';
     expect(out).toContain(example);
     expect(example.startsWith(`millrace ${commandName}`) || example.includes(`| millrace ${commandName}`)).toBe(true);
@@ -83,6 +85,8 @@ test.each(registry.map(({ commandName }) => commandName))(
 test.each([
   [['docter'], 'unknown command "docter"; did you mean doctor?'],
   [['frobnicate', 'it'], 'unknown command "frobnicate it" (see millrace --help)'],
+  [['consume', 't', '--from-beginning'], 'unknown option --from-beginning; did you mean --from beginning?'],
+  [['topic', 'list', '--bootstrap-server', 'a:1'], 'did you mean --bootstrap?'],
   [['doctor', '--jsn'], 'unknown option --jsn; did you mean --json?'],
   [['doctor', 'extra'], 'unexpected argument "extra"'],
 ])('%j is a usage error with a helpful message', async (args, message) => {
@@ -90,6 +94,16 @@ test.each([
   expect(reason).toBe('wrongUsage');
   expect(out).toBe('');
   expect(error).toContain(message);
+});
+
+test('start --help fits on one screen with the common options under headings, and --help-all has the rest', async () => {
+  const { out } = await millrace('start', '--help');
+  const lines = out.split('\n');
+  expect(lines.length).toBeLessThanOrEqual(50);
+  expect(Math.max(...lines.map(({ length }) => length))).toBeLessThanOrEqual(120);
+  expect(out).toMatch(/\nNode:\n {2}-d, --data DIR[\s\S]*\nNetwork:\n[\s\S]*--origins[\s\S]*--help-all/);
+  expect(out).not.toContain('--journal-writes-max');
+  expect((await millrace('start', '--help-all')).out).toMatch(/\nStorage tuning:\n[\s\S]*--journal-writes-max/);
 });
 
 test('the files in commands/ match the command registry', () => {

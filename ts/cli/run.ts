@@ -28,7 +28,7 @@ async function dispatch(args: readonly string[], terminal: Terminal): Promise<Ex
     terminal.error(text);
     return 'wrongUsage';
   }
-  if (args[0] === '--version') {
+  if (args[0] === '--version' || args[0] === '-V') {
     terminal.out(`millrace ${programVersion()}\n`);
     return 'done';
   }
@@ -39,7 +39,7 @@ async function dispatch(args: readonly string[], terminal: Terminal): Promise<Ex
   }
   const { commandName, command, rest } = await find(args);
   if (isHelpRequested(rest, command.options)) {
-    terminal.out(commandHelp(commandName, command));
+    terminal.out(commandHelp(commandName, command, rest.includes('--help-all')));
     return 'done';
   }
   return command.bind(rest)(terminal);
@@ -56,12 +56,15 @@ function isGroup(word: string): boolean {
 function isHelpRequested(args: readonly string[], options: OptionTable = {}): boolean {
   const end = args.indexOf('--');
   const words = end < 0 ? args : args.slice(0, end);
-  return words.some((word, index) => word === '--help' || (word === '-h' && !takesValue(words[index - 1], options)));
+  return words.some(
+    (word, index) => word === '--help' || word === '--help-all' || (word === '-h' && !takesValue(words[index - 1], options)),
+  );
 }
 
 function takesValue(word = '', options: OptionTable): boolean {
-  const kind = word.startsWith('--') ? options[word.slice(2)]?.kind : undefined;
-  return kind !== undefined && kind !== 'flag';
+  return Object.entries(options).some(
+    ([name, { kind, short }]) => kind !== 'flag' && (word === `--${name}` || word === `-${short}`),
+  );
 }
 
 async function find(args: readonly string[]): Promise<{ commandName: string; command: Command; rest: readonly string[] }> {

@@ -47,7 +47,7 @@ function routeStatus(result: HostResult | undefined): Pick<PartitionRoute, 'hand
 
 export interface StaticViewInfo {
   readonly nodeId: number;
-  readonly nodes: readonly { readonly nodeId: number; readonly gateway: string }[];
+  readonly nodes: ClusterView['nodes'];
   readonly autoCreateTopics: boolean;
   readonly topicDefaults: TopicDefaults;
 }
@@ -55,7 +55,7 @@ export interface StaticViewInfo {
 /** A gateway's view of the cluster, updated by the changes that the controller publishes. Each gateway thread has one. */
 export class View implements ClusterView {
   readonly nodeId: number;
-  readonly nodes: readonly { readonly nodeId: number; readonly gateway: string }[];
+  readonly nodes: ClusterView['nodes'];
   readonly autoCreateTopics: boolean;
   readonly topicDefaults: TopicDefaults;
   clusterId = '';

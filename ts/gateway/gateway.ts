@@ -416,7 +416,9 @@ export class Gateway implements Deadline {
       serve: (request) => this.#serve(request),
       rejected: ({ by, reason, address }) => {
         this.#counts.rejected(by);
-        this.#ports.log.info({ address, reason }, 'connection or request rejected');
+        // A page retries, and is also rejected for each file that it loads.
+        const onceKey = by === 'origin' ? reason : undefined;
+        this.#ports.log.info({ address, reason }, 'connection or request rejected', onceKey);
       },
       onRecallRequested: (channel) => this.#subscriptions.onRecallRequested(channel),
       onFault: this.#ports.onFault,

@@ -341,16 +341,16 @@ export interface DebugLog {
   debug(fields: Readonly<Record<string, unknown>>, text: string): void;
   /**
    * Logs an event that an operator should see by default. Rate-limited: beyond a per-second limit, messages are only
-   * counted.
+   * counted. Lines with the same `onceKey` are logged once an hour, whichever thread they come from.
    */
-  info(fields: Readonly<Record<string, unknown>>, text: string): void;
+  info(fields: Readonly<Record<string, unknown>>, text: string, onceKey?: string): void;
 }
 
 /** A gateway's immutable snapshot of the cluster metadata. Each change replaces the whole view. */
 export interface ClusterView {
   readonly clusterId: string;
   readonly nodeId: number;
-  readonly nodes: readonly { readonly nodeId: number; readonly gateway: string }[];
+  readonly nodes: readonly { readonly nodeId: number; readonly gateway: string; readonly kafka: readonly string[] }[];
   readonly autoCreateTopics: boolean;
   /** The broker's defaults for configs that a topic does not set. */
   readonly topicDefaults: TopicDefaults;

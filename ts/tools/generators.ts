@@ -112,7 +112,7 @@ function rangeOf([first, last]: Versions): string {
 async function commandsPage(): Promise<string> {
   const sections = registry.map(async ({ commandName, load }) => {
     const { command } = await load();
-    return `## millrace ${commandName}\n\n\`\`\`\n${commandHelp(commandName, command)}\`\`\`\n`;
+    return `## millrace ${commandName}\n\n\`\`\`\n${commandHelp(commandName, command, true)}\`\`\`\n`;
   });
   return page('Commands', 'ts/cli/commands', (await Promise.all(sections)).join('\n'));
 }

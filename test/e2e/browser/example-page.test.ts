@@ -56,7 +56,11 @@ test('the example page connects two browsers across a node restart, and is rejec
 
   const strict = await startNode(join(data, 'b'));
   const rejectedPage = await (await browser.newContext()).newPage();
-  const failed = rejectedPage.waitForEvent('requestfailed');
+  const rejected = rejectedPage.waitForResponse(`${strict.url}/sdk.js`);
   await rejectedPage.goto(`${origin}/?gateway=${strict.gateway}`);
-  expect((await failed).url()).toBe(`${strict.url}/sdk.js`);
+  expect((await rejected).status()).toBe(403);
+  await rejectedPage
+    .getByRole('status')
+    .filter({ hasText: `--origins ${origin}` })
+    .waitFor();
 });

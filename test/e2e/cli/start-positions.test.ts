@@ -33,10 +33,22 @@ test.concurrent.each([
   ['@0', 0],
   ['@2124-01-01T00:00:00Z', 10],
   ['end', 10],
+  ['-3', 7],
+  ['-100', 0],
+  ['-0', 10],
 ])('--from %s starts at offset %i', async (from, first) => {
   const expected = Array.from({ length: 10 - first }, (_, at) => `r${first + at}`);
   const printed = await cli.out(['consume', 'hours', '--from', from, '--idle-exit', '1.5']);
   expect(linesOf(printed)).toEqual(expected);
+});
+
+test('--from -N reads the last N records of each partition, and short options work', async () => {
+  await cli.out(['topic', 'create', 'last', '-p', '3']);
+  await cli.out(['produce', 'last', '-p', '0'], 'a1\na2\na3\na4\n');
+  await cli.out(['produce', 'last', '-p1'], 'b1\n');
+  const all = await cli.out(['consume', 'last', '--from', '-2', '--idle-exit', '1.5']);
+  expect([...linesOf(all)].sort()).toEqual(['a3', 'a4', 'b1']);
+  expect(await cli.out(['consume', 'last', '-f', '-3', '-p', '0', '-n', '1'])).toBe('a2\n');
 });
 
 test('--max N exits after N records, and --max 0 exits immediately', async () => {
@@ -75,7 +87,7 @@ test('consume reads all partitions by default, and only one with --partition', a
 });
 
 test.each([
-  [['consume', 'hours', '--from', 'yesterday'], 2, '--from must be beginning, end, an offset, @MILLISECONDS or @ISO8601'],
+  [['consume', 'hours', '--from', 'yesterday'], 2, '--from must be beginning, end, an offset, -N, @MILLISECONDS or @ISO8601'],
   [['consume', 'hours', '--from', '@yesterday'], 2, 'expected a value such as @1700000000000'],
   [['consume', 'hours', '--group', 'g'], 2, '--group is not supported yet'],
   [['consume', 'hours', '--idle-exit', 'soon'], 2, '--idle-exit must be a positive number of seconds'],

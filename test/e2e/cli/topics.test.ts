@@ -44,7 +44,7 @@ test('creates, lists, describes, alters and deletes a topic', async () => {
   expect(page).not.toContain('segment.bytes');
   expect(await cli.out(['topic', 'describe', 'orders', '--all'])).toContain('segment.bytes');
 
-  const change = ['--config', 'durability=buffered', '--reset', 'retention.ms', '--partitions', '5'];
+  const change = ['--config', 'durability=buffered', '--delete-config', 'retention.ms', '--partitions', '5'];
   expect(await cli.out(['topic', 'alter', 'orders', ...change])).toBe('altered orders: durability, retention.ms, 5 partitions\n');
   const altered = await describeTopic('orders');
   expect([altered.durability, altered.partitions.length, altered.topicId]).toEqual(['buffered', 5, topic.topicId]);
@@ -56,17 +56,18 @@ test('creates, lists, describes, alters and deletes a topic', async () => {
   expect(JSON.parse(await cli.out(['topic', 'list', '--json']))).toEqual([]);
 });
 
-test('--plain prints tab-separated rows without a header, with sizes in bytes', async () => {
+test('--tsv prints tab-separated rows without a header, with sizes in bytes', async () => {
   await cli.out(['topic', 'create', 'plain', '--partitions', '2']);
-  expect(linesOf(await cli.out(['topic', 'list', '--plain']))).toEqual(['plain\t2\t1\tfsync']);
-  const rows = linesOf(await cli.out(['topic', 'describe', 'plain', '--plain'])).map((line) => line.split('\t'));
+  expect(linesOf(await cli.out(['topic', 'list', '--tsv']))).toEqual(['plain\t2\t1\tfsync']);
+  const rows = linesOf(await cli.out(['topic', 'describe', 'plain', '--tsv'])).map((line) => line.split('\t'));
   expect(rows.map((row) => [row[0], row.length, row.at(-1)])).toEqual([
     ['0', 9, '0'],
     ['1', 9, '0'],
   ]);
-  const [node = ''] = linesOf(await cli.out(['cluster', 'status', '--plain']));
+  const [node = ''] = linesOf(await cli.out(['cluster', 'status', '--tsv']));
   expect(node.split('\t')).toMatchObject([
     '1',
+    expect.stringContaining(':'),
     expect.stringContaining(':'),
     'controller',
     'ready',
@@ -74,7 +75,7 @@ test('--plain prints tab-separated rows without a header, with sizes in bytes', 
     '0',
     expect.stringMatching(/^\d+$/),
   ]);
-  expect(await cli.run(['topic', 'list', '--plain', '--json'])).toMatchObject({ status: 2, stdout: '' });
+  expect(await cli.run(['topic', 'list', '--tsv', '--json'])).toMatchObject({ status: 2, stdout: '' });
   await cli.out(['topic', 'delete', 'plain']);
 });
 
@@ -117,7 +118,7 @@ test.each([
   ['an unknown subcommand', ['topic', 'lst'], 2, 'did you mean topic list?'],
   ['describing a missing topic', ['topic', 'describe', 'takn'], 1, "topic 'takn' does not exist; did you mean taken?"],
   ['deleting a missing topic', ['topic', 'delete', 'gone'], 1, 'create it with millrace topic create gone'],
-  ['altering a missing topic', ['topic', 'alter', 'gone', '--reset', 'retention.ms'], 1, "topic 'gone' does not exist"],
+  ['altering a missing topic', ['topic', 'alter', 'gone', '--delete-config', 'retention.ms'], 1, "topic 'gone' does not exist"],
 ])('rejects %s with advice', async (_, args, status, text) => {
   topicsCreated ??= Promise.all([
     cli.run(['topic', 'create', 'taken', '--partitions', '2']),

@@ -151,19 +151,20 @@ test('producing to an unknown topic creates it, unless auto-creation is disabled
   await other.close();
 });
 
-test('a new data directory is logged as a warning, and --data-must-exist forbids it', async () => {
+test('a first start logs the new data directory without a warning, and --data-must-exist forbids it', async () => {
   const data = await newData();
   const mustExist = ['--data-must-exist'];
   const failedStart = await startFailingNode(data, mustExist);
   expect({ code: failedStart.code, isMade: existsSync(data) }).toEqual({ code: 1, isMade: false });
   expect(failedStart.log).toContain('is not a data directory');
-  const isWarned = ({ log }: { readonly log: readonly string[] }) =>
+  const isNew = ({ log }: { readonly log: readonly string[] }) =>
     log.some((line) => line.includes('created a new data directory'));
-  const first = await startNode(data, ['--log-level', 'warn']);
-  expect(isWarned(first)).toBe(true);
+  const first = await startNode(data, ['--log-level', 'info']);
+  await expect.poll(() => isNew(first)).toBe(true);
+  expect(first.log.filter((line) => line.includes('mounted'))).toEqual([]);
   await first.kill('SIGTERM');
-  const second = await startNode(data, mustExist);
-  expect(isWarned(second)).toBe(false);
+  const second = await startNode(data, [...mustExist, '--log-level', 'info']);
+  expect(isNew(second)).toBe(false);
   expect(await second.kill('SIGTERM')).toBe(0);
 });
 
@@ -181,5 +182,5 @@ test('a node bound to all addresses accepts its advertised host names and report
     expect(await responseFor(host)).toMatchObject({ status: 200 });
   expect(await responseFor('evil.example')).toEqual({ status: 403, text: expect.stringContaining('gateway-advertised') });
   const { nodes } = JSON.parse(await commandsAt(`127.0.0.1:${port}`).out(['cluster', 'status', '--json']));
-  expect(nodes).toEqual([{ nodeId: 1, gateway: `broker.example:${port}` }]);
+  expect(nodes).toEqual([{ nodeId: 1, gateway: `broker.example:${port}`, kafka: [node.kafka] }]);
 });

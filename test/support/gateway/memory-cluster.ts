@@ -31,7 +31,7 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
     return {
       clusterId: 'test-cluster',
       nodeId: 1,
-      nodes: [{ nodeId: 1, gateway: '127.0.0.1:9080' }],
+      nodes: [{ nodeId: 1, gateway: '127.0.0.1:9080', kafka: [] }],
       autoCreateTopics: this.autoCreateTopics,
       topicDefaults: {},
       topic: (name) => this.topics.get(name),

@@ -112,7 +112,12 @@ export class Broker {
     const viewed = new FanIn(shards, (/** @type {number} */ version) => this.controller.viewApplied(version));
     const settings = coordinatorSettings(config);
     const coordinators = { ...settings, deadRecordsMax: deadRecordsMax ?? settings.deadRecordsMax };
-    const facts = { nodeId: 1, nodes: [{ nodeId: 1, gateway: '127.0.0.1:9080' }], autoCreateTopics: true, topicDefaults };
+    const facts = {
+      nodeId: 1,
+      nodes: [{ nodeId: 1, gateway: '127.0.0.1:9080', kafka: [] }],
+      autoCreateTopics: true,
+      topicDefaults,
+    };
     const node = { dataDirectory: config.data, settings: [] };
     const connectionLimiter = createConnectionLimiter(10);
     this.#threads = threads.map((/** @type {any} */ wiring) => {

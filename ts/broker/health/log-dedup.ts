@@ -8,17 +8,20 @@ const repeatIntervalMs = 3_600_000;
  */
 export class LogDeduplicator {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
+  readonly #capacity: number;
   /** Ordered by the time of logging, oldest first. */
   readonly #logged = new Map<string, { readonly text: string; readonly atMs: number }>();
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+  /** Give a `capacity` if clients choose the keys. Beyond it, the oldest key is forgotten. */
+  constructor(clock: Pick<Clock, 'monotonicMs'>, capacity = Number.POSITIVE_INFINITY) {
     this.#clock = clock;
+    this.#capacity = capacity;
   }
 
   isNew(key: string, text: string): boolean {
     const now = this.#clock.monotonicMs();
     for (const [oldKey, { atMs }] of this.#logged) {
-      if (now - atMs < repeatIntervalMs) break;
+      if (now - atMs < repeatIntervalMs && this.#logged.size <= this.#capacity) break;
       this.#logged.delete(oldKey);
     }
     if (this.#logged.get(key)?.text === text) return false;

@@ -5,6 +5,7 @@ export interface LogLine {
   readonly level: 'debug' | 'info';
   readonly fields: Readonly<Record<string, unknown>>;
   readonly text: string;
+  readonly onceKey?: string | undefined;
 }
 
 /** Maximum lines per second. Further lines are only counted, so that a connection flood cannot flood the log too. */
@@ -31,16 +32,16 @@ export class ThreadLog implements DebugLog {
     this.#write('debug', fields, text);
   }
 
-  info(fields: LogLine['fields'], text: string): void {
-    this.#write('info', fields, text);
+  info(fields: LogLine['fields'], text: string, onceKey?: string): void {
+    this.#write('info', fields, text, onceKey);
   }
 
-  #write(level: LogLine['level'], fields: LogLine['fields'], text: string): void {
+  #write(level: LogLine['level'], fields: LogLine['fields'], text: string, onceKey?: string): void {
     if (!isLevelEnabled(this.#level, level)) return;
     const second = Math.floor(this.#clock.monotonicMs() / 1000);
     if (second !== this.#second) this.#startSecond(second);
     this.#counts[level] += 1;
-    if (this.#counts[level] <= linesMax[level]) this.#send({ level, fields, text });
+    if (this.#counts[level] <= linesMax[level]) this.#send({ level, fields, text, onceKey });
   }
 
   #startSecond(second: number): void {

@@ -3,34 +3,44 @@ import type { OptionTable } from '../options.js';
 import { UsageError } from '../usage-error.js';
 
 export const defaultGateway = '127.0.0.1:9080';
+const variable = 'MILLRACE_BOOTSTRAP';
 
 /** Options shared by all commands that connect to a node. */
 export const clientOptions = {
   bootstrap: {
     kind: 'text',
-    value: 'HOST:PORT',
-    default: defaultGateway,
-    help: 'gateway address of any node in the cluster (not the Kafka port)',
+    short: 'b',
+    value: 'HOST:PORT,…',
+    help: `gateway address of any node, not its Kafka port (default: $${variable}, or ${defaultGateway})`,
   },
 } as const satisfies OptionTable;
 
-export const jsonOption = { json: { kind: 'flag', help: 'print JSON' } } as const satisfies OptionTable;
+export const jsonOption = { json: { kind: 'flag', short: 'j', help: 'print JSON' } } as const satisfies OptionTable;
 
 /** Options shared by all commands that print a table. */
 export const tableOptions = {
   ...jsonOption,
-  plain: { kind: 'flag', help: 'print tab-separated rows without a header' },
+  tsv: { kind: 'flag', help: 'print tab-separated rows without a header' },
 } as const satisfies OptionTable;
 
 /** Rejects conflicting output formats. */
-export function checkTableOptions({ json, plain }: { readonly json: boolean; readonly plain: boolean }): void {
-  if (json && plain) throw new UsageError('--json and --plain cannot be used together');
+export function checkTableOptions({ json, tsv }: { readonly json: boolean; readonly tsv: boolean }): void {
+  if (json && tsv) throw new UsageError('--json and --tsv cannot be used together');
 }
 
-export function parseBootstrap(text: string): Address {
-  const address = parseAddress(text.replace(/^(https?|wss?):\/\//, '').replace(/\/$/, ''));
-  if (address === undefined || address.port === 0) {
-    throw new UsageError(`--bootstrap must be HOST:PORT, such as ${defaultGateway}, not "${text}"`);
-  }
-  return address;
+/** Returns the gateways to try, from `--bootstrap`, the environment or the default. */
+export function bootstrapAddresses(option: string | undefined): readonly Address[] {
+  const list = option ?? (process.env[variable] || defaultGateway);
+  return list.split(',').map((text) => {
+    const address = parseAddress(
+      text
+        .trim()
+        .replace(/^(https?|wss?):\/\//, '')
+        .replace(/\/$/, ''),
+    );
+    if (address !== undefined && address.port !== 0) return address;
+    throw new UsageError(
+      `${option === undefined ? variable : '--bootstrap'} must be HOST:PORT, such as ${defaultGateway}, not "${text}"`,
+    );
+  });
 }

@@ -2,11 +2,11 @@ import type { ExitReason } from '../../model/exit-codes.js';
 import { type Address, formatAddress } from '../../model/quantities.js';
 import { type Client, connect, MillraceError } from '../../sdk/node/index.js';
 import type { Terminal } from '../command.js';
-import { parseBootstrap } from './bootstrap.js';
+import { bootstrapAddresses } from './bootstrap.js';
 import { reportConnectionChanges } from './connection-status.js';
 import { withNextStep } from './next-step.js';
 import { explainMissingGateway } from './no-gateway.js';
-import { probe } from './probe.js';
+import { type ProbeResult, probe } from './probe.js';
 
 const connectTimeoutMs = 10_000;
 /** Kept short so that Ctrl-C does not wait long for an unreachable node. */
@@ -21,19 +21,14 @@ const usageCodes: ReadonlySet<string> = new Set([
   'invalid-assignment',
 ]);
 
-/** Checks that `bootstrap` is a gateway, then runs `use`. Failures are printed with a suggested next step. */
+/** Runs `use` with the first bootstrap address that is a gateway. Failures are printed with a suggested next step. */
 export async function withGateway(
-  bootstrap: string,
+  bootstrap: string | undefined,
   terminal: Terminal,
   use: (address: Address) => Promise<ExitReason>,
 ): Promise<ExitReason> {
-  const address = parseBootstrap(bootstrap);
-  // Probe first. If the address is not a gateway, the WebSocket handshake would fail without revealing why.
-  const probeResult = await probe(address);
-  if (probeResult.kind !== 'gateway') {
-    terminal.error(`millrace: ${await explainMissingGateway(address, probeResult)}\n`);
-    return 'failed';
-  }
+  const address = await findGateway(bootstrapAddresses(bootstrap), terminal);
+  if (address === undefined) return 'failed';
   try {
     return await use(address);
   } catch (error) {
@@ -41,9 +36,21 @@ export async function withGateway(
   }
 }
 
+/** Probes each address in turn. If an address is not a gateway, the WebSocket handshake would fail without revealing why. */
+async function findGateway(addresses: readonly Address[], terminal: Terminal): Promise<Address | undefined> {
+  const failures: (readonly [Address, Exclude<ProbeResult, { kind: 'gateway' }>])[] = [];
+  for (const address of addresses) {
+    const result = await probe(address);
+    if (result.kind === 'gateway') return address;
+    failures.push([address, result]);
+  }
+  for (const [address, result] of failures) terminal.error(`millrace: ${await explainMissingGateway(address, result)}\n`);
+  return undefined;
+}
+
 /** Connects a client, runs `use`, and closes the client. */
 export function withClient(
-  bootstrap: string,
+  bootstrap: string | undefined,
   terminal: Terminal,
   use: (client: Client) => Promise<ExitReason>,
 ): Promise<ExitReason> {

@@ -9,28 +9,28 @@ import { type ProbeResult, probe } from './probe.js';
 /** Builds the message that explains why an address is not a usable gateway, and what to try instead. */
 export async function explainMissingGateway(address: Address, found: Exclude<ProbeResult, { kind: 'gateway' }>): Promise<string> {
   const at = formatAddress(address);
-  if (found.kind === 'refusal') return `${at} rejected the request: ${found.text}`;
+  if (found.kind === 'rejected') return `${at} rejected the request: ${found.text}`;
   const alternative = await findOtherGateway(address, found.kind === 'kafka' ? await findGatewayViaKafka(address) : undefined);
   const hint =
     alternative === undefined ? defaultHint(found.kind) : `found a gateway at ${alternative}, use --bootstrap ${alternative}`;
   return `${describeProbeResult(at, found)}; ${hint}`;
 }
 
-function describeProbeResult(at: string, found: Exclude<ProbeResult, { kind: 'gateway' | 'refusal' }>): string {
+function describeProbeResult(at: string, found: Exclude<ProbeResult, { kind: 'gateway' | 'rejected' }>): string {
   switch (found.kind) {
-    case 'nobody':
+    case 'unreachable':
       return found.code === 'ECONNREFUSED' ? `nothing is listening at ${at}` : `cannot reach ${at} (${found.code})`;
     case 'kafka':
       return `${at} is a Kafka port, not a Millrace gateway`;
     case 'http':
       return `${at} is a web server, but not a Millrace gateway`;
-    case 'stranger':
+    case 'unknown':
       return `the service at ${at} is not a Millrace gateway`;
   }
 }
 
 function defaultHint(kind: ProbeResult['kind']): string {
-  if (kind === 'nobody') return 'start a node with: millrace start';
+  if (kind === 'unreachable') return 'start a node with: millrace start';
   return `a node prints its gateway address when it is ready (default: ${defaultGateway})`;
 }
 

@@ -1,17 +1,18 @@
 import { request } from 'node:http';
 import { type Address, formatAddress } from '../../model/quantities.js';
+import { rejectedHeader } from '../../model/rejected-header.js';
 import { speaksKafka } from './kafka-port.js';
 
 /** The kind of service found at an address. */
 export type ProbeResult =
   | { readonly kind: 'gateway' }
   /** A gateway that rejected the request. `text` is its explanation. */
-  | { readonly kind: 'refusal'; readonly text: string }
+  | { readonly kind: 'rejected'; readonly text: string }
   /** No connection could be made. `code` is the system error code. */
-  | { readonly kind: 'nobody'; readonly code: string }
+  | { readonly kind: 'unreachable'; readonly code: string }
   | { readonly kind: 'kafka' }
   /** Some other HTTP server, or a service with an unknown protocol. */
-  | { readonly kind: 'http' | 'stranger' };
+  | { readonly kind: 'http' | 'unknown' };
 
 const timeoutMs = 3_000;
 const bodySizeMax = 64 << 10;
@@ -30,17 +31,18 @@ const connectErrorCodes: ReadonlySet<string> = new Set([
 interface HttpResponse {
   readonly status: number;
   readonly body: string;
+  readonly isRejected: boolean;
 }
 
 /** Identifies the service at an address, so that error messages can suggest a fix. */
 export async function probe(address: Address): Promise<ProbeResult> {
   const response = await fetchNodeInfo(address);
   if (typeof response === 'string') {
-    if (connectErrorCodes.has(response)) return { kind: 'nobody', code: response };
-    return { kind: (await speaksKafka(address)) ? 'kafka' : 'stranger' };
+    if (connectErrorCodes.has(response)) return { kind: 'unreachable', code: response };
+    return { kind: (await speaksKafka(address)) ? 'kafka' : 'unknown' };
   }
   if (response.status === 200 && isNodeInfo(response.body)) return { kind: 'gateway' };
-  if (response.status === 403 && response.body.startsWith('this node ')) return { kind: 'refusal', text: response.body.trim() };
+  if (response.isRejected) return { kind: 'rejected', text: response.body.trim() };
   return { kind: 'http' };
 }
 
@@ -63,9 +65,9 @@ function fetchNodeInfo({ host, port }: Address): Promise<HttpResponse | string> 
         body += text;
         if (body.length > bodySizeMax) httpRequest.destroy();
       });
-      reply.on('end', () => resolve({ status: reply.statusCode ?? 0, body }));
-      reply.on('error', () => resolve('cut'));
-      reply.on('aborted', () => resolve('cut'));
+      reply.on('end', () => resolve({ status: reply.statusCode ?? 0, body, isRejected: rejectedHeader in reply.headers }));
+      reply.on('error', () => resolve('truncated'));
+      reply.on('aborted', () => resolve('truncated'));
     });
     httpRequest.on('timeout', () => {
       const isConnected = httpRequest.socket?.connecting === false;

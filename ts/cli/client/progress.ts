@@ -18,7 +18,7 @@ const barWidth = 20;
 /** Formats the progress line: percentage, count, rate and estimated time remaining. */
 export function progressText({ count, elapsedMs, part }: ProgressSnapshot, unit: string): string {
   const rate = elapsedMs > 0 ? Math.round((count * 1000) / elapsedMs) : 0;
-  const summary = `${count.toLocaleString('en')} ${unit}, ${rate.toLocaleString('en')} a second`;
+  const summary = `${count.toLocaleString('en')} ${unit}, ${rate.toLocaleString('en')}/s`;
   if (part === undefined || part <= 0) return summary;
   const bounded = Math.min(1, part);
   const left = durationText((elapsedMs * (1 - bounded)) / bounded);

@@ -15,7 +15,7 @@ export const command = defineCommand({
       const response = await requestNode(address, { method: 'GET', path: '/api/v1/connections' });
       const connections = response['connections'] as readonly ConnectionUsage[];
       if (options.json) terminal.out(`${JSON.stringify({ connections })}\n`);
-      else if (options.plain) terminal.out(plainRows(connections.map(toRawRow)));
+      else if (options.tsv) terminal.out(plainRows(connections.map(toRawRow)));
       else
         terminal.out(columns(['address', 'protocol', 'client', 'in/s', 'out/s', 'blocked for'], connections.map(toDisplayRow)));
       return 'done';

@@ -20,31 +20,36 @@ export const command = defineCommand({
         terminal.out(`${JSON.stringify(status)}\n`);
         return 'done';
       }
-      if (options.plain) {
+      if (options.tsv) {
         // One row per node. The node that responded also gets its status columns.
-        const rows = nodes.map(({ nodeId, gateway }) => {
+        const rows = nodes.map(({ nodeId, gateway, kafka }) => {
           const statusColumns =
             nodeId === node.nodeId ? [node.isReady ? 'ready' : 'not ready', node.version, node.dataSize, node.diskFree] : [];
-          return [nodeId, gateway, nodeId === controllerId ? 'controller' : '', ...statusColumns];
+          return [nodeId, gateway, kafka.join(','), nodeId === controllerId ? 'controller' : '', ...statusColumns];
         });
         terminal.out(plainRows(rows));
         return 'done';
       }
-      terminal.out(`cluster ${clusterId}: ${topics.length} topics, ${partitions} partitions\n\n`);
-      const rows = nodes.map(({ nodeId, gateway }) => [nodeId, gateway, nodeId === controllerId ? 'yes' : '']);
-      if (rows.length > 0) terminal.out(`${columns(['node', 'gateway', 'controller'], rows)}\n`);
+      terminal.out(`cluster ${clusterId}: ${counted(topics.length, 'topic')}, ${counted(partitions, 'partition')}\n\n`);
+      const rows = nodes.map(({ nodeId, gateway, kafka }) => [
+        nodeId,
+        gateway,
+        kafka.join(','),
+        nodeId === controllerId ? 'yes' : '',
+      ]);
+      if (rows.length > 0) terminal.out(`${columns(['node', 'gateway', 'kafka', 'controller'], rows)}\n`);
       const state = node.isReady ? 'ready' : 'not ready';
       terminal.out(
         `${columns(
           [`node ${node.nodeId}`, state],
           [
             ['version', node.version],
-            ['up for', durationText(node.uptimeMs)],
+            ['uptime', durationText(node.uptimeMs)],
             ['shards', String(node.shards)],
             ['connections', String(node.connections)],
             ['subscriptions', String(node.subscriptions)],
-            ['stored', sizeText(node.dataSize)],
-            ['free on disk', sizeText(node.diskFree)],
+            ['data size', sizeText(node.dataSize)],
+            ['disk free', sizeText(node.diskFree)],
             ...node.reasons.map((reason) => ['note', reason]),
           ],
         )}`,
@@ -53,3 +58,5 @@ export const command = defineCommand({
     });
   },
 });
+
+const counted = (count: number, noun: string) => `${count} ${noun}${count === 1 ? '' : 's'}`;

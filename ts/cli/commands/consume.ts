@@ -1,12 +1,12 @@
 import type { ExitReason } from '../../model/exit-codes.js';
-import type { Client, Consumer, ConsumerEvent, RawBatch, StartPosition, TopicDescription } from '../../sdk/node/index.js';
+import type { Client, Consumer, ConsumerEvent, RawBatch, TopicDescription } from '../../sdk/node/index.js';
 import { clientOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { Progress } from '../client/progress.js';
 import { checkedPartition, existingTopic } from '../client/topics.js';
 import { defineCommand, type Invocation, type Terminal } from '../command.js';
 import { ConsumeTracker } from '../consume/consume-tracker.js';
-import { parseFrom } from '../consume/from.js';
+import { type From, isLast, offsetRanges, parseFrom } from '../consume/from.js';
 import { Output } from '../consume/output.js';
 import { Printer } from '../consume/printer.js';
 import { UsageError } from '../usage-error.js';
@@ -14,22 +14,27 @@ import { UsageError } from '../usage-error.js';
 const options = {
   from: {
     kind: 'text',
-    value: 'beginning/end/N/@MILLISECONDS/@ISO8601',
+    short: 'f',
+    value: 'POSITION',
     default: 'end',
-    help: 'start position: the first record, new records only, an offset, or the first record at or after a time',
+    help: 'where to start: beginning, end (new records only), an offset, -N (the last N records of each partition), or a time as @MILLISECONDS or @ISO8601',
   },
-  partition: { kind: 'count', value: 'N', help: 'read only this partition (default: all)' },
-  max: { kind: 'count', value: 'N', help: 'exit after N records' },
+  partition: { kind: 'count', short: 'p', value: 'N', help: 'read only this partition (default: all)' },
+  max: { kind: 'count', short: 'n', value: 'N', help: 'exit after N records' },
   'idle-exit': { kind: 'text', value: 'SECONDS', help: 'exit once caught up and no record has arrived for this long' },
   group: { kind: 'text', value: 'G', help: 'not supported yet; use a Kafka client to consume in a group' },
-  json: { kind: 'flag', help: 'print one JSON object per record: topic, partition, offset, timestamp, key, value, headers' },
+  json: {
+    kind: 'flag',
+    short: 'j',
+    help: 'print one JSON object per record: topic, partition, offset, timestamp, key, value, headers',
+  },
   ...clientOptions,
 } as const;
 
 type Options = Invocation<typeof options>['options'];
 
 interface ConsumeSettings {
-  readonly from: StartPosition;
+  readonly from: From;
   readonly partition: number | undefined;
   readonly max: number;
   readonly idleMs: number | undefined;
@@ -67,17 +72,20 @@ function parseIdleMs(text: string | undefined): number | undefined {
 async function consume(client: Client, name: string, settings: ConsumeSettings, terminal: Terminal): Promise<ExitReason> {
   const topic = await existingTopic(client, name);
   const { from, partition, max } = settings;
-  const partitions = partition === undefined ? {} : { partitions: [checkedPartition(topic, partition)] };
+  const chosen = partition === undefined ? [] : [checkedPartition(topic, partition)];
   if (max === 0) return 'done';
   const total = terminal.isStderrTty && !terminal.isStdoutTty ? await expectedRecordCount(client, topic, settings) : undefined;
+  const lastRecords = isLast(from) ? await offsetRanges(client, name, from, chosen) : [];
   const events = new EventPrinter(terminal);
   const tracker: ConsumeTracker = new ConsumeTracker(max, settings.idleMs, () => isAtEnd(client, consumer, name, partition));
   const consumer = client.consumer({
-    topics: [{ topic: name, from, ...partitions }],
+    topics: [{ topic: name, from: isLast(from) ? 'end' : from, ...(chosen.length > 0 && { partitions: chosen }) }],
     maxBufferedBytes: 8 << 20,
     signal: tracker.signal,
     onEvent: (event) => events.print(event),
   });
+  // Seeking instead of listing the partitions keeps those that are added later in the subscription.
+  for (const range of lastRecords) consumer.seek(name, range.partition, { offset: range.start });
   consumer.ready().then(() => tracker.startIdleTimer());
   let isInterrupted = false;
   terminal.onInterrupt(() => {
@@ -132,16 +140,8 @@ async function expectedRecordCount(
   { from, partition, max }: ConsumeSettings,
 ): Promise<number | undefined> {
   if (max < Number.POSITIVE_INFINITY) return max;
-  const chosen = partition === undefined ? [] : [partition];
-  const [starts, ends] = await Promise.all([
-    client.admin.listOffsets(topic.name, from, chosen),
-    client.admin.listOffsets(topic.name, 'end', chosen),
-  ]);
-  const startOf = new Map(starts.map((row) => [row.partition, row.offset]));
-  const total = ends.reduce(
-    (sum, { partition: number, offset }) => sum + Math.max(0, offset - (startOf.get(number) ?? offset)),
-    0,
-  );
+  const ranges = await offsetRanges(client, topic.name, from, partition === undefined ? [] : [partition]);
+  const total = ranges.reduce((sum, { start, end }) => sum + Math.max(0, end - start), 0);
   return total > 0 ? total : undefined;
 }
 

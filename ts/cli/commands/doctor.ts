@@ -23,7 +23,7 @@ export const command = defineCommand({
     const facts = await gatherFacts(dataDirectory(options.data));
     const checks = evaluateChecks(facts);
     const isRunnable = canRun(checks);
-    const shown = () => (options.plain ? plainRows(checks.map(plainRow)) : table(checks));
+    const shown = () => (options.tsv ? plainRows(checks.map(plainRow)) : table(checks));
     terminal.out(options.json ? `${JSON.stringify({ canRun: isRunnable, checks, facts })}\n` : shown());
     return isRunnable ? 'done' : 'failed';
   },

@@ -21,14 +21,20 @@ const defaultBatchSize = 256 << 10;
 const bufferSizeMax = 16 << 20;
 
 const options = {
-  key: { kind: 'text', value: 'K', help: 'key for all records; records with the same key go to the same partition' },
+  key: { kind: 'text', short: 'k', value: 'K', help: 'key for all records; records with the same key go to the same partition' },
   'key-separator': {
     kind: 'text',
+    short: 'K',
     value: 'S',
     help: 'split each line at the first S into key and value; a line without S has no key',
   },
-  partition: { kind: 'count', value: 'N', help: 'partition for all records (default: by key, or round-robin without one)' },
-  header: { kind: 'list', value: 'k=v', help: 'header to add to all records' },
+  partition: {
+    kind: 'count',
+    short: 'p',
+    value: 'N',
+    help: 'partition for all records (default: by key, or round-robin without one)',
+  },
+  header: { kind: 'list', short: 'H', value: 'k=v', help: 'header to add to all records' },
   acks: {
     kind: 'choice',
     choices: ['0', '1', 'all'],
@@ -37,6 +43,7 @@ const options = {
   },
   json: {
     kind: 'flag',
+    short: 'j',
     help: 'read one JSON object per line, as printed by consume --json: key, value, headers, timestamp, partition',
   },
   ...clientOptions,

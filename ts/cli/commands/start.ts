@@ -7,29 +7,37 @@ import { defineCommand, type Terminal } from '../command.js';
 import { findProfile } from '../hardware-profiles.js';
 import type { OptionTable } from '../options.js';
 import { configFile, readSettings, settingSources } from '../settings.js';
+import { startSections } from '../start-sections.js';
 import { machineChange } from '../tune/machine-change.js';
 import { UsageError } from '../usage-error.js';
 
 /** One option per broker setting. Defaults are applied by the settings table and only shown here. */
 const settingOptions: OptionTable = Object.fromEntries(
   describeSettings().map(({ option, value, default: defaultValue, isFlag, help }) => {
-    const description = defaultValue === '' || isFlag ? help : `${help} (default: ${defaultValue})`;
+    const description = defaultValue === '' || isFlag ? help : `${help} Default: ${defaultValue}.`;
+    const short = option === '--data' && { short: 'd' };
     return [
       option.slice(2),
-      isFlag ? { kind: 'flag', isSetting: true, help: description } : { kind: 'text', value, help: description },
+      isFlag ? { kind: 'flag', isSetting: true, help: description } : { kind: 'text', value, help: description, ...short },
     ];
   }),
 );
 
 const options: OptionTable = {
   ...settingOptions,
-  config: { kind: 'text', value: 'FILE', help: `JSON file with settings (default: ${configFile}, if it exists)` },
+  config: {
+    kind: 'text',
+    short: 'c',
+    value: 'FILE',
+    help: `JSON file with settings. Default: ${configFile}, if it exists. Every option is also a key in this file, and an environment variable such as MILLRACE_NODE_ID.`,
+  },
 };
 
 export const command = defineCommand({
   summary: 'Start a node; prints one line of JSON when it is ready',
   example: 'millrace start --data ./data --gateway 127.0.0.1:9080',
   options,
+  sections: startSections,
   run({ options: given }, terminal) {
     return start(given, terminal);
   },

@@ -7,13 +7,19 @@ import { UsageError } from '../usage-error.js';
 
 export const command = defineCommand({
   summary: "Change a topic's configs or increase its partition count",
-  example: 'millrace topic alter orders --config retention.ms=3600000 --reset segment.bytes',
+  example: 'millrace topic alter orders --config retention.ms=3600000 --delete-config segment.bytes',
   positionals: [{ name: 'NAME', help: 'topic name' }],
   options: {
-    config: { kind: 'list', value: 'k=v', help: 'set a topic config by its Kafka name, or durability=fsync/buffered' },
-    reset: { kind: 'list', value: 'k', help: 'reset a topic config to its default' },
+    config: {
+      kind: 'list',
+      short: 'c',
+      value: 'k=v',
+      help: 'set a topic config by its Kafka name, or durability=fsync/buffered',
+    },
+    'delete-config': { kind: 'list', value: 'k', help: 'reset a topic config to its default' },
     partitions: {
       kind: 'count',
+      short: 'p',
       value: 'N',
       min: 1,
       max: 100_000,
@@ -23,14 +29,14 @@ export const command = defineCommand({
     ...clientOptions,
   },
   run({ options, positionals: [name = ''] }, terminal) {
-    const { partitions, reset } = options;
+    const { partitions, 'delete-config': reset } = options;
     const set = parseRecord('config', options.config);
     const conflict = reset.find((key) => Object.hasOwn(set, key));
-    if (conflict !== undefined) throw new UsageError(`${conflict} cannot be both set and reset`);
+    if (conflict !== undefined) throw new UsageError(`${conflict} cannot be both set and deleted`);
     const changes = { ...set, ...Object.fromEntries(reset.map((key) => [key, null])) };
     const changed = Object.keys(changes);
     if (changed.length === 0 && partitions === undefined) {
-      throw new UsageError('nothing to change: pass --config k=v, --reset k or --partitions N');
+      throw new UsageError('nothing to change: pass --config k=v, --delete-config k or --partitions N');
     }
     return withClient(options.bootstrap, terminal, (client) =>
       withTopicSuggestion(client, name, async () => {

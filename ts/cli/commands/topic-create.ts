@@ -10,9 +10,17 @@ export const command = defineCommand({
   example: 'millrace topic create orders --partitions 4 --config retention.ms=86400000',
   positionals: [{ name: 'NAME', help: 'topic name: 1 to 249 letters, digits, dots, dashes or underscores' }],
   options: {
-    partitions: { kind: 'count', value: 'N', min: 1, max: 100_000, help: "number of partitions (default: the node's setting)" },
+    partitions: {
+      kind: 'count',
+      short: 'p',
+      value: 'N',
+      min: 1,
+      max: 100_000,
+      help: "number of partitions (default: the node's setting)",
+    },
     'replication-factor': {
       kind: 'count',
+      short: 'r',
       value: 'N',
       min: 1,
       max: 1_000,
@@ -20,6 +28,7 @@ export const command = defineCommand({
     },
     config: {
       kind: 'list',
+      short: 'c',
       value: 'k=v',
       help: 'set a topic config by its Kafka name, or durability=fsync/buffered; see docs/generated/topic-configs.md',
     },

@@ -10,7 +10,7 @@ export const command = defineCommand({
   example: 'millrace topic describe orders',
   positionals: [{ name: 'NAME', help: 'topic name' }],
   options: {
-    all: { kind: 'flag', help: 'also show configs that have their default value' },
+    all: { kind: 'flag', short: 'a', help: 'also show configs that have their default value' },
     ...tableOptions,
     ...clientOptions,
   },
@@ -19,7 +19,7 @@ export const command = defineCommand({
     return withClient(options.bootstrap, terminal, async (client) => {
       await existingTopic(client, name);
       const topic = await client.admin.describeTopic(name);
-      const shown = () => (options.plain ? plainRows(partitionRows(topic)) : formatTopic(topic, options.all));
+      const shown = () => (options.tsv ? plainRows(partitionRows(topic)) : formatTopic(topic, options.all));
       terminal.out(options.json ? `${JSON.stringify(jsonOf(topic))}\n` : shown());
       return 'done';
     });
@@ -39,7 +39,7 @@ function formatTopic(topic: TopicDetails, isAll: boolean): string {
   const shown = configs.filter(({ source }) => isAll || source !== 'default');
   const rows = shown.map(({ name: config, value, source = '' }) => [config, value, source]);
   const head = `topic ${name}, id ${topicId}, durability ${durability}\n`;
-  const settings = rows.length === 0 ? '' : `\n${columns(['setting', 'value', 'from'], rows)}`;
+  const settings = rows.length === 0 ? '' : `\n${columns(['config', 'value', 'source'], rows)}`;
   return `${head}\n${partitionTable(topic)}${settings}`;
 }
 

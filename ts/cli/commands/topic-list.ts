@@ -15,7 +15,7 @@ export const command = defineCommand({
         return [name, partitions.length, partitions[0]?.replicas.length ?? 1, durability];
       });
       const heading = ['topic', 'partitions', 'replicas', 'durability'];
-      const table = () => (options.plain ? plainRows(rows) : columns(heading, rows));
+      const table = () => (options.tsv ? plainRows(rows) : columns(heading, rows));
       terminal.out(options.json ? `${JSON.stringify(topics)}\n` : table());
       return 'done';
     });

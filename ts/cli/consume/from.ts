@@ -1,14 +1,19 @@
 import { parseCount } from '../../model/quantities.js';
-import type { StartPosition } from '../../sdk/node/index.js';
+import type { Client, StartPosition } from '../../sdk/node/index.js';
 import { UsageError } from '../usage-error.js';
 
-const forms = 'beginning, end, an offset, @MILLISECONDS or @ISO8601';
+const forms = 'beginning, end, an offset, -N, @MILLISECONDS or @ISO8601';
+
+/** `last` is a number of records before the end of each partition. */
+export type From = StartPosition | { readonly last: number };
 
 /** Parses the value of `--from`. */
-export function parseFrom(text: string): StartPosition {
+export function parseFrom(text: string): From {
   if (text === 'beginning' || text === 'end') return text;
   const offset = parseCount(text);
   if (offset !== undefined) return { offset };
+  const last = text.startsWith('-') ? parseCount(text.slice(1)) : undefined;
+  if (last !== undefined) return { last };
   if (text.startsWith('@')) return { time: parseTime(text) };
   throw new UsageError(`--from must be ${forms}, not "${text}"`);
 }
@@ -19,4 +24,35 @@ function parseTime(text: string): number {
   if (Number.isSafeInteger(time) && time >= 0) return time;
   const example = new Date(1_700_000_000_000).toISOString();
   throw new UsageError(`invalid time in --from ${text}: expected a value such as @1700000000000 or @${example}`);
+}
+
+export function isLast(from: From): from is { readonly last: number } {
+  return typeof from === 'object' && 'last' in from;
+}
+
+export interface OffsetRange {
+  readonly partition: number;
+  readonly start: number;
+  readonly end: number;
+}
+
+/** Resolves `from` in each partition, along with its current end offset. No `partitions` means all. */
+export async function offsetRanges(
+  client: Client,
+  topic: string,
+  from: From,
+  partitions: readonly number[],
+): Promise<readonly OffsetRange[]> {
+  const [starts, ends] = await Promise.all([
+    client.admin.listOffsets(topic, isLast(from) ? 'beginning' : from, partitions),
+    client.admin.listOffsets(topic, 'end', partitions),
+  ]);
+  const startOf = new Map(starts.map(({ partition, offset }) => [partition, offset]));
+  // A partition with an error is left out. The consumer reports the error when it subscribes.
+  return ends
+    .filter(({ error }) => error === undefined)
+    .map(({ partition, offset: end }) => {
+      const first = startOf.get(partition) ?? end;
+      return { partition, start: isLast(from) ? Math.max(first, end - from.last) : first, end };
+    });
 }

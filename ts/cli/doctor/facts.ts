@@ -25,7 +25,7 @@ export interface Facts {
   readonly numaNodeCount: number;
   readonly clockSource: string | undefined;
   /** The transparent huge page mode: always, madvise or never. Undefined if the kernel has no support. */
-  readonly largePages: string | undefined;
+  readonly hugePages: string | undefined;
   readonly uring: BindingUring;
   /** The socket backend that the Kafka listener would use. */
   readonly sockets: BindingSockets;
@@ -71,7 +71,7 @@ export async function gatherFacts(data: string): Promise<Facts> {
     coreCount: availableParallelism(),
     numaNodeCount: numaNodeCount(),
     clockSource: read('/sys/devices/system/clocksource/clocksource0/current_clocksource')?.trim(),
-    largePages: selected(read('/sys/kernel/mm/transparent_hugepage/enabled')),
+    hugePages: selected(read('/sys/kernel/mm/transparent_hugepage/enabled')),
     uring,
     sockets: probeSockets(),
     uringDisabled: numberIn(read('/proc/sys/kernel/io_uring_disabled')),

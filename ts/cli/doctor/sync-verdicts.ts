@@ -16,7 +16,7 @@ export function syncRows(syncs: readonly SyncFact[]): readonly Row[] {
 }
 
 function syncRow(sync: SyncFact, all: readonly SyncFact[]): Row {
-  const check = `sync ${sync.areCoresAwake ? 'awake' : 'idle'}`;
+  const check = `sync (cores ${sync.areCoresAwake ? 'busy' : 'idle'})`;
   const method = methodNames[sync.method];
   if (sync.error !== '') return row(check, `${method}: ${sync.error}`, 'warn', 'the node would use the other sync method');
   const few = sync.count < fewSamples ? `, only ${sync.count} samples` : '';

@@ -16,7 +16,7 @@ export function evaluateChecks(facts: Facts): readonly Row[] {
     socketsRow(facts),
     fetchRow(facts),
     pageCacheRow(facts),
-    largePagesRow(facts.largePages),
+    hugePagesRow(facts.hugePages),
     memlockRow(facts),
     openFilesRow(facts.openFiles),
     ...directoryRows(facts),
@@ -71,8 +71,8 @@ function pageCacheRow({ directory }: Facts): Row {
 }
 
 // Device I/O is set up page by page, so huge pages make it cheaper. See docs/decisions/0029-large-pages.md.
-function largePagesRow(mode: string | undefined): Row {
-  const check = 'large pages';
+function hugePagesRow(mode: string | undefined): Row {
+  const check = 'huge pages';
   if (mode === 'always' || mode === 'madvise') return row(check, mode);
   const advice =
     'without huge pages, writes use more CPU and virtual disks are slower; run echo madvise > /sys/kernel/mm/transparent_hugepage/enabled';

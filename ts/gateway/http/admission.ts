@@ -46,13 +46,13 @@ export class Admission {
     if (name === undefined || !this.#isOwnHost(name)) {
       return rejected(
         'host',
-        `Host ${JSON.stringify(host)} is not a known name of this node; if it should be, add it to the gateway-advertised setting`,
+        `Host ${JSON.stringify(host)} is not a known name of this node; if it should be, add it to --gateway-advertised`,
       );
     }
     if (origin === '' || this.#isOriginAllowed(origin, host)) return admitted;
     return rejected(
       'origin',
-      `Origin ${JSON.stringify(origin)} is not allowed to use this node; to allow it, add it to the origins setting`,
+      `Origin ${JSON.stringify(origin)} is not allowed to use this node; to allow it, start the node with --origins ${JSON.stringify(origin).slice(1, -1)}`,
     );
   }
 

@@ -1,5 +1,6 @@
 import { type ErrorName, errorRow } from '../../model/errors.js';
 import type { Failure } from '../../model/ports.js';
+import { rejectedHeader } from '../../model/rejected-header.js';
 import type { HttpResponse } from './message.js';
 
 /** Headers sent with every response. They forbid framing and content sniffing, and make caches revalidate. */
@@ -17,6 +18,17 @@ export function json(status: number, value: unknown): HttpResponse {
 
 export function text(status: number, body: string, type = 'text/plain; charset=utf-8'): HttpResponse {
   return { status, headers: { 'content-type': type }, body };
+}
+
+/**
+ * The response to a request whose Host or Origin is not allowed. Any page may read it, because browsers hide why a WebSocket
+ * handshake failed and the SDK asks over HTTP instead. It is the same for every path and repeats only the request's own
+ * header. A preflight that gets it fails, as its status is not 2xx.
+ */
+export function forbidden({ by, reason }: { readonly by: 'host' | 'origin'; readonly reason: string }): HttpResponse {
+  const response = text(403, `${reason}\n`);
+  const readable = { 'access-control-allow-origin': '*', 'access-control-expose-headers': rejectedHeader };
+  return { ...response, headers: { ...securityHeaders, ...response.headers, ...readable, [rejectedHeader]: by } };
 }
 
 const statuses: Partial<Readonly<Record<ErrorName, number>>> = {

@@ -1,7 +1,7 @@
 import { isHandshake, type WebSocketListenerPorts } from '../websocket/listener.js';
 import { Budget } from '../websocket/message-assembler.js';
 import type { HttpRequest, HttpResponse } from './message.js';
-import { text } from './responses.js';
+import { forbidden, text } from './responses.js';
 
 // The rules and limits of the HTTP server. The two implementations, uWebSockets.js (../websocket/server.ts) and node:http
 // (node-server.ts), only move bytes: each wraps a request in an `HttpExchange` and passes it to the `HttpDispatcher`.
@@ -96,7 +96,7 @@ export class HttpDispatcher {
     const admission = this.#ports.admit(header('host'), header('origin'));
     if (!admission.isAdmitted) {
       this.#ports.rejected({ by: admission.by, reason: admission.reason, address: exchange.address() });
-      this.#respond(request, text(403, `${admission.reason}\n`));
+      this.#respond(request, forbidden(admission));
     } else if (this.#shutdownResponse !== undefined) {
       this.#respond(request, this.#shutdownResponse);
     } else if (this.#isRelayed && isHandshake(method, path, header('upgrade'))) {

@@ -111,7 +111,8 @@ function objectOf(what: string, test: Rule['test']): Rule {
 export interface ClusterDescription {
   readonly clusterId: string;
   readonly controllerId: number;
-  readonly nodes: readonly { readonly nodeId: number; readonly gateway: string }[];
+  /** Each node's advertised addresses, as host:port. */
+  readonly nodes: readonly { readonly nodeId: number; readonly gateway: string; readonly kafka: readonly string[] }[];
   readonly topics: readonly TopicDescription[];
 }
 
@@ -132,7 +133,7 @@ export class Admin {
   async describeCluster(): Promise<ClusterDescription> {
     const reply = await this.#query((ms) => this.#context.connection.call({ metadata: {} }, 'metadata', ms));
     const { clusterId, controllerId, nodes, topics } = reply;
-    const nodeDescriptions = nodes.map(({ nodeId, gateway }) => ({ nodeId, gateway }));
+    const nodeDescriptions = nodes.map(({ nodeId, gateway, kafka }) => ({ nodeId, gateway, kafka }));
     return { clusterId, controllerId, nodes: nodeDescriptions, topics: topics.map(topicOf) };
   }
 

@@ -9,6 +9,7 @@ type LocalCode =
   | 'cluster-changed'
   | 'connection-failed'
   | 'connection-lost'
+  | 'connection-rejected'
   | 'corrupt-data'
   | 'delivery-uncertain'
   | 'invalid-argument'

@@ -48,8 +48,7 @@ interface JsonSerde {
  * `json.deserialize<Order>`, declares the type and does not validate it. Use `Order | null` if the topic has tombstones.
  */
 export const json: JsonSerde = {
-  serialize: (value: unknown) =>
-    value === null || value === undefined ? null : encoder.encode(JSON.stringify(value)),
+  serialize: (value: unknown) => (value === null || value === undefined ? null : encoder.encode(JSON.stringify(value))),
   deserialize: <T>(value: Uint8Array | null): T => (value === null ? null : parseJson(decodeUtf8(value))) as T,
 };
 

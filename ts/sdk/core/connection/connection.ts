@@ -11,6 +11,7 @@ import { type Draft, decodeServerMessage, encodeClientMessage } from '../../../w
 import type { Random } from '../clock.js';
 import {
   ClusterChangedError,
+  ConnectionError,
   closedError,
   connectionLost,
   fromWireError,
@@ -412,6 +413,9 @@ export class Connection {
   #handleTransportClosed(closed: CloseInfo): void {
     this.#handleEvent({ type: 'lost' });
     this.#notifyLost(closed);
+    // A client that has been connected keeps trying: the node may be restarted once more, with its earlier settings.
+    if (closed.isRejected && this.#cluster.id === undefined)
+      this.close(new ConnectionError('connection-rejected', closed.reason));
   }
 
   #notifyLost({ code, reason }: CloseInfo): void {

@@ -5,6 +5,8 @@ export interface CloseInfo {
   /** The WebSocket close code. 1006 if there was no closing handshake. */
   readonly code: number;
   readonly reason: string;
+  /** Set if the node does not accept this client as configured. `reason` then says what to change. */
+  readonly isRejected?: boolean;
 }
 
 export interface TransportEvents {

@@ -197,6 +197,8 @@ export interface NodeDescription {
   readonly nodeId: number;
   /** Address of the node's gateway, as host:port. */
   readonly gateway: string;
+  /** Addresses that the node advertises to Kafka clients, as host:port. */
+  readonly kafka: readonly string[];
 }
 
 export interface TopicDescription {

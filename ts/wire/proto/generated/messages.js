@@ -1432,6 +1432,7 @@ export const millrace = $root.millrace = (() => {
         v1.NodeDescription = (function() {
 
             const NodeDescription = function (properties) {
+                this.kafka = [];
                 if (properties)
                     for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
                         if (properties[keys[i]] != null && keys[i] !== "__proto__")
@@ -1440,6 +1441,7 @@ export const millrace = $root.millrace = (() => {
 
             NodeDescription.prototype.nodeId = 0;
             NodeDescription.prototype.gateway = "";
+            NodeDescription.prototype.kafka = $util.emptyArray;
 
             NodeDescription.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -1452,6 +1454,9 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(8).uint32(message.nodeId);
                 if (message.gateway != null && $Object.hasOwnProperty.call(message, "gateway") && message.gateway !== "")
                     writer.uint32(18).string(message.gateway);
+                if (message.kafka != null && message.kafka.length)
+                    for (let i = 0; i < message.kafka.length; ++i)
+                        writer.uint32(26).string(message.kafka[i]);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -1501,6 +1506,14 @@ export const millrace = $root.millrace = (() => {
                                 message.gateway = value;
                             else
                                 delete message.gateway;
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 2)
+                                break;
+                            if (!(message.kafka && message.kafka.length))
+                                message.kafka = [];
+                            message.kafka.push(reader.stringVerify());
                             continue;
                         }
                     }

@@ -1,0 +1,66 @@
+import { type BrokerSettingName, toKebabCase } from '../model/broker-config.js';
+import { topicDefaultSettings } from '../model/topic-defaults.js';
+import type { HelpSection } from './command.js';
+
+type Name = BrokerSettingName | 'config';
+
+const common = (title: string, names: readonly Name[]): HelpSection => ({ title, options: names.map(toKebabCase) });
+const advanced = (title: string, names: readonly Name[]): HelpSection => ({ ...common(title, names), isAdvanced: true });
+
+const commonTopicDefaults: readonly Name[] = ['log.retention.ms', 'log.retention.bytes'];
+const otherTopicDefaults = (Object.keys(topicDefaultSettings) as Name[]).filter((name) => !commonTopicDefaults.includes(name));
+
+/** The headings of `millrace start --help`. */
+export const startSections: readonly HelpSection[] = [
+  common('Node', ['data', 'config', 'node-id', 'shards', 'memory', 'log-level']),
+  common('Network', ['kafka', 'kafka-advertised', 'gateway', 'gateway-advertised', 'origins', 'insecure']),
+  common('Topics', ['num.partitions', 'auto.create.topics.enable', ...commonTopicDefaults]),
+  advanced('Data directory', ['data-must-exist', 'disk-full-percent', 'quarantine-corrupt']),
+  advanced('Cluster', ['peer', 'quorum', 'default.replication.factor']),
+  advanced('Limits', [
+    'partitions-max',
+    'connections-max',
+    'connections-per-address-max',
+    'subscriptions-max',
+    'requests-max',
+    'message-size-max',
+    'in-flight-size-max',
+    'idle-seconds-max',
+    'socket.request.max.bytes',
+    'connections.max.idle.ms',
+    'max.incremental.fetch.session.cache.slots',
+  ]),
+  advanced('Consumer groups', [
+    'group.initial.rebalance.delay.ms',
+    'group.min.session.timeout.ms',
+    'group.max.session.timeout.ms',
+    'group.max.size',
+    'offsets.retention.minutes',
+    'offsets.retention.check.interval.ms',
+    'offsets.topic.num.partitions',
+    'offsets.topic.segment.bytes',
+    'offset.metadata.max.bytes',
+  ]),
+  advanced('Topic defaults', otherTopicDefaults),
+  advanced('Storage tuning', [
+    'profile',
+    'journal',
+    'sync',
+    'io',
+    'page-cache',
+    'journal-writes-max',
+    'journal-write-size-min',
+    'direct-append-size-min',
+    'segment-writes-max',
+    'segment-preallocate-max',
+  ]),
+  advanced('CPU and network tuning', [
+    'cores',
+    'fast-path',
+    'fetch-strategy',
+    'websocket-implementation',
+    'http-server',
+    'socket.receive.buffer.bytes',
+    'socket.send.buffer.bytes',
+  ]),
+];
