@@ -73,21 +73,21 @@ export interface OtherLogs {
   /** One function per available server that performs a run. They join the rotation of the other variants. */
   readonly steps: readonly (() => Promise<void>)[];
   /** For each server, its version and sync setting, or why it is unavailable. */
-  readonly description: readonly string[];
+  readonly descriptions: readonly string[];
   numbers(): Numbers;
   end(): Promise<void>;
 }
 
-export const noOtherLogs: OtherLogs = { steps: [], description: [], numbers: () => ({}), end: async () => undefined };
+export const noOtherLogs: OtherLogs = { steps: [], descriptions: [], numbers: () => ({}), end: async () => undefined };
 
 /** Starts fresh, empty servers and warms them up. */
 export async function startOtherLogs(context: ScenarioContext, { recordSize, isSynced }: LogOptions): Promise<OtherLogs> {
   const variants: Variant[] = [];
-  const description: string[] = [];
+  const descriptions: string[] = [];
   const directory = mkdtempSync(join(context.directory, 'logs-'));
   for (const log of servers) {
     const server = await log.start(context, join(directory, log.name), isSynced);
-    description.push(
+    descriptions.push(
       isAvailable(server)
         ? `${log.description} ${server.value.version}, ${isSynced ? log.sync.before : log.sync.later}`
         : server.unavailable,
@@ -96,7 +96,7 @@ export async function startOtherLogs(context: ScenarioContext, { recordSize, isS
   }
   return {
     steps: variants.map((variant) => () => runOnce(context, variant)),
-    description,
+    descriptions,
     numbers: () => Object.assign({}, ...variants.map(numbersOf)),
     async end() {
       for (const { load, server } of variants) await load.end().then(() => server.end());

@@ -89,8 +89,8 @@ const goalNames: Readonly<Record<string, string>> = { rate_ratio: 'rate', cpu_ra
 
 export function describeGoals(goals: Result['goals']): string {
   if (goals.length === 0) return '-';
-  const description = goals.map(({ metric, bound, value }) => {
+  const bounds = goals.map(({ metric, bound, value }) => {
     return `${goalNames[metric] ?? metric} ${bound === 'at most' ? '<=' : '>='} ${formatNumber(value)}`;
   });
-  return description.join(', ');
+  return bounds.join(', ');
 }

@@ -126,7 +126,7 @@ async function measure(context: ScenarioContext, load: Workload): Promise<void> 
       coresAwake,
       ack: guarantees.fsync,
       sync: syncMethod,
-      peer: [load.peer, ...others.description].join('; '),
+      peer: [load.peer, ...others.descriptions].join('; '),
       page_cache: load.memory,
       ...compared(variants),
       ...producedNumbers(await readWorkCounters(node)),

@@ -194,7 +194,7 @@ async function measure(context: ScenarioContext, shape: Shape): Promise<void> {
     printMeasurement(context.scenario, context.case, {
       coresAwake,
       ack: shape.acks === 'none' ? 'none' : guarantees[shape.durability],
-      peer: [servers.peer, ...logs.description].join('; '),
+      peer: [servers.peer, ...logs.descriptions].join('; '),
       ...(isAvailable(servers.other) ? {} : { unavailable: servers.other.unavailable }),
       ...measured(ours, others, work),
       ...(await servers.ours.work?.(ours.sentCount, ours.sentCount * work.batch.length)),

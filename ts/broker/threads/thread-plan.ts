@@ -11,7 +11,7 @@ export interface ThreadPlan {
 
 /**
  * Gives every data thread one gateway and one shard. A batch that arrives on its partition's thread stays there, and any
- * other batch crosses threads once. On two cores a single data thread measured best (bench/README.md), because a second one
+ * other batch crosses threads once. On two cores a single data thread measured best, because a second one
  * only competes with the clients.
  */
 export function planThreads(shardsCount: number): readonly ThreadPlan[] {
