@@ -1,9 +1,15 @@
+import { workerData } from 'node:worker_threads';
 import type { GatewaySettings } from '../gateway/settings.js';
 import { failed, ok, type Result } from '../model/result.js';
 import { loadServerLibrary, serverProblem, type Uws } from '../native/server-library.js';
 
-// Loaded together with the thread's modules, while the main thread is still recovering the data directory.
-const loaded = await loadServerLibrary();
+/** The `workerData` of a data thread: the settings that it needs before its first message arrives. */
+export type DataThreadData = Pick<GatewaySettings, 'httpServer'>;
+
+// Loaded together with the thread's modules, while the main thread is still recovering the data directory. With
+// http-server=node, none of the library's code runs.
+const isExcluded = (workerData as DataThreadData | null)?.httpServer === 'node';
+const loaded = isExcluded ? failed('it is excluded by http-server=node') : await loadServerLibrary();
 
 export interface HttpChoice {
   /** uWebSockets.js, or `undefined` to use node:http. */

@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { afterEach, expect, test, vi } from 'vitest';
 import { connect } from '../../../ts/sdk/node/index.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
@@ -60,6 +61,8 @@ test.each([
   const node = await startNode(await newDirectory(), ['--http-server', setting]);
   // Only node:http sends a Keep-Alive header.
   expect((await fetch(`${node.url}/healthz`)).headers.has('keep-alive')).toBe(server === 'node:http');
+  const isLibraryLoaded = readFileSync(`/proc/${node.pid}/maps`, 'utf8').includes('/uws_');
+  expect(isLibraryLoaded).toBe(server === 'uWebSockets.js');
   expect(await stopAndReadChoices(node)).toEqual([expect.stringContaining(`serving HTTP with ${server}`)]);
 });
 

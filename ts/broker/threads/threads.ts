@@ -6,6 +6,7 @@ import type { HostResult, ShardAssignment } from '../../model/assignment.js';
 import type { ConnectionUsage, Failure } from '../../model/ports.js';
 import type { Result } from '../../model/result.js';
 import { exitOnFailure } from '../fault.js';
+import type { DataThreadData } from '../http-library.js';
 import type { DataThreadStart } from './data-thread.js';
 import type { CommandCall, FromDataThread, GatewayAddresses, NodeHealth, ThreadUsage, ToDataThread } from './messages.js';
 import { PendingRequests } from './requests.js';
@@ -38,12 +39,15 @@ const maxYoungGenerationSizeMb = 8;
  * Starts the data threads early, so that they load their code while this thread opens the data directory. Loading dominates
  * startup time. The threads are unreferenced, so they do not keep the process alive if startup fails.
  */
-export function prepareThreads(count: number): readonly Worker[] {
+export function prepareThreads(count: number, workerData: DataThreadData): readonly Worker[] {
   // Applies to heaps created after this call. V8 treats a thread that allocates little as idle, which is true of ours even
   // under load, and pauses it for 20 ms to free a few MiB. See decision 0046.
   setFlagsFromString('--no-memory-reducer');
   return Array.from({ length: count }, () => {
-    const worker = new Worker(new URL('./data-worker.js', import.meta.url), { resourceLimits: { maxYoungGenerationSizeMb } });
+    const worker = new Worker(new URL('./data-worker.js', import.meta.url), {
+      workerData,
+      resourceLimits: { maxYoungGenerationSizeMb },
+    });
     worker.unref();
     return worker;
   });
