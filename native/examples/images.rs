@@ -1,7 +1,7 @@
 //! Runs the crash-image tests on real disks: `cargo run --release --no-default-features --example images -- [OPTIONS]`
 //!
 //! ```text
-//! --seed S --seconds N --images N   first seed and limits; each scenario has --per-story images
+//! --seed S --seconds N --images N   first seed and limits; each scenario has --per-scenario images
 //! --on DIR                          where scenarios run; its disk must support O_DIRECT
 //! --images-in DIR                   where images are opened; default: /dev/shm if O_DIRECT works there
 //! --binary FILE                     the millrace command: it records the scenarios and also opens every image
@@ -24,12 +24,12 @@ use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
 const USAGE: &str =
-    "usage: images [--seed S] [--seconds N] [--images N] [--per-story N] [--on DIR] [--images-in DIR] [--binary FILE]
+    "usage: images [--seed S] [--seconds N] [--images N] [--per-scenario N] [--on DIR] [--images-in DIR] [--binary FILE]
   [--without journal-sync|segment-sync|directory-sync] [--trace FILE --data DIR [--point P] [--buffered TOPIC]]
 example: images --seed 1 --images 60";
 
 /// The subcommand with which this program re-executes itself to record a scenario in a child process.
-const RECORD_COMMAND: &str = "live";
+const RECORD_COMMAND: &str = "record";
 
 struct Options {
     seed: u64,
@@ -82,7 +82,7 @@ fn exit_code(outcome: Result<(), String>) -> ExitCode {
 }
 
 fn record_scenario(args: &[String]) -> Result<(), String> {
-    let [seed, data, trace, rest @ ..] = args else { return Err("usage: live SEED DATA TRACE [WITHOUT]".into()) };
+    let [seed, data, trace, rest @ ..] = args else { return Err("usage: record SEED DATA TRACE [WITHOUT]".into()) };
     let omitted_sync = rest.first().and_then(|name| OmittedSync::from_name(name));
     workload::run(seed.parse().map_err(|_| "the seed must be a number")?, Path::new(data), Path::new(trace), omitted_sync)
 }
@@ -264,7 +264,7 @@ fn parse(mut args: impl Iterator<Item = String>) -> Result<Options, String> {
             "--seed" => options.seed = number()?,
             "--seconds" => options.seconds = number()?,
             "--images" => options.images = number()?,
-            "--per-story" => options.per_scenario = number()? as usize,
+            "--per-scenario" => options.per_scenario = number()? as usize,
             "--on" => options.on = value.into(),
             "--images-in" => options.images_in = Some(value.into()),
             "--binary" => options.binary = Some(value.into()),

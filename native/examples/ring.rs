@@ -83,7 +83,7 @@ fn throughput(name: &str, size: usize, count: u64) {
     let (slots, bytes) = (count as f64 / seconds, count as f64 * size as f64 / seconds);
     let reclaims = reader.reclaim_count() as f64 / (count as f64 * size as f64 / 1e6);
     println!(
-        r#"{{"figure":"throughput","payload":"{name}","slotsPerSecond":{slots:.0},"bytesPerSecond":{bytes:.0},"reclaimsPerMegabyte":{reclaims:.2}}}"#
+        r#"{{"measurement":"throughput","payload":"{name}","slotsPerSecond":{slots:.0},"bytesPerSecond":{bytes:.0},"reclaimsPerMegabyte":{reclaims:.2}}}"#
     );
 }
 
@@ -102,5 +102,5 @@ fn hop(count: u64) {
     producer.join().expect("the producer");
     hops.sort_unstable();
     let at = |share: f64| hops[(hops.len() as f64 * share) as usize] as f64 / 1000.0;
-    println!(r#"{{"figure":"hop","p50Us":{:.1},"p99Us":{:.1},"p999Us":{:.1}}}"#, at(0.5), at(0.99), at(0.999));
+    println!(r#"{{"measurement":"hop","p50Us":{:.1},"p99Us":{:.1},"p999Us":{:.1}}}"#, at(0.5), at(0.99), at(0.999));
 }

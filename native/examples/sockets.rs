@@ -66,7 +66,7 @@ fn measure(load: &Load, choice: SocketsChoice) {
     let (name, sockets) = (load.name, net.sockets().name());
     let (frames, turns) = (counters.frames as f64 / wall, counters.frames as f64 / counters.ticks as f64);
     println!(
-        r#"{{"load":"{name}","sockets":"{sockets}","wallS":{wall:.3},"cpuS":{cpu:.3},"framesPerS":{frames:.0},"framesPerTurn":{turns:.1},"callsPerFrame":{calls:.2},"movedShare":{moved:.3}}}"#
+        r#"{{"load":"{name}","sockets":"{sockets}","wallS":{wall:.3},"cpuS":{cpu:.3},"framesPerS":{frames:.0},"framesPerTick":{turns:.1},"callsPerFrame":{calls:.2},"movedShare":{moved:.3}}}"#
     );
 }
 

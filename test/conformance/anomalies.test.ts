@@ -89,10 +89,10 @@ test('anomaly 28: rejects a fetch with a stale or future leader epoch, and knows
   const ends: { epoch: number; end: number }[] = [];
   for (const count of [3, 0, 5]) {
     const node = await startNode(data);
-    if (ends.length === 0) await createTopic(node.gateway, 'lives');
+    if (ends.length === 0) await createTopic(node.gateway, 'restarts');
     const socket = await KafkaSocket.open(node.kafka);
     const first = ends.at(-1)?.end ?? 0;
-    if (count > 0) await append(socket, 'lives', first, count);
+    if (count > 0) await append(socket, 'restarts', first, count);
     const epoch = (await latest(socket)).leaderEpoch;
     expect(epoch).toBeGreaterThan(ends.at(-1)?.epoch ?? -1);
     expect([
@@ -111,20 +111,20 @@ test('anomaly 28: rejects a fetch with a stale or future leader epoch, and knows
 });
 
 async function latest(socket: KafkaSocket) {
-  const topics = [{ name: 'lives', partitions: [{ partitionIndex: 0, timestamp: -1 }] }];
+  const topics = [{ name: 'restarts', partitions: [{ partitionIndex: 0, timestamp: -1 }] }];
   const response = await socket.request(listOffsets, 7, { replicaId: -1, isolationLevel: 0, topics });
   return response.topics[0]?.partitions[0] ?? absent();
 }
 
 async function fetchErrorCode(socket: KafkaSocket, currentLeaderEpoch: number): Promise<number> {
   const partitions = [{ partition: 0, currentLeaderEpoch, fetchOffset: 0, partitionMaxBytes: 1 << 20 }];
-  const request = { maxWaitMs: 0, minBytes: 0, maxBytes: 1 << 20, topics: [{ topic: 'lives', partitions }] };
+  const request = { maxWaitMs: 0, minBytes: 0, maxBytes: 1 << 20, topics: [{ topic: 'restarts', partitions }] };
   const response = await socket.request(fetch, 12, request);
   return response.responses[0]?.partitions[0]?.errorCode ?? absent();
 }
 
 async function endOf(socket: KafkaSocket, currentLeaderEpoch: number, leaderEpoch: number) {
-  const topics = [{ topic: 'lives', partitions: [{ partition: 0, currentLeaderEpoch, leaderEpoch }] }];
+  const topics = [{ topic: 'restarts', partitions: [{ partition: 0, currentLeaderEpoch, leaderEpoch }] }];
   const response = await socket.request(offsetForLeaderEpoch, 4, { replicaId: -2, topics });
   return response.topics[0]?.partitions[0] ?? absent();
 }

@@ -44,7 +44,7 @@ const subjects = {
   ...{ addresses, batches, topicRules, idempotence, fetches, fetchSessions, places: offsetLookups, deletedRecords },
   ...{ creations, growth, deletions, descriptions, shownConfigs, changedConfigs },
   configValues: (broker: BrokerProbe) => configValues(broker, configNames),
-  ...{ strangers: unknownMembers, members, staticMembers, offsets },
+  ...{ unknownMembers, members, staticMembers, offsets },
 };
 
 const explained = knownDifferences.flatMap(({ lines }) => lines);

@@ -7,7 +7,7 @@ const running = new Set<Driver>();
 
 /**
  * A child process that wraps a third-party client. Each command is one line, a JSON array of a name and an argument object.
- * The process responds to commands in order, each with one line: {"answer": …} or {"error": TEXT}. client-suite.ts lists
+ * The process responds to commands in order, each with one line: {"result": …} or {"error": TEXT}. client-suite.ts lists
  * the commands.
  */
 export class Driver {
@@ -42,9 +42,9 @@ export class Driver {
       this.#pending.push({ resolve, reject });
       this.#child.stdin.write(`${JSON.stringify([name, args])}\n`);
     });
-    const response = JSON.parse(line) as { answer: T } | { error: string };
+    const response = JSON.parse(line) as { result: T } | { error: string };
     if ('error' in response) throw new Error(`${name}: ${response.error}`);
-    return response.answer;
+    return response.result;
   }
 
   async kill(): Promise<void> {

@@ -51,13 +51,13 @@ test('anomaly 28: the end offset of every earlier leader epoch is known after a 
   const ends: (readonly [number, number])[] = [];
   for (const incarnation of [1, 2, 3]) {
     const node = await startNode(data);
-    if (incarnation === 1) await createTopic(node.gateway, 'lives');
+    if (incarnation === 1) await createTopic(node.gateway, 'restarts');
     const client = await open(node.kafka);
     const records = Array.from({ length: incarnation }, () => ({ timestamp: 1, key: null, value: 'x', headers: [] }));
-    await client.call('produce', { topic: 'lives', partition: 0, records });
-    const { end } = await client.call<{ end: number }>('offsets', { topic: 'lives', partition: 0, time: 0 });
-    const endOf = (epoch: number) => client.call('endOfEpoch', { topic: 'lives', partition: 0, time: epoch });
-    ends.push([await client.call<number>('epoch', { topic: 'lives' }), end]);
+    await client.call('produce', { topic: 'restarts', partition: 0, records });
+    const { end } = await client.call<{ end: number }>('offsets', { topic: 'restarts', partition: 0, time: 0 });
+    const endOf = (epoch: number) => client.call('endOfEpoch', { topic: 'restarts', partition: 0, time: epoch });
+    ends.push([await client.call<number>('epoch', { topic: 'restarts' }), end]);
     for (const [epoch, end] of ends) expect(await endOf(epoch)).toEqual([epoch, end]);
     await client.kill();
     await node.kill('SIGKILL');

@@ -115,7 +115,7 @@ test('a position in a topic that was deleted and recreated is reported as recrea
 
 test('errors arrive in a response, or in a final message followed by a close code', async () => {
   expect(await runScenario('errors')).toEqual({
-    refused: {
+    rejected: {
       unknownTopic: { error: 'UNKNOWN_TOPIC', retry: 'RETRY_REFRESH' },
       unknownTopicSubscribed: { error: 'UNKNOWN_TOPIC', retry: 'RETRY_REFRESH' },
       unknownTopicDeleted: { error: 'UNKNOWN_TOPIC', retry: 'RETRY_REFRESH' },
@@ -168,7 +168,7 @@ describe('a node that is stopped or restarted', () => {
       void node.kill('SIGTERM');
       return '';
     });
-    expect(report).toEqual({ told: ['goodbye', true], closed: [4006, 'SHUTTING_DOWN'] });
+    expect(report).toEqual({ received: ['goodbye', true], closed: [4006, 'SHUTTING_DOWN'] });
   });
 });
 

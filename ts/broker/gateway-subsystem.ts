@@ -41,7 +41,7 @@ export interface StaticNodeInfo {
 export interface GatewaySubsystemOptions {
   readonly loop: TickLoop;
   /** The metrics buffers of all threads. */
-  readonly pages: readonly MetricsBuffer[];
+  readonly metricsBuffers: readonly MetricsBuffer[];
   readonly copy: CopyInto;
   /** This thread's doorbell. */
   readonly doorbell: number;
@@ -129,7 +129,7 @@ export class GatewaySubsystem {
         this.watch,
         () => this.#health,
         () => clock.monotonicMs() - startedMs,
-        options.pages,
+        options.metricsBuffers,
       ),
       clock,
       copy: options.copy,
@@ -137,8 +137,8 @@ export class GatewaySubsystem {
       connectionLimiter,
       records: this.#records,
       files: new ProgramFiles(),
-      metrics: this.#registry(wiring, options.pages),
-      page: wiring.page,
+      metrics: this.#registry(wiring, options.metricsBuffers),
+      metricsBuffer: wiring.metricsBuffer,
       library: http.value.library,
       onFault: exitOnFailure,
       ...(this.#kafka === undefined ? {} : { kafka: this.#kafka }),
@@ -162,13 +162,14 @@ export class GatewaySubsystem {
     return this.#gateway.operations;
   }
 
-  #registry(wiring: GatewayWiring, pages: readonly MetricsBuffer[]): MetricsRegistry {
+  #registry(wiring: GatewayWiring, metricsBuffers: readonly MetricsBuffer[]): MetricsRegistry {
     const registry = new MetricsRegistry();
-    for (const page of pages) if (page.memory !== wiring.page.memory) registry.add(page);
+    for (const metricsBuffer of metricsBuffers)
+      if (metricsBuffer.memory !== wiring.metricsBuffer.memory) registry.add(metricsBuffer);
     registry.collect(() => topicMetrics(this.watch.view, this.#health.usage));
     registry.collect(() => healthMetrics(this.#health));
     registry.collect(processMetrics);
-    registry.collect(() => limitMetrics(pages));
+    registry.collect(() => limitMetrics(metricsBuffers));
     return registry;
   }
 
@@ -210,7 +211,7 @@ function nodeView(
   watch: ClusterWatch,
   health: () => NodeHealth,
   uptimeMs: () => number,
-  pages: readonly MetricsBuffer[],
+  metricsBuffers: readonly MetricsBuffer[],
 ): NodeView {
   return {
     version,
@@ -219,7 +220,7 @@ function nodeView(
     produceRejection: () => health().produceRejection,
     offlineCounts: () => ({
       partitions: offlinePartitionCount(watch.view),
-      coordinators: valuesIn(pages, coordinatorMetrics, 'unserved').reduce((sum, count) => sum + count, 0),
+      coordinators: valuesIn(metricsBuffers, coordinatorMetrics, 'offline').reduce((sum, count) => sum + count, 0),
     }),
     dataSize: () => health().usage.reduce((sum, { size }) => sum + size, 0),
     diskFree: () => health().diskFree,

@@ -107,15 +107,15 @@ export class Node {
         { connectionsMax: connectionLimiter.countMax },
         'the open file limit is too low for connections-max; raise LimitNOFILE (systemd) or ulimit -n',
       );
-    const { threads, machinePage, doorbells } = wire(plan, memory);
+    const { threads, machineMetricsBuffer, doorbells } = wire(plan, memory);
     const { cores = [] } = config;
     keepAlive.push(connectionLimiter, ...doorbells);
-    const viewed = new FanIn(threads.length, (version) => this.#controller.viewApplied(version));
+    const viewApplied = new FanIn(threads.length, (version) => this.#controller.viewApplied(version));
     const loggedOnce = new LogDeduplicator(clock, loggedOnceKeysMax);
     const events: ThreadEvents = {
       command: (call) => this.#command(call),
       assigned: (number, shard, results) => this.#assigned(number, shard, results),
-      viewApplied: (version) => viewed.onResponse(version),
+      viewApplied: (version) => viewApplied.onResponse(version),
       offline: (shard, reason) => this.#health.onOffline(shard, reason),
       noSpace: () => this.#disk.noSpace(),
       groupsProblem: (shard, problem) => log.error({ shard }, problem),
@@ -181,8 +181,8 @@ export class Node {
       const start: DataThreadStart = { wiring, ...shared, ...(core === undefined ? {} : { core }) };
       return new DataThreadHost(worker, start, events);
     });
-    this.#machine = new MachineWatch(clock, machinePage);
-    this.#stallDetector = new StallDetector(clock, threads[0]?.pages ?? [], log);
+    this.#machine = new MachineWatch(clock, machineMetricsBuffer);
+    this.#stallDetector = new StallDetector(clock, threads[0]?.metricsBuffers ?? [], log);
     const space = () => diskSpace(config.data);
     this.#disk = new DiskWatch(clock, space, config['disk-full-percent'], {
       onSpace: (space) => this.#health.setSpace(space),

@@ -41,7 +41,7 @@ export interface ShardSubsystemOptions {
 }
 
 export function startShard(
-  { shard: number, links, page, groupsPage }: ShardWiring,
+  { shard: number, links, metricsBuffer, groupsMetricsBuffer }: ShardWiring,
   options: ShardSubsystemOptions,
 ): ShardSubsystem {
   const { directory, clock, loop, onOffline, onNoSpace } = options;
@@ -58,13 +58,13 @@ export function startShard(
   });
   const rings = links.map(({ memory }) => new RingViews(memory.batches).data);
   const wake = () => loop.wakeSoon();
-  const shard = new Shard({ store, clock, gateways, rings, metricsBuffer: page, onOffline, onNoSpace, wake });
+  const shard = new Shard({ store, clock, gateways, rings, metricsBuffer, onOffline, onNoSpace, wake });
   const groups = new ShardGroups({
     openLog: (handle) => shard.internalLogs.open(handle),
     clock,
     random: systemRandom,
     settings: options.coordinators,
-    page: groupsPage,
+    metricsBuffer: groupsMetricsBuffer,
     onProblem: options.onGroupsProblem,
     debug: options.log,
   });

@@ -4,7 +4,7 @@ import { counter, gauge } from '../metrics/definitions.js';
 export const coordinatorMetrics = {
   groups: gauge('coordinator_groups', 'none', 'Groups coordinated by this shard. Updated every few seconds.'),
   members: gauge('coordinator_members', 'none', 'Members of the groups coordinated by this shard.'),
-  unserved: gauge(
+  offline: gauge(
     'coordinator_offline_partitions',
     'none',
     'Partitions of __consumer_offsets that are unavailable because they are loading or failed to load. Updated every few seconds.',

@@ -13,7 +13,7 @@ import type { TopicId } from '../model/ids.js';
 import { partitionOfGroup } from '../model/partition-of-group.js';
 import type { Clock, DebugLog, Random } from '../model/ports.js';
 import { failed, ok, type Result } from '../model/result.js';
-import type { CoordinatorCounters } from './counts.js';
+import type { CoordinatorCounters } from './counters.js';
 import type { RequestId } from './group/group.js';
 import type { DeletedTopic } from './group/offsets.js';
 import { nameLengthMax } from './group/settings.js';
@@ -40,7 +40,7 @@ export interface RuntimeOptions {
 type Phase =
   | { readonly name: 'loading' }
   | { readonly name: 'serving'; readonly serving: Serving }
-  | { readonly name: 'resting'; readonly cancel: () => void }
+  | { readonly name: 'backoff'; readonly cancel: () => void }
   | { readonly name: 'closed' };
 
 type AnyResponse = GroupResponse | Result<readonly ListedGroup[], GroupRejection>;
@@ -147,7 +147,7 @@ export class GroupRuntime implements GroupCoordinator {
 
   /** Called when another node becomes leader of the partition, or this node stops. */
   close(): void {
-    if (this.#phase.name === 'resting') this.#phase.cancel();
+    if (this.#phase.name === 'backoff') this.#phase.cancel();
     this.#transitionTo({ name: 'closed' }, 'not-coordinator');
   }
 
@@ -168,7 +168,7 @@ export class GroupRuntime implements GroupCoordinator {
     switch (this.#phase.name) {
       case 'loading':
         return 'coordinator-load-in-progress';
-      case 'resting':
+      case 'backoff':
         return 'coordinator-not-available';
       case 'closed':
         return 'not-coordinator';
@@ -226,7 +226,7 @@ export class GroupRuntime implements GroupCoordinator {
     this.#backoffMs = this.#nextBackoffMs(clock.monotonicMs());
     this.#backoffStartedMs = clock.monotonicMs();
     const cancel = clock.after(this.#backoffMs, () => this.#load());
-    this.#transitionTo({ name: 'resting', cancel }, 'coordinator-not-available');
+    this.#transitionTo({ name: 'backoff', cancel }, 'coordinator-not-available');
     const seconds = Math.ceil(this.#backoffMs / 1000);
     onProblem(
       `the group coordinator for partition ${this.#options.partition} failed and will reload in ${seconds} s: ${problem}`,

@@ -5,7 +5,7 @@ import type { Clock } from '../model/ports.js';
 import { failed } from '../model/result.js';
 import { Appender, type AppendNumber } from './appender.js';
 import { ClockJumpDetector } from './clock-jumps.js';
-import type { CoordinatorCounters } from './counts.js';
+import type { CoordinatorCounters } from './counters.js';
 import { matchesFilter, toListedGroup } from './group/describe.js';
 import { canDiscard, type Group, newGroup, nextDeadline, type RequestId, restoreGroup } from './group/group.js';
 import { responseForMissingGroup } from './group/missing.js';

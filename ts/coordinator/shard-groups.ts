@@ -13,7 +13,7 @@ import { listGroups } from '../model/list-groups.js';
 import { partitionOfGroup } from '../model/partition-of-group.js';
 import type { Clock, DebugLog, PartitionRoute, Random } from '../model/ports.js';
 import { failed, type Result } from '../model/result.js';
-import { CoordinatorCounters } from './counts.js';
+import { CoordinatorCounters } from './counters.js';
 import { groupSizeMaxIn } from './group/settings.js';
 import { type GroupCommits, groupCommitsMax } from './group-commits.js';
 import { GroupRuntime } from './runtime.js';
@@ -26,7 +26,7 @@ export interface ShardGroupsOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly settings: CoordinatorSettings;
-  readonly page: MetricsBuffer;
+  readonly metricsBuffer: MetricsBuffer;
   /** Receives a message for the operator that says why some groups are currently unavailable. */
   readonly onProblem: (problem: string) => void;
   readonly debug: DebugLog;
@@ -46,7 +46,7 @@ export class ShardGroups implements GroupCoordinator {
 
   constructor(options: ShardGroupsOptions) {
     this.#options = options;
-    this.#counters = new CoordinatorCounters(options.page);
+    this.#counters = new CoordinatorCounters(options.metricsBuffer);
   }
 
   /** Starts coordinators for the partitions that this shard leads. Existing coordinators are unaffected. */
@@ -54,7 +54,7 @@ export class ShardGroups implements GroupCoordinator {
     own: readonly Pick<PartitionRoute, 'partition' | 'handle'>[],
     { partitionsCount, batchSizeMax }: { readonly partitionsCount: number; readonly batchSizeMax: number },
   ): void {
-    const { openLog, page: _, settings, ...rest } = this.#options;
+    const { openLog, metricsBuffer: _, settings, ...rest } = this.#options;
     // The topic keeps the batch size limit that it was created with, which may be lower than the node's current limit.
     const groupSizeMax = Math.min(settings.group.groupSizeMax, groupSizeMaxIn(batchSizeMax));
     const options = { ...rest, settings: { ...settings, group: { ...settings.group, groupSizeMax } } };

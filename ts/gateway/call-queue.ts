@@ -29,8 +29,8 @@ export interface CancelHandle {
   cancel(): boolean;
 }
 
-/** `apart` means that the call has started, but its order relative to other calls is not yet fixed. */
-export type SubmitResult = 'begun' | 'apart' | 'overloaded' | 'closed' | CancelHandle;
+/** `unordered` means that the call has started, but its order relative to other calls is not yet fixed. */
+export type SubmitResult = 'started' | 'unordered' | 'overloaded' | 'closed' | CancelHandle;
 
 const noBatch = new Uint8Array(0);
 const closed: Failure = { error: 'shutting-down' };
@@ -143,25 +143,25 @@ export class CallQueue {
   #drainHeld(): boolean {
     for (const [partition, held] of this.#held) {
       let done = 0;
-      let taken: AppendSubmitStatus = 'taken';
+      let status: AppendSubmitStatus = 'accepted';
       for (const next of held) {
-        taken = this.#trySend(next);
-        if (taken === 'full' || taken === 'held') break;
+        status = this.#trySend(next);
+        if (status === 'full' || status === 'blocked') break;
         done += 1;
       }
       held.splice(0, done);
       this.#heldCount -= done;
       if (held.length === 0) this.#held.delete(partition);
-      if (taken === 'full') return false;
+      if (status === 'full') return false;
     }
     return true;
   }
 
   #drainQueue(): void {
     for (let next = this.#queue[this.#head]; next !== undefined; next = this.#queue[this.#head]) {
-      const taken = this.#held.has(next.partition) ? 'held' : this.#trySend(next);
-      if (taken === 'full') break;
-      if (taken === 'held') this.#hold(next);
+      const status = this.#held.has(next.partition) ? 'blocked' : this.#trySend(next);
+      if (status === 'full') break;
+      if (status === 'blocked') this.#hold(next);
       this.#head += 1;
     }
     if (this.#head < 64 && this.#queueLength > 0) return;
@@ -170,18 +170,18 @@ export class CallQueue {
   }
 
   #trySend(queued: QueuedCall): AppendSubmitStatus {
-    if (queued.isCancelled) return 'taken';
+    if (queued.isCancelled) return 'accepted';
     const rejection = queued.rejection?.();
     if (rejection !== undefined) {
       this.#cancel(queued);
       queued.fail(rejection);
-      return 'taken';
+      return 'accepted';
     }
-    const taken = queued.call(queued.batchCopy);
-    if (taken === 'full' || taken === 'held') return taken;
+    const status = queued.call(queued.batchCopy);
+    if (status === 'full' || status === 'blocked') return status;
     // The call has been sent, so it can no longer be cancelled.
     this.#cancel(queued);
-    if (taken === 'closed') queued.fail(closed);
-    return taken;
+    if (status === 'closed') queued.fail(closed);
+    return status;
   }
 }

@@ -69,7 +69,7 @@ export interface GatewayPorts {
   readonly files: StaticFiles;
   /** The node-wide registry. The gateway adds its own metrics to it and serves /metrics from it. */
   readonly metrics: MetricsRegistry;
-  readonly page?: MetricsBuffer;
+  readonly metricsBuffer?: MetricsBuffer;
   /** Sockets for Kafka clients. The caller that supplies them must tick the gateway's `kafkaServer`. */
   readonly kafka?: KafkaSockets;
   /**
@@ -114,7 +114,7 @@ export class Gateway implements Deadline {
   readonly #subscriptions: Subscriptions;
   readonly #connectionPorts: ConnectionPorts;
   readonly #connections = new Set<Connection>();
-  readonly #counts: GatewayMetrics;
+  readonly #metrics: GatewayMetrics;
   readonly #listener: WebSocketListener;
   /** Set when WebSockets run on native sockets. */
   readonly webSockets: NativeWebSocketServer | undefined;
@@ -131,9 +131,9 @@ export class Gateway implements Deadline {
   constructor(settings: GatewaySettings, ports: GatewayPorts) {
     this.#settings = settings;
     this.#ports = ports;
-    const page = ports.page ?? createMetricsBuffer(gatewayMetricDefinitions);
-    ports.metrics.add(page);
-    this.#counts = new GatewayMetrics(page);
+    const metricsBuffer = ports.metricsBuffer ?? createMetricsBuffer(gatewayMetricDefinitions);
+    ports.metrics.add(metricsBuffer);
+    this.#metrics = new GatewayMetrics(metricsBuffer);
     this.#deadlines = new Deadlines(ports.clock);
     const calls = { sizeMax: settings.waitingSizeMax, countMax: settings.waitingCallsMax };
     this.#shards = ports.shards.map((shard) => new ShardCalls(shard, calls));
@@ -160,7 +160,7 @@ export class Gateway implements Deadline {
       responses: new ResponseBatcher(),
       server: `millrace/${ports.node.version}`,
       unreadSizeMax: settings.unreadSizeMax,
-      count: this.#counts,
+      count: this.#metrics,
       log: ports.log,
       onClosed: (connection) => {
         if (this.#connections.delete(connection)) ports.connectionLimiter.leave();
@@ -181,7 +181,7 @@ export class Gateway implements Deadline {
       [this.kafkaServer, this.webSockets].filter((kafkaServer) => kafkaServer !== undefined),
     );
     this.#metricsSampler = new MetricsSampler({
-      counts: this.#counts,
+      metrics: this.#metrics,
       shards: this.#shards,
       kafkaServer: this.kafkaServer,
       isFallback: ports.kafka?.net.fallbackReason !== undefined,
@@ -287,16 +287,16 @@ export class Gateway implements Deadline {
         creditMax: limits.creditMax,
         readsMax,
       },
-      countCaughtUp: (size) => this.#counts.caughtUp.add(size),
+      countCaughtUp: (size) => this.#metrics.caughtUp.add(size),
       feeds: {
         frameSizeMax: limits.fetchSizeMax,
         directMax,
         frame: (routed, batches, ends) => framer.push(routed, batches, ends),
         publish: (channel, frame) => this.#listener.publish(channel, frame),
         countPublished: (size, deliveries, pushes) => {
-          this.#counts.pushed.add(size);
-          this.#counts.publishes.add(pushes);
-          this.#counts.deliveries.add(deliveries);
+          this.#metrics.pushed.add(size);
+          this.#metrics.publishes.add(pushes);
+          this.#metrics.deliveries.add(deliveries);
         },
         delegate: this.#ports.webSockets?.fastPath && {
           sizeMin: delegatedSizeMin,
@@ -312,7 +312,7 @@ export class Gateway implements Deadline {
     const { commands, nodeCommands, node, clock, coordinators, recordWork } = this.#ports;
     const { limits } = this.#settings;
     const missing = new MissingTopics(routing, commands, this.#settings.waitingSizeMax / 4);
-    const count = this.#counts.produce;
+    const count = this.#metrics.produce;
     const deadlines = this.#deadlines;
     const { batchSizeMax } = limits;
     const produce = new Produce({ routing, missing, node, deadlines, batchSizeMax, clock, recordWork, count });
@@ -343,7 +343,7 @@ export class Gateway implements Deadline {
     const { stallMsMin, limits } = this.#settings;
     const { cluster } = this.#ports;
     const { batchSizeMax } = limits;
-    const countRejected = this.#counts.produce.rejected;
+    const countRejected = this.#metrics.produce.rejected;
     const fastPath = kafka.fastPath && new KafkaFastPath({ ...kafka.fastPath, cluster, batchSizeMax, countRejected });
     return new KafkaServer({
       ...kafka,
@@ -357,7 +357,7 @@ export class Gateway implements Deadline {
       stallMsMin,
       clock,
       log,
-      count: this.#counts.kafka,
+      count: this.#metrics.kafka,
     });
   }
 
@@ -366,7 +366,7 @@ export class Gateway implements Deadline {
       // Defer until the current batch of shard replies has been processed, because it holds a lease of its own
       // (ts/ring/link/held.ts).
       queueMicrotask(() => {
-        done(result && concatPieces(result.pieces, batches.size));
+        done(result && concatChunks(result.chunks, batches.size));
         result?.release();
       });
     });
@@ -394,7 +394,7 @@ export class Gateway implements Deadline {
       http,
       oversizeMemoryMax: messagesSizeMax,
       allowsZeroCopy: sendsFiles,
-      countRejected: this.#counts.produce.rejected,
+      countRejected: this.#metrics.produce.rejected,
       connectionLimiter: this.#ports.connectionLimiter,
       clock,
       log,
@@ -415,7 +415,7 @@ export class Gateway implements Deadline {
       hasCapacity: () => !this.#isDraining && this.#ports.connectionLimiter.hasCapacity(),
       serve: (request) => this.#serve(request),
       rejected: ({ by, reason, address }) => {
-        this.#counts.rejected(by);
+        this.#metrics.rejected(by);
         // A page retries, and is also rejected for each file that it loads.
         const onceKey = by === 'origin' ? reason : undefined;
         this.#ports.log.info({ address, reason }, 'connection or request rejected', onceKey);
@@ -429,13 +429,13 @@ export class Gateway implements Deadline {
     if (this.#isDraining || this.#isClosed || !this.#ports.connectionLimiter.enter()) return undefined;
     const connection = new Connection(socket, this.#connectionPorts);
     this.#connections.add(connection);
-    this.#counts.opened.add();
+    this.#metrics.opened.add();
     return connection;
   }
 
   async #serve(request: HttpRequest): Promise<HttpResponse> {
     const reply = await this.#http.serve(request);
-    this.#counts.http(reply.status);
+    this.#metrics.http(reply.status);
     return reply;
   }
 }
@@ -444,13 +444,13 @@ function sendBudgetSettings({ unsentSizeMax, stallMsMin, unreadSizeMax }: Gatewa
   return { sizeMax: unsentSizeMax, roundSizeMax: 64 * 1024, stallMsMin, unreadSizeMax };
 }
 
-/** Copies the pieces into one buffer. Returns `undefined` if any of them was just evicted from memory. */
-function concatPieces(pieces: readonly HeldChunk[], size: number): Uint8Array | undefined {
+/** Copies the chunks into one buffer. Returns `undefined` if any of them was just evicted from memory. */
+function concatChunks(chunks: readonly HeldChunk[], size: number): Uint8Array | undefined {
   const bytes = new Uint8Array(size);
   let at = 0;
-  withLeases(pieces, () => {
-    for (const piece of pieces) {
-      const found = piece.bytes();
+  withLeases(chunks, () => {
+    for (const chunk of chunks) {
+      const found = chunk.bytes();
       if (found === undefined) return;
       bytes.set(found, at);
       at += found.length;

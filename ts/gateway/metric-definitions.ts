@@ -38,7 +38,7 @@ export const rejectionErrors = [
 export const gatewayMetricDefinitions = {
   connections: gauge('gateway_websocket_connections', 'none', 'Open WebSocket connections.'),
   connectionsOpened: counter('gateway_websocket_connections_opened', 'none', 'WebSocket connections accepted.'),
-  connectionsRefused: counter(
+  connectionsRejected: counter(
     'gateway_websocket_connections_rejected',
     'none',
     'WebSocket connections and HTTP requests rejected, by reason: Host or Origin not allowed, unsupported protocol, connection limit reached, or system out of resources. Each rejection is logged.',
@@ -61,7 +61,7 @@ export const gatewayMetricDefinitions = {
     'none',
     'WebSocket requests that failed as a whole. For errors on individual batches, see gateway_batches_rejected.',
   ),
-  batchesRefused: counter(
+  batchesRejected: counter(
     'gateway_batches_rejected',
     'none',
     'Batches rejected over any protocol, by error. Batches that failed with timed-out or unconfirmed may still have been stored. docs/generated/error-codes.md explains each error.',
@@ -86,12 +86,12 @@ export const gatewayMetricDefinitions = {
   ),
   kafkaReceived: counter('gateway_kafka_received', 'bytes', 'Bytes received from Kafka clients.'),
   kafkaSent: counter('gateway_kafka_sent', 'bytes', 'Bytes sent to Kafka clients.'),
-  kafkaSentFromFiles: counter(
+  kafkaZeroCopy: counter(
     'gateway_kafka_zero_copy',
     'bytes',
     'Bytes sent to Kafka clients zero-copy, directly from the page cache.',
   ),
-  kafkaSentOn: counter(
+  kafkaResumedSend: counter(
     'gateway_kafka_resumed_send',
     'bytes',
     'Bytes of zero-copy responses, including their headers, that native code sent to previously full Kafka sockets without waking JavaScript.',
@@ -106,7 +106,7 @@ export const gatewayMetricDefinitions = {
     'none',
     'Calls from JavaScript into the native socket layer for WebSocket connections.',
   ),
-  sentFromFiles: counter(
+  zeroCopy: counter(
     'gateway_websocket_zero_copy',
     'bytes',
     'Bytes sent to WebSocket clients zero-copy, directly from the page cache.',
@@ -146,28 +146,28 @@ export const gatewayMetricDefinitions = {
     'none',
     'Sockets that are full because their data is still in flight on the network. If more than 64 sockets are full, this is estimated from a sample of 64.',
   ),
-  waitingCalls: gauge('gateway_queued_appends', 'none', 'Appends queued for space in a ring.'),
+  queuedAppends: gauge('gateway_queued_appends', 'none', 'Appends queued for space in a ring.'),
   waitingSize: gauge('gateway_queued_append', 'bytes', 'Bytes of batches queued for space in a ring.'),
-  waitingFetches: gauge('gateway_delayed_fetches', 'none', 'Fetch requests waiting for data.'),
+  delayedFetches: gauge('gateway_delayed_fetches', 'none', 'Fetch requests waiting for data.'),
   httpRequests: counter(
     'gateway_http_requests',
     'none',
     'HTTP requests, by status class.',
     valuesOf('status', ['2xx', '3xx', '4xx', '5xx']),
   ),
-  kafkaBurden: gauge(
+  kafkaRequestMemory: gauge(
     'gateway_kafka_request_memory',
     'bytes',
     'Estimated memory held by in-flight Kafka requests and their responses, excluding record data.',
   ),
-  kafkaPostponed: gauge(
+  kafkaMemoryBlocked: gauge(
     'gateway_kafka_memory_blocked_connections',
     'none',
     'Kafka connections whose requests are waiting for request memory.',
   ),
   kafkaConnections: gauge('gateway_kafka_connections', 'none', 'Open Kafka connections.'),
   kafkaOpened: counter('gateway_kafka_connections_opened', 'none', 'Kafka connections accepted.'),
-  kafkaRefused: counter(
+  kafkaRejected: counter(
     'gateway_kafka_connections_rejected',
     'none',
     'Kafka connections rejected, by reason: connections-max, connections-per-address-max or the open file limit was reached, or the system was out of resources. Each rejection is logged.',
@@ -180,12 +180,12 @@ export const gatewayMetricDefinitions = {
     valuesOf('reason', closeReasons),
   ),
   kafkaRequests: counter('gateway_kafka_requests', 'none', 'Requests received from Kafka clients.'),
-  kafkaExpressRequests: counter(
+  kafkaFastPathRequests: counter(
     'gateway_kafka_fast_path_requests',
     'none',
     'Kafka requests handled on the native fast path, without JavaScript.',
   ),
-  expressMessages: counter(
+  fastPathRequests: counter(
     'gateway_websocket_fast_path_requests',
     'none',
     'WebSocket produce requests handled on the native fast path, without JavaScript.',

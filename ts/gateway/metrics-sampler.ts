@@ -9,7 +9,7 @@ import type { WebSocketListener } from './websocket/listener.js';
 
 /** The gateway components that metrics are read from. */
 export interface MetricsSources {
-  readonly counts: GatewayMetrics;
+  readonly metrics: GatewayMetrics;
   readonly shards: readonly ShardCalls[];
   readonly kafkaServer: KafkaServer | undefined;
   /** True if the Kafka sockets use epoll instead of io_uring. */
@@ -31,18 +31,18 @@ export class MetricsSampler {
   }
 
   sample(): void {
-    const { counts, kafkaServer, listener } = this.#sources;
+    const { metrics, kafkaServer, listener } = this.#sources;
     const fastPath = kafkaServer?.fastPath?.counters();
-    if (fastPath !== undefined) counts.fastPath(fastPath);
+    if (fastPath !== undefined) metrics.fastPath(fastPath);
     const sockets = kafkaServer?.counters;
-    if (sockets !== undefined) counts.kafkaSockets(sockets, this.#sources.isFallback);
+    if (sockets !== undefined) metrics.kafkaSockets(sockets, this.#sources.isFallback);
     this.#sampleCopies(fastPath, sockets);
     // Read the getter only once, because it scans all connections.
     const { counters } = listener;
-    if (counters !== undefined) counts.sockets(counters);
+    if (counters !== undefined) metrics.sockets(counters);
     // uWebSockets.js has no counters, but it copies exactly what it sends.
-    counts.sent(counters?.sentSize ?? listener.copied.library);
-    counts.fullSockets([sockets, counters]);
+    metrics.sent(counters?.sentSize ?? listener.copied.library);
+    metrics.fullSockets([sockets, counters]);
     this.#sampleStalled();
     this.#sampleGauges(fastPath);
   }
@@ -52,8 +52,8 @@ export class MetricsSampler {
   }
 
   #sampleCopies(fastPath: FastPathCounters | undefined, sockets: NetCounters | undefined): void {
-    const { counts, kafkaServer, listener } = this.#sources;
-    counts.copied({
+    const { metrics, kafkaServer, listener } = this.#sources;
+    metrics.copied({
       'kafka-receive': sockets?.movedSize ?? 0,
       waiting: this.#sum(({ copied }) => copied.waiting),
       shard: this.#sum(({ copied }) => copied.sent) + (fastPath?.copiedSize ?? 0),
@@ -63,27 +63,27 @@ export class MetricsSampler {
   }
 
   #sampleStalled(): void {
-    const { counts, sendBudget } = this.#sources;
-    counts.stalled(sendBudget.terminatedCount - this.#stalledSeen);
+    const { metrics, sendBudget } = this.#sources;
+    metrics.stalled(sendBudget.terminatedCount - this.#stalledSeen);
     this.#stalledSeen = sendBudget.terminatedCount;
   }
 
   #sampleGauges(fastPath: FastPathCounters | undefined): void {
-    const { counts, kafkaServer, sendBudget, subscriptions, fetch, connectionsCount } = this.#sources;
-    counts.set('connections', connectionsCount());
-    counts.set('subscriptions', subscriptions.count);
-    counts.set('unsent', sendBudget.used);
-    counts.set('stalled', sendBudget.stalledCount);
-    counts.set('kafkaBurden', kafkaServer?.requestMemorySize ?? 0);
-    counts.set('kafkaPostponed', kafkaServer?.postponedCount ?? 0);
-    counts.set('kafkaFetchSessions', kafkaServer?.sessions.count ?? 0);
-    counts.set('kafkaFetchSessionsSize', kafkaServer?.sessions.size ?? 0);
-    counts.set('waitingFetches', fetch.waiting.size + (fastPath?.waiting ?? 0));
-    counts.set(
-      'waitingCalls',
+    const { metrics, kafkaServer, sendBudget, subscriptions, fetch, connectionsCount } = this.#sources;
+    metrics.set('connections', connectionsCount());
+    metrics.set('subscriptions', subscriptions.count);
+    metrics.set('unsent', sendBudget.used);
+    metrics.set('stalled', sendBudget.stalledCount);
+    metrics.set('kafkaRequestMemory', kafkaServer?.requestMemorySize ?? 0);
+    metrics.set('kafkaMemoryBlocked', kafkaServer?.postponedCount ?? 0);
+    metrics.set('kafkaFetchSessions', kafkaServer?.sessions.count ?? 0);
+    metrics.set('kafkaFetchSessionsSize', kafkaServer?.sessions.size ?? 0);
+    metrics.set('delayedFetches', fetch.waiting.size + (fastPath?.waiting ?? 0));
+    metrics.set(
+      'queuedAppends',
       this.#sum(({ waiting }) => waiting.count),
     );
-    counts.set(
+    metrics.set(
       'waitingSize',
       this.#sum(({ waiting }) => waiting.size),
     );

@@ -23,7 +23,7 @@ const reasonOf: ReadonlyMap<number, string> = new Map([
 
 /** Records this gateway's metrics in its shared-memory buffer. `gatewayMetricDefinitions` defines the metrics. */
 export class GatewayMetrics implements ConnectionCounts {
-  readonly #page: MetricsWriter;
+  readonly #writer: MetricsWriter;
   readonly #requests;
   readonly #closed;
   readonly #received;
@@ -40,9 +40,9 @@ export class GatewayMetrics implements ConnectionCounts {
   /** Bytes of fast-path messages already added to the `received` counter. */
   #messagesSize = 0;
 
-  constructor(page: MetricsBuffer) {
-    const writer = new MetricsWriter(page);
-    this.#page = writer;
+  constructor(metricsBuffer: MetricsBuffer) {
+    const writer = new MetricsWriter(metricsBuffer);
+    this.#writer = writer;
     this.#requests = requestNames.map((_, index) => writer.counter('requests', index));
     this.#closed = reasons.map((_, index) => writer.counter('connectionsClosed', index));
     this.#received = writer.counter('received');
@@ -52,7 +52,7 @@ export class GatewayMetrics implements ConnectionCounts {
     this.deliveries = writer.counter('deliveries');
     this.caughtUp = writer.counter('caughtUp');
     this.opened = writer.counter('connectionsOpened');
-    this.rejected = labeledCounter(writer, 'connectionsRefused', rejectionKinds);
+    this.rejected = labeledCounter(writer, 'connectionsRejected', rejectionKinds);
     this.#produceTime = writer.histogram('produceTime');
     this.produce = { recordLatency: (ms) => this.#produceTime.observe(ms / 1000), rejected: rejectionCounter(writer) };
     this.kafka = kafkaServerMetrics(writer);
@@ -79,7 +79,7 @@ export class GatewayMetrics implements ConnectionCounts {
   }
 
   http(status: number): void {
-    this.#page.counter('httpRequests', Math.min(3, Math.max(0, Math.floor(status / 100) - 2))).add();
+    this.#writer.counter('httpRequests', Math.min(3, Math.max(0, Math.floor(status / 100) - 2))).add();
   }
 
   set(
@@ -90,21 +90,21 @@ export class GatewayMetrics implements ConnectionCounts {
       | 'stalled'
       | 'unreadSockets'
       | 'congestedSockets'
-      | 'waitingCalls'
+      | 'queuedAppends'
       | 'waitingSize'
-      | 'waitingFetches'
-      | 'kafkaBurden'
-      | 'kafkaPostponed'
+      | 'delayedFetches'
+      | 'kafkaRequestMemory'
+      | 'kafkaMemoryBlocked'
       | 'kafkaFetchSessions'
       | 'kafkaFetchSessionsSize',
     value: number,
   ) {
-    this.#page.gauge(gauge).set(value);
+    this.#writer.gauge(gauge).set(value);
   }
 
   /** Updates the copied-bytes counters from running totals since startup. */
   copied(totals: Readonly<Record<(typeof copySites)[number], number>>): void {
-    for (const [index, site] of copySites.entries()) raiseTo(this.#page.counter('copied', index), totals[site]);
+    for (const [index, site] of copySites.entries()) raiseTo(this.#writer.counter('copied', index), totals[site]);
   }
 
   /** Sets the full-socket gauges, summed over the Kafka and WebSocket listeners. An absent listener is `undefined`. */
@@ -122,33 +122,33 @@ export class GatewayMetrics implements ConnectionCounts {
   }
 
   sockets({ nativeCalls, fileSize }: NetCounters): void {
-    raiseTo(this.#page.counter('nativeCalls'), nativeCalls);
-    raiseTo(this.#page.counter('sentFromFiles'), fileSize);
+    raiseTo(this.#writer.counter('nativeCalls'), nativeCalls);
+    raiseTo(this.#writer.counter('zeroCopy'), fileSize);
   }
 
   /** Updates the bytes sent to WebSocket clients from their running total. */
   sent(total: number): void {
-    raiseTo(this.#page.counter('sent'), total);
+    raiseTo(this.#writer.counter('sent'), total);
   }
 
   kafkaSockets({ nativeCalls, receivedSize, sentSize, fileSize, resumedSize }: NetCounters, isFallback: boolean): void {
-    raiseTo(this.#page.counter('kafkaNativeCalls'), nativeCalls);
-    raiseTo(this.#page.counter('kafkaReceived'), receivedSize);
-    raiseTo(this.#page.counter('kafkaSent'), sentSize);
-    raiseTo(this.#page.counter('kafkaSentFromFiles'), fileSize);
-    raiseTo(this.#page.counter('kafkaSentOn'), resumedSize);
-    this.#page.gauge('kafkaFallback').set(isFallback ? 1 : 0);
+    raiseTo(this.#writer.counter('kafkaNativeCalls'), nativeCalls);
+    raiseTo(this.#writer.counter('kafkaReceived'), receivedSize);
+    raiseTo(this.#writer.counter('kafkaSent'), sentSize);
+    raiseTo(this.#writer.counter('kafkaZeroCopy'), fileSize);
+    raiseTo(this.#writer.counter('kafkaResumedSend'), resumedSize);
+    this.#writer.gauge('kafkaFallback').set(isFallback ? 1 : 0);
   }
 
   /** Adds the fast path's counters. `times` covers the period since the previous call; the other values are running totals. */
   fastPath({ requests, messages, messagesSize, times }: FastPathCounters): void {
-    const messagesCounter = this.#page.counter('expressMessages');
+    const messagesCounter = this.#writer.counter('fastPathRequests');
     this.#requests[requestIndex.get('produce') ?? 0]?.add(Math.max(0, messages - messagesCounter.value));
     raiseTo(messagesCounter, messages);
     this.#received.add(messagesSize - this.#messagesSize);
     this.#messagesSize = messagesSize;
-    const counter = this.#page.counter('kafkaExpressRequests');
-    this.#page.counter('kafkaRequests').add(Math.max(0, requests - counter.value));
+    const counter = this.#writer.counter('kafkaFastPathRequests');
+    this.#writer.counter('kafkaRequests').add(Math.max(0, requests - counter.value));
     raiseTo(counter, requests);
     this.#produceTime.add(times);
   }
@@ -174,7 +174,7 @@ function labeledCounter<Value>(
 }
 
 function rejectionCounter(writer: MetricsWriter): ProduceCounts['rejected'] {
-  const count = labeledCounter(writer, 'batchesRefused', rejectionErrors);
+  const count = labeledCounter(writer, 'batchesRejected', rejectionErrors);
   const known: ReadonlySet<string> = new Set(rejectionErrors);
   return (error) => count(known.has(error) ? (error as (typeof rejectionErrors)[number]) : 'other');
 }
@@ -189,7 +189,7 @@ function kafkaServerMetrics(writer: MetricsWriter): KafkaServerMetrics {
       opened.add();
       open.set(++count);
     },
-    rejected: labeledCounter(writer, 'kafkaRefused', rejectCodes),
+    rejected: labeledCounter(writer, 'kafkaRejected', rejectCodes),
     closed: (reason) => {
       countClosed(reason);
       open.set(--count);

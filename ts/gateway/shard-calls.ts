@@ -41,11 +41,11 @@ export class ShardCalls {
     done: (result: Result<Appended, Failure>) => void,
     sequenceCheck?: Pick<SequenceCheck, 'rejection'>,
   ): SubmitResult {
-    let taken: AppendSubmitStatus | undefined;
+    let status: AppendSubmitStatus | undefined;
     if (!this.#appends.mustQueue(handle)) {
-      taken = this.#append(handle, batch, done);
-      if (taken === 'taken') return 'begun';
-      if (taken === 'closed' || taken === 'apart') return taken;
+      status = this.#append(handle, batch, done);
+      if (status === 'accepted') return 'started';
+      if (status === 'closed' || status === 'unordered') return status;
     }
     // The queued copy is passed as an argument. If the closure captured it, it would stay alive as long as the queue entry,
     // even after cancellation.
@@ -53,7 +53,7 @@ export class ShardCalls {
     // An earlier batch of the same producer may be abandoned while this one is queued.
     const rejection = () => sequenceCheck?.rejection();
     const waiting = { partition: handle, batch, call, rejection, fail: (error: Failure) => done({ ok: false, error }) };
-    return this.#appends.add(waiting, taken === 'held');
+    return this.#appends.add(waiting, status === 'blocked');
   }
 
   /**
@@ -65,9 +65,9 @@ export class ShardCalls {
   }
 
   #append(handle: number, batch: Uint8Array, done: (result: Result<Appended, Failure>) => void): AppendSubmitStatus {
-    const taken = this.port.append(handle, batch, done);
-    if (taken === 'taken' || taken === 'apart') this.#sentSize += batch.length;
-    return taken;
+    const status = this.port.append(handle, batch, done);
+    if (status === 'accepted' || status === 'unordered') this.#sentSize += batch.length;
+    return status;
   }
 
   /** Makes a call other than an append. If the call is rejected, `done` receives the failure synchronously. */
@@ -78,9 +78,9 @@ export class ShardCalls {
     const call = () => start(this.port, done);
     const fail = (error: Failure) => done({ ok: false, error });
     if (!this.#others.mustQueue(noPartition)) {
-      const taken = call();
-      if (taken === 'taken') return;
-      if (taken === 'closed') {
+      const status = call();
+      if (status === 'accepted') return;
+      if (status === 'closed') {
         fail(closed);
         return;
       }

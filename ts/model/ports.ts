@@ -225,14 +225,14 @@ export interface PartitionDescription extends PartitionOffsets {
  * Whether a call was accepted. `full` means that the ring had no space and the call had no effect: the caller waits for
  * `onSpace` and retries its calls in their original order.
  */
-export type SubmitStatus = 'taken' | 'full' | 'closed';
+export type SubmitStatus = 'accepted' | 'full' | 'closed';
 
 /**
- * Two further outcomes of an append. `held`: appends to this partition must wait for an earlier one that is in flight,
- * while other partitions may continue. `apart`: the batch was accepted but bypasses the ring, so appends from other writers
+ * Two further outcomes of an append. `blocked`: appends to this partition must wait for an earlier one that is in flight,
+ * while other partitions may continue. `unordered`: the batch was accepted but bypasses the ring, so appends from other writers
  * may overtake it until its callback runs.
  */
-export type AppendSubmitStatus = SubmitStatus | 'held' | 'apart';
+export type AppendSubmitStatus = SubmitStatus | 'blocked' | 'unordered';
 
 /** One gateway's interface to one shard. Calls of the same kind for the same partition start in call order. */
 export interface ShardPort {

@@ -29,26 +29,47 @@ test('durability is an alias for flush.messages', () => {
 });
 
 test.each([
-  [{ 'retention.ms': '-2' }, 'retention.ms must be between -1 and 9223372036854775807, not -2'],
-  [{ 'retention.ms': '9223372036854775808' }, 'retention.ms must be between -1 and 9223372036854775807, not 9223372036854775808'],
-  [{ 'retention.ms': '1e3' }, 'retention.ms must be an integer, not "1e3"'],
-  [{ 'segment.bytes': '2147483648' }, 'segment.bytes must be between 14 and 2147483647, not 2147483648'],
+  [
+    { 'retention.ms': '-2' },
+    'Invalid value -2 for configuration retention.ms: must be between -1 and 9223372036854775807, not -2',
+  ],
+  [
+    { 'retention.ms': '9223372036854775808' },
+    'Invalid value 9223372036854775808 for configuration retention.ms: must be between -1 and 9223372036854775807, not 9223372036854775808',
+  ],
+  [{ 'retention.ms': '1e3' }, 'Invalid value 1e3 for configuration retention.ms: must be an integer, not "1e3"'],
+  [
+    { 'segment.bytes': '2147483648' },
+    'Invalid value 2147483648 for configuration segment.bytes: must be between 14 and 2147483647, not 2147483648',
+  ],
   [{ 'retention.m': '1' }, 'Unknown topic config name: retention.m; did you mean retention.ms?'],
   [{ constructor: '1' }, 'Unknown topic config name: constructor'],
-  [{ 'cleanup.policy': 'delet' }, 'cleanup.policy must be one of delete, compact, not "delet"; did you mean delete?'],
-  [{ 'compression.gzip.level': '0' }, 'compression.gzip.level must be between 1 and 9, or -1, not 0'],
+  [
+    { 'cleanup.policy': 'delet' },
+    'Invalid value delet for configuration cleanup.policy: must be one of delete, compact, not "delet"; did you mean delete?',
+  ],
+  [
+    { 'compression.gzip.level': '0' },
+    'Invalid value 0 for configuration compression.gzip.level: must be between 1 and 9, or -1, not 0',
+  ],
   [
     { 'leader.replication.throttled.replicas': 'none' },
-    'leader.replication.throttled.replicas must be * or a list of PARTITION:BROKER, not "none"',
+    'Invalid value none for configuration leader.replication.throttled.replicas: must be * or a list of PARTITION:BROKER, not "none"',
   ],
   [{ 'message.format.version': '2.0' }, 'Unknown topic config name: message.format.version'],
-  [{ 'max.message.bytes': '-1' }, 'max.message.bytes must be between 0 and 2147483647, not -1'],
+  [
+    { 'max.message.bytes': '-1' },
+    'Invalid value -1 for configuration max.message.bytes: must be between 0 and 2147483647, not -1',
+  ],
   [
     { 'remote.storage.enable': 'true' },
-    'remote.storage.enable cannot be true: remote storage is not supported, so the records would fill the local disk',
+    'Invalid value true for configuration remote.storage.enable: cannot be true: remote storage is not supported, so the records would fill the local disk',
   ],
   [{ durability: 'always' }, 'durability must be one of fsync, buffered, not "always"'],
-  [{ 'min.cleanable.dirty.ratio': '2' }, 'min.cleanable.dirty.ratio must be a number between 0 and 1, not "2"'],
+  [
+    { 'min.cleanable.dirty.ratio': '2' },
+    'Invalid value 2 for configuration min.cleanable.dirty.ratio: must be a number between 0 and 1, not "2"',
+  ],
 ])('rejects %j', (configs, error) => {
   expect(check(configs)).toEqual({ ok: false, error });
 });

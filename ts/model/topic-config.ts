@@ -17,7 +17,7 @@ export const longMax = 2n ** 63n - 1n;
 const intMax = 2n ** 31n - 1n;
 
 /** The component that acts on a config: the native log, the produce path, or none. */
-type Effect = { readonly reader: 'log' | 'produce' } | { readonly reader: 'nobody'; readonly why: string };
+type Effect = { readonly reader: 'log' | 'produce' } | { readonly reader: 'none'; readonly why: string };
 
 type Row = Effect & {
   readonly default: string;
@@ -93,7 +93,7 @@ export const topicConfigs = {
     min: 1n,
     max: 17n,
     default: '9',
-    reader: 'nobody',
+    reader: 'none',
     why: 'The broker always uses the fastest lz4 level.',
     synonym: 'compression.lz4.level',
     doc: 'Compression level used when compression.type is lz4.',
@@ -119,7 +119,7 @@ export const topicConfigs = {
     type: 'long',
     min: 0n,
     default: '86400000',
-    reader: 'nobody',
+    reader: 'none',
     why: noCompaction,
     synonym: 'log.cleaner.delete.retention.ms',
     doc: 'How long compaction keeps tombstones.',
@@ -128,7 +128,7 @@ export const topicConfigs = {
     type: 'long',
     min: 0n,
     default: '60000',
-    reader: 'nobody',
+    reader: 'none',
     why: 'Files are deleted as soon as no reader is using them.',
     synonym: 'log.segment.delete.delay.ms',
     doc: 'How long to wait before deleting an obsolete file.',
@@ -145,7 +145,7 @@ export const topicConfigs = {
     type: 'long',
     min: 0n,
     default: unlimited,
-    reader: 'nobody',
+    reader: 'none',
     why: 'Data is synced before each acknowledgement, or by a checkpoint at least every ten seconds.',
     synonym: 'log.flush.interval.ms',
     doc: 'Maximum time that a record may stay unsynced.',
@@ -154,7 +154,7 @@ export const topicConfigs = {
     type: 'list',
     of: 'replicas',
     default: '',
-    reader: 'nobody',
+    reader: 'none',
     why: oneReplica,
     doc: 'Follower replicas whose replication is throttled. The value is * or a list of PARTITION:BROKER.',
   },
@@ -170,7 +170,7 @@ export const topicConfigs = {
     type: 'list',
     of: 'replicas',
     default: '',
-    reader: 'nobody',
+    reader: 'none',
     why: oneReplica,
     doc: 'Leader replicas whose replication is throttled. The value is * or a list of PARTITION:BROKER.',
   },
@@ -178,7 +178,7 @@ export const topicConfigs = {
     type: 'long',
     min: -2n,
     default: '-2',
-    reader: 'nobody',
+    reader: 'none',
     why: noTieredStorage,
     synonym: 'log.local.retention.bytes',
     doc: 'Maximum size of the local log with tiered storage.',
@@ -187,7 +187,7 @@ export const topicConfigs = {
     type: 'long',
     min: -2n,
     default: '-2',
-    reader: 'nobody',
+    reader: 'none',
     why: noTieredStorage,
     synonym: 'log.local.retention.ms',
     doc: 'Maximum age of the local log with tiered storage.',
@@ -196,7 +196,7 @@ export const topicConfigs = {
     type: 'long',
     min: 1n,
     default: unlimited,
-    reader: 'nobody',
+    reader: 'none',
     why: noCompaction,
     synonym: 'log.cleaner.max.compaction.lag.ms',
     doc: 'Maximum time that a record stays uncompacted.',
@@ -238,7 +238,7 @@ export const topicConfigs = {
     min: 0,
     max: 1,
     default: '0.5',
-    reader: 'nobody',
+    reader: 'none',
     why: noCompaction,
     synonym: 'log.cleaner.min.cleanable.ratio',
     doc: 'Fraction of the log that must be uncompacted to trigger compaction.',
@@ -247,7 +247,7 @@ export const topicConfigs = {
     type: 'long',
     min: 0n,
     default: '0',
-    reader: 'nobody',
+    reader: 'none',
     why: noCompaction,
     synonym: 'log.cleaner.min.compaction.lag.ms',
     doc: 'Minimum time that a record stays uncompacted.',
@@ -256,7 +256,7 @@ export const topicConfigs = {
     type: 'int',
     min: 1n,
     default: '1',
-    reader: 'nobody',
+    reader: 'none',
     why: oneReplica,
     synonym: 'min.insync.replicas',
     doc: 'Minimum number of in-sync replicas for writes with acks=all. With fewer, such writes are rejected. As in Kafka, the value is capped at the replication factor.',
@@ -264,7 +264,7 @@ export const topicConfigs = {
   preallocate: {
     type: 'boolean',
     default: 'false',
-    reader: 'nobody',
+    reader: 'none',
     why: 'Disk space is always reserved before a batch is accepted.',
     synonym: 'log.preallocate',
     doc: 'Whether to preallocate disk space when a segment is created.',
@@ -272,21 +272,21 @@ export const topicConfigs = {
   'remote.log.copy.disable': {
     type: 'boolean',
     default: 'false',
-    reader: 'nobody',
+    reader: 'none',
     why: noTieredStorage,
     doc: 'Whether to stop copying segments to remote storage.',
   },
   'remote.log.delete.on.disable': {
     type: 'boolean',
     default: 'false',
-    reader: 'nobody',
+    reader: 'none',
     why: noTieredStorage,
     doc: 'Whether to delete remote segments when tiered storage is disabled.',
   },
   'remote.storage.enable': {
     type: 'boolean',
     default: 'false',
-    reader: 'nobody',
+    reader: 'none',
     why: noTieredStorage,
     unsupportedReason: 'remote storage is not supported, so the records would fill the local disk',
     doc: 'Whether to enable tiered storage. Only false is accepted.',
@@ -321,7 +321,7 @@ export const topicConfigs = {
     type: 'int',
     min: 4n,
     default: '10485760',
-    reader: 'nobody',
+    reader: 'none',
     why: 'Indexes grow as needed.',
     synonym: 'log.index.size.max.bytes',
     doc: 'Maximum size of the offset index of a segment.',
@@ -330,7 +330,7 @@ export const topicConfigs = {
     type: 'long',
     min: 0n,
     default: '0',
-    reader: 'nobody',
+    reader: 'none',
     why: 'Rolling the segments of many partitions at the same time has no extra cost.',
     synonym: 'log.roll.jitter.ms',
     coarser: { 'log.roll.jitter.hours': 3_600_000 },
@@ -348,7 +348,7 @@ export const topicConfigs = {
   'unclean.leader.election.enable': {
     type: 'boolean',
     default: 'false',
-    reader: 'nobody',
+    reader: 'none',
     why: oneReplica,
     synonym: 'unclean.leader.election.enable',
     doc: 'Whether an out-of-sync replica may become leader.',
@@ -372,7 +372,9 @@ const valueLengthMax = 4096;
 /** Validates a value and returns its normalized form, or an error message. */
 export function checkTopicConfig(key: TopicConfigKey, text: string): Result<string, string> {
   const checked = checkValue(topicConfigs[key], text);
-  return checked.ok ? checked : failed(`${key} ${checked.error}`);
+  // Kafka's phrase, which people and scripts search for.
+  const shown = text.length > 100 ? `${text.slice(0, 100)}…` : text;
+  return checked.ok ? checked : failed(`Invalid value ${shown} for configuration ${key}: ${checked.error}`);
 }
 
 /** Like `checkTopicConfig`, but the error message omits the config name so that the caller can prepend its own. */
@@ -509,7 +511,7 @@ export interface DescribedConfig {
 }
 
 function documentationOf(row: TopicConfigRow): string {
-  return row.reader === 'nobody'
+  return row.reader === 'none'
     ? `${row.doc} This config has no effect: ${row.why.charAt(0).toLowerCase()}${row.why.slice(1)}`
     : row.doc;
 }

@@ -37,7 +37,7 @@ function rowsOf([name, row]: [string, TopicConfigRow]): readonly (readonly [stri
   const { synonym, coarser = {}, reader } = row;
   if (synonym === undefined) return [];
   const key = name as TopicConfigKey;
-  const help = `Default for the topic config ${name}.${reader === 'nobody' ? ' It has no effect.' : ''}`;
+  const help = `Default for the topic config ${name}.${reader === 'none' ? ' It has no effect.' : ''}`;
   const setting = { kind: 'topic-default', key, value: valueName(key, row) } as const;
   const others = Object.entries(coarser).map(([other, unit]) => {
     const unitName = other.slice(other.lastIndexOf('.') + 1);

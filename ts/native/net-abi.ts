@@ -107,7 +107,7 @@ export const commands = {
  * The commands that report what JavaScript has in flight for a connection: nothing, only requests that complete as soon as
  * the log responds, or anything else.
  */
-export const slowPathStates = { nothing: 8, quick: 9, busy: 10 } as const;
+export const slowPathStates = { idle: 8, producing: 9, busy: 10 } as const;
 export type SlowPathState = keyof typeof slowPathStates;
 
 /** A growable table of fixed-width numeric rows, passed to native code in one call. */

@@ -514,8 +514,8 @@ export class Net {
    * Reports what JavaScript has in flight for a WebSocket client. The fast path starts none of the client's messages until
    * the state is `nothing`.
    */
-  setSlowPathState(connection: number, setSlowPathState: SlowPathState): void {
-    this.#command(slowPathStates[setSlowPathState], connection);
+  setSlowPathState(connection: number, state: SlowPathState): void {
+    this.#command(slowPathStates[state], connection);
   }
 
   /** When the connection last received a byte, in monotonic milliseconds. */

@@ -131,9 +131,9 @@ function topicConfigsPage(): string {
   const all = Object.entries<TopicConfigRow>(topicConfigs);
   const row = (key: string, config: TopicConfigRow, last: string) =>
     `| \`${key}\` | ${valuesOf(config)} | ${config.default} | ${brokerSettingNames(config)} | ${last} |\n`;
-  const effective = all.flatMap(([key, config]) => (config.reader === 'nobody' ? [] : row(key, config, config.doc)));
+  const effective = all.flatMap(([key, config]) => (config.reader === 'none' ? [] : row(key, config, config.doc)));
   const others = all.flatMap(([key, config]) =>
-    config.reader === 'nobody' ? row(key, config, `${config.doc} | ${config.why}`) : [],
+    config.reader === 'none' ? row(key, config, `${config.doc} | ${config.why}`) : [],
   );
   const intro =
     'Millrace accepts, validates, stores and reports all topic configs of Kafka 4.3, over both protocols. All of them can be changed while a\ntopic is in use. `durability` is an alias for `flush.messages`: `fsync` is 1 and `buffered` is 9223372036854775807.\n\nA config that a topic does not set comes from the corresponding broker setting (docs/generated/broker-configs.md), or else from the built-in\ndefault. After a restart with a different broker setting, the new value applies to every topic that does not set the config itself.\n\n';

@@ -65,8 +65,8 @@ await respondToAll({
     }));
     const compression = CompressionTypes[codecNames[/** @type {keyof typeof codecNames} */ (codec)]];
     try {
-      const [told] = await producer.send({ topic, acks, compression, messages });
-      return messages.map((/** @type {any} */ _, /** @type {number} */ index) => Number(told?.baseOffset) + index);
+      const [response] = await producer.send({ topic, acks, compression, messages });
+      return messages.map((/** @type {any} */ _, /** @type {number} */ index) => Number(response?.baseOffset) + index);
     } finally {
       await producer.disconnect();
     }
@@ -118,8 +118,8 @@ await respondToAll({
   },
   deleteTopic: ({ topic }) => admin.deleteTopics({ topics: [topic] }),
   async config({ topic, name }) {
-    const asked = { includeSynonyms: false, resources: [{ ...resource({ topic }), configNames: [name] }] };
-    return (await admin.describeConfigs(asked)).resources[0].configEntries[0].configValue;
+    const request = { includeSynonyms: false, resources: [{ ...resource({ topic }), configNames: [name] }] };
+    return (await admin.describeConfigs(request)).resources[0].configEntries[0].configValue;
   },
   alterConfig: ({ topic, name, value }) =>
     admin.alterConfigs({ validateOnly: false, resources: [{ ...resource({ topic }), configEntries: [{ name, value }] }] }),
@@ -142,9 +142,9 @@ await respondToAll({
     const settings = { sessionTimeout: sessionMs, heartbeatInterval: sessionMs / 10, maxWaitTimeInMs: 100 };
     const consumer = kafka.consumer({ groupId: group, ...settings });
     /** @type {{ assigned: readonly number[], values: (string | null)[] }} */
-    const told = { assigned: [], values: [] };
+    const state = { assigned: [], values: [] };
     consumer.on(consumer.events.GROUP_JOIN, (/** @type {any} */ { payload }) => {
-      told.assigned = payload.memberAssignment[topic] ?? [];
+      state.assigned = payload.memberAssignment[topic] ?? [];
     });
     await consumer.connect();
     await consumer.subscribe({ topic, fromBeginning: true });
@@ -153,18 +153,18 @@ await respondToAll({
       eachBatch: async (/** @type {any} */ { batch }) => {
         const offset = String(Number(batch.lastOffset()) + 1);
         await consumer.commitOffsets([{ topic, partition: batch.partition, offset }]);
-        told.values.push(...batch.messages.map((/** @type {any} */ { value }) => text(value)));
+        state.values.push(...batch.messages.map((/** @type {any} */ { value }) => text(value)));
       },
     });
-    members.set(member, { consumer, told });
+    members.set(member, { consumer, state });
   },
-  member: ({ member }) => members.get(member).told,
+  member: ({ member }) => members.get(member).state,
   leave: ({ member }) => members.get(member).consumer.disconnect(),
   async begin({ topic }) {
     const producer = await newProducer({ idempotent: true });
     numbers = new Numbers(async (values) => {
-      const [told] = await producer.send({ topic, messages: values.map((value) => ({ value, partition: 0 })) });
-      return Number(told.baseOffset);
+      const [response] = await producer.send({ topic, messages: values.map((value) => ({ value, partition: 0 })) });
+      return Number(response.baseOffset);
     });
   },
   acked: () => numbers.acks.length,

@@ -3,27 +3,27 @@ import { createInterface } from 'node:readline';
 /**
  * The driver side of the protocol of test/conformance/driver.ts: reads one JSON line with a command name and arguments, and
  * writes one line in response.
- * @param {Readonly<Record<string, (args: any) => unknown>>} asks
+ * @param {Readonly<Record<string, (args: any) => unknown>>} commands
  */
-export async function respondToAll(asks) {
+export async function respondToAll(commands) {
   for await (const line of createInterface({ input: process.stdin })) {
     const [name, args] = JSON.parse(line);
-    const told = JSON.stringify(await responseOrError(asks, name, args), (_, value) =>
+    const response = JSON.stringify(await responseOrError(commands, name, args), (_, value) =>
       typeof value === 'bigint' ? Number(value) : value,
     );
-    process.stdout.write(`${told}\n`);
+    process.stdout.write(`${response}\n`);
   }
   process.exit(0);
 }
 
-/** @param {Readonly<Record<string, (args: any) => unknown>>} asks @param {string} name @param {any} args */
-async function responseOrError(asks, name, args) {
+/** @param {Readonly<Record<string, (args: any) => unknown>>} commands @param {string} name @param {any} args */
+async function responseOrError(commands, name, args) {
   try {
-    const ask = asks[name];
-    if (ask === undefined) throw new Error(`unknown command ${name}`);
-    return { answer: (await ask(args)) ?? null };
+    const command = commands[name];
+    if (command === undefined) throw new Error(`unknown command ${name}`);
+    return { result: (await command(args)) ?? null };
   } catch (error) {
-    return { error: told(error) };
+    return { error: describeError(error) };
   }
 }
 
@@ -32,8 +32,8 @@ async function responseOrError(asks, name, args) {
  * @param {any} error
  * @returns {string}
  */
-function told(error) {
-  const inner = [...(error?.errors ?? []), ...(error?.cause === undefined ? [] : [error.cause])].map(told);
+function describeError(error) {
+  const inner = [...(error?.errors ?? []), ...(error?.cause === undefined ? [] : [error.cause])].map(describeError);
   return [`${error?.type ?? error?.apiId ?? error?.code ?? ''} ${error?.message ?? error}`, ...inner].join(' / ');
 }
 

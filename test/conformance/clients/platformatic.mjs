@@ -26,8 +26,8 @@ const newConsumer = (groupId, more = {}) =>
 /** @param {string} topic @param {number} partition @param {number} timestamp */
 async function offsetAt(topic, partition, timestamp) {
   const partitions = [{ partitionIndex: partition, timestamp: BigInt(timestamp) }];
-  const [told] = await admin.listOffsets({ topics: [{ name: topic, partitions }] });
-  return Number(told.partitions[0].offset);
+  const [response] = await admin.listOffsets({ topics: [{ name: topic, partitions }] });
+  return Number(response.partitions[0].offset);
 }
 
 await respondToAll({
@@ -105,8 +105,8 @@ await respondToAll({
   deleteGroup: ({ group }) => admin.deleteGroups({ groups: [group] }),
   async committed({ group, topic, partition }) {
     const groups = [{ groupId: group, topics: [{ name: topic, partitionIndexes: [partition] }] }];
-    const [told] = await admin.listConsumerGroupOffsets({ groups });
-    return Number(told.topics[0].partitions[0].committedOffset);
+    const [response] = await admin.listConsumerGroupOffsets({ groups });
+    return Number(response.topics[0].partitions[0].committedOffset);
   },
   async join({ member, group, topic, sessionMs }) {
     const consumer = newConsumer(group, { sessionTimeout: sessionMs, heartbeatInterval: sessionMs / 10 });

@@ -20,11 +20,11 @@ export async function shownConfigs(broker: BrokerProbe): Promise<void> {
     preallocate: 'TRUE',
     'segment.ms': ' 007',
   });
-  await broker.probe('all of a topic', describeConfigs, describing('shown', null));
+  await broker.probe('all configs of a topic', describeConfigs, describing('shown', null));
   await broker.probe(
     'selected keys of a topic',
     describeConfigs,
-    describing('shown', ['retention.ms', 'segment.bytes', 'unheard.of']),
+    describing('shown', ['retention.ms', 'segment.bytes', 'unknown.config']),
     1,
   );
   for (const name of ['not-there', 'no name!', '']) await broker.probe(`of "${name}"`, describeConfigs, describing(name, null));
@@ -86,7 +86,7 @@ export async function configValues(broker: BrokerProbe, names: readonly string[]
     await broker.probe(`values of ${name}`, createTopics, { topics, validateOnly: true }, withoutConfigs);
   }
   const together: readonly Configs[] = [
-    { 'unheard.of': '1' },
+    { 'unknown.config': '1' },
     { 'min.compaction.lag.ms': '5', 'max.compaction.lag.ms': '4' },
     { 'retention.ms': '5', 'local.retention.ms': '6' },
     { 'retention.bytes': '5', 'local.retention.bytes': '6' },
@@ -108,8 +108,8 @@ const changes: Readonly<Record<string, readonly Change[]>> = {
     ['set', 'segment.ms', 'x'],
   ],
   'set a null value': [['set', 'retention.ms', null]],
-  'set an unknown config': [['set', 'unheard.of', '1']],
-  'delete an unknown config': [['delete', 'unheard.of', null]],
+  'set an unknown config': [['set', 'unknown.config', '1']],
+  'delete an unknown config': [['delete', 'unknown.config', null]],
   'a duplicate config': [
     ['set', 'retention.ms', '7000000'],
     ['delete', 'retention.ms', null],
@@ -134,7 +134,7 @@ export async function changedConfigs(broker: BrokerProbe): Promise<void> {
   await broker.topic('changed');
   const describeAfter = async (label: string) => {
     await broker.settled();
-    await broker.probe(`behind "${label}"`, describeConfigs, {
+    await broker.probe(`after "${label}"`, describeConfigs, {
       ...describing('changed', ['retention.ms', 'cleanup.policy']),
       includeSynonyms: false,
     });

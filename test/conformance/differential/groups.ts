@@ -74,14 +74,14 @@ export async function unknownMembers(broker: BrokerProbe): Promise<void> {
     'too long a session timeout': { sessionTimeoutMs: 2_000_000_000 },
     'an empty protocol type': { protocolType: '' },
     'no protocols': { protocols: [] },
-    'an unknown member': { memberId: 'stranger' },
+    'an unknown member': { memberId: 'unknown-member' },
   };
   for (const [label, more] of Object.entries(invalidJoins)) {
     for (const version of [lastVersionWithoutMemberIdRetry, 9])
-      await broker.probe(`${label} in version ${version}`, joinGroup, joining(`refused: ${label}`, more), version);
+      await broker.probe(`${label} in version ${version}`, joinGroup, joining(`rejected: ${label}`, more), version);
   }
-  for (const groupId of ['nobody', '']) {
-    const member = { groupId, generationId: 1, memberId: 'stranger' };
+  for (const groupId of ['unknown', '']) {
+    const member = { groupId, generationId: 1, memberId: 'unknown-member' };
     const label = `group "${groupId}"`;
     await broker.probe(label, heartbeat, member);
     await broker.probe(label, syncGroup, { ...member, assignments: [] }, lastVersionWithoutProtocol);
@@ -110,7 +110,7 @@ export async function members(broker: BrokerProbe): Promise<void> {
   const probeState = async (state: string, memberId: string, generationId: number) => {
     const senders = {
       itself: {},
-      'a stranger': { memberId: 'stranger' },
+      'an unknown member': { memberId: 'unknown-member' },
       'a later generation': { generationId: generationId + 1 },
       'no member id': { memberId: '', generationId: -1 },
     };
@@ -167,13 +167,16 @@ export async function members(broker: BrokerProbe): Promise<void> {
   await broker.probe(
     'the leader',
     syncGroup,
-    { ...leader, assignments: [assignmentFor(first), assignmentFor('stranger')] },
+    { ...leader, assignments: [assignmentFor(first), assignmentFor('unknown-member')] },
     lastVersionWithoutProtocol,
   );
   await broker.probe('the leader again', syncGroup, { ...leader, assignments: [] }, lastVersionWithoutProtocol);
-  await broker.probe('of no protocol', syncGroup, { ...leader, assignments: [] });
+  await broker.probe('without a protocol', syncGroup, { ...leader, assignments: [] });
   await probeState('stable', first, 1);
-  await broker.probe('what is allowed', describeGroups, { groups: [groupId, 'nobody'], includeAuthorizedOperations: true });
+  await broker.probe('authorized operations', describeGroups, {
+    groups: [groupId, 'unknown'],
+    includeAuthorizedOperations: true,
+  });
   await broker.probe('filter by state Stable', listGroups, { statesFilter: ['stable'], typesFilter: ['Classic'] });
   await broker.probe('unknown filters', listGroups, { statesFilter: ['odd'], typesFilter: ['odd'] });
   await broker.probe('another protocol type', joinGroup, joining(groupId, { protocolType: 'connect' }));
@@ -182,8 +185,8 @@ export async function members(broker: BrokerProbe): Promise<void> {
   const second = await join('second');
   const joined = broker.probe('the second member', joinGroup, joining(groupId, { memberId: second }));
   await stateIs('PreparingRebalance');
-  await probeState('while others join', first, 1);
-  await broker.probe('while others join', syncGroup, { ...leader, assignments: [] }, lastVersionWithoutProtocol);
+  await probeState('during a rebalance', first, 1);
+  await broker.probe('during a rebalance', syncGroup, { ...leader, assignments: [] }, lastVersionWithoutProtocol);
   await broker.probe(
     'the first member rejoins',
     joinGroup,
@@ -206,11 +209,11 @@ export async function members(broker: BrokerProbe): Promise<void> {
   await synced;
   await broker.probe('the second member rejoins a stable group', joinGroup, joining(groupId, { memberId: second }));
 
-  await broker.probe('nobody', leaveGroup, { groupId, memberId: '', members: [] });
+  await broker.probe('no members', leaveGroup, { groupId, memberId: '', members: [] });
   await broker.probe('the leader and an unknown member', leaveGroup, {
     groupId,
     memberId: '',
-    members: [{ memberId: first }, { memberId: 'stranger' }],
+    members: [{ memberId: first }, { memberId: 'unknown-member' }],
   });
   await broker.probe('the remaining member', joinGroup, joining(groupId, { memberId: second }));
   await broker.probe('the last member', leaveGroup, { groupId, memberId: second, members: [] }, 0);
@@ -285,7 +288,7 @@ export async function offsets(broker: BrokerProbe): Promise<void> {
   for (const [label, partition] of Object.entries(commits)) {
     await commit(label, committing(`offsets ${label}`, 'kept', {}, partition));
     await broker.probe(label, offsetFetch, fetching(`offsets ${label}`, null), lastVersionWithNames);
-    await broker.probe(`behind a commit: ${label}`, describeGroups, describing(`offsets ${label}`));
+    await broker.probe(`after a commit: ${label}`, describeGroups, describing(`offsets ${label}`));
   }
   await commit('an unknown topic', committing('offsets', 'not-there'));
   await commit('an empty group id', committing('', 'kept'));
@@ -293,7 +296,7 @@ export async function offsets(broker: BrokerProbe): Promise<void> {
   for (const version of [2, 8, lastVersionWithNames]) {
     await commit(
       `a member of an unknown group in version ${version}`,
-      committing('nobody', 'kept', { generationIdOrMemberEpoch: 1, memberId: 'stranger' }),
+      committing('unknown', 'kept', { generationIdOrMemberEpoch: 1, memberId: 'unknown-member' }),
       version,
     );
     await commit(`version ${version}`, committing('offsets', 'kept', {}, { committedOffset: version }), version);
@@ -306,7 +309,7 @@ export async function offsets(broker: BrokerProbe): Promise<void> {
       version,
     );
   }
-  await broker.probe('an unknown group', offsetFetch, fetching('nobody', requestedTopics), lastVersionWithNames);
+  await broker.probe('an unknown group', offsetFetch, fetching('unknown', requestedTopics), lastVersionWithNames);
   const partitions = [{ partitionIndex: 1, committedOffset: 7, committedMetadata: '' }];
   for (const [label, id] of Object.entries({ 'by id': topicId, 'by an unknown id': unknownTopicId })) {
     await broker.probe(label, offsetCommit, { groupId: 'offsets', memberId: '', topics: [{ topicId: id, partitions }] });

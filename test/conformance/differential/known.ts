@@ -11,18 +11,18 @@ export interface KnownDifference {
 export const knownDifferences: readonly KnownDifference[] = [
   {
     why: 'Millrace treats batches as opaque and stores any with a valid CRC, whereas Kafka parses every record.',
-    lines: [/^Produce: (records that are none|gzip that is none) /],
+    lines: [/^Produce: (garbage records|invalid gzip data) /],
   },
   {
     why: 'Kafka rewrites such a batch. Millrace would store it unchanged, which would mislead consumers.',
-    lines: [/^Produce: (the time of an append|a horizon of deletion) /],
+    lines: [/^Produce: (the LogAppendTime attribute|the delete horizon attribute) /],
   },
   {
     why: 'Both reject the request, but for a different one of several valid reasons, or Kafka reports an internal error.',
     lines: [
-      /^Produce: (less than a header|a cut batch) .*errorCode: 2, Kafka 87$/,
+      /^Produce: (a partial header|a truncated batch) .*errorCode: 2, Kafka 87$/,
       /^Produce: an unknown codec .*errorCode: 76, Kafka -1$/,
-      /^Produce: a transaction of nobody .*errorCode: 48, Kafka 53$/,
+      /^Produce: a transactional batch without a transaction .*errorCode: 48, Kafka 53$/,
       /^DescribeProducers: .*\[no name!\].*errorCode: 3, Kafka 17$/,
       /^CreateTopics: .*\[__cluster_metadata\]\.errorCode: 17, Kafka 42$/,
       /^CreateTopics: neither partitions nor replicas.*errorCode: 37, Kafka 38$/,
@@ -45,7 +45,7 @@ export const knownDifferences: readonly KnownDifference[] = [
   },
   {
     why: 'Kafka includes deleted records when asked for the maximum timestamp.',
-    lines: [/^ListOffsets: place -3 (behind a cut|when all is gone)/],
+    lines: [/^ListOffsets: timestamp -3 (after DeleteRecords|after deleting all records)/],
   },
   {
     why: 'Where Kafka rejects a whole request or omits an entry, Millrace responds to the parts that make sense.',
@@ -55,18 +55,21 @@ export const knownDifferences: readonly KnownDifference[] = [
       /^ListOffsets: a partition twice /,
       /^DeleteTopics: once by name, once by id /,
       /^Metadata: by ids in version 11 /,
-      /^SyncGroup: of no protocol /,
+      /^SyncGroup: without a protocol /,
       /^DeleteGroups: a group twice .*#2\]: only we$/,
     ],
   },
   {
     why: 'An offset beyond the end of the current epoch is out of range. It cannot be the result of a truncation.',
-    lines: [/^Fetch: behind 10 of epoch 0 /],
+    lines: [/^Fetch: offset 10 with last fetched epoch 0 /],
   },
-  { why: 'A fetch session for few partitions costs more than it saves.', lines: [/^Fetch: a session of nothing .sessionId: 0/] },
+  {
+    why: 'A fetch session for few partitions costs more than it saves.',
+    lines: [/^Fetch: a session without partitions .sessionId: 0/],
+  },
   {
     why: 'An auto-created topic is already available in the Metadata response that created it.',
-    lines: [/^Metadata: names that may be made .topics\[made-by-asking\]/],
+    lines: [/^Metadata: names with auto-creation allowed .topics\[auto-created\]/],
   },
   { why: 'Millrace syncs by default.', lines: [/^DescribeConfigs: .*\[flush\.messages\].*value: "1"/] },
   {
@@ -75,7 +78,7 @@ export const knownDifferences: readonly KnownDifference[] = [
   },
   {
     why: 'This Kafka broker has two non-default settings: one from the test and one from formatting its storage.',
-    lines: [/^DescribeConfigs: all of a topic .*configs\[(file\.delete\.delay\.ms|min\.insync\.replicas)\]/],
+    lines: [/^DescribeConfigs: all configs of a topic .*configs\[(file\.delete\.delay\.ms|min\.insync\.replicas)\]/],
   },
   {
     why: 'Segments may be as small as in Kafka 3, and NaN is not a valid ratio.',
@@ -86,14 +89,14 @@ export const knownDifferences: readonly KnownDifference[] = [
   },
   {
     why: 'Groups have no configs, so there are no authorized operations on them.',
-    lines: [/^DescribeGroups: what is allowed .*authorizedOperations/],
+    lines: [/^DescribeGroups: authorized operations .*authorizedOperations/],
   },
   {
     why: 'Until the members agree on a protocol their subscriptions are unknown, so no offset is deleted.',
-    lines: [/^OffsetDelete: while others join .topics\[unread\].*errorCode: 86, Kafka 0$/],
+    lines: [/^OffsetDelete: during a rebalance .topics\[unread\].*errorCode: 86, Kafka 0$/],
   },
   {
     why: 'A negative offset, which kafkajs commits to reset a group, deletes the previous offset and is not stored.',
-    lines: [/^(OffsetFetch|DescribeGroups): (behind a commit: )?(no|a negative) offset /],
+    lines: [/^(OffsetFetch|DescribeGroups): (after a commit: )?(no|a negative) offset /],
   },
 ];

@@ -22,18 +22,22 @@ export async function addresses(broker: BrokerProbe): Promise<void> {
   for (let version = 3; version <= lastVersionWithNames; version += 1) {
     await broker.probe(`version ${version}`, produce, producing('addressed', threeRecords()), version);
   }
-  const ask = (label: string, request: ReturnType<typeof producing>) =>
+  const check = (label: string, request: ReturnType<typeof producing>) =>
     broker.probe(label, produce, request, lastVersionWithNames);
-  for (const acks of [1, 2, -2]) await ask(`acks ${acks}`, producing('addressed', threeRecords(), { acks }));
-  for (const index of [2, -1]) await ask(`partition ${index}`, producing('addressed', threeRecords(), { index }));
-  for (const name of ['not-there', '', 'no name!']) await ask(`topic "${name}"`, producing(name, threeRecords()));
-  await ask('acks 0 to an unknown topic', producing('not-there', threeRecords(), { acks: 0 }));
-  await ask('the offsets topic', producing('__consumer_offsets', threeRecords()));
+  for (const acks of [1, 2, -2]) await check(`acks ${acks}`, producing('addressed', threeRecords(), { acks }));
+  for (const index of [2, -1]) await check(`partition ${index}`, producing('addressed', threeRecords(), { index }));
+  for (const name of ['not-there', '', 'no name!']) await check(`topic "${name}"`, producing(name, threeRecords()));
+  await check('acks 0 to an unknown topic', producing('not-there', threeRecords(), { acks: 0 }));
+  await check('the offsets topic', producing('__consumer_offsets', threeRecords()));
   const partitionData = [1, 7, 0].map((index) => ({ index, records: threeRecords() }));
-  await ask('existing and unknown partitions', { acks: 1, timeoutMs: 10_000, topicData: [{ name: 'addressed', partitionData }] });
-  await ask('a zero timeout', { ...producing('addressed', threeRecords()), timeoutMs: 0 });
-  await ask('no topics', { acks: 1, timeoutMs: 10_000, topicData: [] });
-  await ask('no partitions', { acks: 1, timeoutMs: 10_000, topicData: [{ name: 'addressed', partitionData: [] }] });
+  await check('existing and unknown partitions', {
+    acks: 1,
+    timeoutMs: 10_000,
+    topicData: [{ name: 'addressed', partitionData }],
+  });
+  await check('a zero timeout', { ...producing('addressed', threeRecords()), timeoutMs: 0 });
+  await check('no topics', { acks: 1, timeoutMs: 10_000, topicData: [] });
+  await check('no partitions', { acks: 1, timeoutMs: 10_000, topicData: [{ name: 'addressed', partitionData: [] }] });
   for (const [label, id] of Object.entries({
     'by id': topicId,
     'by an unknown id': unknownTopicId,
@@ -46,8 +50,8 @@ export async function addresses(broker: BrokerProbe): Promise<void> {
 const attributes = (bits: number) => threeRecords({ attributes: bits });
 const oddBatches: Readonly<Record<string, () => Uint8Array>> = {
   'no bytes': () => new Uint8Array(0),
-  'less than a header': () => threeRecords().subarray(0, 30),
-  'a cut batch': () => threeRecords().subarray(0, 70),
+  'a partial header': () => threeRecords().subarray(0, 30),
+  'a truncated batch': () => threeRecords().subarray(0, 70),
   'a wrong CRC': () => threeRecords().fill(0x7f, 67, 68),
   'two batches': () => Buffer.concat([threeRecords(), threeRecords()]),
   'magic 1': () => patched((batch) => batch.writeInt8(1, layout.magic)),
@@ -58,14 +62,14 @@ const oddBatches: Readonly<Record<string, () => Uint8Array>> = {
   'a record count of zero': () => patched((batch) => batch.writeInt32BE(0, layout.recordsCount)),
   'more offsets than records': () => patched((batch) => batch.writeInt32BE(7, layout.lastOffsetDelta)),
   'a negative last offset delta': () => patched((batch) => batch.writeInt32BE(-1, layout.lastOffsetDelta)),
-  'records that are none': () => patched((batch) => batch.fill(0xff, layout.headerSize)),
+  'garbage records': () => patched((batch) => batch.fill(0xff, layout.headerSize)),
   'an unknown codec': () => attributes(7),
   gzip: () => gzipped(threeRecords()),
-  'gzip that is none': () => attributes(1),
+  'invalid gzip data': () => attributes(1),
   'control records': () => attributes(attributeBits.control),
-  'the time of an append': () => attributes(attributeBits.logAppendTime),
-  'a horizon of deletion': () => attributes(attributeBits.deleteHorizon),
-  'a transaction of nobody': () => attributes(attributeBits.transactional),
+  'the LogAppendTime attribute': () => attributes(attributeBits.logAppendTime),
+  'the delete horizon attribute': () => attributes(attributeBits.deleteHorizon),
+  'a transactional batch without a transaction': () => attributes(attributeBits.transactional),
   'a producer without a sequence': () => threeRecords({ producerId: 5n, producerEpoch: 0 }),
   'no timestamp': () => batchOf([{ timestamp: -1 }]),
   'a max timestamp that matches no record': () => patched((batch) => batch.writeBigInt64BE(-1n, layout.maxTimestamp)),

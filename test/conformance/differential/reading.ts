@@ -30,29 +30,31 @@ function fetching(topic: string, topicId: TopicId, wanted: readonly PartitionFet
 
 export async function fetches(broker: BrokerProbe): Promise<void> {
   const id = await filled(broker, 'read');
-  const ask = (label: string, wanted: readonly PartitionFetch[], more?: Partial<Fetch>, version?: number) =>
+  const check = (label: string, wanted: readonly PartitionFetch[], more?: Partial<Fetch>, version?: number) =>
     broker.probe(label, fetch, fetching('read', id, wanted, more), version);
-  for (let version = 4; version <= 18; version += 1) await ask(`version ${version}`, [{}, { partition: 1 }], {}, version);
-  for (const fetchOffset of [4, 8, 9, 10, -1]) await ask(`from ${fetchOffset}`, [{ fetchOffset }]);
-  for (const partition of [2, -1]) await ask(`partition ${partition}`, [{ partition }, {}]);
+  for (let version = 4; version <= 18; version += 1) await check(`version ${version}`, [{}, { partition: 1 }], {}, version);
+  for (const fetchOffset of [4, 8, 9, 10, -1]) await check(`from ${fetchOffset}`, [{ fetchOffset }]);
+  for (const partition of [2, -1]) await check(`partition ${partition}`, [{ partition }, {}]);
   for (const size of [0, 1, 100, -1]) {
-    await ask(`${size} bytes of a partition`, [{ partitionMaxBytes: size }]);
-    await ask(`${size} bytes in all`, [{}], { maxBytes: size });
+    await check(`${size} bytes of a partition`, [{ partitionMaxBytes: size }]);
+    await check(`${size} bytes in total`, [{}], { maxBytes: size });
   }
-  await ask('a tiny limit after an empty partition', [{ partition: 1 }, { partitionMaxBytes: 1 }]);
-  await ask('minBytes above what is available', [{}], { minBytes: 1 << 20, maxWaitMs: 50 });
-  await ask('a long wait at an offset out of range', [{ fetchOffset: 10 }], { minBytes: 1 << 20, maxWaitMs: 600_000 });
-  await ask('a long wait for no partitions', [], { minBytes: 1, maxWaitMs: 600_000 });
-  await ask('a partition twice', [{}, { fetchOffset: 6 }]);
-  await ask('read committed', [{}, { partition: 1 }], { isolationLevel: 1 });
-  await ask('an unknown isolation', [{}], { isolationLevel: 2 });
+  await check('a tiny limit after an empty partition', [{ partition: 1 }, { partitionMaxBytes: 1 }]);
+  await check('minBytes above what is available', [{}], { minBytes: 1 << 20, maxWaitMs: 50 });
+  await check('a long wait at an offset out of range', [{ fetchOffset: 10 }], { minBytes: 1 << 20, maxWaitMs: 600_000 });
+  await check('a long wait for no partitions', [], { minBytes: 1, maxWaitMs: 600_000 });
+  await check('a partition twice', [{}, { fetchOffset: 6 }]);
+  await check('read committed', [{}, { partition: 1 }], { isolationLevel: 1 });
+  await check('an unknown isolation', [{}], { isolationLevel: 2 });
   for (const epoch of [0, 1]) {
-    await ask(`under leader epoch ${epoch}`, [{ currentLeaderEpoch: broker.leaderEpoch + epoch }]);
+    await check(`under leader epoch ${epoch}`, [{ currentLeaderEpoch: broker.leaderEpoch + epoch }]);
     for (const fetchOffset of [3, 10])
-      await ask(`behind ${fetchOffset} of epoch ${epoch}`, [{ lastFetchedEpoch: broker.leaderEpoch + epoch, fetchOffset }]);
+      await check(`offset ${fetchOffset} with last fetched epoch ${epoch}`, [
+        { lastFetchedEpoch: broker.leaderEpoch + epoch, fetchOffset },
+      ]);
   }
-  await ask('as a replica', [{}], { replicaId: 7 }, lastVersionWithNames);
-  await ask('as a debugging consumer', [{}], { replicaId: -2 }, lastVersionWithNames);
+  await check('as a replica', [{}], { replicaId: 7 }, lastVersionWithNames);
+  await check('as a debugging consumer', [{}], { replicaId: -2 }, lastVersionWithNames);
   for (const name of ['not-there', 'no name!'])
     await broker.probe(`topic "${name}"`, fetch, fetching(name, id, [{}]), lastVersionWithNames);
   await broker.probe('an unknown id', fetch, fetching('', unknownTopicId, [{}]));
@@ -65,22 +67,27 @@ export async function fetchSessions(broker: BrokerProbe): Promise<void> {
   const id = await filled(broker, 'followed', many.length);
   const opened = await broker.probe('open a session', fetch, fetching('followed', id, many, { sessionEpoch: 0 }));
   const sessionId = opened?.sessionId ?? 0;
-  const ask = (label: string, sessionEpoch: number, wanted: readonly PartitionFetch[], more?: Partial<Fetch>, version?: number) =>
-    broker.probe(label, fetch, fetching('followed', id, wanted, { sessionId, sessionEpoch, ...more }), version);
-  await ask('an unchanged incremental fetch', 1, []);
-  await ask('everything was read', 2, [{ fetchOffset: 9 }]);
+  const check = (
+    label: string,
+    sessionEpoch: number,
+    wanted: readonly PartitionFetch[],
+    more?: Partial<Fetch>,
+    version?: number,
+  ) => broker.probe(label, fetch, fetching('followed', id, wanted, { sessionId, sessionEpoch, ...more }), version);
+  await check('an unchanged incremental fetch', 1, []);
+  await check('everything was read', 2, [{ fetchOffset: 9 }]);
   await broker.send(produce, producing('followed', batchAt(0), { index: 1 }), lastVersionWithNames);
-  await ask('news', 3, []);
-  await ask('a partition is forgotten', 4, [], { forgottenTopicsData: [{ topicId: id, partitions: [1] }] });
-  await ask('an unknown partition is added', 5, [{ partition: many.length }]);
-  await ask('the unknown partition stays in the session', 6, []);
-  await ask('a repeated session epoch', 6, []);
-  await ask('a skipped session epoch', 9, []);
-  await ask('switch to topic names within a session', 7, [], {}, lastVersionWithNames);
-  await ask('an unknown session', 1, [], { sessionId: sessionId ^ 1 });
-  await ask('close the session', -1, [{ fetchOffset: 9 }]);
-  await ask('after the session was closed', 7, []);
-  await ask('a session of nothing', 0, [], { sessionId: 0 });
+  await check('news', 3, []);
+  await check('a partition is forgotten', 4, [], { forgottenTopicsData: [{ topicId: id, partitions: [1] }] });
+  await check('an unknown partition is added', 5, [{ partition: many.length }]);
+  await check('the unknown partition stays in the session', 6, []);
+  await check('a repeated session epoch', 6, []);
+  await check('a skipped session epoch', 9, []);
+  await check('switch to topic names within a session', 7, [], {}, lastVersionWithNames);
+  await check('an unknown session', 1, [], { sessionId: sessionId ^ 1 });
+  await check('close the session', -1, [{ fetchOffset: 9 }]);
+  await check('after the session was closed', 7, []);
+  await check('a session without partitions', 0, [], { sessionId: 0 });
 }
 
 function listing(
@@ -139,15 +146,15 @@ export async function deletedRecords(broker: BrokerProbe): Promise<void> {
     broker.probe(label, deleteRecords, { topics: [{ name, partitions: [{ partitionIndex, offset }] }], timeoutMs: 10_000 });
   const probeOffsets = async (when: string) => {
     for (const timestamp of [-1, -2, -3, 0])
-      await broker.probe(`place ${timestamp} ${when}`, listOffsets, both('cut', timestamp));
+      await broker.probe(`timestamp ${timestamp} ${when}`, listOffsets, both('cut', timestamp));
     for (const fetchOffset of [3, 5, 9])
       await broker.probe(`from ${fetchOffset} ${when}`, fetch, fetching('cut', id, [{ fetchOffset }]));
   };
   for (const offset of [0, 5, 2, 10, -2]) await deleteBefore(`before ${offset}`, 'cut', offset);
-  await probeOffsets('behind a cut within a batch');
+  await probeOffsets('after DeleteRecords within a batch');
   await deleteBefore('all', 'cut', -1);
-  await probeOffsets('when all is gone');
-  await broker.probe('when all is gone', produce, producing('cut', batchAt(0)), lastVersionWithNames);
+  await probeOffsets('after deleting all records');
+  await broker.probe('after deleting all records', produce, producing('cut', batchAt(0)), lastVersionWithNames);
   await deleteBefore('an empty partition', 'cut', -1, 1);
   await deleteBefore('an unknown partition', 'cut', 0, 2);
   for (const name of ['compacted', 'not-there', '__consumer_offsets']) await deleteBefore(`of ${name}`, name, 0);

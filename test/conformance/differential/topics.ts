@@ -132,21 +132,21 @@ export async function deletions(broker: BrokerProbe): Promise<void> {
 }
 
 export async function descriptions(broker: BrokerProbe): Promise<void> {
-  const topicId = await broker.topic('told-a', 3);
-  await broker.topic('told-b', 2);
+  const topicId = await broker.topic('listed-a', 3);
+  await broker.topic('listed-b', 2);
   for (let version = 0; version <= 13; version += 1)
-    await broker.probe(`version ${version}`, metadata, naming(['told-a'], true), version);
-  const odd = ['not-there', 'no name!', 'told-a', 'told-a'];
+    await broker.probe(`version ${version}`, metadata, naming(['listed-a'], true), version);
+  const odd = ['not-there', 'no name!', 'listed-a', 'listed-a'];
   await broker.probe('odd names', metadata, naming([...odd, '']));
   await broker.probe('no topics', metadata, naming([]));
-  await broker.probe('names that may be made', metadata, naming(['made-by-asking', 'no name!', ''], true));
+  await broker.probe('names with auto-creation allowed', metadata, naming(['auto-created', 'no name!', ''], true));
   await broker.settled();
-  await broker.probe('the auto-created topic', metadata, naming(['made-by-asking']));
+  await broker.probe('the auto-created topic', metadata, naming(['auto-created']));
   const byId = [topicId, unknownTopicId].map((id) => ({ topicId: id, name: null }));
   for (const version of [11, 12])
     await broker.probe(`by ids in version ${version}`, metadata, { ...naming([]), topics: byId }, version);
   const allowed = { includeClusterAuthorizedOperations: true, includeTopicAuthorizedOperations: true };
-  await broker.probe('authorized operations', metadata, { ...naming(['told-b', 'not-there']), ...allowed }, 10);
+  await broker.probe('authorized operations', metadata, { ...naming(['listed-b', 'not-there']), ...allowed }, 10);
 
   const page = (label: string, names: readonly string[], responsePartitionLimit = 2000, from?: readonly [string, number]) => {
     const cursor = from === undefined ? null : { topicName: from[0], partitionIndex: from[1] };
@@ -156,16 +156,16 @@ export async function descriptions(broker: BrokerProbe): Promise<void> {
       cursor,
     });
   };
-  const both = ['told-b', 'told-a'];
+  const both = ['listed-b', 'listed-a'];
   await page('odd names', odd);
   for (const limit of [0, 2, 3, 5]) await page(`${limit} partitions`, both, limit);
   for (const from of [
-    ['told-a', 2],
-    ['told-b', 0],
-    ['told-a', 3],
-    ['told-a', 9],
-    ['told-a', -1],
-    ['told-c', 0],
+    ['listed-a', 2],
+    ['listed-b', 0],
+    ['listed-a', 3],
+    ['listed-a', 9],
+    ['listed-a', -1],
+    ['listed-c', 0],
   ] as const) {
     await page(`from ${from.join(' ')}`, both, 2, from);
   }

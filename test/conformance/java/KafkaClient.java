@@ -60,11 +60,11 @@ public final class KafkaClient {
     address = args[0];
     if (args.length > 2) security = login(args[1], args[2]);
     admin = Admin.create(settings(Map.of()));
-    Lines.answerAll(KafkaClient::answer);
+    Lines.serve(KafkaClient::handle);
     System.exit(0);
   }
 
-  private static JsonNode answer(String name, JsonNode args) throws Exception {
+  private static JsonNode handle(String name, JsonNode args) throws Exception {
     String topic = args.path("topic").asText();
     String group = args.path("group").asText();
     String member = args.path("member").asText();
@@ -100,7 +100,7 @@ public final class KafkaClient {
       case "join":
         members.put(member, Member.join(group, topic, args));
         return json(null);
-      case "member": return members.get(member).told();
+      case "member": return members.get(member).state();
       case "leave": return members.get(member).leave();
       case "begin":
         numbers = new Numbers(topic);
@@ -157,10 +157,10 @@ public final class KafkaClient {
     return json(offsets);
   }
 
-  private static ProducerRecord<String, String> record(TopicPartition to, JsonNode told) {
-    String key = told.get("key").textValue();
-    var record = new ProducerRecord<>(to.topic(), to.partition(), told.get("timestamp").asLong(), key, told.get("value").textValue());
-    for (JsonNode header : told.get("headers")) {
+  private static ProducerRecord<String, String> record(TopicPartition to, JsonNode fields) {
+    String key = fields.get("key").textValue();
+    var record = new ProducerRecord<>(to.topic(), to.partition(), fields.get("timestamp").asLong(), key, fields.get("value").textValue());
+    for (JsonNode header : fields.get("headers")) {
       String value = header.get(1).textValue();
       record.headers().add(header.get(0).textValue(), value == null ? null : value.getBytes(StandardCharsets.UTF_8));
     }
@@ -181,7 +181,7 @@ public final class KafkaClient {
       }
       long end = consumer.endOffsets(List.of(partition)).get(partition);
       while (consumer.position(partition) < end) {
-        for (ConsumerRecord<String, String> record : consumer.poll(wait)) records.add(told(record));
+        for (ConsumerRecord<String, String> record : consumer.poll(wait)) records.add(toJson(record));
       }
     }
     return records;
@@ -206,9 +206,9 @@ public final class KafkaClient {
     try (Admin secured = Admin.create(settings(login("name", "word")))) {
       secured.describeCluster().nodes().get();
       return json(null);
-    } catch (ExecutionException refused) {
-      if (refused.getCause() instanceof AuthenticationException) return json(refused.getCause().getMessage());
-      throw refused;
+    } catch (ExecutionException error) {
+      if (error.getCause() instanceof AuthenticationException) return json(error.getCause().getMessage());
+      throw error;
     }
   }
 
@@ -216,28 +216,28 @@ public final class KafkaClient {
   private static JsonNode acls(String topic) throws Exception {
     ResourcePattern topics = new ResourcePattern(ResourceType.TOPIC, topic, PatternType.PREFIXED);
     AclBinding binding = new AclBinding(topics, new AccessControlEntry("User:name", "*", AclOperation.READ, AclPermissionType.ALLOW));
-    ArrayNode refusals = Lines.json.createArrayNode();
-    try (Admin asking = Admin.create(settings(Map.of()))) {
-      List<Future<?>> asked = List.of(
-          asking.describeAcls(AclBindingFilter.ANY).values(),
-          asking.describeAcls(binding.toFilter()).values(),
-          asking.createAcls(List.of(binding)).all(),
-          asking.deleteAcls(List.of(binding.toFilter())).all());
-      for (Future<?> each : asked) refusals.add(refusal(each));
+    ArrayNode errors = Lines.json.createArrayNode();
+    try (Admin aclAdmin = Admin.create(settings(Map.of()))) {
+      List<Future<?>> requests = List.of(
+          aclAdmin.describeAcls(AclBindingFilter.ANY).values(),
+          aclAdmin.describeAcls(binding.toFilter()).values(),
+          aclAdmin.createAcls(List.of(binding)).all(),
+          aclAdmin.deleteAcls(List.of(binding.toFilter())).all());
+      for (Future<?> each : requests) errors.add(rejection(each));
     }
-    return refusals;
+    return errors;
   }
 
-  private static String refusal(Future<?> asked) throws InterruptedException {
+  private static String rejection(Future<?> request) throws InterruptedException {
     try {
-      asked.get();
+      request.get();
       return null;
-    } catch (ExecutionException refused) {
-      return refused.getCause().getClass().getSimpleName();
+    } catch (ExecutionException error) {
+      return error.getCause().getClass().getSimpleName();
     }
   }
 
-  private static ObjectNode told(ConsumerRecord<String, String> record) {
+  private static ObjectNode toJson(ConsumerRecord<String, String> record) {
     ObjectNode row = Lines.json.createObjectNode().put("offset", record.offset()).put("timestamp", record.timestamp());
     row.put("key", record.key()).put("value", record.value());
     ArrayNode headers = row.putArray("headers");
@@ -348,7 +348,7 @@ public final class KafkaClient {
       }
     }
 
-    synchronized JsonNode told() {
+    synchronized JsonNode state() {
       if (failure != null) throw failure;
       List<Integer> partitions = assigned.stream().map(TopicPartition::partition).toList();
       return json(Map.of("assigned", partitions, "values", values, "revocations", revocations, "revoked", revoked));
@@ -382,7 +382,7 @@ public final class KafkaClient {
         for (long number = 0; !isEnding; number++) {
           long sent = number;
           ProducerRecord<String, String> record = new ProducerRecord<>(topic, 0, null, String.valueOf(number));
-          producer.send(record, (told, refused) -> ack(sent, told, refused));
+          producer.send(record, (metadata, error) -> ack(sent, metadata, error));
           Thread.sleep(2);
         }
       } catch (InterruptedException never) {
@@ -390,9 +390,9 @@ public final class KafkaClient {
       }
     }
 
-    private synchronized void ack(long number, RecordMetadata told, Exception refused) {
-      if (refused != null) failure = refused;
-      else acks.add(new long[] {number, told.offset()});
+    private synchronized void ack(long number, RecordMetadata metadata, Exception error) {
+      if (error != null) failure = error;
+      else acks.add(new long[] {number, metadata.offset()});
     }
 
     synchronized int acked() throws Exception {

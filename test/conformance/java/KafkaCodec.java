@@ -44,33 +44,33 @@ public final class KafkaCodec {
   private static final long longMax = (1L << 53) - 2;
 
   public static void main(String[] args) throws Exception {
-    Lines.answerAll(KafkaCodec::answer);
+    Lines.serve(KafkaCodec::handle);
   }
 
-  private static JsonNode answer(String ask, JsonNode args) throws Exception {
-    if (ask.equals("errors")) return errors();
+  private static JsonNode handle(String command, JsonNode args) throws Exception {
+    if (command.equals("errors")) return errors();
     ApiMessageType api = ApiMessageType.fromApiKey((short) args.get("key").asInt());
-    if (ask.equals("name")) return name(api);
+    if (command.equals("name")) return name(api);
     boolean isRequest = args.get("kind").asText().equals("request");
     ApiMessage message = isRequest ? api.newRequest() : api.newResponse();
-    if (ask.equals("fields")) return fields(definitionOf(message), definitionOf(message).get("fields"));
+    if (command.equals("fields")) return fields(definitionOf(message), definitionOf(message).get("fields"));
     short version = (short) args.get("version").asInt();
-    if (ask.equals("make")) {
+    if (command.equals("make")) {
       JsonNode value = new Maker(message, version, args.get("seed").asLong()).make();
       Message made = (Message) converter(message).getMethod("read", JsonNode.class, short.class).invoke(null, value, version);
-      return told(api, isRequest, made, version, value);
+      return encoded(api, isRequest, made, version, value);
     }
     ByteBuffer bytes = ByteBuffer.wrap(hex.parseHex(args.get("bytes").asText()));
     message.read(new ByteBufferAccessor(bytes), version);
-    ObjectNode answer = told(api, isRequest, message, version, withRecords(message, toJson(message, version)));
-    answer.put("left", bytes.remaining());
-    return answer;
+    ObjectNode result = encoded(api, isRequest, message, version, withRecords(message, toJson(message, version)));
+    result.put("left", bytes.remaining());
+    return result;
   }
 
   private static JsonNode name(ApiMessageType api) {
-    ObjectNode answer = json.createObjectNode().put("name", api.name);
-    answer.put("first", api.lowestSupportedVersion()).put("last", api.highestSupportedVersion(true));
-    return answer;
+    ObjectNode result = json.createObjectNode().put("name", api.name);
+    result.put("first", api.lowestSupportedVersion()).put("last", api.highestSupportedVersion(true));
+    return result;
   }
 
   private static JsonNode definitionOf(ApiMessage message) throws Exception {
@@ -82,16 +82,16 @@ public final class KafkaCodec {
 
   /** Returns the attributes that affect the encoding, with the fields of nested structs inlined. */
   private static ArrayNode fields(JsonNode definition, JsonNode fields) {
-    ArrayNode answer = json.createArrayNode();
+    ArrayNode result = json.createArrayNode();
     for (JsonNode field : fields) {
-      ObjectNode row = answer.addObject();
+      ObjectNode row = result.addObject();
       for (String name : List.of("name", "type", "versions", "nullableVersions", "tag", "default", "ignorable")) {
         if (field.has(name)) row.set(name, field.get(name));
       }
       String type = field.get("type").asText().replaceFirst("^\\[]", "");
       if (Character.isUpperCase(type.charAt(0))) row.set("fields", fields(definition, fieldsOf(definition, field, type)));
     }
-    return answer;
+    return result;
   }
 
   private static JsonNode fieldsOf(JsonNode definition, JsonNode field, String type) {
@@ -111,7 +111,7 @@ public final class KafkaCodec {
     return rows;
   }
 
-  private static ObjectNode told(ApiMessageType api, boolean isRequest, Message message, short version, JsonNode value) {
+  private static ObjectNode encoded(ApiMessageType api, boolean isRequest, Message message, short version, JsonNode value) {
     short headerVersion = isRequest ? api.requestHeaderVersion(version) : api.responseHeaderVersion(version);
     Message header = isRequest
         ? new RequestHeaderData()
@@ -120,9 +120,9 @@ public final class KafkaCodec {
             .setCorrelationId(correlationId)
             .setClientId(clientId)
         : new ResponseHeaderData().setCorrelationId(correlationId);
-    ObjectNode answer = json.createObjectNode();
-    answer.set("value", value);
-    return answer.put("bytes", bytesOf(message, version)).put("header", bytesOf(header, headerVersion));
+    ObjectNode result = json.createObjectNode();
+    result.set("value", value);
+    return result.put("bytes", bytesOf(message, version)).put("header", bytesOf(header, headerVersion));
   }
 
   private static String bytesOf(Message message, short version) {

@@ -18,27 +18,27 @@ final class Lines {
   static final JsonMapper json =
       JsonMapper.builder().enable(JsonReadFeature.ALLOW_JAVA_COMMENTS).build();
 
-  interface Answering {
-    JsonNode answer(String name, JsonNode args) throws Exception;
+  interface Handler {
+    JsonNode handle(String name, JsonNode args) throws Exception;
   }
 
-  static void answerAll(Answering program) throws Exception {
+  static void serve(Handler program) throws Exception {
     json.getFactory().setStreamReadConstraints(StreamReadConstraints.builder().maxStringLength(64 << 20).build());
     BufferedReader lines = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
-    PrintStream answers = new PrintStream(System.out, true, StandardCharsets.UTF_8);
+    PrintStream output = new PrintStream(System.out, true, StandardCharsets.UTF_8);
     for (String line = lines.readLine(); line != null; line = lines.readLine()) {
-      answers.println(json.writeValueAsString(answerOrError(program, json.readTree(line))));
+      output.println(json.writeValueAsString(resultOrError(program, json.readTree(line))));
     }
   }
 
-  private static JsonNode answerOrError(Answering program, JsonNode asked) {
-    ObjectNode told = json.createObjectNode();
+  private static JsonNode resultOrError(Handler program, JsonNode request) {
+    ObjectNode response = json.createObjectNode();
     try {
-      return told.set("answer", program.answer(asked.get(0).asText(), asked.get(1)));
+      return response.set("result", program.handle(request.get(0).asText(), request.get(1)));
     } catch (ExecutionException | InvocationTargetException failure) {
-      return told.put("error", String.valueOf(failure.getCause()));
+      return response.put("error", String.valueOf(failure.getCause()));
     } catch (Exception failure) {
-      return told.put("error", failure.toString());
+      return response.put("error", failure.toString());
     }
   }
 }

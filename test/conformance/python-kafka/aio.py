@@ -9,7 +9,7 @@ from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 from aiokafka.admin import AIOKafkaAdminClient, NewPartitions, NewTopic, RecordsToDelete
 from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
 from aiokafka.errors import KafkaError, for_code
-from lines import answer_all, data, record, text
+from lines import serve, data, record, text
 
 logging.disable(logging.CRITICAL)
 
@@ -34,8 +34,8 @@ async def produce(topic, partition, records, codec="none", acks=-1, idempotent=F
             headers = [(name, data(value)) for name, value in each["headers"]]
             fields = {"key": data(each["key"]), "timestamp_ms": each["timestamp"], "headers": headers}
             sent.append(await producer.send(topic, data(each["value"]), partition=partition, **fields))
-        told = await asyncio.gather(*sent)
-        return None if acks == 0 else [each.offset for each in told]
+        response = await asyncio.gather(*sent)
+        return None if acks == 0 else [each.offset for each in response]
     finally:
         await producer.stop()
 
@@ -97,8 +97,8 @@ class Admin:
 
     async def createTopic(self, topic, partitions, configs=None, validateOnly=False):
         wanted = NewTopic(topic, partitions, 1, topic_configs=configs or {})
-        told = await self.client.create_topics([wanted], validate_only=validateOnly)
-        check(*told.topic_errors[0][1:3])
+        response = await self.client.create_topics([wanted], validate_only=validateOnly)
+        check(*response.topic_errors[0][1:3])
 
     async def growTopic(self, topic, partitions):
         await self.client.create_partitions({topic: NewPartitions(partitions)})
@@ -108,18 +108,18 @@ class Admin:
         return len(described["partitions"])
 
     async def deleteTopic(self, topic):
-        told = await self.client.delete_topics([topic])
-        check(told.topic_error_codes[0][1])
+        response = await self.client.delete_topics([topic])
+        check(response.topic_error_codes[0][1])
 
     async def config(self, topic, name):
-        [told] = await self.client.describe_configs([ConfigResource(ConfigResourceType.TOPIC, topic, {name: None})])
-        [(code, message, _, _, entries)] = told.resources
+        [response] = await self.client.describe_configs([ConfigResource(ConfigResourceType.TOPIC, topic, {name: None})])
+        [(code, message, _, _, entries)] = response.resources
         check(code, message)
         return {each[0]: each[1] for each in entries}[name]
 
     async def alterConfig(self, topic, name, value):
-        [told] = await self.client.alter_configs([ConfigResource(ConfigResourceType.TOPIC, topic, {name: value})])
-        check(*told.resources[0][:2])
+        [response] = await self.client.alter_configs([ConfigResource(ConfigResourceType.TOPIC, topic, {name: value})])
+        check(*response.resources[0][:2])
 
     async def deleteRecords(self, topic, partition, before):
         await self.client.delete_records({TopicPartition(topic, partition): RecordsToDelete(before)})
@@ -128,8 +128,8 @@ class Admin:
         return [group for group, _ in await self.client.list_consumer_groups()]
 
     async def describeGroup(self, group):
-        [told] = await self.client.describe_consumer_groups([group])
-        code, _, state, _, _, described, *_ = told.groups[0]
+        [response] = await self.client.describe_consumer_groups([group])
+        code, _, state, _, _, described, *_ = response.groups[0]
         check(code)
         return {"state": state, "members": len(described)}
 
@@ -158,7 +158,7 @@ class Member:
                 pass
             self.values += [text(message.value) for message in messages]
 
-    def told(self):
+    def state(self):
         return {"assigned": [each.partition for each in self.consumer.assignment()], "values": self.values}
 
     async def leave(self):
@@ -199,13 +199,13 @@ class Numbers:
         return self.acks
 
 
-async def answer(name, args):
+async def handle(name, args):
     global numbers
     if name == "join":
         member = args.pop("member")
         members[member] = await join(**args)
     elif name == "member":
-        return members[args["member"]].told()
+        return members[args["member"]].state()
     elif name == "leave":
         await members[args["member"]].leave()
     elif name == "begin":
@@ -216,8 +216,8 @@ async def answer(name, args):
         return len(numbers.acks)
     elif name == "end":
         return await numbers.end()
-    elif name in ASKS:
-        return await ASKS[name](**args)
+    elif name in COMMANDS:
+        return await COMMANDS[name](**args)
     else:
         admin = Admin()
         await admin.client.start()
@@ -227,6 +227,6 @@ async def answer(name, args):
             await admin.client.close()
 
 
-ASKS = {"produce": produce, "read": read, "offsets": offsets}
+COMMANDS = {"produce": produce, "read": read, "offsets": offsets}
 
-answer_all(lambda name, args: asyncio.run_coroutine_threadsafe(answer(name, args), loop).result())
+serve(lambda name, args: asyncio.run_coroutine_threadsafe(handle(name, args), loop).result())

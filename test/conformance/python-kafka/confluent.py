@@ -13,7 +13,7 @@ from confluent_kafka.admin import (
     NewPartitions,
     NewTopic,
 )
-from lines import answer_all, answering, data, record, text
+from lines import serve, make_handler, data, record, text
 
 BASE = {
     "bootstrap.servers": sys.argv[1],
@@ -143,9 +143,9 @@ def describe_group(group):
 
 
 def committed(group, topic, partition):
-    asked = ConsumerGroupTopicPartitions(group, [TopicPartition(topic, partition)])
-    [told] = only(admin.list_consumer_group_offsets([asked])).topic_partitions
-    return told.offset
+    request = ConsumerGroupTopicPartitions(group, [TopicPartition(topic, partition)])
+    [response] = only(admin.list_consumer_group_offsets([request])).topic_partitions
+    return response.offset
 
 
 def is_fatal(error):
@@ -194,7 +194,7 @@ class Member:
             pass
         self.values += [text(each.value()) for each in messages]
 
-    def told(self):
+    def state(self):
         if self.failure is not None:
             raise KafkaException(self.failure)
         return {"assigned": self.assigned, "values": self.values, "revocations": self.revocations}
@@ -235,7 +235,7 @@ class Numbers:
         return list(self.sent.offsets.items())
 
 
-ASKS = {
+COMMANDS = {
     "produce": produce,
     "read": read,
     "offsets": offsets,
@@ -254,4 +254,4 @@ ASKS = {
     "committed": committed,
 }
 
-answer_all(answering(ASKS, Member, Numbers))
+serve(make_handler(COMMANDS, Member, Numbers))

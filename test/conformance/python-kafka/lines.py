@@ -4,28 +4,28 @@ import json
 import sys
 
 
-def answer_all(answer):
-    """Calls `answer(name, args)` for each input line until stdin ends."""
+def serve(handle):
+    """Calls `handle(name, args)` for each input line until stdin ends."""
     for line in sys.stdin:
         name, args = json.loads(line)
         try:
-            told = {"answer": answer(name, args)}
+            response = {"result": handle(name, args)}
         except Exception as error:
-            told = {"error": f"{type(error).__name__}: {error}"}
-        print(json.dumps(told), flush=True)
+            response = {"error": f"{type(error).__name__}: {error}"}
+        print(json.dumps(response), flush=True)
 
 
-def answering(asks, open_member, begin_numbers):
-    """Builds the handler for `answer_all` from the commands in `asks`, plus the stateful ones for members and numbers."""
+def make_handler(commands, open_member, begin_numbers):
+    """Builds the handler for `serve` from the commands in `commands`, plus the stateful ones for members and numbers."""
     members, numbers = {}, None
 
-    def answer(name, args):
+    def handle(name, args):
         nonlocal numbers
         if name == "join":
             member = args.pop("member")
             members[member] = open_member(**args)
         elif name == "member":
-            return members[args["member"]].told()
+            return members[args["member"]].state()
         elif name == "leave":
             members[args["member"]].leave()
         elif name == "begin":
@@ -35,9 +35,9 @@ def answering(asks, open_member, begin_numbers):
         elif name == "end":
             return numbers.end()
         else:
-            return asks[name](**args)
+            return commands[name](**args)
 
-    return answer
+    return handle
 
 
 def text(data):

@@ -8,7 +8,7 @@ import time
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import ConfigResource, ConfigResourceType
 from kafka.errors import KafkaError
-from lines import answer_all, answering, data, record, text
+from lines import serve, make_handler, data, record, text
 
 logging.disable(logging.CRITICAL)
 
@@ -86,9 +86,9 @@ def config(topic, name):
 
 
 def alter_config(topic, name, value):
-    told = admin.alter_configs([topic_resource(topic, {name: value})])["topic"][topic]
-    if told != "OK":
-        raise RuntimeError(told)
+    response = admin.alter_configs([topic_resource(topic, {name: value})])["topic"][topic]
+    if response != "OK":
+        raise RuntimeError(response)
 
 
 def describe_group(group):
@@ -97,9 +97,9 @@ def describe_group(group):
 
 
 def delete_group(group):
-    told = admin.delete_groups([group])[group]
-    if told != "OK":
-        raise RuntimeError(told)
+    response = admin.delete_groups([group])[group]
+    if response != "OK":
+        raise RuntimeError(response)
 
 
 class Member:
@@ -138,7 +138,7 @@ class Member:
             pass
         self.values += [text(each.value) for each in messages]
 
-    def told(self):
+    def state(self):
         return {"assigned": self.assigned, "values": self.values}
 
     def leave(self):
@@ -169,8 +169,8 @@ class Numbers:
         producer.flush(WAIT_SECONDS)
         producer.close()
 
-    def acknowledge(self, number, told):
-        self.acks.append([number, told.offset])
+    def acknowledge(self, number, response):
+        self.acks.append([number, response.offset])
 
     def fail(self, failure):
         self.failure = failure
@@ -191,7 +191,7 @@ def nothing(_):
     return None
 
 
-ASKS = {
+COMMANDS = {
     "produce": produce,
     "read": read,
     "offsets": offsets,
@@ -210,4 +210,4 @@ ASKS = {
     "committed": lambda group, topic, partition: admin.list_group_offsets(group)[group][TopicPartition(topic, partition)].offset,
 }
 
-answer_all(answering(ASKS, Member, Numbers))
+serve(make_handler(COMMANDS, Member, Numbers))

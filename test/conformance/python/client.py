@@ -9,10 +9,10 @@ from websockets.sync.client import connect
 from batches import Record, decode, encode
 from millrace.v1 import consume_pb2, error_pb2, produce_pb2, session_pb2
 
-ANSWER_WITHIN_S = 30
+TIMEOUT_S = 30
 
 
-class Refused(Exception):
+class Rejected(Exception):
     """The server responded with an Error."""
 
     def __init__(self, error: error_pb2.Error):
@@ -29,18 +29,18 @@ class Closed(Exception):
 
 
 class Connection:
-    def __init__(self, address: str, is_greeting: bool = True):
+    def __init__(self, address: str, sends_hello: bool = True):
         self.socket = connect(f"ws://{address}/v1", subprotocols=["millrace.v1"], compression=None, max_size=None)
         self.unasked: Deque[session_pb2.ServerMessage] = deque()
-        self._answers: Dict[int, session_pb2.ServerMessage] = {}
+        self._responses: Dict[int, session_pb2.ServerMessage] = {}
         self._last_error: Optional[error_pb2.Error] = None
         self._request_id = 0
-        if is_greeting:
-            self.welcome = self.ask(hello=session_pb2.Hello(version=1, client="millrace-python/1"))
+        if sends_hello:
+            self.welcome = self.call(hello=session_pb2.Hello(version=1, client="millrace-python/1"))
 
-    def ask(self, **body):
-        """Sends one request and waits for its response, for example `ask(ping=Ping())`."""
-        return self.answer(self.send(**body))
+    def call(self, **body):
+        """Sends one request and waits for its response, for example `call(ping=Ping())`."""
+        return self.response(self.send(**body))
 
     def send(self, **body) -> int:
         self._request_id += 1
@@ -57,13 +57,13 @@ class Connection:
         except ConnectionClosed as closed:
             self._raise_closed(closed)
 
-    def answer(self, request_id: int):
-        while request_id not in self._answers:
+    def response(self, request_id: int):
+        while request_id not in self._responses:
             self._receive()
-        message = self._answers.pop(request_id)
+        message = self._responses.pop(request_id)
         body = getattr(message, message.WhichOneof("body"))
         if isinstance(body, error_pb2.Error):
-            raise Refused(body)
+            raise Rejected(body)
         return body
 
     def next_unasked(self) -> session_pb2.ServerMessage:
@@ -82,12 +82,12 @@ class Connection:
 
     def _receive(self) -> None:
         try:
-            message = session_pb2.ServerMessage.FromString(self.socket.recv(timeout=ANSWER_WITHIN_S))
+            message = session_pb2.ServerMessage.FromString(self.socket.recv(timeout=TIMEOUT_S))
         except ConnectionClosed as closed:
             self._raise_closed(closed)
         kind = message.WhichOneof("body")
         if message.request_id != 0:
-            self._answers[message.request_id] = message
+            self._responses[message.request_id] = message
         elif kind == "error":
             self._last_error = message.error
         elif kind is not None:
@@ -98,9 +98,9 @@ class Connection:
 
     def produce(self, topic: str, partition: int, batch: bytes, **options) -> produce_pb2.ProduceResult:
         entry = produce_pb2.ProduceEntry(topic=topic, partition=partition, batch=batch)
-        (result,) = self.ask(produce=produce_pb2.ProduceRequest(entries=[entry], **options)).results
+        (result,) = self.call(produce=produce_pb2.ProduceRequest(entries=[entry], **options)).results
         if result.HasField("error"):
-            raise Refused(result.error)
+            raise Rejected(result.error)
         return result
 
 
@@ -109,7 +109,7 @@ class Producer:
 
     def __init__(self, connection: Connection):
         self.connection = connection
-        given = connection.ask(allocate_producer=produce_pb2.AllocateProducerRequest())
+        given = connection.call(allocate_producer=produce_pb2.AllocateProducerRequest())
         self.id, self.epoch = given.producer_id, given.producer_epoch
         self._sequences: Dict[Tuple[str, int], int] = {}
 
@@ -127,7 +127,7 @@ class Subscription:
     def __init__(self, connection: Connection, topic: str, window: int = 1 << 20, subscription_id: int = 1, **options):
         self.connection, self.id, self.window = connection, subscription_id, window
         request = consume_pb2.SubscribeRequest(subscription_id=self.id, topic=topic, credit=window, **options)
-        self.reply = connection.ask(subscribe=request)
+        self.reply = connection.call(subscribe=request)
         self.topic_id = self.reply.topic_id
         self.offsets = {row.partition: row.offset for row in self.reply.partitions}
         self.epochs: Dict[int, int] = {}

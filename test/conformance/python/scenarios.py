@@ -8,7 +8,7 @@ import sys
 from typing import Any, Callable, Dict, List
 
 from batches import Record, encode
-from client import Closed, Connection, Producer, Refused, Subscription
+from client import Closed, Connection, Producer, Rejected, Subscription
 from millrace.v1 import admin_pb2, consume_pb2, error_pb2, produce_pb2, session_pb2
 
 Report = Dict[str, Any]
@@ -18,7 +18,7 @@ END = consume_pb2.StartAt(end=consume_pb2.End())
 
 def create(connection: Connection, name: str, partitions: int = 1, **configs: str) -> admin_pb2.TopicDescription:
     request = admin_pb2.CreateTopicRequest(name=name, partitions=partitions, configs=configs)
-    return connection.ask(create_topic=request).topic
+    return connection.call(create_topic=request).topic
 
 
 def one(value: str, timestamp: int = 1000) -> bytes:
@@ -32,8 +32,8 @@ def values(read: List[Any]) -> List[str]:
 def attempt(action: Callable[[], Any]) -> Report:
     try:
         return {"result": str(action())}
-    except Refused as refused:
-        return {"error": named(refused.error), "retry": error_pb2.Retry.Name(refused.error.retry)}
+    except Rejected as rejected:
+        return {"error": named(rejected.error), "retry": error_pb2.Retry.Name(rejected.error.retry)}
 
 
 def named(error: error_pb2.Error) -> str:
@@ -41,13 +41,13 @@ def named(error: error_pb2.Error) -> str:
 
 
 def fetch(connection: Connection, topic: str, **options: Any) -> consume_pb2.FetchResponse:
-    return connection.ask(fetch=consume_pb2.FetchRequest(topic=topic, **options))
+    return connection.call(fetch=consume_pb2.FetchRequest(topic=topic, **options))
 
 
 def hello(address: str) -> Report:
     connection = Connection(address)
     welcome = connection.welcome
-    pong = connection.ask(ping=session_pb2.Ping())
+    pong = connection.call(ping=session_pb2.Ping())
     limits = {field.name: getattr(welcome.limits, field.name) for field in welcome.limits.DESCRIPTOR.fields}
     return {
         "version": welcome.version,
@@ -62,17 +62,17 @@ def topics(address: str) -> Report:
     connection = Connection(address)
     created = create(connection, "topics", 3)
     subscription = Subscription(connection, "topics")
-    told = connection.ask(metadata=admin_pb2.MetadataRequest(topics=["topics", "no-such-topic"]))
-    deleted = connection.ask(delete_topic=admin_pb2.DeleteTopicRequest(name="topics"))
+    received = connection.call(metadata=admin_pb2.MetadataRequest(topics=["topics", "no-such-topic"]))
+    deleted = connection.call(delete_topic=admin_pb2.DeleteTopicRequest(name="topics"))
     event = connection.next_unasked().event
-    after = connection.ask(metadata=admin_pb2.MetadataRequest())
+    after = connection.call(metadata=admin_pb2.MetadataRequest())
     return {
-        "named": [topic.name for topic in told.topics],
-        "partitions": sorted(row.partition for row in told.topics[0].partitions),
-        "leaders": sorted({row.leader_id for row in told.topics[0].partitions}),
+        "named": [topic.name for topic in received.topics],
+        "partitions": sorted(row.partition for row in received.topics[0].partitions),
+        "leaders": sorted({row.leader_id for row in received.topics[0].partitions}),
         "durability": produce_pb2.Durability.Name(created.durability),
-        "isSameId": created.topic_id == told.topics[0].topic_id == deleted.topic_id == subscription.topic_id,
-        "nodes": [[node.node_id, node.gateway] for node in told.nodes],
+        "isSameId": created.topic_id == received.topics[0].topic_id == deleted.topic_id == subscription.topic_id,
+        "nodes": [[node.node_id, node.gateway] for node in received.nodes],
         "event": [event.subscription_id, event.WhichOneof("what")],
         "others": len(connection.unasked),
         "isStillThere": "topics" in [topic.name for topic in after.topics],
@@ -89,7 +89,7 @@ def acks(address: str) -> Report:
 
     entries = [produce_pb2.ProduceEntry(topic=topic, batch=one("y")) for topic in ("cached", "synced", "cached")]
     entries[1].batch = b"damaged" + entries[1].batch[7:-1] + b"!"
-    results = connection.ask(produce=produce_pb2.ProduceRequest(entries=entries)).results
+    results = connection.call(produce=produce_pb2.ProduceRequest(entries=entries)).results
     return {
         "all": durability("synced"),
         "leader": durability("cached", acks=produce_pb2.ACKS_LEADER),
@@ -165,16 +165,16 @@ def credits(address: str) -> Report:
     writer.produce("credits", 0, encode([Record(b"1" * 2000)]))
     writer.produce("credits", 0, one("2"))
     # Anything that a faulty server had pushed by now would arrive before this response.
-    connection.ask(ping=session_pb2.Ping())
+    connection.call(ping=session_pb2.Ping())
     without = len(connection.unasked)
     subscription.give(len(push.batches) - 1)
-    connection.ask(ping=session_pb2.Ping())
+    connection.call(ping=session_pb2.Ping())
     at_zero = len(connection.unasked)
     subscription.give(1 << 20)
     rest = subscription.read(2)
-    connection.ask(unsubscribe=consume_pb2.UnsubscribeRequest(subscription_id=subscription.id))
+    connection.call(unsubscribe=consume_pb2.UnsubscribeRequest(subscription_id=subscription.id))
     writer.produce("credits", 0, one("3"))
-    connection.ask(ping=session_pb2.Ping())
+    connection.call(ping=session_pb2.Ping())
     again = Subscription(connection, "credits", start=consume_pb2.StartAt(offset=3))
     return {
         "first": [push.base_offset, push.next_offset],
@@ -191,10 +191,10 @@ def fetches(address: str) -> Report:
     empty = fetch(connection, "fetches", max_wait_ms=20, min_bytes=1)
     waiting = connection.send(fetch=consume_pb2.FetchRequest(topic="fetches", min_bytes=1, max_wait_ms=30_000))
     # The ping overtakes the fetch, which shows that the fetch is waiting at the server without blocking other requests.
-    connection.ask(ping=session_pb2.Ping())
+    connection.call(ping=session_pb2.Ping())
     for n in range(3):
         writer.produce("fetches", 0, one(f"{n}", timestamp=1000 * n))
-    waited = connection.answer(waiting)
+    waited = connection.response(waiting)
     small = fetch(connection, "fetches", offset=1, max_bytes=1)
     listed = {
         "beginning": BEGINNING,
@@ -211,7 +211,7 @@ def fetches(address: str) -> Report:
 
 
 def offset_at(connection: Connection, topic: str, at: consume_pb2.StartAt) -> List[Any]:
-    (row,) = connection.ask(list_offsets=consume_pb2.ListOffsetsRequest(topic=topic, at=at)).offsets
+    (row,) = connection.call(list_offsets=consume_pb2.ListOffsetsRequest(topic=topic, at=at)).offsets
     return [row.offset, row.timestamp_ms if row.HasField("timestamp_ms") else None]
 
 
@@ -249,7 +249,7 @@ def recreated(address: str) -> Report:
     connection.produce("recreated", 0, one("old"))
     reader = Subscription(connection, "recreated", start=BEGINNING)
     reader.read(1)
-    connection.ask(delete_topic=admin_pb2.DeleteTopicRequest(name="recreated"))
+    connection.call(delete_topic=admin_pb2.DeleteTopicRequest(name="recreated"))
     connection.next_unasked()
     new = create(connection, "recreated").topic_id
     connection.produce("recreated", 0, one("new"))
@@ -271,10 +271,10 @@ def errors(address: str) -> Report:
     missing = admin_pb2.DeleteTopicRequest(name="no-such-topic")
     damaged = bytearray(one("damaged"))
     damaged[-1] ^= 1
-    refused = {
+    rejected = {
         "unknownTopic": lambda: fetch(connection, "no-such-topic"),
         "unknownTopicSubscribed": lambda: Subscription(connection, "no-such-topic", subscription_id=3),
-        "unknownTopicDeleted": lambda: connection.ask(delete_topic=missing),
+        "unknownTopicDeleted": lambda: connection.call(delete_topic=missing),
         "unknownPartition": lambda: fetch(connection, "errors", partition=9),
         "topicExists": lambda: create(connection, "errors"),
         "invalidTopic": lambda: create(connection, "no such name"),
@@ -287,8 +287,8 @@ def errors(address: str) -> Report:
     ping, credit = session_pb2.Ping(), consume_pb2.Credit(subscription_id=1, size=2**60)
     waiting = message(request_id=7, fetch=consume_pb2.FetchRequest(topic="errors", min_bytes=1, max_wait_ms=30_000))
     closing = {
-        "noHello": closing_after(address, message(request_id=1, ping=ping), is_greeting=False),
-        "oldVersion": closing_after(address, message(request_id=1, hello=session_pb2.Hello()), is_greeting=False),
+        "noHello": closing_after(address, message(request_id=1, ping=ping), sends_hello=False),
+        "oldVersion": closing_after(address, message(request_id=1, hello=session_pb2.Hello()), sends_hello=False),
         "secondHello": closing_after(address, message(request_id=9, hello=session_pb2.Hello(version=1))),
         "idInUse": closing_after(address, waiting, waiting),
         "noId": closing_after(address, message(ping=ping)),
@@ -299,14 +299,14 @@ def errors(address: str) -> Report:
         "tooLarge": closing_after(address, bytes(connection.welcome.limits.message_size_max + 1)),
     }
     return {
-        "refused": {name: attempt(action) for name, action in refused.items()},
+        "rejected": {name: attempt(action) for name, action in rejected.items()},
         "closing": closing,
-        "isStillServed": connection.ask(ping=session_pb2.Ping()).now_ms > 0,
+        "isStillServed": connection.call(ping=session_pb2.Ping()).now_ms > 0,
     }
 
 
-def closing_after(address: str, *messages: Any, is_greeting: bool = True) -> List[Any]:
-    connection = Connection(address, is_greeting)
+def closing_after(address: str, *messages: Any, sends_hello: bool = True) -> List[Any]:
+    connection = Connection(address, sends_hello)
     try:
         for message in messages:
             connection.send_raw(message if isinstance(message, (bytes, str)) else message.SerializeToString())
@@ -324,8 +324,8 @@ def stopping(address: str) -> Report:
     connection = Connection(address)
     print("stop", flush=True)
     message = connection.next_unasked()
-    told = [message.WhichOneof("body"), message.goodbye.reconnect_after_ms > 0]
-    return {"told": told, "closed": end_of(connection.closing())}
+    received = [message.WhichOneof("body"), message.goodbye.reconnect_after_ms > 0]
+    return {"received": received, "closed": end_of(connection.closing())}
 
 
 def write(address: str, topic: str, compression: int, records: List[Report]) -> Report:

@@ -116,12 +116,12 @@ test('on the slow path, a produced batch is copied with one call, and only small
 test('on the fast path, produced batches are copied once and fetched batches not at all, without JavaScript', async () => {
   const node = await startNode(join(await newDirectory(), 'data'));
   const client = await connect(node.url);
-  await client.admin.createTopic('express', { partitions: 1 });
+  await client.admin.createTopic('fast-path', { partitions: 1 });
   const socket = await KafkaSocket.open(node.kafka);
   const batches = Array.from({ length: count }, (_, number) => batchOf(number));
-  await produceTo(socket, 'express', batches);
+  await produceTo(socket, 'fast-path', batches);
   const size = batches[0]?.length ?? 0;
-  const topics = [{ topic: 'express', partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 8 << 20 }] }];
+  const topics = [{ topic: 'fast-path', partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 8 << 20 }] }];
   const { responses } = await socket.request(fetchApi, 11, { maxWaitMs: 0, minBytes: 1, topics, forgottenTopicsData: [] });
   expect(responses[0]?.partitions[0]?.records?.length).toBe(size * count);
   const metric = await metricsOf(node.url);

@@ -52,7 +52,7 @@ const topics: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   keyed: { 'cleanup.policy': 'compact' },
 };
 
-let variants: readonly [express: Variant, script: Variant];
+let variants: readonly [fastPath: Variant, slowPath: Variant];
 beforeAll(async () => {
   variants = [await Variant.open(true), await Variant.open(false)];
 });
@@ -83,7 +83,7 @@ const fastPathCount = (url: string) => metric(url, 'millrace_gateway_websocket_f
  */
 async function expectSameResponses(
   ...messages: readonly Message[]
-): Promise<{ readonly answer: string; readonly express: number }> {
+): Promise<{ readonly response: string; readonly fastPathCount: number }> {
   const before = await fastPathCount(variants[0].node.url);
   const responses = await Promise.all(variants.map(({ writer }) => exchange(writer, ...messages)));
   const [first, second] = responses.map((frames) =>
@@ -93,7 +93,7 @@ async function expectSameResponses(
       .join(' '),
   );
   expect(first).toBe(second);
-  return { answer: first ?? '', express: (await fastPathCount(variants[0].node.url)) - before };
+  return { response: first ?? '', fastPathCount: (await fastPathCount(variants[0].node.url)) - before };
 }
 
 type Entries = readonly (readonly [topic: string, partition: number, batch: Uint8Array])[];
@@ -127,11 +127,11 @@ function corruptBatch(): Uint8Array {
 
 test('valid batches take the fast path and get identical responses', async () => {
   for (let round = 0; round < 3; round++) {
-    expect(await expectSameResponses(produceMessage([['usual', 0, batchOf(['a', 'b'])]]))).toMatchObject({ express: 1 });
+    expect(await expectSameResponses(produceMessage([['usual', 0, batchOf(['a', 'b'])]]))).toMatchObject({ fastPathCount: 1 });
     expect(
       await expectSameResponses(produceMessage([['buffered', 1, batchOf(['c'])]], { acks: 1, timeoutMs: 5000 })),
     ).toMatchObject({
-      express: 1,
+      fastPathCount: 1,
     });
   }
   const several = produceMessage([
@@ -139,9 +139,9 @@ test('valid batches take the fast path and get identical responses', async () =>
     ['usual', 1, batchOf(['e'])],
     ['buffered', 0, batchOf(['f'])],
   ]);
-  expect(await expectSameResponses(several)).toMatchObject({ express: 1 });
+  expect(await expectSameResponses(several)).toMatchObject({ fastPathCount: 1 });
   const pipelined = [1, 2, 3, 4, 5].map((requestId) => produceMessage([['usual', 0, batchOf([`${requestId}`])]], {}, requestId));
-  expect(await expectSameResponses(...pipelined)).toMatchObject({ express: 5 });
+  expect(await expectSameResponses(...pipelined)).toMatchObject({ fastPathCount: 5 });
 });
 
 test('rejected batches, alone or next to valid ones, get identical responses', async () => {
@@ -152,9 +152,9 @@ test('rejected batches, alone or next to valid ones, get identical responses', a
         ['buffered', 1, batchOf(['stored beside it'])],
       ]),
     ),
-  ).toMatchObject({ express: 1 });
+  ).toMatchObject({ fastPathCount: 1 });
   for (const sequence of [0, 3, 0, 3, 99])
-    expect(await expectSameResponses(produceMessage([['usual', 1, sequenced(sequence)]]))).toMatchObject({ express: 1 });
+    expect(await expectSameResponses(produceMessage([['usual', 1, sequenced(sequence)]]))).toMatchObject({ fastPathCount: 1 });
 });
 
 test('messages that need a decision take the slow path and get identical responses', async () => {
@@ -174,8 +174,8 @@ test('messages that need a decision take the slow path and get identical respons
     produceMessage([['__consumer_offsets', 0, batchOf(['a'])]]),
     { requestId: 8, unsubscribe: { subscriptionId: 3 } },
   ];
-  for (const message of messages) expect(await expectSameResponses(message)).toMatchObject({ express: 0 });
-  expect(await expectSameResponses(produceMessage([['usual', 0, batchOf(['behind them'])]]))).toMatchObject({ express: 1 });
+  for (const message of messages) expect(await expectSameResponses(message)).toMatchObject({ fastPathCount: 0 });
+  expect(await expectSameResponses(produceMessage([['usual', 0, batchOf(['behind them'])]]))).toMatchObject({ fastPathCount: 1 });
 });
 
 test('pushes to live subscribers are identical on both paths', async () => {
@@ -185,8 +185,8 @@ test('pushes to live subscribers are identical on both paths', async () => {
   };
   const topicIds = await Promise.all(
     variants.map(async ({ reader }) => {
-      const [answer] = await exchange(reader, subscribe);
-      const decoded = decodeServerMessage((answer as Buffer).subarray(1));
+      const [response] = await exchange(reader, subscribe);
+      const decoded = decodeServerMessage((response as Buffer).subarray(1));
       if (!decoded.ok || decoded.value.body !== 'subscribe') throw new Error('the subscription failed');
       return Buffer.from(decoded.value.subscribe.topicId).toString('hex');
     }),

@@ -41,7 +41,7 @@ const topics: Readonly<Record<string, Readonly<Record<string, string>>>> = {
 };
 const partitionsCount = 3;
 
-type Variants = readonly [express: Variant, script: Variant];
+type Variants = readonly [fastPath: Variant, slowPath: Variant];
 let variants: Variants;
 /** The same pair of nodes, with two data threads each. */
 let twoShardVariants: Variants;
@@ -81,19 +81,19 @@ async function expectSameResponse<Request extends Fields>(
   version: number,
   requestOf: (variant: Variant) => Encodable<Request>,
   both = variants,
-): Promise<{ readonly answer: string; readonly isFastPath: boolean }> {
+): Promise<{ readonly response: string; readonly isFastPath: boolean }> {
   const before = await fastPathCount(both[0].node.url);
   const responses = [];
   for (const variant of both) {
     const frame = toWireBytes(encodeRequest(api, version, { correlationId: 7, clientId: 'both' }, requestOf(variant))).subarray(
       4,
     );
-    let answer = Buffer.from(await variant.client.roundTrip(frame)).toString('hex');
-    for (const [name, id] of variant.topicIds) answer = answer.replaceAll(id.replaceAll('-', ''), `<${name}>`);
-    responses.push(answer);
+    let response = Buffer.from(await variant.client.roundTrip(frame)).toString('hex');
+    for (const [name, id] of variant.topicIds) response = response.replaceAll(id.replaceAll('-', ''), `<${name}>`);
+    responses.push(response);
   }
   expect(responses[0]).toBe(responses[1]);
-  return { answer: responses[0] ?? '', isFastPath: (await fastPathCount(both[0].node.url)) > before };
+  return { response: responses[0] ?? '', isFastPath: (await fastPathCount(both[0].node.url)) > before };
 }
 
 type Batches = readonly (readonly [index: number, records: Uint8Array | null])[];
@@ -218,7 +218,7 @@ test.each([7, 8, 9, 10, 11, 12, 13])('Produce v%i: stored and rejected batches g
 test('duplicate and out-of-order sequences of an idempotent producer get identical responses', async () => {
   for (const sequence of [0, 3, 0, 3])
     expect(await producing('usual', [[1, sequenced(sequence)]])).toMatchObject({ isFastPath: true });
-  expect((await producing('usual', [[1, sequenced(99)]])).answer).toContain(
+  expect((await producing('usual', [[1, sequenced(99)]])).response).toContain(
     Buffer.from('expected sequence 6, got 99').toString('hex'),
   );
 });
@@ -238,8 +238,8 @@ test.each([7, 8, 9, 10, 11, 12, 13])('Produce v%i with acks=0 takes the fast pat
     );
   }
   // A later request on the same connection sees the batches stored.
-  const { answer } = await fetching('silent', { offset: (version - 7) * 2, partitions: [0] });
-  expect(answer.match(/ffffffffffffffffffffffffffff00000001/g)).toHaveLength(2);
+  const { response } = await fetching('silent', { offset: (version - 7) * 2, partitions: [0] });
+  expect(response.match(/ffffffffffffffffffffffffffff00000001/g)).toHaveLength(2);
   expect((await fastPathCount(variants[0].node.url)) - before).toBe(3);
 });
 
@@ -323,8 +323,8 @@ test('with many producers and two data threads, each batch is stored once and in
       if (request.acks === 1) return client.request(produce, 9, request);
       return void client.socket.write(encodeRequest(produce, 9, { correlationId: 0, clientId: 'crowd' }, request).bytes);
     });
-    for (const answer of await Promise.all(pending)) {
-      for (const { errorCode } of answer?.responses[0]?.partitionResponses ?? []) expect(errorCode).toBe(0);
+    for (const response of await Promise.all(pending)) {
+      for (const { errorCode } of response?.responses[0]?.partitionResponses ?? []) expect(errorCode).toBe(0);
     }
   });
   await Promise.all(produced);

@@ -58,13 +58,13 @@ async function textAt(url: string): Promise<string> {
 
 const fromStart = Array.from({ length: partitionsCount }, (_, partition) => [partition, 0] as const);
 
-async function ask(client: KafkaSocket, version: number, given: Partial<Request>) {
+async function sendFetch(client: KafkaSocket, version: number, given: Partial<Request>) {
   const request = { maxWaitMs: 0, minBytes: 1, topics: [], forgottenTopicsData: [], ...given };
   const { errorCode, sessionId, responses } = await client.request(fetch, version, request);
-  const told = responses.flatMap(({ partitions }) =>
+  const returned = responses.flatMap(({ partitions }) =>
     partitions.map(({ partitionIndex, records }) => [partitionIndex, (records?.length ?? 0) > 0]),
   );
-  return { errorCode, sessionId, told };
+  return { errorCode, sessionId, returned };
 }
 
 test.each([7, 11, 13, 18])(
@@ -74,34 +74,37 @@ test.each([7, 11, 13, 18])(
     const { client, topicId } = await withTopic(topic);
     const name = version >= 13 ? { topicId: topicId as never } : { topic };
     await append(client, topic, 3);
-    const full = await ask(client, version, { sessionEpoch: 0, topics: [{ ...name, partitions: partitionsAt(fromStart) }] });
+    const full = await sendFetch(client, version, {
+      sessionEpoch: 0,
+      topics: [{ ...name, partitions: partitionsAt(fromStart) }],
+    });
     const { sessionId } = full;
     expect(sessionId).toBeGreaterThan(0);
-    expect(full).toMatchObject({ errorCode: 0, told: fromStart.map(([partition]) => [partition, partition === 3]) });
+    expect(full).toMatchObject({ errorCode: 0, returned: fromStart.map(([partition]) => [partition, partition === 3]) });
     const moved = [{ ...name, partitions: partitionsAt([[3, 1]]) }];
-    expect(await ask(client, version, { sessionId, sessionEpoch: 1, topics: moved })).toEqual({
+    expect(await sendFetch(client, version, { sessionId, sessionEpoch: 1, topics: moved })).toEqual({
       errorCode: 0,
       sessionId,
-      told: [],
+      returned: [],
     });
     await append(client, topic, 5);
-    expect((await ask(client, version, { sessionId, sessionEpoch: 2 })).told).toEqual([[5, true]]);
+    expect((await sendFetch(client, version, { sessionId, sessionEpoch: 2 })).returned).toEqual([[5, true]]);
     // A waiting fetch is woken by a partition that is only in its session, not in the request.
     const forgottenTopicsData = [{ ...name, partitions: [5] }];
     const other = await KafkaSocket.open(node.kafka);
-    const waiting = ask(other, version, { sessionId, sessionEpoch: 3, maxWaitMs: 60_000, forgottenTopicsData });
+    const waiting = sendFetch(other, version, { sessionId, sessionEpoch: 3, maxWaitMs: 60_000, forgottenTopicsData });
     await append(client, topic, 0);
-    expect((await waiting).told).toEqual([[0, true]]);
-    expect(await ask(client, version, { sessionId, sessionEpoch: 3 })).toEqual({
+    expect((await waiting).returned).toEqual([[0, true]]);
+    expect(await sendFetch(client, version, { sessionId, sessionEpoch: 3 })).toEqual({
       errorCode: code('INVALID_FETCH_SESSION_EPOCH'),
       sessionId: 0,
-      told: [],
+      returned: [],
     });
     const hasOneSession = async () => /^millrace_gateway_kafka_fetch_sessions\S* 1$/m.test(await textAt(`${node.url}/metrics`));
     expect(await hasOneSession()).toBe(true);
-    await ask(client, version, { sessionId, sessionEpoch: -1 });
+    await sendFetch(client, version, { sessionId, sessionEpoch: -1 });
     expect(await hasOneSession()).toBe(false);
-    expect((await ask(client, version, { sessionId, sessionEpoch: 4 })).errorCode).toBe(code('FETCH_SESSION_ID_NOT_FOUND'));
+    expect((await sendFetch(client, version, { sessionId, sessionEpoch: 4 })).errorCode).toBe(code('FETCH_SESSION_ID_NOT_FOUND'));
   },
 );
 
@@ -109,8 +112,8 @@ test('with no session cache slots, every fetch is a full fetch without a session
   const closed = await newNode(['--max-incremental-fetch-session-cache-slots', '0']);
   const { client } = await withTopic('t', closed);
   const topics = [{ topic: 't', partitions: partitionsAt(fromStart) }];
-  expect(await ask(client, 12, { sessionEpoch: 0, topics })).toMatchObject({ errorCode: 0, sessionId: 0 });
-  expect((await ask(client, 12, { sessionEpoch: 0, topics })).told).toHaveLength(partitionsCount);
+  expect(await sendFetch(client, 12, { sessionEpoch: 0, topics })).toMatchObject({ errorCode: 0, sessionId: 0 });
+  expect((await sendFetch(client, 12, { sessionEpoch: 0, topics })).returned).toHaveLength(partitionsCount);
 });
 
 test('a failing partition is reported in every response until it is corrected or forgotten', async () => {
@@ -125,8 +128,8 @@ test('a failing partition is reported in every response until it is corrected or
       ]),
     },
   ];
-  const { sessionId, told } = await ask(client, 12, { sessionEpoch: 0, topics });
-  expect(told).toHaveLength(3);
+  const { sessionId, returned } = await sendFetch(client, 12, { sessionEpoch: 0, topics });
+  expect(returned).toHaveLength(3);
   const next = async (sessionEpoch: number, given: Partial<Request> = {}) => {
     const request = { maxWaitMs: 0, minBytes: 1, sessionId, sessionEpoch, topics: [], forgottenTopicsData: [], ...given };
     const { responses } = await client.request(fetch, 12, request);

@@ -115,8 +115,8 @@ async function startLink(memory = 64 << 20) {
 
 function request<T>(begin: (done: (result: Result<T, Failure>) => void) => AppendSubmitStatus): Promise<Result<T, Failure>> {
   return new Promise((resolve, reject) => {
-    const taken = begin(resolve);
-    if (taken !== 'taken' && taken !== 'apart') reject(new Error(taken));
+    const status = begin(resolve);
+    if (status !== 'accepted' && status !== 'unordered') reject(new Error(status));
   });
 }
 
@@ -199,7 +199,7 @@ test('a batch too large for the ring bypasses it, after the earlier batches of i
   const large = batchOf(['y'.repeat(7 << 20)]);
   const small = append(port, handles[0], batchOf(['small']));
   // A batch of this partition is in flight, and the large one must not overtake it.
-  expect(port.append(handles[0], large, () => undefined)).toBe('held');
+  expect(port.append(handles[0], large, () => undefined)).toBe('blocked');
   await small;
   expect(await append(port, handles[0], large)).toMatchObject({ ok: true, value: { base: 1, next: 2 } });
   const { bytes } = await read(port, handles[0], 1);
@@ -228,7 +228,7 @@ test('a large batch in flight delays only later batches of its own partition, wh
       submitted.push(typeof one === 'string' ? one : 'waits');
     }
   });
-  expect(submitted).toEqual(['apart', 'waits', 'begun', 'waits', 'begun']);
+  expect(submitted).toEqual(['unordered', 'waits', 'started', 'waits', 'started']);
   expect(outcomes.filter((text) => text.startsWith('other'))).toEqual(['other 0', 'other again 1']);
   expect(outcomes.filter((text) => !text.startsWith('other'))).toEqual(['large 0', 'behind 1', 'last 2']);
 });
@@ -322,11 +322,11 @@ test('a flood of appends gets back-pressure and is notified when the ring has sp
   await new Promise<void>((resolve) => {
     const send = () => {
       while (sent < 20_000) {
-        const taken = port.append(handles[0], batch, () => {
+        const status = port.append(handles[0], batch, () => {
           completed += 1;
           if (completed === 20_000) resolve();
         });
-        if (taken === 'full') return port.onSpace(send);
+        if (status === 'full') return port.onSpace(send);
         sent += 1;
       }
     };
@@ -386,11 +386,11 @@ test('a watch that is renewed while its unwatch is still waiting for ring space 
   await watch(() => undefined);
   const tails: Tail[] = [];
   const again = await new Promise<Result<PartitionOffsets, Failure>>((resolve) => {
-    const watchAgain = () => expect(port.watch(handles[0], (tail) => tails.push(tail), resolve)).toBe('taken');
+    const watchAgain = () => expect(port.watch(handles[0], (tail) => tails.push(tail), resolve)).toBe('accepted');
     port.epochEnd(handles[0], 1, watchAgain);
     // Fill the ring. The shard cannot drain it before this function returns.
-    while (port.epochEnd(handles[0], 1, () => undefined) === 'taken');
-    while (port.describe(handles[0], () => undefined) === 'taken');
+    while (port.epochEnd(handles[0], 1, () => undefined) === 'accepted');
+    while (port.describe(handles[0], () => undefined) === 'accepted');
     port.unwatch(handles[0]);
   });
   expect(again.ok).toBe(true);
@@ -408,7 +408,7 @@ test('reply ring capacity is returned when replies are freed, not when they are 
       inFlight -= 1;
       if (inFlight === 0) resolve();
     };
-    while (port.describe(handles[0], done) === 'taken') inFlight += 1;
+    while (port.describe(handles[0], done) === 'accepted') inFlight += 1;
   });
   expect(takenWithin).toBe('full');
   expect((await request((done) => port.describe(handles[0], done))).ok).toBe(true);

@@ -74,8 +74,8 @@ test('reports load per topic, journal write latency, and journal and disk usage'
   );
   expect(sumOf('millrace_shard_journal_write_duration_seconds_sum')).toBeGreaterThan(0);
   expect(sumOf('millrace_shard_journal_used_ratio')).toBeLessThan(0.5);
-  const [room = 0, free = 0] = ['room', 'free'].map((name) => snapshot.get(`millrace_disk_${name}_bytes`));
-  expect(room).toBeLessThan(free);
+  const [headroom = 0, free = 0] = ['headroom', 'free'].map((name) => snapshot.get(`millrace_disk_${name}_bytes`));
+  expect(headroom).toBeLessThan(free);
 });
 
 test('rejected connections are counted by reason and logged with their address', async () => {

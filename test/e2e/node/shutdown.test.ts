@@ -121,22 +121,22 @@ const anyPorts = ['--gateway', '127.0.0.1:0', '--kafka', '127.0.0.1:0'];
 
 // Wraps the thread's own message listener. A second listener would consume messages that arrive before the real one is attached.
 const failing = `import { isMainThread, parentPort } from 'node:worker_threads';
-  const breaks = (hear) => (message) => hear(message.kind === 'listen' ? undefined : message);
-  if (!isMainThread) parentPort.on = (name, hear) => Object.getPrototypeOf(parentPort).on.call(parentPort, name, breaks(hear));`;
+  const breaks = (listener) => (message) => listener(message.kind === 'listen' ? undefined : message);
+  if (!isMainThread) parentPort.on = (name, listener) => Object.getPrototypeOf(parentPort).on.call(parentPort, name, breaks(listener));`;
 /** Arguments that start a node in which a data thread crashes. */
 const failingNode = ['--import', `data:text/javascript,${encodeURIComponent(failing)}`, main, 'start', ...anyPorts];
 
 test('a node that crashes prints the location in the source files', async () => {
   const options = ['--data', await newDirectory()];
   const child = spawn(process.execPath, [...failingNode, ...options], { stdio: ['ignore', 'ignore', 'pipe'] });
-  let said = '';
+  let output = '';
   child.stderr.setEncoding('utf8').on('data', (text: string) => {
-    said += text;
+    output += text;
   });
   const [code] = await once(child, 'close');
-  expect({ code, said }).toEqual({
+  expect({ code, output }).toEqual({
     code: 1,
-    said: expect.stringMatching(/uncaught error in a thread: .*\n.*\/ts\/broker\/threads\/data-thread\.ts:\d+/),
+    output: expect.stringMatching(/uncaught error in a thread: .*\n.*\/ts\/broker\/threads\/data-thread\.ts:\d+/),
   });
 });
 

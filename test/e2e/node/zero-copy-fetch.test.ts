@@ -34,7 +34,7 @@ const startedMs = Date.now();
 const batchSize = 100_000;
 const count = 200;
 const mebibyte = 1 << 20;
-const topic = 'lent';
+const topic = 'zero-copy';
 
 function batchOf(number: number): Uint8Array {
   const value = new Uint8Array(batchSize).fill(number % 251);

@@ -20,7 +20,7 @@ afterEach(() => {
 
 const mebibyte = 1 << 20;
 const count = 200;
-const topic = 'lent';
+const topic = 'zero-copy';
 const options = ['--memory', '64MiB', '--journal', '8MiB', '--page-cache', 'buffered'];
 const textOf = (number: number) => `${number}:${String.fromCharCode(97 + (number % 26)).repeat(100_000)}`;
 

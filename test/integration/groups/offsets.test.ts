@@ -136,7 +136,7 @@ test('deletes individual offsets on request', async () => {
       groupId,
       topics: [{ name: topic, partitions: partitions.map((partitionIndex) => ({ partitionIndex })) }],
     });
-  expect(await forget('nobody', 'orders', [0])).toMatchObject({ errorCode: 69, topics: [] });
+  expect(await forget('unknown', 'orders', [0])).toMatchObject({ errorCode: 69, topics: [] });
   expect(await forget('g', 'nowhere', [0])).toMatchObject({ errorCode: 0, topics: [{ partitions: [{ errorCode: 3 }] }] });
   expect(await forget('g', 'orders', [1, 3])).toMatchObject({
     errorCode: 0,

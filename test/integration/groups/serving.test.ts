@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { CoordinatorCounters } from '../../../ts/coordinator/counts.js';
+import { CoordinatorCounters } from '../../../ts/coordinator/counters.js';
 import { coordinatorMetrics } from '../../../ts/coordinator/metrics.js';
 import { Replay } from '../../../ts/coordinator/replay.js';
 import { Serving } from '../../../ts/coordinator/serving.js';

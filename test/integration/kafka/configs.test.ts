@@ -27,7 +27,7 @@ const [set, remove, append, subtract] = [0, 1, 2, 3];
 async function create(name: string, configs: Readonly<Record<string, string>> = {}) {
   const pairs = Object.entries(configs).map(([key, value]) => ({ name: key, value }));
   const newTopic = { name, numPartitions: 1, replicationFactor: 1, assignments: [], configs: pairs };
-  const { topics } = await harness.ask(createTopics, 7, { topics: [newTopic] });
+  const { topics } = await harness.request(createTopics, 7, { topics: [newTopic] });
   expect(topics).toMatchObject([{ errorCode: 0 }]);
 }
 
@@ -40,7 +40,7 @@ interface DescribeOptions {
 }
 
 async function describe(name: string, { version = 4, type = topic, keys = null, synonyms, documentation }: DescribeOptions = {}) {
-  const { results } = await harness.ask(describeConfigs, version, {
+  const { results } = await harness.request(describeConfigs, version, {
     resources: [{ resourceType: type, resourceName: name, configurationKeys: keys }],
     includeSynonyms: synonyms ?? false,
     includeDocumentation: version >= 3 ? documentation : undefined,
@@ -62,13 +62,13 @@ async function alter(
   const { version = 1, type: resourceType = topic, validateOnly = false } = options;
   const configs = changes.map(([name, configOperation = set ?? 0, value]) => ({ name, configOperation, value }));
   const resources = [{ resourceType, resourceName, configs }];
-  return (await harness.ask(incrementalAlterConfigs, version, { resources, validateOnly })).responses[0];
+  return (await harness.request(incrementalAlterConfigs, version, { resources, validateOnly })).responses[0];
 }
 
 async function replace(resourceName: string, values: Readonly<Record<string, string | null>>, version = 2, validateOnly = false) {
   const configs = Object.entries(values).map(([name, value]) => ({ name, value }));
   const resources = [{ resourceType: topic, resourceName, configs }];
-  return (await harness.ask(alterConfigs, version, { resources, validateOnly })).responses[0];
+  return (await harness.request(alterConfigs, version, { resources, validateOnly })).responses[0];
 }
 
 test('describes topic configs with their sources, in every version', async () => {
@@ -114,15 +114,15 @@ test('applies broker-level defaults to topics without overrides, and lists them 
   const own = await KafkaHarness.open(data, options);
   const configs = [{ name: 'segment.bytes', value: '2097152' }];
   const newTopic = { name: 'following', numPartitions: 1, replicationFactor: 1, assignments: [], configs };
-  const { topics } = await own.ask(createTopics, 7, { topics: [newTopic] });
+  const { topics } = await own.request(createTopics, 7, { topics: [newTopic] });
   const response = topics[0]?.configs?.find(({ name }) => name === 'retention.ms');
   expect(response).toMatchObject({ value: '7200000', configSource: 4 });
-  await own.ask(metadata, 9, { topics: [{ name: 'by-itself' }], allowAutoTopicCreation: true });
+  await own.request(metadata, 9, { topics: [{ name: 'by-itself' }], allowAutoTopicCreation: true });
   await vi.waitFor(() => expect(own.operations.routing.topic('by-itself')?.durability).toBe('buffered'));
 
   const entries = async (harness: KafkaHarness, resourceName: string, type = topic) => {
     const resources = [{ resourceType: type, resourceName, configurationKeys: null }];
-    const { results } = await harness.ask(describeConfigs, 4, { resources, includeSynonyms: true });
+    const { results } = await harness.request(describeConfigs, 4, { resources, includeSynonyms: true });
     return new Map(results[0]?.configs.map((entry) => [entry.name, entry]));
   };
   const following = await entries(own, 'following');
@@ -167,7 +167,7 @@ test('returns only the requested configs', async () => {
 
 test('returns a repeated resource once', async () => {
   const resource = { resourceType: broker, resourceName: '1', configurationKeys: null };
-  const { results } = await harness.ask(describeConfigs, 4, { resources: Array.from({ length: 1000 }, () => resource) });
+  const { results } = await harness.request(describeConfigs, 4, { resources: Array.from({ length: 1000 }, () => resource) });
   expect(results).toHaveLength(1);
 });
 
@@ -332,7 +332,7 @@ test('returns a result per resource, and applies no changes to a duplicated one'
     return { resourceType: topic, resourceName, configs: [{ name: 'retention.ms', configOperation: 0, value }] };
   };
   const resources = [resource('several-1', '5'), resource('absent', '5'), resource('several-2', '5'), resource('several-2', '6')];
-  const { responses } = await harness.ask(incrementalAlterConfigs, 1, { resources, validateOnly: false });
+  const { responses } = await harness.request(incrementalAlterConfigs, 1, { resources, validateOnly: false });
   expect(responses.map(({ errorCode }) => errorCode)).toEqual([
     0,
     code('UNKNOWN_TOPIC_OR_PARTITION'),
@@ -346,7 +346,7 @@ test('returns a result per resource, and applies no changes to a duplicated one'
 test('lists config resources by type', async () => {
   await create('listed');
   const list = async (version: number, resourceTypes: readonly number[]) =>
-    harness.ask(listConfigResources, version, { resourceTypes });
+    harness.request(listConfigResources, version, { resourceTypes });
   expect(await list(0, [])).toMatchObject({ errorCode: 0, configResources: [] });
   const all = (await list(1, [])).configResources;
   expect(all).toContainEqual({ resourceName: 'listed', resourceType: topic });

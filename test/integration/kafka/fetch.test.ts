@@ -24,12 +24,16 @@ const code = (name: keyof typeof kafkaErrors) => kafkaErrors[name].code;
 async function create(name: string, configs: Readonly<Record<string, string>> = {}): Promise<void> {
   const pairs = Object.entries(configs).map(([key, value]) => ({ name: key, value }));
   const newTopic = { name, numPartitions: 2, replicationFactor: 1, assignments: [], configs: pairs };
-  const { topics } = await harness.ask(createTopics, 7, { topics: [newTopic] });
+  const { topics } = await harness.request(createTopics, 7, { topics: [newTopic] });
   expect(topics).toMatchObject([{ errorCode: 0 }]);
 }
 
 function produceBatch(topic: string, acks: number, records: Uint8Array, index = 0) {
-  return harness.ask(produce, 9, { acks, timeoutMs: 10_000, topicData: [{ name: topic, partitionData: [{ index, records }] }] });
+  return harness.request(produce, 9, {
+    acks,
+    timeoutMs: 10_000,
+    topicData: [{ name: topic, partitionData: [{ index, records }] }],
+  });
 }
 
 async function append(topic: string, index = 0): Promise<void> {
@@ -51,7 +55,7 @@ async function read(topic: string, readers: readonly Reader[], version = 12, wai
   const name = topicId === undefined ? { topic } : { topicId };
   const partitions = readers.map((reader) => ({ partition: 0, partitionMaxBytes: 1 << 20, ...reader }));
   const request = { maxWaitMs: 0, minBytes: 1, ...waiting, topics: [{ ...name, partitions }], forgottenTopicsData: [] };
-  const { responses } = await harness.ask(fetch, version, request);
+  const { responses } = await harness.request(fetch, version, request);
   return responses[0]?.partitions ?? [];
 }
 
@@ -102,7 +106,7 @@ test('OFFSET_OUT_OF_RANGE takes precedence over a diverging epoch', async () => 
   harness.close();
   harness = await KafkaHarness.open(data);
   for (let count = 0; count < 3; count++) await append('gone');
-  await harness.ask(deleteRecords, 2, {
+  await harness.request(deleteRecords, 2, {
     topics: [{ name: 'gone', partitions: [{ partitionIndex: 0, offset: 3 }] }],
     timeoutMs: 1000,
   });
@@ -145,7 +149,7 @@ test('acks=0 gets no response, and a rejection closes the connection', async () 
   );
   await expect(produceBatch('silent', 0, batchOf(['a']), 9)).rejects.toThrow('partition 9 was rejected (error code 3)');
   const transactional = { transactionalId: 'x', acks: 0, timeoutMs: 1000, topicData: [] };
-  await expect(harness.ask(produce, 9, transactional)).rejects.toThrow('no response');
+  await expect(harness.request(produce, 9, transactional)).rejects.toThrow('no response');
   expect(await read('silent', [{ fetchOffset: 0 }])).toMatchObject([{ errorCode: 0, highWatermark: 1 }]);
 });
 

@@ -17,7 +17,7 @@ let harness: KafkaHarness;
 beforeAll(async () => {
   harness = await KafkaHarness.open(join(await newDirectory(), 'data'));
   const newTopic = { name: 'one', numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] };
-  await harness.ask(createTopics, 7, { topics: [newTopic] });
+  await harness.request(createTopics, 7, { topics: [newTopic] });
 });
 afterAll(() => harness.close());
 
@@ -27,7 +27,7 @@ test('stores the first batch for a partition and rejects duplicates in the same 
     { name: 'one', partitionData: [partitionData(0, 'first'), partitionData(0, 'second')] },
     { name: 'one', partitionData: [partitionData(0, 'third')] },
   ];
-  const { responses } = await harness.ask(produce, 9, { acks: -1, timeoutMs: 10_000, topicData });
+  const { responses } = await harness.request(produce, 9, { acks: -1, timeoutMs: 10_000, topicData });
   const rejected = { errorCode: kafkaErrors.INVALID_REQUEST.code, baseOffset: -1 };
   expect(responses.map(({ partitionResponses }) => partitionResponses)).toMatchObject([
     [{ errorCode: 0, baseOffset: 0 }, rejected],
@@ -38,7 +38,7 @@ test('stores the first batch for a partition and rejects duplicates in the same 
 test('completes 20,000 offset lookups for one partition without blocking another request', async () => {
   const latest = { partitionIndex: 0, timestamp: -1 };
   const lookUp = (count: number) =>
-    harness.ask(listOffsets, 5, { replicaId: -1, topics: [{ name: 'one', partitions: new Array(count).fill(latest) }] });
+    harness.request(listOffsets, 5, { replicaId: -1, topics: [{ name: 'one', partitions: new Array(count).fill(latest) }] });
   const [many, one] = await Promise.all([lookUp(20_000), lookUp(1)]);
   const codes = new Set(many.topics[0]?.partitions.map(({ errorCode }) => errorCode));
   expect([many.topics[0]?.partitions.length, codes]).toEqual([20_000, new Set([0])]);
@@ -47,10 +47,10 @@ test('completes 20,000 offset lookups for one partition without blocking another
 
 test('completes hundreds of concurrent fetches of many small batches, each returning all of them', async () => {
   const newTopic = { name: 'small', numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] };
-  await harness.ask(createTopics, 7, { topics: [newTopic] });
+  await harness.request(createTopics, 7, { topics: [newTopic] });
   const stored = Array.from({ length: 256 }, (_, index) => {
     const topicData = [{ name: 'small', partitionData: [{ index: 0, records: batchOf([`${index}`]) }] }];
-    return harness.ask(produce, 9, { acks: -1, timeoutMs: 10_000, topicData });
+    return harness.request(produce, 9, { acks: -1, timeoutMs: 10_000, topicData });
   });
   await Promise.all(stored);
   const routed = harness.operations.routing.find('small', 0);

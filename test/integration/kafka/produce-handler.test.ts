@@ -48,7 +48,7 @@ const failingWith =
   (failure: Failure): Append =>
   (_handle, _batch, done) => {
     done(failed(failure));
-    return 'begun';
+    return 'started';
   };
 
 const errorResponse = (name: keyof typeof kafkaErrors, errorMessage: unknown = expect.any(String)) => [

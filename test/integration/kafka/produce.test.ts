@@ -28,14 +28,14 @@ type CodeName = keyof typeof kafkaErrors;
 async function create(name: string, configs: Readonly<Record<string, string>> = {}): Promise<void> {
   const pairs = Object.entries(configs).map(([key, value]) => ({ name: key, value }));
   const newTopic = { name, numPartitions: 2, replicationFactor: 1, assignments: [], configs: pairs };
-  const { topics } = await harness.ask(createTopics, 7, { topics: [newTopic] });
+  const { topics } = await harness.request(createTopics, 7, { topics: [newTopic] });
   expect(topics).toMatchObject([{ errorCode: 0 }]);
 }
 
 /** Produces one batch and returns its partition response. */
 async function produceBatch(topic: string, records: Uint8Array | null, { acks = -1, version = 9 } = {}) {
   const request = { acks, timeoutMs: 10_000, topicData: [{ name: topic, partitionData: [{ index: 0, records }] }] };
-  const { responses } = await harness.ask(produce, version, request);
+  const { responses } = await harness.request(produce, version, request);
   return responses[0]?.partitionResponses[0];
 }
 
@@ -176,7 +176,7 @@ test.each<readonly [string, () => Uint8Array | null, CodeName, string]>([
 async function alter(name: string, configs: Readonly<Record<string, string>>): Promise<void> {
   const pairs = Object.entries(configs).map(([key, value]) => ({ name: key, configOperation: 0, value }));
   const resources = [{ resourceType: 2, resourceName: name, configs: pairs }];
-  const { responses } = await harness.ask(incrementalAlterConfigs, 1, { resources, validateOnly: false });
+  const { responses } = await harness.request(incrementalAlterConfigs, 1, { resources, validateOnly: false });
   expect(responses).toMatchObject([{ errorCode: 0 }]);
 }
 
@@ -239,7 +239,7 @@ test.each(versionsOf(produce))('version %i stores batches, returns their offsets
   const batches = [batchOf(['a', 'b']), batchOf(['c'])];
   for (const [index, records] of batches.entries()) {
     const topicData = [{ ...named, partitionData: [{ index: 1, records }] }];
-    const { responses } = await harness.ask(produce, version, { acks: 1, timeoutMs: 10_000, topicData });
+    const { responses } = await harness.request(produce, version, { acks: 1, timeoutMs: 10_000, topicData });
     const stored = { index: 1, errorCode: 0, baseOffset: index * 2, logAppendTimeMs: -1, logStartOffset: version < 5 ? -1 : 0 };
     expect(responses).toMatchObject([{ ...named, partitionResponses: [stored] }]);
   }
@@ -262,7 +262,7 @@ function asStored(name: string, batches: readonly Uint8Array[]): Buffer {
 
 async function fetched(topic: string, partition = 0): Promise<Uint8Array> {
   const topics = [{ topic, partitions: [{ partition, fetchOffset: 0, partitionMaxBytes: 1 << 20 }] }];
-  const { responses } = await harness.ask(fetch, 12, { maxWaitMs: 0, minBytes: 1, topics, forgottenTopicsData: [] });
+  const { responses } = await harness.request(fetch, 12, { maxWaitMs: 0, minBytes: 1, topics, forgottenTopicsData: [] });
   return responses[0]?.partitions[0]?.records ?? new Uint8Array(0);
 }
 
@@ -272,7 +272,7 @@ test.each(versionsOf(produce))('version %i rejects invalid acks and transactiona
   const partitionData = [0, 1].map((index) => ({ index, records: batchOf(['a']) }));
   const topicData = [{ ...(version >= 13 ? { topicId } : { name: 'unasked' }), partitionData }];
   const codes = async (rest: { readonly acks: number; readonly transactionalId?: string }) => {
-    const { responses } = await harness.ask(produce, version, { timeoutMs: 1000, topicData, ...rest });
+    const { responses } = await harness.request(produce, version, { timeoutMs: 1000, topicData, ...rest });
     return responses.flatMap(({ partitionResponses }) => partitionResponses.map(({ errorCode }) => errorCode));
   };
   const twice = (name: CodeName) => [kafkaErrors[name].code, kafkaErrors[name].code];
@@ -289,7 +289,7 @@ test('rejects unknown topic ids, names and partitions, and internal topics', asy
   await ensure('unasked');
   const one = async (version: number, named: { readonly name?: string; readonly topicId?: TopicId }, index = 0) => {
     const topicData = [{ ...named, partitionData: [{ index, records: batchOf(['a']) }] }];
-    const { responses } = await harness.ask(produce, version, { acks: -1, timeoutMs: 1000, topicData });
+    const { responses } = await harness.request(produce, version, { acks: -1, timeoutMs: 1000, topicData });
     return responses[0]?.partitionResponses[0];
   };
   expect(await one(13, { topicId: 'f'.repeat(32) as TopicId })).toMatchObject(rejected('UNKNOWN_TOPIC_ID'));

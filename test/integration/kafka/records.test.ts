@@ -36,7 +36,7 @@ const code = (name: keyof typeof kafkaErrors) => kafkaErrors[name].code;
 async function create(name: string, configs: Readonly<Record<string, string>> = {}) {
   const pairs = Object.entries(configs).map(([key, value]) => ({ name: key, value }));
   const request = { name, numPartitions: 2, replicationFactor: 1, assignments: [], configs: pairs };
-  const { topics } = await harness.ask(createTopics, 7, { topics: [request] });
+  const { topics } = await harness.request(createTopics, 7, { topics: [request] });
   expect(topics).toMatchObject([{ errorCode: 0 }]);
 }
 
@@ -71,7 +71,7 @@ function producedBatch(values: readonly string[], producer: BatchProducer | unde
 }
 
 async function remove(topic: string, offset: number, version = 2, partitionIndex = 0) {
-  const { topics } = await harness.ask(deleteRecords, version, {
+  const { topics } = await harness.request(deleteRecords, version, {
     topics: [{ name: topic, partitions: [{ partitionIndex, offset }] }],
     timeoutMs: 1000,
   });
@@ -136,13 +136,13 @@ test('DeleteRecords rejects compact-only topics and unknown partitions', async (
 test('InitProducerId returns a unique id in every version, even when given an old one', async () => {
   const ids = new Set<number>();
   for (const version of versionsOf(initProducerId)) {
-    const response = await harness.ask(initProducerId, version, { transactionalId: null, transactionTimeoutMs: 0 });
+    const response = await harness.request(initProducerId, version, { transactionalId: null, transactionTimeoutMs: 0 });
     expect(response).toMatchObject({ errorCode: 0, producerEpoch: 0 });
     ids.add(response.producerId);
   }
   const [producerId = 0] = ids;
   const again = { transactionalId: null, transactionTimeoutMs: 0, producerId, producerEpoch: 3 };
-  ids.add((await harness.ask(initProducerId, 4, again)).producerId);
+  ids.add((await harness.request(initProducerId, 4, again)).producerId);
   expect(ids.size).toBe(7);
 });
 
@@ -155,7 +155,7 @@ test.each([
   'InitProducerId rejects transactional id %j, id %j and epoch %j with %s',
   async (transactionalId, id, epoch, error) => {
     const request = { transactionalId, transactionTimeoutMs: 1000, producerId: id, producerEpoch: epoch };
-    const response = await harness.ask(initProducerId, 5, request);
+    const response = await harness.request(initProducerId, 5, request);
     expect(response).toMatchObject({ errorCode: code(error), producerId: -1, producerEpoch: -1 });
   },
 );
@@ -163,7 +163,7 @@ test.each([
 test('DescribeProducers lists the producers that wrote to a partition', async () => {
   await create('produced');
   const query = async (partition: number, name = 'produced') => {
-    const { topics } = await harness.ask(describeProducers, 0, { topics: [{ name, partitionIndexes: [partition] }] });
+    const { topics } = await harness.request(describeProducers, 0, { topics: [{ name, partitionIndexes: [partition] }] });
     return topics[0]?.partitions[0];
   };
   expect(await query(0)).toEqual({ partitionIndex: 0, errorCode: 0, errorMessage: null, activeProducers: [] });
@@ -177,7 +177,7 @@ test('DescribeProducers lists the producers that wrote to a partition', async ()
   ]);
   expect((await query(1))?.activeProducers).toEqual([]);
   const often = Array.from({ length: 1000 }, () => ({ name: 'produced', partitionIndexes: [0, 0] }));
-  const once = await harness.ask(describeProducers, 0, { topics: often });
+  const once = await harness.request(describeProducers, 0, { topics: often });
   expect(once.topics.map(({ partitions }) => partitions.length)).toEqual([1]);
   // A client can use any 64-bit producer id, and that must not break the response.
   await append('produced', ['e'], 1, { producerId: 2n ** 62n, producerEpoch: 0, baseSequence: 0 });
@@ -193,7 +193,7 @@ test('OffsetForLeaderEpoch returns the end of an epoch and checks the current on
   const now = harness.operations.routing.topic('epochs')?.partitions[0]?.leaderEpoch ?? -1;
   const query = async (leaderEpoch: number, currentLeaderEpoch = -1, version = 4, topic = 'epochs', partition = 0) => {
     const partitions = [{ partition, currentLeaderEpoch, leaderEpoch }];
-    const { topics } = await harness.ask(offsetForLeaderEpoch, version, { topics: [{ topic, partitions }] });
+    const { topics } = await harness.request(offsetForLeaderEpoch, version, { topics: [{ topic, partitions }] });
     const { errorCode, leaderEpoch: found, endOffset } = topics[0]?.partitions[0] ?? {};
     return [errorCode, found, endOffset];
   };
@@ -218,7 +218,7 @@ test('ListOffsets resolves the special timestamps, and returns -1 for the tiered
   await append('places', ['a', 'b', 'c']);
   await remove('places', 1);
   const partitions = [-1, -2, -4, -5, -6].map((timestamp) => ({ partitionIndex: 0, timestamp }));
-  const { topics } = await harness.ask(listOffsets, 11, {
+  const { topics } = await harness.request(listOffsets, 11, {
     replicaId: -1,
     isolationLevel: 0,
     topics: [{ name: 'places', partitions }],
@@ -232,7 +232,7 @@ test('ListOffsets rejects a special timestamp that the version does not support'
   await append('strange', ['a']);
   const query = async (version: number, timestamp: number) => {
     const requested = [{ name: 'strange', partitions: [{ partitionIndex: 0, timestamp }] }];
-    const { topics } = await harness.ask(listOffsets, version, { replicaId: -1, isolationLevel: 0, topics: requested });
+    const { topics } = await harness.request(listOffsets, version, { replicaId: -1, isolationLevel: 0, topics: requested });
     return topics[0]?.partitions[0]?.errorCode;
   };
   expect(await query(7, -3)).toBe(0);
@@ -244,7 +244,7 @@ test('DescribeLogDirs returns partition sizes and free space, in every version',
   await create('weighed');
   await append('weighed', ['x'.repeat(1000)], 1);
   const query = async (version: number, topics: readonly { topic: string; partitions: readonly number[] }[] | null) =>
-    (await harness.ask(describeLogDirs, version, { topics })).results;
+    (await harness.request(describeLogDirs, version, { topics })).results;
   for (const version of versionsOf(describeLogDirs)) {
     const [result, ...others] = await query(version, [
       { topic: 'weighed', partitions: [1, 0, 9] },
@@ -271,14 +271,14 @@ test('DescribeLogDirs returns partition sizes and free space, in every version',
 test('DescribeLogDirs returns all partitions when there are more than it queries at once', async () => {
   const result = await harness.operations.commands.createTopic({ name: 'wide', partitions: 150, configs: {} }, false);
   expect(result.ok).toBe(true);
-  const { results } = await harness.ask(describeLogDirs, 4, { topics: null });
+  const { results } = await harness.request(describeLogDirs, 4, { topics: null });
   const wide = results[0]?.topics.find(({ name }) => name === 'wide');
   expect(wide?.partitions.map(({ partitionIndex }) => partitionIndex)).toEqual(Array.from({ length: 150 }, (_, index) => index));
 });
 
 test('DescribeCluster describes the cluster in every version', async () => {
   for (const version of versionsOf(describeCluster)) {
-    const response = await harness.ask(describeCluster, version, {
+    const response = await harness.request(describeCluster, version, {
       includeClusterAuthorizedOperations: version > 0,
       includeFencedBrokers: version > 1,
     });
@@ -292,7 +292,7 @@ test('DescribeCluster describes the cluster in every version', async () => {
   }
   const query = async (endpointType: number) =>
     (
-      await harness.ask(describeCluster, 2, {
+      await harness.request(describeCluster, 2, {
         includeClusterAuthorizedOperations: false,
         includeFencedBrokers: false,
         endpointType,
@@ -304,11 +304,11 @@ test('DescribeCluster describes the cluster in every version', async () => {
 
 test('SASL requests return ILLEGAL_SASL_STATE on a listener without security', async () => {
   for (const version of versionsOf(saslHandshake)) {
-    const response = await harness.ask(saslHandshake, version, { mechanism: 'PLAIN' });
+    const response = await harness.request(saslHandshake, version, { mechanism: 'PLAIN' });
     expect(response).toEqual({ errorCode: code('ILLEGAL_SASL_STATE'), mechanisms: [] });
   }
   for (const version of versionsOf(saslAuthenticate)) {
-    const response = await harness.ask(saslAuthenticate, version, { authBytes: new Uint8Array([1]) });
+    const response = await harness.request(saslAuthenticate, version, { authBytes: new Uint8Array([1]) });
     expect(response).toMatchObject({ errorCode: code('ILLEGAL_SASL_STATE') });
   }
 });
@@ -318,15 +318,17 @@ test('ACL requests return SECURITY_DISABLED, like Kafka without an authorizer', 
   const filter = { ...any, resourceTypeFilter: 1, resourceNameFilter: null, principalFilter: null, hostFilter: null };
   const none = { errorCode: code('SECURITY_DISABLED') };
   for (const version of versionsOf(describeAcls)) {
-    expect(await harness.ask(describeAcls, version, filter)).toMatchObject({ ...none, resources: [] });
-    expect(await harness.ask(deleteAcls, version, { filters: [filter, filter] })).toMatchObject({ filterResults: [none, none] });
+    expect(await harness.request(describeAcls, version, filter)).toMatchObject({ ...none, resources: [] });
+    expect(await harness.request(deleteAcls, version, { filters: [filter, filter] })).toMatchObject({
+      filterResults: [none, none],
+    });
     const creation = { ...any, resourceType: 2, resourceName: 'any', principal: 'User:any', host: '*' };
-    expect(await harness.ask(createAcls, version, { creations: [creation] })).toMatchObject({ results: [none] });
+    expect(await harness.request(createAcls, version, { creations: [creation] })).toMatchObject({ results: [none] });
   }
 });
 
 test('ApiVersions advertises the supported APIs', async () => {
-  const { apiKeys } = await harness.ask(apiVersions, 4, { clientSoftwareName: 'test', clientSoftwareVersion: '1' });
+  const { apiKeys } = await harness.request(apiVersions, 4, { clientSoftwareName: 'test', clientSoftwareVersion: '1' });
   const keys = apiKeys.map(({ apiKey }) => apiKey);
   expect(keys).toEqual(
     expect.arrayContaining([3, 17, 18, 19, 20, 21, 22, 23, 29, 30, 31, 32, 33, 35, 36, 37, 44, 60, 61, 74, 75]),

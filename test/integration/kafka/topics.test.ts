@@ -39,12 +39,15 @@ function newTopic(
 }
 
 async function create(name: string, options?: TopicOptions, version = 7, validateOnly = false) {
-  const { topics } = await harness.ask(createTopics, version, { topics: [newTopic(name, options)], validateOnly });
+  const { topics } = await harness.request(createTopics, version, { topics: [newTopic(name, options)], validateOnly });
   return topics[0];
 }
 
 async function describe(name: string) {
-  const { topics } = await harness.ask(metadata, 12, { topics: [{ topicId: noTopicId, name }], allowAutoTopicCreation: false });
+  const { topics } = await harness.request(metadata, 12, {
+    topics: [{ topicId: noTopicId, name }],
+    allowAutoTopicCreation: false,
+  });
   return topics[0];
 }
 
@@ -56,14 +59,14 @@ test('creates, describes, grows and deletes a topic in every version', async () 
   }
   for (const version of versionsOf(createPartitions)) {
     const topics = [{ name: `every-${version + 2}`, count: 3, assignments: null }];
-    const { results } = await harness.ask(createPartitions, version, { topics, timeoutMs: 1000, validateOnly: false });
+    const { results } = await harness.request(createPartitions, version, { topics, timeoutMs: 1000, validateOnly: false });
     expect(results).toEqual([{ name: `every-${version + 2}`, errorCode: 0, errorMessage: null }]);
     expect((await describe(`every-${version + 2}`))?.partitions).toHaveLength(3);
   }
   for (const version of versionsOf(deleteTopics)) {
     const name = `every-${version + 1}`;
     const request = version < 6 ? { topicNames: [name] } : { topics: [{ name, topicId: noTopicId }] };
-    const { responses } = await harness.ask(deleteTopics, version, { ...request, timeoutMs: 1000 });
+    const { responses } = await harness.request(deleteTopics, version, { ...request, timeoutMs: 1000 });
     expect(responses).toMatchObject([{ name, errorCode: 0 }]);
     expect((await describe(name))?.errorCode).toBe(code('UNKNOWN_TOPIC_OR_PARTITION'));
   }
@@ -71,15 +74,18 @@ test('creates, describes, grows and deletes a topic in every version', async () 
 
 test('handles a request with more topics than the controller queue holds', async () => {
   const names = Array.from({ length: 1_100 }, (_, index) => `none-${index}`);
-  const created = await harness.ask(createTopics, 7, { topics: names.map((name) => newTopic(`${name}/`)), validateOnly: false });
-  const deleted = await harness.ask(deleteTopics, 5, { topicNames: names, timeoutMs: 1000 });
-  const grown = await harness.ask(createPartitions, 3, {
+  const created = await harness.request(createTopics, 7, {
+    topics: names.map((name) => newTopic(`${name}/`)),
+    validateOnly: false,
+  });
+  const deleted = await harness.request(deleteTopics, 5, { topicNames: names, timeoutMs: 1000 });
+  const grown = await harness.request(createPartitions, 3, {
     topics: names.map((name) => ({ name, count: 3, assignments: null })),
     timeoutMs: 1000,
     validateOnly: false,
   });
   const resources = names.map((resourceName) => ({ resourceType: 2, resourceName, configs: [] }));
-  const altered = await harness.ask(incrementalAlterConfigs, 1, { resources, validateOnly: false });
+  const altered = await harness.request(incrementalAlterConfigs, 1, { resources, validateOnly: false });
   const resultLists = [created.topics, deleted.responses, grown.results, altered.responses];
   const codes = resultLists.map((all) => [...new Set(all.map(({ errorCode }) => errorCode))]);
   const unknown = code('UNKNOWN_TOPIC_OR_PARTITION');
@@ -88,8 +94,8 @@ test('handles a request with more topics than the controller queue holds', async
 
 test('CreateTopics returns the topic’s settings from version 5 and its id from version 7', async () => {
   const options = { configs: { 'retention.ms': '5000', 'flush.messages': '9223372036854775807' } };
-  expect(await create('told-4', options, 4)).toMatchObject({ errorCode: 0, numPartitions: -1, replicationFactor: -1 });
-  const response = await create('told-5', options, 5);
+  expect(await create('reported-4', options, 4)).toMatchObject({ errorCode: 0, numPartitions: -1, replicationFactor: -1 });
+  const response = await create('reported-5', options, 5);
   expect(response).toMatchObject({ topicId: noTopicId, numPartitions: 2, replicationFactor: 1, topicConfigErrorCode: 0 });
   const entry = (name: string) => response?.configs?.find((config) => config.name === name);
   expect(entry('retention.ms')).toEqual({
@@ -102,8 +108,8 @@ test('CreateTopics returns the topic’s settings from version 5 and its id from
   expect(entry('segment.ms')).toMatchObject({ value: '604800000', configSource: 5 });
   expect(entry('flush.messages')).toMatchObject({ value: '9223372036854775807', configSource: 1 });
   expect(entry('durability')).toBeUndefined();
-  expect(harness.operations.routing.topic('told-5')?.durability).toBe('buffered');
-  expect((await create('told-7', options, 7))?.topicId).toBe(harness.operations.routing.topic('told-7')?.topicId);
+  expect(harness.operations.routing.topic('reported-5')?.durability).toBe('buffered');
+  expect((await create('reported-7', options, 7))?.topicId).toBe(harness.operations.routing.topic('reported-7')?.topicId);
 });
 
 test('validateOnly does not create the topic', async () => {
@@ -132,7 +138,7 @@ test('accepts replica assignments to this node and rejects invalid ones', async 
   for (const [options, name] of invalidCases) expect(await create('misplaced', options)).toMatchObject({ errorCode: code(name) });
   const grow = async (count: number, assignments: readonly (readonly number[])[]) => {
     const topics = [{ name: 'placed', count, assignments: assignments.map((brokerIds) => ({ brokerIds })) }];
-    const { results } = await harness.ask(createPartitions, 3, { topics, timeoutMs: 0, validateOnly: false });
+    const { results } = await harness.request(createPartitions, 3, { topics, timeoutMs: 0, validateOnly: false });
     return results[0]?.errorCode;
   };
   expect(await grow(4, [[1]])).toBe(code('INVALID_REPLICA_ASSIGNMENT'));
@@ -171,7 +177,7 @@ test('truncates an error message that echoes client input, so that it fits every
 test('rejects existing and duplicate topics, and creates the others in the request', async () => {
   await create('taken');
   const topics = ['taken', 'fresh', 'double', 'double'].map((name) => newTopic(name));
-  const response = await harness.ask(createTopics, 7, { topics });
+  const response = await harness.request(createTopics, 7, { topics });
   expect(response.topics.map(({ name, errorCode }) => [name, errorCode])).toEqual([
     ['taken', code('TOPIC_ALREADY_EXISTS')],
     ['fresh', 0],
@@ -184,7 +190,7 @@ test('CreatePartitions only increases the count, and changes nothing with valida
   await create('grown', { numPartitions: 2 });
   const grow = async (topics: readonly (readonly [string, number])[], validateOnly = false) => {
     const wanted = topics.map(([name, count]) => ({ name, count, assignments: null }));
-    const { results } = await harness.ask(createPartitions, 3, { topics: wanted, timeoutMs: 0, validateOnly });
+    const { results } = await harness.request(createPartitions, 3, { topics: wanted, timeoutMs: 0, validateOnly });
     return results.map(({ name, errorCode }) => [name, errorCode]);
   };
   expect(await grow([['grown', 2]])).toEqual([['grown', code('INVALID_PARTITIONS')]]);
@@ -201,7 +207,7 @@ test('CreatePartitions only increases the count, and changes nothing with valida
 
 test('DeleteTopics by id deletes only the topic with that id', async () => {
   const remove = async (...topics: { readonly name: string | null; readonly topicId: TopicId }[]) => {
-    const { responses } = await harness.ask(deleteTopics, 6, { topics, timeoutMs: 0 });
+    const { responses } = await harness.request(deleteTopics, 6, { topics, timeoutMs: 0 });
     return responses.map(({ name, topicId, errorCode }) => [name, topicId, errorCode]);
   };
   const id = (await create('by-id'))?.topicId ?? noTopicId;
@@ -214,7 +220,7 @@ test('DeleteTopics by id deletes only the topic with that id', async () => {
   expect(await remove({ name: null, topicId: unknown })).toEqual([[null, unknown, code('UNKNOWN_TOPIC_ID')]]);
   expect(await remove({ name: null, topicId: id })).toEqual([['by-id', id, 0]]);
   expect(await remove({ name: null, topicId: id })).toEqual([[null, id, code('UNKNOWN_TOPIC_ID')]]);
-  const absent = await harness.ask(deleteTopics, 5, { topicNames: ['by-id'], timeoutMs: 0 });
+  const absent = await harness.request(deleteTopics, 5, { topicNames: ['by-id'], timeoutMs: 0 });
   expect(absent.responses).toMatchObject([{ name: 'by-id', errorCode: code('UNKNOWN_TOPIC_OR_PARTITION') }]);
   const fresh = (await create('by-id'))?.topicId;
   expect(await harness.operations.commands.deleteTopic('by-id', id)).toMatchObject({ error: { error: 'stale-topic-id' } });
@@ -224,7 +230,7 @@ test('DeleteTopics by id deletes only the topic with that id', async () => {
 test('Metadata describes brokers, topics and partitions in every version', async () => {
   const topicId = (await create('shown', { numPartitions: 2 }))?.topicId;
   for (const version of versionsOf(metadata)) {
-    const response = await harness.ask(metadata, version, { topics: [{ topicId: noTopicId, name: 'shown' }] });
+    const response = await harness.request(metadata, version, { topics: [{ topicId: noTopicId, name: 'shown' }] });
     expect(response.brokers).toEqual([{ nodeId: 1, host: 'broker.example', port: 19092, rack: null }]);
     if (version >= 1) expect(response.controllerId).toBe(1);
     if (version >= 2) expect(response.clusterId).toHaveLength(22);
@@ -241,7 +247,7 @@ test('Metadata describes brokers, topics and partitions in every version', async
 test('Metadata returns all topics for a null list, or for an empty one in version 0', async () => {
   await create('counted');
   const count = async (version: number, topics: readonly never[] | null) =>
-    (await harness.ask(metadata, version, { topics })).topics.length;
+    (await harness.request(metadata, version, { topics })).topics.length;
   const all = [...harness.operations.routing.view.topics()].length;
   expect(all).toBeGreaterThan(0);
   expect(await Promise.all([count(0, []), count(1, null), count(1, []), count(13, null), count(13, [])])).toEqual([
@@ -260,7 +266,7 @@ test('Metadata reports errors per topic, and auto-creates only if both client an
     topics: readonly { topicId: TopicId; name: string | null }[],
     allowAutoTopicCreation = false,
   ) =>
-    (await harness.ask(metadata, version, { topics, allowAutoTopicCreation })).topics.map(({ name, errorCode }) => [
+    (await harness.request(metadata, version, { topics, allowAutoTopicCreation })).topics.map(({ name, errorCode }) => [
       name,
       errorCode,
     ]);
@@ -300,12 +306,12 @@ test('Metadata reports errors per topic, and auto-creates only if both client an
 test('an auto-created topic matches one created with default settings', async () => {
   await create('said-nothing');
   const topics = ['said-nothing', 'asked-for'].map((name) => ({ topicId: noTopicId, name }));
-  await harness.ask(metadata, 12, { topics, allowAutoTopicCreation: true });
-  const response = await harness.ask(metadata, 12, { topics });
+  await harness.request(metadata, 12, { topics, allowAutoTopicCreation: true });
+  const response = await harness.request(metadata, 12, { topics });
   // The harness's default partition count is 2.
   expect(response.topics.map(({ partitions }) => partitions.length)).toEqual([2, 2]);
   const resources = topics.map(({ name }) => ({ resourceType: 2, resourceName: name, configurationKeys: null }));
-  const { results } = await harness.ask(describeConfigs, 4, { resources });
+  const { results } = await harness.request(describeConfigs, 4, { resources });
   const [created, autoCreated] = results.map(({ errorCode, configs }) => ({ errorCode, configs }));
   expect(created?.configs.length).toBeGreaterThan(20);
   expect(autoCreated).toEqual(created);
@@ -315,17 +321,17 @@ test('Metadata returns authorized operations only when requested', async () => {
   await create('allowed');
   const topics = [{ topicId: noTopicId, name: 'allowed' }];
   const none = -0x80000000;
-  const plain = await harness.ask(metadata, 8, { topics });
+  const plain = await harness.request(metadata, 8, { topics });
   expect([plain.clusterAuthorizedOperations, plain.topics[0]?.topicAuthorizedOperations]).toEqual([none, none]);
   const includeOperations = { includeClusterAuthorizedOperations: true, includeTopicAuthorizedOperations: true };
-  const response = await harness.ask(metadata, 10, { topics, ...includeOperations });
+  const response = await harness.request(metadata, 10, { topics, ...includeOperations });
   expect([response.clusterAuthorizedOperations, response.topics[0]?.topicAuthorizedOperations]).toEqual([8096, 3576]);
 });
 
 test('Metadata returns a repeated topic once', async () => {
   await create('repeated');
   const topics = Array.from({ length: 1000 }, () => ({ topicId: noTopicId, name: 'repeated' }));
-  expect((await harness.ask(metadata, 12, { topics })).topics).toHaveLength(1);
+  expect((await harness.request(metadata, 12, { topics })).topics).toHaveLength(1);
 });
 
 test('DescribeTopicPartitions pages through partitions with a cursor', async () => {
@@ -350,7 +356,7 @@ test('DescribeTopicPartitions pages through partitions with a cursor', async () 
   expect(pages).toBe(3);
 
   function query(from: typeof cursor) {
-    return harness.ask(describeTopicPartitions, 0, { topics, responsePartitionLimit: 2, cursor: from });
+    return harness.request(describeTopicPartitions, 0, { topics, responsePartitionLimit: 2, cursor: from });
   }
 });
 
@@ -358,18 +364,18 @@ test('a page that ends at a topic boundary has a cursor to the next topic', asyn
   await create('end-a', { numPartitions: 2 });
   await create('end-b', { numPartitions: 1 });
   const topics = ['end-a', 'end-b'].map((name) => ({ name }));
-  const page = await harness.ask(describeTopicPartitions, 0, { topics, responsePartitionLimit: 2 });
+  const page = await harness.request(describeTopicPartitions, 0, { topics, responsePartitionLimit: 2 });
   expect(page.topics.map(({ name, partitions }) => [name, partitions.length])).toEqual([['end-a', 2]]);
   expect(page.nextCursor).toEqual({ topicName: 'end-b', partitionIndex: 0 });
-  const last = await harness.ask(describeTopicPartitions, 0, { topics, responsePartitionLimit: 2, cursor: page.nextCursor });
+  const last = await harness.request(describeTopicPartitions, 0, { topics, responsePartitionLimit: 2, cursor: page.nextCursor });
   expect(last).toMatchObject({ topics: [{ name: 'end-b', partitions: [{}] }], nextCursor: null });
-  const none = await harness.ask(describeTopicPartitions, 0, { topics, responsePartitionLimit: 0 });
+  const none = await harness.request(describeTopicPartitions, 0, { topics, responsePartitionLimit: 0 });
   expect(none.topics).toHaveLength(1);
 });
 
 test('a page of all topics includes ids and authorized operations, and a cursor outside the request is rejected', async () => {
   await create('page-shown');
-  const all = await harness.ask(describeTopicPartitions, 0, { topics: [] });
+  const all = await harness.request(describeTopicPartitions, 0, { topics: [] });
   const shown = all.topics.find(({ name }) => name === 'page-shown');
   expect(shown).toMatchObject({
     errorCode: 0,
@@ -380,8 +386,8 @@ test('a page of all topics includes ids and authorized operations, and a cursor 
   expect(all.topics.map(({ name }) => name)).toEqual(all.topics.map(({ name }) => name).sort());
   expect(all.nextCursor).toBeNull();
   const cursor = { topicName: 'other', partitionIndex: 0 };
-  const rejected = await harness.ask(describeTopicPartitions, 0, { topics: [{ name: 'page-shown' }], cursor });
+  const rejected = await harness.request(describeTopicPartitions, 0, { topics: [{ name: 'page-shown' }], cursor });
   expect(rejected.topics).toMatchObject([{ name: 'page-shown', errorCode: code('INVALID_REQUEST') }]);
-  const invalid = await harness.ask(describeTopicPartitions, 0, { topics: [{ name: 'a b' }] });
+  const invalid = await harness.request(describeTopicPartitions, 0, { topics: [{ name: 'a b' }] });
   expect(invalid.topics).toMatchObject([{ errorCode: code('INVALID_TOPIC_EXCEPTION') }]);
 });

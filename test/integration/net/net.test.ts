@@ -174,7 +174,7 @@ describe.each(['epoll', 'uring'] as const)('Kafka listener sockets with %s', (so
     const held: (() => void)[] = [];
     server.onFrame = (frame) => void held.push(() => server.echo(frame));
     const [busy, idle] = [await Client.connect(server.port), await Client.connect(server.port)];
-    const sent = framed(Buffer.from('under way'));
+    const sent = framed(Buffer.from('in flight'));
     busy.socket.write(sent);
     await until(() => held.length === 1);
     server.net.drain();

@@ -34,7 +34,7 @@ it('every byte arrives intact across real threads, and leased memory is never ov
   ] as const;
   const [[read], [consumed]] = await Promise.all([once(workers[0], 'message'), once(workers[1], 'message')]);
   expect(consumed.count).toBe(count - Math.ceil(count / 17));
-  expect(read.granted + read.refused).toBe(Math.floor(consumed.count / 8));
+  expect(read.granted + read.denied).toBe(Math.floor(consumed.count / 8));
   expect(read.granted).toBeGreaterThan(0);
 });
 

@@ -324,7 +324,7 @@ test('close while disconnected does not advise resending records that may be sto
   const producer = client.producer();
   await producer.send({ topic: 't', partition: 0, value: 'there' });
   server.isMute = true;
-  const inFlight = producer.send({ topic: 't', partition: 0, value: 'under way' }).catch((error: unknown) => error);
+  const inFlight = producer.send({ topic: 't', partition: 0, value: 'in flight' }).catch((error: unknown) => error);
   await until(() => server.values('t', 0).length === 2);
   server.isUp = false;
   server.dropAllConnections();

@@ -342,7 +342,7 @@ test('a missing directory fails with its path in the error', async () => {
 
 test('a directory that no node has initialized is an error, not a clean log', async () => {
   const [empty, foreign, killedEarly] = [await newDirectory(), await newDirectory(), await newDirectory()];
-  writeFileSync(join(foreign, 'notes.txt'), 'of somebody else');
+  writeFileSync(join(foreign, 'notes.txt'), 'unrelated file');
   writeFileSync(join(killedEarly, 'lock'), '');
   for (const subcommand of ['verify', 'dump']) {
     for (const data of [empty, foreign]) {

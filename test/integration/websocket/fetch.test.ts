@@ -334,11 +334,11 @@ test('looks up many empty partitions in bulk instead of reading them in turn', (
 
 const step = fc.oneof(
   { weight: 4, arbitrary: fc.record({ kind: fc.constant('grow' as const), handle: fc.nat(2) }) },
-  { weight: 4, arbitrary: fc.record({ kind: fc.constant('answer' as const), handle: fc.nat(3) }) },
+  { weight: 4, arbitrary: fc.record({ kind: fc.constant('run' as const), handle: fc.nat(3) }) },
   {
     weight: 3,
     arbitrary: fc.record({
-      kind: fc.constantFrom('fetch', 'ask', 'settle', 'pass', 'sweep', 'forget', 'follow', 'jump'),
+      kind: fc.constantFrom('fetch', 'start', 'settle', 'advance-time', 'sweep', 'forget', 'follow', 'jump'),
       handle: fc.nat(2),
     }),
   },
@@ -354,13 +354,13 @@ class Reader extends Harness {
 
   run({ kind, handle }: { readonly kind: string; readonly handle: number }): void {
     if (kind === 'grow') this.grow(handle);
-    else if (kind === 'answer') for (let left = handle; left > 0; left--) this.runOne();
+    else if (kind === 'run') for (let left = handle; left > 0; left--) this.runOne();
     // Completes a call out of order, as if it came from another shard.
     else if (kind === 'jump') this.shard.runOne(handle);
     else if (kind === 'fetch') this.#runFetch(1, 1000);
-    else if (kind === 'ask') this.#runFetch(handle * 120, handle * 500);
+    else if (kind === 'start') this.#runFetch(handle * 120, handle * 500);
     else if (kind === 'settle') this.#settle();
-    else if (kind === 'pass') this.advanceTime(600);
+    else if (kind === 'advance-time') this.advanceTime(600);
     else if (kind === 'sweep') this.tails.sweep();
     else if (kind === 'follow') this.#follow(handle);
     // Toggles whether the partition's tails include their batches.

@@ -29,7 +29,7 @@ function harness(limits = { sizeMax: 1_000, countMax: 5 }) {
 
 test('queues copies of batches in order while the ring is full', () => {
   const { shard, calls, results, append } = harness();
-  expect(append('a')).toBe('begun');
+  expect(append('a')).toBe('started');
   shard.isFull = true;
   expect([typeof append('b'), typeof append('c')]).toEqual(['object', 'object']);
   shard.isFull = false;
@@ -96,14 +96,14 @@ test('fails queued appends when the node stops accepting writes', async () => {
   running.cluster.add('t', 2);
   running.shard.isFull = true;
   const entries = [0, 1, 0].map((partition) => ({ topic: 't', partition, batch: batchOf(['a']) }));
-  const answers: unknown[] = [];
+  const results: unknown[] = [];
   const request = { acks: 'all', timeoutMs: 1e9, minDurability: undefined, createsTopics: false, entries } as const;
-  running.gateway.operations.produce.start(request, (results) => answers.push(...results));
+  running.gateway.operations.produce.start(request, (each) => results.push(...each));
   running.gateway.onHealthChanged();
-  expect(answers).toEqual([]);
+  expect(results).toEqual([]);
   running.rejection = { error: 'storage-failed', message: 'the disk is gone' };
   running.gateway.onHealthChanged();
-  expect(answers).toEqual(entries.map(() => failed(running.rejection)));
+  expect(results).toEqual(entries.map(() => failed(running.rejection)));
   running.shard.free();
   expect(running.shard.pending).toEqual([]);
   running.stop();
@@ -137,7 +137,7 @@ const queueEvent = fc.oneof(
   { weight: 6, arbitrary: fc.record({ kind: fc.constant('append' as const), partition: fc.nat(2), isLarge: fc.boolean() }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('hold' as const), partition: fc.nat(2) }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('let go' as const), partition: fc.nat(2) }) },
-  { weight: 2, arbitrary: fc.record({ kind: fc.constant('room' as const), count: fc.nat(6) }) },
+  { weight: 2, arbitrary: fc.record({ kind: fc.constant('space' as const), count: fc.nat(6) }) },
 );
 
 /** A shard that accepts up to `capacity` appends. It accepts a large append to a held partition only after that is released. */
@@ -148,11 +148,11 @@ class LimitedShard {
   #spaceCallbacks: (() => void)[] = [];
 
   append(partition: number, [number = 0, isLarge]: Uint8Array): AppendSubmitStatus {
-    if (isLarge === 1 && this.held.has(partition)) return 'held';
+    if (isLarge === 1 && this.held.has(partition)) return 'blocked';
     if (this.capacity === 0) return 'full';
     this.capacity -= 1;
     this.accepted[partition]?.push(number);
-    return 'taken';
+    return 'accepted';
   }
 
   onSpace(callback: () => void): void {
@@ -178,7 +178,7 @@ test('keeps each partition’s order and loses nothing, for any sequence of full
           sent[partition] = (sent[partition] ?? 0) + 1;
         } else if (event.kind === 'hold') shard.held.add(event.partition);
         else {
-          if (event.kind === 'room') shard.capacity += event.count;
+          if (event.kind === 'space') shard.capacity += event.count;
           else shard.held.delete(event.partition);
           shard.wake();
         }
@@ -204,8 +204,8 @@ test('a held partition delays only its own appends', () => {
   expect([append(0, 0, true), append(0, 1, false), append(1, 0, false), append(2, 0, true)]).toEqual([
     'waits',
     'waits',
-    'begun',
-    'begun',
+    'started',
+    'started',
   ]);
   shard.held.delete(0);
   shard.wake();

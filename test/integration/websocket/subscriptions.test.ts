@@ -53,7 +53,7 @@ class Client implements SocketWriter {
   isStalled = false;
   readonly canSendFile = false;
   isClosed = false;
-  state: 'new' | 'asked' | 'subscribed' | 'failed' | 'over' = 'new';
+  state: 'new' | 'requested' | 'subscribed' | 'failed' | 'closed' = 'new';
   readonly #harness: Harness;
 
   constructor(harness: Harness) {
@@ -73,7 +73,7 @@ class Client implements SocketWriter {
 
   subscribe(start: Start, credit: number, partitions: readonly number[], includesNew = false): void {
     if (this.state !== 'new') return;
-    this.state = 'asked';
+    this.state = 'requested';
     this.credit = credit;
     this.readsAll = includesNew;
     const named = partitions.map((partition) => ({ partition, start: undefined }));
@@ -88,7 +88,7 @@ class Client implements SocketWriter {
 
   onEvent({ detail, partition }: SubscriberEvent): void {
     this.events.push({ detail, partition, subscriptionId: 1, topicId: '' as never });
-    if (detail.kind === 'deleted') this.state = 'over';
+    if (detail.kind === 'deleted') this.state = 'closed';
     else if (detail.kind === 'failed') {
       this.expected.delete(partition);
       this.readsAll = false;
@@ -96,9 +96,10 @@ class Client implements SocketWriter {
       if (detail.kind === 'added') expect(this.expected.has(partition)).toBe(false);
       // An event right after the subscribe response explains why its offset differs from the requested one.
       const known = this.expected.get(partition);
-      if (detail.kind === 'offset-out-of-range' && known !== detail.offset) expect(detail.requested).toBe(known ?? detail.requested);
+      if (detail.kind === 'offset-out-of-range' && known !== detail.offset)
+        expect(detail.requested).toBe(known ?? detail.requested);
       if (detail.kind === 'offset-out-of-range') expect(detail.offset).toBeGreaterThan(detail.requested);
-      if (detail.kind === 'renewed') this.renewed.add(partition);
+      if (detail.kind === 'topic-replaced') this.renewed.add(partition);
       this.expected.set(partition, detail.offset);
     }
   }
@@ -165,7 +166,7 @@ class Client implements SocketWriter {
   close(): void {
     if (this.isClosed) return;
     this.isClosed = true;
-    this.state = 'over';
+    this.state = 'closed';
     this.subscriptions.close();
     this.#harness.sendBudget.close(this.flow);
   }
@@ -384,7 +385,7 @@ const step: fc.Arbitrary<{ text: string; step: Step }> = fc.oneof(
       text: `unsubscribe ${index}`,
       step: (harness: Harness) => {
         const client = clientAt(harness, index);
-        if (client?.state === 'subscribed' && client.subscriptions.unsubscribe(1)) client.state = 'over';
+        if (client?.state === 'subscribed' && client.subscriptions.unsubscribe(1)) client.state = 'closed';
       },
     })),
   },
@@ -567,8 +568,8 @@ test('an offline partition does not block the others, and is added once it is on
   const harness = new Harness({ partitions: 2, budget: 1e6, directMax: 0, round: 4000, isDelegated: false });
   const routed = harness.cluster.topics.get('t') as TopicRoute;
   const [first, second] = routed.partitions as [PartitionRoute, PartitionRoute];
-  const unserved = { ...second, handle: -1, offlineReason: { error: 'disk-full' } as const };
-  harness.cluster.topics.set('t', { ...routed, partitions: [first, unserved] });
+  const offline = { ...second, handle: -1, offlineReason: { error: 'disk-full' } as const };
+  harness.cluster.topics.set('t', { ...routed, partitions: [first, offline] });
   const subscribe = (partitions: readonly number[], includesNew: boolean) => {
     const client = harness.client();
     client.subscribe({ at: 'beginning' }, 1000, partitions, includesNew);

@@ -18,7 +18,7 @@ class LateTail extends MemoryShard {
   ): SubmitStatus {
     tail(endsAt(205));
     done(ok(endsAt(210)));
-    return 'taken';
+    return 'accepted';
   }
 }
 
@@ -33,7 +33,7 @@ class SlowWatch extends MemoryShard {
     done: (result: Result<PartitionOffsets, Failure>) => void,
   ): SubmitStatus {
     [this.sendTail, this.respond] = [tail, done];
-    return 'taken';
+    return 'accepted';
   }
 }
 

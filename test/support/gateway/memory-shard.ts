@@ -77,7 +77,7 @@ export class MemoryShard implements ShardPort {
   /** Called when a call is added to `pending`. */
   onPending: () => void = () => undefined;
   isFull = false;
-  /** Handles of partitions whose appends return `held`. */
+  /** Handles of partitions whose appends return `blocked`. */
   readonly held = new Set<number>();
   isClosed = false;
   /** If set, every append fails with this. */
@@ -135,11 +135,11 @@ export class MemoryShard implements ShardPort {
 
   append(handle: number, batch: Uint8Array, done: (result: Result<Appended, Failure>) => void): AppendSubmitStatus {
     if (this.isClosed) return 'closed';
-    if (this.held.has(handle)) return 'held';
+    if (this.held.has(handle)) return 'blocked';
     if (this.isFull) return 'full';
     const bytes = batch.slice();
     this.#later('append', () => done(this.#append(handle, bytes)));
-    return 'taken';
+    return 'accepted';
   }
 
   #append(handle: number, bytes: Uint8Array): Result<Appended, Failure> {
@@ -261,7 +261,7 @@ export class MemoryShard implements ShardPort {
     if (this.isClosed) return 'closed';
     if (this.isFull) return 'full';
     this.#later(kind, run);
-    return 'taken';
+    return 'accepted';
   }
 
   #later(kind: string, run: () => void): void {
@@ -286,5 +286,11 @@ export class MemoryShard implements ShardPort {
 }
 
 function heldOf({ parts, size, base, next, leaderEpoch }: Batches): HeldBatches {
-  return { size, base, next, leaderEpoch, chunks: parts.map((bytes) => ({ size: bytes.length, isOwn: true, bytes: () => bytes })) };
+  return {
+    size,
+    base,
+    next,
+    leaderEpoch,
+    chunks: parts.map((bytes) => ({ size: bytes.length, isOwn: true, bytes: () => bytes })),
+  };
 }

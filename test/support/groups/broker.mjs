@@ -43,7 +43,7 @@ export class Broker {
   /** @type {(() => void)[]} */
   #closing = [];
   #doorbells;
-  #pages;
+  #metricsBuffers;
 
   /** @param {string} data @param {BrokerOptions} options */
   static async start(data, options = {}) {
@@ -75,7 +75,7 @@ export class Broker {
     const memory = planMemory(128 << 20, shards, shards);
     const { threads, doorbells } = wire(planThreads(shards), memory);
     this.#doorbells = doorbells;
-    this.#pages = threads[0].pages;
+    this.#metricsBuffers = threads[0].metricsBuffers;
     /** @type {() => void} */
     let onReady = () => undefined;
     this.#ready = new Promise((resolve) => {
@@ -109,7 +109,7 @@ export class Broker {
         },
       },
     );
-    const viewed = new FanIn(shards, (/** @type {number} */ version) => this.controller.viewApplied(version));
+    const viewApplied = new FanIn(shards, (/** @type {number} */ version) => this.controller.viewApplied(version));
     const settings = coordinatorSettings(config);
     const coordinators = { ...settings, deadRecordsMax: deadRecordsMax ?? settings.deadRecordsMax };
     const facts = {
@@ -132,7 +132,7 @@ export class Broker {
         coordinators,
       };
       return new DataThread(start, clock, (/** @type {any} */ message) =>
-        setImmediate(() => this.#onMessage(wiring, message, viewed)),
+        setImmediate(() => this.#onMessage(wiring, message, viewApplied)),
       );
     });
     this.controller.start(this.#directory.report.incarnation);
@@ -143,16 +143,16 @@ export class Broker {
     setImmediate(() => this.#threads[thread].receive(message));
   }
 
-  /** @param {any} wiring @param {any} message @param {any} viewed */
-  async #onMessage(wiring, message, viewed) {
+  /** @param {any} wiring @param {any} message @param {any} viewApplied */
+  async #onMessage(wiring, message, viewApplied) {
     const thread = wiring.shards[0].shard;
     if (message.kind === 'assigned') this.controller.assigned(message.number, message.shard, message.results);
-    else if (message.kind === 'viewed') viewed.onResponse(message.version);
+    else if (message.kind === 'view-applied') viewApplied.onResponse(message.version);
     else if (message.kind === 'groups-problem') this.problems.push(message.problem);
     else if (message.kind === 'closed') this.#closing.shift()?.();
     else if (message.kind === 'command') {
       const result = await this.controller[message.call.name](...message.call.args);
-      this.#post(thread, { kind: 'answer', id: message.id, result });
+      this.#post(thread, { kind: 'command-result', id: message.id, result });
     }
   }
 
@@ -194,7 +194,7 @@ export class Broker {
    */
   counterTotal(name) {
     let sum = 0;
-    for (const { definitions, memory } of this.#pages) {
+    for (const { definitions, memory } of this.#metricsBuffers) {
       const at = Object.keys(definitions).indexOf(name);
       if ('rewrites' in definitions) sum += new Float64Array(memory)[at] ?? 0;
     }

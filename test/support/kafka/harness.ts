@@ -119,8 +119,8 @@ export class KafkaHarness implements Peer {
       },
       {
         onAssignment: (number, assignment) => {
-          shardSubsystems[assignment.shard]?.shard.assignments.assign(assignment, (answers) => {
-            setImmediate(() => controller.assigned(number, assignment.shard, answers));
+          shardSubsystems[assignment.shard]?.shard.assignments.assign(assignment, (results) => {
+            setImmediate(() => controller.assigned(number, assignment.shard, results));
           });
           duty.wakeSoon();
         },
@@ -202,7 +202,7 @@ export class KafkaHarness implements Peer {
   }
 
   /** Sends a request and returns the decoded response. Rejects with the reason if the connection would be closed. */
-  ask<Request extends Fields, Response extends Fields>(
+  request<Request extends Fields, Response extends Fields>(
     api: Api<number, Request, Response>,
     version: number,
     value: Encodable<Request>,

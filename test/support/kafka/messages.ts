@@ -37,7 +37,7 @@ export function toWireBytes({ bytes, gaps, size }: Encoded): Uint8Array {
     whole.set(bytes.subarray(from, position), at);
     at += position - from;
     if ('bytes' in span && span.bytes instanceof Uint8Array) whole.set(span.bytes, at);
-    if ('pieces' in span) whole.set(bytesOfPieces(span.pieces as readonly HeldChunk[]), at);
+    if ('chunks' in span) whole.set(bytesOfChunks(span.chunks as readonly HeldChunk[]), at);
     at += span.size;
     from = position;
   }
@@ -45,9 +45,9 @@ export function toWireBytes({ bytes, gaps, size }: Encoded): Uint8Array {
   return whole;
 }
 
-/** The bytes of pieces that a gateway sends without copying. Pieces in a file become zeros. */
-function bytesOfPieces(pieces: readonly HeldChunk[]): Uint8Array {
-  return Buffer.concat(pieces.map((piece) => piece.bytes() ?? Buffer.alloc(piece.size)));
+/** The bytes of chunks that a gateway sends without copying. Chunks in a file become zeros. */
+function bytesOfChunks(chunks: readonly HeldChunk[]): Uint8Array {
+  return Buffer.concat(chunks.map((chunk) => chunk.bytes() ?? Buffer.alloc(chunk.size)));
 }
 
 /** For example, 00-produce. */

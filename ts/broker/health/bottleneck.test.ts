@@ -11,7 +11,7 @@ const idle = {
   threadBusy: 0.4,
   journalBusy: 0.2,
   networkBusy: 0.1,
-  waitingCalls: 0,
+  queuedAppends: 0,
   postponedConnections: 0,
   congestedShare: 0,
   unreadShare: 0,
@@ -22,9 +22,9 @@ test.each([
   // A thread that shares its core appears busier than it is.
   [{ coresBusy: 0.95, threadBusy: 1 }, 'cores'],
   [{ threadBusy: 0.95 }, 'data-thread'],
-  [{ waitingCalls: 3 }, 'disk'],
+  [{ queuedAppends: 3 }, 'disk'],
   // The ring is full because the thread has no time to drain it.
-  [{ waitingCalls: 3, threadBusy: 1 }, 'data-thread'],
+  [{ queuedAppends: 3, threadBusy: 1 }, 'data-thread'],
   [{ postponedConnections: 1 }, 'memory'],
   [{ networkBusy: 0.95 }, 'network'],
   [{ congestedShare: 0.3, unreadShare: 0.3 }, 'network'],
@@ -46,12 +46,12 @@ test('uses the busiest thread and journal, and sums waiting work over all gatewa
   const gateways = numbered.map((gateway) => createMetricsBuffer(gatewayMetricDefinitions, { gateway }));
   const shards = numbered.map((shard) => createMetricsBuffer(shardMetrics, { shard }));
   const machine = createMetricsBuffer(machineMetrics);
-  const pages = [machine, ...threads, ...shards, ...gateways];
+  const metricsBuffers = [machine, ...threads, ...shards, ...gateways];
   const bottlenecks = () => {
-    const samples = limitMetrics(pages).flatMap(({ samples }) => [...samples].filter(({ value }) => value === 1));
+    const samples = limitMetrics(metricsBuffers).flatMap(({ samples }) => [...samples].filter(({ value }) => value === 1));
     return samples.map(({ labels }) => labels['resource']);
   };
-  const second = <P>([, page]: readonly P[]) => page as P;
+  const second = <P>([, metricsBuffer]: readonly P[]) => metricsBuffer as P;
   expect(bottlenecks()).toEqual([]);
   new MetricsWriter(second(gateways)).gauge('stalled').set(1);
   expect(bottlenecks()).toEqual(['clients']);

@@ -23,7 +23,7 @@ export interface LoadIndicators {
   /** Utilization of the busiest network interface. */
   readonly networkBusy: number;
   /** Calls waiting for ring space, which shards free as journal and segment writes complete. */
-  readonly waitingCalls: number;
+  readonly queuedAppends: number;
   /** Kafka connections whose requests are waiting for memory. */
   readonly postponedConnections: number;
   /** Fraction of connections whose socket is full while data is still in flight on the network. */
@@ -44,7 +44,7 @@ const connectionShareThreshold = 0.25;
 export function limitingResource(indicators: LoadIndicators): LimitingResource | undefined {
   if (indicators.coresBusy >= busyThreshold) return 'cores';
   if (indicators.threadBusy >= busyThreshold) return 'data-thread';
-  if (indicators.waitingCalls > 0) return 'disk';
+  if (indicators.queuedAppends > 0) return 'disk';
   if (indicators.postponedConnections > 0) return 'memory';
   if (indicators.networkBusy >= busyThreshold) return 'network';
   if (isWaitingForJournal(indicators)) return 'disk';
@@ -67,8 +67,8 @@ export const limitMetric = gauge(
   valuesOf('resource', resources),
 );
 
-export function limitMetrics(pages: readonly MetricsBuffer[]): readonly Collected[] {
-  const limiting = limitingResource(readIndicators(pages));
+export function limitMetrics(metricsBuffers: readonly MetricsBuffer[]): readonly Collected[] {
+  const limiting = limitingResource(readIndicators(metricsBuffers));
   return [
     {
       metric: limitMetric,
@@ -77,21 +77,21 @@ export function limitMetrics(pages: readonly MetricsBuffer[]): readonly Collecte
   ];
 }
 
-function readIndicators(pages: readonly MetricsBuffer[]): LoadIndicators {
+function readIndicators(metricsBuffers: readonly MetricsBuffer[]): LoadIndicators {
   const sum = (...keys: readonly (keyof typeof gatewayMetricDefinitions)[]) => {
-    return keys.flatMap((key) => valuesIn(pages, gatewayMetricDefinitions, key)).reduce((all, value) => all + value, 0);
+    return keys.flatMap((key) => valuesIn(metricsBuffers, gatewayMetricDefinitions, key)).reduce((all, value) => all + value, 0);
   };
   const connections = Math.max(1, sum('connections', 'kafkaConnections'));
   const congested = sum('congestedSockets');
   // For sockets of the WebSocket library, we know only that they are full and not why.
   const unread = Math.max(sum('unreadSockets'), sum('stalled') - congested);
   return {
-    coresBusy: Math.max(0, ...valuesIn(pages, machineMetrics, 'coresBusy')),
-    threadBusy: Math.max(0, ...valuesIn(pages, threadMetrics, 'busy')),
-    journalBusy: Math.max(0, ...valuesIn(pages, shardMetrics, 'journalBusy')),
-    networkBusy: Math.max(0, ...valuesIn(pages, machineMetrics, 'networkBusy')),
-    waitingCalls: sum('waitingCalls'),
-    postponedConnections: sum('kafkaPostponed'),
+    coresBusy: Math.max(0, ...valuesIn(metricsBuffers, machineMetrics, 'coresBusy')),
+    threadBusy: Math.max(0, ...valuesIn(metricsBuffers, threadMetrics, 'busy')),
+    journalBusy: Math.max(0, ...valuesIn(metricsBuffers, shardMetrics, 'journalBusy')),
+    networkBusy: Math.max(0, ...valuesIn(metricsBuffers, machineMetrics, 'networkBusy')),
+    queuedAppends: sum('queuedAppends'),
+    postponedConnections: sum('kafkaMemoryBlocked'),
     congestedShare: congested / connections,
     unreadShare: unread / connections,
   };

@@ -40,8 +40,8 @@ export class MachineWatch {
   #last: MachineTotals;
   #cancel: () => void;
 
-  constructor(clock: Clock, page: MetricsBuffer) {
-    const writer = new MetricsWriter(page);
+  constructor(clock: Clock, metricsBuffer: MetricsBuffer) {
+    const writer = new MetricsWriter(metricsBuffer);
     this.#clock = clock;
     this.#gauges = { coresBusy: writer.gauge('coresBusy'), networkBusy: writer.gauge('networkBusy') };
     this.#last = this.#totals();

@@ -7,9 +7,9 @@ import { StallDetector } from './stall-detector.js';
 function createFixture() {
   const threads = [0, 1].map((thread) => createMetricsBuffer(threadMetrics, { thread: String(thread) }));
   const shards = [0, 1].map((shard) => createMetricsBuffer(shardMetrics, { shard: String(shard) }));
-  const wakes = threads.map((page) => new MetricsWriter(page).counter('wakes'));
-  const commits = shards.map((page) => new MetricsWriter(page).counter('journalWrites'));
-  const busy = shards.map((page) => new MetricsWriter(page).gauge('journalBusy'));
+  const wakes = threads.map((metricsBuffer) => new MetricsWriter(metricsBuffer).counter('wakes'));
+  const commits = shards.map((metricsBuffer) => new MetricsWriter(metricsBuffer).counter('journalWrites'));
+  const busy = shards.map((metricsBuffer) => new MetricsWriter(metricsBuffer).gauge('journalBusy'));
   let next = () => undefined as unknown;
   const clock = {
     monotonicMs: () => 0,

@@ -26,16 +26,16 @@ interface Sample {
  */
 export class StallDetector {
   readonly #clock: Clock;
-  readonly #pages: readonly MetricsBuffer[];
+  readonly #metricsBuffers: readonly MetricsBuffer[];
   readonly #log: Pick<Logger, 'error'>;
   #threads: readonly Sample[] = [];
   #journalWrites: readonly Sample[] = [];
   #cancel: (() => void) | undefined;
 
-  /** `pages` are the metrics buffers of all threads. */
-  constructor(clock: Clock, pages: readonly MetricsBuffer[], log: Pick<Logger, 'error'>) {
+  /** `metricsBuffers` are the metrics buffers of all threads. */
+  constructor(clock: Clock, metricsBuffers: readonly MetricsBuffer[], log: Pick<Logger, 'error'>) {
     this.#clock = clock;
-    this.#pages = pages;
+    this.#metricsBuffers = metricsBuffers;
     this.#log = log;
   }
 
@@ -50,11 +50,11 @@ export class StallDetector {
 
   #poll(): void {
     this.#cancel = this.#clock.after(intervalMs, () => this.#poll());
-    this.#threads = updateSamples(this.#threads, valuesIn(this.#pages, threadMetrics, 'wakes'));
+    this.#threads = updateSamples(this.#threads, valuesIn(this.#metricsBuffers, threadMetrics, 'wakes'));
     for (const thread of newlyStalled(this.#threads))
       this.#log.error({ thread }, 'data thread stalled, possibly on disk I/O; its clients are blocked');
-    const busy = valuesIn(this.#pages, shardMetrics, 'journalBusy');
-    const journalWrites = valuesIn(this.#pages, shardMetrics, 'journalWrites');
+    const busy = valuesIn(this.#metricsBuffers, shardMetrics, 'journalBusy');
+    const journalWrites = valuesIn(this.#metricsBuffers, shardMetrics, 'journalWrites');
     this.#journalWrites = updateSamples(
       this.#journalWrites,
       journalWrites.map((count, shard) => ((busy[shard] ?? 0) > busyThreshold ? count : undefined)),

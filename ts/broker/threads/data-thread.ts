@@ -51,10 +51,10 @@ export class DataThread {
   constructor(start: DataThreadStart, clock: SystemClock, send: (message: FromDataThread) => void) {
     const { wiring, facts, gateway, node } = start;
     this.#send = send;
-    const counts = new MetricsWriter(wiring.page);
-    const copies = counts.counter('copies');
-    this.#wakes = counts.counter('wakes');
-    this.#busy = counts.gauge('busy');
+    const writer = new MetricsWriter(wiring.metricsBuffer);
+    const copies = writer.counter('copies');
+    this.#wakes = writer.counter('wakes');
+    this.#busy = writer.gauge('busy');
     this.#loop = new TickLoop(clock, () => this.#wakes.add());
     this.#log = new ThreadLog(clock, (line) => send({ kind: 'log', line }));
     const doorbell = watchDoorbell(openDoorbell(wiring.doorbell), () => this.#loop.wake());
@@ -63,7 +63,7 @@ export class DataThread {
     if (start.core !== undefined) this.#pinToCore(start.core);
     const sendCommand = (id: number, call: CommandCall) => send({ kind: 'command', id, call });
     const common = {
-      pages: wiring.pages,
+      metricsBuffers: wiring.metricsBuffers,
       copy: copierOf(() => copies.add()),
       loop: this.#loop,
       doorbell: wiring.doorbell,
@@ -116,14 +116,14 @@ export class DataThread {
         return;
       case 'view':
         this.#applyView(message.change);
-        this.#send({ kind: 'viewed', version: message.change.version });
+        this.#send({ kind: 'view-applied', version: message.change.version });
         return;
       case 'listen':
         return void this.#listen();
-      case 'answer':
+      case 'command-result':
         this.gateways[0]?.commands.onResponse(message.id, message.result);
         return;
-      case 'condition':
+      case 'health':
         this.#setHealth(message.health);
         return;
       case 'list-connections':
@@ -176,7 +176,7 @@ export class DataThread {
     const { shard } = assignment;
     this.#shards
       .get(shard)
-      ?.shard.assignments.assign(assignment, (answers) => this.#send({ kind: 'assigned', number, shard, results: answers }));
+      ?.shard.assignments.assign(assignment, (results) => this.#send({ kind: 'assigned', number, shard, results }));
     this.#loop.wakeSoon();
   }
 

@@ -48,8 +48,8 @@ export type ToDataThread =
   | { readonly kind: 'assign'; readonly number: number; readonly assignment: ShardAssignment }
   | { readonly kind: 'view'; readonly change: ViewChange }
   | { readonly kind: 'listen' }
-  | { readonly kind: 'answer'; readonly id: number; readonly result: Result<unknown, Failure> }
-  | { readonly kind: 'condition'; readonly health: NodeHealth }
+  | { readonly kind: 'command-result'; readonly id: number; readonly result: Result<unknown, Failure> }
+  | { readonly kind: 'health'; readonly health: NodeHealth }
   | { readonly kind: 'list-connections'; readonly id: number }
   | { readonly kind: 'drain'; readonly reason: string; readonly reconnectAfterMs: number }
   | { readonly kind: 'close' };
@@ -57,7 +57,7 @@ export type ToDataThread =
 export type FromDataThread =
   | { readonly kind: 'opened' }
   | { readonly kind: 'assigned'; readonly number: number; readonly shard: number; readonly results: readonly HostResult[] }
-  | { readonly kind: 'viewed'; readonly version: number }
+  | { readonly kind: 'view-applied'; readonly version: number }
   | { readonly kind: 'listening'; readonly addresses: readonly Result<GatewayAddresses, string>[] }
   | { readonly kind: 'usage'; readonly usage: ThreadUsage }
   | { readonly kind: 'connections'; readonly id: number; readonly connections: readonly ConnectionUsage[] }

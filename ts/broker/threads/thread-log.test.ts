@@ -15,7 +15,7 @@ function setUp() {
 
 test('sends a line only if its level is enabled', () => {
   const { log, lines } = setUp();
-  log.debug({}, 'before anybody asked');
+  log.debug({}, 'before debug logging is on');
   log.setLevel('debug');
   log.debug({ n: 1 }, 'shown');
   log.setLevel('info');

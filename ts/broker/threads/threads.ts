@@ -26,7 +26,7 @@ export interface ThreadEvents {
 
 type LifecycleStep = Exclude<
   FromDataThread['kind'],
-  'assigned' | 'viewed' | 'command' | 'offline' | 'no-space' | 'groups-problem' | 'log' | 'usage' | 'connections'
+  'assigned' | 'view-applied' | 'command' | 'offline' | 'no-space' | 'groups-problem' | 'log' | 'usage' | 'connections'
 >;
 
 /**
@@ -82,7 +82,7 @@ export class DataThreadHost {
       case 'assigned':
         this.#events.assigned(message.number, message.shard, message.results);
         return;
-      case 'viewed':
+      case 'view-applied':
         this.#events.viewApplied(message.version);
         return;
       case 'command':
@@ -112,7 +112,7 @@ export class DataThreadHost {
   }
 
   async #command(id: number, call: CommandCall): Promise<void> {
-    this.#send({ kind: 'answer', id, result: await this.#events.command(call) });
+    this.#send({ kind: 'command-result', id, result: await this.#events.command(call) });
   }
 
   #stepDone(message: FromDataThread & { kind: LifecycleStep }): void {
@@ -147,7 +147,7 @@ export class DataThreadHost {
   }
 
   setHealth(health: NodeHealth): void {
-    this.#send({ kind: 'condition', health });
+    this.#send({ kind: 'health', health });
   }
 
   /** Returns the thread's busiest connections over the next second. */

@@ -37,16 +37,16 @@ export interface LinkEndWiring {
 
 export interface ShardWiring {
   readonly shard: number;
-  readonly page: MetricsBuffer;
+  readonly metricsBuffer: MetricsBuffer;
   /** The metrics buffer of the shard's group coordinators. */
-  readonly groupsPage: MetricsBuffer;
+  readonly groupsMetricsBuffer: MetricsBuffer;
   /** Indexed by gateway. */
   readonly links: readonly LinkEndWiring[];
 }
 
 export interface GatewayWiring {
   readonly gateway: number;
-  readonly page: MetricsBuffer;
+  readonly metricsBuffer: MetricsBuffer;
   /** Indexed by shard. */
   readonly links: readonly LinkEndWiring[];
   /** The batch rings that a shard's read results may point into, indexed by shard and then by gateway. */
@@ -54,9 +54,9 @@ export interface GatewayWiring {
 }
 
 export interface ThreadWiring {
-  readonly page: MetricsBuffer;
+  readonly metricsBuffer: MetricsBuffer;
   /** The metrics buffers of all threads, because any gateway serves the metrics of the whole node. */
-  readonly pages: readonly MetricsBuffer[];
+  readonly metricsBuffers: readonly MetricsBuffer[];
   readonly doorbell: number;
   readonly shards: readonly ShardWiring[];
   readonly gateways: readonly GatewayWiring[];
@@ -65,7 +65,7 @@ export interface ThreadWiring {
 export interface Wiring {
   readonly threads: readonly ThreadWiring[];
   /** The metrics buffer of the cluster thread. */
-  readonly machinePage: MetricsBuffer;
+  readonly machineMetricsBuffer: MetricsBuffer;
   /** The thread that starts the data threads must keep these alive. */
   readonly doorbells: readonly BindingDoorbell[];
 }
@@ -80,20 +80,20 @@ export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan): Wiring {
   const gateways = plan.flatMap((thread) => thread.gateways).sort((one, other) => one - other);
   const shards = plan.flatMap((thread) => thread.shards).sort((one, other) => one - other);
   const links = gateways.map((gateway) => shards.map((shard) => createLink(gateway, shard, gateways.length, memory)));
-  const shardPages = shards.map((shard) => createMetricsBuffer(shardMetrics, { shard: String(shard) }));
-  const groupsPages = shards.map((shard) => createMetricsBuffer(coordinatorMetrics, { shard: String(shard) }));
-  const gatewayPages = gateways.map((gateway) => createMetricsBuffer(gatewayMetricDefinitions, { gateway: String(gateway) }));
-  const threadPages = plan.map((_, thread) => createMetricsBuffer(threadMetrics, { thread: String(thread) }));
-  const machinePage = createMetricsBuffer(machineMetrics);
-  const pages = [machinePage, ...threadPages, ...shardPages, ...groupsPages, ...gatewayPages];
+  const shardBuffers = shards.map((shard) => createMetricsBuffer(shardMetrics, { shard: String(shard) }));
+  const groupsBuffers = shards.map((shard) => createMetricsBuffer(coordinatorMetrics, { shard: String(shard) }));
+  const gatewayBuffers = gateways.map((gateway) => createMetricsBuffer(gatewayMetricDefinitions, { gateway: String(gateway) }));
+  const threadBuffers = plan.map((_, thread) => createMetricsBuffer(threadMetrics, { thread: String(thread) }));
+  const machineMetricsBuffer = createMetricsBuffer(machineMetrics);
+  const metricsBuffers = [machineMetricsBuffer, ...threadBuffers, ...shardBuffers, ...groupsBuffers, ...gatewayBuffers];
   const threads = plan.map((thread, index) => ({
     doorbell: doorbells[index]?.id ?? -1,
-    page: threadPages[index] ?? createMetricsBuffer(threadMetrics),
-    pages,
+    metricsBuffer: threadBuffers[index] ?? createMetricsBuffer(threadMetrics),
+    metricsBuffers,
     shards: thread.shards.map((shard) => ({
       shard,
-      page: shardPages[shard] ?? createMetricsBuffer(shardMetrics),
-      groupsPage: groupsPages[shard] ?? createMetricsBuffer(coordinatorMetrics),
+      metricsBuffer: shardBuffers[shard] ?? createMetricsBuffer(shardMetrics),
+      groupsMetricsBuffer: groupsBuffers[shard] ?? createMetricsBuffer(coordinatorMetrics),
       links: links.flatMap((row) => {
         const link = row[shard];
         if (link === undefined) return [];
@@ -103,14 +103,14 @@ export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan): Wiring {
     })),
     gateways: thread.gateways.map((gateway) => ({
       gateway,
-      page: gatewayPages[gateway] ?? createMetricsBuffer(gatewayMetricDefinitions),
+      metricsBuffer: gatewayBuffers[gateway] ?? createMetricsBuffer(gatewayMetricDefinitions),
       links: (links[gateway] ?? []).map(({ memory, ports, groups }) => {
         return { memory, port: ports.port1, groups: groups.port1, doorbell: doorbellOf('shards', memory.shard) };
       }),
       hotRings: shards.map((shard) => links.flatMap((row) => row[shard]?.memory.batches ?? [])),
     })),
   }));
-  return { threads, machinePage, doorbells };
+  return { threads, machineMetricsBuffer, doorbells };
 }
 
 function createLink(gateway: number, shard: number, gatewaysCount: number, memory: MemoryPlan) {

@@ -101,8 +101,8 @@ class Harness {
       sessionId,
       responses,
     } = resolved.value.buildResponse(responsesTo(resolved.value.topics, fields), this.now);
-    const told = responses.flatMap(({ partitions }) => partitions.map(({ partitionIndex }) => partitionIndex));
-    return { errorCode, sessionId, read, told };
+    const returned = responses.flatMap(({ partitions }) => partitions.map(({ partitionIndex }) => partitionIndex));
+    return { errorCode, sessionId, read, returned };
   }
 
   /** Creates a session and returns its id. */
@@ -115,9 +115,9 @@ describe('a session', () => {
   test('starts with a full request and then reports only changes', () => {
     const harness = new Harness();
     const created = harness.send({ topics: topicsWith(0, 1) });
-    expect(created).toEqual({ errorCode: 0, sessionId: 1, read: [['t', 0, 1]], told: [0, 1] });
+    expect(created).toEqual({ errorCode: 0, sessionId: 1, read: [['t', 0, 1]], returned: [0, 1] });
     const next = (sessionEpoch: number, fields: Partial<PartitionResponse> = {}) =>
-      harness.send({ sessionId: 1, sessionEpoch }, fields).told;
+      harness.send({ sessionId: 1, sessionEpoch }, fields).returned;
     expect(next(1)).toEqual([]);
     expect(next(2, { highWatermark: 6 })).toEqual([0, 1]);
     expect(next(3, { highWatermark: 6 })).toEqual([]);
@@ -138,7 +138,7 @@ describe('a session', () => {
     const sessionId = harness.createSession(0, 1);
     const forgotten = (...partitions: readonly number[]) => [{ topic: 't', topicId: noTopicId, partitions }];
     const added = { sessionId, sessionEpoch: 1, topics: topicsWith(2), forgottenTopicsData: forgotten(0, 7) };
-    expect(harness.send(added)).toMatchObject({ read: [['t', 1, 2]], told: [2] });
+    expect(harness.send(added)).toMatchObject({ read: [['t', 1, 2]], returned: [2] });
     const moved = harness.sessions.resolve(
       fetchRequest({
         sessionId,
@@ -211,7 +211,7 @@ describe('a session', () => {
     const forgottenTopicsData = [{ topic: '', topicId: id, partitions: [0] }];
     const more = [{ topic: '', topicId: 'b'.repeat(32) as TopicId, partitions: [partitionRequest(0)] }];
     const next = harness.send({ sessionId: sessionId ?? 0, sessionEpoch: 1, forgottenTopicsData, topics: more }, {}, true);
-    expect(next).toMatchObject({ errorCode: 0, told: [0] });
+    expect(next).toMatchObject({ errorCode: 0, returned: [0] });
   });
 
   test('closes when the client asks for that or sends a new full request', () => {
@@ -219,7 +219,7 @@ describe('a session', () => {
     const first = harness.createSession(0);
     expect(harness.send({ sessionId: first, sessionEpoch: -1, topics: topicsWith(4) })).toMatchObject({
       sessionId: 0,
-      told: [4],
+      returned: [4],
     });
     expect(harness.send({ sessionId: first, sessionEpoch: 1 }).errorCode).toBe(code('FETCH_SESSION_ID_NOT_FOUND'));
     const second = harness.createSession(0);
@@ -307,7 +307,7 @@ const place = fc.tuple(fc.nat(topicsCount - 1), fc.nat(partitionsCount - 1));
 const step = fc.oneof(
   { weight: 6, arbitrary: fc.record({ kind: fc.constant('fetch' as const) }) },
   { weight: 4, arbitrary: fc.record({ kind: fc.constant('append' as const), place }) },
-  { weight: 1, arbitrary: fc.record({ kind: fc.constantFrom('subscribe', 'leave', 'seek', 'trim', 'fail', 'mend'), place }) },
+  { weight: 1, arbitrary: fc.record({ kind: fc.constantFrom('subscribe', 'leave', 'seek', 'trim', 'fail', 'recover'), place }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constantFrom('rest', 'intrude', 'elsewhere', 'lose') }) },
 );
 
@@ -346,7 +346,7 @@ class Scenario {
     else if (kind === 'leave') this.#positions.delete(key);
     else if (kind === 'seek' && this.#positions.has(key)) this.#positions.set(key, log.start);
     else if (kind === 'trim') log.start = Math.min(log.start + 1, log.end);
-    else if (kind === 'fail' || kind === 'mend') log.hasFailed = kind === 'fail';
+    else if (kind === 'fail' || kind === 'recover') log.hasFailed = kind === 'fail';
     else if (kind === 'rest') this.#now += 120_001;
     else if (kind === 'intrude') this.#createCompetingSession();
     else if (kind === 'elsewhere') this.#thread = 1 - this.#thread;
@@ -437,7 +437,7 @@ class Scenario {
 
   #receive({ sessionId = 0, responses }: FetchResponse, all: FetchResponse['responses'], isFull: boolean): void {
     for (const { partitions, ...name } of responses)
-      for (const told of partitions) this.#learn(this.#keyOf(name, told.partitionIndex), told);
+      for (const returned of partitions) this.#learn(this.#keyOf(name, returned.partitionIndex), returned);
     // The client must know exactly what a full response would have given it.
     for (const { partitions, ...name } of all) {
       for (const { partitionIndex, errorCode, highWatermark, logStartOffset = -1 } of partitions) {

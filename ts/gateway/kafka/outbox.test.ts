@@ -2,27 +2,27 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { HeldChunk } from '../../model/ports.js';
 import { Writer } from '../../wire/kafka/writer.js';
-import type { RereadPieces } from '../operations/fetch-types.js';
+import type { RereadChunks } from '../operations/fetch-types.js';
 import { Outbox, type PartSink } from './outbox.js';
 
-/** A span of two pieces. The second is periodically evicted from memory, and re-reading always succeeds. */
+/** A span of two chunks. The second is periodically evicted from memory, and re-reading always succeeds. */
 function spanIn(bytes: Uint8Array) {
   const half = bytes.length >> 1;
   let reads = 0;
-  const pieces = [
+  const chunks = [
     { size: half, isOwn: false, bytes: () => bytes.subarray(0, half) },
     { size: bytes.length - half, isOwn: false, bytes: () => (++reads % 3 === 1 ? undefined : bytes.subarray(half)) },
   ];
   const third = Math.floor(bytes.length / 3);
   const reread = () => ({
-    pieces: [bytes.subarray(0, third), bytes.subarray(third)].map((part) => ({
+    chunks: [bytes.subarray(0, third), bytes.subarray(third)].map((part) => ({
       size: part.length,
       isOwn: true,
       bytes: () => part,
     })),
     release: () => undefined,
   });
-  return { size: bytes.length, pieces, reread: (done: (reread: RereadPieces) => void) => done(reread()) };
+  return { size: bytes.length, chunks, reread: (done: (reread: RereadChunks) => void) => done(reread()) };
 }
 
 /** Builds a response that interleaves `head` with the records, and returns it with its expected bytes. */
@@ -102,9 +102,9 @@ test('resumes a file region where the socket stopped, and re-reads it if it cann
       releaseCount += 1;
     },
   };
-  const reread = (done: (reread: RereadPieces | undefined) => void) =>
-    done({ pieces: [{ size: records.length, isOwn: true, bytes: () => records }], release: () => undefined });
-  const span = { size: records.length, pieces: [fileRegion], reread };
+  const reread = (done: (reread: RereadChunks | undefined) => void) =>
+    done({ chunks: [{ size: records.length, isOwn: true, bytes: () => records }], release: () => undefined });
+  const span = { size: records.length, chunks: [fileRegion], reread };
   const writer = new Writer();
   writer.raw(Uint8Array.of(1, 2));
   writer.span(span);

@@ -1,32 +1,32 @@
 import type { FileLocation, HeldBatches, HeldChunk } from '../../model/ports.js';
 import type { Encoded, Span } from '../../wire/kafka/writer.js';
 import type { Fetch } from '../operations/fetch.js';
-import type { RereadPieces } from '../operations/fetch-types.js';
+import type { RereadChunks } from '../operations/fetch-types.js';
 import type { RoutedPartition } from '../routing.js';
 import type { FinishedResponse } from './pipeline.js';
 
 /** Records that are not copied into the encoded response. They go to the socket directly from where they are stored. */
 interface HeldSpan extends Span {
-  readonly pieces: readonly HeldChunk[];
+  readonly chunks: readonly HeldChunk[];
   /**
-   * Re-reads the whole span after one of its pieces was evicted from memory. Passes `undefined` if the batches no longer
+   * Re-reads the whole span after one of its chunks was evicted from memory. Passes `undefined` if the batches no longer
    * exist.
    */
-  readonly reread: (done: (reread: RereadPieces | undefined) => void) => void;
+  readonly reread: (done: (reread: RereadChunks | undefined) => void) => void;
 }
 
 export function spanOf(fetch: Fetch, routed: RoutedPartition, batches: HeldBatches): HeldSpan {
   const { size, chunks } = batches;
-  return { size, pieces: chunks, reread: (done) => fetch.reread(routed, batches, done) };
+  return { size, chunks, reread: (done) => fetch.reread(routed, batches, done) };
 }
 
 interface Part {
-  readonly piece: HeldChunk;
-  /** Offset of the first unsent byte in `piece`. */
+  readonly chunk: HeldChunk;
+  /** Offset of the first unsent byte in `chunk`. */
   readonly from: number;
   /** Absent if the part is encoded response bytes and not records. */
   readonly span?: HeldSpan;
-  /** Offset of `piece` within its span. */
+  /** Offset of `chunk` within its span. */
   readonly spanFrom: number;
   /** Called once the socket has accepted this part, and therefore all earlier ones. */
   readonly onSent: (() => void) | undefined;
@@ -57,12 +57,12 @@ export class Outbox {
 
   /** Whether any queued records occupy the shared fetch memory budget. */
   get holdsFetchMemory(): boolean {
-    return this.#parts.some(({ piece, span }) => span !== undefined && piece.isOwn);
+    return this.#parts.some(({ chunk, span }) => span !== undefined && chunk.isOwn);
   }
 
-  /** Adds the pieces that must stay leased during `queue` and the flush that follows it. */
-  addPieces(pieces: HeldChunk[]): void {
-    for (const { piece, span } of this.#parts) if (span !== undefined) pieces.push(piece);
+  /** Adds the chunks that must stay leased during `queue` and the flush that follows it. */
+  addChunks(chunks: HeldChunk[]): void {
+    for (const { chunk, span } of this.#parts) if (span !== undefined) chunks.push(chunk);
   }
 
   add({ encoded, sent }: FinishedResponse): void {
@@ -80,14 +80,14 @@ export class Outbox {
    */
   queue(sink: PartSink): boolean {
     this.#queuedCount = 0;
-    for (const { piece, from, span } of this.#parts) {
-      const { location } = piece;
+    for (const { chunk, from, span } of this.#parts) {
+      const { location } = chunk;
       if (location !== undefined) {
-        sink.sendFile({ ...location, position: location.position + from }, piece.size - from);
+        sink.sendFile({ ...location, position: location.position + from }, chunk.size - from);
         this.#queuedCount += 1;
         continue;
       }
-      const bytes = piece.bytes()?.subarray(from);
+      const bytes = chunk.bytes()?.subarray(from);
       if (bytes === undefined) return false;
       if (bytes.length > copiedSizeMax) sink.sendSpan(bytes);
       else if (span === undefined) sink.send(bytes);
@@ -134,14 +134,14 @@ export class Outbox {
     });
   }
 
-  /** Replaces the rest of a span, from byte `at`, with re-read pieces. Their boundaries may differ from the original ones. */
-  #replace(span: HeldSpan, at: number, { pieces, release }: RereadPieces): void {
+  /** Replaces the rest of a span, from byte `at`, with re-read chunks. Their boundaries may differ from the original ones. */
+  #replace(span: HeldSpan, at: number, { chunks, release }: RereadChunks): void {
     const end = this.#parts.findIndex((part) => part.span !== span);
     const count = end < 0 ? this.#parts.length : end;
     const onSent = this.#parts[count - 1]?.onSent;
     const parts: Part[] = [];
-    addSpan(parts, span, pieces);
-    const remaining = parts.filter(({ piece, spanFrom }) => spanFrom + piece.size > at);
+    addSpan(parts, span, chunks);
+    const remaining = parts.filter(({ chunk, spanFrom }) => spanFrom + chunk.size > at);
     const [first, last] = [remaining[0], remaining.at(-1)];
     if (first !== undefined) remaining[0] = { ...first, from: Math.max(0, at - first.spanFrom) };
     if (last !== undefined)
@@ -149,7 +149,7 @@ export class Outbox {
         ...(remaining.at(-1) as Part),
         onSent: onSent === undefined ? release : both(onSent, release),
       };
-    for (const { piece } of this.#parts.splice(0, count, ...remaining)) piece.release?.();
+    for (const { chunk } of this.#parts.splice(0, count, ...remaining)) chunk.release?.();
   }
 
   /** Discards everything after the connection has closed. */
@@ -166,12 +166,12 @@ function both(first: (() => void) | undefined, second: () => void): () => void {
   };
 }
 
-function encodedPiece(bytes: Uint8Array): HeldChunk {
+function encodedChunk(bytes: Uint8Array): HeldChunk {
   return { size: bytes.length, isOwn: true, bytes: () => bytes };
 }
 
 function encodedPart(bytes: Uint8Array): Part {
-  return { piece: encodedPiece(bytes), from: 0, spanFrom: 0, onSent: undefined };
+  return { chunk: encodedChunk(bytes), from: 0, spanFrom: 0, onSent: undefined };
 }
 
 function partsOf({ bytes, gaps }: Encoded): Part[] {
@@ -180,16 +180,16 @@ function partsOf({ bytes, gaps }: Encoded): Part[] {
   for (const { position, span } of gaps) {
     if (position > at) parts.push(encodedPart(bytes.subarray(at, position)));
     at = position;
-    addSpan(parts, span as HeldSpan, (span as HeldSpan).pieces);
+    addSpan(parts, span as HeldSpan, (span as HeldSpan).chunks);
   }
   if (at < bytes.length) parts.push(encodedPart(bytes.subarray(at)));
   return parts;
 }
 
-function addSpan(parts: Part[], span: HeldSpan, pieces: readonly HeldChunk[]): void {
+function addSpan(parts: Part[], span: HeldSpan, chunks: readonly HeldChunk[]): void {
   let spanFrom = 0;
-  for (const piece of pieces) {
-    parts.push({ piece, from: 0, span, spanFrom, onSent: undefined });
-    spanFrom += piece.size;
+  for (const chunk of chunks) {
+    parts.push({ chunk, from: 0, span, spanFrom, onSent: undefined });
+    spanFrom += chunk.size;
   }
 }

@@ -175,7 +175,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
     const sending = [...ready].filter((connection) => this.#collect(connection));
     const unfinished = new Map<number, PartialWrite>();
     let hasMore = false;
-    withLeases(piecesOf(sending), () => {
+    withLeases(chunksOf(sending), () => {
       for (const connection of sending) this.#queue(connection);
       hasMore = this.#ports.net.flush((number, partsCount, partSize, _kept, isUnreadable) =>
         unfinished.set(number, { partsCount, partSize, isUnreadable }),
@@ -452,10 +452,10 @@ export class KafkaServer implements NetEvents, TrafficSource {
 
 const noBytes = new Uint8Array(0);
 
-function piecesOf(connections: readonly KafkaConnection[]): readonly HeldChunk[] {
-  const pieces: HeldChunk[] = [];
-  for (const { outbox } of connections) outbox.addPieces(pieces);
-  return pieces;
+function chunksOf(connections: readonly KafkaConnection[]): readonly HeldChunk[] {
+  const chunks: HeldChunk[] = [];
+  for (const { outbox } of connections) outbox.addChunks(chunks);
+  return chunks;
 }
 
 const rejectionReasons = {

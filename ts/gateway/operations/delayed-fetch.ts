@@ -17,7 +17,7 @@ import {
   type FetchPorts,
   type FetchRequest,
   type FetchResult,
-  releasePieces,
+  releaseChunks,
   reservedSizeOf,
 } from './fetch-types.js';
 
@@ -200,7 +200,7 @@ export class DelayedFetch implements Deadline {
       this.#isFull ||= batches.next < highWatermark;
     } else {
       this.#isFull ||= batches !== undefined;
-      releasePieces(batches?.chunks);
+      releaseChunks(batches?.chunks);
     }
     return { logStart, highWatermark, batches: fits ? batches : undefined };
   }
@@ -246,7 +246,7 @@ export class DelayedFetch implements Deadline {
   #discardBatches(): void {
     this.#results = this.#results.map((result) => {
       if (result?.ok !== true || result.value.batches === undefined) return result;
-      releasePieces(result.value.batches.chunks);
+      releaseChunks(result.value.batches.chunks);
       return ok(withoutBatches(result.value));
     });
     // The oversized batch is sent alone, because only its own size is reserved.
@@ -379,7 +379,7 @@ export class DelayedFetch implements Deadline {
   }
 
   #releaseResults(): void {
-    for (const result of this.#results) if (result?.ok === true) releasePieces(result.value.batches?.chunks);
+    for (const result of this.#results) if (result?.ok === true) releaseChunks(result.value.batches?.chunks);
     this.#results = [];
   }
 
@@ -398,7 +398,7 @@ export class DelayedFetch implements Deadline {
     for (const result of results) if (result.ok) size += reservedSizeOf(result.value.batches?.chunks);
     this.#shrinkReservation(size);
     const release = () => {
-      for (const result of results) if (result?.ok === true) releasePieces(result.value.batches?.chunks);
+      for (const result of results) if (result?.ok === true) releaseChunks(result.value.batches?.chunks);
       this.#releaseMemory();
     };
     this.#done({ results, release });

@@ -44,9 +44,9 @@ export interface FetchResult {
   release(): void;
 }
 
-export interface RereadPieces {
-  readonly pieces: readonly HeldChunk[];
-  /** Releases the pieces. Call it exactly once, after they have been sent or discarded. */
+export interface RereadChunks {
+  readonly chunks: readonly HeldChunk[];
+  /** Releases the chunks. Call it exactly once, after they have been sent or discarded. */
   release(): void;
 }
 
@@ -65,13 +65,13 @@ export interface FetchPorts {
   readonly allowsZeroCopy: boolean;
 }
 
-export function releasePieces(pieces: readonly HeldChunk[] | undefined): void {
-  for (const piece of pieces ?? []) piece.release?.();
+export function releaseChunks(chunks: readonly HeldChunk[] | undefined): void {
+  for (const chunk of chunks ?? []) chunk.release?.();
 }
 
-/** Total bytes of the pieces that occupy reserved fetch memory. */
-export function reservedSizeOf(pieces: readonly HeldChunk[] | undefined): number {
+/** Total bytes of the chunks that occupy reserved fetch memory. */
+export function reservedSizeOf(chunks: readonly HeldChunk[] | undefined): number {
   let size = 0;
-  for (const piece of pieces ?? []) if (piece.isOwn) size += piece.size;
+  for (const chunk of chunks ?? []) if (chunk.isOwn) size += chunk.size;
   return size;
 }

@@ -7,8 +7,8 @@ import {
   type FetchPorts,
   type FetchRequest,
   type FetchResult,
-  type RereadPieces,
-  releasePieces,
+  type RereadChunks,
+  releaseChunks,
   reservedSizeOf,
 } from './fetch-types.js';
 
@@ -29,18 +29,18 @@ export class Fetch {
   reread(
     routed: RoutedPartition,
     { base, size }: Pick<HeldBatches, 'base' | 'size'>,
-    done: (reread: RereadPieces | undefined) => void,
+    done: (reread: RereadChunks | undefined) => void,
   ): void {
     const { memory } = this.ports;
     memory.reserve(size, () =>
-      holdAll(routed, base, size, (pieces) => {
-        const reservedSize = reservedSizeOf(pieces);
+      holdAll(routed, base, size, (chunks) => {
+        const reservedSize = reservedSizeOf(chunks);
         memory.release(size - reservedSize);
         const release = () => {
-          releasePieces(pieces);
+          releaseChunks(chunks);
           memory.release(reservedSize);
         };
-        done(pieces && { pieces, release });
+        done(chunks && { chunks, release });
       }),
     );
   }
@@ -93,10 +93,10 @@ function holdAll(
   routed: RoutedPartition,
   base: Offset,
   size: number,
-  done: (pieces: readonly HeldChunk[] | undefined) => void,
+  done: (chunks: readonly HeldChunk[] | undefined) => void,
 ): void {
   const { calls, route } = routed;
-  const pieces: HeldChunk[] = [];
+  const chunks: HeldChunk[] = [];
   // Do not request file regions, because a re-read may be needed precisely because sending from the file failed.
   const hold = (from: Offset, left: number) =>
     calls.call<HeldRead | LargerBatch>(
@@ -104,13 +104,13 @@ function holdAll(
       (result) => {
         const batches = result.ok && 'batches' in result.value ? result.value.batches : undefined;
         if (batches?.base !== from || batches.size > left) {
-          releasePieces(batches?.chunks);
-          releasePieces(pieces);
+          releaseChunks(batches?.chunks);
+          releaseChunks(chunks);
           done(undefined);
           return;
         }
-        for (const piece of batches.chunks) pieces.push(piece);
-        if (batches.size === left) done(pieces);
+        for (const chunk of batches.chunks) chunks.push(chunk);
+        if (batches.size === left) done(chunks);
         else hold(batches.next, left - batches.size);
       },
     );

@@ -234,13 +234,13 @@ class PendingProduce implements Deadline {
       this.#complete(index, failed({ error: 'shutting-down' }));
       return;
     }
-    if (submitted === 'begun') {
+    if (submitted === 'started') {
       // With acks=none, complete the entry once it is in the ring. Otherwise wait until it is stored, because the client's
       // next batch could overtake it on the fast path.
       if (acks === 'none') this.#complete(index, ok(undefined));
       return;
     }
-    if (submitted === 'apart') return;
+    if (submitted === 'unordered') return;
     this.#cancelHandles ??= [];
     this.#cancelHandles[index] = submitted;
   }

@@ -18,12 +18,12 @@ export class Framer {
 
   /** Builds the Push message for these batches. */
   push(routed: RoutedPartition, batches: Batches, { highWatermark }: PartitionOffsets): Frame {
-    const { base: baseOffset, next: nextOffset, leaderEpoch, size, file: piece } = batches;
+    const { base: baseOffset, next: nextOffset, leaderEpoch, size, file: chunk } = batches;
     const { topic, route } = routed;
     const fields = { topicId: this.#idOf(topic), partition: route.partition, baseOffset, nextOffset, leaderEpoch, highWatermark };
     const frame = withBatches(pushFrame(fields, size), batches);
-    if (piece === undefined) return frame;
-    return { ...frame, file: { piece, reread: (done) => this.#reread(routed, batches, done) } };
+    if (chunk === undefined) return frame;
+    return { ...frame, file: { chunk, reread: (done) => this.#reread(routed, batches, done) } };
   }
 
   #idOf(topic: TopicRoute): Uint8Array {

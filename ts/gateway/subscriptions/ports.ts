@@ -30,7 +30,7 @@ export interface SubscriberEvent {
   readonly partition: number;
   readonly detail:
     | Divergence
-    | { readonly kind: 'renewed'; readonly topicId: TopicId; readonly offset: Offset }
+    | { readonly kind: 'topic-replaced'; readonly topicId: TopicId; readonly offset: Offset }
     | { readonly kind: 'added'; readonly offset: Offset }
     | { readonly kind: 'deleted' }
     | { readonly kind: 'failed'; readonly failure: Failure };

@@ -17,16 +17,16 @@ type State =
   | 'idle'
   | 'live'
   /** Queued for a catch-up read. */
-  | 'hungry'
+  | 'queued'
   | 'reading'
   /**
    * Backing off after a failed read. Only the retry timer wakes it; otherwise it would retry whenever other readers are
    * woken.
    */
-  | 'pausing'
+  | 'backing-off'
   /** Its offset was out of range, and it is looking up the log's current offsets. */
-  | 'lost'
-  | 'over';
+  | 'out-of-range'
+  | 'closed';
 
 const retryMs = 100;
 
@@ -144,7 +144,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
       this.#feed.join(this);
     } else if (this.#next > this.#feed.next) this.#feed.waitFor(this);
     else {
-      this.#state = 'hungry';
+      this.#state = 'queued';
       this.#ports.readScheduler.request(this.flow, this);
     }
   }
@@ -211,7 +211,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   // Catch-up reads.
 
   needsRead(): boolean {
-    return this.#state === 'hungry';
+    return this.#state === 'queued';
   }
 
   sizeWanted(): number {
@@ -302,7 +302,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   }
 
   #pause(): void {
-    this.#state = 'pausing';
+    this.#state = 'backing-off';
     this.#ports.deadlines.add(retryMs, this);
   }
 
@@ -314,20 +314,20 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   }
 
   onDeadline(): void {
-    if (this.#state !== 'pausing') return;
+    if (this.#state !== 'backing-off') return;
     this.#state = 'idle';
     this.advance();
   }
 
   /** Handles an out-of-range offset, caused by retention overtaking the reader or by log truncation. */
   #handleOutOfRange(): void {
-    this.#state = 'lost';
+    this.#state = 'out-of-range';
     const feed = this.#feed;
     const { calls, route } = feed.routed;
     calls.call<PartitionDescription>(
       (port, done) => port.describe(route.handle, done),
       (result) => {
-        if (this.#state !== 'lost' || this.#feed !== feed) return;
+        if (this.#state !== 'out-of-range' || this.#feed !== feed) return;
         if (!result.ok) return this.fail(result.error);
         this.#state = 'idle';
         this.#resumeWithin(result.value);
@@ -344,7 +344,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   }
 
   onTruncated(highWatermark: Offset): void {
-    if (this.#state === 'over' || this.#state === 'starting' || this.#state === 'lost') return;
+    if (this.#state === 'closed' || this.#state === 'starting' || this.#state === 'out-of-range') return;
     if (this.next <= highWatermark) return;
     this.#dropRead();
     this.#moveTo({ kind: 'truncated', requested: this.next, offset: highWatermark });
@@ -361,7 +361,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     this.#readNumber += 1;
     this.subscription.credit += this.#reserved;
     this.#reserved = 0;
-    if (this.#state === 'reading' || this.#state === 'hungry') this.#state = 'idle';
+    if (this.#state === 'reading' || this.#state === 'queued') this.#state = 'idle';
     this.subscription.onCreditReturned();
   }
 
@@ -395,15 +395,15 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   }
 
   fail(failure: Failure): void {
-    if (this.#state === 'over') return;
+    if (this.#state === 'closed') return;
     const wasStarting = this.#state === 'starting';
     this.close();
     this.subscription.onFailed(this, failure, wasStarting);
   }
 
   close(): void {
-    if (this.#state === 'over') return;
+    if (this.#state === 'closed') return;
     this.#leaveFeed();
-    this.#state = 'over';
+    this.#state = 'closed';
   }
 }

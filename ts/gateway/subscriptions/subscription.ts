@@ -304,7 +304,7 @@ export class Subscription implements ReaderOwner {
 
   #emitRecreated(reader: Reader): void {
     const { topicId } = reader.feed.routed.topic;
-    this.#emit(reader.partition, { kind: 'renewed', topicId, offset: reader.next });
+    this.#emit(reader.partition, { kind: 'topic-replaced', topicId, offset: reader.next });
     this.#recreation?.readers.delete(reader);
   }
 

@@ -35,7 +35,7 @@ export interface Socket extends SocketWriter {
 /** The connection's view of the fast path, which handles some of its messages without JavaScript. */
 export interface ConnectionFastPath {
   /** Reports what is in flight on the slow path, which decides which path takes the next message. */
-  setSlowPathState(setSlowPathState: Session['slowPathState']): void;
+  setSlowPathState(state: Session['slowPathState']): void;
   inFlight(requestId: number): Incoming['fastPath'];
 }
 
@@ -123,7 +123,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     const verdict = this.#session.onMessage(incoming, this.operations.clock.monotonicMs());
     if (verdict.do === 'begin') this.#dispatch(message as ClientMessage & { body: RequestName });
     else if (verdict.do === 'welcome') this.#welcome(message);
-    else if (verdict.do === 'refuse') this.#send({ requestId, error: wireError(verdict.failure) });
+    else if (verdict.do === 'reject') this.#send({ requestId, error: wireError(verdict.failure) });
     else this.#applyVerdict(verdict);
   }
 

@@ -55,10 +55,10 @@ test('a credit message must have request id 0', () => {
 
 test('rejects unknown or excess requests without closing the connection', () => {
   const session = opened();
-  expect(session.onMessage(message(1, undefined), 0)).toMatchObject({ do: 'refuse', failure: { error: 'invalid-request' } });
+  expect(session.onMessage(message(1, undefined), 0)).toMatchObject({ do: 'reject', failure: { error: 'invalid-request' } });
   for (const id of [1, 2, 3]) expect(session.onMessage(message(id, 'fetch'), 0)).toEqual({ do: 'begin' });
   expect(session.onMessage(message(4, 'ping'), 0)).toMatchObject({
-    do: 'refuse',
+    do: 'reject',
     failure: { error: 'limit-exceeded', retry: 'later' },
   });
   session.onResponded(2);
@@ -68,7 +68,7 @@ test('rejects unknown or excess requests without closing the connection', () => 
 test('counts the bytes of produce requests until their responses', () => {
   const session = opened();
   expect(session.onMessage(message(1, 'produce', 900), 0)).toEqual({ do: 'begin' });
-  expect(session.onMessage(message(2, 'produce', 1), 0)).toMatchObject({ do: 'refuse', failure: { error: 'limit-exceeded' } });
+  expect(session.onMessage(message(2, 'produce', 1), 0)).toMatchObject({ do: 'reject', failure: { error: 'limit-exceeded' } });
   session.onResponded(1);
   expect(session.onMessage(message(2, 'produce', 400), 0)).toEqual({ do: 'begin' });
   expect(session.onMessage(message(3, 'produce', 400), 0)).toEqual({ do: 'begin' });
@@ -90,7 +90,7 @@ test('after goodbye, accepts only credit and lets in-flight requests finish', ()
   expect(session.onMessage(message(1, 'fetch'), 0)).toEqual({ do: 'begin' });
   session.onGoodbye();
   for (const body of ['produce', 'ping', undefined] as const) {
-    expect(session.onMessage(message(2, body), 0)).toMatchObject({ do: 'refuse', failure: { error: 'shutting-down' } });
+    expect(session.onMessage(message(2, body), 0)).toMatchObject({ do: 'reject', failure: { error: 'shutting-down' } });
   }
   expect(session.onMessage(message(0, 'credit'), 0)).toEqual({ do: 'begin' });
   expect(session.requestsCount).toBe(1);
@@ -151,7 +151,7 @@ test('counts fast-path requests towards the session limits', () => {
   const session = opened();
   const fastPath = { count: 2, size: 500, hasId: false };
   expect(session.onMessage({ ...message(1, 'produce', 400), fastPath }, 0)).toMatchObject({
-    do: 'refuse',
+    do: 'reject',
     failure: { retry: 'later' },
   });
   expect(session.onMessage({ ...message(1, 'produce', 300), fastPath }, 0)).toEqual({ do: 'begin' });
@@ -162,14 +162,14 @@ test('counts fast-path requests towards the session limits', () => {
 test('reports busy unless the session is open and only produce requests are in flight', () => {
   expect(new Session(limits, 0).slowPathState).toBe('busy');
   const session = opened();
-  expect(session.slowPathState).toBe('nothing');
+  expect(session.slowPathState).toBe('idle');
   session.onMessage(message(1, 'produce'), 0);
-  expect(session.slowPathState).toBe('quick');
+  expect(session.slowPathState).toBe('producing');
   session.onMessage(message(2, 'fetch'), 0);
   expect(session.slowPathState).toBe('busy');
   session.onResponded(2);
   session.onResponded(1);
-  expect(session.slowPathState).toBe('nothing');
+  expect(session.slowPathState).toBe('idle');
   session.onGoodbye();
   expect(session.slowPathState).toBe('busy');
 });

@@ -44,7 +44,7 @@ export type Verdict =
   /** Start the request. */
   | { readonly do: 'begin' }
   /** Respond with this failure instead of starting the request. */
-  | { readonly do: 'refuse'; readonly failure: Failure }
+  | { readonly do: 'reject'; readonly failure: Failure }
   /** Send this failure and close the connection. */
   | { readonly do: 'close'; readonly code: number; readonly failure: Failure }
   | { readonly do: 'nothing' };
@@ -75,7 +75,7 @@ export interface Incoming {
 export class Session {
   readonly #limits: SessionLimits;
   readonly #openedMs: number;
-  #phase: 'greeting' | 'open' | 'closing' = 'greeting';
+  #phase: 'handshake' | 'open' | 'closing' = 'handshake';
   #isDraining = false;
   #lastActivityMs: number;
   // In-flight requests. Most connections have at most one, which is stored inline to avoid allocating a map.
@@ -108,13 +108,13 @@ export class Session {
   }
 
   /**
-   * The slow path's state, as reported to the fast path: `nothing` if no request is in flight, `quick` if only produce
+   * The slow path's state, as reported to the fast path: `idle` if no request is in flight, `producing` if only produce
    * requests are, and otherwise `busy`. A session that accepts no requests is always `busy`.
    */
-  get slowPathState(): 'nothing' | 'quick' | 'busy' {
+  get slowPathState(): 'idle' | 'producing' | 'busy' {
     const { requestsCount } = this;
     if (this.#phase !== 'open' || this.#isDraining || this.#produceCount < requestsCount) return 'busy';
-    return requestsCount === 0 ? 'nothing' : 'quick';
+    return requestsCount === 0 ? 'idle' : 'producing';
   }
 
   onText(): Verdict {
@@ -154,7 +154,7 @@ export class Session {
    * see.
    */
   onTime(nowMs: number, lastReceivedMs: () => number = () => 0): Verdict {
-    if (this.#phase === 'greeting' && nowMs - this.#openedMs > this.#limits.helloMsMax) {
+    if (this.#phase === 'handshake' && nowMs - this.#openedMs > this.#limits.helloMsMax) {
       return this.#close({ error: 'idle', message: 'timed out waiting for hello' });
     }
     if (nowMs - this.#lastActivityMs > this.#limits.idleMsMax)
@@ -165,7 +165,7 @@ export class Session {
   onMessage(incoming: Incoming, nowMs: number): Verdict {
     if (this.#phase === 'closing') return nothing;
     this.#lastActivityMs = nowMs;
-    return this.#phase === 'greeting' ? this.#onFirstMessage(incoming) : this.#onOpen(incoming);
+    return this.#phase === 'handshake' ? this.#onFirstMessage(incoming) : this.#onOpen(incoming);
   }
 
   onResponded(requestId: number): void {
@@ -247,5 +247,5 @@ export class Session {
 }
 
 function rejected(error: Failure['error'], message: string, retry?: Failure['retry']): Verdict {
-  return { do: 'refuse', failure: { error, message, ...(retry === undefined ? {} : { retry }) } };
+  return { do: 'reject', failure: { error, message, ...(retry === undefined ? {} : { retry }) } };
 }

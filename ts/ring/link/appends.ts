@@ -39,22 +39,22 @@ export class Appends {
 
   append(handle: number, batch: Uint8Array, done: Done): AppendSubmitStatus {
     const { ring, copy, large } = this.#channels;
-    if (large.isInFlight(handle)) return 'held';
+    if (large.isInFlight(handle)) return 'blocked';
     if (this.#waiting.size + this.#deliveredCount >= this.#countMax) return 'full';
     const claim = ring.claim(batch.length);
     if (claim === claimError.tooLarge) return this.#appendLarge(handle, batch, done);
     if (claim < 0) return claim === claimError.closed ? 'closed' : 'full';
     copy(ring.data, claim, batch);
     ring.publish(claim, handle, 0, this.#expect(handle, done));
-    return 'taken';
+    return 'accepted';
   }
 
   /** An oversize batch goes by message port, where it could overtake earlier batches, so it waits for those. */
   #appendLarge(handle: number, batch: Uint8Array, done: Done): AppendSubmitStatus {
     const { large } = this.#channels;
-    if ((this.#counts.get(handle) ?? 0) > 0 || !large.hasCapacity(batch.length)) return 'held';
+    if ((this.#counts.get(handle) ?? 0) > 0 || !large.hasCapacity(batch.length)) return 'blocked';
     large.send(handle, this.#expect(handle, done), batch);
-    return 'apart';
+    return 'unordered';
   }
 
   #expect(handle: number, done: Done): number {

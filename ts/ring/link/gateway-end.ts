@@ -24,7 +24,7 @@ import type { RingReader } from '../reader.js';
 import type { Sleeper } from '../wakeup.js';
 import { claimError, type RingWriter } from '../writer.js';
 import { Appends } from './appends.js';
-import { FileRegionPiece } from './held.js';
+import { FileRegionChunk } from './held.js';
 import type { HotMemory, Slice } from './hot-memory.js';
 import type { LargeBatches, LargeRead } from './large-batches.js';
 import {
@@ -103,7 +103,7 @@ export class GatewayEnd implements ShardPort, Sleeper {
   readonly #pending = new Map<number, Pending>();
   readonly #watchers = new Map<number, (tail: Tail) => void>();
   /** Leased file regions, by lease. */
-  readonly #fileRegions = new Map<number, FileRegionPiece>();
+  readonly #fileRegions = new Map<number, FileRegionChunk>();
   /** The shard's reply buffers by index, each added when it is first received. */
   readonly #replyBuffers = new Map<number, Uint8Array>();
   #sequence = 1;
@@ -160,9 +160,9 @@ export class GatewayEnd implements ShardPort, Sleeper {
 
   #readAgain(read: Read): void {
     const { handle, from, size, done, allowFileRegion } = read;
-    const taken = this.read(handle, from, size, done, allowFileRegion);
-    if (taken === 'full') this.onSpace(() => this.#readAgain(read));
-    if (taken === 'closed') done(failed({ error: 'shutting-down' }));
+    const status = this.read(handle, from, size, done, allowFileRegion);
+    if (status === 'full') this.onSpace(() => this.#readAgain(read));
+    if (status === 'closed') done(failed({ error: 'shutting-down' }));
   }
 
   /**
@@ -188,9 +188,9 @@ export class GatewayEnd implements ShardPort, Sleeper {
       this.#readAgain(read);
     };
     const args = [from, size, allowFileRegion ? replyForms.inFiles : 0];
-    const taken = this.#request(requestKind.largeRead, handle, args, { done: finish, reply, size: 0 });
-    if (taken === 'closed') finish(failed({ error: 'shutting-down' }));
-    if (taken === 'full') this.onSpace(() => this.#requestLarge(read));
+    const status = this.#request(requestKind.largeRead, handle, args, { done: finish, reply, size: 0 });
+    if (status === 'closed') finish(failed({ error: 'shutting-down' }));
+    if (status === 'full') this.onSpace(() => this.#requestLarge(read));
   }
 
   /**
@@ -224,17 +224,17 @@ export class GatewayEnd implements ShardPort, Sleeper {
 
   #decodeFileRegion(slot: ReplySlot, words: Float64Array) {
     const { handle } = slot;
-    const { lease, place, size, ...read } = decodeFileRegionReply(slot, words);
-    const piece = new FileRegionPiece(place, size, () => {
+    const { lease, location, size, ...read } = decodeFileRegionReply(slot, words);
+    const chunk = new FileRegionChunk(location, size, () => {
       this.#fileRegions.delete(lease);
       this.#sendRelease(requestKind.releaseLease, handle, lease);
     });
-    this.#fileRegions.set(lease, piece);
-    return { ...read, batches: { ...read.batches, size, chunks: [piece] as const } };
+    this.#fileRegions.set(lease, chunk);
+    return { ...read, batches: { ...read.batches, size, chunks: [chunk] as const } };
   }
 
   #sendRelease(kind: number, handle: number, id: number): void {
-    if (this.#isClosed || this.#put(kind, handle, 0, [id]) === 'taken') return;
+    if (this.#isClosed || this.#put(kind, handle, 0, [id]) === 'accepted') return;
     this.onSpace(() => this.#sendRelease(kind, handle, id));
   }
 
@@ -297,16 +297,16 @@ export class GatewayEnd implements ShardPort, Sleeper {
       if (!result.ok && this.#watchers.get(handle) === tail) this.#watchers.delete(handle);
       done(result);
     };
-    const taken = this.#request(requestKind.watch, handle, [], { done: watched, reply, size: 0 });
-    if (taken === 'taken') this.#watchers.set(handle, tail);
-    return taken;
+    const status = this.#request(requestKind.watch, handle, [], { done: watched, reply, size: 0 });
+    if (status === 'accepted') this.#watchers.set(handle, tail);
+    return status;
   }
 
   unwatch(handle: number): void {
     if (!this.#watchers.delete(handle)) return;
     const send = () => {
       if (this.#isClosed || this.#watchers.has(handle)) return;
-      if (this.#put(requestKind.unwatch, handle, 0, []) !== 'taken') this.onSpace(send);
+      if (this.#put(requestKind.unwatch, handle, 0, []) !== 'accepted') this.onSpace(send);
     };
     send();
   }
@@ -324,11 +324,11 @@ export class GatewayEnd implements ShardPort, Sleeper {
     if (this.#isClosed) return 'closed';
     if (!this.#hasCapacity(wait.size)) return 'full';
     const requestId = this.#nextRequestId();
-    const taken = this.#put(kind, handle, requestId, words);
-    if (taken !== 'taken') return taken;
+    const status = this.#put(kind, handle, requestId, words);
+    if (status !== 'accepted') return status;
     this.#readSize += wait.size;
     this.#pending.set(requestId, wait as unknown as Pending);
-    return 'taken';
+    return 'accepted';
   }
 
   /** Whether the reply ring has capacity for one more reply with `readSize` bytes of data. */
@@ -344,7 +344,7 @@ export class GatewayEnd implements ShardPort, Sleeper {
     if (claim < 0) return claim === claimError.closed ? 'closed' : 'full';
     requestWords.set(words, claim / wordSize);
     requests.publish(claim, handle, kind, requestId);
-    return 'taken';
+    return 'accepted';
   }
 
   /** Delivers the replies that have arrived. Returns true if there may be more. */
@@ -390,10 +390,10 @@ export class GatewayEnd implements ShardPort, Sleeper {
 
   /** Releases a recalled lease. It is ignored if it has been released in the meantime. */
   #handleRecall(lease: number): void {
-    const piece = this.#fileRegions.get(lease);
-    if (piece?.location === undefined) return;
-    this.#onRecall(piece.location.file);
-    piece.release();
+    const chunk = this.#fileRegions.get(lease);
+    if (chunk?.location === undefined) return;
+    this.#onRecall(chunk.location.file);
+    chunk.release();
   }
 
   #deliverTail(slot: ReplySlot, words: Float64Array): void {

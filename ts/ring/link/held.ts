@@ -4,7 +4,7 @@ import type { FileLocation, HeldChunk } from '../../model/ports.js';
 import type { HotMemory, Slice } from './hot-memory.js';
 
 /** A batch in ring memory. The ring may overwrite it whenever no lease is held. */
-export class SlicePiece implements HeldChunk {
+export class SliceChunk implements HeldChunk {
   readonly isOwn = false;
   readonly hotMemory: HotMemory;
   readonly slice: Slice;
@@ -24,7 +24,7 @@ export class SlicePiece implements HeldChunk {
 }
 
 /** Batches in a dedicated buffer, or in a pooled buffer of the shard that must be released. */
-export class BytesPiece implements HeldChunk {
+export class BytesChunk implements HeldChunk {
   readonly isOwn = true;
   readonly #bytes: Uint8Array;
   #onRelease: (() => void) | undefined;
@@ -50,21 +50,21 @@ export class BytesPiece implements HeldChunk {
 }
 
 /** A zero-copy file region, under a lease from its shard. */
-export class FileRegionPiece implements HeldChunk {
+export class FileRegionChunk implements HeldChunk {
   readonly isOwn = false;
   readonly size: number;
   readonly #onRelease: () => void;
-  #place: FileLocation | undefined;
+  #location: FileLocation | undefined;
 
-  constructor(place: FileLocation, size: number, onRelease: () => void) {
-    this.#place = place;
+  constructor(location: FileLocation, size: number, onRelease: () => void) {
+    this.#location = location;
     this.size = size;
     this.#onRelease = onRelease;
   }
 
   /** Undefined once the lease has ended, for example because the shard recalled it. */
   get location(): FileLocation | undefined {
-    return this.#place;
+    return this.#location;
   }
 
   bytes(): undefined {
@@ -72,23 +72,23 @@ export class FileRegionPiece implements HeldChunk {
   }
 
   release(): void {
-    if (this.#place === undefined) return;
-    this.#place = undefined;
+    if (this.#location === undefined) return;
+    this.#location = undefined;
     this.#onRelease();
   }
 }
 
 /**
- * Calls `use` while leases keep the pieces that are still in ring memory from being overwritten (durability.md rule 17).
+ * Calls `use` while leases keep the chunks that are still in ring memory from being overwritten (durability.md rule 17).
  * Must not be called while replies are being delivered.
  */
-export function withLeases(pieces: readonly HeldChunk[], use: () => void): void {
+export function withLeases(chunks: readonly HeldChunk[], use: () => void): void {
   const byMemory = new Map<HotMemory, Slice[]>();
-  for (const piece of pieces) {
-    if (!(piece instanceof SlicePiece)) continue;
-    const slices = byMemory.get(piece.hotMemory);
-    if (slices === undefined) byMemory.set(piece.hotMemory, [piece.slice]);
-    else slices.push(piece.slice);
+  for (const chunk of chunks) {
+    if (!(chunk instanceof SliceChunk)) continue;
+    const slices = byMemory.get(chunk.hotMemory);
+    if (slices === undefined) byMemory.set(chunk.hotMemory, [chunk.slice]);
+    else slices.push(chunk.slice);
   }
   for (const [hotMemory, slices] of byMemory) hotMemory.lease(slices);
   use();

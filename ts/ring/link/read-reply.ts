@@ -1,7 +1,7 @@
 import { offset as offsetOf } from '../../model/offset.js';
 import type { Batches, Failure, HeldRead, ReadResult } from '../../model/ports.js';
 import { ok, type Result } from '../../model/result.js';
-import { BytesPiece, SlicePiece } from './held.js';
+import { BytesChunk, SliceChunk } from './held.js';
 import type { HotMemory, Slice } from './hot-memory.js';
 import { readWords, replyKind, sliceWords, wordSize } from './layout.js';
 
@@ -77,10 +77,10 @@ export function decodeHeldRead(slot: ReplySlot, words: Float64Array, hot: HotMem
   const base = offsetOf(words[slot.word + 2] ?? 0);
   const next = offsetOf(words[slot.word + 3] ?? 0);
   const { bytes, slices } = slot;
-  const pieces = bytes === undefined ? slices.map((slice) => new SlicePiece(hot, slice)) : [new BytesPiece(bytes, onRelease)];
+  const chunks = bytes === undefined ? slices.map((slice) => new SliceChunk(hot, slice)) : [new BytesChunk(bytes, onRelease)];
   let size = 0;
-  for (const piece of pieces) size += piece.size;
-  return { logStart, highWatermark, batches: { size, base, next, leaderEpoch: words[slot.word + 4] ?? 0, chunks: pieces } };
+  for (const chunk of chunks) size += chunk.size;
+  return { logStart, highWatermark, batches: { size, base, next, leaderEpoch: words[slot.word + 4] ?? 0, chunks } };
 }
 
 /** Decodes a read reply that holds a file region. */
@@ -92,7 +92,7 @@ export function decodeFileRegionReply({ word }: ReplySlot, words: Float64Array) 
     batches: { base: offsetOf(at(2)), next: offsetOf(at(3)), leaderEpoch: at(4) },
     size: at(countWord),
     lease: at(readWords),
-    place: { file: at(readWords + 1), position: at(readWords + 2) },
+    location: { file: at(readWords + 1), position: at(readWords + 2) },
   };
 }
 

@@ -22,7 +22,7 @@ export const optionalTools = {
     install: 'root with loop devices; apt-get install e2fsprogs mount util-linux',
   },
   // A token bucket filter on loopback in a private network namespace, as test/fault/network/link.ts requires.
-  lines: {
+  tc: {
     probe: ['unshare', '--net', 'tc', ...'qdisc add dev lo root tbf rate 1mbit burst 64k latency 1ms'.split(' ')],
     install: 'root and a kernel with sch_tbf; apt-get install iproute2 util-linux',
   },

@@ -29,5 +29,5 @@ test.each([
   [['--only', 'tidi'], /^unknown stage tidi; expected one of types, tidy$/],
 ])('%j is a usage error and runs no stage', async (args, message) => {
   const { code, output } = await run(...args);
-  expect({ code, said: output }).toEqual({ code: 2, said: [expect.stringMatching(message)] });
+  expect({ code, output }).toEqual({ code: 2, output: [expect.stringMatching(message)] });
 });

@@ -117,7 +117,7 @@ export const testStages: readonly Stage[] = [
   rustStage,
   { name: 'typescript', command: vitest('unit', 'integration', 'e2e', 'crash'), ...vitestResults, partlyNeeds: 'uwebsockets' },
   { name: 'browser', command: vitest('browser'), ...vitestResults, needs: 'chromium', secondsMax: 300 },
-  { name: 'network', command: ['unshare', '--net', ...vitest('network')], ...vitestResults, needs: 'lines', secondsMax: 300 },
+  { name: 'network', command: ['unshare', '--net', ...vitest('network')], ...vitestResults, needs: 'tc', secondsMax: 300 },
   ...mainClients,
 ];
 

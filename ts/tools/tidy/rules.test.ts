@@ -37,8 +37,8 @@ const cases: Readonly<Record<string, Case>> = {
       'test/x.ts': 'Atomics.load(a, 0)',
     },
   },
-  timeAndChance: {
-    rule: typescriptRules.timeAndChance,
+  clockAndRandom: {
+    rule: typescriptRules.clockAndRandom,
     violations: {
       'ts/gateway/x.ts': 'const t = Date.now();',
       'ts/shard/x.ts': 'setTimeout(f, 1);',

@@ -21,12 +21,13 @@ export const sharedMemory: Rule = (tree) =>
     text: 'only ts/ring and ts/metrics may use shared memory',
   });
 
-export const timeAndChance: Rule = (tree) =>
+export const clockAndRandom: Rule = (tree) =>
   matchingLines(tree, {
     in: /^ts\/(gateway|shard|coordinator|cluster)\//,
     notIn: testFile,
     // `socket.setTimeout` configures a real socket, which simulations do not have.
-    pattern: /\b(?<!socket\.)(Date\.now|new Date\(\)|Math\.random|setTimeout|setInterval|setImmediate|performance\.now|process\.hrtime)\b/,
+    pattern:
+      /\b(?<!socket\.)(Date\.now|new Date\(\)|Math\.random|setTimeout|setInterval|setImmediate|performance\.now|process\.hrtime)\b/,
     text: 'subsystems must use the injected Clock and Random, so that a seed can replay a run',
   });
 

@@ -34,7 +34,7 @@ Object.defineProperty(ExactReader.prototype, 'uint64', { value: readExactUint64 
 function readExactUint64(this: protobuf.Reader): number {
   let value = 0;
   for (let scale = 1, index = 0; index < 10; index++, scale *= 128) {
-    if (this.pos >= this.len) throw new RangeError('cut');
+    if (this.pos >= this.len) throw new RangeError('truncated');
     const byte = this.buf[this.pos++] ?? 0;
     // Above 2^53 the sum is rounded, but never back into the safe range, so the check below is reliable.
     value += (byte & 0x7f) * scale;

@@ -94,19 +94,19 @@ test('reports the right error for each malformed record and then stops', () => {
   // timestamp delta, offset delta, key size, value size, headers count
   const good = recordOf(0, 0, -1, -1, 0);
   expect(read(batchWithRecords(good, 1))).toHaveLength(1);
-  expect(read(batchWithRecords(good.slice(0, -1), 1))).toEqual(['cut']);
-  expect(read(batchWithRecords(good, 2))).toEqual([expect.objectContaining({ offset: 0 }), 'cut']);
+  expect(read(batchWithRecords(good.slice(0, -1), 1))).toEqual(['truncated']);
+  expect(read(batchWithRecords(good, 2))).toEqual([expect.objectContaining({ offset: 0 }), 'truncated']);
   expect(read(batchWithRecords([...good, 7], 1)).at(-1)).toBe('trailing-bytes');
-  expect(read(batchWithRecords(recordOf(0, 0, 9, -1, 0), 1))).toEqual(['cut']);
+  expect(read(batchWithRecords(recordOf(0, 0, 9, -1, 0), 1))).toEqual(['truncated']);
   expect(read(batchWithRecords(recordOf(0, 0, -2, -1, 0), 1))).toEqual(['negative-size']);
   expect(read(batchWithRecords(recordOf(0, 0, -1, -1, -1), 1))).toEqual(['negative-size']);
   expect(read(batchWithRecords(recordOf(0, 0, -1, -1, 1, -1, -1), 1))).toEqual(['negative-size']);
-  expect(read(batchWithRecords(recordOf(0, 0, -1, -1, 2 ** 31 - 1), 1))).toEqual(['cut']);
+  expect(read(batchWithRecords(recordOf(0, 0, -1, -1, 2 ** 31 - 1), 1))).toEqual(['truncated']);
   expect(read(batchWithRecords(recordOf(0, 0, -1, -1, 0, 0), 1))).toEqual(['trailing-bytes']);
   expect(read(batchWithRecords(recordOf(0, 1, -1, -1, 0), 1))).toEqual(['offset-delta']);
   expect(read(batchWithRecords([...good, ...good], 2)).at(-1)).toBe('offset-delta');
   expect(read(batchWithRecords([1], 1))).toEqual(['negative-size']);
-  expect(read(batchWithRecords([0], 1))).toEqual(['cut']);
+  expect(read(batchWithRecords([0], 1))).toEqual(['truncated']);
 });
 
 test('reports a timestamp outside the safe integer range', () => {

@@ -6,7 +6,7 @@ import { type Cursor, takeVarint, takeVarlong } from './varint.js';
  * The ways in which records can be malformed: truncated inside a field, an invalid length, trailing bytes, offsets that do
  * not increase, or an out-of-range timestamp.
  */
-export type RecordProblem = 'cut' | 'negative-size' | 'trailing-bytes' | 'offset-delta' | 'timestamp';
+export type RecordProblem = 'truncated' | 'negative-size' | 'trailing-bytes' | 'offset-delta' | 'timestamp';
 
 /** The end position of a null key or value. */
 export const absent = -1;
@@ -73,9 +73,9 @@ export class RecordScan {
     const cursor = this.#cursor;
     cursor.end = this.#end;
     const size = takeVarint(cursor);
-    if (size === undefined) return 'cut';
+    if (size === undefined) return 'truncated';
     if (size < 0) return 'negative-size';
-    if (size > cursor.end - cursor.position || size < 1) return 'cut';
+    if (size > cursor.end - cursor.position || size < 1) return 'truncated';
     cursor.end = cursor.position + size;
     // Skip the record's attributes byte, which is unused.
     cursor.position++;
@@ -86,7 +86,7 @@ export class RecordScan {
   #takeBody(body: Cursor): RecordProblem | undefined {
     const timestampDelta = takeVarlong(body);
     const offsetDelta = takeVarint(body);
-    if (timestampDelta === undefined || offsetDelta === undefined) return 'cut';
+    if (timestampDelta === undefined || offsetDelta === undefined) return 'truncated';
     const problem = this.#takeKey(body) ?? this.#takeValue(body) ?? this.#skipHeaders(body);
     if (problem !== undefined) return problem;
     const offset = this.#baseOffset + offsetDelta;
@@ -115,7 +115,7 @@ export class RecordScan {
 
   #skipHeaders(body: Cursor): RecordProblem | undefined {
     const count = takeVarint(body);
-    if (count === undefined) return 'cut';
+    if (count === undefined) return 'truncated';
     if (count < 0) return 'negative-size';
     this.headersFrom = body.position;
     this.headersCount = count;
@@ -133,12 +133,12 @@ let skippedEnd = absent;
 
 function skipNullable(cursor: Cursor): RecordProblem | undefined {
   const size = takeVarint(cursor);
-  if (size === undefined) return 'cut';
+  if (size === undefined) return 'truncated';
   skippedFrom = cursor.position;
   skippedEnd = absent;
   if (size === -1) return undefined;
   if (size < 0) return 'negative-size';
-  if (size > cursor.end - cursor.position) return 'cut';
+  if (size > cursor.end - cursor.position) return 'truncated';
   cursor.position += size;
   skippedEnd = cursor.position;
   return undefined;

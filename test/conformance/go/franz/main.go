@@ -33,7 +33,7 @@ var codecs = map[string]kgo.CompressionCodec{
 var acks = map[int16]kgo.Acks{0: kgo.NoAck(), 1: kgo.LeaderAck(), -1: kgo.AllISRAcks()}
 
 func main() {
-	lines.AnswerAll(lines.Asks{
+	lines.Serve(lines.Commands{
 		"produce":       produce,
 		"read":          read,
 		"offsets":       offsets,
@@ -97,12 +97,12 @@ func produce(args lines.Args) (any, error) {
 		}
 		sent = append(sent, record)
 	}
-	told := producer.ProduceSync(ctx, sent...)
+	response := producer.ProduceSync(ctx, sent...)
 	offsets := []int64{}
 	for _, record := range sent {
 		offsets = append(offsets, record.Offset)
 	}
-	return offsets, told.FirstErr()
+	return offsets, response.FirstErr()
 }
 
 func read(args lines.Args) (any, error) {
@@ -122,12 +122,12 @@ func read(args lines.Args) (any, error) {
 		if err := fetches.Err(); err != nil {
 			return nil, err
 		}
-		fetches.EachRecord(func(record *kgo.Record) { records = append(records, told(record)) })
+		fetches.EachRecord(func(record *kgo.Record) { records = append(records, toRecord(record)) })
 	}
 	return records, nil
 }
 
-func told(record *kgo.Record) lines.Record {
+func toRecord(record *kgo.Record) lines.Record {
 	headers := [][2]*string{}
 	for _, header := range record.Headers {
 		headers = append(headers, [2]*string{&header.Key, lines.Text(header.Value)})
@@ -167,13 +167,13 @@ func epoch(args lines.Args) (any, error) {
 
 // endOfEpoch returns the end offset of a leader epoch, which is passed in Time.
 func endOfEpoch(args lines.Args) (any, error) {
-	var asked kadm.OffsetForLeaderEpochRequest
-	asked.Add(args.Topic, args.Partition, int32(args.Time))
-	told, err := admin.OffsetForLeaderEpoch(ctx, asked)
+	var request kadm.OffsetForLeaderEpochRequest
+	request.Add(args.Topic, args.Partition, int32(args.Time))
+	response, err := admin.OffsetForLeaderEpoch(ctx, request)
 	if err != nil {
 		return nil, err
 	}
-	end := told[args.Topic][args.Partition]
+	end := response[args.Topic][args.Partition]
 	return []int64{int64(end.LeaderEpoch), end.EndOffset}, end.Err
 }
 
@@ -201,11 +201,11 @@ func createTopic(args lines.Args) (any, error) {
 	}
 	made, err := create(ctx, args.Partitions, 1, args.Configs, args.Topic)
 	// The broker's error message is in a separate field from the error code.
-	refusal := errors.New(made[args.Topic].ErrMessage)
+	rejection := errors.New(made[args.Topic].ErrMessage)
 	if made[args.Topic].Err == nil {
-		refusal = nil
+		rejection = nil
 	}
-	return nil, errors.Join(err, made[args.Topic].Err, refusal)
+	return nil, errors.Join(err, made[args.Topic].Err, rejection)
 }
 
 func growTopic(args lines.Args) (any, error) {
@@ -243,7 +243,7 @@ func alterConfig(args lines.Args) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, err = altered.On(args.Topic, func(told *kadm.AlterConfigsResponse) error { return told.Err })
+	_, err = altered.On(args.Topic, func(response *kadm.AlterConfigsResponse) error { return response.Err })
 	return nil, err
 }
 
@@ -271,8 +271,8 @@ func deleteGroup(args lines.Args) (any, error) {
 }
 
 func committed(args lines.Args) (any, error) {
-	told, err := admin.FetchOffsets(ctx, args.Group)
-	offset, _ := told.Lookup(args.Topic, args.Partition)
+	response, err := admin.FetchOffsets(ctx, args.Group)
+	offset, _ := response.Lookup(args.Topic, args.Partition)
 	return offset.At, errors.Join(err, offset.Err)
 }
 

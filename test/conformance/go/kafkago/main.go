@@ -24,7 +24,7 @@ var (
 var codecs = map[string]kafka.Compression{"gzip": kafka.Gzip, "snappy": kafka.Snappy, "lz4": kafka.Lz4, "zstd": kafka.Zstd}
 
 func main() {
-	lines.AnswerAll(lines.Asks{
+	lines.Serve(lines.Commands{
 		"produce":       produce,
 		"read":          read,
 		"offsets":       func(args lines.Args) (any, error) { return endsOf(args, args.Time) },
@@ -122,12 +122,12 @@ func read(args lines.Args) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		records = append(records, told(message))
+		records = append(records, toRecord(message))
 	}
 	return records, nil
 }
 
-func told(message kafka.Message) lines.Record {
+func toRecord(message kafka.Message) lines.Record {
 	headers := [][2]*string{}
 	for _, header := range message.Headers {
 		headers = append(headers, [2]*string{&header.Key, lines.Text(header.Value)})
@@ -143,21 +143,21 @@ func told(message kafka.Message) lines.Record {
 
 func endsOf(args lines.Args, at int64) (lines.Offsets, error) {
 	partition := int(args.Partition)
-	asked := []kafka.OffsetRequest{kafka.FirstOffsetOf(partition), kafka.LastOffsetOf(partition)}
-	ends, endsErr := listOffsets(args.Topic, asked...)
+	request := []kafka.OffsetRequest{kafka.FirstOffsetOf(partition), kafka.LastOffsetOf(partition)}
+	ends, endsErr := listOffsets(args.Topic, request...)
 	found, foundErr := listOffsets(args.Topic, kafka.TimeOffsetOf(partition, time.UnixMilli(at)))
 	if err := errors.Join(endsErr, foundErr); err != nil {
 		return lines.Offsets{}, err
 	}
-	told := lines.Offsets{Beginning: ends.FirstOffset, End: ends.LastOffset, Found: -1}
+	response := lines.Offsets{Beginning: ends.FirstOffset, End: ends.LastOffset, Found: -1}
 	for offset := range found.Offsets {
-		told.Found = offset
+		response.Found = offset
 	}
-	return told, nil
+	return response, nil
 }
 
-func listOffsets(topic string, asked ...kafka.OffsetRequest) (kafka.PartitionOffsets, error) {
-	listed, err := client().ListOffsets(ctx, &kafka.ListOffsetsRequest{Topics: map[string][]kafka.OffsetRequest{topic: asked}})
+func listOffsets(topic string, request ...kafka.OffsetRequest) (kafka.PartitionOffsets, error) {
+	listed, err := client().ListOffsets(ctx, &kafka.ListOffsetsRequest{Topics: map[string][]kafka.OffsetRequest{topic: request}})
 	if err != nil {
 		return kafka.PartitionOffsets{}, err
 	}
@@ -284,12 +284,12 @@ func deleteGroup(args lines.Args) (any, error) {
 }
 
 func committed(args lines.Args) (any, error) {
-	asked := map[string][]int{args.Topic: {int(args.Partition)}}
-	told, err := client().OffsetFetch(ctx, &kafka.OffsetFetchRequest{GroupID: args.Group, Topics: asked})
+	request := map[string][]int{args.Topic: {int(args.Partition)}}
+	response, err := client().OffsetFetch(ctx, &kafka.OffsetFetchRequest{GroupID: args.Group, Topics: request})
 	if err != nil {
 		return nil, err
 	}
-	return told.Topics[args.Topic][0].CommittedOffset, told.Error
+	return response.Topics[args.Topic][0].CommittedOffset, response.Error
 }
 
 func join(args lines.Args) (any, error) {

@@ -57,44 +57,44 @@ type Group struct {
 	Members int    `json:"members"`
 }
 
-type Asks map[string]func(Args) (any, error)
+type Commands map[string]func(Args) (any, error)
 
-// AnswerAll serves commands until stdin ends. It adds the commands that are the same for every client: those on the members
+// Serve serves commands until stdin ends. It adds the commands that are the same for every client: those on the members
 // and numbers that the client has started.
-func AnswerAll(asks Asks, members Members, numbers **Numbers) {
-	asks["member"] = members.Told
-	asks["leave"] = members.Leave
-	asks["acked"] = func(args Args) (any, error) { return (*numbers).Acked(args) }
-	asks["end"] = func(args Args) (any, error) { return (*numbers).End(args) }
+func Serve(commands Commands, members Members, numbers **Numbers) {
+	commands["member"] = members.State
+	commands["leave"] = members.Leave
+	commands["acked"] = func(args Args) (any, error) { return (*numbers).Acked(args) }
+	commands["end"] = func(args Args) (any, error) { return (*numbers).End(args) }
 	lines := bufio.NewReader(os.Stdin)
 	for {
 		line, err := lines.ReadBytes('\n')
 		if errors.Is(err, io.EOF) {
 			return
 		}
-		told, err := json.Marshal(answer(asks, line))
+		response, err := json.Marshal(handle(commands, line))
 		if err != nil {
 			panic(err)
 		}
-		fmt.Println(string(told))
+		fmt.Println(string(response))
 	}
 }
 
-func answer(asks Asks, line []byte) map[string]any {
+func handle(commands Commands, line []byte) map[string]any {
 	var name string
 	var args Args
 	if err := json.Unmarshal(line, &[]any{&name, &args}); err != nil {
 		return map[string]any{"error": err.Error()}
 	}
-	ask, ok := asks[name]
+	command, ok := commands[name]
 	if !ok {
-		return map[string]any{"error": "no ask " + name}
+		return map[string]any{"error": "unknown command " + name}
 	}
-	value, err := ask(args)
+	value, err := command(args)
 	if err != nil {
 		return map[string]any{"error": err.Error()}
 	}
-	return map[string]any{"answer": value}
+	return map[string]any{"result": value}
 }
 
 // Text converts nullable bytes to a nullable string.
@@ -126,8 +126,8 @@ type Member struct {
 // Members holds the group members by name.
 type Members map[string]*Member
 
-// Told returns a member's assignment and consumed values, which the tests poll.
-func (members Members) Told(args Args) (any, error) {
+// State returns a member's assignment and consumed values, which the tests poll.
+func (members Members) State(args Args) (any, error) {
 	member := members[args.Member]
 	member.mutex.Lock()
 	defer member.mutex.Unlock()

@@ -42,7 +42,7 @@ func main() {
 	if admin, err = sarama.NewClusterAdmin(os.Args[1:2], settings()); err != nil {
 		panic(err)
 	}
-	lines.AnswerAll(lines.Asks{
+	lines.Serve(lines.Commands{
 		"produce":       produce,
 		"read":          read,
 		"offsets":       func(args lines.Args) (any, error) { return endsOf(args, args.Time) },
@@ -150,12 +150,12 @@ func read(args lines.Args) (any, error) {
 	defer partition.Close()
 	records := []lines.Record{}
 	for start+int64(len(records)) < ends.End {
-		records = append(records, told(<-partition.Messages()))
+		records = append(records, toRecord(<-partition.Messages()))
 	}
 	return records, nil
 }
 
-func told(message *sarama.ConsumerMessage) lines.Record {
+func toRecord(message *sarama.ConsumerMessage) lines.Record {
 	headers := [][2]*string{}
 	for _, header := range message.Headers {
 		headers = append(headers, [2]*string{lines.Text(header.Key), lines.Text(header.Value)})
@@ -252,13 +252,13 @@ func deleteGroup(args lines.Args) (any, error) {
 }
 
 func committed(args lines.Args) (any, error) {
-	told, err := admin.ListConsumerGroupOffsets(args.Group, map[string][]int32{args.Topic: {args.Partition}})
+	response, err := admin.ListConsumerGroupOffsets(args.Group, map[string][]int32{args.Topic: {args.Partition}})
 	if err != nil {
 		return nil, err
 	}
-	block := told.GetBlock(args.Topic, args.Partition)
+	block := response.GetBlock(args.Topic, args.Partition)
 	if block == nil {
-		return nil, fmt.Errorf("nothing is told of %s", args.Topic)
+		return nil, fmt.Errorf("no offset returned for %s", args.Topic)
 	}
 	return block.Offset, nil
 }
@@ -335,19 +335,19 @@ func begin(args lines.Args) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	told := make(chan struct{})
+	done := make(chan struct{})
 	numbers = lines.Begin(func(number int64) {
 		value := sarama.StringEncoder(strconv.FormatInt(number, 10))
 		producer.Input() <- &sarama.ProducerMessage{Topic: args.Topic, Value: value, Metadata: number}
 	}, func() {
 		producer.AsyncClose()
-		<-told
+		<-done
 	})
 	go func() {
 		for message := range producer.Successes() {
 			numbers.Ack(message.Metadata.(int64), message.Offset, nil)
 		}
-		close(told)
+		close(done)
 	}()
 	go func() {
 		for failed := range producer.Errors() {

@@ -10,14 +10,14 @@ export const main = fileURLToPath(new URL('../../../../dist/cli/main.js', import
  * @typedef {object} Ended
  * @property {number | null} code The exit code, or null if the process was killed.
  * @property {readonly string[]} acks The complete lines of stdout.
- * @property {string} complaint
+ * @property {string} stderr
  */
 
 /** A running `millrace log append` process that is fed lines until it exits or is killed. */
 export class AppendProcess {
   #child;
   #out = '';
-  #complaint = '';
+  #stderr = '';
   /** @type {Promise<number | null>} */
   #closed;
 
@@ -30,7 +30,7 @@ export class AppendProcess {
       this.#out += text;
     });
     this.#child.stderr.setEncoding('utf8').on('data', (text) => {
-      this.#complaint += text;
+      this.#stderr += text;
     });
   }
 
@@ -66,7 +66,7 @@ export class AppendProcess {
    */
   async ended(hangMs) {
     const limit = setTimeout(() => {
-      this.#complaint += `the process did not exit within ${hangMs} ms\n`;
+      this.#stderr += `the process did not exit within ${hangMs} ms\n`;
       this.#child.kill('SIGKILL');
     }, hangMs);
     const code = await this.#closed;
@@ -74,6 +74,6 @@ export class AppendProcess {
     const lines = this.#out.split('\n');
     // After the last newline there is either nothing or a partial line.
     lines.pop();
-    return { code, acks: lines, complaint: this.#complaint };
+    return { code, acks: lines, stderr: this.#stderr };
   }
 }

@@ -85,10 +85,10 @@ async function waitForRandomMoment(random, child) {
 }
 
 /** @param {string} ending @param {import('./append-process.mjs').Ended} ended @param {string} described */
-function checkEnd(ending, { code, complaint }, described) {
+function checkEnd(ending, { code, stderr }, described) {
   // An early SIGINT may arrive before the signal handler is installed.
   const expected = { kill: [null], interrupt: [130, null], end: [0] }[ending] ?? [];
-  if (!expected.includes(code) || complaint !== '') throw new Error(`exit code ${code} after ${described}: ${complaint}`);
+  if (!expected.includes(code) || stderr !== '') throw new Error(`exit code ${code} after ${described}: ${stderr}`);
 }
 
 /** @param {string} data @param {History} history @param {string} ending @param {string} described */

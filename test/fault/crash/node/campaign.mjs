@@ -42,7 +42,7 @@ async function runSeed(seed) {
     data,
     rounds: killsPerDirectory,
     partitions: random.between(1, 8),
-    lifeMs: () => random.between(50, 750),
+    uptimeMs: () => random.between(50, 750),
     configs: random.chance(0.5) ? {} : { durability: 'buffered' },
   };
   run += killsPerDirectory;

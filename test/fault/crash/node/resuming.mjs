@@ -16,7 +16,7 @@ export class ResumingConsumer {
   #stop = new AbortController();
   /** @type {Promise<void> | undefined} */
   #currentRun;
-  lives = 0;
+  runs = 0;
 
   /** @param {string} address @param {string} topic @param {(record: Taken) => void} take */
   constructor(address, topic, take) {
@@ -28,7 +28,7 @@ export class ResumingConsumer {
   start() {
     this.#stop = new AbortController();
     this.#currentRun = this.#read(this.#stop.signal);
-    this.lives += 1;
+    this.runs += 1;
   }
 
   /** Aborts the current run, whatever it is doing. */

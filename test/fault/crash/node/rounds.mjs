@@ -17,7 +17,7 @@ const { connect } = await import(new URL('../../../../dist/sdk/node/index.js', i
  * @property {string} data
  * @property {number} rounds
  * @property {number} partitions
- * @property {(round: number) => number} lifeMs how long the node runs in each round
+ * @property {(round: number) => number} uptimeMs how long the node runs in each round
  * @property {Readonly<Record<string, string>>} configs the topic's settings
  */
 
@@ -25,7 +25,7 @@ const topic = 'survivors';
 const inFlightMax = 2000;
 
 /** @param {KillOptions} options */
-export async function runKills({ data, rounds, partitions, lifeMs, configs }) {
+export async function runKills({ data, rounds, partitions, uptimeMs, configs }) {
   let node = await startNode(data);
   const address = node.gateway;
   const client = await connect(address, { reconnect: { initialMs: 10, maxMs: 100 } });
@@ -39,14 +39,14 @@ export async function runKills({ data, rounds, partitions, lifeMs, configs }) {
   const sending = load.run();
   resuming.start();
   for (let round = 0; round < rounds; round += 1) {
-    await sleep(lifeMs(round));
+    await sleep(uptimeMs(round));
     await client.producer().send({ topic: recentTopic(round), value: String(round) });
     await node.kill('SIGKILL');
     await resuming.end();
     node = await startNode(data, ['--gateway', address]);
     resuming.start();
   }
-  await sleep(lifeMs(rounds));
+  await sleep(uptimeMs(rounds));
   await load.stop();
   await sending;
   const { acknowledged } = load;
@@ -65,7 +65,7 @@ export async function runKills({ data, rounds, partitions, lifeMs, configs }) {
     ...differences(partition, log, resumed[partition] ?? [], 'resuming'),
   ]);
   const all = [...problems, ...missing, ...load.failures];
-  return { acknowledged: sumOf(acknowledged), found: sumOf(found), lives: resuming.lives, problems: all };
+  return { acknowledged: sumOf(acknowledged), found: sumOf(found), runs: resuming.runs, problems: all };
 }
 
 /**

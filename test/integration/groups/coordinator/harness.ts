@@ -1,4 +1,4 @@
-import { CoordinatorCounters } from '../../../../ts/coordinator/counts.js';
+import { CoordinatorCounters } from '../../../../ts/coordinator/counters.js';
 import { coordinatorMetrics } from '../../../../ts/coordinator/metrics.js';
 import { GroupRuntime } from '../../../../ts/coordinator/runtime.js';
 import { type CoordinatorSettings, coordinatorDefaults } from '../../../../ts/coordinator/settings.js';

@@ -367,8 +367,8 @@ test('leave handles several members, instance IDs and pending IDs, and reports u
   const left = scenario.send('leave', {
     members: [
       { memberId: '', instanceId: 'fixed' },
-      { memberId: '', instanceId: 'nobody' },
-      { memberId: 'stranger' },
+      { memberId: '', instanceId: 'unknown' },
+      { memberId: 'unknown-member' },
       { memberId: pendingId },
       { memberId: a.memberId, instanceId: 'fixed' },
     ],

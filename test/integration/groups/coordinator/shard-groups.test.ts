@@ -18,14 +18,14 @@ function createHarness(handles: readonly [number, number]) {
     logs.set(handle, log);
     return log;
   };
-  const page = createMetricsBuffer(coordinatorMetrics);
+  const metricsBuffer = createMetricsBuffer(coordinatorMetrics);
   const clock = new ManualClock();
   const groups = new ShardGroups({
     openLog,
     clock,
     random: { bytes: (size) => new Uint8Array(size) },
     settings: coordinatorDefaults,
-    page,
+    metricsBuffer,
     onProblem: () => undefined,
     debug: { debug: () => undefined, info: () => undefined },
   });
@@ -39,7 +39,7 @@ function createHarness(handles: readonly [number, number]) {
   lead(handles);
   const offlineCount = () => {
     groups.updateMetrics();
-    return valuesIn([page], coordinatorMetrics, 'unserved');
+    return valuesIn([metricsBuffer], coordinatorMetrics, 'offline');
   };
   return { groups, logs, lead, offlineCount, clock };
 }

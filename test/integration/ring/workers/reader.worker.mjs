@@ -7,7 +7,7 @@ const headerPage = 4096;
 const lease = new Lease(memory, 0, consumerBell);
 const bytes = ringBytes(memory);
 const never = new Int32Array(new SharedArrayBuffer(4));
-let [granted, refused] = [0, 0];
+let [granted, denied] = [0, 0];
 
 /** Pauses long enough for the producer to wrap around the ring, which it would if the owner ignored the lease. */
 function pause() {
@@ -17,7 +17,7 @@ function pause() {
 /** @param {{ position: bigint, size: number, requestId: number }} slot */
 function read({ position, size, requestId }) {
   if (!lease.acquire(position)) {
-    refused += 1;
+    denied += 1;
     return;
   }
   const at = headerPage + Number((position + slotHeader) % BigInt(memory.capacity));
@@ -31,5 +31,5 @@ function read({ position, size, requestId }) {
 workerData.announced.on('message', (/** @type {{ position: bigint, size: number, requestId: number } | null} */ slot) => {
   if (slot !== null) return read(slot);
   workerData.announced.close();
-  parentPort?.postMessage({ granted, refused });
+  parentPort?.postMessage({ granted, denied });
 });

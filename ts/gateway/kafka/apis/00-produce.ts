@@ -46,7 +46,7 @@ export const produceHandler = apiHandler(produce, (context, request, respond, ve
     createsTopics: false,
     entries: plan.entries,
   } as const;
-  context.operations.produce.start(produceRequest, (results) => finish(responseOf(request, plan.tell(results))));
+  context.operations.produce.start(produceRequest, (results) => finish(responseOf(request, plan.mapResults(results))));
 });
 
 /**
@@ -127,7 +127,7 @@ function planOf({ operations, sequenceGuard }: RequestContext, { topicData }: Re
     const slot = slots[topic]?.[at];
     return typeof slot === 'number' ? partitionResponse(index, results[slot]) : failure(index, slot);
   };
-  return { entries, tell: mapResults };
+  return { entries, mapResults };
 }
 
 /** Returns a predicate that is true the first time it sees a partition. A request may carry only one batch per partition. */

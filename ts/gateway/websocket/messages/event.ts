@@ -19,7 +19,7 @@ function wireDetail(detail: SubscriberEvent['detail'], currentId: Uint8Array): E
     // The client subscribed with a position in an earlier topic of this name. The subscription is to the current topic.
     case 'recreated':
       return { recreated: { newTopicId: currentId, offset: detail.offset } };
-    case 'renewed':
+    case 'topic-replaced':
       return { recreated: { newTopicId: topicIdBytes(detail.topicId), offset: detail.offset } };
     case 'added':
       return { added: { offset: detail.offset } };

@@ -8,14 +8,14 @@ import { checkUpgrade, hasToken, isHandshake, type Rejection, subprotocol, type 
 
 export type HandshakeOutcome =
   /** Not a WebSocket upgrade. Relay the connection to the HTTP server. */
-  | { readonly do: 'pass' }
+  | { readonly do: 'forward' }
   /** Send this response to complete the upgrade. */
   | { readonly do: 'accept'; readonly response: string }
   | HandshakeRejection;
 
 /** A rejected handshake. Send the response and close the connection. */
 export interface HandshakeRejection {
-  readonly do: 'refuse';
+  readonly do: 'reject';
   readonly response: string;
   readonly rejection: Omit<Rejection, 'address'>;
 }
@@ -30,7 +30,7 @@ export function evaluateHandshake(head: RequestHead | undefined, ports: WebSocke
   if (head === undefined) return reject('400 Bad Request', 'not a valid HTTP/1.1 request');
   const header = (name: string) => headerOf(head, name);
   const [target = ''] = head.target.split('?');
-  if (!isHandshake(head.method, target, header('upgrade'))) return { do: 'pass' };
+  if (!isHandshake(head.method, target, header('upgrade'))) return { do: 'forward' };
   if (!hasToken(header('connection'), 'upgrade')) return reject('400 Bad Request', 'the Connection header must include Upgrade');
   if (header('sec-websocket-version') !== version) {
     return reject(
@@ -79,7 +79,7 @@ function reject(status: string, reason: string, headers = '', by: Rejection['by'
   const retryAfter = by === 'too-many-connections' ? 'retry-after: 1\r\n' : '';
   const plain = `content-type: text/plain; charset=utf-8\r\ncontent-length: ${Buffer.byteLength(text)}\r\nconnection: close\r\n`;
   return {
-    do: 'refuse',
+    do: 'reject',
     response: `HTTP/1.1 ${status}\r\n${headers}${retryAfter}${plain}\r\n${text}`,
     rejection: { by, reason },
   };

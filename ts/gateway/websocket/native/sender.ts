@@ -34,9 +34,9 @@ export class Sender {
   }
 
   /** Sends `parts` followed by a file region, which must stay leased until all of it has been sent. */
-  sendFile(connection: number, parts: readonly Uint8Array[], place: FileLocation, size: number): void {
+  sendFile(connection: number, parts: readonly Uint8Array[], location: FileLocation, size: number): void {
     this.#net.posts.send(connection, parts);
-    this.#net.posts.sendFile(connection, place, size);
+    this.#net.posts.sendFile(connection, location, size);
     this.flush();
   }
 

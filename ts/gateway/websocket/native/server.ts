@@ -249,7 +249,7 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
   #handleHandshake(number: number, bytes: Uint8Array): void {
     this.#awaitingHandshake.delete(number);
     const outcome = evaluateHandshake(parseRequestHead(bytes), this.#ports);
-    if (outcome.do === 'pass') {
+    if (outcome.do === 'forward') {
       const head = bytes.slice();
       const detached = this.#net.detach(number);
       if (detached !== undefined) this.#relay.add(head, detached);

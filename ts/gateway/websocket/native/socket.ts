@@ -92,8 +92,8 @@ export class NativeSocket implements Socket, ConnectionFastPath {
     return this.#ports.lastReceivedMs(this.number);
   }
 
-  setSlowPathState(rest: SlowPathState): void {
-    this.#slowPathState = rest;
+  setSlowPathState(state: SlowPathState): void {
+    this.#slowPathState = state;
     this.reportSlowPathState();
   }
 
@@ -111,7 +111,7 @@ export class NativeSocket implements Socket, ConnectionFastPath {
   send(frame: Frame): void {
     const { file } = frame;
     if (this.events === undefined) {
-      file?.piece.release?.();
+      file?.chunk.release?.();
       return;
     }
     if (file === undefined) this.#sender.send(this.number, withHeader(frame));
@@ -119,7 +119,7 @@ export class NativeSocket implements Socket, ConnectionFastPath {
   }
 
   #sendFile(frame: Frame, file: FilePart): void {
-    const { location, size } = file.piece;
+    const { location, size } = file.chunk;
     assert(location !== undefined && this.#file === undefined, 'the file region must be leased and the only one in flight');
     this.#file = file;
     this.#sender.sendFile(this.number, withHeader(frame), location, size);
@@ -129,7 +129,7 @@ export class NativeSocket implements Socket, ConnectionFastPath {
   #releaseFile(): void {
     const file = this.#file;
     this.#file = undefined;
-    file?.piece.release?.();
+    file?.chunk.release?.();
   }
 
   /** Handles an interrupted sendfile by re-reading the batches and sending the last `remainingSize` bytes from memory. */

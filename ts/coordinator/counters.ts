@@ -11,11 +11,11 @@ export class CoordinatorCounters {
   readonly failures: Counter;
   readonly rewrites: Counter;
 
-  constructor(page: MetricsBuffer) {
-    const writer = new MetricsWriter(page);
+  constructor(metricsBuffer: MetricsBuffer) {
+    const writer = new MetricsWriter(metricsBuffer);
     this.groups = writer.gauge('groups');
     this.members = writer.gauge('members');
-    this.offline = writer.gauge('unserved');
+    this.offline = writer.gauge('offline');
     this.commits = writer.counter('commits');
     this.rebalances = writer.counter('rebalances');
     this.loads = writer.counter('loads');
