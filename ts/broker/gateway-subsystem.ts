@@ -20,7 +20,7 @@ import { healthMetrics, offlinePartitionCount, processMetrics, topicMetrics } fr
 import { chooseHttpServer } from './http-library.js';
 import { KafkaListener } from './kafka-listener.js';
 import { ProgramFiles } from './program-files.js';
-import { RecordPool } from './record-pool.js';
+import { DecodeQueue } from './record-pool.js';
 import type { ShardSubsystem } from './shard-subsystem.js';
 import { openGatewayLinks } from './threads/gateway-links.js';
 import type { CommandCall, GatewayAddresses, NodeHealth } from './threads/messages.js';
@@ -69,7 +69,6 @@ export class GatewaySubsystem {
   readonly #gateway: Gateway;
   readonly #log: ThreadLog;
   readonly #settings: GatewaySettings;
-  readonly #records: RecordPool;
   readonly #links: ReturnType<typeof openGatewayLinks>;
   readonly #kafka: KafkaListener | undefined;
   readonly #webSockets: WebSocketListener | undefined;
@@ -92,7 +91,6 @@ export class GatewaySubsystem {
     if (wiring.gateway === 0) log.info({}, http.value.message);
     this.#log = log;
     this.#settings = settings;
-    this.#records = new RecordPool(settings.bodiesSizeMax);
     this.watch = new ViewWatch(facts);
     this.commands = new RemoteCommands(sendCommand);
     const largeSizeMax = settings.waitingSizeMax / largeShare;
@@ -135,7 +133,8 @@ export class GatewaySubsystem {
       copy: options.copy,
       recordWork,
       connectionLimiter,
-      records: this.#records,
+      // The node's record pool has its own queue. This one bounds the batches in the message port on their way there.
+      records: new DecodeQueue(settings.bodiesSizeMax, this.commands.decodeRecords),
       files: new ProgramFiles(),
       metrics: this.#registry(wiring, options.metricsBuffers),
       metricsBuffer: wiring.metricsBuffer,
@@ -202,7 +201,6 @@ export class GatewaySubsystem {
     this.#gateway.close();
     await this.#webSockets?.close(this.#gateway);
     for (const link of this.#links) link.close();
-    await this.#records.close();
   }
 }
 

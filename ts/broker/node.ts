@@ -2,6 +2,7 @@ import { resolve } from 'node:path';
 import type { Worker } from 'node:worker_threads';
 import type { Logger } from 'pino';
 import { Controller } from '../cluster/controller/controller.js';
+import { defaultSettings } from '../gateway/settings.js';
 import { selectBusiest } from '../gateway/traffic.js';
 import { assert } from '../model/assert.js';
 import type { HostResult } from '../model/assignment.js';
@@ -32,6 +33,7 @@ import { UncompactedTopicWarner } from './health/uncompacted.js';
 import { exitForPortError, type NodeExit, openLogDirectory } from './log-directory.js';
 import { removeNodeFile } from './node-file.js';
 import { claimPorts, type PortClaim, releasePorts } from './port-claim.js';
+import { RecordPool } from './record-pool.js';
 import type { DataThreadStart } from './threads/data-thread.js';
 import { FanIn } from './threads/fan-in.js';
 import type { CommandCall, CommandName, NodeHealth } from './threads/messages.js';
@@ -79,6 +81,7 @@ export class Node {
   readonly #disk: DiskWatch;
   readonly #machine: MachineWatch;
   readonly #stallDetector: StallDetector;
+  readonly #records = new RecordPool(defaultSettings.bodiesSizeMax);
   #addresses: NodeAddresses | undefined;
   readonly #health: HealthMonitor;
   readonly #shardFailures: ShardFailures;
@@ -296,6 +299,7 @@ export class Node {
       this.#health.setLogLevel(call.args[0] as LogLevel);
       return ok(undefined);
     }
+    if (call.name === 'decodeRecords') return this.#records.decode(...(call.args as Parameters<RecordPool['decode']>));
     return call.name === 'listConnections' ? this.#listConnections() : this.#clusterCommand(call);
   }
 
@@ -305,7 +309,10 @@ export class Node {
   }
 
   #clusterCommand({ name, args }: CommandCall): Promise<Result<unknown, Failure>> {
-    assert(name !== 'setLogLevel' && name !== 'listConnections', 'node commands must not be sent to the controller');
+    assert(
+      name !== 'setLogLevel' && name !== 'listConnections' && name !== 'decodeRecords',
+      'node commands must not be sent to the controller',
+    );
     const rejection = commandsThatCreateFiles.has(name) ? this.#health.rejection : undefined;
     if (rejection !== undefined) return Promise.resolve(failed(rejection));
     // The name and arguments come from RemoteCommands, which has the same method types as the controller.
@@ -327,6 +334,7 @@ export class Node {
     await Promise.all(this.#threads.map((thread) => thread.drain(reason, reconnectAfterMs)));
     this.#controller.close();
     const problems = await Promise.all(this.#threads.map((thread) => thread.close()));
+    await this.#records.close();
     // Remove the file before releasing the lock, after which it could belong to another node.
     removeNodeFile(this.#data, this.#log);
     this.#directory.close();

@@ -56,7 +56,7 @@ test('limits the bytes queued, but always admits a single task', async () => {
   writeFileSync(filename, 'export default ({ batches }) => batches.length;');
   const records = new RecordPool(100, async () => new Piscina({ filename, minThreads: 0, maxThreads: 1 }));
   const decode = (size: number) => decodeWith(records, 0, size);
-  const overloaded = { ok: false, error: { error: 'overloaded' } };
+  const overloaded = rejection('too many reads');
   expect(await Promise.all([decode(1000), decode(1)])).toEqual([1000, overloaded]);
   expect(await Promise.all([decode(60), decode(40), decode(1)])).toEqual([60, 40, overloaded]);
   await records.close();

@@ -5,6 +5,7 @@ import type { Failure } from '../model/ports.js';
 import { failed } from '../model/result.js';
 
 const waitingMax = 64;
+const tooManyReads: Failure = { error: 'overloaded', message: 'too many reads are waiting to be decoded; retry later' };
 
 export interface DecodeTask {
   readonly batches: Uint8Array<ArrayBuffer>;
@@ -12,33 +13,56 @@ export interface DecodeTask {
   readonly limits: Parameters<RecordViews['decode']>[2];
 }
 
-/**
- * Decodes records for the REST API and the console on a worker thread, which starts on demand and stops when idle. The node
- * survives if the thread fails to start or dies, because the thread holds no state beyond its current tasks.
- */
-export class RecordPool implements RecordViews {
+/** Rejects decode requests while too many batches, or too many bytes of them, are waiting. */
+export class DecodeQueue implements RecordViews {
   readonly #sizeMax: number;
-  readonly #load: () => Promise<Piscina>;
-  #pool: Promise<Piscina> | undefined;
-  /** The error that ended the thread before it took a task. Piscina does not pass it to the waiting tasks. */
-  #problem: unknown;
+  readonly #decode: RecordViews['decode'];
   #tasksCount = 0;
   /** Total size of the batches that are queued or being decoded. */
   #size = 0;
 
   /** `sizeMax` limits the queued bytes. A single task is admitted whatever its size, because a batch cannot be read in part. */
-  constructor(sizeMax: number, load: () => Promise<Piscina> = loadPool) {
+  constructor(sizeMax: number, decode: RecordViews['decode']) {
     this.#sizeMax = sizeMax;
+    this.#decode = decode;
+  }
+
+  decode: RecordViews['decode'] = async (batches, from, limits) => {
+    const { length: size } = batches;
+    const isTooMuch = this.#tasksCount > 0 && this.#size + size > this.#sizeMax;
+    if (isTooMuch || this.#tasksCount > waitingMax) return failed(tooManyReads);
+    this.#tasksCount += 1;
+    this.#size += size;
+    try {
+      return await this.#decode(batches, from, limits);
+    } finally {
+      this.#tasksCount -= 1;
+      this.#size -= size;
+    }
+  };
+}
+
+/**
+ * Decodes records for the REST API on a worker thread, which starts on demand and stops when idle. The node survives if the
+ * thread fails to start or dies, because the thread holds no state beyond its current tasks.
+ *
+ * A node has one pool, on the cluster thread, and it decodes one request at a time. That makes the memory budget node-wide:
+ * the queued batches, one decompressed batch and one response (ts/gateway/http/record-views.ts has their limits).
+ */
+export class RecordPool implements RecordViews {
+  readonly decode: RecordViews['decode'];
+  readonly #load: () => Promise<Piscina>;
+  #pool: Promise<Piscina> | undefined;
+  /** The error that ended the thread before it took a task. Piscina does not pass it to the waiting tasks. */
+  #problem: unknown;
+
+  /** `sizeMax` limits the queued bytes. */
+  constructor(sizeMax: number, load: () => Promise<Piscina> = loadPool) {
+    this.decode = new DecodeQueue(sizeMax, (batches, from, limits) => this.#decode({ batches, from, limits })).decode;
     this.#load = load;
   }
 
-  async decode(...[batches, from, limits]: Parameters<RecordViews['decode']>): ReturnType<RecordViews['decode']> {
-    const { length: size } = batches;
-    const isTooMuch = this.#tasksCount > 0 && this.#size + size > this.#sizeMax;
-    if (isTooMuch || this.#tasksCount > waitingMax) return failed<Failure>({ error: 'overloaded' });
-    const task: DecodeTask = { batches, from, limits };
-    this.#tasksCount += 1;
-    this.#size += size;
+  async #decode(task: DecodeTask): ReturnType<RecordViews['decode']> {
     try {
       this.#pool ??= this.#open();
       return (await this.#run(await this.#pool, task)) as Awaited<ReturnType<RecordViews['decode']>>;
@@ -48,9 +72,6 @@ export class RecordPool implements RecordViews {
         error: 'overloaded',
         message: `records cannot be decoded at the moment: ${errorMessage(this.#problem ?? error)}`,
       });
-    } finally {
-      this.#tasksCount -= 1;
-      this.#size -= size;
     }
   }
 

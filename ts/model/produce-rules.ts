@@ -25,7 +25,7 @@ export interface TopicCompression {
 }
 
 /** Codec names, indexed by codec ID. */
-const compressions = ['uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'];
+export const compressionNames = ['uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'];
 
 export function produceRulesOf(configs: TopicConfigs, defaults: TopicDefaults): ProduceRules {
   const text = (key: TopicConfigKey) => effectiveConfig(configs, key, defaults);
@@ -41,7 +41,7 @@ export function produceRulesOf(configs: TopicConfigs, defaults: TopicDefaults): 
 
 function compressionOf(text: (key: TopicConfigKey) => string): Pick<ProduceRules, 'compression'> {
   const name = text('compression.type');
-  const id = compressions.indexOf(name);
+  const id = compressionNames.indexOf(name);
   if (id < 0) return {};
   const level = name === 'gzip' || name === 'zstd' ? Number(text(`compression.${name}.level`)) : 0;
   return { compression: { id, level } };

@@ -107,6 +107,7 @@ const settings: fc.Arbitrary<CompleteSettings> = fc.record({
   segmentAgeMaxMs: fc.maxSafeNat().map((value) => Math.max(1, value)),
   indexInterval: fc.nat(2 ** 31 - 1),
   isLogAppendTime: fc.boolean(),
+  validatesRecords: fc.boolean(),
   retentionMs: fc.integer({ min: -1, max: Number.MAX_SAFE_INTEGER }),
   retentionSize: fc.integer({ min: -1, max: Number.MAX_SAFE_INTEGER }),
 });

@@ -1,5 +1,6 @@
 // The table of Kafka topic configs. Each row has the key, type, default, bounds and description, the component that uses the
-// config, and the broker setting that supplies its default. Names, types and bounds match Kafka 4.3.
+// config, and the broker setting that supplies its default. Names, types and bounds match Kafka 4.3, except that
+// record.validation exists only in Millrace.
 // docs/generated/topic-configs.md, the config descriptions sent to clients and the broker-level topic defaults
 // (topic-defaults.ts) are all derived from this table.
 //
@@ -268,6 +269,14 @@ export const topicConfigs = {
     why: 'Disk space is always reserved before a batch is accepted.',
     synonym: 'log.preallocate',
     doc: 'Whether to preallocate disk space when a segment is created.',
+  },
+  'record.validation': {
+    type: 'choice',
+    choices: ['full', 'header'],
+    default: 'full',
+    reader: 'log',
+    synonym: 'log.record.validation',
+    doc: 'How much of a produced batch is validated. With full, the broker decompresses it and checks the framing, count and offsets of its records, as Kafka does; the records may take up to 64 MiB when decompressed. With header, it checks only the batch header and CRC. That saves CPU, but a faulty producer can then store batches that make consumers stall or skip records. Kafka does not have this config.',
   },
   'remote.log.copy.disable': {
     type: 'boolean',

@@ -13,6 +13,7 @@ export interface TopicSettings {
   readonly segmentAgeMaxMs?: number;
   readonly indexInterval?: number;
   readonly isLogAppendTime?: boolean;
+  readonly validatesRecords?: boolean;
   /** A negative value means unlimited retention. */
   readonly retentionMs?: number;
   readonly retentionSize?: number;
@@ -28,6 +29,7 @@ export const logDefaults: CompleteSettings = {
   segmentAgeMaxMs: 604_800_000,
   indexInterval: 4096,
   isLogAppendTime: false,
+  validatesRecords: true,
   retentionMs: 604_800_000,
   retentionSize: -1,
 };
@@ -44,6 +46,7 @@ export function settingsOf(configs: TopicConfigs, defaults: TopicDefaults): Comp
     segmentAgeMaxMs: number('segment.ms'),
     indexInterval: number('index.interval.bytes'),
     isLogAppendTime: text('message.timestamp.type') === 'LogAppendTime',
+    validatesRecords: text('record.validation') === 'full',
     retentionMs: deletes ? number('retention.ms') : -1,
     retentionSize: deletes ? number('retention.bytes') : -1,
   };
@@ -85,6 +88,7 @@ export function configsOf(settings: CompleteSettings, known: KnownTopic = unknow
   }
   if (isChanged('durability')) configs['flush.messages'] = settings.durability === 'fsync' ? '1' : String(longMax);
   if (isChanged('isLogAppendTime')) configs['message.timestamp.type'] = settings.isLogAppendTime ? 'LogAppendTime' : 'CreateTime';
+  if (isChanged('validatesRecords')) configs['record.validation'] = settings.validatesRecords ? 'full' : 'header';
   const hidesRetention = !listOf(configs['cleanup.policy'] ?? 'delete').includes('delete');
   if (hidesRetention && (isChanged('retentionMs') || isChanged('retentionSize'))) {
     configs['cleanup.policy'] = 'delete';

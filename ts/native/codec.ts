@@ -8,17 +8,11 @@ export function crc32c(bytes: Uint8Array): number {
   return loadAddon().crc32c(bytes);
 }
 
-/**
- * Limit on the decompressed size of records inspected on produce, so that a small compressed batch cannot occupy a data
- * thread for long.
- */
-const inspectedSizeMax = 64 << 20;
-
 export const recordWork: RecordProcessor = {
-  findWithoutKey: (batch) => foundOf(loadAddon().firstRecordWithoutKey(batch, inspectedSizeMax)),
-  findOlderThan: (batch, timestampMs) => foundOf(loadAddon().firstRecordOlderThan(batch, timestampMs, inspectedSizeMax)),
+  findWithoutKey: (batch) => foundOf(loadAddon().firstRecordWithoutKey(batch)),
+  findOlderThan: (batch, timestampMs) => foundOf(loadAddon().firstRecordOlderThan(batch, timestampMs)),
   recompress: (batch, { id, level }) => {
-    const result = loadAddon().recompressBatch(batch, id, level, inspectedSizeMax);
+    const result = loadAddon().recompressBatch(batch, id, level);
     return result === null ? ok(batch) : resultOf(result);
   },
 };
@@ -31,4 +25,10 @@ function foundOf(result: number | Failure): FoundRecord {
 /** Returns the uncompressed records of a whole batch. Fails if they exceed `sizeMax` bytes. */
 export function decompressRecords(batch: Uint8Array, sizeMax: number): Result<Uint8Array, Failure> {
   return resultOf(loadAddon().decompressRecords(batch, sizeMax));
+}
+
+/** Decompresses the records of a whole batch into `target` and returns the filled part, or `undefined` if they do not fit. */
+export function decompressRecordsInto(batch: Uint8Array, target: Uint8Array): Result<Uint8Array | undefined, Failure> {
+  const size = resultOf(loadAddon().decompressRecordsInto(batch, target));
+  return size.ok ? ok(size.value < 0 ? undefined : target.subarray(0, size.value)) : size;
 }

@@ -40,6 +40,15 @@ export const rejectionCodes = [
   'log-full',
   'unconfirmed',
   'out-of-files',
+  'records-missing',
+  'records-remaining',
+  'records-undecodable',
+  'records-too-large',
+  'record-truncated',
+  'record-negative-size',
+  'record-trailing-bytes',
+  'record-offset-delta',
+  'record-timestamp',
 ] as const;
 
 type RejectionCode = (typeof rejectionCodes)[number];

@@ -1,5 +1,6 @@
 import type { ErrorName } from '../model/errors.js';
 import type { Failure } from '../model/ports.js';
+import { compressionNames } from '../model/produce-rules.js';
 import type { Rejection, RejectionReason, StoreFailure } from '../native/log.js';
 
 // Maps the log's rejection and failure codes to the errors that clients see.
@@ -36,6 +37,15 @@ const rejectionErrors: Readonly<Record<Rejection['code'], ErrorName>> = {
   'log-full': 'internal',
   unconfirmed: 'unconfirmed',
   'out-of-files': 'overloaded',
+  'records-missing': 'invalid-batch',
+  'records-remaining': 'invalid-batch',
+  'records-undecodable': 'invalid-batch',
+  'records-too-large': 'invalid-batch',
+  'record-truncated': 'invalid-batch',
+  'record-negative-size': 'invalid-batch',
+  'record-trailing-bytes': 'invalid-batch',
+  'record-offset-delta': 'invalid-batch',
+  'record-timestamp': 'invalid-batch',
 };
 
 /**
@@ -75,6 +85,20 @@ const messages: Readonly<Partial<Record<Rejection['code'], (...details: Rejectio
   'offset-below-end': (end, got) => `offset ${got} is below the log end offset ${end}`,
   'log-full': () => 'the log has reached the maximum offset',
   'out-of-files': () => 'the node has too many open files: the batch was not stored',
+  // These start with the phrases of Kafka's own record validation.
+  'records-missing': (count) =>
+    `Incorrect declared batch size, premature EOF reached: the batch declares more records than the ${count} it contains`,
+  'records-remaining': (size) =>
+    `Incorrect declared batch size, records still remaining in file: ${size} bytes follow the last declared record`,
+  'records-undecodable': (id) => `Failed to decompress record stream: the records are not valid ${compressionNames[id]} data`,
+  'records-too-large': (max) =>
+    `Failed to decompress record stream: the records exceed ${max} bytes when decompressed; send smaller batches, or set record.validation=header on the topic`,
+  'record-truncated': (index) => `Found invalid record structure: record ${index} is truncated or has an invalid varint`,
+  'record-negative-size': (index) => `Found invalid record structure: record ${index} has a negative size or header count`,
+  'record-trailing-bytes': (index, size) => `Invalid record size: record ${index} has ${size} extra bytes after its last field`,
+  'record-offset-delta': (index, delta) =>
+    `Inner record does not have incremental offsets: record ${index} has invalid offset delta ${delta}`,
+  'record-timestamp': (index) => `Found invalid record structure: the timestamp of record ${index} overflows`,
 };
 
 /** Magic 0 and 1 are the legacy message sets, which some clients still write. Any other unsupported value means corruption. */

@@ -36,7 +36,7 @@ export interface Range {
   readonly allowFileRegion: boolean;
 }
 
-/** Maximum concurrent timestamp searches. Each holds a batch and its decompressed records, so further ones wait. */
+/** Maximum concurrent timestamp searches. Each holds a batch in memory, so further ones wait. */
 const searchesMax = 4;
 
 const noSlices: readonly HotSlice[] = [];

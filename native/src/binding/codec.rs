@@ -3,10 +3,11 @@
 use super::failure::{BindingFailure, FailureCode};
 use super::guarded;
 use super::shared_memory::SharedMemory;
-use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE, NO_TIMESTAMP};
-use crate::protocol::records::compression::{decompress, Compression};
-use crate::protocol::records::decode::{Record, RecordError, Records};
+use crate::protocol::records::batch::NO_TIMESTAMP;
+use crate::protocol::records::compression::{decompress, Compression, CompressionError, Decompressor};
+use crate::protocol::records::decode::{split_payload, RecordError};
 use crate::protocol::records::recompress::recompress;
+use crate::protocol::records::scan::{RecordScanner, RecordSummary, DECOMPRESSED_SIZE_MAX};
 use napi::bindgen_prelude::{Either, Uint8Array};
 use napi_derive::napi;
 
@@ -37,59 +38,69 @@ pub fn copy_into(target: SharedMemory, at: u32, source: SharedMemory) -> bool {
 pub fn decompress_records(batch: &[u8], size_max: u32) -> Either<Uint8Array, BindingFailure> {
     guarded(|| match records_of(batch, size_max as usize) {
         Ok(records) => Either::A(records.into()),
-        Err(message) => Either::B(BindingFailure::new(FailureCode::Corrupt, message)),
+        Err(error) => Either::B(BindingFailure::new(FailureCode::Corrupt, error.to_string())),
     })
 }
 
-/// Returns the index of the batch's first record without a key, or -1 if all have one. Decompresses at most `size_max` bytes.
+/// Decompresses the records of a whole batch into `target` and returns their size, or -1 if they do not fit. Unlike
+/// `decompress_records`, it leaves no memory for the garbage collector to free.
 #[napi]
-pub fn first_record_without_key(batch: &[u8], size_max: u32) -> Either<i32, BindingFailure> {
-    first_record(batch, size_max, |record| record.key.is_none())
+pub fn decompress_records_into(batch: &[u8], mut target: Uint8Array) -> Either<i32, BindingFailure> {
+    // SAFETY: JavaScript waits for this call, and the caller passes a private array that does not overlap `batch`.
+    let target = unsafe { target.as_mut() };
+    guarded(|| match copy_records(batch, target) {
+        Ok(size) => Either::A(size as i32),
+        Err(RecordError::Compression(CompressionError::TooLarge { .. })) => Either::A(-1),
+        Err(error) => Either::B(BindingFailure::new(FailureCode::Corrupt, error.to_string())),
+    })
+}
+
+/// Returns the index of the batch's first record without a key, or -1 if all have one.
+#[napi]
+pub fn first_record_without_key(batch: &[u8]) -> Either<i32, BindingFailure> {
+    first_record(batch, |record| !record.has_key)
 }
 
 /// Returns the index of the batch's first record older than `timestamp`, or -1 if there is none. Records without a timestamp
-/// do not count. Decompresses at most `size_max` bytes.
+/// do not count.
 #[napi]
-pub fn first_record_older_than(batch: &[u8], timestamp: f64, size_max: u32) -> Either<i32, BindingFailure> {
+pub fn first_record_older_than(batch: &[u8], timestamp: f64) -> Either<i32, BindingFailure> {
     let timestamp = timestamp as i64;
-    first_record(batch, size_max, |record| record.timestamp != NO_TIMESTAMP && record.timestamp < timestamp)
+    first_record(batch, |record| record.timestamp != NO_TIMESTAMP && record.timestamp < timestamp)
 }
 
 /// Re-encodes a whole batch with another compression codec, or returns null if it already uses that codec. `level` applies
-/// to gzip and zstd. Decompresses at most `size_max` bytes.
+/// to gzip and zstd.
 #[napi]
-pub fn recompress_batch(batch: &[u8], compression: u32, level: i32, size_max: u32) -> Option<Either<Uint8Array, BindingFailure>> {
+pub fn recompress_batch(batch: &[u8], compression: u32, level: i32) -> Option<Either<Uint8Array, BindingFailure>> {
     guarded(|| {
         let Some(to) = u8::try_from(compression).ok().and_then(Compression::from_id) else {
             return Some(Either::B(BindingFailure::new(FailureCode::Corrupt, format!("unknown compression type {compression}"))));
         };
-        match recompress(batch, to, Some(level), size_max as usize).transpose()? {
+        match recompress(batch, to, Some(level), DECOMPRESSED_SIZE_MAX).transpose()? {
             Ok(compressed) => Some(Either::A(compressed.into())),
             Err(error) => Some(Either::B(BindingFailure::new(FailureCode::Corrupt, error.to_string()))),
         }
     })
 }
 
-fn first_record(batch: &[u8], size_max: u32, predicate: impl Fn(&Record<'_>) -> bool) -> Either<i32, BindingFailure> {
-    guarded(|| match position(batch, size_max as usize, predicate) {
-        Ok(found) => Either::A(found.map_or(-1, |index| index as i32)),
+fn first_record(batch: &[u8], is_match: impl Fn(&RecordSummary) -> bool) -> Either<i32, BindingFailure> {
+    guarded(|| match RecordScanner::new(batch, DECOMPRESSED_SIZE_MAX).and_then(|mut scanner| scanner.find(is_match)) {
+        Ok(found) => Either::A(found.map_or(-1, |record| record.index)),
         Err(error) => Either::B(BindingFailure::new(FailureCode::Corrupt, error.to_string())),
     })
 }
 
-fn position(batch: &[u8], size_max: usize, predicate: impl Fn(&Record<'_>) -> bool) -> Result<Option<usize>, RecordError> {
-    for (index, record) in Records::open(batch, size_max)?.iter().enumerate() {
-        if predicate(&record?) {
-            return Ok(Some(index));
-        }
-    }
-    Ok(None)
+fn records_of(batch: &[u8], size_max: usize) -> Result<Vec<u8>, RecordError> {
+    let (_, compression, payload) = split_payload(batch)?;
+    Ok(decompress(compression, payload, size_max)?)
 }
 
-fn records_of(batch: &[u8], size_max: usize) -> Result<Vec<u8>, String> {
-    let header = BatchHeader::parse(batch).map_err(|error| error.to_string())?;
-    let id = header.attributes.compression_id();
-    let compression = Compression::from_id(id).ok_or_else(|| format!("unknown compression type {id}"))?;
-    let stored = batch.get(HEADER_SIZE..header.size as usize).ok_or("the batch is truncated")?;
-    decompress(compression, stored, size_max).map_err(|error| error.to_string())
+fn copy_records(batch: &[u8], target: &mut [u8]) -> Result<usize, RecordError> {
+    let (_, compression, payload) = split_payload(batch)?;
+    let mut stream = Decompressor::new(compression, payload, target.len());
+    while stream.advance()? {
+        target[stream.size() - stream.chunk().len()..stream.size()].copy_from_slice(stream.chunk());
+    }
+    Ok(stream.size())
 }

@@ -69,6 +69,7 @@ pub struct BindingTopicConfig {
     pub segment_age_max_ms: Option<f64>,
     pub index_interval: Option<u32>,
     pub is_log_append_time: Option<bool>,
+    pub validates_records: Option<bool>,
     /// A negative value means unlimited retention.
     pub retention_ms: Option<f64>,
     pub retention_size: Option<f64>,
@@ -506,6 +507,7 @@ fn settings_of(config: &LogConfig) -> BindingTopicConfig {
         segment_age_max_ms: Some(config.segment_age_max_ms as f64),
         index_interval: Some(config.index_interval),
         is_log_append_time: Some(config.is_log_append_time),
+        validates_records: Some(config.validates_records),
         retention_ms: bound(config.retention_ms),
         retention_size: bound(config.retention_size),
     }
@@ -546,6 +548,7 @@ pub(super) fn log_config(config: &BindingTopicConfig, base: LogConfig) -> Result
         segment_age_max_ms: config.segment_age_max_ms.map_or(base.segment_age_max_ms, |age| age as u64),
         index_interval: config.index_interval.unwrap_or(base.index_interval),
         is_log_append_time: config.is_log_append_time.unwrap_or(base.is_log_append_time),
+        validates_records: config.validates_records.unwrap_or(base.validates_records),
         retention_ms: bound(config.retention_ms, base.retention_ms),
         retention_size: bound(config.retention_size, base.retention_size),
         ..base

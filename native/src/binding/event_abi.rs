@@ -23,6 +23,8 @@
 
 use super::guarded;
 use crate::protocol::records::batch::BatchError;
+use crate::protocol::records::compression::CompressionError;
+use crate::protocol::records::decode::RecordError;
 use crate::storage::types::Durability;
 use crate::storage::{AppendError, Event, FileRegion, OfflineCause, ReadBytes, ReadError, StoreError};
 use napi_derive::napi;
@@ -31,7 +33,7 @@ pub const HEADER_WORDS: usize = 4;
 pub const EVENT_WORDS: usize = 10;
 
 /// Reasons for rejecting an append. Events carry an index into this list.
-pub const REJECTION_CODES: [&str; 31] = [
+pub const REJECTION_CODES: [&str; 40] = [
     "too-short",
     "unsupported-magic",
     "invalid-length",
@@ -63,6 +65,15 @@ pub const REJECTION_CODES: [&str; 31] = [
     "log-full",
     "unconfirmed",
     "out-of-files",
+    "records-missing",
+    "records-remaining",
+    "records-undecodable",
+    "records-too-large",
+    "record-truncated",
+    "record-negative-size",
+    "record-trailing-bytes",
+    "record-offset-delta",
+    "record-timestamp",
 ];
 
 /// Reasons why a partition operation or a read failed. Index 0 means success.
@@ -171,6 +182,7 @@ pub(super) fn index_of(codes: &[&str], code: &str) -> usize {
 pub(super) fn rejection(error: &AppendError) -> Details {
     match *error {
         AppendError::Batch(ref error) => batch_rejection(error),
+        AppendError::Records(ref error) => records_rejection(error),
         AppendError::OutOfOrderSequence { expected, got } => ("out-of-order-sequence", pair(f64::from(expected), f64::from(got))),
         AppendError::StaleProducerEpoch { current, got } => ("stale-producer-epoch", pair(f64::from(current), f64::from(got))),
         AppendError::OffsetBelowEnd { end, got } => ("offset-below-end", pair(end.0 as f64, got.0 as f64)),
@@ -219,6 +231,24 @@ fn batch_rejection(error: &BatchError) -> Details {
             ("producer-fields", [producer_id as f64, f64::from(producer_epoch), number(base_sequence)])
         }
         BatchError::TransactionalWithoutProducer => ("transactional-without-producer", [0.0; 3]),
+    }
+}
+
+fn records_rejection(error: &RecordError) -> Details {
+    let one = |value: i32| pair(f64::from(value), 0.0);
+    match *error {
+        RecordError::Batch(ref error) => batch_rejection(error),
+        RecordError::Missing { index } => ("records-missing", one(index)),
+        RecordError::TrailingBytes { count } => ("records-remaining", pair(count as f64, 0.0)),
+        RecordError::Compression(CompressionError::Corrupt { compression, .. }) => {
+            ("records-undecodable", one(compression as i32))
+        }
+        RecordError::Compression(CompressionError::TooLarge { size_max }) => ("records-too-large", pair(size_max as f64, 0.0)),
+        RecordError::Truncated { index } => ("record-truncated", one(index)),
+        RecordError::NegativeSize { index } => ("record-negative-size", one(index)),
+        RecordError::TrailingInRecord { index, count } => ("record-trailing-bytes", pair(f64::from(index), count as f64)),
+        RecordError::OffsetDelta { index, delta } => ("record-offset-delta", pair(f64::from(index), f64::from(delta))),
+        RecordError::Timestamp { index } => ("record-timestamp", one(index)),
     }
 }
 

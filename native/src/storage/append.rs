@@ -3,6 +3,7 @@
 //! No log state changes until the batch has preallocated space in its segment (DURABILITY.md rules 8 and 14). Once its
 //! offset is assigned, the append cannot be undone.
 
+mod record_validation;
 mod reservations;
 pub mod responses;
 
@@ -24,6 +25,7 @@ use crate::storage::log::partition::{
 use crate::storage::log::producer_state::SequenceCheck;
 use crate::storage::log::segment::Segment;
 use crate::storage::types::{BatchOffsets, Durability, FilePosition, Offset, RequestId};
+use record_validation::{RecordValidator, Verdict};
 use reservations::Reservations;
 use responses::{ack_duplicates, reject, reject_waiting};
 use std::collections::VecDeque;
@@ -43,6 +45,7 @@ enum Decision {
     Appended,
     Rejected(AppendError),
     Duplicate(Ack),
+    Deferred,
     NeedsSpace { roll: Option<Offset>, until: FilePosition },
 }
 
@@ -72,15 +75,37 @@ pub struct AppendPath {
     /// Partitions whose waiting appends can be retried.
     retry: VecDeque<u32>,
     reservations: Reservations,
+    validator: RecordValidator,
 }
 
 impl AppendPath {
     pub fn new(batch_size_max: u32) -> Self {
-        Self { batch_size_max, group: Vec::new(), retry: VecDeque::new(), reservations: Reservations::default() }
+        Self {
+            batch_size_max,
+            group: Vec::new(),
+            retry: VecDeque::new(),
+            reservations: Reservations::default(),
+            validator: RecordValidator::default(),
+        }
     }
 
     pub fn is_idle(&self) -> bool {
-        self.retry.is_empty() && self.reservations.is_idle()
+        self.retry.is_empty() && self.reservations.is_idle() && !self.has_deferred()
+    }
+
+    /// Whether appends are waiting for the next tick's validation budget.
+    pub fn has_deferred(&self) -> bool {
+        self.validator.has_deferred()
+    }
+
+    /// Retries deferred appends, before new ones can spend the validation budget, and then reads the rings. Returns true if
+    /// any ring may have more.
+    pub fn tick(&mut self, cx: &mut Context<'_>) -> bool {
+        self.validator.begin_tick();
+        while let Some(partition) = self.validator.next_deferred() {
+            self.retry_partition(cx, partition);
+        }
+        self.read_rings(cx)
     }
 
     /// Schedules the partition's waiting appends to be retried.
@@ -159,15 +184,19 @@ impl AppendPath {
     fn retry_waiting(&mut self, cx: &mut Context<'_>) {
         for _ in 0..self.retry.len() {
             let Some(partition) = self.retry.pop_front() else { break };
-            let mut can_continue = true;
-            while can_continue {
-                let Some(state) = cx.partitions.get_mut(partition) else { break };
-                if state.is_paused || state.space == SpaceState::Preparing {
-                    break;
-                }
-                let Some(append) = state.waiting.pop_front() else { break };
-                can_continue = self.process_append(cx, partition, append);
+            self.retry_partition(cx, partition);
+        }
+    }
+
+    fn retry_partition(&mut self, cx: &mut Context<'_>, partition: u32) {
+        let mut can_continue = true;
+        while can_continue {
+            let Some(state) = cx.partitions.get_mut(partition) else { break };
+            if state.is_paused || state.space == SpaceState::Preparing {
+                break;
             }
+            let Some(append) = state.waiting.pop_front() else { break };
+            can_continue = self.process_append(cx, partition, append);
         }
     }
 
@@ -180,6 +209,10 @@ impl AppendPath {
                 cx.rings.unpin(&append.memory);
                 cx.partitions.live(partition).duplicates.push(ack);
                 ack_duplicates(cx.env, cx.partitions, partition);
+            }
+            Decision::Deferred => {
+                cx.partitions.live(partition).waiting.push_front(append);
+                return false;
             }
             Decision::NeedsSpace { roll, until } => {
                 cx.partitions.live(partition).waiting.push_front(append);
@@ -197,7 +230,7 @@ impl AppendPath {
         if state.is_quarantined() {
             return Decision::Rejected(AppendError::Damaged);
         }
-        let plan = match plan(state, append, batch_size_max, now.monotonic_ms) {
+        let plan = match plan(state, append, batch_size_max, now.monotonic_ms, |batch| self.validator.validate(handle, batch)) {
             Ok(plan) => plan,
             Err(decision) => return decision,
         };
@@ -357,7 +390,13 @@ fn prefetch_for(cx: &Context<'_>, group: &[(u32, PendingAppend)]) {
 }
 
 /// Validates an append and computes its offset and epoch without changing any state. `Err` carries a rejection or a duplicate.
-fn plan(state: &Partition, append: &PendingAppend, batch_size_max: u32, now_ms: u64) -> Result<Plan, Decision> {
+fn plan(
+    state: &Partition,
+    append: &PendingAppend,
+    batch_size_max: u32,
+    now_ms: u64,
+    validate_records: impl FnOnce(&[u8]) -> Verdict,
+) -> Result<Plan, Decision> {
     // The store's size limit applies regardless of topic settings and origin, because recovery searches only that far past
     // the journal's end.
     let rules = match append.origin {
@@ -370,6 +409,14 @@ fn plan(state: &Partition, append: &PendingAppend, batch_size_max: u32, now_ms: 
         Ok(header) => header,
         Err(error) => return rejected(AppendError::Batch(error)),
     };
+    // As in Kafka, this precedes the sequence check, so an invalid batch is never acknowledged as a duplicate.
+    if append.origin == AppendOrigin::Leader && state.config.validates_records {
+        match validate_records(append.slice.bytes()) {
+            Verdict::Valid => {}
+            Verdict::Invalid(error) => return rejected(AppendError::Records(error)),
+            Verdict::Deferred => return Err(Decision::Deferred),
+        }
+    }
     let (base, leader_epoch) = if append.origin == AppendOrigin::Follower {
         (header.base(), header.leader_epoch)
     } else {

@@ -1,6 +1,7 @@
 use super::FileRegion;
 use crate::io::{AlignedBuffer, IoError};
 use crate::protocol::records::batch::BatchError;
+use crate::protocol::records::decode::RecordError;
 use crate::storage::log::partition::Ack;
 use crate::storage::types::{FilePosition, Offset, RequestId};
 use std::rc::Rc;
@@ -67,6 +68,8 @@ pub enum OfflineCause {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AppendError {
     Batch(BatchError),
+    /// The header and CRC are valid, but the records are not.
+    Records(RecordError),
     OutOfOrderSequence {
         expected: i32,
         got: i32,

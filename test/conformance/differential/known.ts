@@ -10,10 +10,6 @@ export interface KnownDifference {
 
 export const knownDifferences: readonly KnownDifference[] = [
   {
-    why: 'Millrace treats batches as opaque and stores any with a valid CRC, whereas Kafka parses every record.',
-    lines: [/^Produce: (garbage records|invalid gzip data) /],
-  },
-  {
     why: 'Kafka rewrites such a batch. Millrace would store it unchanged, which would mislead consumers.',
     lines: [/^Produce: (the LogAppendTime attribute|the delete horizon attribute) /],
   },
@@ -21,6 +17,7 @@ export const knownDifferences: readonly KnownDifference[] = [
     why: 'Both reject the request, but for a different one of several valid reasons, or Kafka reports an internal error.',
     lines: [
       /^Produce: (a partial header|a truncated batch) .*errorCode: 2, Kafka 87$/,
+      /^Produce: (garbage records|invalid gzip data) .*errorCode: 87, Kafka -1$/,
       /^Produce: an unknown codec .*errorCode: 76, Kafka -1$/,
       /^Produce: a transactional batch without a transaction .*errorCode: 48, Kafka 53$/,
       /^DescribeProducers: .*\[no name!\].*errorCode: 3, Kafka 17$/,
@@ -71,6 +68,7 @@ export const knownDifferences: readonly KnownDifference[] = [
     why: 'An auto-created topic is already available in the Metadata response that created it.',
     lines: [/^Metadata: names with auto-creation allowed .topics\[auto-created\]/],
   },
+  { why: 'Only Millrace lets a topic opt out of record validation.', lines: [/\[record\.validation\]: only we$/] },
   { why: 'Millrace syncs by default.', lines: [/^DescribeConfigs: .*\[flush\.messages\].*value: "1"/] },
   {
     why: 'Millrace lists its millisecond broker setting as a synonym, whereas in Kafka that setting has no default.',

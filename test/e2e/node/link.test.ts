@@ -51,6 +51,7 @@ const settings = {
   segmentAgeMaxMs: 1e9,
   indexInterval: 4096,
   isLogAppendTime: false,
+  validatesRecords: true,
   retentionMs: -1,
   retentionSize: -1,
 } as const;

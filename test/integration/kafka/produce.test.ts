@@ -12,6 +12,7 @@ import { BatchHeader, hasValidCrc, recordsOf } from '../../../ts/wire/records/he
 import { layout } from '../../../ts/wire/records/layout.js';
 import { RecordScan } from '../../../ts/wire/records/scan.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { batchAround, type CodecName, encodedRecord } from '../../support/hostile-batches.js';
 import { KafkaHarness, versionsOf } from '../../support/kafka/harness.js';
 import { batchOf } from '../../support/store.js';
 
@@ -220,13 +221,13 @@ test('reports a corrupt batch as CORRUPT_MESSAGE even if the corruption is in it
 
 test('rejects zstd batches in versions before 7', async () => {
   await create('squeezed');
-  const compressed = () => attributes(4);
+  const compressed = (codec: CodecName = 'zstd') => batchAround(encodedRecord(), codec);
   for (const version of versionsOf(produce).filter((each) => each < 7)) {
     expect(await produceBatch('squeezed', compressed(), { version })).toMatchObject({
       errorCode: kafkaErrors.UNSUPPORTED_COMPRESSION_TYPE.code,
       baseOffset: -1,
     });
-    expect(await produceBatch('squeezed', attributes(1), { version })).toMatchObject({ errorCode: 0 });
+    expect(await produceBatch('squeezed', compressed('gzip'), { version })).toMatchObject({ errorCode: 0 });
   }
   expect(await produceBatch('squeezed', compressed(), { version: 7 })).toMatchObject({ errorCode: 0 });
 });

@@ -172,7 +172,8 @@ export class TestGateway {
             })),
         },
         records: {
-          decode: async (batches, from, limits) => decodeRecords(batches, from, limits, () => failed({ error: 'corrupt-log' })),
+          decode: async (batches, from, limits) =>
+            decodeRecords(batches, from, limits, () => failed({ message: 'no codecs in this test' })),
         },
         files: {
           find: (path) => {

@@ -31,7 +31,7 @@ export interface ThreadUsage extends GroupLagInput {
   readonly topics: readonly TopicUsage[];
 }
 
-export type CommandName = keyof ClusterCommands | keyof NodeCommands;
+export type CommandName = keyof ClusterCommands | keyof NodeCommands | 'decodeRecords';
 
 export interface CommandCall {
   readonly name: CommandName;

@@ -1,3 +1,4 @@
+import type { RecordViews } from '../../gateway/http/ports.js';
 import type { ClusterCommands, Failure, NodeCommands } from '../../model/ports.js';
 import type { Result } from '../../model/result.js';
 import type { CommandCall, CommandName } from './messages.js';
@@ -20,6 +21,7 @@ export class RemoteCommands implements ClusterCommands, NodeCommands {
   allocateProducer: ClusterCommands['allocateProducer'] = (...args) => this.#call('allocateProducer', args);
   setLogLevel: NodeCommands['setLogLevel'] = (...args) => this.#call('setLogLevel', args);
   listConnections: NodeCommands['listConnections'] = () => this.#call('listConnections', []);
+  decodeRecords: RecordViews['decode'] = (...args) => this.#call('decodeRecords', args);
 
   #call<T>(name: CommandName, args: readonly unknown[]): Promise<Result<T, Failure>> {
     const response = this.#requests.start((id) => this.#send(id, { name, args }));

@@ -36,6 +36,8 @@ export class GatewayConnection {
       try {
         const client = await connect(undefined, {
           clientId: 'console',
+          // Decompression blocks the page, so a larger batch is shown as a notice instead.
+          maxDecompressedBytes: 16 << 20,
           connectTimeoutMs: attemptTimeoutMs,
           reconnect: { initialMs: 100, maxMs: 1_000 },
         });

@@ -1,12 +1,13 @@
 import { batch, type ReadonlySignal, signal } from '@preact/signals';
-import type { Client, Consumer, ConsumerBatch, ConsumerEvent, ConsumerRecord } from '../../sdk/browser/index.js';
+import type { Client, Consumer, ConsumerEvent, RawBatch } from '../../sdk/browser/index.js';
 import { eventText } from '../tail/event-text.js';
 import { type Filter, parseFilter } from '../tail/filter.js';
 import type { From } from '../tail/jump.js';
 import { initialState, mayRead, nextState, pageCapacity, type ReadEvent, type ReadState } from '../tail/reading.js';
-import { type Row, rowOf, sourceOf } from '../tail/row.js';
+import { type Row, rowOf, type SourceRecord, sourceOf } from '../tail/row.js';
 import { RowBuffer } from '../tail/row-buffer.js';
 import { Sampler } from '../tail/sampler.js';
+import { nextRecord } from '../tail/scanned-records.js';
 import { codeOf, messageOf } from './loaded.js';
 import { readNewestRows } from './newest-rows.js';
 import { nextFrame } from './polling.js';
@@ -189,7 +190,7 @@ export class Tail {
   async #readAll(generation: number, consumer: Consumer): Promise<void> {
     for (let corruptCount = 0; ; corruptCount++) {
       try {
-        for await (const each of consumer.batches()) {
+        for await (const each of consumer.rawBatches()) {
           await this.#processBatch(generation, each);
           if (generation !== this.#generation) return;
         }
@@ -203,11 +204,21 @@ export class Tail {
     }
   }
 
-  async #processBatch(
+  /** Decodes a batch in chunks, so that its size does not determine memory use. */
+  async #processBatch(generation: number, raw: RawBatch): Promise<void> {
+    for (let next = nextRecord(raw); next !== undefined && generation === this.#generation; ) {
+      const records: SourceRecord[] = [];
+      for (; next !== undefined && records.length < chunkMax; next = nextRecord(raw)) records.push(next);
+      await this.#processChunk(generation, raw, records, next?.offset ?? raw.nextOffset);
+    }
+  }
+
+  async #processChunk(
     generation: number,
-    { partition, records: iterable, nextOffset, highWatermark }: ConsumerBatch,
+    { partition, highWatermark }: RawBatch,
+    records: readonly SourceRecord[],
+    nextOffset: number,
   ): Promise<void> {
-    const records = [...iterable];
     for (let from = 0; from < records.length; ) {
       while (!mayRead(this.#reading.value) && generation === this.#generation) await this.#waitForStateChange();
       if (generation !== this.#generation) return;
@@ -223,11 +234,10 @@ export class Tail {
   }
 
   /** Adds records starting at index `from` to the list: up to `capacity` of them, or a sample if `capacity` is undefined. */
-  #show(records: readonly ConsumerRecord[], from: number, capacity: number | undefined) {
+  #show(records: readonly SourceRecord[], from: number, capacity: number | undefined) {
     const matching: number[] = [];
     let end = from;
-    const limit = Math.min(records.length, from + chunkMax);
-    for (; end < limit && matching.length < (capacity ?? chunkMax); end++) {
+    for (; end < records.length && matching.length < (capacity ?? chunkMax); end++) {
       const record = records[end];
       if (record !== undefined && this.#filter.matches(record)) matching.push(end);
     }

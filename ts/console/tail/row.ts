@@ -20,6 +20,8 @@ export interface RecordRow {
   readonly key: TruncatedBytes;
   readonly value: TruncatedBytes;
   readonly headers: readonly RowHeader[];
+  /** The record's number of headers, which may exceed those kept. */
+  readonly headersCount: number;
 }
 
 /** A notice shown between records, for example that records were deleted or the topic was recreated. */
@@ -39,16 +41,27 @@ export interface SourceRecord {
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
   readonly headers: readonly { readonly name: string; readonly value: Uint8Array | null }[];
+  /** The record's number of headers, if `headers` may be incomplete. */
+  readonly headersCount?: number;
 }
 
 /** Maximum bytes kept of one key, value or header. */
 const keptSizeMax = 256 * 1024;
-const headersMax = 100;
+export const headersMax = 100;
 
 export function rowOf(record: SourceRecord): RecordRow {
-  const { partition, offset, timestamp, key, value, headers } = record;
+  const { partition, offset, timestamp, key, value, headers, headersCount = headers.length } = record;
   const kept = headers.slice(0, headersMax).map((header) => ({ name: header.name, value: copyTruncated(header.value) }));
-  return { kind: 'record', partition, offset, timestamp, key: copyTruncated(key), value: copyTruncated(value), headers: kept };
+  return {
+    kind: 'record',
+    partition,
+    offset,
+    timestamp,
+    key: copyTruncated(key),
+    value: copyTruncated(value),
+    headers: kept,
+    headersCount,
+  };
 }
 
 /** Converts a row back to a record, with its possibly truncated bytes. */

@@ -37,6 +37,11 @@ export function RecordDetail({ row, onClose }: RecordDetailProps) {
       <Bytes name="Key" kept={row.key} />
       <Bytes name="Value" kept={row.value} />
       <h3>Headers</h3>
+      {row.headersCount > row.headers.length && (
+        <p class="muted">
+          Showing the first {row.headers.length} of {row.headersCount.toLocaleString('en-US')} headers.
+        </p>
+      )}
       {row.headers.length === 0 ? (
         <p class="none">none</p>
       ) : (

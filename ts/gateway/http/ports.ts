@@ -9,6 +9,8 @@ import type { Result } from '../../model/result.js';
 export interface BytesView {
   readonly text: string | null;
   readonly encoding?: 'base64';
+  /** The full size in bytes. Present only if `text` holds just the first of them. */
+  readonly size?: number;
 }
 
 export interface RecordView {
@@ -17,11 +19,14 @@ export interface RecordView {
   readonly key: BytesView;
   readonly value: BytesView;
   readonly headers: readonly { readonly name: string; readonly value: BytesView }[];
+  /** Present if the record is too large to return whole. `headersCount` then gives its full number of headers. */
+  readonly truncated?: true;
+  readonly headersCount?: number;
 }
 
 export interface ViewLimits {
   readonly countMax: number;
-  /** Maximum total bytes of keys, values and headers. */
+  /** Maximum size of the records as JSON. The first record may exceed it. */
   readonly sizeMax: number;
 }
 
@@ -35,7 +40,8 @@ export interface RecordViews {
 }
 
 export interface DecodedRecords {
-  readonly records: readonly RecordView[];
+  /** A JSON array of `RecordView`s in UTF-8. It is encoded on the worker, so that data threads only copy it. */
+  readonly json: Uint8Array;
   /** The offset to read from next. */
   readonly next: Offset;
 }

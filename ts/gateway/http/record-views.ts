@@ -1,75 +1,154 @@
+import { isUtf8 } from 'node:buffer';
 import type { Offset } from '../../model/offset.js';
 import type { Failure } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { BatchHeader, recordsOf } from '../../wire/records/header.js';
-import { type BatchRecord, iterateRecords } from '../../wire/records/iterate.js';
+import { type BatchRecord, recordAt } from '../../wire/records/iterate.js';
 import { layout } from '../../wire/records/layout.js';
+import { RecordScan } from '../../wire/records/scan.js';
 import type { BytesView, DecodedRecords, RecordView, ViewLimits } from './ports.js';
 
-/** Decompresses the records of one batch, up to `sizeMax` bytes. */
-export type Decompress = (batch: Uint8Array, sizeMax: number) => Result<Uint8Array, Failure>;
+// Turns stored batches into JSON for the REST API. A batch of 2 KB can decompress to 64 MiB, JSON spells a zero byte with six
+// characters, and a header of two bytes becomes several objects. So each record is measured before anything is built from it.
 
-/**
- * Maximum decompressed size of one batch, which is often many times its compressed size. The worker thread holds only one
- * decompressed batch at a time.
- */
-const decompressedSizeMax = 64 << 20;
+/** Returns the records of one batch, valid until the next call. Returns `undefined` if they exceed `decompressedSizeMax`. */
+export type Decompress = (batch: Uint8Array) => Result<Uint8Array | undefined, { readonly message: string }>;
 
-/** Decodes complete batches into the JSON form of their records, skipping control batches. Runs on a pool worker. */
+/** Maximum decompressed size of one batch. Produce validation has the same limit. */
+export const decompressedSizeMax = 64 << 20;
+/** A record whose JSON would be larger is truncated. Any value within the default max.message.bytes fits. */
+export const recordSizeMax = 8 << 20;
+/** What a truncated record keeps. It comes to at most 2 MiB of JSON. */
+export const truncatedLimits = { fieldSize: 64 << 10, headersCount: 100, headerFieldSize: 1 << 10 } as const;
+
+/** Upper bounds on the JSON around a record's key and value, and around a header's name and value. */
+const recordOverhead = 160;
+const headerOverhead = 64;
+
+/** Decodes complete batches into the JSON form of their records, skipping control batches. Runs on the pool's worker. */
 export function decodeRecords(
   batches: Uint8Array,
   from: Offset,
   limits: ViewLimits,
   decompress: Decompress,
 ): Result<DecodedRecords, Failure> {
-  const views: RecordView[] = [];
-  let next = from;
-  let size = 0;
-  for (let at = 0; at + layout.headerSize <= batches.length; ) {
+  const page = new Page(from, limits);
+  for (let at = 0; at + layout.headerSize <= batches.length && !page.isFull; ) {
     const parsed = BatchHeader.parse(batches.subarray(at));
     if (!parsed.ok || at + parsed.value.size > batches.length) return failed({ error: 'corrupt-log' });
     const header = parsed.value;
     const batch = batches.subarray(at, at + header.size);
     at += header.size;
     if (header.lastOffset < from) continue;
-    if (views.length >= limits.countMax) break;
-    const records = header.isControl ? ok(new Uint8Array(0)) : uncompressed(batch, header, decompress);
-    // Return the records before the bad batch. The next request starts at it and gets the error.
-    if (!records.ok) return views.length > 0 ? ok({ records: views, next }) : records;
-    for (const record of header.isControl ? [] : iterateRecords(header, records.value)) {
-      if (!record.ok) return failed({ error: 'corrupt-log', message: `the batch at offset ${header.baseOffset} cannot be read` });
-      if (record.value.offset < from) continue;
-      size += sizeOf(record.value);
-      if (views.length >= limits.countMax || (size > limits.sizeMax && views.length > 0)) return ok({ records: views, next });
-      views.push(viewOf(record.value));
-      next = (record.value.offset + 1) as Offset;
+    const failure = header.isControl ? undefined : addBatch(page, batch, header, decompress);
+    // Return the records before the bad one. The next request starts at it and gets the error.
+    if (failure !== undefined) return page.isEmpty ? failed(failure) : ok(page.finish());
+    if (!page.isFull) page.next = (header.lastOffset + 1) as Offset;
+  }
+  return ok(page.finish());
+}
+
+function addBatch(page: Page, batch: Uint8Array, header: BatchHeader, decompress: Decompress): Failure | undefined {
+  const failure = (error: Failure['error'], reason: string): Failure => ({
+    error,
+    message: `the batch at offset ${header.baseOffset} cannot be read: ${reason}; use from=${header.lastOffset + 1} to skip it`,
+  });
+  const records = header.compression === 'none' ? ok(recordsOf(batch, header)) : decompress(batch);
+  if (!records.ok) return failure('corrupt-log', records.error.message);
+  if (records.value === undefined) return failure('limit-exceeded', `it decompresses to more than ${decompressedSizeMax} bytes`);
+  const scan = new RecordScan(header, records.value);
+  while (!page.isFull && scan.next()) {
+    if (scan.offset >= page.next) page.add(scan);
+  }
+  return scan.problem === undefined ? undefined : failure('corrupt-log', `its records are invalid (${scan.problem})`);
+}
+
+/** The records of one response. */
+class Page {
+  next: Offset;
+  isFull: boolean;
+  readonly #limits: ViewLimits;
+  readonly #records: string[] = [];
+  #size = 0;
+
+  constructor(from: Offset, limits: ViewLimits) {
+    this.next = from;
+    this.isFull = limits.countMax === 0;
+    this.#limits = limits;
+  }
+
+  get isEmpty(): boolean {
+    return this.#records.length === 0;
+  }
+
+  /** Adds the scan's current record if it fits. The first record is always added, if necessary truncated. */
+  add(scan: RecordScan): void {
+    const { countMax, sizeMax } = this.#limits;
+    const whole = measured(scan, this.isEmpty ? recordSizeMax : sizeMax - this.#size);
+    if (whole !== undefined || this.isEmpty) {
+      this.#records.push(JSON.stringify(whole === undefined ? truncatedViewOf(scan) : viewOf(whole.record)));
+      this.#size += whole?.size ?? 0;
+      this.next = (scan.offset + 1) as Offset;
     }
-    next = (header.lastOffset + 1) as Offset;
+    this.isFull = whole === undefined || this.#records.length === countMax;
   }
-  return ok({ records: views, next });
+
+  finish(): DecodedRecords {
+    return { json: new TextEncoder().encode(`[${this.#records.join(',')}]`), next: this.next };
+  }
 }
 
-function uncompressed(batch: Uint8Array, header: BatchHeader, decompress: Decompress): Result<Uint8Array, Failure> {
-  return header.compression === 'none' ? ok(recordsOf(batch, header)) : decompress(batch, decompressedSizeMax);
+/** Returns the scan's current record and the size of its JSON, or `undefined` if that size is above `sizeMax`. */
+function measured(scan: RecordScan, sizeMax: number): { readonly record: BatchRecord; readonly size: number } | undefined {
+  let size = recordOverhead + scan.headersCount * headerOverhead;
+  if (size > sizeMax) return undefined;
+  const record = recordAt(scan);
+  const fits = (bytes: Uint8Array | null) => {
+    if (bytes !== null) size += bytes.length > sizeMax - size ? bytes.length : jsonSizeOf(bytes);
+    return size <= sizeMax;
+  };
+  const isWhole = fits(record.key) && fits(record.value) && record.headers.every(({ name, value }) => fits(name) && fits(value));
+  return isWhole ? { record, size } : undefined;
 }
 
-function sizeOf({ key, value, headers }: BatchRecord): number {
-  const headersSize = headers.reduce((sum, header) => sum + header.name.length + (header.value?.length ?? 0), 0);
-  return (key?.length ?? 0) + (value?.length ?? 0) + headersSize;
+/** The number of bytes that each byte of UTF-8 takes inside a JSON string. */
+const escapedSizes = Uint8Array.from({ length: 256 }, (_, byte) => JSON.stringify(String.fromCharCode(byte)).length - 2);
+
+function jsonSizeOf(bytes: Uint8Array): number {
+  if (!isUtf8(bytes)) return Math.ceil(bytes.length / 3) * 4;
+  let size = 0;
+  for (let at = 0; at < bytes.length; at++) size += escapedSizes[bytes[at] as number] as number;
+  return size;
 }
 
-function viewOf({ offset, timestamp, key, value, headers }: BatchRecord): RecordView {
-  const named = headers.map((header) => ({ name: bytesView(header.name).text ?? '', value: bytesView(header.value) }));
-  return { offset, timestamp, key: bytesView(key), value: bytesView(value), headers: named };
+function viewOf(
+  { offset, timestamp, key, value, headers }: BatchRecord,
+  sizeMax = Infinity,
+  headerSizeMax = Infinity,
+): RecordView {
+  const named = headers.map((header) => ({
+    name: bytesView(header.name, headerSizeMax).text ?? '',
+    value: bytesView(header.value, headerSizeMax),
+  }));
+  return { offset, timestamp, key: bytesView(key, sizeMax), value: bytesView(value, sizeMax), headers: named };
 }
 
-const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+function truncatedViewOf(scan: RecordScan): RecordView {
+  const { fieldSize, headersCount, headerFieldSize } = truncatedLimits;
+  const view = viewOf(recordAt(scan, headersCount), fieldSize, headerFieldSize);
+  return { ...view, truncated: true, headersCount: scan.headersCount };
+}
 
-function bytesView(bytes: Uint8Array | null): BytesView {
+function bytesView(bytes: Uint8Array | null, sizeMax: number): BytesView {
   if (bytes === null) return { text: null };
-  try {
-    return { text: utf8.decode(bytes) };
-  } catch {
-    return { text: Buffer.from(bytes).toString('base64'), encoding: 'base64' };
-  }
+  if (bytes.length > sizeMax) return { ...bytesView(prefixOf(bytes, sizeMax), sizeMax), size: bytes.length };
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  return isUtf8(buffer) ? { text: buffer.toString() } : { text: buffer.toString('base64'), encoding: 'base64' };
+}
+
+/** Cuts before a UTF-8 character rather than inside it, so that the start of a text is still shown as text. */
+function prefixOf(bytes: Uint8Array, sizeMax: number): Uint8Array {
+  let end = sizeMax;
+  while (end > sizeMax - 3 && ((bytes[end] ?? 0) & 0xc0) === 0x80) end--;
+  return bytes.subarray(0, end);
 }

@@ -10,7 +10,8 @@ import type { Start } from '../operations/start.js';
 import { isNonNegativeInteger, jsonBody, unknownField } from './body.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import { assignPartitions, batchOf, type ParsedRecord, parseRecord } from './new-records.js';
-import { badRequest, failure, json } from './responses.js';
+import { decompressedSizeMax, recordSizeMax, truncatedLimits } from './record-views.js';
+import { badRequest, encodedJson, failure, json } from './responses.js';
 import { type Route, type RouteContext, topicParameter } from './route.js';
 
 const acksNames = ['all', 'leader', 'none'] as const;
@@ -145,6 +146,36 @@ function resultOf(partition: number, delta: number, result: ProduceResult): obje
   return { partition, offset: base + delta, leaderEpoch, durability, ...stamped };
 }
 
+const bytesViewSchema = {
+  type: 'object',
+  required: ['text'],
+  properties: {
+    text: { type: ['string', 'null'] },
+    encoding: { const: 'base64', description: 'Present if the bytes are not valid UTF-8' },
+    size: { type: 'integer', description: 'The full size in bytes. Present only if text holds just the first of them' },
+  },
+};
+
+const recordViewSchema = {
+  type: 'object',
+  required: ['offset', 'timestamp', 'key', 'value', 'headers'],
+  properties: {
+    offset: { type: 'integer' },
+    timestamp: { type: 'integer' },
+    key: bytesViewSchema,
+    value: bytesViewSchema,
+    headers: { type: 'array', items: { type: 'object', properties: { name: { type: 'string' }, value: bytesViewSchema } } },
+    truncated: {
+      const: true,
+      description:
+        `Present if the record would take more than ${recordSizeMax} bytes as JSON. It is then cut to ` +
+        `${truncatedLimits.fieldSize} bytes each of key and value, and ${truncatedLimits.headersCount} headers with ` +
+        `${truncatedLimits.headerFieldSize} bytes each of name and value. Use a Kafka client or the SDK to read all of it`,
+    },
+    headersCount: { type: 'integer', description: 'The full number of headers of a truncated record' },
+  },
+};
+
 export const readRecords: Route = {
   method: 'GET',
   path: '/api/v1/topics/{topic}/partitions/{partition}/records',
@@ -162,11 +193,11 @@ export const readRecords: Route = {
   ],
   replies: {
     200: {
-      description: 'The records and the next offset to read',
+      description: 'The records and the next offset to read. A response may have fewer records than the limit, to bound its size',
       schema: {
         type: 'object',
         properties: {
-          records: { type: 'array', items: { type: 'object' } },
+          records: { type: 'array', items: recordViewSchema },
           next: { type: 'integer' },
           logStart: { type: 'integer' },
           highWatermark: { type: 'integer' },
@@ -174,6 +205,8 @@ export const readRecords: Route = {
       },
     },
     404: { description: 'The topic or partition does not exist, or the offset is out of range' },
+    413: { description: `The batch at this offset decompresses to more than ${decompressedSizeMax} bytes` },
+    503: { description: 'Too many reads are waiting to be decoded; retry later' },
   },
   handle: async (context, request, { topic = '', partition: number = '' }) => {
     const start = startParameter(request);
@@ -250,5 +283,7 @@ async function read(context: RouteContext, { topic, partition, offset, countMax 
   if (!fetched.ok) return failure(fetched.error);
   const { bytes, logStart, highWatermark } = fetched.value;
   const decoded = await context.records.decode(bytes, offset, { countMax, sizeMax });
-  return decoded.ok ? json(200, { ...decoded.value, logStart, highWatermark }) : failure(decoded.error);
+  if (!decoded.ok) return failure(decoded.error);
+  const offsets = `,"next":${decoded.value.next},"logStart":${logStart},"highWatermark":${highWatermark}}\n`;
+  return encodedJson(200, Buffer.concat([Buffer.from('{"records":'), decoded.value.json, Buffer.from(offsets)]));
 }

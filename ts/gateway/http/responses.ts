@@ -13,7 +13,11 @@ export const securityHeaders = {
 } as const;
 
 export function json(status: number, value: unknown): HttpResponse {
-  return { status, headers: { 'content-type': 'application/json; charset=utf-8' }, body: `${JSON.stringify(value)}\n` };
+  return encodedJson(status, `${JSON.stringify(value)}\n`);
+}
+
+export function encodedJson(status: number, body: HttpResponse['body']): HttpResponse {
+  return { status, headers: { 'content-type': 'application/json; charset=utf-8' }, body };
 }
 
 export function text(status: number, body: string, type = 'text/plain; charset=utf-8'): HttpResponse {

@@ -28,6 +28,11 @@ export interface Addon {
   declareRingProducerDead(memory: SharedMemory): string | null
   /** Returns the uncompressed records of a whole batch. Fails if they exceed `size_max` bytes. */
   decompressRecords(batch: Uint8Array, sizeMax: number): Uint8Array | Failure
+  /**
+   * Decompresses the records of a whole batch into `target` and returns their size, or -1 if they do not fit. Unlike
+   * `decompress_records`, it leaves no memory for the garbage collector to free.
+   */
+  decompressRecordsInto(batch: Uint8Array, target: Uint8Array): number | Failure
   /** Returns both code lists as JSON, so that tests can compare them with those in ts/native. */
   describeLogCodes(): string
   /** Returns both code lists as JSON, so that tests can compare them with those in ts/native. */
@@ -42,11 +47,11 @@ export interface Addon {
   endProcess(code: number): void
   /**
    * Returns the index of the batch's first record older than `timestamp`, or -1 if there is none. Records without a timestamp
-   * do not count. Decompresses at most `size_max` bytes.
+   * do not count.
    */
-  firstRecordOlderThan(batch: Uint8Array, timestamp: number, sizeMax: number): number | Failure
-  /** Returns the index of the batch's first record without a key, or -1 if all have one. Decompresses at most `size_max` bytes. */
-  firstRecordWithoutKey(batch: Uint8Array, sizeMax: number): number | Failure
+  firstRecordOlderThan(batch: Uint8Array, timestamp: number): number | Failure
+  /** Returns the index of the batch's first record without a key, or -1 if all have one. */
+  firstRecordWithoutKey(batch: Uint8Array): number | Failure
   /**
    * Initialises a ring inside `memory`, which must be larger than the ring by the alignment slack in layout.rs. Returns the
    * ring's byte offset, or an error message. Call once, before the memory is touched or shared with another thread.
@@ -82,9 +87,9 @@ export interface Addon {
   probeUring(): BindingUring
   /**
    * Re-encodes a whole batch with another compression codec, or returns null if it already uses that codec. `level` applies
-   * to gzip and zstd. Decompresses at most `size_max` bytes.
+   * to gzip and zstd.
    */
-  recompressBatch(batch: Uint8Array, compression: number, level: number, sizeMax: number): Uint8Array | Failure | null
+  recompressBatch(batch: Uint8Array, compression: number, level: number): Uint8Array | Failure | null
   /** Makes the allocator return freed large buffers to the operating system. Applies to the whole process. */
   returnLargeMemory(): void
   /** Calls back whenever the doorbell has rung. A doorbell may have only one watcher. */

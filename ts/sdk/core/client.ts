@@ -14,7 +14,7 @@ import {
   timerMsMax,
 } from './arguments.js';
 import type { Random } from './clock.js';
-import { type CodecLoaders, Codecs } from './compression/codec.js';
+import { type CodecLoaders, Codecs, defaultDecompressedSizeMax } from './compression/codec.js';
 import { Connection, type KnownCluster } from './connection/connection.js';
 import type { Dial } from './connection/transport.js';
 import type { ConsumerRecord } from './consumer/batch.js';
@@ -43,6 +43,8 @@ export interface ConnectOptions {
    * s.
    */
   readonly closeTimeoutMs?: number;
+  /** A batch that decompresses to more bytes than this is reported as a `CorruptDataError` and skipped. Default: 256 MiB. */
+  readonly maxDecompressedBytes?: number;
   /** Backoff between connection attempts. It starts at `initialMs` and doubles up to `maxMs`. Default: 100 ms to 5 s. */
   readonly reconnect?: { readonly initialMs?: number; readonly maxMs?: number };
 }
@@ -52,6 +54,7 @@ const connectShape: Shape<ConnectOptions> = {
   connectTimeoutMs: aNumber,
   requestTimeoutMs: aNumber,
   closeTimeoutMs: aNumber,
+  maxDecompressedBytes: aNumber,
   reconnect: anObject,
 };
 
@@ -106,6 +109,8 @@ export class Client {
   constructor(url: string, options: ConnectOptions, runtime: Runtime) {
     const requestTimeoutMs = checkRange('requestTimeoutMs', options.requestTimeoutMs ?? 30_000, 1, requestTimeoutMsMax);
     const closeTimeoutMs = checkRange('closeTimeoutMs', options.closeTimeoutMs ?? 5_000, 0, timerMsMax);
+    const decompressedSizeMax = options.maxDecompressedBytes ?? defaultDecompressedSizeMax;
+    const codecs = new Codecs(runtime.codecs, checkRange('maxDecompressedBytes', decompressedSizeMax, 1, 2 ** 31 - 1));
     this.#requestTimeoutMs = requestTimeoutMs;
     const settings = {
       url: gatewayUrl(url),
@@ -123,7 +128,6 @@ export class Client {
     const connection = connect();
     this.#connectionPool = new ConnectionPool(connection, connect);
     const { clock, random, observe } = runtime;
-    const codecs = new Codecs(runtime.codecs);
     const recentTopics = new RecentTopics(clock);
     this.#context = { connection, clock, random, codecs, recentTopics, crc32c, observe, retryBackoff, closeTimeoutMs };
     this.admin = new Admin(this.#context, requestTimeoutMs);

@@ -49,22 +49,22 @@ export class RecordReader {
   }
 }
 
-/** Creates an object for the scan's current record. */
-export function recordAt(scan: RecordScan): BatchRecord {
+/** Creates an object for the scan's current record, with at most `headersMax` of its headers. */
+export function recordAt(scan: RecordScan, headersMax = scan.headersCount): BatchRecord {
   const { bytes, timestamp } = scan;
   const key = scan.keyEnd === absent ? null : bytes.subarray(scan.keyFrom, scan.keyEnd);
   const value = scan.valueEnd === absent ? null : bytes.subarray(scan.valueFrom, scan.valueEnd);
-  return { offset: scan.offset as Offset, timestamp, key, value, headers: headersAt(scan) };
+  return { offset: scan.offset as Offset, timestamp, key, value, headers: headersAt(scan, headersMax) };
 }
 
 const noHeaders: readonly RecordHeader[] = [];
 
-/** Decodes the headers of the scan's current record. */
-export function headersAt({ bytes, headersFrom, headersCount }: RecordScan): readonly RecordHeader[] {
+/** Decodes the headers of the scan's current record, or only the first `countMax`. A record can have millions. */
+export function headersAt({ bytes, headersFrom, headersCount }: RecordScan, countMax = headersCount): readonly RecordHeader[] {
   if (headersCount === 0) return noHeaders;
   const cursor: Cursor = { bytes, position: headersFrom, end: bytes.length };
   const headers: RecordHeader[] = [];
-  for (let index = 0; index < headersCount; index++) {
+  for (let index = 0; index < Math.min(headersCount, countMax); index++) {
     const name = takeNullable(cursor) ?? new Uint8Array(0);
     headers.push({ name, value: takeNullable(cursor) });
   }

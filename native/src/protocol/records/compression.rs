@@ -1,10 +1,14 @@
-//! The four compression codecs of record batches. The broker's data path passes batches through unchanged and never calls
-//! this module. It is used where individual records are read: `log dump --records`, compaction and tests.
+//! The four compression codecs of record batches.
 
-use flate2::{read::MultiGzDecoder, write::GzEncoder};
-use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
+mod lz4;
+mod stream;
+
+pub use stream::Decompressor;
+
+use flate2::write::GzEncoder;
+use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
 use std::fmt;
-use std::io::{Read, Write};
+use std::io::Write;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compression {
@@ -102,68 +106,21 @@ fn compress_xerial(bytes: &[u8]) -> Vec<u8> {
     framed
 }
 
-/// Decompresses to at most `size_max` bytes. The decoder needs additional memory: zstd a window of up to 128 MiB (only as
-/// far as it is actually filled), lz4 two blocks of up to 8 MiB.
+/// Decompresses into one buffer of at most `size_max` bytes. Use `Decompressor` if the bytes are not needed all at once.
 ///
 /// # Errors
 /// `Corrupt` or `TooLarge`.
 pub fn decompress(compression: Compression, bytes: &[u8], size_max: usize) -> Result<Vec<u8>, CompressionError> {
-    match compression {
-        Compression::None if bytes.len() > size_max => Err(CompressionError::TooLarge { size_max }),
-        Compression::None => Ok(bytes.to_vec()),
-        Compression::Gzip => read_all(compression, MultiGzDecoder::new(bytes), size_max),
-        Compression::Snappy => decompress_snappy(bytes, size_max),
-        Compression::Lz4 => read_all(compression, FrameDecoder::new(bytes), size_max),
-        Compression::Zstd => {
-            let decoder = zstd::stream::read::Decoder::with_buffer(bytes).map_err(|error| corrupt(compression, &error))?;
-            read_all(compression, decoder, size_max)
-        }
-    }
-}
-
-fn corrupt(compression: Compression, reason: &dyn fmt::Display) -> CompressionError {
-    CompressionError::Corrupt { compression, reason: reason.to_string() }
-}
-
-fn read_all(compression: Compression, decoder: impl Read, size_max: usize) -> Result<Vec<u8>, CompressionError> {
-    let mut bytes = Vec::new();
-    // Read one byte past the limit to distinguish output that fits exactly from output that is too large.
-    decoder.take(size_max as u64 + 1).read_to_end(&mut bytes).map_err(|error| corrupt(compression, &error))?;
-    if bytes.len() > size_max {
-        return Err(CompressionError::TooLarge { size_max });
-    }
-    Ok(bytes)
-}
-
-fn decompress_snappy(bytes: &[u8], size_max: usize) -> Result<Vec<u8>, CompressionError> {
+    let mut stream = Decompressor::new(compression, bytes, size_max);
     let mut decompressed = Vec::new();
-    if !bytes.starts_with(&XERIAL_HEADER[..XERIAL_MAGIC_SIZE]) {
-        decompress_snappy_block(bytes, size_max, &mut decompressed)?;
-        return Ok(decompressed);
-    }
-    let truncated = || corrupt(Compression::Snappy, &"truncated block");
-    // Ignore the version fields after the magic. Java's reader only requires a compatible version of at least 1.
-    let mut rest = bytes.get(XERIAL_HEADER.len()..).ok_or_else(truncated)?;
-    while !rest.is_empty() {
-        let (size, remaining) = rest.split_first_chunk::<4>().ok_or_else(truncated)?;
-        let (block, remaining) = remaining.split_at_checked(u32::from_be_bytes(*size) as usize).ok_or_else(truncated)?;
-        decompress_snappy_block(block, size_max, &mut decompressed)?;
-        rest = remaining;
+    while stream.advance()? {
+        decompressed.extend_from_slice(stream.chunk());
     }
     Ok(decompressed)
 }
 
-fn decompress_snappy_block(block: &[u8], size_max: usize, target: &mut Vec<u8>) -> Result<(), CompressionError> {
-    let to_error = |error: snap::Error| corrupt(Compression::Snappy, &error);
-    let size = snap::raw::decompress_len(block).map_err(to_error)?;
-    let from = target.len();
-    // The size comes from untrusted input, so check it against the limit before allocating.
-    if size > size_max - from {
-        return Err(CompressionError::TooLarge { size_max });
-    }
-    target.resize(from + size, 0);
-    snap::raw::Decoder::new().decompress(block, &mut target[from..]).map_err(to_error)?;
-    Ok(())
+fn corrupt(compression: Compression, reason: impl fmt::Display) -> CompressionError {
+    CompressionError::Corrupt { compression, reason: reason.to_string() }
 }
 
 #[cfg(test)]
@@ -210,6 +167,52 @@ mod tests {
         let mut encoder = FrameEncoder::with_frame_info(frame, Vec::new());
         encoder.write_all(&bytes).unwrap();
         assert_eq!(decompress(Compression::Lz4, &encoder.finish().unwrap(), 200_000), Ok(bytes));
+    }
+
+    #[test]
+    fn decompresses_lz4_with_every_block_size_and_incompressible_blocks() {
+        let noise = (0..150_000u64).map(|i| (i.wrapping_mul(i).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 56) as u8);
+        let bytes: Vec<u8> = text(300_000).into_iter().chain(noise).chain(text(100_000)).collect();
+        for size in [BlockSize::Max64KB, BlockSize::Max256KB, BlockSize::Max1MB, BlockSize::Max4MB] {
+            for mode in [BlockMode::Linked, BlockMode::Independent] {
+                let frame = FrameInfo::new().block_size(size).block_mode(mode).content_size(Some(bytes.len() as u64));
+                let mut encoder = FrameEncoder::with_frame_info(frame, Vec::new());
+                // Flushing ends a block early, so that a match can reach back across several blocks.
+                for part in [&bytes[..1000], &bytes[1000..1500], &bytes[1500..]] {
+                    encoder.write_all(part).and_then(|()| encoder.flush()).unwrap();
+                }
+                let decompressed = decompress(Compression::Lz4, &encoder.finish().unwrap(), bytes.len());
+                assert!(decompressed.unwrap() == bytes, "{size:?}, {mode:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn rejects_lz4_with_any_changed_byte_if_it_has_checksums() {
+        let frame = FrameInfo::new().content_checksum(true).block_checksums(true).content_size(Some(300));
+        let mut encoder = FrameEncoder::with_frame_info(frame, Vec::new());
+        encoder.write_all(&text(300)).unwrap();
+        let compressed = encoder.finish().unwrap();
+        for at in 0..compressed.len() {
+            let mut changed = compressed.clone();
+            changed[at] ^= 1;
+            assert!(decompress(Compression::Lz4, &changed, 300).is_err(), "byte {at}");
+        }
+    }
+
+    /// Consumers fail on such streams, even if every record can be decoded from them.
+    #[test]
+    fn rejects_a_stream_that_is_cut_short_or_followed_by_garbage() {
+        for compression in &Compression::ALL[1..] {
+            let compressed = compress(*compression, &text(1000));
+            for cut in 1..=8 {
+                let result = decompress(*compression, &compressed[..compressed.len() - cut], 1000);
+                assert!(matches!(result, Err(CompressionError::Corrupt { .. })), "{compression:?} without {cut} bytes");
+            }
+            let result = decompress(*compression, &[&compressed, b"garbage".as_slice()].concat(), 1000);
+            assert!(matches!(result, Err(CompressionError::Corrupt { .. })), "{compression:?}");
+            assert_eq!(decompress(*compression, &compressed, 1000), Ok(text(1000)), "the reused decoder state is clean");
+        }
     }
 
     /// The block's five-byte length prefix declares 4 GiB of output.

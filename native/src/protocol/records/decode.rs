@@ -1,4 +1,5 @@
-//! Decodes the records inside a batch. The data path never does this. It is used by `log dump`, compaction and tests.
+//! Decodes the records inside a batch. `RecordParser` holds the rules of the format. `Records` applies them to a batch that
+//! is decompressed as a whole, which suits trusted data only; `scan.rs` applies them to a stream, in bounded memory.
 //!
 //! ```text
 //! record   length of the rest: varint
@@ -11,7 +12,7 @@
 
 use super::batch::{BatchError, BatchHeader, HEADER_SIZE};
 use super::compression::{decompress, Compression, CompressionError};
-use super::varint::{take_varint, take_varlong, VarintError};
+use super::varint::{take_varint, take_varlong};
 use std::borrow::Cow;
 use std::fmt;
 
@@ -19,6 +20,10 @@ use std::fmt;
 pub enum RecordError {
     Batch(BatchError),
     Compression(CompressionError),
+    /// The records end at `index`, before the number that the batch header declares.
+    Missing {
+        index: i32,
+    },
     /// The record at `index` has an invalid varint, or a length that extends past the end of the record.
     Truncated {
         index: i32,
@@ -64,6 +69,7 @@ impl fmt::Display for RecordError {
         match self {
             Self::Batch(error) => error.fmt(f),
             Self::Compression(error) => error.fmt(f),
+            Self::Missing { index } => write!(f, "batch has only {index} records, fewer than its header declares"),
             Self::Truncated { index } => write!(f, "record {index} is truncated inside a field"),
             Self::NegativeSize { index } => write!(f, "record {index} has a negative size"),
             Self::TrailingInRecord { index, count } => {
@@ -107,15 +113,10 @@ impl<'batch> Records<'batch> {
     /// # Errors
     /// Fails if the header is invalid, the batch is truncated, or decompression fails.
     pub fn open(batch: &'batch [u8], size_max: usize) -> Result<Self, RecordError> {
-        let header = BatchHeader::parse(batch)?;
-        let needed = header.size as usize;
-        let payload = batch.get(HEADER_SIZE..needed).ok_or(BatchError::TooShort { size: batch.len(), needed })?;
-        let id = header.attributes.compression_id();
-        let bytes = match Compression::from_id(id).ok_or(BatchError::UnknownCompression(id))? {
+        let (header, compression, payload) = split_payload(batch)?;
+        let bytes = match compression {
             // Uncompressed records are borrowed, so the size limit does not apply.
             Compression::None => Cow::Borrowed(payload),
-            // A batch emptied by compaction has no payload, which is not a valid stream for any codec.
-            _ if payload.is_empty() => Cow::Borrowed(payload),
             compression => Cow::Owned(decompress(compression, payload, size_max)?),
         };
         Ok(Self { header, bytes })
@@ -135,7 +136,7 @@ impl<'batch> Records<'batch> {
     /// Iterates over the records in order, stopping after the first error.
     #[must_use]
     pub fn iter(&self) -> Iter<'_> {
-        Iter { header: self.header, rest: &self.bytes, index: 0, last_delta: -1, has_ended: false }
+        Iter { parser: RecordParser::new(self.header), rest: &self.bytes, has_ended: false }
     }
 }
 
@@ -148,47 +149,36 @@ impl<'records> IntoIterator for &'records Records<'_> {
     }
 }
 
+/// Returns a batch's header, and its encoded records with their codec.
+pub(crate) fn split_payload(batch: &[u8]) -> Result<(BatchHeader, Compression, &[u8]), BatchError> {
+    let header = BatchHeader::parse(batch)?;
+    let needed = header.size as usize;
+    let payload = batch.get(HEADER_SIZE..needed).ok_or(BatchError::TooShort { size: batch.len(), needed })?;
+    let id = header.attributes.compression_id();
+    let compression = Compression::from_id(id).ok_or(BatchError::UnknownCompression(id))?;
+    // A batch emptied by compaction has no payload, which is not a valid stream for any codec.
+    Ok((header, if payload.is_empty() { Compression::None } else { compression }, payload))
+}
+
 #[derive(Clone, Debug)]
 pub struct Iter<'records> {
-    header: BatchHeader,
+    parser: RecordParser,
     rest: &'records [u8],
-    index: i32,
-    last_delta: i32,
     has_ended: bool,
 }
 
 impl<'records> Iter<'records> {
     fn take_record(&mut self) -> Result<Record<'records>, RecordError> {
-        let index = self.index;
-        let mut outer = RecordCursor { rest: self.rest, index };
-        let size = outer.size()?.ok_or(RecordError::NegativeSize { index })?;
-        let mut body = RecordCursor { rest: outer.bytes(size)?, index };
-        body.bytes(1)?;
-        let (timestamp_delta, offset_delta) = (body.varlong()?, body.varint()?);
-        let record = Record {
-            offset: self.header.base_offset + i64::from(offset_delta),
-            timestamp: self.timestamp(timestamp_delta)?,
-            key: body.nullable()?,
-            value: body.nullable()?,
-            headers: body.headers()?,
-        };
-        if !body.rest.is_empty() {
-            return Err(RecordError::TrailingInRecord { index, count: body.rest.len() });
+        let index = self.parser.index;
+        if self.rest.is_empty() {
+            return Err(RecordError::Missing { index });
         }
-        if offset_delta <= self.last_delta || offset_delta > self.header.last_offset_delta {
-            return Err(RecordError::OffsetDelta { index, delta: offset_delta });
-        }
-        self.last_delta = offset_delta;
-        self.rest = outer.rest;
-        self.index += 1;
-        Ok(record)
-    }
-
-    fn timestamp(&self, delta: i64) -> Result<i64, RecordError> {
-        if self.header.attributes.is_log_append_time() {
-            return Ok(self.header.max_timestamp);
-        }
-        self.header.first_timestamp.checked_add(delta).ok_or(RecordError::Timestamp { index: self.index })
+        let size = self.parser.length(&mut self.rest)?;
+        let mut body = self.rest.bytes(size).ok_or(RecordError::Truncated { index })?;
+        let mut headers = Vec::new();
+        let Fields { offset, timestamp, key, value } =
+            self.parser.parse(&mut body, |name, value| headers.push(RecordHeader { name, value }))?;
+        Ok(Record { offset, timestamp, key, value, headers })
     }
 }
 
@@ -199,7 +189,7 @@ impl<'records> Iterator for Iter<'records> {
         if self.has_ended {
             return None;
         }
-        let item = if self.index < self.header.records_count {
+        let item = if self.parser.expects_more() {
             Some(self.take_record())
         } else {
             (!self.rest.is_empty()).then_some(Err(RecordError::TrailingBytes { count: self.rest.len() }))
@@ -209,52 +199,128 @@ impl<'records> Iterator for Iter<'records> {
     }
 }
 
-/// Cursor over the unread bytes of one record.
-struct RecordCursor<'bytes> {
-    rest: &'bytes [u8],
-    index: i32,
+/// The unread bytes of one record. A read returns `None` if the bytes end first or a varint is invalid.
+pub(super) trait Input {
+    /// What reading a key, value or header yields: its bytes, or nothing if they are skipped.
+    type Bytes;
+
+    fn varint(&mut self) -> Option<i32>;
+    fn varlong(&mut self) -> Option<i64>;
+    fn bytes(&mut self, size: usize) -> Option<Self::Bytes>;
+    fn remaining(&self) -> usize;
 }
 
-impl<'bytes> RecordCursor<'bytes> {
-    fn varint(&mut self) -> Result<i32, RecordError> {
-        take_varint(&mut self.rest).map_err(|VarintError| RecordError::Truncated { index: self.index })
+impl<'bytes> Input for &'bytes [u8] {
+    type Bytes = &'bytes [u8];
+
+    #[inline]
+    fn varint(&mut self) -> Option<i32> {
+        take_varint(self).ok()
     }
 
-    fn varlong(&mut self) -> Result<i64, RecordError> {
-        take_varlong(&mut self.rest).map_err(|VarintError| RecordError::Truncated { index: self.index })
+    #[inline]
+    fn varlong(&mut self) -> Option<i64> {
+        take_varlong(self).ok()
     }
 
-    fn bytes(&mut self, size: usize) -> Result<&'bytes [u8], RecordError> {
-        let (taken, rest) = self.rest.split_at_checked(size).ok_or(RecordError::Truncated { index: self.index })?;
-        self.rest = rest;
-        Ok(taken)
+    #[inline]
+    fn bytes(&mut self, size: usize) -> Option<&'bytes [u8]> {
+        self.split_off(..size)
     }
 
-    /// Reads a length. Returns `None` for -1, which means null.
-    fn size(&mut self) -> Result<Option<usize>, RecordError> {
-        match self.varint()? {
-            -1 => Ok(None),
-            size => Ok(Some(usize::try_from(size).map_err(|_| RecordError::NegativeSize { index: self.index })?)),
-        }
+    fn remaining(&self) -> usize {
+        self.len()
+    }
+}
+
+/// A record without its headers.
+pub(super) struct Fields<Bytes> {
+    pub offset: i64,
+    pub timestamp: i64,
+    pub key: Option<Bytes>,
+    pub value: Option<Bytes>,
+}
+
+/// Parses the records of one batch in order, and checks them against the batch header.
+#[derive(Clone, Debug)]
+pub(super) struct RecordParser {
+    header: BatchHeader,
+    /// The index of the next record.
+    pub index: i32,
+    last_delta: i32,
+}
+
+impl RecordParser {
+    pub fn new(header: BatchHeader) -> Self {
+        Self { header, index: 0, last_delta: -1 }
     }
 
-    fn nullable(&mut self) -> Result<Option<&'bytes [u8]>, RecordError> {
-        self.size()?.map(|size| self.bytes(size)).transpose()
+    pub fn expects_more(&self) -> bool {
+        self.index < self.header.records_count
     }
 
-    fn headers(&mut self) -> Result<Vec<RecordHeader<'bytes>>, RecordError> {
+    /// Parses everything after a record's length.
+    #[inline]
+    pub fn parse<I: Input>(
+        &mut self,
+        body: &mut I,
+        mut on_header: impl FnMut(I::Bytes, Option<I::Bytes>),
+    ) -> Result<Fields<I::Bytes>, RecordError> {
         let index = self.index;
-        let count = self.size()?.ok_or(RecordError::NegativeSize { index })?;
-        // Each header takes at least two bytes. Reject an impossible count before allocating for it.
-        if count > self.rest.len() / 2 {
-            return Err(RecordError::Truncated { index });
+        self.complete(body.bytes(1))?;
+        let (timestamp_delta, delta) = (self.complete(body.varlong())?, self.complete(body.varint())?);
+        let timestamp = self.timestamp(timestamp_delta)?;
+        let (key, value) = (self.nullable(body)?, self.nullable(body)?);
+        for _ in 0..self.length(body)? {
+            let name_size = self.length(body)?;
+            on_header(self.complete(body.bytes(name_size))?, self.nullable(body)?);
         }
-        let mut headers = Vec::with_capacity(count);
-        for _ in 0..count {
-            let name = self.nullable()?.ok_or(RecordError::NegativeSize { index })?;
-            headers.push(RecordHeader { name, value: self.nullable()? });
+        let count = body.remaining();
+        if count > 0 {
+            // A stream may end before the record's declared length.
+            self.complete(body.bytes(count))?;
+            return Err(RecordError::TrailingInRecord { index, count });
         }
-        Ok(headers)
+        // A producer's batch has as many records as offsets, so for it this leaves only the deltas 0, 1, 2 and so on.
+        if delta <= self.last_delta || delta > self.header.last_offset_delta {
+            return Err(RecordError::OffsetDelta { index, delta });
+        }
+        self.last_delta = delta;
+        self.index += 1;
+        Ok(Fields { offset: self.header.base_offset + i64::from(delta), timestamp, key, value })
+    }
+
+    /// Reads a length or count that may not be null.
+    #[inline]
+    pub fn length(&self, input: &mut impl Input) -> Result<usize, RecordError> {
+        self.non_negative(self.complete(input.varint())?)
+    }
+
+    #[inline]
+    fn nullable<I: Input>(&self, input: &mut I) -> Result<Option<I::Bytes>, RecordError> {
+        match self.complete(input.varint())? {
+            -1 => Ok(None),
+            size => self.complete(input.bytes(self.non_negative(size)?)).map(Some),
+        }
+    }
+
+    #[inline]
+    fn non_negative(&self, size: i32) -> Result<usize, RecordError> {
+        usize::try_from(size).map_err(|_| RecordError::NegativeSize { index: self.index })
+    }
+
+    #[inline]
+    fn complete<T>(&self, field: Option<T>) -> Result<T, RecordError> {
+        let Some(field) = field else { return Err(RecordError::Truncated { index: self.index }) };
+        Ok(field)
+    }
+
+    #[inline]
+    fn timestamp(&self, delta: i64) -> Result<i64, RecordError> {
+        if self.header.attributes.is_log_append_time() {
+            return Ok(self.header.max_timestamp);
+        }
+        self.header.first_timestamp.checked_add(delta).ok_or(RecordError::Timestamp { index: self.index })
     }
 }
 

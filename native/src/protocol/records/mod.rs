@@ -1,5 +1,5 @@
 //! Pure functions on byte slices: checksums, record batches and their records, compression, WebSocket masking, and the
-//! checksummed envelope of Millrace's state files. Nothing here performs I/O or keeps state between calls.
+//! checksummed envelope of Millrace's state files. Nothing here performs I/O, and no result depends on an earlier call.
 
 pub mod batch;
 pub mod build;
@@ -10,5 +10,6 @@ pub mod decode;
 mod golden;
 pub mod masked;
 pub mod recompress;
+pub mod scan;
 pub mod sealed;
 pub mod varint;

@@ -24,6 +24,7 @@ pub fn varint_size(value: i64) -> usize {
 ///
 /// # Errors
 /// `VarintError`, in which case `bytes` is not advanced.
+#[inline]
 pub fn take_varlong(bytes: &mut &[u8]) -> Result<i64, VarintError> {
     let mut zigzag = 0u64;
     for (index, &byte) in bytes.iter().take(10).enumerate() {
@@ -45,7 +46,19 @@ pub fn take_varlong(bytes: &mut &[u8]) -> Result<i64, VarintError> {
 /// # Errors
 /// `VarintError` if the varint is unterminated or longer than five bytes, whatever its value, in which case `bytes` is not
 /// advanced. Also if the value does not fit an `i32`.
+#[inline]
 pub fn take_varint(bytes: &mut &[u8]) -> Result<i32, VarintError> {
+    // Most lengths and deltas take one or two bytes, and produce validation reads five of them per record.
+    let (zigzag, size) = match **bytes {
+        [low @ ..0x80, ..] => (i32::from(low), 1),
+        [low, high @ ..0x80, ..] => (i32::from(low & 0x7f) | i32::from(high) << 7, 2),
+        _ => return take_long_varint(bytes),
+    };
+    *bytes = &bytes[size..];
+    Ok((zigzag >> 1) ^ -(zigzag & 1))
+}
+
+fn take_long_varint(bytes: &mut &[u8]) -> Result<i32, VarintError> {
     let mut rest = *bytes;
     let value = take_varlong(&mut rest)?;
     if bytes.len() - rest.len() > 5 {

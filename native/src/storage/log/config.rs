@@ -20,6 +20,8 @@ pub struct LogConfig {
     pub retention_size: Option<u64>,
     /// `producer.id.expiration.ms`.
     pub producer_expiration_ms: i64,
+    /// `record.validation=full`.
+    pub validates_records: bool,
 }
 
 impl Default for LogConfig {
@@ -35,6 +37,7 @@ impl Default for LogConfig {
             retention_ms: Some(7 * DAY_MS),
             retention_size: None,
             producer_expiration_ms: DAY_MS as i64,
+            validates_records: true,
         }
     }
 }

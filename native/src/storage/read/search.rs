@@ -7,7 +7,7 @@ use super::{Context, ReadTaskResult};
 use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId};
 use crate::protocol::records::batch::BatchHeader;
-use crate::protocol::records::decode::Records;
+use crate::protocol::records::scan::{RecordScanner, DECOMPRESSED_SIZE_MAX};
 use crate::storage::environment::Environment;
 use crate::storage::log::offset_index::OffsetIndex;
 use crate::storage::log::open_files::FileKey;
@@ -198,13 +198,9 @@ fn find_record(
     }
 }
 
-/// The search gives up on a batch whose records decompress to more than this many bytes.
-const RECORDS_SIZE_MAX: usize = 64 << 20;
-
 /// The offset and timestamp of the first matching record, if any. The outer `None` means the records cannot be decoded.
 fn first_matching_record(batch: &[u8], timestamp: i64, log_start: Offset) -> Option<Option<(i64, i64)>> {
-    let records = Records::open(batch, RECORDS_SIZE_MAX).ok()?;
-    let is_match = |offset: i64, at: i64| at >= timestamp && offset as u64 >= log_start.0;
-    let decoded = records.iter().filter_map(Result::ok).map(|record| (record.offset, record.timestamp));
-    Some(decoded.into_iter().find(|(offset, at)| is_match(*offset, *at)))
+    let mut scanner = RecordScanner::new(batch, DECOMPRESSED_SIZE_MAX).ok()?;
+    let found = scanner.find(|record| record.timestamp >= timestamp && record.offset as u64 >= log_start.0).ok()?;
+    Some(found.map(|record| (record.offset, record.timestamp)))
 }

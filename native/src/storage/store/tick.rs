@@ -28,7 +28,7 @@ impl Store {
     pub fn tick(&mut self, now: Now) -> bool {
         self.env.now = now;
         self.env.counters.ticks += 1;
-        self.run_round(|store| store.with_appends(AppendPath::read_rings))
+        self.run_round(|store| store.with_appends(AppendPath::tick)) || self.appends.has_deferred()
     }
 
     /// Handles I/O completions and their follow-up work between ticks. Returns true if there are events or the deadline
@@ -68,7 +68,7 @@ impl Store {
         self.env.io.wait(&mut completions);
         self.dispatch(&mut completions);
         self.completions = completions;
-        self.with_appends(AppendPath::read_rings);
+        self.with_appends(AppendPath::tick);
         self.advance();
         self.env.io.flush();
         self.end_tick();
@@ -383,7 +383,9 @@ impl Store {
         let commit_marker = self.commit_marker.deadline_ms(&self.env, &self.journal);
         let checkpoint =
             self.checkpointer.deadline_ms(self.env.config.checkpoint_age_max_ms).filter(|_| self.env.offline.is_none());
-        [write, commit_marker, checkpoint, self.segments.deadline_ms(&self.env)].into_iter().flatten().min()
+        // An append can also be deferred between ticks.
+        let deferred = self.appends.has_deferred().then_some(self.env.now.monotonic_ms);
+        [write, commit_marker, checkpoint, deferred, self.segments.deadline_ms(&self.env)].into_iter().flatten().min()
     }
 
     /// Shutdown does not wait for disk space or file descriptors. It fails instead, and the next start replays the journal.
@@ -404,7 +406,7 @@ impl Store {
             self.flush_all();
             self.tick(now());
             self.check_closing()?;
-            if self.journal.is_idle() && self.writeback.is_idle() && self.ops.is_idle() {
+            if self.journal.is_idle() && self.writeback.is_idle() && self.ops.is_idle() && !self.appends.has_deferred() {
                 break;
             }
             self.wait(now());

@@ -146,13 +146,17 @@ impl TopicTable {
 }
 
 const NONE: u64 = u64::MAX;
+/// The bits of a config's flags byte.
+const LOG_APPEND_TIME: u8 = 1;
+const SKIPS_RECORD_VALIDATION: u8 = 2;
 
 fn encode_config(config: &LogConfig, fields: &mut FieldWriter) {
     fields.u32(config.batch_size_max);
     fields.u64(config.segment_size_max);
     fields.u64(config.segment_age_max_ms);
     fields.u32(config.index_interval);
-    fields.u8(u8::from(config.is_log_append_time));
+    let flag = |is_set, bit| if is_set { bit } else { 0 };
+    fields.u8(flag(config.is_log_append_time, LOG_APPEND_TIME) | flag(!config.validates_records, SKIPS_RECORD_VALIDATION));
     fields.u8(config.durability.code());
     fields.u64(config.retention_ms.unwrap_or(NONE));
     fields.u64(config.retention_size.unwrap_or(NONE));
@@ -160,12 +164,15 @@ fn encode_config(config: &LogConfig, fields: &mut FieldWriter) {
 }
 
 fn decode_config(fields: &mut FieldReader<'_>) -> Option<LogConfig> {
+    let (batch_size_max, segment_size_max, segment_age_max_ms) = (fields.u32()?, fields.u64()?, fields.u64()?);
+    let (index_interval, flags) = (fields.u32()?, fields.u8()?);
     Some(LogConfig {
-        batch_size_max: fields.u32()?,
-        segment_size_max: fields.u64()?,
-        segment_age_max_ms: fields.u64()?,
-        index_interval: fields.u32()?,
-        is_log_append_time: fields.u8()? != 0,
+        batch_size_max,
+        segment_size_max,
+        segment_age_max_ms,
+        index_interval,
+        is_log_append_time: flags & LOG_APPEND_TIME != 0,
+        validates_records: flags & SKIPS_RECORD_VALIDATION == 0,
         durability: Durability::from_code(fields.u8()?)?,
         retention_ms: Some(fields.u64()?).filter(|value| *value != NONE),
         retention_size: Some(fields.u64()?).filter(|value| *value != NONE),

@@ -266,6 +266,7 @@ fn every_record_encodes_to_the_same_bytes_as_in_typescript() {
         segment_age_max_ms: (1 << 53) - 1,
         index_interval: 4097,
         is_log_append_time: true,
+        validates_records: true,
         ..buffered()
     };
     let created = TopicRecord::Created { id, name: "clicks.é".into(), partitions_count: 3, config: LogConfig::default() };
@@ -289,6 +290,16 @@ fn every_record_encodes_to_the_same_bytes_as_in_typescript() {
         }
     }
     assert_eq!(seen, own.len());
+}
+
+#[test]
+fn the_flags_of_a_config_round_trip_independently() {
+    for (is_log_append_time, validates_records) in [(false, false), (false, true), (true, false), (true, true)] {
+        let config = LogConfig { is_log_append_time, validates_records, ..buffered() };
+        let record = TopicRecord::Configured { id: TopicId([1; 16]), config };
+        let bytes = encode_records(&[record.encode()]);
+        assert_eq!(TopicRecord::decode(&decode_records(&bytes).unwrap()[0]), Ok(Some(record)));
+    }
 }
 
 #[test]

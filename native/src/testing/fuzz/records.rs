@@ -1,13 +1,16 @@
-//! Fuzzes record decoding with every compression codec. Records that decode must round-trip through the batch builder.
+//! Fuzzes record decoding with every compression codec. Records that decode must round-trip through the batch builder,
+//! and produce validation must accept exactly the batches that decode.
 
 use super::batch_header::fix_checksums;
 use super::{seed, Seed};
 use crate::protocol::records::build::{BatchBuilder, NewRecord};
 use crate::protocol::records::compression::{decompress, Compression};
 use crate::protocol::records::decode::{Record, Records};
+use crate::protocol::records::scan::RecordScanner;
 
 /// Small enough that a campaign does not waste its time on decompression bombs, but large enough to encounter them.
-const SIZE_MAX: usize = 64 << 10;
+/// It spans several of the decompressor's chunks.
+const SIZE_MAX: usize = 192 << 10;
 
 pub fn run(bytes: &[u8]) {
     read(bytes);
@@ -22,6 +25,8 @@ pub fn run(bytes: &[u8]) {
 }
 
 fn read(batch: &[u8]) {
+    let is_valid = RecordScanner::new(batch, SIZE_MAX).is_ok_and(|mut scanner| scanner.validate().is_ok());
+    assert_eq!(is_valid, Records::open(batch, SIZE_MAX).is_ok_and(|opened| opened.iter().all(|record| record.is_ok())));
     let Ok(opened) = Records::open(batch, SIZE_MAX) else { return };
     let Ok(records) = opened.iter().collect::<Result<Vec<_>, _>>() else { return };
     assert_eq!(records.len(), opened.header().records_count as usize);

@@ -25,8 +25,8 @@ const typeNames = { int: 'INT', long: 'LONG', double: 'DOUBLE', boolean: 'BOOLEA
 const otherDefaults: Readonly<Record<string, string>> = { 'flush.messages': '1' };
 const otherMinima: Readonly<Record<string, string>> = { 'segment.bytes': '14' };
 
-test('defines exactly the same topic configs as Kafka', () => {
-  expect(Object.keys(definitions).sort()).toEqual(kafkaConfigs.map(({ name }) => name).sort());
+test('defines the same topic configs as Kafka, plus record.validation', () => {
+  expect(Object.keys(definitions).sort()).toEqual([...kafkaConfigs.map(({ name }) => name), 'record.validation'].sort());
 });
 
 test.each(kafkaConfigs)('$name has Kafka’s type, default and synonym', ({ name, type, default: fallback, synonym }) => {

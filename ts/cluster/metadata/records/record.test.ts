@@ -20,6 +20,7 @@ const examples: Readonly<Record<string, MetadataRecord>> = {
       segmentAgeMaxMs: Number.MAX_SAFE_INTEGER,
       indexInterval: 4097,
       isLogAppendTime: true,
+      validatesRecords: true,
       retentionMs: -1,
       retentionSize: 7,
     },

@@ -4,13 +4,14 @@ import { BadField, type FieldReader, type FieldWriter } from './fields.js';
 // The encoding of log settings. Recovery reads the same layout in native/src/storage/topics/record.rs:
 //
 // ```
-// max batch size u32 · max segment size u64 · max segment age ms u64 · index interval u32 · LogAppendTime u8 · durability u8 ·
+// max batch size u32 · max segment size u64 · max segment age ms u64 · index interval u32 · flags u8 · durability u8 ·
 // retention ms u64 · retention size u64 (all ones means unlimited, for both) · producer expiration ms u64
 // ```
 
 const unlimited = 2n ** 64n - 1n;
 const producerExpirationMs = 86_400_000;
 const durabilities = ['fsync', 'buffered'] as const;
+const flagBits = { logAppendTime: 1, skipsRecordValidation: 2 } as const;
 
 export function encodeSettings(settings: CompleteSettings, fields: FieldWriter): void {
   fields
@@ -18,7 +19,9 @@ export function encodeSettings(settings: CompleteSettings, fields: FieldWriter):
     .u64(settings.segmentSizeMax)
     .u64(settings.segmentAgeMaxMs)
     .u32(settings.indexInterval)
-    .u8(settings.isLogAppendTime ? 1 : 0)
+    .u8(
+      (settings.isLogAppendTime ? flagBits.logAppendTime : 0) | (settings.validatesRecords ? 0 : flagBits.skipsRecordValidation),
+    )
     .u8(durabilities.indexOf(settings.durability))
     .u64(settings.retentionMs < 0 ? unlimited : settings.retentionMs)
     .u64(settings.retentionSize < 0 ? unlimited : settings.retentionSize)
@@ -31,13 +34,20 @@ export function decodeSettings(fields: FieldReader): CompleteSettings {
     segmentSizeMax: clampToSafeInteger(fields.u64()),
     segmentAgeMaxMs: clampToSafeInteger(fields.u64()),
     indexInterval: fields.u32(),
-    isLogAppendTime: fields.u8() !== 0,
+    ...decodeFlags(fields.u8()),
     durability: durabilityOf(fields.u8()),
     retentionMs: decodeLimit(fields.u64()),
     retentionSize: decodeLimit(fields.u64()),
   };
   fields.u64();
   return settings;
+}
+
+function decodeFlags(flags: number): Pick<CompleteSettings, 'isLogAppendTime' | 'validatesRecords'> {
+  return {
+    isLogAppendTime: (flags & flagBits.logAppendTime) !== 0,
+    validatesRecords: (flags & flagBits.skipsRecordValidation) === 0,
+  };
 }
 
 function durabilityOf(code: number): CompleteSettings['durability'] {

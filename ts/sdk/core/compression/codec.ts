@@ -10,15 +10,17 @@ export interface Codec {
 export type CodecName = Exclude<CompressionName, 'none'>;
 export type CodecLoaders = Readonly<Record<CodecName, () => Promise<Codec>>>;
 
-/** Maximum decompressed size of a batch. A batch that expands beyond it is corrupt or a decompression bomb. */
-const decompressedSizeMax = 256 * 1024 * 1024;
+/** A batch that expands beyond this is most likely corrupt or a decompression bomb. */
+export const defaultDecompressedSizeMax = 256 * 1024 * 1024;
 
 /** Compression codecs, each loaded on first use. */
 export class Codecs {
   readonly #loaders: CodecLoaders;
+  readonly decompressedSizeMax: number;
   readonly #loaded = new Map<CodecName, Promise<Codec>>();
 
-  constructor(loaders: CodecLoaders) {
+  constructor(loaders: CodecLoaders, decompressedSizeMax = defaultDecompressedSizeMax) {
+    this.decompressedSizeMax = decompressedSizeMax;
     this.#loaders = loaders;
   }
 
@@ -29,7 +31,7 @@ export class Codecs {
   async decompress(name: CodecName, bytes: Uint8Array): Promise<Uint8Array> {
     const codec = await this.#codec(name);
     try {
-      return await codec.decompress(bytes, decompressedSizeMax);
+      return await codec.decompress(bytes, this.decompressedSizeMax);
     } catch (error) {
       throw corruptCompression(name, error);
     }

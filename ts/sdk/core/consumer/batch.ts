@@ -1,5 +1,5 @@
 import { BatchHeader, hasValidCrc, recordsOf } from '../../../wire/records/header.js';
-import { type BatchRecord, type RecordHeader, RecordReader } from '../../../wire/records/iterate.js';
+import { type BatchRecord, type RecordHeader, recordAt } from '../../../wire/records/iterate.js';
 import { RecordScan } from '../../../wire/records/scan.js';
 import type { Context } from '../context.js';
 import { CorruptDataError } from '../errors.js';
@@ -71,6 +71,8 @@ interface TopicPartition {
   readonly partition: number;
 }
 
+/** Each header becomes several objects, and a batch of 2 KB can hold 30 million. `rawBatches` has no such limit. */
+const batchHeadersMax = 1_000_000;
 const nameDecoder = new TextDecoder();
 const noHeaders: readonly ConsumerHeader[] = [];
 
@@ -117,7 +119,7 @@ export class StoredRecords {
   }
 
   get isEmpty(): boolean {
-    return this.reader()() === undefined;
+    return this.scan()() === undefined;
   }
 
   startingAt(offset: number): StoredRecords {
@@ -126,14 +128,15 @@ export class StoredRecords {
 
   /** Returns a function that yields one record per call, and undefined after the last one. */
   reader(): () => BatchRecord | undefined {
-    const reader = new RecordReader(this.#header, this.#recordBytes);
+    const next = this.scan();
+    let headersCount = 0;
     return () => {
-      for (let record = reader.next(); record !== undefined; record = reader.next()) {
-        if (typeof record === 'string') throw corruptBatchError(this.#topicPartition, this.#header.baseOffset, record);
-        if (record.offset >= this.#limit) return undefined;
-        if (record.offset >= this.#from) return record;
-      }
-      return undefined;
+      const scan = next();
+      if (scan === undefined) return undefined;
+      headersCount += scan.headersCount;
+      if (headersCount <= batchHeadersMax) return recordAt(scan);
+      const reason = `its records have more than ${batchHeadersMax} headers`;
+      throw corruptBatchError(this.#topicPartition, this.#header.baseOffset, reason);
     };
   }
 

@@ -155,14 +155,17 @@ class FetchDecoder<Key, Value> {
     const { topic, partition } = this.#options;
     const topicPartition = { topic, partition };
     const batches: DecodedBatch[] = [];
+    // All batches stay in memory until they are read, so leave the rest to the next fetch once they reach the limit.
+    let size = 0;
     try {
-      for (let rest = this.#reply.batches; rest.length > 0; ) {
+      for (let rest = this.#reply.batches; rest.length > 0 && size < this.#context.codecs.decompressedSizeMax; ) {
         const header = parseBatchHeader(rest, topicPartition);
         const batch = rest.subarray(0, header.size);
         rest = rest.subarray(header.size);
         checkCrc(batch, header, topicPartition, this.#context);
         const end = { offset: header.lastOffset + 1, leaderEpoch: header.leaderEpoch };
         const recordBytes = header.isControl ? undefined : await decompressRecords(batch, header, topicPartition, this.#context);
+        size += recordBytes?.length ?? 0;
         const from = this.#from;
         const records = recordBytes && new StoredRecords(header, recordBytes, from, Number.POSITIVE_INFINITY, topicPartition);
         batches.push({ end, records });

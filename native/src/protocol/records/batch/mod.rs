@@ -1,5 +1,5 @@
 //! Record batch v2, treated as opaque: header parsing, the validation done on append, and the fields that the leader stamps
-//! into the header. The records themselves are never read or modified here, whether compressed or not.
+//! into the header. The records themselves are not read here: `scan.rs` validates them.
 //!
 //! ```text
 //!  at size field                      covered by the batch's CRC

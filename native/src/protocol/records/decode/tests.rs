@@ -1,6 +1,8 @@
 use super::*;
-use crate::protocol::records::batch::{stamp_assigned, stamp_log_append_time, validate, BatchRules};
+use crate::protocol::records::batch::{stamp_assigned, stamp_compression, stamp_log_append_time, validate, BatchRules};
 use crate::protocol::records::build::{BatchBuilder, NewRecord};
+use crate::protocol::records::compression::compress;
+use crate::protocol::records::scan::RecordScanner;
 use crate::protocol::records::varint::write_varint;
 use proptest::prelude::*;
 
@@ -27,6 +29,13 @@ fn record(body: &[i64]) -> Vec<u8> {
     bytes
 }
 
+fn with_compression(batch: &[u8], compression: Compression) -> Vec<u8> {
+    let mut compressed = [&batch[..HEADER_SIZE], &compress(compression, &batch[HEADER_SIZE..])].concat();
+    stamp_compression(&mut compressed, compression as u8);
+    compressed
+}
+
+/// Returns the batch's error, after checking that the streaming scanner reports the same one with every codec.
 fn error_of(batch: &[u8]) -> RecordError {
     let records = match Records::open(batch, SIZE_MAX) {
         Ok(records) => records,
@@ -34,6 +43,10 @@ fn error_of(batch: &[u8]) -> RecordError {
     };
     let error = records.iter().find_map(Result::err).expect("an error");
     assert!(records.iter().skip_while(Result::is_ok).nth(1).is_none(), "iteration stops after the first error");
+    for compression in Compression::ALL {
+        let compressed = with_compression(batch, compression);
+        assert_eq!(RecordScanner::new(&compressed, SIZE_MAX).unwrap().validate(), Err(error.clone()), "{compression:?}");
+    }
     error
 }
 
@@ -43,7 +56,7 @@ fn reports_the_right_error_for_each_malformed_record() {
     let good = record(&[0, 0, -1, -1, 0]);
     assert_eq!(Records::open(&batch_with_records(&good, 1), SIZE_MAX).unwrap().iter().count(), 1);
     assert_eq!(error_of(&batch_with_records(&good[..6], 1)), RecordError::Truncated { index: 0 });
-    assert_eq!(error_of(&batch_with_records(&good, 2)), RecordError::Truncated { index: 1 });
+    assert_eq!(error_of(&batch_with_records(&good, 2)), RecordError::Missing { index: 1 });
     assert_eq!(error_of(&batch_with_records(&[good.clone(), vec![7; 3]].concat(), 1)), RecordError::TrailingBytes { count: 3 });
     assert_eq!(error_of(&batch_with_records(&record(&[0, 0, 9, -1, 0]), 1)), RecordError::Truncated { index: 0 });
     assert_eq!(error_of(&batch_with_records(&record(&[0, 0, -2, -1, 0]), 1)), RecordError::NegativeSize { index: 0 });

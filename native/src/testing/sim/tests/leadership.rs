@@ -101,6 +101,7 @@ fn config_changes_apply_from_the_next_batch_and_do_not_change_durability() {
         batch_size_max: 1200,
         segment_size_max: 2000,
         is_log_append_time: true,
+        validates_records: false,
         retention_size: Some(4000),
         durability: super::fixture::buffered().durability,
         ..small_log()

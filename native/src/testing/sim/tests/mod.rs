@@ -22,6 +22,7 @@ mod partition_ops;
 mod read_ahead;
 mod reads;
 pub(crate) mod real_files;
+mod record_validation;
 mod sealed;
 mod searches;
 mod tails;

@@ -1,0 +1,106 @@
+//! A producer's batch is stored only if its records match its header, and validating it does not hold up other partitions.
+
+use super::fixture::{batch_of, builder_of, id, sequenced, Fixture, Response};
+use crate::protocol::records::batch::{stamp_compression, stamp_leader_epoch, HEADER_SIZE};
+use crate::protocol::records::compression::{compress, Compression, CompressionError};
+use crate::protocol::records::decode::RecordError;
+use crate::protocol::records::scan::DECOMPRESSED_SIZE_MAX;
+use crate::storage::log::config::LogConfig;
+use crate::storage::log::partition::AppendOrigin;
+use crate::storage::AppendError;
+use crate::testing::sim::harness::small_log;
+
+/// Changes the records of an uncompressed batch, compresses them and makes the length and CRC match.
+fn forged(batch: &[u8], compression: Compression, change: impl FnOnce(&mut [u8])) -> Vec<u8> {
+    let (header, mut records) = (&batch[..HEADER_SIZE], batch[HEADER_SIZE..].to_vec());
+    change(&mut records);
+    let mut forged = [header, &compress(compression, &records)].concat();
+    stamp_compression(&mut forged, compression as u8);
+    forged
+}
+
+fn garbage(batch: &[u8]) -> Vec<u8> {
+    forged(batch, Compression::None, |records| records.fill(0xff))
+}
+
+/// A batch of a few hundred bytes that decompresses to `size`.
+fn bomb(content: u64, size: usize) -> Vec<u8> {
+    builder_of(content, size).compression(Compression::Zstd).finish()
+}
+
+#[test]
+fn batch_with_a_valid_crc_and_false_contents_is_rejected_with_every_codec() {
+    let mut fixture = Fixture::with_partition(1, small_log());
+    let batch = batch_of(1, 10);
+    for compression in Compression::ALL {
+        // The offset delta follows the one-byte length, attributes and timestamp delta. Zigzag encodes 5 as 10.
+        let skipping = forged(&batch, compression, |records| records[3] = 10);
+        let error = RecordError::OffsetDelta { index: 0, delta: 5 };
+        assert_eq!(fixture.expect_rejection(id(1), &skipping), AppendError::Records(error));
+        let garbage = forged(&batch, compression, |records| records.fill(0xff));
+        assert_eq!(fixture.expect_rejection(id(1), &garbage), AppendError::Records(RecordError::Truncated { index: 0 }));
+    }
+    let mut inflated = batch.clone();
+    inflated[23..27].copy_from_slice(&(i32::MAX - 1).to_be_bytes());
+    inflated[57..61].copy_from_slice(&i32::MAX.to_be_bytes());
+    for compression in &Compression::ALL[1..] {
+        let inflated = forged(&inflated, *compression, |_| {});
+        assert_eq!(fixture.expect_rejection(id(1), &inflated), AppendError::Records(RecordError::Missing { index: 1 }));
+    }
+    assert_eq!(fixture.append(id(1), &batch).base.0, 0);
+}
+
+#[test]
+fn rejected_batch_leaves_the_producer_sequence_unchanged_and_is_never_a_duplicate() {
+    let mut fixture = Fixture::with_partition(1, small_log());
+    fixture.append(id(1), &sequenced(0, 0));
+    for sequence in [0, 1, 5] {
+        assert!(matches!(fixture.expect_rejection(id(1), &garbage(&sequenced(9, sequence))), AppendError::Records(_)));
+    }
+    assert_eq!(fixture.expect_rejection(id(1), &sequenced(2, 2)), AppendError::OutOfOrderSequence { expected: 1, got: 2 });
+    assert!(!fixture.append(id(1), &sequenced(1, 1)).is_duplicate);
+    assert_eq!(fixture.contents(id(1)), [0, 1]);
+}
+
+#[test]
+fn records_are_not_validated_for_followers_coordinators_or_a_topic_that_opted_out() {
+    let mut fixture = Fixture::with_partition(1, small_log());
+    let mut batch = garbage(&batch_of(1, 10));
+    stamp_leader_epoch(fixture.partition(id(1)).leader_epoch).apply(&mut batch);
+    for origin in [AppendOrigin::Follower, AppendOrigin::Coordinator] {
+        let request_id = fixture.try_submit(id(1), &batch, origin).unwrap();
+        assert!(matches!(fixture.await_response(request_id), Response::Appended(_)), "{origin:?}");
+    }
+    let handle = fixture.handle(id(1));
+    fixture.store().configure(handle, LogConfig { validates_records: false, ..small_log() }).unwrap();
+    fixture.append(id(1), &batch);
+    fixture.store().configure(handle, small_log()).unwrap();
+    assert!(matches!(fixture.expect_rejection(id(1), &batch), AppendError::Records(_)));
+}
+
+#[test]
+fn batch_that_decompresses_beyond_the_limit_is_rejected() {
+    let mut fixture = Fixture::with_partition(1, small_log());
+    let error = CompressionError::TooLarge { size_max: DECOMPRESSED_SIZE_MAX };
+    assert_eq!(fixture.expect_rejection(id(1), &bomb(1, DECOMPRESSED_SIZE_MAX)), AppendError::Records(error.into()));
+}
+
+#[test]
+fn decompression_bombs_take_turns_and_ordinary_batches_overtake_them() {
+    let mut fixture = Fixture::with_partition(1, small_log());
+    fixture.create(id(2), small_log());
+    fixture.create(id(3), small_log());
+    (1..=3).for_each(|number| _ = fixture.append(id(number), &batch_of(0, 10)));
+    fixture.run_until_idle();
+    let (first, second) = (bomb(1, 5 << 20), bomb(2, 5 << 20));
+    (0..4).for_each(|_| _ = fixture.submit(id(1), &first));
+    let last = fixture.submit(id(1), &batch_of(3, 10));
+    fixture.submit(id(2), &second);
+    fixture.submit(id(3), &builder_of(4, 100).compression(Compression::Zstd).finish());
+    let mut ends_after_tick = || {
+        fixture.tick();
+        [1, 2, 3].map(|number| fixture.partition(id(number)).end.0)
+    };
+    assert_eq!([ends_after_tick(), ends_after_tick(), ends_after_tick()], [[2, 1, 2], [3, 1, 2], [3, 2, 2]]);
+    assert!(matches!(fixture.await_response(last), Response::Appended(ack) if ack.base.0 == 5), "the partition keeps its order");
+}

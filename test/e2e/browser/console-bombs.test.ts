@@ -1,0 +1,46 @@
+import type { Browser } from 'playwright-core';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { connect } from '../../../ts/sdk/node/index.js';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { Client } from '../../support/gateway/client.js';
+import { batchAround, encodedRecord, headersBomb, zerosBomb } from '../../support/hostile-batches.js';
+import { killAll, startNode } from '../../support/node-process.mjs';
+import { batchOf } from '../../support/store.js';
+import { launch } from './chromium.js';
+import { jumpTo, openConsole, rowOf, waitUntilLive } from './console-page.js';
+
+removeDirectoriesAfterwards();
+
+let browser: Browser;
+beforeAll(async () => {
+  browser = await launch();
+});
+afterAll(async () => {
+  await browser?.close();
+  killAll();
+});
+
+test('the console shows a notice or a truncated record for a decompression bomb, and the records after it', async () => {
+  const node = await startNode(await newDirectory());
+  const admin = await connect(node.gateway);
+  await admin.admin.createTopic('bombs');
+  await admin.close();
+  const producer = await Client.open(Number(new URL(node.url).port));
+  const manyHeaders = batchAround(encodedRecord({ headersCount: 7_000_000 }), 'zstd');
+  for (const batch of [manyHeaders, zerosBomb(), headersBomb(), batchOf(['harmless'], Date.now())]) {
+    await producer.produce('bombs', batch);
+  }
+  producer.close();
+
+  const { page, problems } = await openConsole(browser, node.url);
+  await page.getByRole('link', { name: 'bombs' }).click();
+  await waitUntilLive(page);
+  await rowOf(page, 'more than 1000000 headers').waitFor();
+
+  await jumpTo(page, 'Beginning');
+  await rowOf(page, 'harmless').waitFor();
+  expect(await rowOf(page, 'exceeds the limit of 16777216 bytes').count()).toBe(2);
+  await rowOf(page, 'exceeds the limit').first().locator('xpath=preceding-sibling::*[1]').click();
+  await page.getByText('Showing the first 100 of 7,000,000 headers.').waitFor();
+  expect(problems).toEqual([]);
+});

@@ -1,0 +1,106 @@
+import { readFileSync, writeFileSync } from 'node:fs';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
+import { listOffsets } from '../../../ts/wire/kafka/schema/02-list-offsets.js';
+import { layout } from '../../../ts/wire/records/layout.js';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { batchAround, encodedRecord, headersBomb, sealed, zerosBomb } from '../../support/hostile-batches.js';
+import { KafkaSocket } from '../../support/kafka/socket.js';
+import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
+
+// Valid batches of 2 KB that decompress to 60 MiB. Wherever the node decodes them, its memory stays bounded and it keeps
+// serving other clients.
+
+removeDirectoriesAfterwards();
+afterAll(killAll);
+
+const MiB = 1 << 20;
+let node: RunningNode;
+let kafka: KafkaSocket;
+
+async function createTopic(name: string, configs = {}): Promise<void> {
+  const request = { method: 'POST', headers: { 'content-type': 'application/json' } };
+  const response = await fetch(`${node.url}/api/v1/topics`, {
+    ...request,
+    body: JSON.stringify({ name, partitions: 1, configs }),
+  });
+  expect(response.status).toBe(201);
+}
+
+async function send(name: string, records: Uint8Array, client = kafka) {
+  const topicData = [{ name, partitionData: [{ index: 0, records }] }];
+  const { responses } = await client.request(produce, 9, { acks: -1, timeoutMs: 30_000, topicData });
+  return responses[0]?.partitionResponses[0];
+}
+
+async function read(topic: string, from = 0) {
+  const response = await fetch(`${node.url}/api/v1/topics/${topic}/partitions/0/records?from=${from}`);
+  return { status: response.status, body: await response.json() };
+}
+
+function peakMemory(): number {
+  return Number(/VmHWM:\s+(\d+) kB/.exec(readFileSync(`/proc/${node.pid}/status`, 'utf8'))?.[1]) * 1024;
+}
+
+/** Runs `work` while checking that /readyz and a Kafka producer are served, and checks how far resident memory grew. */
+async function withinMemory<T>(growthMax: number, work: () => Promise<T>): Promise<T> {
+  const bystander = await KafkaSocket.open(node.kafka);
+  // Resets the peak to the current resident size.
+  writeFileSync(`/proc/${node.pid}/clear_refs`, '5');
+  const before = peakMemory();
+  let isDone = false;
+  const working = work().finally(() => {
+    isDone = true;
+  });
+  do {
+    expect((await fetch(`${node.url}/readyz`)).status).toBe(200);
+    expect(await send('bystander', batchAround(encodedRecord()), bystander)).toMatchObject({ errorCode: 0 });
+  } while (!isDone);
+  bystander.close();
+  expect(peakMemory() - before).toBeLessThan(growthMax);
+  return working;
+}
+
+beforeAll(async () => {
+  node = await startNode(await newDirectory(), ['--shards', '3', '--memory', '256MiB']);
+  kafka = await KafkaSocket.open(node.kafka);
+  await createTopic('bystander');
+});
+
+test('twelve concurrent reads of a 60 MiB value of zeros get a truncated record and share one decompression buffer', async () => {
+  await createTopic('zeros');
+  expect(await send('zeros', zerosBomb())).toMatchObject({ errorCode: 0 });
+  const responses = await withinMemory(170 * MiB, () => Promise.all(Array.from({ length: 12 }, () => read('zeros'))));
+  const record = { offset: 0, truncated: true, value: { text: '\0'.repeat(64 << 10), size: 60 * MiB } };
+  for (const response of responses) expect(response).toMatchObject({ status: 200, body: { next: 1, records: [record] } });
+});
+
+test('a read of a record with 31 million empty headers gets the first hundred', async () => {
+  await createTopic('headers');
+  expect(await send('headers', headersBomb())).toMatchObject({ errorCode: 0 });
+  const record = { offset: 0, truncated: true, headersCount: 31_000_000, headers: { length: 100 } };
+  expect(await withinMemory(170 * MiB, () => read('headers'))).toMatchObject({ status: 200, body: { records: [record] } });
+});
+
+test('produce validation, the key check of a compacted topic and timestamp search do not hold the records in memory', async () => {
+  await Promise.all([createTopic('searched'), createTopic('keyed', { 'cleanup.policy': 'compact' })]);
+  const bomb = headersBomb();
+  await withinMemory(48 * MiB, async () => {
+    expect(await send('keyed', bomb)).toMatchObject({ errorMessage: expect.stringContaining('has no key') });
+    expect(await send('searched', bomb)).toMatchObject({ errorCode: 0 });
+    const topics = [{ name: 'searched', partitions: [{ partitionIndex: 0, timestamp: 1 }] }];
+    const found = await kafka.request(listOffsets, 7, { replicaId: -1, topics });
+    expect(found.topics[0]?.partitions).toMatchObject([{ errorCode: 0, offset: 0 }]);
+  });
+});
+
+test('a batch beyond 64 MiB is rejected on produce, and a read explains how to skip one that a trusted producer stored', async () => {
+  await createTopic('trusted', { 'record.validation': 'header' });
+  const batch = Buffer.concat([zerosBomb(), zerosBomb().subarray(layout.headerSize)]);
+  expect(await send('bystander', sealed(batch))).toMatchObject({
+    errorMessage: expect.stringContaining('exceed 67108864 bytes'),
+  });
+  expect(await send('trusted', batch)).toMatchObject({ errorCode: 0 });
+  const error = { name: 'limit-exceeded', message: expect.stringContaining('use from=1 to skip it') };
+  expect(await read('trusted')).toMatchObject({ status: 413, body: { error } });
+});
