@@ -46,7 +46,7 @@ const noTags = Buffer.of(0);
 const random = Buffer.concat([int32(-2), randomBytes(4096)]);
 
 test.each([
-  ['closes the connection on random bytes', random, /negative size/],
+  ['closes the connection on random bytes', random, /negative request size/],
   ['HTTP', Buffer.from('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n'), /received HTTP/],
   ['TLS', Buffer.from('16030100f8010000f40303', 'hex'), /received a TLS handshake/],
   ['closes the connection on a frame above the maximum size', int32(0x7fff_fff0), /exceeds the maximum request size/],
@@ -55,9 +55,13 @@ test.each([
   [
     'closes the connection on an unsupported API version',
     frame(metadata.key, 99, noTags),
-    /Metadata is served in versions 0 to 13, not 99/,
+    /unsupported Metadata version 99; supported versions are 0 to 13/,
   ],
-  ['closes the connection on a negative API version', frame(metadata.key, -1), /Metadata is served in versions 0 to 13, not -1/],
+  [
+    'closes the connection on a negative API version',
+    frame(metadata.key, -1),
+    /unsupported Metadata version -1; supported versions are 0 to 13/,
+  ],
   [
     'closes the connection on an array with more elements than bytes',
     frame(metadata.key, 1, int32(0x7fff_ffff)),
@@ -72,7 +76,7 @@ test.each([
   [
     'closes the connection on a client id with a negative length',
     Buffer.concat([int32(10), int16(3), int16(1), int32(1), int16(-9)]),
-    /client id of -9 bytes/,
+    /invalid client id length -9/,
   ],
 ])('%s', async (_, bytes, reason) => {
   const socket = await connectTo(node.kafka);

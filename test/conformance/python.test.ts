@@ -68,7 +68,7 @@ test('a resent idempotent batch is stored once, even from another connection', a
     isNewId: true,
     offsets: [0, 0, 2, 0],
     duplicates: [false, true, false, true],
-    recordGap: { error: 'OUT_OF_ORDER_SEQUENCE', retry: 'RETRY_NEVER' },
+    gap: { error: 'OUT_OF_ORDER_SEQUENCE', retry: 'RETRY_NEVER' },
     log: ['a', 'b', 'c'],
   });
 });

@@ -1,9 +1,35 @@
+import { once } from 'node:events';
+import { get } from 'node:http';
+import { text } from 'node:stream/consumers';
+
 /** Metric values, keyed by the series name as printed by /metrics. */
 export type Metrics = ReadonlyMap<string, number>;
 
 export async function metricsOf(url: string): Promise<Metrics> {
-  const text = await (await fetch(`${url}/metrics`)).text();
-  const lines = text.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
+  return parse(await (await fetch(`${url}/metrics`)).text());
+}
+
+/**
+ * Returns metrics that include everything that any gateway did before this call. A gateway publishes its counters
+ * periodically and when it serves /metrics, so one request is current only for the thread that the kernel gave it to. This
+ * opens new connections until every gateway has served one.
+ */
+export async function currentMetricsOf(url: string): Promise<Metrics> {
+  const request = async () => {
+    const [response] = await once(get(`${url}/metrics`, { agent: false }), 'response');
+    return parse(await text(response));
+  };
+  const served = (metrics: Metrics, gateway: string) => totalOf('millrace_gateway_http_requests_total', metrics, gateway);
+  const first = await request();
+  const gateways = [...new Set([...first.keys()].flatMap((series) => series.match(/gateway="\d+"/) ?? []))];
+  let metrics = first;
+  // One increase could belong to an earlier request that was counted late.
+  while (gateways.some((gateway) => served(metrics, gateway) < served(first, gateway) + 2)) metrics = await request();
+  return metrics;
+}
+
+function parse(exposition: string): Metrics {
+  const lines = exposition.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
   return new Map(lines.map((line) => [line.slice(0, line.lastIndexOf(' ')), Number(line.slice(line.lastIndexOf(' ') + 1))]));
 }
 
@@ -15,4 +41,11 @@ export function valuesBy(label: string, name: string, metrics: Metrics): Readonl
     if (found !== undefined) sums[found] = (sums[found] ?? 0) + value;
   }
   return sums;
+}
+
+/** Sums the series of a metric over all threads, optionally only those with `label`. Throws if there is no such series. */
+export function totalOf(name: string, metrics: Metrics, label = ''): number {
+  const found = [...metrics].filter(([series]) => series.split('{')[0] === name && series.includes(label));
+  if (found.length === 0) throw new Error(`the node reports no metric ${name} ${label}`);
+  return found.reduce((sum, [, value]) => sum + value, 0);
 }

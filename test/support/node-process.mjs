@@ -20,16 +20,28 @@ const main = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
 /** @type {Set<import('node:child_process').ChildProcess>} */
 const running = new Set();
 
-const defaultAddresses = { '--gateway': '127.0.0.1:0', '--kafka': '127.0.0.1:0' };
+/**
+ * @typedef {object} ProcessOptions
+ * @property {number} [filesMax] Limit on open descriptors, including sockets.
+ * @property {boolean} [choosesShards] Whether the node picks its own number of shards, from its profile or the cores.
+ */
+
+const anyPorts = { '--gateway': '127.0.0.1:0', '--kafka': '127.0.0.1:0' };
+/**
+ * Production servers run many shards, but the default on two cores is one, which would leave the paths between threads
+ * untested. A test that is about one shard passes its own `--shards`.
+ */
+const severalShards = { '--shards': '3' };
 
 /**
  * @param {string} data
  * @param {readonly string[]} options
- * @param {number} [filesMax] Limit on open descriptors, including sockets.
+ * @param {ProcessOptions} [processOptions]
  */
-function spawnNode(data, options, filesMax) {
-  const ports = Object.entries(defaultAddresses).flatMap(([name, value]) => (options.includes(name) ? [] : [name, value]));
-  const args = [main, 'start', '--data', data, ...ports, ...options];
+function spawnNode(data, options, { filesMax, choosesShards = false } = {}) {
+  const defaults = choosesShards ? anyPorts : { ...anyPorts, ...severalShards };
+  const added = Object.entries(defaults).flatMap(([name, value]) => (options.includes(name) ? [] : [name, value]));
+  const args = [main, 'start', '--data', data, ...added, ...options];
   const limit = filesMax === undefined ? '' : `ulimit -n ${filesMax}; `;
   const child = spawn('sh', ['-c', `${limit}exec "$0" "$@"`, process.execPath, ...args], { stdio: ['ignore', 'pipe', 'pipe'] });
   running.add(child);
@@ -60,11 +72,11 @@ export async function startFailingNode(data, options = []) {
  * Starts a real node in its own process. Resolves once it prints its ready line, or rejects with its log if it exits first.
  * @param {string} data
  * @param {readonly string[]} options
- * @param {number} [filesMax] Limit on open descriptors, including sockets.
+ * @param {ProcessOptions} [processOptions]
  * @returns {Promise<RunningNode>}
  */
-export async function startNode(data, options = [], filesMax = undefined) {
-  const { child, exited, log } = spawnNode(data, options, filesMax);
+export async function startNode(data, options = [], processOptions = {}) {
+  const { child, exited, log } = spawnNode(data, options, processOptions);
   const lines = createInterface({ input: child.stdout });
   const ready = await Promise.race([once(lines, 'line').then(([line]) => String(line)), exited.then(() => undefined)]);
   if (ready === undefined) throw new Error(`the node exited before it was ready:\n${log.join('\n')}`);

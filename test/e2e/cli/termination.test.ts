@@ -153,7 +153,7 @@ test('commands survive a node restart and report the reconnection', async () => 
   await startNode(directory, ['--gateway', first.gateway]);
   const written = await writing.result;
   expect(written.status).toBe(0);
-  expect(written.stderr).toMatch(/lost connection to \S+ .*\nmillrace: connected again\nmillrace: 2 records acknowledged/);
+  expect(written.stderr).toMatch(/lost connection to \S+ .*\nmillrace: reconnected\nmillrace: 2 records acknowledged/);
   expect(await reading.result).toMatchObject({ status: 0, stdout: 'one\ntwo\nthree\n' });
 });
 

@@ -5,7 +5,7 @@ import { afterEach, expect, test } from 'vitest';
 import { connect } from '../../../ts/sdk/node/index.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Client } from '../../support/gateway/client.js';
-import { type Metrics, metricsOf } from '../../support/metrics.js';
+import { type Metrics, metricsOf, totalOf } from '../../support/metrics.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 import { batchOf } from '../../support/store.js';
 
@@ -64,7 +64,7 @@ test('with one produce request in flight, the bottleneck is the disk', async () 
   };
   const shares = new Set<number>();
   const isElsewhere = (metrics: Metrics) => {
-    const share = metrics.get('millrace_shard_journal_busy_ratio{shard="0"}') ?? 0;
+    const share = totalOf('millrace_shard_journal_busy_ratio', metrics);
     if (share > 0) shares.add(share);
     return shares.size === samplesMax;
   };
@@ -78,7 +78,7 @@ test('with a stalled reader and an otherwise idle node, the bottleneck is the cl
   for (let count = 0; count < 8; count++) expect(await reader.produce(topic, batch)).toMatchObject({ baseOffset: count });
   reader.stall();
   for (let count = 0; count < 8; count++) reader.send({ fetch: { topic, partition: 0, offset: count }, requestId: count + 100 });
-  const isUnread = (metrics: Metrics) => (metrics.get('millrace_gateway_unread_sockets{gateway="0"}') ?? 0) > 0;
+  const isUnread = (metrics: Metrics) => totalOf('millrace_gateway_unread_sockets', metrics) > 0;
   await waitForBottleneck(url, 'clients', (metrics) => isLimitedBy(metrics, 'cores') && isUnread(metrics));
   reader.close();
 });

@@ -8,6 +8,7 @@ import { crc32c } from '../../../ts/wire/records/crc32c.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { library } from '../../support/gateway/transports.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
+import { currentMetricsOf, totalOf } from '../../support/metrics.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 
 // Uses the node's own copy counters to check that the broker copies a batch once on the way in, and at most once on the way
@@ -26,12 +27,9 @@ function batchOf(number: number, size = valueSize): Uint8Array {
   return batch;
 }
 
-async function metricsOf(url: string): Promise<(name: string, label?: string) => number> {
-  const lines = (await (await fetch(`${url}/metrics`)).text()).split('\n');
-  return (name, label = '') => {
-    const line = lines.find((line) => line.startsWith(`millrace_${name}`) && line.includes(label));
-    return Number(line?.slice(line.lastIndexOf(' ')));
-  };
+async function totalsOf(url: string): Promise<(name: string, label?: string) => number> {
+  const metrics = await currentMetricsOf(url);
+  return (name, label) => totalOf(`millrace_${name}`, metrics, label);
 }
 
 async function produceTo(socket: KafkaSocket, topic: string, batches: readonly Uint8Array[]): Promise<void> {
@@ -67,7 +65,7 @@ test.each([
   await produceTo(socket, 'copied', batches);
   let seen = 0;
   for await (const _ of consumer) if (++seen === count) break;
-  const metric = await metricsOf(node.url);
+  const metric = await totalsOf(node.url);
   const copied = (where: string) => metric('gateway_copied_bytes_total', `where="${where}"`);
   expect(copied('shard')).toBe(size);
   expect(copied('waiting')).toBe(0);
@@ -93,28 +91,29 @@ test('on the slow path, a produced batch is copied with one call, and only small
   await client.admin.createTopic('large', { partitions: 1 });
   await client.admin.createTopic('small', { partitions: 1 });
   const socket = await KafkaSocket.open(node.kafka);
-  const before = await metricsOf(node.url);
+  const before = await totalsOf(node.url);
   await produceTo(
     socket,
     'large',
     Array.from({ length: count }, (_, number) => batchOf(number)),
   );
-  const produced = await metricsOf(node.url);
+  const produced = await totalsOf(node.url);
   expect(produced('thread_copy_calls_total') - before('thread_copy_calls_total')).toBe(count);
   expect(produced('thread_wakeups_total') - before('thread_wakeups_total')).toBeGreaterThan(0);
   const copied = (metric: typeof before) => metric('gateway_copied_bytes_total', 'where="kafka-send"');
   const size = batchOf(0).length;
   for (let offset = 0; offset < count; offset++) expect(await fetchedSize(socket, 'large', offset, size)).toBe(size);
-  expect(copied(await metricsOf(node.url))).toBe(0);
+  expect(copied(await totalsOf(node.url))).toBe(0);
   const small = batchOf(0, 100);
   await produceTo(socket, 'small', [small]);
   expect(await fetchedSize(socket, 'small', 0, 1 << 20)).toBe(small.length);
-  expect(copied(await metricsOf(node.url))).toBe(small.length);
+  expect(copied(await totalsOf(node.url))).toBe(small.length);
   await client.close();
 });
 
 test('on the fast path, produced batches are copied once and fetched batches not at all, without JavaScript', async () => {
-  const node = await startNode(join(await newDirectory(), 'data'));
+  // One shard, because the fast path serves a fetch only from the shard on the connection's own thread.
+  const node = await startNode(join(await newDirectory(), 'data'), ['--shards', '1']);
   const client = await connect(node.url);
   await client.admin.createTopic('fast-path', { partitions: 1 });
   const socket = await KafkaSocket.open(node.kafka);
@@ -124,7 +123,7 @@ test('on the fast path, produced batches are copied once and fetched batches not
   const topics = [{ topic: 'fast-path', partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 8 << 20 }] }];
   const { responses } = await socket.request(fetchApi, 11, { maxWaitMs: 0, minBytes: 1, topics, forgottenTopicsData: [] });
   expect(responses[0]?.partitions[0]?.records?.length).toBe(size * count);
-  const metric = await metricsOf(node.url);
+  const metric = await totalsOf(node.url);
   expect(metric('gateway_copied_bytes_total', 'where="shard"')).toBe(size * count);
   expect(metric('gateway_copied_bytes_total', 'where="kafka-send"')).toBe(0);
   expect(metric('thread_copy_calls_total')).toBe(0);

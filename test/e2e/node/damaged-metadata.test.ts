@@ -11,7 +11,7 @@ import { killAll, startNode } from '../../support/node-process.mjs';
 removeDirectoriesAfterwards();
 afterAll(killAll);
 
-const options = ['--journal', '1MiB', '--shards', '1'];
+const options = ['--journal', '1MiB'];
 const block = 4096;
 const journal = 'metadata/journal';
 /** Enough changes for the metadata journal to be rewritten from a snapshot. */

@@ -4,12 +4,13 @@ import { afterEach, expect, test } from 'vitest';
 import { connect } from '../../../ts/sdk/node/index.js';
 import { commandsAt } from '../../support/cli/command.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { metricsOf, totalOf } from '../../support/metrics.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 
 removeDirectoriesAfterwards();
 afterEach(killAll);
 
-const options = ['--journal', '1MiB', '--shards', '1'];
+const options = ['--journal', '1MiB'];
 
 test('a topic deletion that cannot remove its files is reported in the error, log and metrics, and completes at the next start', async () => {
   const data = join(await newDirectory(), 'data');
@@ -38,8 +39,7 @@ test('a topic deletion that cannot remove its files is reported in the error, lo
   expect(logged).toMatchObject([
     { level: 50, topic: 'gone', partitions: [0], failure: { error: 'deletion-incomplete', message: reason } },
   ]);
-  const metrics = await (await fetch(`${node.url}/metrics`)).text();
-  expect(metrics).toContain('millrace_shard_orphaned_partitions{shard="0"} 1\n');
+  expect(totalOf('millrace_shard_orphaned_partitions', await metricsOf(node.url))).toBe(1);
 
   await node.kill('SIGTERM');
   rmSync(tombstone, { recursive: true });

@@ -7,6 +7,7 @@ import { layout } from '../../../ts/wire/records/layout.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Client } from '../../support/gateway/client.js';
 import { frame, RawWebSocket } from '../../support/gateway/raw-websocket.js';
+import { currentMetricsOf, totalOf } from '../../support/metrics.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
 import { batchOf } from '../../support/store.js';
 
@@ -31,7 +32,7 @@ class Variant {
   }
 
   static async open(isFastPath: boolean): Promise<Variant> {
-    const options = ['--shards', '1', '--fast-path', String(isFastPath)];
+    const options = ['--fast-path', String(isFastPath)];
     const node = await startNode(join(await newDirectory(), 'data'), options);
     const port = Number(new URL(node.url).port);
     const [writer, reader] = await Promise.all([RawWebSocket.open(port), RawWebSocket.open(port)]);
@@ -69,10 +70,8 @@ async function exchange(socket: RawWebSocket, ...messages: readonly Message[]): 
   return next(socket, messages.length);
 }
 
-async function metric(url: string, name: string): Promise<number> {
-  const lines = (await (await fetch(`${url}/metrics`)).text()).split('\n');
-  const line = lines.find((each) => each.startsWith(name)) ?? '';
-  return Number(line.slice(line.lastIndexOf(' ')));
+async function metric(url: string, name: string, label = ''): Promise<number> {
+  return totalOf(name, await currentMetricsOf(url), label);
 }
 
 const fastPathCount = (url: string) => metric(url, 'millrace_gateway_websocket_fast_path_requests_total');
@@ -242,6 +241,7 @@ test('with many writers and readers, every reader gets every record once and in 
 });
 
 test('a producer that never reads its responses is disconnected', async () => {
+  // One shard, because this is about a connection whose requests never leave its thread's fast path.
   const options = ['--message-size-max', '1MiB', '--socket-send-buffer-bytes', '64KiB', '--shards', '1'];
   const { url } = await startNode(join(await newDirectory(), 'data'), options);
   const writer = await RawWebSocket.open(Number(new URL(url).port));
@@ -252,8 +252,8 @@ test('a producer that never reads its responses is disconnected', async () => {
   const entries = Array.from({ length: partitions }, (_, partition) => ['wide', partition, batchOf(['a'])] as const);
   const messages = Array.from({ length: count }, (_, index) => produceMessage(entries, {}, index + 1));
   const frames = messages.map((message) => frame(binary, encodeClientMessage(message)));
-  const closed = () => metric(url, 'millrace_gateway_websocket_connections_closed_total{gateway="0",reason="limit"}');
-  const completedCount = () => metric(url, 'millrace_gateway_produce_duration_seconds_count{gateway="0"}');
+  const closed = () => metric(url, 'millrace_gateway_websocket_connections_closed_total', 'reason="limit"');
+  const completedCount = () => metric(url, 'millrace_gateway_produce_duration_seconds_count');
   let sent = 0;
   // Send few enough at a time that JavaScript never has to reject any, because that would make it notice the connection.
   for (; sent < 8000 && (await closed()) === 0; sent += count) {

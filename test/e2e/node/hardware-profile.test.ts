@@ -22,7 +22,7 @@ test('a node applies the hardware profile of its data directory, and a command-l
   const settings = { shards: 2, cores: '0', journal: '1MiB', 'socket.send.buffer.bytes': '64KiB' };
   const profile = { name: 'p', about: '', isVerified: false, settings, measured: { memorySize: 2 ** 50 } };
   writeFileSync(`${data}.hardware-profile.json`, JSON.stringify(profile));
-  const tuned = await startNode(data);
+  const tuned = await startNode(data, [], { choosesShards: true });
   expect(coresOfThreads(tuned.pid).filter((cores) => cores === '0')).toHaveLength(2);
   expect(shardsIn(data)).toBe(2);
   expect(tuned.log[0]).toMatch(/data.hardware-profile.json was measured on a different machine \(.* 1.0 PiB of memory then, /);

@@ -19,9 +19,10 @@ function longRequest(number: number): Uint8Array {
 }
 
 test('clients that send many requests without reading use bounded memory, are disconnected, and do not block others', async () => {
-  const node = await startNode(await newDirectory(), ['--memory', '64MiB']);
+  const node = await startNode(await newDirectory(), ['--memory', '192MiB']);
+  // Each of the three threads has its own budget, so this is the usage of the fullest one.
   const requestMemory = async () =>
-    (await metricsOf(node.url)).get('millrace_gateway_kafka_request_memory_bytes{gateway="0"}') ?? 0;
+    Math.max(0, ...Object.values(valuesBy('gateway', 'millrace_gateway_kafka_request_memory_bytes', await metricsOf(node.url))));
   const wellBehaved = await KafkaSocket.open(node.kafka);
   const frame = longRequest(1);
   const greedy = await Promise.all(Array.from({ length: 6 }, () => KafkaSocket.open(node.kafka)));
@@ -48,11 +49,12 @@ test('clients that send many requests without reading use bounded memory, are di
   for (let count = 0; count < 5; count++) expect((await wellBehaved.request(metadata, 9, small)).topics).toHaveLength(1);
   for (const client of greedy) client.close();
   expect((await wellBehaved.request(metadata, 9, small)).topics).toHaveLength(1);
-  expect(await requestMemory()).toBeLessThan(MiB);
+  // The other threads release the memory, and publish that, in their own time.
+  await expect.poll(requestMemory, { timeout: 20_000 }).toBeLessThan(MiB);
 });
 
 test('requests held back by the memory limit complete once the client reads', async () => {
-  const node = await startNode(await newDirectory(), ['--memory', '64MiB']);
+  const node = await startNode(await newDirectory(), ['--memory', '192MiB']);
   const client = await KafkaSocket.open(node.kafka);
   client.socket.pause();
   const names = Array.from({ length: 3000 }, (_, index) => ({ name: `no-such-topic-${index}-${'x'.repeat(200)}` }));

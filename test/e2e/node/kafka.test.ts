@@ -92,7 +92,7 @@ test('a fast-path long poll returns early when another request is queued after i
 });
 
 test('a slow reader gets intact batches long after they left the rings, and does not block others', async () => {
-  const node = await startNode(await newData(), ['--memory', '64MiB']);
+  const node = await startNode(await newData(), ['--memory', '192MiB']);
   const [slow, quick] = [await KafkaSocket.open(node.kafka), await KafkaSocket.open(node.kafka)];
   const size = 200_000;
   let appended = 0;

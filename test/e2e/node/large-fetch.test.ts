@@ -8,7 +8,7 @@ removeDirectoriesAfterwards();
 afterEach(killAll);
 
 test('anomaly 14: a reader gets past the largest allowed batch, however small its fetch size', async () => {
-  const node = await startNode(await newDirectory(), ['--message-size-max', '16MiB', '--memory', '64MiB', '--shards', '1']);
+  const node = await startNode(await newDirectory(), ['--message-size-max', '16MiB', '--memory', '192MiB']);
   const sdk = await connect(node.gateway);
   await sdk.admin.createTopic('t', { partitions: 1, configs: { 'max.message.bytes': String(15 << 20) } });
   await sdk.producer().send({ topic: 't', value: new Uint8Array(14 << 20) });

@@ -21,7 +21,7 @@ let client: Client;
 let kafka: KafkaSocket;
 
 beforeAll(async () => {
-  node = await startNode(await newDirectory(), ['--shards', '2']);
+  node = await startNode(await newDirectory());
   client = await Client.open(Number(new URL(node.url).port));
   kafka = await KafkaSocket.open(node.kafka);
   for (const name of ['orders', 'quiet']) await client.request({ createTopic: { name, partitions: 2 } });

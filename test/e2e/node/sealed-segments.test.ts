@@ -10,7 +10,7 @@ removeDirectoriesAfterwards();
 afterEach(killAll);
 
 const segmentMs = 200;
-const options = ['--journal', '64MiB', '--shards', '1'];
+const options = ['--journal', '64MiB'];
 
 /** For each sealed segment of the only partition, the disk space allocated beyond its size. */
 function extraAllocatedOfSealed(data: string): readonly number[] {

@@ -71,7 +71,7 @@ test('a node that races for its port at startup either gets it or exits with all
     expect(taken === undefined).toBe(isReady);
     if (isReady) child.kill('SIGTERM');
     expect(await exited).toEqual([isReady ? 0 : 1, null]);
-    if (!isReady) expect(log).toContain('is already in use');
+    if (!isReady) expect(log).toMatch(/is (already )?in use/);
   } finally {
     child.kill('SIGKILL');
     taken?.close();
@@ -117,14 +117,14 @@ const linesOf = (stream: Readable | null) => createInterface({ input: stream as 
 
 /** Behaves like a file on a full disk. */
 const full = openSync('/dev/full', 'w');
-const anyPorts = ['--gateway', '127.0.0.1:0', '--kafka', '127.0.0.1:0'];
+const commonOptions = ['--gateway', '127.0.0.1:0', '--kafka', '127.0.0.1:0', '--shards', '3'];
 
 // Wraps the thread's own message listener. A second listener would consume messages that arrive before the real one is attached.
 const failing = `import { isMainThread, parentPort } from 'node:worker_threads';
   const breaks = (listener) => (message) => listener(message.kind === 'listen' ? undefined : message);
   if (!isMainThread) parentPort.on = (name, listener) => Object.getPrototypeOf(parentPort).on.call(parentPort, name, breaks(listener));`;
 /** Arguments that start a node in which a data thread crashes. */
-const failingNode = ['--import', `data:text/javascript,${encodeURIComponent(failing)}`, main, 'start', ...anyPorts];
+const failingNode = ['--import', `data:text/javascript,${encodeURIComponent(failing)}`, main, 'start', ...commonOptions];
 
 test('a node that crashes prints the location in the source files', async () => {
   const options = ['--data', await newDirectory()];
@@ -152,7 +152,7 @@ test('a stale node.json from a killed node is removed as soon as the next node o
 });
 
 test('a node that logs to a full disk still serves and shuts down cleanly', async () => {
-  const options = ['start', '--data', await newDirectory(), ...anyPorts];
+  const options = ['start', '--data', await newDirectory(), ...commonOptions];
   const child = spawn(process.execPath, [main, ...options], { stdio: ['ignore', 'pipe', full] });
   const exited = once(child, 'exit');
   const ready = once(linesOf(child.stdout), 'line').then(([line]) => JSON.parse(line));
@@ -164,7 +164,7 @@ test('a node that logs to a full disk still serves and shuts down cleanly', asyn
 test.each(['pipe', full] as const)(
   'a node that cannot write its ready line still serves and drains (stdout: %s)',
   async (stdout) => {
-    const options = ['start', '--data', await newDirectory(), ...anyPorts];
+    const options = ['start', '--data', await newDirectory(), ...commonOptions];
     const child = spawn(process.execPath, [main, ...options], { stdio: ['ignore', stdout, 'pipe'] });
     child.stdout?.destroy();
     let last = '';

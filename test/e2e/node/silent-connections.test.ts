@@ -32,7 +32,7 @@ async function floodConnections(port: number, pid: number): Promise<void> {
 }
 
 test('silent connections cannot use up the descriptors that the log needs', async () => {
-  const node = await startNode(await newDirectory(), ['--shards', '2'], filesMax);
+  const node = await startNode(await newDirectory(), ['--shards', '2'], { filesMax });
   const port = Number(new URL(node.url).port);
   const client = await Client.open(port);
   await floodConnections(Number(node.kafka.split(':')[1]), node.pid);

@@ -28,7 +28,7 @@ async function produceOfSize(kafka: KafkaSocket, size: number) {
 }
 
 test('a batch larger than the journal is rejected with a message and does not block later batches', async () => {
-  const node = await startNode(join(await newDirectory(), 'data'), ['--journal', '8MiB', '--shards', '1']);
+  const node = await startNode(join(await newDirectory(), 'data'), ['--journal', '8MiB']);
   const client = await connect(node.gateway);
   await client.admin.createTopic('large', { partitions: 1, configs: { 'max.message.bytes': String(16 * MiB) } });
   const kafka = await KafkaSocket.open(node.kafka);
@@ -50,7 +50,7 @@ test('a batch larger than the journal is rejected with a message and does not bl
 
 test('a journal grows to its configured size, rounded down to whole blocks', async () => {
   // The size is not a multiple of the block size.
-  const options = ['--journal', '3000000', '--message-size-max', '1MiB', '--shards', '1'];
+  const options = ['--journal', '3000000', '--message-size-max', '1MiB'];
   const data = join(await newDirectory(), 'data');
   const node = await startNode(data, options);
   const client = await connect(node.gateway);

@@ -15,7 +15,7 @@ import { batchOf } from '../../support/store.js';
 removeDirectoriesAfterwards();
 afterEach(killAll);
 
-const options = ['--journal', '1MiB', '--shards', '1'];
+const options = ['--journal', '1MiB'];
 
 async function codeOfProduce(kafka: string, name: string, size: number): Promise<number | undefined> {
   const client = await KafkaSocket.open(kafka);

@@ -22,6 +22,7 @@ import { crc32c } from '../../../ts/wire/records/crc32c.js';
 import { layout } from '../../../ts/wire/records/layout.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
+import { currentMetricsOf, totalOf } from '../../support/metrics.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 
 // Tests zero-copy fetches from segment files to Kafka clients (docs/decisions/0018-lent-segments.md).
@@ -47,7 +48,7 @@ function batchOf(number: number): Uint8Array {
 /** Starts a node, writes far more data than its rings hold, and returns it with a client. */
 async function filledNode(options: readonly string[] = [], segmentSize = 4 * mebibyte) {
   const data = join(await newDirectory(), 'data');
-  const node = await startNode(data, ['--memory', '64MiB', '--journal', '8MiB', ...options]);
+  const node = await startNode(data, ['--memory', '192MiB', '--journal', '8MiB', ...options]);
   const client = await KafkaSocket.open(node.kafka);
   const configs = [{ name: 'segment.bytes', value: String(segmentSize) }];
   const wanted = { name: topic, numPartitions: 1, replicationFactor: 1, assignments: [], configs };
@@ -85,9 +86,7 @@ function checkBatches(records: Uint8Array, from: number): number {
 }
 
 async function byteCounter(url: string, name: string): Promise<number> {
-  const text = await (await fetch(`${url}/metrics`)).text();
-  const line = text.split('\n').find((line) => line.startsWith(`millrace_gateway_kafka_${name}_bytes_total`));
-  return Number(line?.slice(line.lastIndexOf(' ')));
+  return totalOf(`millrace_gateway_kafka_${name}_bytes_total`, await currentMetricsOf(url));
 }
 
 const sentFromFiles = (url: string) => byteCounter(url, 'zero_copy');
@@ -140,7 +139,7 @@ test('scattered evicted pages are read and verified again, and the fetch still u
 test('data from a previous run is verified on the first read and sent with sendfile afterwards', async () => {
   const { node, data } = await filledNode();
   await node.kill('SIGKILL');
-  const restarted = await startNode(data, ['--memory', '64MiB', '--journal', '8MiB']);
+  const restarted = await startNode(data, ['--memory', '192MiB', '--journal', '8MiB']);
   const client = await KafkaSocket.open(restarted.kafka);
   const readAll = async () => {
     for (let next = 0; next < count; ) next = checkBatches((await fetched(client, next)).records, next);
@@ -160,9 +159,12 @@ async function coldNode(options: readonly string[], whileStopped?: (path: string
   const [path] = segmentsIn(filled.data) as [string];
   whileStopped?.(path);
   dropAllPages(path);
-  const node = await startNode(filled.data, ['--memory', '64MiB', '--journal', '8MiB', ...options]);
+  const node = await startNode(filled.data, ['--memory', '192MiB', '--journal', '8MiB', ...options]);
   return { node, path, client: await KafkaSocket.open(node.kafka) };
 }
+
+/** The fast path serves a fetch only from the shard on the connection's own thread, which takes one shard to guarantee. */
+const pathOptions = (isFastPath: string) => (isFastPath === 'true' ? ['--shards', '1'] : ['--fast-path', 'false']);
 
 /** The fraction of the file that a full read fetches from the device. Afterwards the whole file is cached. */
 function shareNotInMemory(path: string): number {
@@ -180,7 +182,7 @@ test.each([
 ])(
   'a cold reader with a fetch size of %i bytes gets nearly everything with sendfile (fast path: %s)',
   async (size, isFastPath) => {
-    const { node, client } = await coldNode(['--fast-path', isFastPath]);
+    const { node, client } = await coldNode(pathOptions(isFastPath));
     for (let next = 0; next < count; ) next = checkBatches((await fetched(client, next, size)).records, next);
     // The exceptions are the two reads that establish sequential access, and the end of the active segment.
     expect(await sentFromFiles(node.url)).toBeGreaterThan(count * batchSize - 4 * mebibyte);
@@ -222,7 +224,7 @@ async function expectAllButCorruptBatch(client: KafkaSocket): Promise<void> {
 }
 
 test.each(['true', 'false'])('a corrupt batch found by read-ahead is never sent (fast path: %s)', async (isFastPath) => {
-  const { client } = await coldNode(['--fast-path', isFastPath], corrupt);
+  const { client } = await coldNode(pathOptions(isFastPath), corrupt);
   await expectAllButCorruptBatch(client);
 });
 

@@ -5,6 +5,7 @@ import { afterEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Client } from '../../support/gateway/client.js';
 import { batchOf } from '../../support/gateway/test-gateway.js';
+import { currentMetricsOf, totalOf } from '../../support/metrics.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 
 // Tests zero-copy pushes from segment files to WebSocket subscribers that are catching up
@@ -21,7 +22,8 @@ afterEach(() => {
 const mebibyte = 1 << 20;
 const count = 200;
 const topic = 'zero-copy';
-const options = ['--memory', '64MiB', '--journal', '8MiB', '--page-cache', 'buffered'];
+const storage = ['--journal', '8MiB', '--page-cache', 'buffered'];
+const options = [...storage, '--memory', '192MiB'];
 const textOf = (number: number) => `${number}:${String.fromCharCode(97 + (number % 26)).repeat(100_000)}`;
 
 interface Address {
@@ -70,8 +72,7 @@ function expectAllRecords({ records }: Client): void {
 }
 
 async function sentFromFiles({ url }: Address): Promise<number> {
-  const text = await (await fetch(`${url}/metrics`)).text();
-  return Number(/^millrace_gateway_websocket_zero_copy_bytes_total\{.*\} (\d+)$/m.exec(text)?.[1]);
+  return totalOf('millrace_gateway_websocket_zero_copy_bytes_total', await currentMetricsOf(url));
 }
 
 const segmentsIn = (data: string) => {
@@ -125,7 +126,7 @@ test.each([
   ['a push', 1_200_000, 1 << 30],
 ])('batches larger than %s are also sent with sendfile, or read again after eviction', async (_, size, credit) => {
   const data = join(await newDirectory(), 'data');
-  const first = await startNode(data, [...options, '--shards', '1']);
+  const first = await startNode(data, [...storage, '--memory', '64MiB', '--shards', '1']);
   const producer = await open(first);
   await producer.request({ createTopic: { name: topic, partitions: 1, configs: { 'max.message.bytes': String(2 * size) } } });
   const texts = Array.from({ length: Math.ceil(20_000_000 / size) }, (_, number) => `${number}:`.padEnd(size, 'x'));
@@ -133,7 +134,7 @@ test.each([
   await first.kill('SIGTERM');
 
   // With one shard, the smaller batches fit in a reply and the larger ones do not.
-  const node = await startNode(data, [...options, '--shards', '1']);
+  const node = await startNode(data, [...storage, '--memory', '64MiB', '--shards', '1']);
   const reader = await open(node);
   await reader.request({ subscribe: { subscriptionId: 1, topic, credit, start: { beginning: {} } } });
   for (const [offset, text] of texts.entries()) {
