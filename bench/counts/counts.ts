@@ -18,13 +18,18 @@ import { type WorkDone, workloads } from './workloads.js';
 
 // The compiled file is in dist/bench/counts.
 const baselineFile = fileURLToPath(new URL('../../../bench/counts/kept.json', import.meta.url));
-/** The node's threads publish their counters every five seconds. */
-const metricsDelayMs = 5500;
+/**
+ * A shard writes a workload's last batches to their segment up to a second later, and its thread publishes its counters every
+ * five seconds. With a shorter wait, that write would sometimes be counted for the next workload.
+ */
+const metricsDelayMs = 1200 + 5000;
 
 type Totals = Readonly<Record<'copied' | 'journal' | 'segments' | 'systemCalls' | 'crossings' | 'wakes', number>>;
 
-async function totalsOf(node: MillraceNode): Promise<Totals> {
+async function totalsOf(node: MillraceNode, directory: string): Promise<Totals> {
   await sleep(metricsDelayMs);
+  // A thread runs its timers in order. Once it has reported, it has also published its counters, however late it is.
+  await readThreadCounts(node.pid, directory);
   const sites = ['kafka-receive', 'waiting', 'shard', 'frame', 'library', 'kafka-send'] as const;
   const copied = await Promise.all(sites.map((site) => copiedAt(node, site)));
   const sum = async (...names: readonly string[]) => {
@@ -66,9 +71,16 @@ function countsBetween(before: All, after: All, { batches, bytes }: WorkDone): C
 /** The node's I/O backend. Each backend makes different system calls and has its own baseline. */
 type Io = 'uring' | 'fallback';
 
+/**
+ * A timed checkpoint would fall into a different workload from run to run. It makes system calls of its own, and while it
+ * syncs, small writes go through io_uring at about four system calls each instead of one. Checkpoints that the amount of data
+ * triggers still run.
+ */
+const nodeOptions = ['--shards', '1', '--checkpoint-interval-ms', '3600000'];
+
 /** Starts a node, falling back to the other backend if needed, because many containers forbid io_uring. */
 async function startNode(data: string, requested: Io): Promise<{ readonly node: MillraceNode; readonly io: Io }> {
-  const start = async (io: Io) => ({ node: await startMillrace(data, '--shards', '1', '--io', io), io });
+  const start = async (io: Io) => ({ node: await startMillrace(data, ...nodeOptions, '--io', io), io });
   if (requested === 'fallback') return start(requested);
   return start(requested).catch((error: Error) => {
     console.log(`io_uring is not available, using the fallback backend: ${error.message.trim()}`);
@@ -82,13 +94,13 @@ async function countAll(requested: Io): Promise<{ readonly io: Io; readonly coun
     meterThreads(directory);
     const { node, io } = await startNode(join(directory, 'data'), requested);
     const counts: Record<string, Counts[string]> = {};
-    let before = await totalsOf(node);
+    let before = await totalsOf(node, directory);
     for (const { name, run } of workloads) {
       // Read the thread counters separately from the metrics, because requesting metrics also allocates.
       const counted = await readThreadCounts(node.pid, directory);
       const done = await run(node);
       const countedAfter = await readThreadCounts(node.pid, directory);
-      const after = await totalsOf(node);
+      const after = await totalsOf(node, directory);
       counts[name] = countsBetween({ ...before, ...counted }, { ...after, ...countedAfter }, done);
       before = after;
     }

@@ -22,12 +22,12 @@ const nativeMeterSource = fileURLToPath(new URL('../../../bench/counts/native-me
 /** Makes nodes started after this call write their data threads' counts to `directory` twice per second. */
 export function meterThreads(directory: string): void {
   const native = join(directory, 'native-meter.node');
-  execFileSync('cc', ['-O2', '-shared', '-fPIC', '-o', native, nativeMeterSource]);
+  execFileSync('cc', ['-O2', '-shared', '-fPIC', '-o', native, nativeMeterSource, '-ldl']);
   const meter = new URL('./thread-meter.js', import.meta.url);
   meter.searchParams.set('directory', directory);
   meter.searchParams.set('native', native);
   process.env['NODE_OPTIONS'] = `${process.env['NODE_OPTIONS'] ?? ''} --import=${meter.href}`;
-  process.env['LD_PRELOAD'] = `${process.env['LD_PRELOAD'] ?? ''} ${native}`;
+  process.env['LD_PRELOAD'] = `${native} ${process.env['LD_PRELOAD'] ?? ''}`;
 }
 
 /** Sums the counts of a node's data threads. Waits until each has reported after this call, however busy the machine is. */

@@ -36,6 +36,7 @@ export function openLogDirectory(
       directAppendSizeMin: config['direct-append-size-min'],
       segmentWritesMax: config['segment-writes-max'],
       segmentPreallocateMax: config['segment-preallocate-max'],
+      checkpointIntervalMs: config['checkpoint-interval-ms'],
     },
     mustExist: config['data-must-exist'],
     quarantineCorrupt: config['quarantine-corrupt'],

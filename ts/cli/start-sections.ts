@@ -53,6 +53,7 @@ export const startSections: readonly HelpSection[] = [
     'direct-append-size-min',
     'segment-writes-max',
     'segment-preallocate-max',
+    'checkpoint-interval-ms',
   ]),
   advanced('CPU and network tuning', [
     'cores',

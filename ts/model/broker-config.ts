@@ -140,6 +140,14 @@ export const brokerSettings = {
     max: 2 ** 30,
     help: 'Maximum disk space that a segment preallocates at a time. Up to this limit, a segment preallocates as much as it already holds.',
   },
+  'checkpoint-interval-ms': {
+    kind: 'count',
+    value: 'N',
+    default: 10_000,
+    min: 100,
+    max: 2 ** 31 - 1,
+    help: 'Time after which a shard with new data syncs its segments and frees its journal. Heavy writing triggers this sooner. With durability buffered, a power loss can lose the data written since the last checkpoint.',
+  },
   io: { kind: 'choice', choices: ['auto', 'uring', 'fallback'], default: 'auto', help: 'File I/O backend.' },
   'page-cache': {
     kind: 'choice',

@@ -1,4 +1,4 @@
-//! The log settings that a hardware profile may override. All others have values that were measured to work everywhere.
+//! The log settings that an operator or a hardware profile may override. All others have values that were measured to work everywhere.
 
 use crate::storage::journal::writer::JournalConfig;
 use crate::storage::StoreConfig;
@@ -18,6 +18,8 @@ pub struct BindingTuning {
     pub segment_writes_max: Option<u32>,
     /// Maximum bytes preallocated in a segment at once.
     pub segment_preallocate_max: Option<f64>,
+    /// Time after which a shard with new data starts a checkpoint, unless the amount of data has triggered one sooner.
+    pub checkpoint_interval_ms: Option<u32>,
 }
 
 impl BindingTuning {
@@ -35,6 +37,7 @@ impl BindingTuning {
             direct_append_size_min: size(self.direct_append_size_min, defaults.direct_append_size_min).max(32 << 10),
             writes_max: count(self.segment_writes_max, defaults.writes_max),
             reserve_size_max: (size(self.segment_preallocate_max, defaults.reserve_size_max as usize) as u64).max(64 << 10),
+            checkpoint_age_max_ms: self.checkpoint_interval_ms.map_or(defaults.checkpoint_age_max_ms, u64::from),
             ..defaults
         }
     }
@@ -55,8 +58,10 @@ mod tests {
             direct_append_size_min: Some(1.0),
             segment_writes_max: Some(7),
             segment_preallocate_max: Some(1.0),
+            checkpoint_interval_ms: Some(500),
         };
         let tuned = tuning.applied_to(journal);
+        assert_eq!(tuned.checkpoint_age_max_ms, 500);
         assert_eq!((tuned.journal.depth, tuned.journal.gather_size_min), (1, 256 << 10));
         assert_eq!((tuned.direct_append_size_min, tuned.writes_max, tuned.reserve_size_max), (32 << 10, 7, 64 << 10));
     }

@@ -787,6 +787,8 @@ export interface LogTuning {
   readonly segmentWritesMax?: number
   /** Maximum bytes preallocated in a segment at once. */
   readonly segmentPreallocateMax?: number
+  /** Time after which a shard with new data starts a checkpoint, unless the amount of data has triggered one sooner. */
+  readonly checkpointIntervalMs?: number
 }
 
 /** Per-connection limits for WebSocket clients. */

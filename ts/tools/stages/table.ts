@@ -74,14 +74,6 @@ const rustStage: Stage = {
   secondsMax: 900,
 };
 
-/** Stages that mostly wait. They overlap with the Rust compiler. */
-const waitingStages: readonly Stage[] = [
-  // Counts the operations that a node performs for a fixed workload, and fails if any count exceeds its baseline.
-  { name: 'counts', command: [process.execPath, 'dist/bench/counts/counts.js'], count: byRuns, secondsMax: 300 },
-  // A private mount namespace removes its mounts however the stage ends.
-  { name: 'disk', command: ['unshare', '--mount', ...vitest('disk')], ...vitestResults, needs: 'disks', secondsMax: 300 },
-];
-
 function conformanceStage(name: string, files: readonly string[], needs: OptionalTool): Stage {
   const paths = files.map((file) => `test/conformance/${file}.test.ts`);
   return { name, command: [...vitest('conformance'), ...paths], ...vitestResults, needs, secondsMax: 600 };
@@ -113,12 +105,22 @@ export const conformanceStages: readonly Stage[] = [...mainClients, ...otherClie
 /** The stages of `npm test`, which must finish within 12 minutes on two cores. */
 export const testStages: readonly Stage[] = [
   ...checkStages,
-  ...waitingStages.map(inBackground),
+  // Mostly waits, so it overlaps with the Rust compiler. A private mount namespace removes its mounts however the stage ends.
+  inBackground({
+    name: 'disk',
+    command: ['unshare', '--mount', ...vitest('disk')],
+    ...vitestResults,
+    needs: 'disks',
+    secondsMax: 300,
+  }),
   rustStage,
   { name: 'typescript', command: vitest('unit', 'integration', 'e2e', 'crash'), ...vitestResults, partlyNeeds: 'uwebsockets' },
   { name: 'browser', command: vitest('browser'), ...vitestResults, needs: 'chromium', secondsMax: 300 },
   { name: 'network', command: ['unshare', '--net', ...vitest('network')], ...vitestResults, needs: 'tc', secondsMax: 300 },
   ...mainClients,
+  // Counts the operations that a node performs for a fixed workload, and fails if any count exceeds its baseline. It runs
+  // alone, because a slowed workload also counts more of what the node's timers allocate.
+  { name: 'counts', command: [process.execPath, 'dist/bench/counts/counts.js'], count: byRuns, secondsMax: 300 },
 ];
 
 /** The stages of `npm run test:all`: those of `npm test`, then everything that is slow or needs another Rust build. */
