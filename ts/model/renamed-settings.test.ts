@@ -7,8 +7,8 @@ test.each([
   [{ options: { 'express-requests': 'false' } }, '--express-requests was renamed to --fast-path'],
   [{ environment: { MILLRACE_COMMITS_MAX: '2' } }, 'MILLRACE_COMMITS_MAX was renamed to MILLRACE_JOURNAL_WRITES_MAX'],
   [
-    { file: { name: 'f.json', content: { quarantineCorrupt: true } } },
-    '"quarantineCorrupt" in f.json was renamed to "quarantine-corrupt"',
+    { file: { name: 'f.json', content: { setAsideCorrupt: true } } },
+    '"setAsideCorrupt" in f.json was renamed to "quarantine-corrupt"',
   ],
   [{ options: { 'page-cache': 'keep' } }, '--page-cache must be one of auto, direct, dontcache, buffered, not "keep"'],
 ])('a former setting name or value is rejected with the current one: %j', (sources, error) => {

@@ -561,7 +561,7 @@ test('does not restart a failed partition when the topic changes', async () => {
   // A recreated topic has new partitions, so the failure no longer applies.
   harness.cluster.recreate('t', 3);
   await harness.settle();
-  expect(eventNames().slice(2).sort()).toEqual(['added 0', 'renewed 1', 'renewed 2']);
+  expect(eventNames().slice(2).sort()).toEqual(['added 0', 'topic-replaced 1', 'topic-replaced 2']);
 });
 
 test('an offline partition does not block the others, and is added once it is online', async () => {
