@@ -187,7 +187,7 @@ impl BindingStore {
         Ok(store.create(RequestId(request_id), &wanted))
     }
 
-    /// Appends a batch that is too large for a ring, copying it into its own aligned buffer (DURABILITY.md rule 19).
+    /// Appends a batch that is too large for a ring, copying it into its own aligned buffer (durability.md rule 19).
     /// `origin` is 0 for a leader, 1 for a coordinator and 2 for a follower.
     #[napi]
     pub fn append(&mut self, partition: u32, request_id: f64, origin: u32, batch: &[u8]) -> Option<BindingFailure> {

@@ -1,5 +1,5 @@
 //! Exports the I/O trace, which records every operation of an `Io` interleaved with what was reported to the outside
-//! (DURABILITY.md rule 25).
+//! (durability.md rule 25).
 
 use super::failure::BindingFailure;
 use super::guarded;

@@ -5,7 +5,7 @@
 //!   propose, step, tick ─► RawNode ─► Ready: hard state + entries ─► one durable journal append ─► committed entries, messages
 //!   compact (snapshot from the caller) ─► journal is rewritten: snapshot, hard state, later entries
 //! ```
-//! No entry is delivered and no message is sent until the state it depends on is durable (DURABILITY.md rule 12). With a
+//! No entry is delivered and no message is sent until the state it depends on is durable (durability.md rule 12). With a
 //! single voter, a proposal commits in the next call to `turn`. After a restart, all entries after the snapshot are
 //! delivered again in the same order.
 

@@ -63,7 +63,7 @@ pub enum OpenMode {
     Directory,
 }
 
-/// How a write is made durable before it completes. Which method is faster depends on the machine (DURABILITY.md rule 24).
+/// How a write is made durable before it completes. Which method is faster depends on the machine (durability.md rule 24).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SyncMethod {
     /// A write followed by a linked fdatasync. A failed or short write cancels the sync.

@@ -1,6 +1,6 @@
 /// A range of memory that I/O reads or fills: ring memory, an aligned buffer, or a buffer provided by JavaScript.
 ///
-/// It is deliberately a raw pointer (DURABILITY.md rule 21). The creator of a `RawSlice` guarantees that the memory stays
+/// It is deliberately a raw pointer (durability.md rule 21). The creator of a `RawSlice` guarantees that the memory stays
 /// mapped until every operation that uses it has completed, and that nothing else writes the bytes in the meantime. That
 /// guarantee is given once, at the unsafe constructor, so the rest of the core can use these slices from safe code.
 #[derive(Clone, Copy, Debug)]

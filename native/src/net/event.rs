@@ -14,7 +14,7 @@ pub enum NetEvent {
     /// `listener` is the listener's index, in the order of the `listen` calls.
     Accepted { connection: ConnectionNumber, listener: u32 },
     /// A complete frame without its prefix: `size` bytes at `position`, in the pool (`memory` 0) or in an oversize buffer.
-    /// The bytes stay valid until `release`, and the frame counts as in flight until `answered`. For WebSocket, `head` is
+    /// The bytes stay valid until `release`, and the frame counts as in flight until `complete_frame`. For WebSocket, `head` is
     /// the frame's first byte or the handshake marker; for Kafka it is 0. `mask` is the WebSocket mask still applied to the
     /// bytes, until `Net::unmasked`.
     Frame {
@@ -29,7 +29,7 @@ pub enum NetEvent {
     /// The input violates RFC 6455, and nothing more is read. The connection closes when the caller completes this event
     /// like a frame.
     ProtocolViolation { connection: ConnectionNumber, broken: FrameError },
-    /// The next frame, including its prefix, is too large for the pool. Call `grant_room` or `reject_oversize`, now or later.
+    /// The next frame, including its prefix, is too large for the pool. Call `grant_oversize` or `reject_oversize`, now or later.
     OversizeRequested { connection: ConnectionNumber, oversize_id: u64, size: usize },
     /// A granted oversize buffer is no longer in use.
     OversizeReturned { oversize_id: u64 },

@@ -7,7 +7,7 @@
 //! chunks go back to the caller (`Unfinished`), which must either resume with exactly those bytes after `Writable` or close
 //! the connection.
 //!
-//! A chunk may also be a file region (DURABILITY.md rule 18), which is sent with sendfile and never copied. Unsent file
+//! A chunk may also be a file region (durability.md rule 18), which is sent with sendfile and never copied. Unsent file
 //! regions and the owned bytes between them go into the send queue. They are sent from there (resume_send.rs) while the caller
 //! still owns them. If a region cannot be sent without waiting for the disk, the caller must immediately read it another
 //! way.

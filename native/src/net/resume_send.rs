@@ -6,7 +6,7 @@
 //! Send queue progress is reported lazily, when something else wakes JavaScript or at the latest within
 //! `REPORT_DELAY_MAX_MS`. It is reported immediately if a request is waiting for it or the caller has more to send. A reader
 //! that accepts nothing causes no wake-ups. Before a file's bytes may change, `revoke_file` cancels the send queues that
-//! refer to it (DURABILITY.md rule 18).
+//! refer to it (durability.md rule 18).
 
 use super::event::{ConnectionNumber, NetEvent};
 use super::frame::Framing;

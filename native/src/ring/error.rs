@@ -36,7 +36,7 @@ impl std::error::Error for RingError {}
 pub enum ClaimError {
     /// There is not enough free space now. A wait has been registered, and the producer's doorbell rings once the claim fits.
     WouldBlock,
-    /// The claim can never fit. The batch needs its own aligned buffer (DURABILITY.md rule 19).
+    /// The claim can never fit. The batch needs its own aligned buffer (durability.md rule 19).
     TooLarge,
     /// The consumer has closed the ring.
     Closed,

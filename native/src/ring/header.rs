@@ -166,7 +166,7 @@ impl Header {
         self.consumer.sleeping.store(0, Ordering::Relaxed);
     }
 
-    /// Frees the memory that is below both the floor and every lease. This is the owner's side of DURABILITY.md rule 17.
+    /// Frees the memory that is below both the floor and every lease. This is the owner's side of durability.md rule 17.
     pub fn reclaim(&self, floor: u64, fence: impl Fn()) -> Reclaimed {
         self.floor.floor.store(floor, Ordering::Release);
         fence();
@@ -219,7 +219,7 @@ impl Header {
 
     // Readers. Each has its own lease word.
 
-    /// Takes a lease at `position`. This is the reader's side of DURABILITY.md rule 17.
+    /// Takes a lease at `position`. This is the reader's side of durability.md rule 17.
     pub fn acquire_lease(&self, index: usize, position: u64, fence: impl Fn()) -> Result<(), LeaseDenied> {
         self.leases.words[index].position.store(position, Ordering::Release);
         fence();

@@ -87,7 +87,7 @@ pub const fn slot_size(payload_size: usize) -> usize {
     (SLOT_HEADER_SIZE + payload_size).next_multiple_of(SLOT_ALIGNMENT)
 }
 
-/// The largest payload that the ring accepts. A larger batch needs its own buffer (DURABILITY.md rule 19).
+/// The largest payload that the ring accepts. A larger batch needs its own buffer (durability.md rule 19).
 #[must_use]
 pub const fn payload_size_max(capacity: usize) -> usize {
     capacity / 4

@@ -4,7 +4,7 @@ use super::{BelowFloor, RingError};
 use crate::io::Doorbell;
 use std::sync::Arc;
 
-/// One reader thread's lease on one ring (DURABILITY.md rule 17). While it holds a position, no byte at or after that
+/// One reader thread's lease on one ring (durability.md rule 17). While it holds a position, no byte at or after that
 /// position is overwritten. It is acquired and released once per wake-up, not once per batch.
 ///
 /// Used by a single thread. Lease words are assigned to threads when the threads are started.

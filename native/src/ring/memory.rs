@@ -6,7 +6,7 @@ use crate::io::{AlignedBuffer, RawSlice, BLOCK_SIZE};
 use std::sync::Arc;
 
 /// A handle to a ring's shared memory, giving access to the header words and to raw bytes by position. The data area is
-/// never accessed through a Rust reference, because another thread may be writing to it (DURABILITY.md rule 21).
+/// never accessed through a Rust reference, because another thread may be writing to it (durability.md rule 21).
 #[derive(Clone)]
 pub struct RingMemory {
     header: *const Header,

@@ -46,7 +46,7 @@ pub enum WriterKind {
     Coordinator,
 }
 
-/// The producer of a shard's internal ring (DURABILITY.md rule 20). The producer and the consumer both run on the shard
+/// The producer of a shard's internal ring (durability.md rule 20). The producer and the consumer both run on the shard
 /// thread.
 ///
 /// Follower claims cannot use the reserve. A coordinator with nothing in the ring can therefore always claim at least

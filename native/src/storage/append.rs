@@ -1,6 +1,6 @@
 //! The append path: validates a batch, detects duplicates, ensures segment space, assigns offsets and appends it to the log.
 //!
-//! No log state changes until the batch has preallocated space in its segment (DURABILITY.md rules 8 and 14). Once its
+//! No log state changes until the batch has preallocated space in its segment (durability.md rules 8 and 14). Once its
 //! offset is assigned, the append cannot be undone.
 
 mod record_validation;

@@ -6,7 +6,7 @@
 //!     ─► per partition: wait until written up to its durable offset ─► sync files and directory ─► new recovery point
 //!     ─► all done: record (A/B file) durable ─► journal freed up to the boundary ─► unreferenced tombstones deleted
 //! ```
-//! The record must be durable before the journal is freed (DURABILITY.md rule 7). In the opposite order, a crash would lose
+//! The record must be durable before the journal is freed (durability.md rule 7). In the opposite order, a crash would lose
 //! acknowledged batches.
 
 use super::environment::Environment;

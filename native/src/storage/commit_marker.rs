@@ -1,4 +1,4 @@
-//! Writes a commit marker for the last acknowledged journal write when the journal goes idle (DURABILITY.md rule 6). Without
+//! Writes a commit marker for the last acknowledged journal write when the journal goes idle (durability.md rule 6). Without
 //! one, recovery could mistake corruption of that write for a torn write.
 
 use super::environment::Environment;

@@ -1,4 +1,4 @@
-//! Moves a partition between two running shards of a node (DURABILITY.md rule 11). The owner of the shards relays the
+//! Moves a partition between two running shards of a node (durability.md rule 11). The owner of the shards relays the
 //! messages between their threads.
 //!
 //! ```text

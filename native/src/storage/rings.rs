@@ -1,6 +1,6 @@
 //! Tracks which slots of a shard's input rings are still needed, and releases the rest.
 //!
-//! A slot is pinned once for its journal write and once for its segment write (DURABILITY.md rule 7). The ring's floor
+//! A slot is pinned once for its journal write and once for its segment write (durability.md rule 7). The ring's floor
 //! advances up to the oldest pinned slot, but leaves the most recent data in place for tailing readers.
 
 use super::partitions::Partitions;

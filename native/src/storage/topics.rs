@@ -1,5 +1,5 @@
 //! The topic catalog: the names, ids and settings of topics in the metadata log, as read by recovery, `log append` and
-//! inspection. A topic is durable in the log before any of its directories is created (DURABILITY.md rule 12), and a
+//! inspection. A topic is durable in the log before any of its directories is created (durability.md rule 12), and a
 //! deletion is durable before any is renamed (rule 10). The cluster's reducer reads the same log; records that are not about
 //! topics are skipped here.
 

@@ -68,7 +68,7 @@ impl fmt::Debug for PartitionId {
     }
 }
 
-/// What an acknowledgement from a partition guarantees (DURABILITY.md rule 13).
+/// What an acknowledgement from a partition guarantees (durability.md rule 13).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Durability {
     /// Acknowledged once the data is on stable storage.

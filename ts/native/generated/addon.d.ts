@@ -499,7 +499,7 @@ export interface BindingStore {
    */
   createPartitions(requestId: number, partitions: ReadonlyArray<NewPartition>): ReadonlyArray<number> | Failure
   /**
-   * Appends a batch that is too large for a ring, copying it into its own aligned buffer (DURABILITY.md rule 19).
+   * Appends a batch that is too large for a ring, copying it into its own aligned buffer (durability.md rule 19).
    * `origin` is 0 for a leader, 1 for a coordinator and 2 for a follower.
    */
   append(partition: number, requestId: number, origin: number, batch: Uint8Array): Failure | null

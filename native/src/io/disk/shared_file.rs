@@ -1,15 +1,14 @@
-//! A registry of files that other threads send from with sendfile (DURABILITY.md rule 18). Files are identified by numbers
+//! A registry of files that other threads send from with sendfile (durability.md rule 18). Files are identified by numbers
 //! that are never reused.
 //!
 //! A raw descriptor owned by another thread could be closed, and its number reused for a different file, between two uses.
 //! So threads exchange registry numbers instead, and a sender holds a reference to the file for the duration of the call. It
 //! sends either bytes of the right file or nothing.
 
-use crate::io::{AlignedBuffer, IoError, IoResult};
+use crate::io::{IoError, IoResult};
 use std::collections::HashMap;
 use std::fs::File;
 use std::os::fd::{AsRawFd, RawFd};
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
@@ -103,8 +102,9 @@ impl FileSpan {
     /// Reads the range into memory, for sockets that cannot use sendfile. Blocks. `None` if the owner has closed the file or
     /// the file is too short.
     #[cfg(any(test, feature = "testing"))]
-    pub(in crate::io) fn read(self) -> Option<AlignedBuffer> {
-        let mut memory = AlignedBuffer::new(self.size);
+    pub(in crate::io) fn read(self) -> Option<crate::io::AlignedBuffer> {
+        use std::os::unix::fs::FileExt;
+        let mut memory = crate::io::AlignedBuffer::new(self.size);
         self.file()?.read_exact_at(&mut memory.bytes_mut()[..self.size], self.position).ok()?;
         Some(memory)
     }

@@ -4,7 +4,7 @@
 //!
 //! Readiness is edge-triggered. Bytes are then transferred without blocking, for many sockets in one call. Nothing is in
 //! flight between calls: the caller gets its memory back when a receive or send returns. That is why ring memory and
-//! JavaScript buffers can be borrowed for a call (DURABILITY.md rules 17 and 21).
+//! JavaScript buffers can be borrowed for a call (durability.md rules 17 and 21).
 //!
 //! Every implementation guarantees the following, which `suite` tests:
 //!

@@ -89,6 +89,12 @@ pub struct TlsClient {
     pub has_ended: bool,
 }
 
+impl Default for TlsClient {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl TlsClient {
     pub fn new() -> Self {
         let name = ServerName::try_from("localhost").expect("a name");

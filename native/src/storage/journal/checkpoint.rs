@@ -1,7 +1,7 @@
 //! The checkpoint record of one shard: the position at which journal replay starts, and each partition's state at that
 //! point.
 //!
-//! Journal space is freed only after a checkpoint that no longer needs it is durable (DURABILITY.md rule 7).
+//! Journal space is freed only after a checkpoint that no longer needs it is durable (durability.md rule 7).
 
 use super::header::Incarnation;
 use crate::storage::types::fields::{FieldReader, FieldWriter};

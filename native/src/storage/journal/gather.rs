@@ -2,7 +2,7 @@
 //!
 //! Batches that are adjacent in a ring form a run. The whole blocks inside a run are written directly from ring memory. If
 //! its first or last block also holds unrelated bytes, that edge block is copied into the write's own buffer, so that the
-//! device never reads memory that a thread may still be filling or stamping (DURABILITY.md rule 1).
+//! device never reads memory that a thread may still be filling or stamping (durability.md rule 1).
 //!
 //! ```text
 //!   ring memory   ....|..xxxxxxx|xxxxxxxxx|xxxx.....|       | = block boundary, x = batches of this write

@@ -9,7 +9,7 @@
 //! ```
 //! The checksum covers the whole block, including the nonce and the block's own position. Neither a block from an older
 //! incarnation or an earlier pass over the file, nor a client payload that imitates a header, can be mistaken for the
-//! expected header (DURABILITY.md rule 4).
+//! expected header (durability.md rule 4).
 
 use super::entry::{Entry, ENTRY_SIZE};
 use crate::io::BLOCK_SIZE;

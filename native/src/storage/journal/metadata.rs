@@ -1,11 +1,11 @@
 //! The metadata journal: a small append-only log of opaque records. It stores the cluster's consensus log or, when there is
-//! no broker, the topic catalog. It is recovered before anything else (DURABILITY.md rule 12).
+//! no broker, the topic catalog. It is recovered before anything else (durability.md rule 12).
 //!
 //! ```text
 //!   base frame (durable before the file was renamed) │ frame │ frame │ commit marker │ frame │ …   each in whole blocks
 //! ```
 //! Blocks past the end are preallocated without changing the file size, so that metadata can still be changed, and topics
-//! deleted, on a full disk (DURABILITY.md rule 8).
+//! deleted, on a full disk (durability.md rule 8).
 //!
 //! An append is one write and one fdatasync. Each frame records the highest frame known to be durable, and a commit marker
 //! (a frame without records) does so for the last one. Recovery can therefore distinguish a torn, unacknowledged append from

@@ -1,4 +1,4 @@
-//! The write-ahead journal: journal writes, checkpoints, the superblock and recovery scans (DURABILITY.md).
+//! The write-ahead journal: journal writes, checkpoints, the superblock and recovery scans (durability.md).
 
 pub mod ab_file;
 pub mod checkpoint;

@@ -1,5 +1,5 @@
 //! Scans a journal during recovery. It returns the longest sequence of intact journal writes from the checkpoint's position,
-//! and verifies that no acknowledged write lies beyond its end (DURABILITY.md rules 4 and 6).
+//! and verifies that no acknowledged write lies beyond its end (durability.md rules 4 and 6).
 
 use super::direct_append::DirectAppendDescriptor;
 use super::entry::{Entry, EntryKind};

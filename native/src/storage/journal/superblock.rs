@@ -1,7 +1,7 @@
 //! The superblock of a data directory. It records the current incarnation and the locations of its journals.
 //!
 //! Writing it is the atomic step that completes recovery. A crash before that repeats the whole recovery from the old
-//! incarnation's journals and checkpoints. After it, those are obsolete (DURABILITY.md rule 4).
+//! incarnation's journals and checkpoints. After it, those are obsolete (durability.md rule 4).
 
 use super::header::Incarnation;
 use crate::storage::types::fields::{FieldReader, FieldWriter};

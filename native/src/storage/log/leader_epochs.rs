@@ -2,7 +2,7 @@
 //! after a leader change and for OffsetsForLeaderEpoch responses. This module does no I/O; the log decides when to persist
 //! the cache.
 //!
-//! A (leader epoch, offset) pair never has two different values (DURABILITY.md rule 15), and a follower copies the leader's
+//! A (leader epoch, offset) pair never has two different values (durability.md rule 15), and a follower copies the leader's
 //! log from the first offset at which they differ. Two logs that share an epoch therefore agree on everything before it.
 
 use crate::protocol::records::batch::OFFSET_MAX;

@@ -1,6 +1,6 @@
 //! A bounded LRU cache of open segment files, so that ten thousand partitions need only a few hundred file descriptors.
 //!
-//! A file in use is leased. Eviction, unlink and truncation wait until its last lease is released (DURABILITY.md rule 18).
+//! A file in use is leased. Eviction, unlink and truncation wait until its last lease is released (durability.md rule 18).
 
 use crate::io::FileId;
 use crate::storage::types::Offset;

@@ -10,7 +10,7 @@
 //! - **Out of order** also covers sequences older than the retained batches. Such a batch was very likely stored, but that
 //!   cannot be proven here: a previously unknown producer may have started after a rejected batch, and reporting that batch
 //!   as a duplicate would silently lose it.
-//! - **Durability** (DURABILITY.md rule 14): a batch is recorded here when its offset is assigned, before it is durable. For
+//! - **Durability** (durability.md rule 14): a batch is recorded here when its offset is assigned, before it is durable. For
 //!   a duplicate, `check` returns the last offset, and the caller delays the response until the durable offset has passed
 //!   it. A snapshot contains only batches below the offset that the caller gives. To make that possible, non-durable batches
 //!   never displace durable ones, so a snapshot plus a replay of the rest reproduces the uninterrupted state.

@@ -43,7 +43,7 @@ fn is_older(segment: &Segment, age_ms: u64, wall_ms: i64, idle_ms: u64) -> bool 
 }
 
 /// Number of leading segments that can be deleted because they lie entirely below both the log start and the replay start
-/// (DURABILITY.md rule 7). This includes the active segment if it has nothing in flight; the next batch then rolls a new
+/// (durability.md rule 7). This includes the active segment if it has nothing in flight; the next batch then rolls a new
 /// one.
 #[must_use]
 pub fn deletable_count(state: &Partition) -> usize {

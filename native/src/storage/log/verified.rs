@@ -1,6 +1,6 @@
 //! Tracks which byte ranges of segment files are known to hold intact batches at the right positions. A range is verified if
 //! this run has read and checked it, or has written it from checked memory and it has stayed cached. Data sent with
-//! zero-copy, without being read (DURABILITY.md rule 18), always lies between two marks.
+//! zero-copy, without being read (durability.md rule 18), always lies between two marks.
 //!
 //! ```text
 //!   position   0       64 KiB    130 KiB        900 KiB   1 MiB

@@ -1,5 +1,5 @@
 //! Partition operations: truncation, log start change, durability change, reset, creation and deletion. An operation's
-//! journal entry is durable before any file changes and before its result is reported (DURABILITY.md rule 5).
+//! journal entry is durable before any file changes and before its result is reported (durability.md rule 5).
 //!
 //! ```text
 //!   pause appends ─► drain: all appended data is durable and written ─► prepare ─► entry durable ─► change files

@@ -1,4 +1,4 @@
-//! Timestamp search. It visits one segment at a time, holding a lease while reading it (DURABILITY.md rule 18), and starts
+//! Timestamp search. It visits one segment at a time, holding a lease while reading it (durability.md rule 18), and starts
 //! where the index shows that all earlier batches are older. Timestamps can decrease from batch to batch; the result is the
 //! first record at or after the target time, whatever follows it.
 

@@ -1,4 +1,4 @@
-//! Zero-copy reads: leases regions of segment files to callers that send them without reading them (DURABILITY.md rule 18).
+//! Zero-copy reads: leases regions of segment files to callers that send them without reading them (durability.md rule 18).
 //!
 //! A region must lie between two marks of `storage/log/verified.rs` and be in the page cache. It is then known to be valid, its
 //! batch boundaries are known without reading, and the sender will not block on the device. All other reads go through

@@ -1,5 +1,5 @@
 //! Crash recovery. It opens a data directory, determines what the previous run left, replays the journals and starts a new
-//! incarnation (DURABILITY.md rules 4, 6, 11, 12, 22). All I/O here is blocking, since nothing is being served yet.
+//! incarnation (durability.md rules 4, 6, 11, 12, 22). All I/O here is blocking, since nothing is being served yet.
 //!
 //! ```text
 //!   lock ─► superblock ─► checkpoints ─► directories ─► journals replayed ─► tails scanned ─► all synced

@@ -327,7 +327,7 @@ impl Store {
         }
     }
 
-    /// Permanently takes the log directory offline after a disk failure (DURABILITY.md rule 9). No further append is
+    /// Permanently takes the log directory offline after a disk failure (durability.md rule 9). No further append is
     /// acknowledged, reads continue, and requests that can no longer complete are failed.
     ///
     /// ```text

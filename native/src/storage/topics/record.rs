@@ -1,5 +1,5 @@
 //! Topic records of the metadata log. Existing kinds and layouts must stay readable forever; a new meaning requires a new
-//! kind. The log also holds other kinds of records. ts/cluster/metadata/records/topic.ts is the TypeScript counterpart, and
+//! kind. The log also holds other kinds of records. ts/cluster/metadata/records/ is the TypeScript counterpart, and
 //! both are tested against test/fixtures/metadata-records.txt.
 //!
 //! ```text

@@ -1,5 +1,5 @@
 //! Write-back to the segment files. Batches are written lazily, in large per-partition writes, from the same memory that the
-//! journal wrote (DURABILITY.md rule 22).
+//! journal wrote (durability.md rule 22).
 //!
 //! A partition's write is due when it has enough data for one large write, when its oldest batch reaches the age limit, when
 //! its acks wait for the page cache (`buffered`), or when memory is short. Until then its batches accumulate in memory.

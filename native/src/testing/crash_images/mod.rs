@@ -1,4 +1,4 @@
-//! Crash-image testing on real disks (DURABILITY.md rule 25). From the I/O trace of a real run, it rebuilds disk states that
+//! Crash-image testing on real disks (durability.md rule 25). From the I/O trace of a real run, it rebuilds disk states that
 //! a power loss could have left, opens each with the production code, and checks that every acknowledged batch is present.
 //!
 //! ```text

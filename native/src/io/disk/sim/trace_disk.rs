@@ -1,4 +1,4 @@
-//! Replays an I/O trace from a real disk on a simulated disk (DURABILITY.md rule 25), to find the states that a power cut at
+//! Replays an I/O trace from a real disk on a simulated disk (durability.md rule 25), to find the states that a power cut at
 //! any point could have left.
 //!
 //! The trace records when each operation was submitted and when its completion was seen. Here an operation takes effect as

@@ -1,5 +1,5 @@
 //! Records an `Io`'s operations as they happen, for a checker that rebuilds every disk image that a crash could have left
-//! (DURABILITY.md rule 25). `format` describes the file and its ordering guarantees.
+//! (durability.md rule 25). `format` describes the file and its ordering guarantees.
 
 mod format;
 mod reader;

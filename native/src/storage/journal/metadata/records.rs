@@ -3,7 +3,7 @@
 //! ```text
 //! per record: kind u16 · size u32 · bytes
 //! ```
-//! ts/cluster/metadata/records/framing.ts is the TypeScript counterpart.
+//! ts/cluster/metadata/records/record.ts is the TypeScript counterpart.
 
 use super::Record;
 use crate::storage::types::fields::{FieldReader, FieldWriter};

@@ -93,7 +93,7 @@ fn replay_may_start_below_the_end_offset() {
     assert_eq!(state, replayed(&headers));
 }
 
-/// DURABILITY.md rule 14. Of nine batches, four are durable. If the in-flight batches displaced the durable ones from the
+/// durability.md rule 14. Of nine batches, four are durable. If the in-flight batches displaced the durable ones from the
 /// snapshot, any sequence would be accepted after a crash.
 #[test]
 fn in_flight_batches_do_not_displace_durable_ones() {

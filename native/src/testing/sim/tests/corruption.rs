@@ -1,5 +1,5 @@
 //! Bit flips in every kind of file. Corruption must fail recovery, be reported to the reader, or be repaired. It must never
-//! be treated as valid data or as an empty log (DURABILITY.md rules 4, 6, 7). The tests for anomaly rows 17, 18 and 25 use
+//! be treated as valid data or as an empty log (durability.md rules 4, 6, 7). The tests for anomaly rows 17, 18 and 25 use
 //! these helpers.
 
 use super::fixture::{batch_of, id, Fixture, Response};

@@ -1,4 +1,4 @@
-//! Idempotent producers: a batch sent twice is written once, and the duplicate gets the original's offsets (DURABILITY.md
+//! Idempotent producers: a batch sent twice is written once, and the duplicate gets the original's offsets (durability.md
 //! rule 14).
 
 use super::fixture::{batch_of, buffered, builder_of, id, sequenced, Fixture, Response};

@@ -1,4 +1,4 @@
-//! Disk failures. Nothing is acknowledged after a failure, acknowledged data is preserved, and reads continue (DURABILITY.md
+//! Disk failures. Nothing is acknowledged after a failure, acknowledged data is preserved, and reads continue (durability.md
 //! rule 9).
 
 use super::fixture::{batch_of, contents_of, id, Fixture, Response};

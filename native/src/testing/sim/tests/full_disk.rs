@@ -1,5 +1,5 @@
 //! A full disk. Appends are rejected with a typed error before they get an offset, and the shard stays in service
-//! (DURABILITY.md rule 8). The last test covers anomaly row 23, a restart on a full disk.
+//! (durability.md rule 8). The last test covers anomaly row 23, a restart on a full disk.
 
 use super::fixture::{batch_of, builder_of, id, sequenced, Fixture, Response};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimDisk, SimIo};

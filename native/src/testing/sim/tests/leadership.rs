@@ -1,4 +1,4 @@
-//! Partition state that the node passes to the store: the leader epoch and the topic configuration (DURABILITY.md rule 15).
+//! Partition state that the node passes to the store: the leader epoch and the topic configuration (durability.md rule 15).
 
 use super::fixture::{batch_of, id, Fixture};
 use crate::protocol::records::batch::BatchError;

@@ -1,4 +1,4 @@
-//! Partition moves between shards. After a crash at any step, the partition exists exactly once and is intact (DURABILITY.md
+//! Partition moves between shards. After a crash at any step, the partition exists exactly once and is intact (durability.md
 //! rule 11).
 
 use super::fixture::{batch_of, buffered, contents_of, id};

@@ -1,5 +1,5 @@
 //! Requests that are in flight when a disk failure takes the shard offline. Each gets exactly one response, and reads
-//! continue (DURABILITY.md rule 9).
+//! continue (durability.md rule 9).
 
 use super::fixture::{batch_of, buffered, contents_of, id, Fixture, Response};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind};

@@ -1,5 +1,5 @@
 //! Truncation, log start changes, reset, durability changes and deletion. Once acknowledged, no crash undoes them, and data
-//! appended afterwards is preserved (DURABILITY.md rules 5 and 10).
+//! appended afterwards is preserved (durability.md rules 5 and 10).
 
 use super::fixture::{batch_of, buffered, builder_of, id, Fixture, Response};
 use crate::storage::log::config::LogConfig;
