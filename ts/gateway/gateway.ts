@@ -1,4 +1,4 @@
-import { createMetricsBuffer, type MetricsBuffer } from '../metrics/buffer.js';
+import { createMetricsBuffer, type MetricsBuffer, valuesIn } from '../metrics/buffer.js';
 import type { MetricsRegistry } from '../metrics/registry.js';
 import { assert } from '../model/assert.js';
 import type { GroupCoordinator } from '../model/group-ports.js';
@@ -317,7 +317,6 @@ export class Gateway implements Deadline {
     const { batchSizeMax } = limits;
     const produce = new Produce({ routing, missing, node, deadlines, batchSizeMax, clock, recordWork, count });
     const groups = new Groups({ routing, commands, coordinators });
-    const counts = () => ({ connections: this.#connections.size, subscriptions: this.#subscriptions.count });
     return {
       routing,
       commands,
@@ -329,8 +328,16 @@ export class Gateway implements Deadline {
       node,
       clock,
       limits,
-      counts,
+      counts: () => this.#nodeCounts(),
     };
+  }
+
+  /** Adds up the gauges of all the node's gateways. Those of other threads are as recent as their last sample. */
+  #nodeCounts(): ReturnType<Operations['counts']> {
+    this.#metricsSampler.sample();
+    const total = (key: keyof typeof gatewayMetricDefinitions) =>
+      valuesIn(this.#ports.metrics.buffers, gatewayMetricDefinitions, key).reduce((sum, value) => sum + value, 0);
+    return { connections: total('connections') + total('kafkaConnections'), subscriptions: total('subscriptions') };
   }
 
   #createKafkaServer(operations: Operations): KafkaServer | undefined {

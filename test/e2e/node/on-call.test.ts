@@ -121,6 +121,15 @@ test('reports consumer group lag', async () => {
   await expect.poll(lag, soon).toBe(0);
 });
 
+test('the node description counts the connections of both protocols on all threads', async () => {
+  const own = await startNode(await newDirectory());
+  const sockets = await Promise.all(Array.from({ length: 12 }, () => KafkaSocket.open(own.kafka)));
+  const clients = await Promise.all(Array.from({ length: 12 }, () => Client.open(Number(new URL(own.url).port))));
+  const description = async () => (await fetch(`${own.url}/api/v1/node`)).json();
+  await expect.poll(description, soon).toMatchObject({ connections: 24 });
+  for (const each of [...sockets, ...clients]) each.close();
+});
+
 test('lists the heaviest connections with their clients', async () => {
   let isOver = false;
   const load = async () => {

@@ -18,5 +18,6 @@ export interface Operations {
   readonly node: NodeView;
   readonly clock: Clock;
   readonly limits: SessionLimits;
+  /** The whole node's Kafka and WebSocket connections, and its subscriptions. */
   readonly counts: () => { readonly connections: number; readonly subscriptions: number };
 }
