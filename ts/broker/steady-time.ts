@@ -8,7 +8,7 @@ const checkIntervalMs = 1_000;
 const settledMs = 60_000;
 
 /**
- * A wall clock that filters out jumps. The log uses it to decide what is old enough to delete. A jump is accepted after it
+ * A wall clock that filters out jumps. Retention uses it to decide what is old enough to delete. A jump is accepted after it
  * has lasted a minute, so a node that started with a wrong clock still picks up the correction.
  */
 export class SteadyTime {

@@ -47,7 +47,7 @@ export const gatewayMetricDefinitions = {
   connectionsClosed: counter(
     'gateway_websocket_connections_closed',
     'none',
-    'WebSocket connections closed by the server, by reason. memory: not enough memory for fragmented messages or partially received frames.',
+    'WebSocket connections closed by the server, by reason. The reason memory means that there was not enough memory for fragmented messages or partially received frames.',
     valuesOf('reason', ['protocol', 'limit', 'idle', 'stalled', 'restart', 'memory']),
   ),
   requests: counter(
@@ -59,7 +59,7 @@ export const gatewayMetricDefinitions = {
   requestsFailed: counter(
     'gateway_websocket_requests_failed',
     'none',
-    'WebSocket requests that failed as a whole. For errors on individual batches, see gateway_batches_rejected.',
+    'WebSocket requests that failed as a whole. For errors on individual batches, see millrace_gateway_batches_rejected_total.',
   ),
   batchesRejected: counter(
     'gateway_batches_rejected',
@@ -94,7 +94,7 @@ export const gatewayMetricDefinitions = {
   kafkaResumedSend: counter(
     'gateway_kafka_resumed_send',
     'bytes',
-    'Bytes of zero-copy responses, including their headers, that native code sent to previously full Kafka sockets without waking JavaScript.',
+    'Bytes of zero-copy Kafka responses, headers included, that had to wait for a full socket and were then sent without waking JavaScript.',
   ),
   kafkaFallback: gauge(
     'gateway_kafka_epoll_fallback',

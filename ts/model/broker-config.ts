@@ -148,12 +148,17 @@ export const brokerSettings = {
     max: 2 ** 31 - 1,
     help: 'Time after which a shard with new data syncs its segments and frees its journal. Heavy writing triggers this sooner. With durability buffered, a power loss can lose the data written since the last checkpoint.',
   },
-  io: { kind: 'choice', choices: ['auto', 'uring', 'fallback'], default: 'auto', help: 'File I/O backend.' },
+  io: {
+    kind: 'choice',
+    choices: ['auto', 'uring', 'fallback'],
+    default: 'auto',
+    help: 'File I/O backend. uring uses io_uring, and fallback uses a thread pool. auto means uring where the kernel allows it.',
+  },
   'page-cache': {
     kind: 'choice',
     choices: ['auto', 'direct', 'dontcache', 'buffered'],
     default: 'auto',
-    help: 'Page cache mode for segment writes of 128 KiB or more. direct writes whole blocks with direct I/O. dontcache writes to disk at once and then drops the pages. buffered leaves the pages cached until the kernel reclaims them. auto picks the first of these that the kernel (6.14) and the filesystem support.',
+    help: 'Page cache mode for segment writes of 128 KiB or more. direct writes whole blocks with direct I/O. dontcache writes to disk at once and then drops the pages. buffered leaves the pages cached until the kernel reclaims them. auto picks the first of these that the kernel and the filesystem support; dontcache needs Linux 6.14.',
   },
   'fetch-strategy': {
     kind: 'choice',
@@ -207,7 +212,7 @@ export const brokerSettings = {
   'auto.create.topics.enable': {
     kind: 'flag',
     default: true,
-    help: 'Create a topic automatically when a client produces to it.',
+    help: 'Create a missing topic when a client produces to it, or asks for its metadata and allows creation.',
   },
   'num.partitions': {
     kind: 'count',
@@ -254,7 +259,7 @@ export const brokerSettings = {
     default: 1024,
     min: 1,
     max: 1_000_000,
-    help: 'Maximum number of subscriptions per connection.',
+    help: 'Maximum number of subscriptions per WebSocket connection.',
   },
   'requests-max': {
     kind: 'count',
@@ -270,7 +275,7 @@ export const brokerSettings = {
     default: '16MiB',
     min: 2 ** 20,
     max: 2 ** 30,
-    help: 'Maximum size of a request, and therefore of a record batch.',
+    help: 'Maximum size of a WebSocket message, and of a record batch over any protocol. Kafka requests are limited by socket.request.max.bytes.',
   },
   'in-flight-size-max': {
     kind: 'size',
@@ -285,7 +290,7 @@ export const brokerSettings = {
     default: 120,
     min: 1,
     max: 86_400,
-    help: 'Seconds after which an idle connection is closed.',
+    help: 'Seconds after which an idle WebSocket connection is closed.',
   },
   'socket.request.max.bytes': {
     kind: 'size',

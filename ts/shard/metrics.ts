@@ -2,7 +2,7 @@ import { counter, gauge, histogram, latencyBounds } from '../metrics/definitions
 
 /** A shard's metrics. The log counts most of them itself, and they are copied here periodically for /metrics. */
 export const shardMetrics = {
-  ticks: counter('shard_ticks', 'none', 'Ticks of the shard: one per wake-up, plus more while work remains.'),
+  ticks: counter('shard_ticks', 'none', 'Iterations of the work loop: one per wake-up, plus more while work remains.'),
   appendedBatches: counter('shard_appended_batches', 'none', 'Batches appended and acknowledged.'),
   appendedSize: counter('shard_appended', 'bytes', 'Bytes of batches appended and acknowledged.'),
   journalWrites: counter('shard_journal_writes', 'none', 'Journal writes (group commits), each one synced write.'),
@@ -31,8 +31,8 @@ export const shardMetrics = {
   checkpoints: counter('shard_checkpoints', 'none', 'Checkpoints, each of which syncs segments and frees journal space.'),
   fileSyncs: counter('shard_file_syncs', 'none', 'Syncs of segment files and directories.'),
   readAheadSize: counter('shard_read_ahead', 'bytes', 'Segment bytes prefetched and verified by read-ahead.'),
-  systemCalls: counter('shard_system_calls', 'none', 'System calls made by the log.'),
-  nativeCalls: counter('shard_native_calls', 'none', 'N-API calls from JavaScript into the log.'),
+  systemCalls: counter('shard_system_calls', 'none', 'System calls made by the storage engine.'),
+  nativeCalls: counter('shard_native_calls', 'none', 'N-API calls from JavaScript into the storage engine.'),
   readCopiedSize: counter('shard_read_copied', 'bytes', 'Bytes read from segment files and copied into response buffers.'),
   partitions: gauge('shard_partitions', 'none', 'Partitions led by this shard.'),
   dataSize: gauge('shard_data', 'bytes', 'Total size of all segments.'),

@@ -1,11 +1,12 @@
 use rustc_hash::FxHashMap;
 
-/// End offsets that fast-path appends have advanced and that JavaScript has not fetched yet. JavaScript never sees those
-/// appends, so this is how its cached end offsets catch up. Partitions are identified by handle.
+/// New partition end offsets that JavaScript has not collected yet. JavaScript never sees fast-path appends, so it updates
+/// its cached end offsets from here. Partitions are identified by handle.
 #[derive(Default)]
 pub struct Advances {
     ends: FxHashMap<u32, u64>,
-    /// The number of watchers of each partition whose advances JavaScript wants to be woken for.
+    /// The number of watchers of each partition. JavaScript is woken when a watched partition advances, unless its only
+    /// watcher is served natively.
     watchers: FxHashMap<u32, u32>,
     is_wakeup_due: bool,
 }

@@ -8,11 +8,12 @@ use crate::io::socket::Sockets;
 /// The work that JavaScript has in progress for a connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SlowPathState {
-    /// Work that may take long, or the connection is not accepting requests (not yet, or no longer).
+    /// A request may take long, or the connection is not accepting requests. New frames go to JavaScript.
     #[default]
     Busy,
-    /// Only requests that complete as soon as the log responds.
+    /// All requests in progress complete as soon as the log responds. The fast path may hold new frames until then.
     Quick,
+    /// No request is in progress. The fast path may handle the next frame.
     Idle,
 }
 

@@ -32,8 +32,8 @@ use std::path::{Path, PathBuf};
 /// A checkpoint is due after this many segment rolls, because replay would have to recreate each of those segments.
 const ROLLS_MAX: u32 = 1024;
 
-/// A checkpoint is also due after this many full-size writes went through the journal only because their segments were not
-/// checkpointed yet.
+/// Direct appends need a segment that both checkpoint copies list. A checkpoint is therefore also due once this many
+/// times `write_size` bytes have gone through the journal for lack of one.
 pub(super) const UNCHECKPOINTED_WRITES_MAX: usize = 8;
 
 /// A checkpoint is due when replay would read this many bytes plus the per-partition amount. A checkpoint costs one sync per
@@ -41,9 +41,11 @@ pub(super) const UNCHECKPOINTED_WRITES_MAX: usize = 8;
 const REPLAY_SIZE: u64 = 56 << 20;
 const REPLAY_SIZE_PER_PARTITION: u64 = 1 << 20;
 
+/// Size of the reserve file, which is deleted to make space when the disk is full.
 const RESERVE_SIZE: u64 = 8 << 20;
 
-/// How long to wait before retrying a record that could not be opened, or did not fit even after the reserve was released.
+/// How long to wait before retrying a checkpoint whose file could not be opened, or that did not fit on the disk even after
+/// the reserve file was deleted.
 const RETRY_PAUSE_MS: u64 = 1000;
 
 /// The result of syncing one partition's files.
@@ -92,6 +94,7 @@ pub struct Checkpointer {
     incarnation: Incarnation,
     phase: Phase,
     requested: bool,
+    /// The last journal write that was durable when the current or latest checkpoint started.
     boundary: u64,
     /// The journal write up to which the last checkpoint freed the journal.
     freed: u64,

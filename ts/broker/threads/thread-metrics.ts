@@ -5,7 +5,7 @@ export const threadMetrics = {
   wakes: counter(
     'thread_wakeups',
     'none',
-    'Wake-ups of the thread by the event loop, for a doorbell, I/O completions, sockets or a timer.',
+    'Wake-ups of the thread by the event loop, for work from another thread, I/O completions, sockets or a timer.',
   ),
   copies: counter('thread_copy_calls', 'none', 'Calls from JavaScript that copy a batch into shared memory.'),
   busy: gauge('thread_busy', 'ratio', 'Event loop utilization of the thread over the last few seconds.'),

@@ -45,8 +45,8 @@ export class TickLoop {
   }
 
   /**
-   * Schedules a tick after the pending event loop callbacks. Use it within a tick, or within a call that must return before
-   * its callback runs.
+   * Schedules a tick after the pending event loop callbacks. Use it instead of `wake` where running the workers at once
+   * would re-enter the caller, such as during a tick.
    */
   wakeSoon(): void {
     this.#wakeup.wakeLater();

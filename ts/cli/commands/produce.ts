@@ -32,7 +32,7 @@ const options = {
     kind: 'count',
     short: 'p',
     value: 'N',
-    help: 'partition for all records (default: by key, or round-robin without one)',
+    help: 'partition for all records (default: by key; without a key, each batch goes to the next partition)',
   },
   header: { kind: 'list', short: 'H', value: 'k=v', help: 'header to add to all records' },
   acks: {

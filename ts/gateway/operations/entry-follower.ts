@@ -3,9 +3,13 @@ import type { Failure, PartitionOffsets, Tail } from '../../model/ports.js';
 import type { Result } from '../../model/result.js';
 import type { TailFollower } from '../tails.js';
 
+/**
+ * Reports that `size` bytes arrived for the fetch's partition at `index`. An infinite size makes the fetch read its
+ * partitions again.
+ */
 export type OnArrived = (index: number, size: number, ends: PartitionOffsets | undefined, held: Tail['held']) => void;
 
-/** Follows one partition of a waiting fetch and reports new data to it. */
+/** Watches one partition (an entry) of a delayed fetch, and notifies the fetch when its high watermark moves. */
 export class EntryFollower implements TailFollower {
   readonly index: number;
   #seen: Offset;
@@ -18,7 +22,7 @@ export class EntryFollower implements TailFollower {
   }
 
   onOpened(ends: Result<PartitionOffsets, Failure>): void {
-    // Force another pass, to pick up data that arrived between the read and the watch, or to report the failure.
+    // Make the fetch read again, to pick up data that arrived before the watch began, or to report the failure.
     if (!ends.ok) this.#onArrived(this.index, Number.POSITIVE_INFINITY, undefined, undefined);
     else if (ends.value.highWatermark > this.#seen) this.#onArrived(this.index, Number.POSITIVE_INFINITY, ends.value, undefined);
   }

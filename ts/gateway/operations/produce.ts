@@ -7,9 +7,9 @@ import type { Deadline, Deadlines } from '../deadlines.js';
 import type { RoutedPartition, Routing } from '../routing.js';
 import type { MissingTopics } from './missing-topics.js';
 import { recompressed } from './recompressed.js';
-import { validateRecords } from './record-validation.js';
 import type { SequenceCheck } from './sequence-guard.js';
 import { validateTimestamp } from './timestamps.js';
+import { validateRecords } from './topic-record-rules.js';
 
 export type Acks = 'all' | 'leader' | 'none';
 

@@ -6,7 +6,7 @@ import { isIntact } from './intact-batch.js';
 
 /**
  * Returns an error if the batch's largest timestamp is too far in the future. Reads only the header, and allocates nothing
- * for a valid batch. Timestamps that are too old require reading the records; see record-validation.ts.
+ * for a valid batch. Timestamps that are too old require reading the records; see topic-record-rules.ts.
  */
 export function validateTimestamp(
   batch: Uint8Array,

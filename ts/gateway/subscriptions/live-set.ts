@@ -1,4 +1,5 @@
-// The readers of a feed that receive its publishes. Each holds a grant: a number of bytes that it has agreed to accept.
+// The live subscribers of one partition: those that have caught up and receive each new batch as it is published. Each
+// holds a grant, the number of bytes that may be sent to it before its credit is checked again.
 // Grants are stored in one array with a cached minimum, so most publishes compare one number and touch no reader.
 
 /** The interface through which the set calls its readers. */
@@ -6,16 +7,16 @@ export interface LiveReader {
   /** The reader's index in the set, or -1 if it is not a member. */
   liveIndex: number;
   /**
-   * Refunds the `unused` unused bytes of the old grant and returns a new grant of at least `size` bytes. Returns 0 if the
+   * Refunds the `unused` bytes of the old grant and returns a new grant of at least `size` bytes. Returns 0 if the
    * reader cannot accept this publish.
    */
   renew(unused: number, size: number): number;
   /**
-   * Refunds the `unused` unused bytes of the old grant and returns a new grant, possibly 0, for future publishes of any
+   * Refunds the `unused` bytes of the old grant and returns a new grant, possibly 0, for future publishes of any
    * size.
    */
   renewAhead(unused: number): number;
-  /** The most that may be granted in advance. Nonzero only if no other reader shares the credit. */
+  /** The largest grant that `renewAhead` can return. It is 0 if other readers share this reader's credit. */
   readonly aheadMax: number;
   /** Called when the reader leaves the set, with the unused bytes of its grant. */
   refund(unused: number): void;

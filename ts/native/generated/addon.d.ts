@@ -608,6 +608,7 @@ export interface BindingTopicConfig {
   readonly segmentAgeMaxMs?: number
   readonly indexInterval?: number
   readonly isLogAppendTime?: boolean
+  readonly validatesRecords?: boolean
   /** A negative value means unlimited retention. */
   readonly retentionMs?: number
   readonly retentionSize?: number

@@ -1,4 +1,4 @@
-//! Reads and searches that cannot proceed yet.
+//! Segment reads and offset searches that cannot proceed yet.
 
 use super::file_read::FileRead;
 use super::search::Search;

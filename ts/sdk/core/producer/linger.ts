@@ -9,7 +9,7 @@ import type { PartitionQueue } from './partition-queue.js';
 export class Linger {
   /** Partitions whose open batch is lingering, oldest first. */
   readonly #waiting = new Set<PartitionQueue>();
-  /** Partitions whose linger time has expired. */
+  /** Partitions whose linger time has expired, but whose batch stays open while closed batches wait to be sent. */
   readonly #due = new Set<PartitionQueue>();
   /** Partitions whose batch is closed at the end of the current event loop tick. */
   readonly #soon = new Set<PartitionQueue>();

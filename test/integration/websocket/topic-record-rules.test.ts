@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { validateRecords } from '../../../ts/gateway/operations/record-validation.js';
+import { validateRecords } from '../../../ts/gateway/operations/topic-record-rules.js';
 import type { RecordProcessor } from '../../../ts/model/ports.js';
 import { type ProduceRules, produceRulesOf } from '../../../ts/model/produce-rules.js';
 import { recordWork } from '../../../ts/native/codec.js';
