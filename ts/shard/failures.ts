@@ -90,7 +90,8 @@ const messages: Readonly<Partial<Record<Rejection['code'], (...details: Rejectio
     `Incorrect declared batch size, premature EOF reached: the batch declares more records than the ${count} it contains`,
   'records-remaining': (size) =>
     `Incorrect declared batch size, records still remaining in file: ${size} bytes follow the last declared record`,
-  'records-undecodable': (id) => `Failed to decompress record stream: the records are not valid ${compressionNames[id]} data`,
+  'records-undecodable': (id) =>
+    `Failed to decompress record stream: the records are not valid ${compressionNames[id]} data, or use framing that Kafka's Java client cannot read, such as linked LZ4 blocks`,
   'records-too-large': (max) =>
     `Failed to decompress record stream: the records exceed ${max} bytes when decompressed; send smaller batches, or set record.validation=header on the topic`,
   'record-truncated': (index) => `Found invalid record structure: record ${index} is truncated or has an invalid varint`,

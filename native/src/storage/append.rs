@@ -79,13 +79,13 @@ pub struct AppendPath {
 }
 
 impl AppendPath {
-    pub fn new(batch_size_max: u32) -> Self {
+    pub fn new(batch_size_max: u32, decompression_size_per_tick: usize) -> Self {
         Self {
             batch_size_max,
             group: Vec::new(),
             retry: VecDeque::new(),
             reservations: Reservations::default(),
-            validator: RecordValidator::default(),
+            validator: RecordValidator::new(decompression_size_per_tick),
         }
     }
 
@@ -93,7 +93,7 @@ impl AppendPath {
         self.retry.is_empty() && self.reservations.is_idle() && !self.has_deferred()
     }
 
-    /// Whether appends are waiting for the next tick's validation budget.
+    /// Whether appends are waiting for a later tick to be validated.
     pub fn has_deferred(&self) -> bool {
         self.validator.has_deferred()
     }
@@ -120,6 +120,9 @@ impl AppendPath {
     }
 
     /// Reads a bounded number of slots from each ring. Returns true if any ring may have more.
+    ///
+    /// Reading stops at the tick's decompression limit, but only after one group from each ring. So no ring starves, and
+    /// repeated calls drain the rings.
     pub fn read_rings(&mut self, cx: &mut Context<'_>) -> bool {
         let mut has_more = false;
         for index in 0..cx.rings.count() {
@@ -129,7 +132,7 @@ impl AppendPath {
                 if count == 0 {
                     break;
                 }
-                left -= count;
+                left = if self.validator.is_at_work_limit() { 0 } else { left - count };
             }
             has_more |= left == 0;
         }
@@ -230,7 +233,8 @@ impl AppendPath {
         if state.is_quarantined() {
             return Decision::Rejected(AppendError::Damaged);
         }
-        let plan = match plan(state, append, batch_size_max, now.monotonic_ms, |batch| self.validator.validate(handle, batch)) {
+        let validate_records = |header: &BatchHeader, batch: &[u8]| self.validator.validate(handle, header, batch);
+        let plan = match plan(state, append, batch_size_max, now.monotonic_ms, validate_records) {
             Ok(plan) => plan,
             Err(decision) => return decision,
         };
@@ -395,7 +399,7 @@ fn plan(
     append: &PendingAppend,
     batch_size_max: u32,
     now_ms: u64,
-    validate_records: impl FnOnce(&[u8]) -> Verdict,
+    validate_records: impl FnOnce(&BatchHeader, &[u8]) -> Verdict,
 ) -> Result<Plan, Decision> {
     // The store's size limit applies regardless of topic settings and origin, because recovery searches only that far past
     // the journal's end.
@@ -411,7 +415,7 @@ fn plan(
     };
     // As in Kafka, this precedes the sequence check, so an invalid batch is never acknowledged as a duplicate.
     if append.origin == AppendOrigin::Leader && state.config.validates_records {
-        match validate_records(append.slice.bytes()) {
+        match validate_records(&header, append.slice.bytes()) {
             Verdict::Valid => {}
             Verdict::Invalid(error) => return rejected(AppendError::Records(error)),
             Verdict::Deferred => return Err(Decision::Deferred),

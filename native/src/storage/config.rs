@@ -9,6 +9,8 @@ pub struct StoreConfig {
     pub open_files_max: usize,
     /// Maximum number of slots read from each ring per tick.
     pub slots_per_tick: usize,
+    /// Input plus output bytes of decompression after which further compressed batches wait for the next tick.
+    pub decompression_size_per_tick: usize,
     /// Size of one segment write, a whole number of blocks. A partition accumulates this much before writing, unless its
     /// batches get too old.
     pub write_size: usize,
@@ -44,6 +46,7 @@ impl Default for StoreConfig {
             journal: JournalConfig::default(),
             open_files_max: 4096,
             slots_per_tick: 4096,
+            decompression_size_per_tick: 16 << 20,
             write_size: 1 << 20,
             split_size_min: 256 << 10,
             direct_append_size_min: 384 << 10,

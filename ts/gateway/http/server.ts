@@ -51,8 +51,8 @@ interface InFlightRequest {
   readonly exchange: HttpExchange;
   /** Also set if the connection closed first. */
   hasResponded: boolean;
-  /** The body received so far, and its size. */
-  chunks: Uint8Array[];
+  /** Holds the `receivedSize` bytes of the body received so far. Its whole capacity counts against `bodiesSizeMax`. */
+  buffer: Uint8Array;
   receivedSize: number;
   /** Bytes held in the response budget. */
   reservedSize: number;
@@ -111,7 +111,7 @@ export class HttpDispatcher {
   }
 
   #track(exchange: HttpExchange): InFlightRequest {
-    const request: InFlightRequest = { exchange, hasResponded: false, chunks: [], receivedSize: 0, reservedSize: 0 };
+    const request: InFlightRequest = { exchange, hasResponded: false, buffer: empty, receivedSize: 0, reservedSize: 0 };
     this.#requestsInFlight += 1;
     exchange.onFinished(() => {
       request.hasResponded = true;
@@ -124,25 +124,41 @@ export class HttpDispatcher {
 
   #receive(request: InFlightRequest, chunk: Uint8Array, isLast: boolean): void {
     if (request.hasResponded) return;
-    request.receivedSize += chunk.length;
-    this.#bodiesSize += chunk.length;
-    const { bodySizeMax, bodiesSizeMax } = this.#ports;
-    if (request.receivedSize > bodySizeMax || this.#bodiesSize > bodiesSizeMax) {
-      const rejection = request.receivedSize > bodySizeMax ? tooLarge : tooManyBodies;
+    const size = request.receivedSize + chunk.length;
+    const rejection = size > request.buffer.length ? this.#growBuffer(request, size) : undefined;
+    if (rejection !== undefined) {
       this.#releaseBody(request);
       this.#respond(request, rejection);
       return;
     }
-    const { chunks } = request;
-    if (chunk.length > 0) chunks.push(new Uint8Array(chunk));
+    request.buffer.set(chunk, request.receivedSize);
+    request.receivedSize = size;
     if (!isLast) return;
+    const body = request.buffer.subarray(0, size);
     this.#releaseBody(request);
-    void this.#serve(request, chunks.length > 1 ? Buffer.concat(chunks) : (chunks[0] ?? empty));
+    void this.#serve(request, body);
+  }
+
+  /**
+   * Makes the buffer hold at least `size` bytes, or returns the rejection. Chunks are not kept separately, because a client
+   * can send one byte per chunk, and each array takes about 200 bytes of heap.
+   */
+  #growBuffer(request: InFlightRequest, size: number): HttpResponse | undefined {
+    const { bodySizeMax, bodiesSizeMax } = this.#ports;
+    if (size > bodySizeMax) return tooLarge;
+    const previous = request.buffer;
+    const capacity = Math.min(bodySizeMax, Math.max(size, 2 * previous.length));
+    const bodiesSize = this.#bodiesSize + capacity - previous.length;
+    if (bodiesSize > bodiesSizeMax) return tooManyBodies;
+    this.#bodiesSize = bodiesSize;
+    request.buffer = new Uint8Array(capacity);
+    request.buffer.set(previous);
+    return undefined;
   }
 
   #releaseBody(request: InFlightRequest): void {
-    this.#bodiesSize -= request.receivedSize;
-    request.chunks = [];
+    this.#bodiesSize -= request.buffer.length;
+    request.buffer = empty;
     request.receivedSize = 0;
   }
 

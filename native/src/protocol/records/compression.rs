@@ -119,6 +119,26 @@ pub fn decompress(compression: Compression, bytes: &[u8], size_max: usize) -> Re
     Ok(decompressed)
 }
 
+/// Rejects the streams that `Decompressor` reads but Kafka's Java client does not. They would block Java consumers, so
+/// producers may not send them. Batches that are already stored stay readable.
+///
+/// # Errors
+/// `Corrupt`.
+pub fn check_java_compatible(compression: Compression, mut bytes: &[u8]) -> Result<(), CompressionError> {
+    // Some clients write the version little-endian, which snappy-java reads as a large number and accepts.
+    let xerial_version = bytes
+        .strip_prefix(&XERIAL_HEADER[..XERIAL_MAGIC_SIZE])
+        .and_then(<[u8]>::first_chunk)
+        .map(|field| i32::from_be_bytes(*field));
+    match (compression, xerial_version) {
+        (Compression::Snappy, Some(version @ ..1)) => Err(corrupt(compression, format!("incompatible codec version {version}"))),
+        (Compression::Lz4, _) if lz4::Lz4Frame::read_header(&mut bytes)?.has_linked_blocks() => {
+            Err(corrupt(compression, "dependent block stream is unsupported"))
+        }
+        _ => Ok(()),
+    }
+}
+
 fn corrupt(compression: Compression, reason: impl fmt::Display) -> CompressionError {
     CompressionError::Corrupt { compression, reason: reason.to_string() }
 }
@@ -213,6 +233,55 @@ mod tests {
             assert!(matches!(result, Err(CompressionError::Corrupt { .. })), "{compression:?}");
             assert_eq!(decompress(*compression, &compressed, 1000), Ok(text(1000)), "the reused decoder state is clean");
         }
+    }
+
+    /// One LZ4 block of 16 KB that expands to 4,080,020 bytes and then has a match offset of 0.
+    fn lz4_that_fails_late() -> Vec<u8> {
+        let mut frame = FrameEncoder::with_frame_info(FrameInfo::new().block_size(BlockSize::Max4MB), Vec::new());
+        frame.write_all(b"x").unwrap();
+        let block = [&[0x1f, b'x', 1, 0][..], &[0xff; 16_000], &[0, 0x10, b'x', 0, 0, 0x10, b'x']].concat();
+        [&frame.finish().unwrap()[..7], &(block.len() as u32).to_le_bytes(), &block, &[0; 4]].concat()
+    }
+
+    /// Returns the error, and the output bytes that the stream accounts for.
+    fn failure(compression: Compression, bytes: &[u8], size_max: usize) -> (CompressionError, usize) {
+        let mut stream = Decompressor::new(compression, bytes, size_max);
+        loop {
+            match stream.advance() {
+                Ok(has_more) => assert!(has_more, "{compression:?} must fail"),
+                Err(error) => return (error, stream.size() + stream.discarded_size()),
+            }
+        }
+    }
+
+    #[test]
+    fn stops_inside_an_lz4_block_or_a_gzip_chunk_at_the_size_limit() {
+        let too_large = CompressionError::TooLarge { size_max: 1000 };
+        assert_eq!(failure(Compression::Lz4, &lz4_that_fails_late(), 1000), (too_large.clone(), 1000));
+        let stored = [&lz4_that_fails_late()[..7], &(1001u32 | 1 << 31).to_le_bytes(), &[7; 1001], &[0; 4]].concat();
+        assert_eq!(failure(Compression::Lz4, &stored, 1000).0, too_large);
+        assert_eq!(failure(Compression::Gzip, &compress(Compression::Gzip, &[0; 60_000]), 1000), (too_large, 1001));
+    }
+
+    #[test]
+    fn accounts_for_the_output_of_a_decode_that_fails() {
+        let (error, size) = failure(Compression::Lz4, &lz4_that_fails_late(), 64 << 20);
+        assert!(matches!(error, CompressionError::Corrupt { .. }) && size >= 4_080_020, "{error}, {size} bytes");
+        let mut gzip = compress(Compression::Gzip, &[0; 60_000]);
+        *gzip.last_mut().unwrap() ^= 1;
+        assert!(failure(Compression::Gzip, &gzip, 1 << 20).1 >= 60_000);
+        let snappy = snap::raw::Encoder::new().compress_vec(&[0; 60_000]).unwrap();
+        assert!(failure(Compression::Snappy, &snappy[..snappy.len() - 1], 1 << 20).1 >= 60_000);
+        assert!(failure(Compression::Zstd, &compress(Compression::Zstd, &vec![0; 120_000]), 1000).1 >= 120_000);
+    }
+
+    #[test]
+    fn accounts_for_the_rest_of_a_zstd_block_until_it_has_been_read() {
+        let compressed = compress(Compression::Zstd, &vec![0; 120_000]);
+        let mut stream = Decompressor::new(Compression::Zstd, &compressed, 1 << 20);
+        assert!(stream.advance().unwrap() && stream.size() + stream.discarded_size() >= 120_000);
+        while stream.advance().unwrap() {}
+        assert_eq!((stream.size(), stream.discarded_size()), (120_000, 0));
     }
 
     /// The block's five-byte length prefix declares 4 GiB of output.

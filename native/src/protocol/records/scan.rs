@@ -59,6 +59,12 @@ impl<'batch> RecordScanner<'batch> {
         self.stream.chunks.size()
     }
 
+    /// See `Decompressor::discarded_size`.
+    #[must_use]
+    pub fn discarded_size(&self) -> usize {
+        self.stream.chunks.discarded_size()
+    }
+
     fn find_in_stream(&mut self, is_match: impl Fn(&RecordSummary) -> bool) -> Result<Option<RecordSummary>, RecordError> {
         let Self { parser, stream } = self;
         while parser.expects_more() {
@@ -203,7 +209,7 @@ mod tests {
     use super::*;
     use crate::protocol::records::batch::{stamp_compression, HEADER_SIZE};
     use crate::protocol::records::build::{BatchBuilder, NewRecord};
-    use crate::protocol::records::compression::compress;
+    use crate::protocol::records::compression::{check_java_compatible, compress};
     use crate::protocol::records::decode::Records;
     use proptest::prelude::*;
 
@@ -241,10 +247,12 @@ mod tests {
     #[test]
     fn accepts_batches_captured_from_java_and_librdkafka() {
         for client in ["java", "kcat"] {
-            for codec in Compression::ALL.map(Compression::name) {
+            for compression in Compression::ALL {
+                let codec = compression.name();
                 let path = format!("{}/fuzz/corpus/records/{client}-{codec}", env!("CARGO_MANIFEST_DIR"));
                 let batch = std::fs::read(&path).unwrap();
                 assert_eq!(RecordScanner::new(&batch, 1 << 20).unwrap().validate(), Ok(()), "{path}");
+                assert_eq!(check_java_compatible(compression, &batch[HEADER_SIZE..]), Ok(()), "{path}");
             }
         }
     }

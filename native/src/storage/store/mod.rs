@@ -85,7 +85,7 @@ impl Store {
             partitions: Partitions::default(),
             rings: Rings::default(),
             segments: SegmentCache::new(config.open_files_max),
-            appends: AppendPath::new(batch_size_max),
+            appends: AppendPath::new(batch_size_max, config.decompression_size_per_tick),
             writeback: Writeback::default(),
             direct_appender: DirectAppender::default(),
             reads: ReadPath::new(config.read_ahead_stride),

@@ -404,9 +404,9 @@ impl Store {
         self.checkpointer.cancel_retry_delay();
         loop {
             self.flush_all();
-            self.tick(now());
+            let has_more = self.tick(now());
             self.check_closing()?;
-            if self.journal.is_idle() && self.writeback.is_idle() && self.ops.is_idle() && !self.appends.has_deferred() {
+            if self.journal.is_idle() && self.writeback.is_idle() && self.ops.is_idle() && !has_more {
                 break;
             }
             self.wait(now());

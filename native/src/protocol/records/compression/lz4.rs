@@ -10,7 +10,7 @@
 //! Integers are little-endian, and checksums are xxHash32.
 
 use super::{corrupt, Compression, CompressionError};
-use lz4_flex::block::{decompress_into, decompress_into_with_dict};
+use lz4_flex::block::{decompress_into, decompress_into_with_dict, DecompressError};
 use std::hash::Hasher;
 use twox_hash::XxHash32;
 
@@ -47,8 +47,18 @@ impl Lz4Frame {
         Ok(Self { block_size_max, flags, declared_size, size: 0, content_hash: XxHash32::with_seed(0), window: Vec::new() })
     }
 
-    /// Decodes the next block into `output`, which has `block_size_max` bytes. Returns its size, or `None` at the end mark.
-    pub fn decode_block(&mut self, input: &mut &[u8], output: &mut [u8]) -> Result<Option<usize>, CompressionError> {
+    pub fn has_linked_blocks(&self) -> bool {
+        self.flags & INDEPENDENT_BLOCKS == 0
+    }
+
+    /// Decodes the next block into `output`. Returns its size, or `None` at the end mark. `output` is shorter than
+    /// `block_size_max` only if it ends at the caller's limit, `size_max`.
+    pub fn decode_block(
+        &mut self,
+        input: &mut &[u8],
+        output: &mut [u8],
+        size_max: usize,
+    ) -> Result<Option<usize>, CompressionError> {
         let word = u32::from_le_bytes(take(input)?);
         if word == 0 {
             return self.check_end(input).map(|()| None);
@@ -59,14 +69,19 @@ impl Lz4Frame {
             require(take(input)? == XxHash32::oneshot(0, block).to_le_bytes(), "wrong block checksum")?;
         }
         let decoded = if word & STORED != 0 {
-            output[..block.len()].copy_from_slice(block);
+            output.get_mut(..block.len()).ok_or(CompressionError::TooLarge { size_max })?.copy_from_slice(block);
             Ok(block.len())
         } else if self.window.is_empty() {
             decompress_into(block, output)
         } else {
             decompress_into_with_dict(block, output, &self.window)
         };
-        let size = decoded.map_err(|error| corrupt(Compression::Lz4, error))?;
+        let size = decoded.map_err(|error| match error {
+            DecompressError::OutputTooSmall { .. } if output.len() < self.block_size_max => {
+                CompressionError::TooLarge { size_max }
+            }
+            error => corrupt(Compression::Lz4, error),
+        })?;
         self.add_output(&output[..size]);
         Ok(Some(size))
     }
@@ -76,7 +91,7 @@ impl Lz4Frame {
         if self.flags & CONTENT_CHECKSUM != 0 {
             self.content_hash.write(bytes);
         }
-        if self.flags & INDEPENDENT_BLOCKS == 0 {
+        if self.has_linked_blocks() {
             // Trimming only at twice the window size keeps tiny blocks from moving 64 KiB each.
             if self.window.len() >= 2 * WINDOW_SIZE {
                 self.window.drain(..self.window.len() - WINDOW_SIZE);

@@ -7,7 +7,8 @@
 //! lz4      one block, at most 4 MiB        a 64 KiB window
 //! snappy   one block, 32 KiB from Java     none; a raw block is the whole output, at most 22 times the input
 //! ```
-//! The caller's limit on the output therefore also limits the resident memory.
+//! The caller's limit on the output therefore also limits the resident memory. Decoding stops at that limit, except that
+//! zstd finishes its current block.
 
 use super::lz4::Lz4Frame;
 use super::{corrupt, Compression, CompressionError, XERIAL_HEADER, XERIAL_MAGIC_SIZE};
@@ -19,6 +20,10 @@ use zstd::zstd_safe::{get_error_name, DCtx, InBuffer, OutBuffer, ResetDirective}
 const CHUNK_SIZE: usize = 64 << 10;
 /// The densest snappy element takes 3 bytes and copies 64.
 const SNAPPY_RATIO_MAX: usize = 22;
+/// Each further byte of an LZ4 match length copies 255 bytes.
+const LZ4_RATIO_MAX: usize = 255;
+/// zstd decodes a whole block into its window before it returns any of it.
+const ZSTD_BLOCK_SIZE_MAX: usize = 128 << 10;
 /// A buffer or zstd context above this size is freed after use. It leaves room for zstd's 8 MiB window at level 19.
 const REUSED_SIZE_MAX: usize = 9 << 20;
 
@@ -52,6 +57,7 @@ pub struct Decompressor<'input> {
     scratch: Scratch,
     chunk_size: usize,
     size: usize,
+    discarded_size: usize,
     size_max: usize,
 }
 
@@ -74,7 +80,7 @@ impl<'input> Decompressor<'input> {
                 Codec::Zstd { is_inside_frame: true }
             }
         };
-        Self { codec, input, borrowed: None, scratch, chunk_size: 0, size: 0, size_max }
+        Self { codec, input, borrowed: None, scratch, chunk_size: 0, size: 0, discarded_size: 0, size_max }
     }
 
     /// The current chunk. It is empty before the first `advance` and after the last.
@@ -90,6 +96,13 @@ impl<'input> Decompressor<'input> {
         self.size
     }
 
+    /// An upper bound on the bytes that were decoded but are not part of `size`, because the stream failed or was not read to
+    /// its end. The decoders do not report how far they got.
+    #[must_use]
+    pub fn discarded_size(&self) -> usize {
+        self.discarded_size
+    }
+
     /// Decodes the next chunk, which is never empty. Returns false once the stream has ended and its checksums match.
     ///
     /// # Errors
@@ -98,12 +111,14 @@ impl<'input> Decompressor<'input> {
         self.chunk_size = 0;
         while self.chunk_size == 0 {
             let Some(size) = self.decode()? else {
-                self.codec = Codec::Ended;
+                (self.codec, self.discarded_size) = (Codec::Ended, 0);
                 return Ok(false);
             };
             self.check_size(size)?;
             self.size += size;
             self.chunk_size = size;
+            self.discarded_size =
+                if matches!(self.codec, Codec::Zstd { is_inside_frame: true }) { ZSTD_BLOCK_SIZE_MAX } else { 0 };
         }
         Ok(true)
     }
@@ -115,26 +130,31 @@ impl<'input> Decompressor<'input> {
         Ok(())
     }
 
-    /// Returns the size of the next chunk, which may be 0, or `None` at the end of the stream.
+    /// Returns the size of the next chunk, which may be 0, or `None` at the end of the stream. Each codec first sets
+    /// `discarded_size` to the most that it can decode, in case it fails.
     fn decode(&mut self) -> Result<Option<usize>, CompressionError> {
         let Scratch { buffer, zstd } = &mut self.scratch;
+        let size_left = self.size_max - self.size;
+        // One byte beyond the limit shows that the stream exceeds it.
+        let chunk_size_max = CHUNK_SIZE.min(size_left.saturating_add(1));
         match &mut self.codec {
             Codec::Ended => Ok(None),
             Codec::None => {
                 (self.codec, self.borrowed) = (Codec::Ended, Some(self.input));
                 Ok(Some(self.input.len()))
             }
-            Codec::Gzip(decoder) => match decoder.read(with_size(buffer, CHUNK_SIZE)) {
-                Ok(size) => Ok((size > 0).then_some(size)),
-                Err(error) => Err(corrupt(Compression::Gzip, error)),
-            },
+            Codec::Gzip(decoder) => {
+                self.discarded_size = chunk_size_max;
+                let size = decoder.read(with_size(buffer, chunk_size_max)).map_err(|error| corrupt(Compression::Gzip, error))?;
+                Ok((size > 0).then_some(size))
+            }
             Codec::SnappyRaw => {
                 self.codec = Codec::Ended;
                 self.decode_snappy_block(self.input).map(Some)
             }
             Codec::SnappyXerial { has_read_header } => {
                 let truncated = || corrupt(Compression::Snappy, "truncated block");
-                // Ignore the version fields after the magic. Java's reader only requires a compatible version of at least 1.
+                // The version fields are checked only on produce, by `check_java_compatible`.
                 if !std::mem::replace(has_read_header, true) {
                     self.input.split_off(..XERIAL_HEADER.len()).ok_or_else(truncated)?;
                 }
@@ -151,14 +171,17 @@ impl<'input> Decompressor<'input> {
                     Some(frame) => frame,
                     None => frame.insert(Box::new(Lz4Frame::read_header(&mut self.input)?)),
                 };
-                frame.decode_block(&mut self.input, with_size(buffer, frame.block_size_max))
+                let output = with_size(buffer, frame.block_size_max.min(size_left));
+                self.discarded_size = output.len().min(self.input.len() * LZ4_RATIO_MAX);
+                frame.decode_block(&mut self.input, output, self.size_max)
             }
             Codec::Zstd { is_inside_frame } => {
                 if self.input.is_empty() && !*is_inside_frame {
                     return Ok(None);
                 }
                 let context = zstd.as_mut().expect("created with the codec");
-                let (mut from, mut to) = (InBuffer::around(self.input), OutBuffer::around(with_size(buffer, CHUNK_SIZE)));
+                self.discarded_size = chunk_size_max + ZSTD_BLOCK_SIZE_MAX;
+                let (mut from, mut to) = (InBuffer::around(self.input), OutBuffer::around(with_size(buffer, chunk_size_max)));
                 let wanted = context.decompress_stream(&mut to, &mut from);
                 *is_inside_frame = wanted.map_err(|code| corrupt(Compression::Zstd, get_error_name(code)))? > 0;
                 if *is_inside_frame && self.input.is_empty() && to.pos() == 0 {
@@ -178,6 +201,7 @@ impl<'input> Decompressor<'input> {
         if size > block.len() * SNAPPY_RATIO_MAX {
             return Err(corrupt(Compression::Snappy, "a block declares more bytes than it can hold"));
         }
+        self.discarded_size = size;
         snap::raw::Decoder::new().decompress(block, with_size(&mut self.scratch.buffer, size)).map_err(to_error)
     }
 }

@@ -2,19 +2,25 @@
 
 use super::fixture::{batch_of, builder_of, id, sequenced, Fixture, Response};
 use crate::protocol::records::batch::{stamp_compression, stamp_leader_epoch, HEADER_SIZE};
-use crate::protocol::records::compression::{compress, Compression, CompressionError};
+use crate::protocol::records::compression::{compress, decompress, Compression, CompressionError};
 use crate::protocol::records::decode::RecordError;
 use crate::protocol::records::scan::DECOMPRESSED_SIZE_MAX;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
-use crate::storage::AppendError;
-use crate::testing::sim::harness::small_log;
+use crate::storage::{AppendError, StoreConfig};
+use crate::testing::sim::harness::{small_config, small_log};
+use lz4_flex::frame::{BlockMode, FrameEncoder, FrameInfo};
+use std::io::Write;
 
 /// Changes the records of an uncompressed batch, compresses them and makes the length and CRC match.
 fn forged(batch: &[u8], compression: Compression, change: impl FnOnce(&mut [u8])) -> Vec<u8> {
-    let (header, mut records) = (&batch[..HEADER_SIZE], batch[HEADER_SIZE..].to_vec());
+    let mut records = batch[HEADER_SIZE..].to_vec();
     change(&mut records);
-    let mut forged = [header, &compress(compression, &records)].concat();
+    with_payload(batch, compression, &compress(compression, &records))
+}
+
+fn with_payload(batch: &[u8], compression: Compression, payload: &[u8]) -> Vec<u8> {
+    let mut forged = [&batch[..HEADER_SIZE], payload].concat();
     stamp_compression(&mut forged, compression as u8);
     forged
 }
@@ -97,10 +103,97 @@ fn decompression_bombs_take_turns_and_ordinary_batches_overtake_them() {
     let last = fixture.submit(id(1), &batch_of(3, 10));
     fixture.submit(id(2), &second);
     fixture.submit(id(3), &builder_of(4, 100).compression(Compression::Zstd).finish());
-    let mut ends_after_tick = || {
-        fixture.tick();
-        [1, 2, 3].map(|number| fixture.partition(id(number)).end.0)
-    };
-    assert_eq!([ends_after_tick(), ends_after_tick(), ends_after_tick()], [[2, 1, 2], [3, 1, 2], [3, 2, 2]]);
+    assert_eq!([(); 3].map(|()| ends_after_tick(&mut fixture)), [[2, 1, 2], [3, 1, 2], [3, 2, 2]]);
     assert!(matches!(fixture.await_response(last), Response::Appended(ack) if ack.base.0 == 5), "the partition keeps its order");
+}
+
+#[test]
+fn streams_that_java_cannot_read_are_rejected_on_produce_but_still_decompress() {
+    let mut fixture = Fixture::with_partition(1, small_log());
+    let batch = batch_of(1, 100);
+    let records = &batch[HEADER_SIZE..];
+    let mut linked = FrameEncoder::with_frame_info(FrameInfo::new().block_mode(BlockMode::Linked), Vec::new());
+    linked.write_all(records).unwrap();
+    let xerial = |version: [u8; 4]| {
+        let mut payload = compress(Compression::Snappy, records);
+        payload[8..12].copy_from_slice(&version);
+        payload
+    };
+    for (compression, payload, reason) in [
+        (Compression::Lz4, linked.finish().unwrap(), "dependent block stream is unsupported"),
+        (Compression::Snappy, xerial([0; 4]), "incompatible codec version 0"),
+        (Compression::Snappy, xerial([0xff; 4]), "incompatible codec version -1"),
+    ] {
+        let error = CompressionError::Corrupt { compression, reason: reason.to_owned() };
+        assert_eq!(
+            fixture.expect_rejection(id(1), &with_payload(&batch, compression, &payload)),
+            AppendError::Records(error.into())
+        );
+        assert_eq!(decompress(compression, &payload, 1000).unwrap(), records);
+    }
+    for version in [1i32.to_be_bytes(), 1i32.to_le_bytes()] {
+        fixture.append(id(1), &with_payload(&batch, Compression::Snappy, &xerial(version)));
+    }
+}
+
+/// A zstd batch that expands less than 16 times, and so never needs the expansion budget.
+fn ordinary(content: u64) -> Vec<u8> {
+    builder_of(content, 1000).compression(Compression::Zstd).finish()
+}
+
+/// Three partitions with one record each. A tick may decompress two `ordinary` batches: their output alone stays below the limit.
+fn with_small_work_limit() -> Fixture {
+    let mut fixture = Fixture::with_config(1, StoreConfig { decompression_size_per_tick: 2100, ..small_config() });
+    for number in 1..=3 {
+        fixture.create(id(number), small_log());
+        fixture.append(id(number), &batch_of(0, 10));
+    }
+    fixture.run_until_idle();
+    fixture
+}
+
+fn ends_after_tick(fixture: &mut Fixture) -> [u64; 3] {
+    fixture.tick();
+    [1, 2, 3].map(|number| fixture.partition(id(number)).end.0)
+}
+
+#[test]
+fn ordinary_compressed_batches_take_turns_at_the_work_limit_and_keep_their_order() {
+    let mut fixture = with_small_work_limit();
+    (1..=5).for_each(|content| _ = fixture.submit(id(1), &ordinary(content)));
+    fixture.submit(id(1), &batch_of(6, 10));
+    fixture.submit(id(2), &ordinary(7));
+    fixture.submit(id(3), &batch_of(8, 10));
+    assert_eq!([(); 3].map(|()| ends_after_tick(&mut fixture)), [[3, 1, 2], [5, 1, 2], [7, 2, 2]]);
+    fixture.run_until_idle();
+    let acked = fixture.acks.iter().filter(|(partition, _)| *partition == id(1));
+    assert!(acked.map(|(_, ack)| (ack.request_id.0, ack.base.0)).is_sorted_by(|a, b| a.0 < b.0 && a.1 < b.1));
+}
+
+#[test]
+fn ring_is_read_one_group_per_tick_at_the_work_limit_and_can_still_be_drained() {
+    let mut fixture = with_small_work_limit();
+    (0..8).for_each(|content| _ = fixture.submit(id(1), &ordinary(content)));
+    (0..60).for_each(|content| _ = fixture.submit(id(2), &batch_of(content, 10)));
+    assert_eq!([(); 2].map(|()| ends_after_tick(&mut fixture)), [[3, 9, 1], [5, 25, 1]]);
+    fixture.store().read_all_rings();
+    assert_eq!([1, 2].map(|number| fixture.partition(id(number)).end.0), [5, 61]);
+}
+
+#[test]
+fn failed_decompression_counts_towards_the_work_limit() {
+    let mut fixture = with_small_work_limit();
+    let batch = batch_of(1, 3000);
+    let snappy = snap::raw::Encoder::new().compress_vec(&batch[HEADER_SIZE..]).unwrap();
+    fixture.submit(id(1), &with_payload(&batch, Compression::Snappy, &snappy[..snappy.len() - 1]));
+    fixture.submit(id(2), &ordinary(2));
+    assert_eq!([(); 2].map(|()| ends_after_tick(&mut fixture)), [[1, 1, 1], [1, 2, 1]]);
+}
+
+#[test]
+fn batch_deferred_by_the_work_limit_does_not_wait_until_a_bomb_is_paid_off() {
+    let mut fixture = with_small_work_limit();
+    fixture.submit(id(1), &bomb(1, 13 << 20));
+    fixture.submit(id(2), &ordinary(2));
+    assert_eq!([(); 2].map(|()| ends_after_tick(&mut fixture)), [[2, 1, 1], [2, 2, 1]]);
 }
