@@ -101,7 +101,7 @@ impl Fixture {
 
     /// Drives the TLS handshake the way `Net` would: by trying to receive.
     fn handshake(&mut self, socket: SocketId, transport: Peer) -> Peer {
-        let mut peer = Peer::Tls(Box::new(transport), Box::new(TlsClient::new()));
+        let mut peer = Peer::Tls(Box::new(transport), Box::default());
         assert_eq!(self.send(socket, &[b"too early"]), Ok(0));
         for _ in 0..RETRIES_MAX {
             assert!(peer.read().is_empty());

@@ -1,4 +1,4 @@
-// Freezes the current data directory format by creating test/golden/data-directory/NUMBER with the current build. An
+// Freezes the current data directory format by creating test/fixtures/data-directory/NUMBER with the current build. An
 // existing directory is never regenerated: users may have data in that format, and every later version must be able to open
 // it. After an intentional, backward-compatible format change, freeze the next number alongside it.
 //

@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 pub fn lines(name: &str) -> Vec<Value> {
-    let path = format!("{}/../test/golden/kafka/{name}.jsonl", env!("CARGO_MANIFEST_DIR"));
+    let path = format!("{}/../test/fixtures/kafka/{name}.jsonl", env!("CARGO_MANIFEST_DIR"));
     let text = std::fs::read_to_string(path).unwrap();
     text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
