@@ -58,24 +58,24 @@ function exitCodesPage(): string {
   return page('Exit codes', 'ts/model/exit-codes.ts', `| code | meaning |\n|---|---|\n${rows.join('')}`);
 }
 
-/** Metric definitions, keyed by the file that declares them. */
+/** Metric definitions, keyed by the heading of their section. */
 const metricSets: Readonly<Record<string, MetricDefinitions>> = {
-  'ts/coordinator/metrics.ts': coordinatorMetrics,
-  'ts/broker/threads/thread-metrics.ts': threadMetrics,
-  'ts/broker/health/machine-metrics.ts': machineMetrics,
-  'ts/gateway/metric-definitions.ts': gatewayMetricDefinitions,
-  'ts/shard/metrics.ts': shardMetrics,
-  'ts/broker/health/scrape-metrics.ts': collectedMetrics,
-  'ts/broker/health/bottleneck.ts': { limitMetric },
+  'Group coordinators': coordinatorMetrics,
+  Threads: threadMetrics,
+  Machine: machineMetrics,
+  Gateways: gatewayMetricDefinitions,
+  Shards: shardMetrics,
+  'Topics, groups, disk and process': collectedMetrics,
+  Bottleneck: { limitMetric },
 };
 
 function metricsPage(): string {
-  const sections = Object.entries(metricSets).map(([source, metricSet]) => {
+  const sections = Object.entries(metricSets).map(([heading, metricSet]) => {
     const rows = Object.values(metricSet).map((metric) => {
       const labels = [...new Set(metric.series.flatMap((series) => Object.keys(series)))];
       return `| \`${fullName(metric)}\` | ${metric.kind} | ${labels.join(', ')} | ${metric.help} |\n`;
     });
-    return `## ${source}\n\n| name | kind | labels | meaning |\n|---|---|---|---|\n${rows.join('')}`;
+    return `## ${heading}\n\n| name | kind | labels | meaning |\n|---|---|---|---|\n${rows.join('')}`;
   });
   return page('Metrics', 'the metric definitions of each subsystem', sections.join('\n'));
 }

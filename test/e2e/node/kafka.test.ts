@@ -77,7 +77,8 @@ test('responses keep request order when the first request is a long poll', async
 });
 
 test('a fast-path long poll returns early when another request is queued after it', async () => {
-  const node = await startNode(await newData());
+  // The fast path serves only fetches whose partitions are on the connection's own thread.
+  const node = await startNode(await newData(), ['--shards', '1']);
   const client = await KafkaSocket.open(node.kafka);
   await append(client, 'late', batchOf(0, 100));
   const order: string[] = [];

@@ -132,7 +132,8 @@ test('partitions created on a full disk report disk-full and are served once spa
   await kept.writeAll(16);
   // Leave enough space for the topic's metadata, but not for its partition directories.
   disk.fill(64);
-  const why = /partition \d+ of the topic has no disk space for its files \(ENOSPC: .*\): it will be served once space is available/;
+  const why =
+    /partition \d+ of the topic has no disk space for its files \(ENOSPC: .*\): it will be served once space is available/;
   const diskFull = { code: 'disk-full', retriable: true, reason: expect.stringMatching(why) };
   await expect(client.admin.createTopic('wide', { partitions: 200 })).rejects.toMatchObject(diskFull);
   const raw = await Client.open(Number(node.gateway.split(':')[1]));

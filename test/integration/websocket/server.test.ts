@@ -483,7 +483,7 @@ describe.each(webSocketTransports)('%s sockets', (transport) => {
     const second = new TestGateway({ port: server.port }, undefined, transport);
     expect(await second.gateway.listen()).toEqual({
       ok: false,
-      error: expect.stringContaining(`127.0.0.1:${server.port} is already in use`),
+      error: expect.stringContaining(`127.0.0.1:${server.port} is in use`),
     });
     second.gateway.close();
   });

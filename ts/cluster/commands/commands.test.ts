@@ -98,7 +98,7 @@ test('rejects names that differ only in "." and "_", because they collide in met
   const other = (name: string, digit: string) => ({ ...request, name, topicId: digit.repeat(32) as TopicId });
   const dotted = after(image, createTopic(image, other('a.b_c', '2'), defaults));
   for (const name of ['a_b.c', 'a.b.c', 'a_b_c']) {
-    const message = `topic ${name} is too like topic a.b_c: "." and "_" count as the same`;
+    const message = `Topic '${name}' collides with existing topic: a.b_c. The characters '.' and '_' are treated as equal.`;
     expect(createTopic(dotted, other(name, '3'), defaults)).toEqual({ ok: false, error: { error: 'invalid-topic', message } });
   }
   expect(createTopic(dotted, other('a.b_c', '3'), defaults)).toMatchObject({ error: { error: 'topic-exists' } });

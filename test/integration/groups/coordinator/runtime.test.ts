@@ -406,7 +406,7 @@ test('logs at debug level why generations start and end', async () => {
   harness.clock.advance(60_000);
   const memberId = 'c-01010101-0101-4101-8101-010101010101';
   expect(harness.notes).toEqual([
-    `{"group":"g"} generation 0 ended: member ${memberId} joins: started`,
+    `{"group":"g"} generation 0 ended: member ${memberId} joined: started`,
     `{"group":"g"} generation 1 started with 1 members and leader ${memberId}`,
     `{"group":"g"} generation 1 ended: session timed out: ${memberId}`,
     '{"group":"g"} generation 2 has no members',
