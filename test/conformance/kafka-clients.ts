@@ -5,6 +5,7 @@ import { connect } from '../../ts/sdk/node/index.js';
 import { BatchHeader } from '../../ts/wire/records/header.js';
 import { newDirectory } from '../support/directory.js';
 import { Client } from '../support/gateway/client.js';
+import { currentMetricsOf, totalOf } from '../support/metrics.js';
 import { type RunningNode, startNode } from '../support/node-process.mjs';
 
 // Helpers shared by the Kafka client tests: nodes, topics, batches and kcat.
@@ -51,9 +52,7 @@ function asText(bytes: Uint8Array | null): string | null {
 
 /** Returns the number of fetches that are waiting for data. */
 export async function waitingFetches({ url }: RunningNode): Promise<number> {
-  const metrics = await (await fetch(`${url}/metrics`)).text();
-  const samples = [...metrics.matchAll(/^millrace_gateway_delayed_fetches\S* (\d+)$/gm)];
-  return samples.reduce((sum, [, value]) => sum + Number(value), 0);
+  return totalOf('millrace_gateway_delayed_fetches', await currentMetricsOf(url));
 }
 
 export function batchesIn(bytes: Uint8Array): readonly Uint8Array[] {

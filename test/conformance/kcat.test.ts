@@ -179,7 +179,7 @@ test('reaches the end of an empty topic at once, from any start position', async
 
 test('waits on an empty topic and receives a record produced later', async () => {
   await createTopic(node.gateway, 'awaited');
-  await expect.poll(() => waitingFetches(node)).toBe(0);
+  await expect.poll(() => waitingFetches(node), { timeout: 10_000 }).toBe(0);
   const from = (offset: string) => runKcat(node.kafka, ['-C', '-t', 'awaited', '-o', offset, '-c', '1', '-q']);
   const readers = [from('beginning'), from('end')];
   await expect.poll(() => waitingFetches(node), { timeout: 10_000 }).toBe(readers.length);

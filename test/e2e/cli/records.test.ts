@@ -131,7 +131,9 @@ test('the output of consume --json round-trips through produce --json without lo
   const seen = await read('second', records.length);
   const byTime = (a: { timestamp?: unknown }, b: { timestamp?: unknown }) => Number(a.timestamp) - Number(b.timestamp);
   expect([...seen].sort(byTime)).toMatchObject([...records].sort(byTime).map((record) => ({ topic: 'second', ...record })));
-  expect(await read('second', records.length)).toEqual(jsonLinesOf(printed).map((record) => ({ ...record, topic: 'second' })));
+  // Partitions arrive in any order. The offsets are compared too, which covers the order within each.
+  const copies = jsonLinesOf(printed).map((record): (typeof seen)[number] => ({ ...record, topic: 'second' }));
+  expect([...seen].sort(byTime)).toEqual(copies.sort(byTime));
 });
 
 test('stores non-string JSON as JSON text, and defaults the timestamp to now', async () => {

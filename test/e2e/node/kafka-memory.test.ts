@@ -3,7 +3,7 @@ import { encodeRequest } from '../../../ts/wire/kafka/frames.js';
 import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
-import { metricsOf, valuesBy } from '../../support/metrics.js';
+import { metricsOf, totalOf, valuesBy } from '../../support/metrics.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 
 removeDirectoriesAfterwards();
@@ -19,10 +19,9 @@ function longRequest(number: number): Uint8Array {
 }
 
 test('clients that send many requests without reading use bounded memory, are disconnected, and do not block others', async () => {
-  const node = await startNode(await newDirectory(), ['--memory', '192MiB']);
-  // Each of the three threads has its own budget, so this is the usage of the fullest one.
-  const requestMemory = async () =>
-    Math.max(0, ...Object.values(valuesBy('gateway', 'millrace_gateway_kafka_request_memory_bytes', await metricsOf(node.url))));
+  // One shard, because each thread has its own budget and these clients must compete for the same one.
+  const node = await startNode(await newDirectory(), ['--memory', '64MiB', '--shards', '1']);
+  const requestMemory = async () => totalOf('millrace_gateway_kafka_request_memory_bytes', await metricsOf(node.url));
   const wellBehaved = await KafkaSocket.open(node.kafka);
   const frame = longRequest(1);
   const greedy = await Promise.all(Array.from({ length: 6 }, () => KafkaSocket.open(node.kafka)));
@@ -49,7 +48,6 @@ test('clients that send many requests without reading use bounded memory, are di
   for (let count = 0; count < 5; count++) expect((await wellBehaved.request(metadata, 9, small)).topics).toHaveLength(1);
   for (const client of greedy) client.close();
   expect((await wellBehaved.request(metadata, 9, small)).topics).toHaveLength(1);
-  // The other threads release the memory, and publish that, in their own time.
   await expect.poll(requestMemory, { timeout: 20_000 }).toBeLessThan(MiB);
 });
 

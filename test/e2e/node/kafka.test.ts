@@ -12,6 +12,7 @@ import { crc32c } from '../../../ts/wire/records/crc32c.js';
 import { layout } from '../../../ts/wire/records/layout.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
+import { currentMetricsOf, totalOf } from '../../support/metrics.js';
 import { killAll, startFailingNode, startNode } from '../../support/node-process.mjs';
 
 // Tests the Kafka listener of a real node over raw sockets, with behaviour that well-behaved clients never show.
@@ -93,7 +94,8 @@ test('a fast-path long poll returns early when another request is queued after i
 });
 
 test('a slow reader gets intact batches long after they left the rings, and does not block others', async () => {
-  const node = await startNode(await newData(), ['--memory', '192MiB']);
+  // One shard, because each thread has its own fetch memory and both readers must share it.
+  const node = await startNode(await newData(), ['--memory', '64MiB', '--shards', '1']);
   const [slow, quick] = [await KafkaSocket.open(node.kafka), await KafkaSocket.open(node.kafka)];
   const size = 200_000;
   let appended = 0;
@@ -162,8 +164,12 @@ test('acks=0 batches are stored in order, and a rejected one closes the connecti
   send(batchOf(4, 10).fill(0, 30));
   await closed;
   await expect.poll(() => node.log.join('\n'), { timeout: 10_000 }).toContain('producer silent uses acks=0');
-  const { responses } = await other.request(fetch, 11, fetching('silent', 0, 1 << 20));
-  expect(checkBatches(responses[0]?.partitions[0]?.records ?? new Uint8Array(0), 0, 10)).toBe(3);
+  const storedCount = async () => {
+    const { responses } = await other.request(fetch, 11, fetching('silent', 0, 1 << 20));
+    return checkBatches(responses[0]?.partitions[0]?.records ?? new Uint8Array(0), 0, 10);
+  };
+  // Nothing above waits for the partition's shard to make the batches durable, and only then can they be fetched.
+  await expect.poll(storedCount, { timeout: 10_000 }).toBe(3);
 });
 
 test('on shutdown, a node responds to waiting fetches and exits', async () => {
@@ -172,9 +178,8 @@ test('on shutdown, a node responds to waiting fetches and exits', async () => {
   await append(client, 'quiet', batchOf(0, 10));
   const waiting = client.request(fetch, 12, fetching('quiet', 1, 1 << 20, 300_000));
   const closed = once(client.socket, 'close');
-  // A round trip on another connection gives the node time to start the fetch.
-  const other = await KafkaSocket.open(node.kafka);
-  await other.request(metadata, 1, { topics: [] });
+  const waitingCount = async () => totalOf('millrace_gateway_delayed_fetches', await currentMetricsOf(node.url));
+  await expect.poll(waitingCount, { timeout: 10_000 }).toBe(1);
   expect(await node.kill('SIGTERM')).toBe(0);
   expect((await waiting).responses[0]?.partitions[0]).toMatchObject({ errorCode: 0, highWatermark: 1 });
   await closed;

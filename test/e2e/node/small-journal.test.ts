@@ -1,4 +1,4 @@
-import { statSync } from 'node:fs';
+import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { connect } from '../../../ts/sdk/node/index.js';
@@ -59,6 +59,8 @@ test('a journal grows to its configured size, rounded down to whole blocks', asy
   const value = 'x'.repeat(900_000);
   await Promise.all(Array.from({ length: 24 }, () => producer.send({ topic: 'large', value })));
   await client.close();
-  expect(statSync(join(data, 'journal', '00000.journal')).size).toBe(Math.floor(3_000_000 / 4096) * 4096);
+  // Only the journal of the partition's shard grows.
+  const sizes = readdirSync(join(data, 'journal')).map((name) => statSync(join(data, 'journal', name)).size);
+  expect(Math.max(...sizes)).toBe(Math.floor(3_000_000 / 4096) * 4096);
   expect(await node.kill('SIGTERM')).toBe(0);
 });

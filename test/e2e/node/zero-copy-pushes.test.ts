@@ -161,8 +161,12 @@ test('a deleted topic’s files are removed although a stalled subscriber holds 
   await new Promise((resolve) => setTimeout(resolve, 300));
   const before = segmentsIn(data);
   await producer.request({ deleteTopic: { name: topic } });
-  await producer.request({ createTopic: { name: 'other', partitions: 1 } });
-  for (let number = 0; number < 150; number++) await producer.produce('other', batchOf([textOf(number)], Date.now()));
+  // Fill the journal of every shard, to reach the one that held the topic. Consecutive partitions are on consecutive shards.
+  const partitions = readdirSync(join(data, 'journal')).length;
+  await producer.request({ createTopic: { name: 'other', partitions } });
+  for (let number = 0; number < 150 * partitions; number++) {
+    await producer.produce('other', batchOf([textOf(number)], Date.now()), number % partitions);
+  }
   await expect.poll(() => before.some((path) => existsSync(path)), { timeout: 20_000 }).toBe(false);
   slow.resume();
   await slow.until(() => slow.events().includes('deleted') || slow.closed !== undefined);
