@@ -14,12 +14,12 @@ removeDirectoriesAfterwards();
 const clients = {
   kafkajs: {
     open: (kafka: string, ...login: readonly string[]) => openNodeClient('kafkajs', kafka, ...login),
-    rejected: /KafkaJSSASLAuthenticationError: .*nobody is known by this name and password/,
+    rejected: /KafkaJSSASLAuthenticationError: .*Invalid username or password/,
     unauthenticated: /Closed connection/,
   },
   java: {
     open: (kafka: string, ...login: readonly string[]) => openJava('KafkaClient', kafka, ...login),
-    rejected: /SaslAuthenticationException: .*nobody is known by this name and password/,
+    rejected: /SaslAuthenticationException: .*Invalid username or password/,
     unauthenticated: /not present in metadata/,
   },
 };
