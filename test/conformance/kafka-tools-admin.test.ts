@@ -34,7 +34,7 @@ test('kafka-topics creates, lists, describes, grows and deletes a topic', async 
   await tools.expectSuccess('kafka-topics', ['--alter', ...one, '--partitions', '3']);
   expect(await tools.expectSuccess('kafka-topics', ['--describe', ...one])).toContain('PartitionCount: 3');
   expect(await tools.expectFailure('kafka-topics', ['--alter', ...one, '--partitions', '1'])).toMatch(
-    /InvalidPartitions|3 partitions/,
+    /InvalidPartitions|already has 3 partition/,
   );
   for (const state of ['--under-replicated-partitions', '--unavailable-partitions', '--under-min-isr-partitions'])
     expect(await tools.expectSuccess('kafka-topics', ['--describe', state])).toBe('');

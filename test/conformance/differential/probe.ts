@@ -23,6 +23,7 @@ let markerCount = 0;
  * for other requests and some get their connection closed.
  */
 export class BrokerProbe {
+  #sharedSocket: KafkaSocket | undefined;
   readonly #address: string;
   readonly #responses = new Map<string, unknown>();
   readonly #names = new Map<unknown, string>();
@@ -64,10 +65,22 @@ export class BrokerProbe {
     request: Encodable<Request>,
     version = api.served[1],
   ): Promise<Decoded<Response>> {
-    const socket = await KafkaSocket.open(this.#address);
+    const socket = this.#sharedSocket ?? (await KafkaSocket.open(this.#address));
     try {
       return await socket.request(api, version, request);
     } finally {
+      if (socket !== this.#sharedSocket) socket.close();
+    }
+  }
+
+  /** Sends all requests of `work` on one connection. Otherwise each request has its own. */
+  async onOneConnection(work: () => Promise<void>): Promise<void> {
+    const socket = await KafkaSocket.open(this.#address);
+    this.#sharedSocket = socket;
+    try {
+      await work();
+    } finally {
+      this.#sharedSocket = undefined;
       socket.close();
     }
   }

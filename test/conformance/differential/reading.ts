@@ -61,7 +61,10 @@ export async function fetches(broker: BrokerProbe): Promise<void> {
   await broker.probe('the zero id', fetch, fetching('', noTopicId, [{}]));
 }
 
-export async function fetchSessions(broker: BrokerProbe): Promise<void> {
+/** A Millrace fetch session belongs to the thread that serves its connection, so these requests share one, as a client's do. */
+export const fetchSessions = (broker: BrokerProbe): Promise<void> => broker.onOneConnection(() => probeFetchSessions(broker));
+
+async function probeFetchSessions(broker: BrokerProbe): Promise<void> {
   // Millrace does not create a session for only a few partitions.
   const many = Array.from({ length: 70 }, (_, partition) => ({ partition }));
   const id = await filled(broker, 'followed', many.length);
