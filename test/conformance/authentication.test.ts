@@ -47,7 +47,7 @@ describe.each(Object.entries(clients))('%s', (name, { open, rejected, unauthenti
     listener.reasons.length = 0;
     const client = await open(listener.address, 'alice', 'wrong');
     await expect(client.call('topics')).rejects.toThrow(rejected);
-    expect(listener.reasons).toContain('a name or password that is not known');
+    expect(listener.reasons).toContain('invalid username or password');
   });
 
   test('is disconnected when it sends a request without authenticating', async () => {
