@@ -7,6 +7,7 @@ interface CommandEntry {
   load(): Promise<{ command: Command }>;
 }
 
+/** All commands, in the order that `millrace --help` lists them. */
 export const registry: readonly CommandEntry[] = [
   { commandName: 'start', load: () => import('./commands/start.js') },
   { commandName: 'topic create', load: () => import('./commands/topic-create.js') },
@@ -20,13 +21,12 @@ export const registry: readonly CommandEntry[] = [
   { commandName: 'cluster connections', load: () => import('./commands/cluster-connections.js') },
   { commandName: 'cluster log-level', load: () => import('./commands/cluster-log-level.js') },
   { commandName: 'doctor', load: () => import('./commands/doctor.js') },
-  // Commands are matched by prefix, so longer names must come first.
-  { commandName: 'bench compare', load: () => import('./commands/bench-compare.js') },
-  { commandName: 'bench report', load: () => import('./commands/bench-report.js') },
-  { commandName: 'bench save-baseline', load: () => import('./commands/bench-save-baseline.js') },
-  { commandName: 'bench', load: () => import('./commands/bench.js') },
   { commandName: 'tune', load: () => import('./commands/tune.js') },
   { commandName: 'log append', load: () => import('./commands/log-append.js') },
   { commandName: 'log dump', load: () => import('./commands/log-dump.js') },
   { commandName: 'log verify', load: () => import('./commands/log-verify.js') },
+  { commandName: 'bench', load: () => import('./commands/bench.js') },
+  { commandName: 'bench compare', load: () => import('./commands/bench-compare.js') },
+  { commandName: 'bench report', load: () => import('./commands/bench-report.js') },
+  { commandName: 'bench save-baseline', load: () => import('./commands/bench-save-baseline.js') },
 ];

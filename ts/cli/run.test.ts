@@ -37,6 +37,12 @@ test('--help lists every command', async () => {
   for (const { commandName } of registry) expect(out).toContain(`\n  ${commandName} `);
 });
 
+test('--help lists the bench commands last, with bench before its subcommands', async () => {
+  const { out } = await millrace('--help');
+  const names = [...out.matchAll(/^ {2}([a-z]\S*(?: \S+)?) {2}/gm)].map(([, name]) => name);
+  expect(names.slice(-4)).toEqual(['bench', 'bench compare', 'bench report', 'bench save-baseline']);
+});
+
 test('-h shows help unless it is the value of an option', async () => {
   const help = await millrace('log', 'verify', '-h');
   expect(help.reason).toBe('done');

@@ -68,7 +68,9 @@ function takesValue(word = '', options: OptionTable): boolean {
 }
 
 async function find(args: readonly string[]): Promise<{ commandName: string; command: Command; rest: readonly string[] }> {
-  for (const { commandName, load } of registry) {
+  // Commands are matched by prefix, so "bench compare" must be tried before "bench".
+  const longestFirst = registry.toSorted((a, b) => b.commandName.length - a.commandName.length);
+  for (const { commandName, load } of longestFirst) {
     const words = commandName.split(' ');
     if (words.every((word, index) => args[index] === word)) {
       return { commandName, command: (await load()).command, rest: args.slice(words.length) };

@@ -57,7 +57,7 @@ export const brokerSettings = {
   kafka: { kind: 'addresses', default: '127.0.0.1:9092', help: 'Addresses to listen on for Kafka clients.' },
   'kafka-advertised': {
     kind: 'addresses',
-    help: 'Addresses advertised to Kafka clients. Give one for each address in kafka; port 0 means the bound port. Defaults to the bound addresses.',
+    help: 'Addresses advertised to Kafka clients. Give one for each --kafka address; port 0 means the bound port. Defaults to the bound addresses.',
   },
   gateway: { kind: 'address', default: '127.0.0.1:9080', help: 'Address to listen on for WebSocket and HTTP clients.' },
   'gateway-advertised': {
@@ -83,7 +83,7 @@ export const brokerSettings = {
     min: 1,
     // A ring has lease words for at most this many readers (ring/layout.ts).
     max: 32,
-    help: 'Number of shards to spread partitions over. Each shard runs on its own thread with its own gateway. Defaults to the number of cores minus one, limited by the memory available for the rings between threads: at most 4 with 256MiB and 12 with 2GiB.',
+    help: 'Number of shards to spread partitions over. Each shard is a thread that stores partitions and serves clients. Defaults to the number of cores minus one, limited by --memory: at most 4 with 256MiB and 12 with 2GiB.',
   },
   cores: {
     kind: 'cores',
@@ -93,7 +93,7 @@ export const brokerSettings = {
     kind: 'size',
     value: 'SIZE',
     min: 64 * 2 ** 20,
-    help: 'Total memory for rings, buffers and caches. The process itself needs about 90 MiB more. Defaults to one eighth of the machine memory, but at least 256MiB and at most 2GiB.',
+    help: 'Total memory for buffers and caches. The process itself needs about 90 MiB more. Defaults to one eighth of the machine memory, but at least 256MiB and at most 2GiB.',
   },
   journal: {
     kind: 'size',

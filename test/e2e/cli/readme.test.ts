@@ -61,14 +61,14 @@ test('every command in the README quick start works as described', { timeout: 15
   expect(help).toContain('Usage: millrace COMMAND');
   expect(started).toMatch(/^\{"ready":true.*\nready\n$/);
   expect(numbers).toContain('created numbers: 3 partitions, replication factor 1, durability fsync\n1000000\ntopic numbers, id ');
-  expect(stderr).toMatch(/1000000 records acknowledged by numbers .* durability fsync/);
+  expect(stderr).toMatch(/1000000 records written to topic 'numbers' and acknowledged .* durability fsync/);
   expect(JSON.parse(orders?.trim() ?? '')).toMatchObject({ key: 'ann', value: 'three apples', headers: { shop: '7' } });
-  expect(stderr).toMatch(/1 record acknowledged by copies/);
+  expect(stderr).toMatch(/1 record written to topic 'copies' and acknowledged/);
   expect(page).toMatch(/^<title>.*Millrace.*<\/title>\n\d{5,}\n$/);
   expect(program).toContain("durability: 'fsync'");
   expect(program).toContain('ann: three apples\nben: two pears\n');
   expect(survivors).toMatch(/^1\n\{"ready":true.*\n200000\n$/);
-  expect(stderr).toMatch(/200000 records acknowledged by survivors/);
+  expect(stderr).toMatch(/200000 records written to topic 'survivors' and acknowledged/);
   expect(doctor).toMatch(/sync/);
   expect(log).toMatch(/clean, \d+ batches\nexit code 0\n/);
   // Topic ids are random, so any topic may come last.

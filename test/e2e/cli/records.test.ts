@@ -26,7 +26,7 @@ test('consume returns the produced lines in order, and produce reports the durab
   const result = await cli.run(['produce', 'lines'], input);
   expect({ status: result.status, stdout: result.stdout }).toEqual({ status: 0, stdout: '' });
   expect(result.stderr).toMatch(
-    /^millrace: 20002 records acknowledged by lines in [\d.]+ s, durability fsync: on stable media\n$/,
+    /^millrace: 20002 records written to topic 'lines' and acknowledged in [\d.]+ s, durability fsync: on stable media\n$/,
   );
   expect(await cli.out(['consume', 'lines', '--from', 'beginning', '--max', '20002'])).toBe(`${input}\n`);
 });
@@ -34,8 +34,10 @@ test('consume returns the produced lines in order, and produce reports the durab
 test('the summary reflects a weaker durability or acks setting', async () => {
   await cli.out(['topic', 'create', 'less', '--config', 'durability=buffered']);
   expect((await cli.run(['produce', 'less'], 'x\n')).stderr).toContain('durability buffered');
-  expect((await cli.run(['produce', 'less', '--acks', '0'], 'x\n')).stderr).toContain('1 record sent to less');
-  expect((await cli.run(['produce', 'less', '--acks', '1'], 'x\n')).stderr).toContain('1 record acknowledged by less');
+  expect((await cli.run(['produce', 'less', '--acks', '0'], 'x\n')).stderr).toContain("1 record sent to topic 'less' in");
+  expect((await cli.run(['produce', 'less', '--acks', '1'], 'x\n')).stderr).toContain(
+    "1 record written to topic 'less' and acknowledged",
+  );
 });
 
 test('keyless records spread over all partitions and stay ordered within each', async () => {

@@ -38,7 +38,7 @@ test('Ctrl-C on produce sends and counts complete lines, drops a partial line, a
   child.kill('SIGINT');
   const { status, stderr } = await result;
   expect(status).toBe(130);
-  expect(stderr).toMatch(/^millrace: stopped by Ctrl-C; 2 records acknowledged by interrupted/);
+  expect(stderr).toMatch(/^millrace: stopped by Ctrl-C; 2 records written to topic 'interrupted' and acknowledged/);
   expect(await cli.out(['consume', 'interrupted', '--from', 'beginning', '--idle-exit', '1.5'])).toBe('one\ntwo\n');
 });
 
@@ -59,7 +59,7 @@ test('Ctrl-C on produce while the node is down reports the unacknowledged record
   const { status, stderr } = await result;
   expect(status).toBe(130);
   expect(stderr).toMatch(
-    /closed with unacknowledged records after 2000 ms without a connection.*; 1 record acknowledged by left.*; 1 failed/,
+    /closed with unacknowledged records after 2000 ms without a connection.*; 1 record written to topic 'left' and acknowledged.*; 1 failed/,
   );
 });
 
@@ -88,7 +88,7 @@ test('Ctrl-C ends produce when its buffer is full and the node is down', async (
   const { status, stderr } = await result;
   expect(status).toBe(130);
   expect(stderr).toMatch(
-    /closed with unacknowledged records after 2000 ms without a connection.*; 1 record acknowledged by stuck.*; \d+ failed/,
+    /closed with unacknowledged records after 2000 ms without a connection.*; 1 record written to topic 'stuck' and acknowledged.*; \d+ failed/,
   );
 });
 
@@ -104,7 +104,7 @@ test('Ctrl-C with many records in flight reports exactly the number stored', asy
   child.kill('SIGINT');
   const { status, stderr } = await result;
   expect(status).toBe(130);
-  const count = Number(/(\d+) records acknowledged/.exec(stderr)?.[1]);
+  const count = Number(/(\d+) records written to topic '\S+' and acknowledged/.exec(stderr)?.[1]);
   const { partitions } = JSON.parse(await cli.out(['topic', 'describe', 'much', '--json']));
   expect(partitions[0].highWatermark).toBe(count);
 });
@@ -153,7 +153,9 @@ test('commands survive a node restart and report the reconnection', async () => 
   await startNode(directory, ['--gateway', first.gateway]);
   const written = await writing.result;
   expect(written.status).toBe(0);
-  expect(written.stderr).toMatch(/lost connection to \S+ .*\nmillrace: reconnected\nmillrace: 2 records acknowledged/);
+  expect(written.stderr).toMatch(
+    /lost connection to \S+ .*\nmillrace: reconnected\nmillrace: 2 records written to topic '\S+' and acknowledged/,
+  );
   expect(await reading.result).toMatchObject({ status: 0, stdout: 'one\ntwo\nthree\n' });
 });
 

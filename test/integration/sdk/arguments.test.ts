@@ -42,6 +42,12 @@ test.each<readonly [string, Call]>([
   ['headers must be', send({ topic: 't', value: 'x', headers: new Map([['a', 'b']]) })],
   ['headers must be', send({ topic: 't', value: 'x', headers: [{ key: 'a', value: 'b' }] })],
   ['headers must be', send({ topic: 't', value: 'x', headers: ['ab'] })],
+  [
+    'keys must be strings or bytes, but got number; for other types, create the producer with keySerializer',
+    send({ topic: 't', key: 1, value: 'x' }),
+  ],
+  ['create the producer with valueSerializer', send({ topic: 't', value: {} })],
+  ['headers must be strings or bytes, but got number', send({ topic: 't', value: 'x', headers: { a: 1 } })],
   ['invalid timestamp null', send({ topic: 't', value: 'x', timestamp: null })],
   [
     "a serializer must return a Uint8Array or null, not '1'",
@@ -63,6 +69,7 @@ test.each<readonly [string, Call]>([
   ],
   ['invalid start position "earliest": expected \'beginning\'', (client) => client.consumer({ topics: ['t'], from: 'earliest' })],
   ['invalid start position', (client) => client.consumer({ topics: ['t'], from: { offset: 1, time: 1 } })],
+  ["offset must be a number, not '0'", (client) => client.consumer({ topics: ['t'], from: { offset: '0' } })],
   ["assign: unknown option 'token'; did you mean 'resumeToken'?", (client) => consumer(client).assign(['t'], { token: '' })],
   ['seek: the topic must be a string', (client) => consumer(client).seek({ ...partition, offset: '1' })],
   ['invalid start position 5', (client) => consumer(client).seek('t', 0, 5)],
@@ -82,7 +89,14 @@ test.each<readonly [string, Call]>([
   ["unknown option 'numPartitions'; did you mean 'partitions'?", ({ admin }) => admin.createTopic('u', { numPartitions: 6 })],
   ['createTopic: the topic must be a string, not an object', ({ admin }) => admin.createTopic({ topic: 'u' })],
   ['createTopic: the options must be an object, not 6', ({ admin }) => admin.createTopic('u', 6)],
-  ['configs must be an object with string values', ({ admin }) => admin.createTopic('u', { configs: { 'retention.ms': 5 } })],
+  [
+    "alterTopicConfigs: configs['a'] must be a string or null, not the boolean true",
+    ({ admin }) => admin.alterTopicConfigs('t', { b: null, a: true }),
+  ],
+  [
+    "createTopic: configs['retention.ms'] must be a string, not the number 5",
+    ({ admin }) => admin.createTopic('u', { configs: { 'retention.ms': 5 } }),
+  ],
   ["ensureTopic: unknown option 'numPartitions'", ({ admin }) => admin.ensureTopic('u', { numPartitions: 6 })],
   ['createPartitions: partitions must be', ({ admin }) => admin.createPartitions('t', { count: 6 })],
   ["unknown option 'dryRun'; did you mean 'validateOnly'?", ({ admin }) => admin.createPartitions('t', 6, { dryRun: true })],

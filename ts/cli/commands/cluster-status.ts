@@ -48,7 +48,7 @@ export const command = defineCommand({
             ['shards', String(node.shards)],
             ['connections', String(node.connections)],
             ['subscriptions', String(node.subscriptions)],
-            ['data size', sizeText(node.dataSize)],
+            ['topic data', sizeText(node.dataSize)],
             ['disk free', sizeText(node.diskFree)],
             ...node.reasons.map((reason) => ['note', reason]),
           ],

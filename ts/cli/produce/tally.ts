@@ -88,9 +88,10 @@ function rank(durability: AckedDurability): number {
 export function deliveryText(tally: Tally, isInterrupted: boolean): string {
   const { acknowledged: count, durability, failed, failure, elapsedMs } = tally;
   const records = `${count} record${count === 1 ? '' : 's'}`;
-  const action = durability === 'none' ? 'sent to' : 'acknowledged by';
+  const topic = `topic '${tally.topic}'`;
+  const action = durability === 'none' ? `sent to ${topic}` : `written to ${topic} and acknowledged`;
   const guarantee = durability === undefined ? '' : `, durability ${durability}: ${durabilityDescriptions[durability]}`;
-  const outcome = `${records} ${action} ${tally.topic} in ${(elapsedMs / 1000).toFixed(2)} s${guarantee}`;
+  const outcome = `${records} ${action} in ${(elapsedMs / 1000).toFixed(2)} s${guarantee}`;
   if (failure !== undefined) return `${failure}; ${outcome}${failed > 0 ? `; ${failed} failed` : ''}`;
   return isInterrupted ? `stopped by Ctrl-C; ${outcome}` : outcome;
 }

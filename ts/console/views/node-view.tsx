@@ -102,7 +102,7 @@ function Facts({ facts }: { readonly facts: NodeInfo }) {
           <Row name="Kafka connections">{count(clients?.kafka ?? Number.NaN)}</Row>
           <Row name="WebSocket connections">{count(clients?.webSocket ?? Number.NaN)}</Row>
           <Row name="WebSocket subscriptions">{count(clients?.subscriptions ?? Number.NaN)}</Row>
-          <Row name="Data on disk">{size(facts.dataSize)}</Row>
+          <Row name="Topic data">{size(facts.dataSize)}</Row>
           <Row name="Disk free">{size(facts.diskFree)}</Row>
         </tbody>
       </table>

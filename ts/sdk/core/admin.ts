@@ -13,9 +13,8 @@ import {
   checkArgument,
   checkOptions,
   checkTopicName,
-  isPlainObject,
+  objectOf,
   partitionNumbers,
-  type Rule,
   rule,
   type Shape,
 } from './arguments.js';
@@ -100,13 +99,8 @@ const changeShape: Shape<ChangeOptions> = { validateOnly: aBoolean };
 const topicShape: Shape<Omit<NewTopic, 'validateOnly'>> = {
   partitions: aCount,
   replicationFactor: aCount,
-  configs: objectOf('string', aString.test),
+  configs: objectOf(aString),
 };
-
-function objectOf(what: string, test: Rule['test']): Rule {
-  const expected = `an object with ${what} values, such as { 'retention.ms': '60000' }`;
-  return rule(expected, (value) => isPlainObject(value) && Object.values(value as object).every(test));
-}
 
 export interface ClusterDescription {
   readonly clusterId: string;
@@ -223,7 +217,7 @@ export class Admin {
       'alterTopicConfigs',
       'configs',
       configs,
-      objectOf('string or null', (value) => value === null || aString.test(value)),
+      objectOf(rule('a string or null', (value) => value === null || aString.test(value))),
     );
     checkOptions('alterTopicConfigs', options, changeShape);
     const { validateOnly = false } = options;

@@ -9,6 +9,8 @@ import { invalidArgument } from './errors.js';
 export interface Rule {
   readonly expected: string;
   readonly isRequired?: true;
+  /** For an object: the rule for the value of each property. */
+  readonly values?: Rule;
   test(value: unknown): boolean;
 }
 
@@ -38,14 +40,24 @@ export function arrayOf(what: string, item: Rule): Rule {
   return rule(`an array of ${what}`, (value) => Array.isArray(value) && value.every(item.test));
 }
 
+export function objectOf(values: Rule): Rule {
+  return { ...anObject, values };
+}
+
 /** Whether `value` keeps its contents in properties, unlike an array, a Map or a Date. */
 export function isPlainObject(value: unknown): boolean {
   return typeof value === 'object' && tagOf(value) === 'Object';
 }
 
 /** Throws unless `value` follows the rule. `method` and `name` identify it in the message. */
-export function checkArgument(method: string, name: string, value: unknown, { expected, test }: Rule): void {
+export function checkArgument(method: string, name: string, value: unknown, { expected, test, values }: Rule): void {
   if (!test(value)) throw invalidArgument(`${method}: ${name} must be ${expected}, not ${describe(value)}`);
+  if (values === undefined) return;
+  for (const [key, item] of Object.entries(value as object)) {
+    if (values.test(item)) continue;
+    const type = typeof item === 'number' || typeof item === 'boolean' ? `the ${typeof item} ` : '';
+    throw invalidArgument(`${method}: ${name}['${key}'] must be ${values.expected}, not ${type}${describe(item)}`);
+  }
 }
 
 export function checkTopicName(method: string, topic: unknown): void {

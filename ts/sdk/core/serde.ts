@@ -11,15 +11,19 @@ const decoder = new TextDecoder('utf-8', { fatal: true });
 
 export type Bytes = Uint8Array | string | null;
 
-/** The default serializer: passes bytes through, encodes strings as UTF-8, and maps null and undefined to null. */
-export const defaultSerializer: Serializer<Bytes | undefined> = (value) => {
-  if (typeof value === 'string') return encoder.encode(value);
-  if (value instanceof Uint8Array) return value;
-  if (value === null || value === undefined) return null;
-  throw invalidArgument(
-    `without a serializer, keys and values must be strings or bytes, but got ${typeof value}; for objects, create the producer with valueSerializer: json.serialize`,
-  );
-};
+/**
+ * Returns the default serializer for one part of a record. It passes bytes through, encodes strings as UTF-8, and maps null
+ * and undefined to null.
+ */
+export function defaultSerializer(part: 'key' | 'value' | 'header'): Serializer<unknown> {
+  return (value) => {
+    if (typeof value === 'string') return encoder.encode(value);
+    if (value instanceof Uint8Array) return value;
+    if (value === null || value === undefined) return null;
+    const advice = part === 'header' ? '' : `; for other types, create the producer with ${part}Serializer: json.serialize`;
+    throw invalidArgument(`${part}s must be strings or bytes, but got ${typeof value}${advice}`);
+  };
+}
 
 /**
  * The default deserializer: returns a view into the batch. Copy values that you keep for long, because a view keeps the

@@ -1,7 +1,7 @@
 import { isOffset } from '../../../model/offset.js';
 import type { StartAt } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
-import { isPlainObject } from '../arguments.js';
+import { aNumber, checkArgument, isPlainObject } from '../arguments.js';
 import { invalidArgument } from '../errors.js';
 
 /** Where to start reading. `time` selects the first record whose timestamp is at or after that time. */
@@ -11,6 +11,7 @@ export function startAt(from: StartPosition): Draft<StartAt> {
   if (from === 'beginning') return { beginning: {} };
   if (from === 'end') return { end: {} };
   if (isPlainObject(from) && Object.keys(from).length === 1) {
+    if ('offset' in from) checkArgument('invalid start position', 'offset', from.offset, aNumber);
     if ('offset' in from && isOffset(from.offset)) return { offset: from.offset };
     const timestampMs = 'time' in from ? Math.floor(Number(from.time ?? Number.NaN)) : Number.NaN;
     if (isOffset(timestampMs)) return { timestampMs };

@@ -42,6 +42,7 @@ export interface RecordMetadata {
 const recordFields: readonly string[] = ['topic', 'key', 'value', 'headers', 'timestamp', 'partition'];
 const noHeaders: readonly RecordHeader[] = [];
 const encoder = new TextEncoder();
+const serializeHeader = defaultSerializer('header');
 
 /** Rejects a record with an unknown field or without a value. This runs for every record, so it allocates nothing. */
 export function checkRecord(method: string, record: ProducerRecord<unknown, unknown>): void {
@@ -67,7 +68,7 @@ export function headersOf(headers: ProducerRecord['headers']): readonly RecordHe
   const rows: unknown = isPlainObject(headers) ? Object.entries(headers) : headers;
   if (!Array.isArray(rows) || !rows.every(isHeaderPair))
     throw invalidArgument('headers must be an object such as { name: value }, or an array of [name, value] pairs');
-  return rows.map(([name, value]) => ({ name: encoder.encode(name), value: defaultSerializer(value, '') }));
+  return rows.map(([name, value]) => ({ name: encoder.encode(name), value: serializeHeader(value, '') }));
 }
 
 function isHeaderPair(row: unknown): row is readonly [string, Bytes] {
