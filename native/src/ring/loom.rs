@@ -98,7 +98,7 @@ fn doorbell(consumer: Fence, producer: Fence) {
         let ring = ring();
         let other = Arc::clone(&ring);
         let publisher = thread::spawn(move || other.header.publish(SLOT, || producer.run()));
-        let sleeps = ring.header.fall_asleep(|| consumer.run()) == 0;
+        let sleeps = ring.header.prepare_to_sleep(|| consumer.run()) == 0;
         let rings = publisher.join().unwrap();
         assert!(!sleeps || rings, "consumer sleeps with an unread slot");
     });
@@ -133,16 +133,16 @@ fn space(owner: Fence, producer: Fence, reader: Fence) {
         let waiting = Arc::clone(&ring);
         let waiting = thread::spawn(move || {
             let fits = waiting.header.wait_for_head(SLOT, || producer.run()) >= SLOT;
-            (fits, !fits && waiting.header.consumer_sleeps())
+            (fits, !fits && waiting.header.is_consumer_asleep())
         });
         let lease = Arc::clone(&ring);
         let lease = thread::spawn(move || lease.header.release_lease(0, || reader.run()));
-        ring.header.fall_asleep(|| owner.run());
+        ring.header.prepare_to_sleep(|| owner.run());
         let reclaimed = ring.header.reclaim(SLOT, || owner.run());
 
         let (fits, producer_rings) = waiting.join().unwrap();
         let reader_rings = lease.join().unwrap();
-        let is_noticed = fits || reclaimed.producer_can_go_on || producer_rings || reader_rings;
+        let is_noticed = fits || reclaimed.must_wake_producer || producer_rings || reader_rings;
         assert!(is_noticed, "the producer waits for space that is free");
     });
 }
