@@ -78,7 +78,7 @@ export interface NetEvents {
   drained?(connection: number, unsentSize: number): void;
   /**
    * The last `remainingSize` bytes of a queued file region can no longer be sent from the file. Nothing more is sent until
-   * `mend` supplies them.
+   * `resumeInterruptedSend` supplies them.
    */
   sendInterrupted?(connection: number, remainingSize: number): void;
   /** A delegated feed needs JavaScript: its credit is nearly used up, or a batch must be read from disk. */

@@ -12,7 +12,7 @@
 //!   sockets ◄─────┴── sending.rs ◄── response.rs: encoded bytes, plus records left in place
 //! ```
 //! A connection's responses must be sent in request order, so at any moment a connection is served either here or by
-//! JavaScript, never by both. `client.rs` describes the handover. See docs/decisions/0024-express-requests.md for the
+//! JavaScript, never by both. `client.rs` describes the handover. See decision 0024 for the
 //! rationale.
 //!
 //! Runs on a data thread, next to that thread's sockets and store. The caller supplies the time. No ring memory or file

@@ -100,7 +100,7 @@ pub struct Connection {
     pub has_progress: bool,
     /// The connection's index in the flush in progress.
     pub flush_index: Option<u32>,
-    /// A buffered send is stuck on an unreadable file region, and needs `mend` to continue.
+    /// A buffered send is stuck on an unreadable file region, and waits for `resume_interrupted_sendfile`.
     pub is_sendfile_interrupted: bool,
     /// The channels that it subscribes to. Most connections have none, the rest one or two.
     pub channels: Vec<ChannelNumber>,

@@ -41,8 +41,8 @@ pub enum NetEvent {
     Writable { connection: ConnectionNumber, is_unreadable: bool },
     /// The socket accepted some of the output that `post` had buffered. `unsent` bytes remain.
     Drained { connection: ConnectionNumber, unsent: usize },
-    /// A buffered send has `left` bytes remaining in a file that can no longer be sent from. Nothing is sent until `mend`
-    /// supplies those bytes.
+    /// A buffered send has `left` bytes remaining in a file that can no longer be sent from. Nothing is sent until
+    /// `resume_interrupted_sendfile` supplies those bytes.
     SendfileInterrupted { connection: ConnectionNumber, left: usize },
     /// A partition's live subscribers need JavaScript: their send budget is nearly used up, or data must be read for them.
     FeedWanted { channel: ChannelNumber },

@@ -19,7 +19,7 @@ export interface FastPathPorts extends FastPathSockets {
 const noBytes = new Uint8Array(0);
 
 /**
- * The TypeScript side of the Kafka fast path (docs/decisions/0024-express-requests.md). Supplies the topic policies that
+ * The TypeScript side of the Kafka fast path (decision 0024). Supplies the topic policies that
  * let native code handle eligible requests by itself, and builds the error responses for requests that it rejects.
  */
 export class KafkaFastPath {

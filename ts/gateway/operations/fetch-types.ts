@@ -61,7 +61,7 @@ export interface FetchPorts {
   readonly sizeMax: number;
   /** Maximum number of waiting fetches. Further fetches respond immediately with the available data. */
   readonly waitingMax: number;
-  /** Whether sockets can send file regions zero-copy (docs/decisions/0018-lent-segments.md). */
+  /** Whether sockets can send file regions zero-copy (decision 0018). */
   readonly allowsZeroCopy: boolean;
 }
 

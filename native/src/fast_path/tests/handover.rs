@@ -77,7 +77,7 @@ fn next_request_does_not_wait_for_javascript_to_learn_of_a_finished_send() {
     client.send(&Frame::request(3, 0, 7).0);
     fixture.run_until(|fixture| fixture.js_frames.len() == 1);
     let (connection, recv_buffer, _) = fixture.js_frames.pop_front().unwrap();
-    let directory = TempDir::new("express-trail");
+    let directory = TempDir::new("fast-path-trail");
     let path = directory.path().join("answer");
     std::fs::write(&path, [&1000_u32.to_be_bytes()[..], &[7; 1000]].concat()).expect("written");
     let file = SharedFile::open(&path).expect("opens");

@@ -227,7 +227,7 @@ fn random_scenarios_hold_on_a_simulated_disk() {
 #[test]
 fn random_scenarios_hold_on_real_files() {
     for seed in 0..2 {
-        let directory = TempDir::new(&format!("express-{seed}"));
+        let directory = TempDir::new(&format!("fast-path-{seed}"));
         let create_io = || -> Box<dyn Io> { open_io(IoChoice::Auto, PageCache::Buffered).expect("an io").io };
         let harness = Harness::on_real_files(Box::new(create_io), directory.path().to_owned(), small_config());
         let config = LogConfig { segment_size_max: 1 << 20, ..small_log() };

@@ -1,5 +1,5 @@
 //! Read-ahead: loads a file range into the page cache and verifies it there, on a thread that is allowed to block on the
-//! device (docs/decisions/0044-scouts-go-ahead-of-readers.md).
+//! device (decision 0044).
 //!
 //! mmap is the only way to inspect the bytes without a copy and to request 2 MiB pages, which are much cheaper than small
 //! ones. Touching a mapped page that the device cannot read raises SIGBUS. Each block is therefore first populated by a

@@ -13,7 +13,7 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How file data is sent to a client (docs/decisions/0018-lent-segments.md).
+/// How file data is sent to a client (decision 0018).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SendMethod {
     Sendfile,

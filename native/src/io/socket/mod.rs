@@ -114,7 +114,7 @@ pub trait Sockets {
     fn receive(&mut self, receives: &mut [Receive]);
     fn send(&mut self, slices: &[RawSlice], sends: &mut [Send]);
     /// Sends from files. All real implementations use sendfile, because an io_uring splice goes to a worker thread and costs
-    /// more (docs/decisions/0018-lent-segments.md).
+    /// more (decision 0018).
     fn send_spans(&mut self, sends: &mut [SendSpan]);
     /// Shuts down the sending side, so that the peer sees EOF.
     fn shutdown_write(&mut self, socket: SocketId);

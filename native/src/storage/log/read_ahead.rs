@@ -1,6 +1,6 @@
 //! Read-ahead policy for segment files. Each sequential reader gets a read-ahead stream, which loads the next bytes into the
 //! page cache and verifies them, so that the reader can be served with zero-copy. The stream then drops the pages that no
-//! other reader has requested (docs/decisions/0044-scouts-go-ahead-of-readers.md). This module only makes decisions;
+//! other reader has requested (decision 0044). This module only makes decisions;
 //! `storage/read/read_ahead.rs` carries them out.
 //!
 //! ```text
