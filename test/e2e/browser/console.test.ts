@@ -192,7 +192,8 @@ test('the filter applies to both existing and new records', async () => {
   await page.getByText('Showing 11 of 11 matching, 22 received').waitFor();
   await jumpTo(page, 'Beginning');
   await page.getByText('Showing 11 of 11 matching, 22 received').waitFor();
-  expect(await rowOf(page, 'odd').count()).toBe(11);
+  // The label was the same before the jump, so the list may still be reloading.
+  await expect.poll(() => rowOf(page, 'odd').count()).toBe(11);
 });
 
 test('shows no new records while paused, and misses none after resuming', async () => {
@@ -260,7 +261,7 @@ test('supports keyboard navigation, themes and the shortcut list', async () => {
   await page.getByRole('combobox', { name: 'Theme' }).selectOption('Dark');
   const dark = await backgroundColor();
   await page.getByRole('combobox', { name: 'Theme' }).selectOption('Light');
-  expect(await backgroundColor()).not.toBe(dark);
+  await expect.poll(backgroundColor).not.toBe(dark);
   await page.keyboard.press('Escape');
   await page.getByRole('heading', { name: 'keys', level: 1 }).click();
   await page.keyboard.press('n');
