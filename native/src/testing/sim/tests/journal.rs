@@ -307,7 +307,10 @@ fn recovery_syncs_an_unsynced_journal_entry_before_applying_it() {
         let mut fixture = Fixture::with_partition(seed, small_log());
         fixture.append_each(id(1), 0..6, 600);
         fixture.checkpoint();
+        // Let the commit marker finish, so that the next journal write is the truncation's.
         fixture.disk.advance(100_000_000);
+        fixture.tick();
+        fixture.run_until_idle();
         // The journal write with the truncation is in flight when the process is killed.
         fixture.request_partition_op(id(1), PartitionOp::Truncate { to: Offset(2) });
         let journal = fixture.journal_path();
@@ -322,7 +325,9 @@ fn recovery_syncs_an_unsynced_journal_entry_before_applying_it() {
         let boundaries = {
             let mut fixture = setup(seed);
             fixture.open();
-            fixture.disk.boundaries()
+            let boundaries = fixture.disk.boundaries();
+            assert_eq!(fixture.contents(id(1)), [0, 1], "seed {seed}: recovery finds the unsynced truncation");
+            boundaries
         };
         for count in 0..boundaries {
             let mut fixture = setup(seed);
