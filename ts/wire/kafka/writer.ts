@@ -53,7 +53,7 @@ export class Writer {
     this.#bytes = bytes;
   }
 
-  /** Bytes written so far, including spans. */
+  /** The size of the message so far, including the `Span`s (such as record batches) that are sent without being copied. */
   get size(): number {
     return this.position + this.#gapsSize;
   }
