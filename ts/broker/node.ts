@@ -169,7 +169,17 @@ export class Node {
     );
     const [gatewayName = config.gateway] = config['gateway-advertised'] ?? [];
     const nodes = [
-      { nodeId, gateway: formatAddress(gatewayName), kafka: (config['kafka-advertised'] ?? config.kafka).map(formatAddress) },
+      {
+        nodeId,
+        brokerEpoch: 1,
+        state: 'active' as const,
+        rack: undefined,
+        shardsCount,
+        version: '',
+        peer: undefined,
+        gateway: formatAddress(gatewayName),
+        kafka: (config['kafka-advertised'] ?? config.kafka).map(formatAddress),
+      },
     ];
     const facts = { nodeId, nodes, autoCreateTopics: config['auto.create.topics.enable'], topicDefaults };
     const { batchSizeMax } = directory.report;

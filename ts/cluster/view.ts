@@ -29,13 +29,23 @@ export interface ViewChange {
 export function routeOf(topic: TopicImage, results: HostResults, shardsCount: number, defaults: TopicDefaults): TopicRoute {
   const { topicId, name, settings } = topic;
   const known = results.get(topicId);
-  const partitions = topic.partitions.map(({ leaderEpoch }, partition): PartitionRoute => {
+  const partitions = topic.partitions.map(({ leader, leaderEpoch }, partition): PartitionRoute => {
     const shard = shardOf(topicId, partition, shardsCount);
-    return { topicId, partition, shard, leaderEpoch, ...routeStatus(known?.get(partition)) };
+    return {
+      topicId,
+      partition,
+      shard,
+      leader,
+      leaderEpoch,
+      replicas: [leader],
+      isr: [leader],
+      elr: [],
+      ...routeStatus(known?.get(partition)),
+    };
   });
   const { durability, batchSizeMax, isLogAppendTime } = settings;
   const rules = produceRulesOf(topic.configs, defaults);
-  return { topicId, name, durability, batchSizeMax, isLogAppendTime, rules, partitions };
+  return { topicId, name, durability, batchSizeMax, isLogAppendTime, rules, minInSyncReplicas: 1, partitions };
 }
 
 function routeStatus(result: HostResult | undefined): Pick<PartitionRoute, 'handle' | 'offlineReason' | 'produceRejection'> {
@@ -59,12 +69,15 @@ export class View implements ClusterView {
   readonly autoCreateTopics: boolean;
   readonly topicDefaults: TopicDefaults;
   clusterId = '';
+  readonly controllerId: number;
+  readonly metadataVersion = 1;
   readonly #byId = new Map<TopicId, ViewedTopic>();
   readonly #byName = new Map<string, ViewedTopic>();
 
   constructor({ nodeId, nodes, autoCreateTopics, topicDefaults }: StaticViewInfo) {
     this.nodeId = nodeId;
     this.nodes = nodes;
+    this.controllerId = nodeId;
     this.autoCreateTopics = autoCreateTopics;
     this.topicDefaults = topicDefaults;
   }

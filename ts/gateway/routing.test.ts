@@ -6,7 +6,17 @@ import { Routing } from './routing.js';
 import type { ShardCalls } from './shard-calls.js';
 
 const topicId = '0'.repeat(32) as TopicId;
-const route = (partition: number, shard: number, handle: number) => ({ topicId, partition, shard, handle, leaderEpoch: 1 });
+const route = (partition: number, shard: number, handle: number) => ({
+  topicId,
+  partition,
+  shard,
+  handle,
+  leaderEpoch: 1,
+  leader: 1,
+  replicas: [1],
+  isr: [1],
+  elr: [],
+});
 const topic: TopicRoute = {
   topicId,
   name: 't',
@@ -14,6 +24,7 @@ const topic: TopicRoute = {
   batchSizeMax: 1,
   isLogAppendTime: false,
   rules: produceRulesOf({}, {}),
+  minInSyncReplicas: 1,
   partitions: [
     route(0, 0, 7),
     route(1, 0, -1),

@@ -29,6 +29,12 @@ export const errors = {
   'timed-out': { code: 8, kafka: 7, retry: 'later', text: 'the request timed out; it may or may not have been applied' },
   internal: { code: 9, kafka: -1, retry: 'never', text: 'internal error; see the node log for details' },
   overloaded: { code: 10, kafka: 89, retry: 'later', text: 'a queue is full; the request was not applied' },
+  'no-controller': {
+    code: 11,
+    kafka: 7,
+    retry: 'later',
+    text: 'the cluster has no controller, because a majority of its voters is not reachable; the request was not applied',
+  },
 
   'unknown-topic': { code: 20, kafka: 3, retry: 'refresh', text: 'the topic does not exist; create it first' },
   'unknown-partition': { code: 21, kafka: 3, retry: 'refresh', text: 'the partition does not exist' },
@@ -52,6 +58,22 @@ export const errors = {
   },
   'invalid-assignment': { code: 30, kafka: 39, retry: 'never', text: 'the replica assignment is invalid' },
   'policy-violation': { code: 31, kafka: 44, retry: 'never', text: 'the topic configuration does not allow this request' },
+  'leader-not-available': { code: 32, kafka: 5, retry: 'refresh', text: 'the partition has no leader at the moment' },
+  'leader-changed': {
+    code: 33,
+    kafka: 6,
+    retry: 'refresh',
+    text: 'the leader changed before the batch was replicated; it may or may not have been stored',
+  },
+  'offset-not-available': {
+    code: 34,
+    kafka: 78,
+    retry: 'later',
+    text: 'the new leader does not know the high watermark yet',
+  },
+  'election-not-needed': { code: 35, kafka: 84, retry: 'never', text: 'the partition does not need a leader election' },
+  'preferred-leader-not-available': { code: 36, kafka: 80, retry: 'later', text: 'the preferred leader is not in sync' },
+  'eligible-leaders-not-available': { code: 37, kafka: 83, retry: 'later', text: 'no replica of the partition is available' },
 
   'corrupt-batch': { code: 40, kafka: 2, retry: 'never', text: 'the record batch is corrupt or malformed' },
   'batch-too-large': { code: 41, kafka: 10, retry: 'never', text: 'the record batch is larger than the topic allows' },
@@ -83,6 +105,12 @@ export const errors = {
     kafka: 19,
     retry: 'later',
     text: 'there are fewer in-sync replicas than the topic requires',
+  },
+  'not-enough-replicas-after-append': {
+    code: 51,
+    kafka: 20,
+    retry: 'later',
+    text: 'the batch was written, but to fewer in-sync replicas than the topic requires; it may or may not be kept',
   },
 
   'storage-failed': {

@@ -1,3 +1,4 @@
+import type { ClusterNode, LeaderElectionRequest, LeaderElectionResult, QuorumDescription } from './cluster.js';
 import type { Failure } from './errors.js';
 import type { TopicId } from './ids.js';
 import type { LogLevel } from './log-level.js';
@@ -43,17 +44,27 @@ export type { Durability } from './topic-settings.js';
 
 // The data plane, as seen by a gateway.
 
-/** Where a partition is served on this node. Immutable: any change creates a new object. */
+/** Where a partition is served. Immutable: any change creates a new object. */
 export interface PartitionRoute {
   readonly topicId: TopicId;
   readonly partition: number;
+  /** The shard that holds the partition on this node, or would hold it. */
   readonly shard: number;
   /**
-   * The shard's handle for the partition, valid until the node restarts. Negative if the shard could not open the
-   * partition.
+   * The shard's handle for the partition, valid until the node restarts. Negative if this node does not lead the partition,
+   * or if the shard has not opened it.
    */
   readonly handle: number;
+  /** The handle of this node's replica, if it has one that it does not lead. */
+  readonly followerHandle?: number;
+  /** `noNode` if the partition is offline. */
+  readonly leader: number;
   readonly leaderEpoch: number;
+  /** Node IDs, with the preferred leader first. */
+  readonly replicas: readonly number[];
+  readonly isr: readonly number[];
+  /** Eligible leader replicas: not in sync, but known to hold every committed record. */
+  readonly elr: readonly number[];
   /** Why the shard could not open the partition. */
   readonly offlineReason?: Failure;
   /**
@@ -71,6 +82,8 @@ export interface TopicRoute {
   readonly batchSizeMax: number;
   readonly isLogAppendTime: boolean;
   readonly rules: ProduceRules;
+  /** `min.insync.replicas`, before it is capped by a partition's number of replicas. */
+  readonly minInSyncReplicas: number;
   /** All partitions, indexed by partition number. */
   readonly partitions: readonly PartitionRoute[];
 }
@@ -219,6 +232,15 @@ export interface PartitionDescription extends PartitionOffsets {
   readonly leaderEpoch: number;
   readonly size: number;
   readonly segmentsCount: number;
+  /** Present if the partition has other replicas. */
+  readonly replication?: ReplicationProgress;
+}
+
+/** How far each replica has come, as the leader knows it. */
+export interface ReplicationProgress {
+  readonly logEnd: Offset;
+  /** The durable end of each follower that has reported one in this leader epoch. */
+  readonly followers: readonly { readonly nodeId: number; readonly end: Offset }[];
 }
 
 /**
@@ -234,10 +256,13 @@ export type SubmitStatus = 'accepted' | 'full' | 'closed';
  */
 export type AppendSubmitStatus = SubmitStatus | 'blocked' | 'unordered';
 
+/** Whether an append is acknowledged once the leader has stored it, or once all in-sync replicas have. */
+export type Acks = 'leader' | 'all';
+
 /** One gateway's interface to one shard. Calls of the same kind for the same partition start in call order. */
 export interface ShardPort {
-  /** The batch is copied before this returns. */
-  append(handle: number, batch: Uint8Array, done: (result: Result<Appended, Failure>) => void): AppendSubmitStatus;
+  /** The batch is copied before this returns. `acks` defaults to `all`. */
+  append(handle: number, batch: Uint8Array, done: (result: Result<Appended, Failure>) => void, acks?: Acks): AppendSubmitStatus;
   /**
    * Reads whole batches, starting with the one that contains `offset`. Returns at most `sizeMax` bytes, but always at least
    * one batch. Set `allowFileRegion` if the caller can send from file regions.
@@ -311,6 +336,10 @@ export interface ClusterCommands {
     assignments?: Assignments,
   ): Promise<Result<TopicRoute, Failure>>;
   alterTopic(name: string, change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>>;
+  /** Changes the cluster's defaults for topic configs. The names are those of broker settings, such as `log.retention.ms`. */
+  alterTopicDefaults(change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>>;
+  electLeaders(request: LeaderElectionRequest): Promise<Result<readonly LeaderElectionResult[], Failure>>;
+  describeQuorum(): Promise<Result<QuorumDescription, Failure>>;
   /** Allocates a producer ID that has never been used. */
   allocateProducer(): Promise<Result<{ readonly producerId: number; readonly producerEpoch: number }, Failure>>;
 }
@@ -350,9 +379,14 @@ export interface DebugLog {
 export interface ClusterView {
   readonly clusterId: string;
   readonly nodeId: number;
-  readonly nodes: readonly { readonly nodeId: number; readonly gateway: string; readonly kafka: readonly string[] }[];
+  /** All registered nodes, including fenced ones, in order of their IDs. */
+  readonly nodes: readonly ClusterNode[];
+  /** `noNode` during an election, and while this node cannot reach the quorum. */
+  readonly controllerId: number;
+  /** The version of the metadata records that the cluster writes. Every registered node can read it. */
+  readonly metadataVersion: number;
   readonly autoCreateTopics: boolean;
-  /** The broker's defaults for configs that a topic does not set. */
+  /** The cluster's defaults for configs that a topic does not set. */
   readonly topicDefaults: TopicDefaults;
   topic(name: string): TopicRoute | undefined;
   topicById(id: TopicId): TopicRoute | undefined;
@@ -364,7 +398,10 @@ export interface ClusterView {
 /** Provides the current cluster view and notifies of changes. */
 export interface ClusterWatch {
   readonly view: ClusterView;
-  /** Registers a callback that runs after each change, with the topics that were created, changed or deleted. */
+  /**
+   * Registers a callback that runs after each change, with the topics that were created, changed or deleted. The list is
+   * empty if only the nodes or the controller changed.
+   */
   onChange(callback: (changed: readonly { readonly name: string; readonly topicId: TopicId }[]) => void): void;
 }
 

@@ -1,4 +1,4 @@
-//! Process-level functions: exit, supervisor notification, allocator settings and CPU affinity.
+//! Process-level functions: exit, supervisor notification, allocator settings, CPU affinity and descriptors.
 
 use super::guarded;
 use crate::io::{exit_immediately, notify_supervisor, pin_thread_to_core};
@@ -26,4 +26,10 @@ pub fn return_large_memory() {
 #[napi]
 pub fn pin_to_core(core: u32) -> Option<String> {
     guarded(|| pin_thread_to_core(core as usize).err().map(|error| error.to_string()))
+}
+
+/// Duplicates a file descriptor. Returns `None` if the process has run out of them.
+#[napi]
+pub fn duplicate_descriptor(descriptor: i32) -> Option<i32> {
+    crate::io::duplicate_descriptor(descriptor).ok()
 }

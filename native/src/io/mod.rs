@@ -28,7 +28,7 @@ pub use disk::uring::UringIo;
 pub use error::{IoError, IoResult};
 pub use os::affinity::pin_thread_to_core;
 pub use os::allocator::set_mmap_threshold;
-pub use os::descriptors::descriptors_max;
+pub use os::descriptors::{descriptors_max, duplicate_descriptor};
 pub use os::doorbell::{Doorbell, EventFd};
 pub use os::exit::exit_immediately;
 pub use os::large_pages::{prefer_large_pages, LARGE_PAGE_SIZE};

@@ -31,7 +31,21 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
     return {
       clusterId: 'test-cluster',
       nodeId: 1,
-      nodes: [{ nodeId: 1, gateway: '127.0.0.1:9080', kafka: [] }],
+      nodes: [
+        {
+          nodeId: 1,
+          brokerEpoch: 1,
+          state: 'active',
+          rack: undefined,
+          shardsCount: this.shards,
+          version: '0',
+          peer: undefined,
+          gateway: '127.0.0.1:9080',
+          kafka: [],
+        },
+      ],
+      controllerId: 1,
+      metadataVersion: 1,
       autoCreateTopics: this.autoCreateTopics,
       topicDefaults: {},
       topic: (name) => this.topics.get(name),
@@ -56,6 +70,7 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
         batchSizeMax: 1 << 20,
         isLogAppendTime: false,
         rules: produceRulesOf(configs, {}),
+        minInSyncReplicas: 1,
         partitions: [],
       },
       partitions,
@@ -71,6 +86,10 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
       shard: this.#handles % this.shards,
       handle: this.#handles++,
       leaderEpoch: 1,
+      leader: 1,
+      replicas: [1],
+      isr: [1],
+      elr: [],
     }));
     const created = { ...topic, partitions: [...topic.partitions, ...added] };
     this.topics.set(topic.name, created);
@@ -113,6 +132,7 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
         batchSizeMax: 1,
         isLogAppendTime: false,
         rules: produceRulesOf({}, {}),
+        minInSyncReplicas: 1,
         partitions: [],
       });
     }
@@ -149,6 +169,23 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
     if (configs === undefined) return failed({ error: 'unknown-topic' });
     if (!validateOnly) this.configs.set(name, { ...configs, ...change.set });
     return ok(undefined);
+  }
+
+  async alterTopicDefaults(): Promise<Result<void, Failure>> {
+    return failed({ error: 'invalid-config' });
+  }
+
+  async electLeaders() {
+    return ok([]);
+  }
+
+  async describeQuorum() {
+    return ok({
+      controllerId: 1,
+      quorumEpoch: 1,
+      commitIndex: 1,
+      members: [{ nodeId: 1, isVoter: true, logEnd: 1, silentMs: 0 }],
+    });
   }
 
   async allocateProducer() {

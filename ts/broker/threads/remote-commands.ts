@@ -18,6 +18,9 @@ export class RemoteCommands implements ClusterCommands, NodeCommands {
   deleteTopic: ClusterCommands['deleteTopic'] = (...args) => this.#call('deleteTopic', args);
   addPartitions: ClusterCommands['addPartitions'] = (...args) => this.#call('addPartitions', args);
   alterTopic: ClusterCommands['alterTopic'] = (...args) => this.#call('alterTopic', args);
+  alterTopicDefaults: ClusterCommands['alterTopicDefaults'] = (...args) => this.#call('alterTopicDefaults', args);
+  electLeaders: ClusterCommands['electLeaders'] = (...args) => this.#call('electLeaders', args);
+  describeQuorum: ClusterCommands['describeQuorum'] = (...args) => this.#call('describeQuorum', args);
   allocateProducer: ClusterCommands['allocateProducer'] = (...args) => this.#call('allocateProducer', args);
   setLogLevel: NodeCommands['setLogLevel'] = (...args) => this.#call('setLogLevel', args);
   listConnections: NodeCommands['listConnections'] = () => this.#call('listConnections', []);

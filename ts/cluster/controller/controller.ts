@@ -236,6 +236,10 @@ export class Controller implements ClusterCommands {
     return deleted.ok ? ok(deleted.value.topicId) : deleted;
   }
 
+  alterTopicDefaults: ClusterCommands['alterTopicDefaults'] = async () => failed({ error: 'no-controller' });
+  electLeaders: ClusterCommands['electLeaders'] = async () => failed({ error: 'no-controller' });
+  describeQuorum: ClusterCommands['describeQuorum'] = async () => failed({ error: 'no-controller' });
+
   allocateProducer(): Promise<Result<NewProducer, Failure>> {
     if (this.#isStopped) return Promise.resolve(failed({ error: 'shutting-down' }));
     return new Promise((resolve) => this.#producerIds.allocate(resolve));

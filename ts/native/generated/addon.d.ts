@@ -43,6 +43,8 @@ export interface Addon {
   diskSpace(path: string): BindingSpace
   /** Called by the supervisor when a worker that held a lease on the ring has exited. */
   dropDeadRingLease(memory: SharedMemory, index: number): string | null
+  /** Duplicates a file descriptor. Returns `None` if the process has run out of them. */
+  duplicateDescriptor(descriptor: number): number | null
   /** Exits immediately, without flushing or waiting for threads. Acknowledged data is safe at any moment. */
   endProcess(code: number): void
   /**

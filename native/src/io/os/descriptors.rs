@@ -6,3 +6,13 @@ pub fn descriptors_max() -> usize {
     unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &mut limit) };
     usize::try_from(limit.rlim_cur).unwrap_or(usize::MAX)
 }
+
+/// Returns a new descriptor for the same open file or socket, which stays open when the original is closed.
+pub fn duplicate_descriptor(descriptor: i32) -> std::io::Result<i32> {
+    // SAFETY: fcntl touches no memory, and fails with EBADF if the descriptor is not open.
+    let duplicate = unsafe { libc::fcntl(descriptor, libc::F_DUPFD_CLOEXEC, 0) };
+    if duplicate < 0 {
+        return Err(std::io::Error::last_os_error());
+    }
+    Ok(duplicate)
+}

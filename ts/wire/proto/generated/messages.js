@@ -3966,6 +3966,7 @@ export const millrace = $root.millrace = (() => {
             values[valuesById[8] = "ERROR_CODE_TIMED_OUT"] = 8;
             values[valuesById[9] = "ERROR_CODE_INTERNAL"] = 9;
             values[valuesById[10] = "ERROR_CODE_OVERLOADED"] = 10;
+            values[valuesById[11] = "ERROR_CODE_NO_CONTROLLER"] = 11;
             values[valuesById[20] = "ERROR_CODE_UNKNOWN_TOPIC"] = 20;
             values[valuesById[21] = "ERROR_CODE_UNKNOWN_PARTITION"] = 21;
             values[valuesById[22] = "ERROR_CODE_TOPIC_EXISTS"] = 22;
@@ -3978,6 +3979,12 @@ export const millrace = $root.millrace = (() => {
             values[valuesById[29] = "ERROR_CODE_DELETION_INCOMPLETE"] = 29;
             values[valuesById[30] = "ERROR_CODE_INVALID_ASSIGNMENT"] = 30;
             values[valuesById[31] = "ERROR_CODE_POLICY_VIOLATION"] = 31;
+            values[valuesById[32] = "ERROR_CODE_LEADER_NOT_AVAILABLE"] = 32;
+            values[valuesById[33] = "ERROR_CODE_LEADER_CHANGED"] = 33;
+            values[valuesById[34] = "ERROR_CODE_OFFSET_NOT_AVAILABLE"] = 34;
+            values[valuesById[35] = "ERROR_CODE_ELECTION_NOT_NEEDED"] = 35;
+            values[valuesById[36] = "ERROR_CODE_PREFERRED_LEADER_NOT_AVAILABLE"] = 36;
+            values[valuesById[37] = "ERROR_CODE_ELIGIBLE_LEADERS_NOT_AVAILABLE"] = 37;
             values[valuesById[40] = "ERROR_CODE_CORRUPT_BATCH"] = 40;
             values[valuesById[41] = "ERROR_CODE_BATCH_TOO_LARGE"] = 41;
             values[valuesById[42] = "ERROR_CODE_INVALID_TIMESTAMP"] = 42;
@@ -3989,6 +3996,7 @@ export const millrace = $root.millrace = (() => {
             values[valuesById[48] = "ERROR_CODE_UNSUPPORTED_COMPRESSION"] = 48;
             values[valuesById[49] = "ERROR_CODE_NO_TRANSACTION"] = 49;
             values[valuesById[50] = "ERROR_CODE_NOT_ENOUGH_REPLICAS"] = 50;
+            values[valuesById[51] = "ERROR_CODE_NOT_ENOUGH_REPLICAS_AFTER_APPEND"] = 51;
             values[valuesById[60] = "ERROR_CODE_STORAGE_FAILED"] = 60;
             values[valuesById[61] = "ERROR_CODE_DISK_FULL"] = 61;
             values[valuesById[62] = "ERROR_CODE_OFFSET_OUT_OF_RANGE"] = 62;

@@ -1,0 +1,59 @@
+// The cluster's members and its metadata quorum, as every subsystem sees them.
+
+import type { Failure } from './errors.js';
+
+/** The node ID that means "no node", for a partition without a leader or a cluster without a known controller. */
+export const noNode = 0;
+
+/**
+ * `active` nodes may lead partitions and join in-sync replica sets. A `stopping` node has handed over what it could and
+ * still serves clients. A `fenced` node has stopped, or the controller cannot reach it.
+ */
+export type NodeState = 'active' | 'stopping' | 'fenced';
+
+/** A registered node. Immutable: any change creates a new object. */
+export interface ClusterNode {
+  readonly nodeId: number;
+  /** Increases with each registration, so it identifies one run of the node. */
+  readonly brokerEpoch: number;
+  readonly state: NodeState;
+  readonly rack: string | undefined;
+  readonly shardsCount: number;
+  /** The Millrace release that the node runs. */
+  readonly version: string;
+  /** The advertised addresses, as HOST:PORT. A node that was started without `--peer` has no peer address. */
+  readonly peer: string | undefined;
+  readonly gateway: string;
+  readonly kafka: readonly string[];
+}
+
+/** One node's replica of the metadata log, as the controller sees it. */
+export interface QuorumMember {
+  readonly nodeId: number;
+  readonly isVoter: boolean;
+  /** The index of the last entry that the node is known to have stored. */
+  readonly logEnd: number;
+  /** Time since the controller last heard from the node. `undefined` if it never has. */
+  readonly silentMs: number | undefined;
+}
+
+export interface QuorumDescription {
+  readonly controllerId: number;
+  /** Raft's term. */
+  readonly quorumEpoch: number;
+  readonly commitIndex: number;
+  readonly members: readonly QuorumMember[];
+}
+
+export interface LeaderElectionRequest {
+  readonly kind: 'preferred' | 'unclean';
+  /** If absent, every partition that needs this kind of election gets one. */
+  readonly partitions?: readonly { readonly topic: string; readonly partition: number }[];
+}
+
+export interface LeaderElectionResult {
+  readonly topic: string;
+  readonly partition: number;
+  /** Absent if a leader was elected. */
+  readonly failure?: Failure;
+}

@@ -1,0 +1,57 @@
+// What the control plane and the shards tell each other about replicas.
+
+import type { PartitionName } from './assignment.js';
+import type { ClusterNode } from './cluster.js';
+
+/** The committed state of a partition that has a replica on this node. The node leads it if it is `leader`, or else follows. */
+export interface PartitionRole extends PartitionName {
+  /** `noNode` if the partition is offline. */
+  readonly leader: number;
+  /** The shard that holds the partition on the leader's node. */
+  readonly leaderShard: number;
+  readonly leaderEpoch: number;
+  /** Increases with every committed change to the partition, including a rejected ISR proposal. */
+  readonly partitionEpoch: number;
+  readonly replicas: readonly number[];
+  readonly isr: readonly number[];
+  /** `min.insync.replicas`, capped by the number of replicas. A change to it alone does not raise `partitionEpoch`. */
+  readonly minInSyncReplicas: number;
+  /**
+   * The leader epoch of the last election that may have lost committed records, or -1. Only such an election may make a
+   * follower truncate below its high watermark.
+   */
+  readonly uncleanEpoch: number;
+}
+
+/**
+ * Changed roles for one shard. Unlike assignments, these are never queued, so that a failover does not wait for slow disk
+ * work. A role may therefore arrive before its partition exists, and the shard keeps it until then. Every shard gets an
+ * update when `nodes` changes, even if none of its roles do.
+ */
+export interface RoleUpdate {
+  readonly shard: number;
+  readonly clusterId: string;
+  readonly nodeId: number;
+  /** All registered nodes, including this one. */
+  readonly nodes: readonly ClusterNode[];
+  readonly roles: readonly PartitionRole[];
+}
+
+/**
+ * A leader's request to change a partition's in-sync replicas. It has no response. If its epochs are current, the controller
+ * raises the partition epoch whether or not it accepts the change, so a delayed copy can never take effect later. The
+ * leader repeats the proposal until it sees a role with a higher partition epoch.
+ */
+export interface IsrProposal extends PartitionName {
+  readonly leaderEpoch: number;
+  readonly partitionEpoch: number;
+  /** The whole proposed set. A replica that is being added carries the broker epoch in which it caught up; others carry 0. */
+  readonly isr: readonly { readonly nodeId: number; readonly brokerEpoch: number }[];
+}
+
+/** The end of one replica's log. */
+export interface ReplicaLogEnd extends PartitionName {
+  /** The leader epoch of the last batch, or -1 if the log has none. */
+  readonly leaderEpoch: number;
+  readonly end: number;
+}

@@ -1,0 +1,32 @@
+import { connect, type Socket } from 'node:net';
+import { parseAddress } from '../model/quantities.js';
+import { failed, ok, type Result } from '../model/result.js';
+import { type HandshakeFailure, readHandshake } from './handshake.js';
+import { encodeHandshake, type Hello, isRejection, isWelcome, peerVersions, type Welcome } from './hello.js';
+
+export interface DialedConnection {
+  /** Paused, with nothing read after the handshake. */
+  readonly socket: Socket;
+  readonly welcome: Welcome;
+}
+
+/** Short, because the kernel's own retries of a lost SYN back off for minutes and would delay recovery from a partition. */
+const dialTimeoutMs = 2000;
+
+/** Connects to another node's peer address and performs the handshake. Works on any thread. */
+export function dialPeer(address: string, hello: Omit<Hello, 'versions'>): Promise<Result<DialedConnection, HandshakeFailure>> {
+  const parsed = parseAddress(address);
+  if (parsed === undefined) return Promise.resolve(failed({ code: 'unreachable', message: `${address} is not HOST:PORT` }));
+  const socket = connect({ ...parsed, noDelay: true, keepAlive: true, keepAliveInitialDelay: 5000 });
+  socket.write(encodeHandshake({ ...hello, versions: peerVersions }));
+  return new Promise((resolve) => {
+    readHandshake(socket, dialTimeoutMs, (result) => {
+      if (!result.ok) return resolve(result);
+      const response: unknown = result.value;
+      if (isWelcome(response)) return resolve(ok({ socket, welcome: response }));
+      socket.destroy();
+      const malformed = { code: 'malformed', message: 'its handshake response is malformed' };
+      resolve(failed(isRejection(response) ? { code: response.rejected, message: response.message } : malformed));
+    });
+  });
+}

@@ -1,0 +1,45 @@
+import type { Socket } from 'node:net';
+import { failed, ok, type Result } from '../model/result.js';
+import { decodeHandshake } from './hello.js';
+
+export interface HandshakeFailure {
+  /**
+   * `refused`: no process listens at the address. `unreachable`: the connection timed out, was reset or could not be made.
+   * `malformed`: the other end is not a node. Any other code is that of the other node's `Rejection`.
+   */
+  readonly code: string;
+  readonly message: string;
+}
+
+/** Reads the other end's handshake message. The socket is paused on success, and destroyed on failure. */
+export function readHandshake(
+  socket: Socket,
+  timeoutMs: number,
+  done: (result: Result<Readonly<Record<string, unknown>>, HandshakeFailure>) => void,
+): void {
+  let received = Buffer.alloc(0);
+  const finish: typeof done = (result) => {
+    clearTimeout(timer);
+    socket.off('data', onData).off('close', onClose).off('error', onError);
+    // An error without a listener would end the process. The owner learns of errors from the close event.
+    socket.on('error', () => undefined);
+    if (result.ok) socket.pause();
+    else socket.destroy();
+    done(result);
+  };
+  const onData = (chunk: Buffer) => {
+    received = Buffer.concat([received, chunk]);
+    const decoded = decodeHandshake(received);
+    if (!decoded.ok) finish(failed({ code: 'malformed', message: decoded.error }));
+    else if (decoded.value !== undefined) finish(ok(decoded.value));
+  };
+  const onClose = () => finish(failed({ code: 'unreachable', message: 'it closed the connection during the handshake' }));
+  const onError = ({ code, message }: NodeJS.ErrnoException) =>
+    finish(failed({ code: code === 'ECONNREFUSED' ? 'refused' : 'unreachable', message }));
+  const timer = setTimeout(
+    () => finish(failed({ code: 'unreachable', message: `no handshake within ${timeoutMs} ms` })),
+    timeoutMs,
+  );
+  timer.unref();
+  socket.on('data', onData).on('close', onClose).on('error', onError);
+}

@@ -1,0 +1,127 @@
+// The handshake that starts every connection between nodes.
+//
+//   dialer                                  listener
+//     "MRPP" · size u32 · Hello (JSON)  ──►
+//                                       ◄──  "MRPP" · size u32 · Welcome or Rejection (JSON)
+//
+// The dialer sends nothing more until it has the response, and the listener nothing more until the dialer has sent again.
+// Neither end can therefore read past the handshake, and each may hand its socket to another thread or to native code.
+// Unknown JSON fields are ignored, so a later release can add some without a new version.
+
+import { failed, ok, type Result } from '../model/result.js';
+import { isCount, isRecord, isText, parseJson } from './json.js';
+
+/** The versions of the peer protocol that this release speaks. A connection uses the highest that both ends speak. */
+export const peerVersions: VersionRange = { min: 1, max: 1 };
+
+export interface VersionRange {
+  readonly min: number;
+  readonly max: number;
+}
+
+export interface PeerIdentity {
+  /** Empty until the node has joined a cluster. */
+  readonly clusterId: string;
+  readonly nodeId: number;
+  /** 0 until this run of the node is registered. */
+  readonly brokerEpoch: number;
+}
+
+/** What a connection is for. The listener passes each kind to a different thread. */
+export type Plane =
+  /** Raft, heartbeats and forwarded commands, between two cluster threads. */
+  | { readonly kind: 'control' }
+  /** From the follower's shard `fromShard` to the leader's shard `shard`. */
+  | { readonly kind: 'replication'; readonly shard: number; readonly fromShard: number }
+  /** From a gateway to the leader's thread of shard `shard`, for WebSocket and REST clients. */
+  | { readonly kind: 'proxy'; readonly shard: number };
+
+export interface Hello {
+  readonly versions: VersionRange;
+  readonly from: PeerIdentity;
+  /** The node that the dialer expects at this address, or `noNode` for any. */
+  readonly to: number;
+  readonly plane: Plane;
+  /** Further data for the plane's owner, which validates it. */
+  readonly details?: unknown;
+}
+
+export interface Welcome {
+  readonly version: number;
+  readonly from: PeerIdentity;
+  readonly details?: unknown;
+}
+
+export interface Rejection {
+  /** A stable name, such as `wrong-cluster`. */
+  readonly rejected: string;
+  readonly message: string;
+}
+
+/** A connection that the listener has welcomed, on its way to a data thread. The receiver must close the descriptor. */
+export interface AcceptedConnection {
+  readonly descriptor: number;
+  readonly from: PeerIdentity;
+  readonly plane: Exclude<Plane, { kind: 'control' }>;
+  readonly version: number;
+}
+
+const magic = Buffer.from('MRPP');
+const headerSize = magic.length + 4;
+const bodySizeMax = 4096;
+
+export function encodeHandshake(message: Hello | Welcome | Rejection): Buffer {
+  const body = Buffer.from(JSON.stringify(message));
+  const header = Buffer.alloc(headerSize);
+  magic.copy(header);
+  header.writeUInt32BE(body.length, magic.length);
+  return Buffer.concat([header, body]);
+}
+
+/** Decodes the bytes received so far. The value is `undefined` while the message is incomplete. */
+export function decodeHandshake(bytes: Buffer): Result<Readonly<Record<string, unknown>> | undefined, string> {
+  const start = bytes.subarray(0, magic.length);
+  if (!start.equals(magic.subarray(0, start.length))) return failed("it does not speak Millrace's peer protocol");
+  if (bytes.length < headerSize) return ok(undefined);
+  const size = bytes.readUInt32BE(magic.length);
+  if (size > bodySizeMax) return failed(`its handshake has ${size} bytes, and at most ${bodySizeMax} are allowed`);
+  if (bytes.length < headerSize + size) return ok(undefined);
+  if (bytes.length > headerSize + size) return failed('it sent data before the handshake was complete');
+  const message = parseJson(bytes.subarray(headerSize));
+  return isRecord(message) ? ok(message) : failed('its handshake is not a JSON object');
+}
+
+/** The highest version in both ranges, or `undefined` if they have none in common. */
+export function commonVersion(one: VersionRange, other: VersionRange): number | undefined {
+  const version = Math.min(one.max, other.max);
+  return version >= Math.max(one.min, other.min) ? version : undefined;
+}
+
+export function isVersionRange(value: unknown): value is VersionRange {
+  return isRecord(value) && isCount(value['min']) && isCount(value['max']);
+}
+
+export function isHello(value: unknown): value is Hello {
+  if (!isRecord(value)) return false;
+  return isVersionRange(value['versions']) && isIdentity(value['from']) && isCount(value['to']) && isPlane(value['plane']);
+}
+
+export function isWelcome(value: unknown): value is Welcome {
+  return isRecord(value) && isCount(value['version']) && isIdentity(value['from']);
+}
+
+export function isRejection(value: unknown): value is Rejection {
+  return isRecord(value) && isText(value['rejected']) && isText(value['message']);
+}
+
+function isIdentity(value: unknown): value is PeerIdentity {
+  if (!isRecord(value)) return false;
+  const { clusterId, nodeId, brokerEpoch } = value;
+  return isText(clusterId) && isCount(nodeId) && nodeId > 0 && nodeId < 2 ** 31 && isCount(brokerEpoch);
+}
+
+function isPlane(value: unknown): value is Plane {
+  if (!isRecord(value)) return false;
+  const { kind, shard, fromShard } = value;
+  return kind === 'control' || (isCount(shard) && (kind === 'proxy' || (kind === 'replication' && isCount(fromShard))));
+}
