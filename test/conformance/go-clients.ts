@@ -3,8 +3,8 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { installed } from '../../bench/peers/installed.js';
 import { Driver } from './driver.js';
-import { installed } from './installed.js';
 
 const run = promisify(execFile);
 const module = fileURLToPath(new URL('go', import.meta.url));

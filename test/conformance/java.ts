@@ -1,11 +1,10 @@
 import { execFile } from 'node:child_process';
 import { mkdir } from 'node:fs/promises';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { fetchJars } from '../../bench/peers/jars.js';
+import { installed, installedJarsOf } from '../../bench/peers/installed.js';
 import { Driver } from './driver.js';
-import { installed } from './installed.js';
 
 const run = promisify(execFile);
 const folderOf = (name: string) => fileURLToPath(new URL(name, import.meta.url));
@@ -15,11 +14,7 @@ export const quickJava = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC'];
 
 /** Installs the jars pinned by a folder's pom.xml and checksums.txt. The folder's path is relative to this file. */
 export function installedJars(folder: string): Promise<string> {
-  const home = folderOf(folder);
-  return installed(`${basename(folder)}-jars`, [join(home, 'checksums.txt')], async (jars) => {
-    const failure = fetchJars(home, jars);
-    if (failure !== undefined) throw new Error(failure);
-  });
+  return installedJarsOf(folderOf(folder));
 }
 
 /** Starts a driver from java/. The sources are recompiled when they change. */

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { installed, installedKafkaPython, installPython } from '../../bench/peers/installed.js';
 import { Driver } from './driver.js';
-import { installed } from './installed.js';
 
 const run = promisify(execFile);
 const at = (path: string) => fileURLToPath(new URL(path, import.meta.url));
@@ -14,15 +14,6 @@ const folder = at('python');
 const kafkaFolder = at('python-kafka');
 const proto = at('../../proto');
 const secondsMax = 60;
-
-/** Creates a virtual environment with the packages pinned in a requirements file: wheels only, verified by hash. */
-async function installPython(home: string, requirements: string): Promise<string> {
-  await run('python3', ['-m', 'venv', join(home, 'venv')]);
-  const python = join(home, 'venv/bin/python');
-  const install = ['-m', 'pip', 'install', '--quiet', '--disable-pip-version-check', '--no-deps', '--only-binary=:all:'];
-  await run(python, [...install, '--require-hashes', '-r', requirements]);
-  return python;
-}
 
 /** Prepares a Python environment with the classes that protoc generates from proto/. */
 export async function preparePython(): Promise<Python> {
@@ -39,12 +30,8 @@ export async function preparePython(): Promise<Python> {
 
 /** Starts a driver from python-kafka/. */
 export async function openPythonClient(program: string, kafka: string): Promise<Driver> {
-  const requirements = join(kafkaFolder, 'requirements.txt');
-  const home = await installed('kafka-python', [requirements], async (draft) => {
-    await installPython(draft, requirements);
-  });
   const script = join(kafkaFolder, `${program}.py`);
-  return new Driver(join(home, 'venv/bin/python'), [script, kafka], { PYTHONDONTWRITEBYTECODE: '1' });
+  return new Driver(await installedKafkaPython(), [script, kafka], { PYTHONDONTWRITEBYTECODE: '1' });
 }
 
 export class Python {

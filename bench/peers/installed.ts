@@ -1,0 +1,74 @@
+import { execFile } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { existsSync, readFileSync } from 'node:fs';
+import { mkdir, readdir, rename, rm } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { promisify } from 'node:util';
+import { benchFolder } from '../harness/bench-folder.js';
+import { fetchJars } from './jars.js';
+
+// Installs third-party clients, which the conformance tests, the cluster fault campaign and the benchmarks share.
+
+const run = promisify(execFile);
+const builds = join(benchFolder, '../dist/conformance');
+
+/** Installations started by this process. */
+const installations = new Map<string, Promise<string>>();
+
+/**
+ * Returns a directory that `build` fills once per distinct content of the pin files. Directories of earlier pins are
+ * removed.
+ */
+export function installed(name: string, pins: readonly string[], build: (home: string) => Promise<void>): Promise<string> {
+  const hash = createHash('sha256');
+  for (const path of pins) hash.update(readFileSync(path));
+  const pinned = `${name}-${hash.digest('hex').slice(0, 16)}`;
+  const installation = installations.get(pinned) ?? install(name, pinned, build);
+  installations.set(pinned, installation);
+  return installation;
+}
+
+async function install(name: string, pinned: string, build: (home: string) => Promise<void>): Promise<string> {
+  const home = join(builds, pinned);
+  if (existsSync(home)) return home;
+  // Another test file may be installing concurrently. Each builds in its own draft directory, and the first rename wins.
+  const draft = `${home}.${process.pid}`;
+  await mkdir(draft, { recursive: true });
+  try {
+    await build(draft);
+    await rename(draft, home).catch((error) => {
+      if (!existsSync(home)) throw error;
+    });
+  } finally {
+    await rm(draft, { recursive: true, force: true });
+  }
+  const outdated = (await readdir(builds)).filter((each) => each.startsWith(`${name}-`) && !each.startsWith(pinned));
+  await Promise.all(outdated.map((each) => rm(join(builds, each), { recursive: true, force: true })));
+  return home;
+}
+
+/** Installs the jars pinned by a folder's pom.xml and checksums.txt. */
+export function installedJarsOf(folder: string): Promise<string> {
+  return installed(`${basename(folder)}-jars`, [join(folder, 'checksums.txt')], async (jars) => {
+    const failure = fetchJars(folder, jars);
+    if (failure !== undefined) throw new Error(failure);
+  });
+}
+
+/** Creates a virtual environment with the packages pinned in a requirements file: wheels only, verified by hash. */
+export async function installPython(home: string, requirements: string): Promise<string> {
+  await run('python3', ['-m', 'venv', join(home, 'venv')]);
+  const python = join(home, 'venv/bin/python');
+  const install = ['-m', 'pip', 'install', '--quiet', '--disable-pip-version-check', '--no-deps', '--only-binary=:all:'];
+  await run(python, [...install, '--require-hashes', '-r', requirements]);
+  return python;
+}
+
+/** Returns a Python interpreter that has the pinned Kafka clients. */
+export async function installedKafkaPython(): Promise<string> {
+  const requirements = join(benchFolder, '../test/conformance/python-kafka/requirements.txt');
+  const home = await installed('kafka-python', [requirements], async (draft) => {
+    await installPython(draft, requirements);
+  });
+  return join(home, 'venv/bin/python');
+}
