@@ -101,10 +101,13 @@ test('kafka-broker-api-versions, kafka-cluster and kafka-features describe the n
   expect(await tools.expectSuccess('kafka-features', ['describe'])).toBe('');
 });
 
+test('kafka-metadata-quorum shows a quorum of one, and there is nothing to elect or reassign', async () => {
+  expect(await tools.expectSuccess('kafka-metadata-quorum', ['describe', '--status'])).toMatch(/^LeaderId: +1$/m);
+  expect(await tools.expectSuccess('kafka-leader-election', ['--election-type', 'preferred', '--all-topic-partitions'])).toBe('');
+  expect(await tools.expectSuccess('kafka-reassign-partitions', ['--list'])).toContain('No partition reassignments found.');
+});
+
 test.each([
-  ['kafka-leader-election', ['--election-type', 'preferred', '--all-topic-partitions'], 'ELECT_LEADERS'],
-  ['kafka-metadata-quorum', ['describe', '--status'], 'DESCRIBE_QUORUM'],
-  ['kafka-reassign-partitions', ['--list'], 'LIST_PARTITION_REASSIGNMENTS'],
   ['kafka-transactions', ['list'], 'LIST_TRANSACTIONS'],
   ['kafka-delegation-tokens', ['--describe', '--command-config', '/dev/null'], 'DESCRIBE_DELEGATION_TOKEN'],
   ['kafka-features', ['upgrade', '--release-version', '4.2'], 'UPDATE_FEATURES'],

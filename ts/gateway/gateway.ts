@@ -356,6 +356,7 @@ export class Gateway implements Deadline {
       ...kafka,
       fastPath,
       operations,
+      cluster,
       listeners: listeners.map(({ advertised }) => ({ advertised, authentication: noSecurity })),
       oversizeMemoryMax,
       requestMemoryMax,

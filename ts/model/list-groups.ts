@@ -6,7 +6,8 @@ type ListResult = Result<readonly ListedGroup[], GroupRejection>;
 
 /**
  * Lists the groups of all coordinators. Fails with the first error, because a partial list would look as if groups had been
- * deleted. Never calls `done` synchronously.
+ * deleted. A coordinator that resigns meanwhile is no error, because its groups now belong to another node. Never calls
+ * `done` synchronously.
  */
 export function listGroups(
   coordinators: readonly Pick<GroupCoordinator, 'list'>[],
@@ -18,7 +19,8 @@ export function listGroups(
   if (pendingCount === 0) queueMicrotask(() => done(all));
   for (const coordinator of coordinators) {
     coordinator.list(request, (listed) => {
-      if (all.ok) all = listed.ok ? ok([...all.value, ...listed.value]) : listed;
+      const hasResigned = !listed.ok && listed.error.error === 'not-coordinator';
+      if (all.ok && !hasResigned) all = listed.ok ? ok([...all.value, ...listed.value]) : listed;
       pendingCount -= 1;
       if (pendingCount === 0) done(all);
     });

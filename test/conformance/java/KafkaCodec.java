@@ -202,6 +202,7 @@ public final class KafkaCodec {
         case "bool" -> json.getNodeFactory().booleanNode(random.nextBoolean());
         case "int8" -> json.getNodeFactory().numberNode((int) integer(Byte.MAX_VALUE));
         case "int16" -> json.getNodeFactory().numberNode((int) integer(Short.MAX_VALUE));
+        case "uint16" -> json.getNodeFactory().numberNode((int) integer(Short.MAX_VALUE) & 0xffff);
         case "int32" -> json.getNodeFactory().numberNode((int) integer(Integer.MAX_VALUE));
         case "int64" -> json.getNodeFactory().numberNode(Math.max(integer(longMax), -longMax));
         case "uuid" -> json.getNodeFactory().textNode(new Uuid(random.nextLong(), random.nextLong()).toString());

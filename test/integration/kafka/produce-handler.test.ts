@@ -25,7 +25,8 @@ const clock = { monotonicMs: () => 0, wallMs: () => 0, rawWallMs: () => 0, after
 const { topic, route } = routedTopic(0);
 
 function produceResponses(append: Append, rejection?: Failure, partitionRoute = route) {
-  const routing = { find: () => ok({ topic, route: partitionRoute, calls: { append } }) } as unknown as Routing;
+  const view = { nodeId: partitionRoute.leader, topic: () => ({ ...topic, partitions: [partitionRoute] }) };
+  const routing = { view, find: () => ok({ topic, route: partitionRoute, calls: { append } }) } as unknown as Routing;
   const missing = { isMissing: () => false } as unknown as MissingTopics;
   const node = { produceRejection: () => rejection };
   const deadlines = new Deadlines(clock);

@@ -166,7 +166,8 @@ export class Broker {
     return new Promise((resolve, reject) => {
       const context = {
         operations: this.operations(thread),
-        advertised: { host: 'broker.example', port: 9092 },
+        listener: { index: 0, advertised: { host: 'broker.example', port: 9092 } },
+        failoverWaits: { whenSettled: (/** @type {unknown} */ _, /** @type {() => void} */ respond) => respond() },
         clientHost: '192.0.2.7',
         identity: new Identity(noSecurity, () => undefined),
         sequenceGuard: new ProducerSequenceGuard(systemClock(), () => undefined),

@@ -218,7 +218,8 @@ export class KafkaHarness implements Peer {
       const sequenceGuard = new ProducerSequenceGuard(systemClock(), () => undefined);
       const context = {
         operations,
-        advertised,
+        listener: { index: 0, advertised },
+        failoverWaits: { whenSettled: (_: unknown, respond: () => void) => respond() },
         clientHost: '127.0.0.1',
         identity,
         runInOrder,

@@ -46,6 +46,7 @@ export class SecuredListener {
       random: systemRandom,
       fastPath,
       operations: harness.operations,
+      cluster: watch,
       listeners: [{ advertised: advertisedAddress, authentication }],
       fetchMemory: new MemoryBudget(8 << 20),
       stallMsMin,

@@ -72,9 +72,9 @@ function decodeAndHandle(
     }
     reply({ encoded, sent });
   };
-  const { operations, advertised, clientHost, identity, runInOrder, sessions, sequenceGuard } = context;
+  const { operations, listener, clientHost, identity, runInOrder, sessions, failoverWaits, sequenceGuard } = context;
   handler.handle(
-    { operations, advertised, clientHost, identity, runInOrder, sessions, sequenceGuard, clientId, close },
+    { operations, listener, clientHost, identity, runInOrder, sessions, failoverWaits, sequenceGuard, clientId, close },
     request,
     (value, sent = noop) => {
       if (value === undefined) reply({ encoded: undefined, sent });

@@ -5,7 +5,8 @@ import { encodeResponse, readRequestHeader } from '../../wire/kafka/frames.js';
 import { Reader } from '../../wire/kafka/reader.js';
 import { produce } from '../../wire/kafka/schema/00-produce.js';
 import { type FastPathSockets, resultsOf } from '../sockets/fast-path-results.js';
-import { closeOnError, producedResponse } from './apis/00-produce.js';
+import { closeOnError, producedResponse, withLeaderHints } from './apis/00-produce.js';
+import type { Listener } from './brokers.js';
 import { topicPolicyOf } from './fast-path-policy.js';
 
 export type { FastPathCounters };
@@ -14,6 +15,13 @@ export interface FastPathPorts extends FastPathSockets {
   readonly cluster: ClusterWatch;
   readonly batchSizeMax: number;
   readonly countRejected: (error: ErrorName) => void;
+}
+
+/** What the server knows about the connections whose requests were rejected. */
+interface RejectedConnections {
+  /** Returns `undefined` if the connection's accept event has not reached JavaScript yet. */
+  listenerOf(connection: number): Listener | undefined;
+  close(connection: number, reason: string): void;
 }
 
 const noBytes = new Uint8Array(0);
@@ -63,21 +71,23 @@ export class KafkaFastPath {
    * Sends error responses for the requests that the fast path rejected. With acks=0 there is no response, so the connection
    * is closed instead.
    */
-  respondToRejections(close: (connection: number, reason: string) => void): void {
+  respondToRejections(connections: RejectedConnections): void {
     const { fastPath } = this.#ports;
     for (let rejection = fastPath.takeRejection(); rejection !== undefined; rejection = fastPath.takeRejection()) {
-      this.#respond(rejection, close);
+      this.#respond(rejection, connections);
     }
   }
 
-  #respond(rejection: FastPathRejection, close: (connection: number, reason: string) => void): void {
-    const { fastPath, failureOf, countRejected } = this.#ports;
+  #respond(rejection: FastPathRejection, { listenerOf, close }: RejectedConnections): void {
+    const { fastPath, cluster, failureOf, countRejected } = this.#ports;
     const { connection, outline, outcomes } = rejection;
     const reader = new Reader(outline);
     const { version, correlationId, clientId } = readRequestHeader(reader);
     const request = produce.request.decode(version, reader);
     const results = resultsOf(outcomes, failureOf, countRejected);
-    const response = producedResponse(request, results);
+    const plain = producedResponse(request, results);
+    const listener = listenerOf(connection);
+    const response = listener === undefined ? plain : withLeaderHints(plain, version, cluster.view, listener);
     if (request.acks === 0) {
       closeOnError({ clientId, close: (reason) => close(connection, reason) }, response, () =>
         fastPath.respondToRejected(rejection, noBytes),

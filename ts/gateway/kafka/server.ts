@@ -1,5 +1,6 @@
 import { assert } from '../../model/assert.js';
-import type { Clock, ConnectionUsage, DebugLog, HeldChunk, Random } from '../../model/ports.js';
+import type { Clock, ClusterWatch, ConnectionUsage, DebugLog, HeldChunk, Random } from '../../model/ports.js';
+import type { Address } from '../../model/quantities.js';
 import type { Net, NetCounters, NetEvents } from '../../native/net.js';
 import type { RejectCode } from '../../native/net-abi.js';
 import { withLeases } from '../../ring/link/held.js';
@@ -9,7 +10,6 @@ import { ProducerSequenceGuard } from '../operations/sequence-guard.js';
 import type { FastPathSockets } from '../sockets/fast-path-results.js';
 import { OversizeBuffers } from '../sockets/oversize-buffers.js';
 import { busiestMax, type TrafficSource } from '../traffic.js';
-import type { AdvertisedAddress } from './apis/handler.js';
 import { handlers } from './apis/index.js';
 import { type Authentication, Identity } from './authentication.js';
 import {
@@ -21,6 +21,7 @@ import {
   type PartialFrame,
 } from './close-reasons.js';
 import { type ConnectionPorts, KafkaConnection } from './connection.js';
+import { FailoverWaits } from './failover-waits.js';
 import type { KafkaFastPath } from './fast-path.js';
 import { FetchSessions, type FetchSessionsLimits } from './fetch-sessions.js';
 import { RequestMemoryLimiter } from './request-memory.js';
@@ -46,13 +47,14 @@ export interface KafkaSockets {
 
 /** Settings that a listener applies to its connections. */
 interface ListenerConfig {
-  readonly advertised: AdvertisedAddress;
+  readonly advertised: Address;
   /** The initial authentication state of each connection. */
   readonly authentication: Authentication;
 }
 
 export interface KafkaServerPorts extends Omit<KafkaSockets, 'fastPath'> {
   readonly operations: Operations;
+  readonly cluster: ClusterWatch;
   readonly fastPath: KafkaFastPath | undefined;
   /** Indexed by listener number. */
   readonly listeners: readonly ListenerConfig[];
@@ -91,6 +93,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
   readonly #connectionPorts: ConnectionPorts;
   readonly #oversizeBuffers: OversizeBuffers;
   readonly sessions: FetchSessions;
+  readonly #failoverWaits: FailoverWaits;
   readonly #requestMemory: RequestMemoryLimiter;
   /** Connections with frames waiting for request memory. */
   readonly #postponed = new Set<KafkaConnection>();
@@ -106,6 +109,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
     this.#oversizeBuffers = new OversizeBuffers(ports.net, ports.oversizeMemoryMax, ports.wake);
     this.#requestMemory = new RequestMemoryLimiter(ports.requestMemoryMax);
     this.sessions = new FetchSessions(ports.fetchSessions, ports.random);
+    this.#failoverWaits = new FailoverWaits(ports.cluster, ports.clock);
     this.#connectionPorts = {
       handlers,
       onResponsesReady: (connection) => this.#onReady(connection),
@@ -163,7 +167,12 @@ export class KafkaServer implements NetEvents, TrafficSource {
     this.#isReceiving = true;
     const { net, fastPath } = this.#ports;
     const hasMore = net.tick(nowMs, this);
-    if (net.rejectionsCount > 0) fastPath?.respondToRejections((number, reason) => this.#closeRejected(number, reason));
+    if (net.rejectionsCount > 0) {
+      fastPath?.respondToRejections({
+        listenerOf: (number) => this.#connections.get(number)?.context.listener,
+        close: (number, reason) => this.#closeRejected(number, reason),
+      });
+    }
     return hasMore;
   }
 
@@ -275,7 +284,15 @@ export class KafkaServer implements NetEvents, TrafficSource {
     const sequenceGuard = new ProducerSequenceGuard(clock, (isBroken) =>
       isBroken ? this.fastPath?.forceSlowPath(number) : this.fastPath?.admit(number),
     );
-    const context = { operations, advertised: config.advertised, clientHost, identity, sessions: this.sessions, sequenceGuard };
+    const context = {
+      operations,
+      listener: { index: listener, advertised: config.advertised },
+      clientHost,
+      identity,
+      sessions: this.sessions,
+      failoverWaits: this.#failoverWaits,
+      sequenceGuard,
+    };
     this.#connections.set(number, new KafkaConnection(number, context, this.#requestMemory.open(), this.#connectionPorts));
     count.opened();
   }

@@ -11,7 +11,7 @@ import type {
 import { offsetsTopic } from '../../model/internal-topics.js';
 import { listGroups } from '../../model/list-groups.js';
 import { partitionOfGroup } from '../../model/partition-of-group.js';
-import type { ClusterCommands, TopicRoute } from '../../model/ports.js';
+import type { ClusterCommands, PartitionRoute, TopicRoute } from '../../model/ports.js';
 import { failed, type Result } from '../../model/result.js';
 import type { Routing } from '../routing.js';
 
@@ -23,10 +23,11 @@ export interface GroupsOptions {
 }
 
 const notAvailable: GroupRejection = { error: 'coordinator-not-available' };
+const notCoordinator: GroupRejection = { error: 'not-coordinator' };
 
 /**
- * Routes group requests to their coordinators. A group is coordinated by the shard that leads its partition of the offsets
- * topic. That topic is created on the first group request.
+ * Routes group requests to this node's coordinators. A group is coordinated by the shard that leads its partition of the
+ * offsets topic. That topic is created on the first group request.
  */
 export class Groups implements GroupCoordinator {
   readonly #routing: Routing;
@@ -67,18 +68,21 @@ export class Groups implements GroupCoordinator {
     done: (response: GroupResponse<V>) => void,
   ): void {
     this.prepare(() => {
-      const coordinator = this.#coordinatorOf(request.groupId);
+      const route = this.routeOf(request.groupId);
+      const isElsewhere = route !== undefined && route.leader !== this.#routing.view.nodeId;
+      const coordinator = route === undefined || route.handle < 0 ? undefined : this.#coordinators[route.shard];
       if (coordinator !== undefined) coordinator.send(operation, request, done);
-      else queueMicrotask(() => done(failed(notAvailable)));
+      else queueMicrotask(() => done(failed(isElsewhere ? notCoordinator : notAvailable)));
     });
   }
 
-  #coordinatorOf(groupId: string): GroupCoordinator | undefined {
+  /** Returns the group's partition of the offsets topic, or `undefined` if that topic does not exist. */
+  routeOf(groupId: string): PartitionRoute | undefined {
     const partitions = this.#topic?.partitions ?? [];
-    const route = partitions.length === 0 ? undefined : partitions[partitionOfGroup(groupId, partitions.length)];
-    return route === undefined || route.handle < 0 ? undefined : this.#coordinators[route.shard];
+    return partitions.length === 0 ? undefined : partitions[partitionOfGroup(groupId, partitions.length)];
   }
 
+  /** Lists only the groups that this node coordinates. Kafka's admin clients ask every broker. */
   list(request: ListRequest, done: (response: Result<readonly ListedGroup[], GroupRejection>) => void): void {
     listGroups(this.#topic === undefined ? [] : this.#coordinators, request, done);
   }

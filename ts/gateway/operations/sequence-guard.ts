@@ -14,23 +14,33 @@ interface SequencedBatch {
   readonly producerId: bigint;
   readonly producerEpoch: number;
   readonly baseSequence: number;
+  /** The partition's leader epoch when the batch arrived, or `undefined` if the partition was unknown. */
+  readonly leaderEpoch: number | undefined;
   /** The batch's arrival number among all batches on the connection. */
   readonly arrival: number;
 }
 
 interface Gap extends SequencedBatch {
   readonly sinceMs: number;
+  /** Set if the batch was rejected because this node was not the leader, so that the client retries it on another node. */
+  readonly isRedirected: boolean;
   /** The arrival number of the newest batch at the time of the rejection. */
   readonly lastArrival: number;
 }
 
 /** How long a gap is remembered. This is longer than clients keep retrying. */
 const gapExpiryMs = 600_000;
+/**
+ * How long a gap is remembered if its batch may be retried on another node, where this guard cannot see it. This only has to
+ * cover the batches that were already in flight.
+ */
+const redirectedGapExpiryMs = 1000;
 const partitionsMax = 1000;
 const outOfOrder: Failure = {
   error: 'out-of-order-sequence',
   message: 'an earlier batch was rejected with a retriable error and must be stored first',
 };
+const redirected: Failure = { error: 'not-leader', message: 'an earlier batch was rejected while the leader changed' };
 
 /**
  * Errors after which the batch is not stored and Kafka clients send it again, splitting it if it was too large. Other
@@ -69,6 +79,8 @@ export class ProducerSequenceGuard {
    */
   readonly #retried = new Map<string, Gap>();
   #arrivalCount = 0;
+  /** The earliest time of the next search for expired gaps. */
+  #nextExpiryMs = 0;
 
   /** `onGapChange` is called with true when the first gap opens and with false when the last one closes. */
   constructor(clock: Pick<Clock, 'monotonicMs'>, onGapChange: (hasGap: boolean) => void) {
@@ -80,12 +92,12 @@ export class ProducerSequenceGuard {
    * Returns the check for a batch, or `undefined` if it has no producer id. `partition` is a key built from how the client
    * names the partition.
    */
-  checkFor(partition: string, batch: Uint8Array): SequenceCheck | undefined {
+  checkFor(partition: string, batch: Uint8Array, leaderEpoch?: number): SequenceCheck | undefined {
     const header = BatchHeader.parse(batch);
     if (!header.ok || header.value.producerId === noProducerId) return undefined;
     const { producerId, producerEpoch, baseSequence } = header.value;
     this.#arrivalCount += 1;
-    const sequenced = { producerId, producerEpoch, baseSequence: baseSequence, arrival: this.#arrivalCount };
+    const sequenced = { producerId, producerEpoch, baseSequence, leaderEpoch, arrival: this.#arrivalCount };
     return {
       rejection: () => this.#rejection(partition, sequenced),
       onRejected: (failure) => this.#onRejected(partition, sequenced, failure),
@@ -94,12 +106,19 @@ export class ProducerSequenceGuard {
 
   #rejection(partition: string, batch: SequencedBatch): Failure | undefined {
     const retried = this.#retried.get(partition);
-    if (retried !== undefined && batch.arrival <= retried.lastArrival && isBefore(retried, batch)) return outOfOrder;
+    if (retried !== undefined && batch.arrival <= retried.lastArrival && isBefore(retried, batch))
+      return mayBeFilledElsewhere(retried, batch) ? redirected : outOfOrder;
     if (this.#gaps.size === 0) return undefined;
     this.#expireGaps();
     const gap = this.#gaps.get(partition);
     if (gap === undefined || isBefore(batch, gap)) return undefined;
-    if (isBefore(gap, batch)) return outOfOrder;
+    if (isBefore(gap, batch)) {
+      if (!mayBeFilledElsewhere(gap, batch)) return outOfOrder;
+      // The batch may well be in order, and clients treat a sequence error for their oldest batch as data loss.
+      if (this.#clock.monotonicMs() - gap.sinceMs < redirectedGapExpiryMs) return redirected;
+      this.#forget(partition);
+      return undefined;
+    }
     // Either this is the retry, or the client has abandoned the missing batch.
     putLast(this.#retried, partition, gap);
     this.#forget(partition);
@@ -112,14 +131,16 @@ export class ProducerSequenceGuard {
     // Keep the gap with the lowest sequence number.
     if (gap !== undefined && isBefore(gap, batch)) return;
     if (this.#gaps.size === 0) this.#onGapChange(true);
-    putLast(this.#gaps, partition, { ...batch, sinceMs: this.#clock.monotonicMs(), lastArrival: this.#arrivalCount });
+    const sinceMs = this.#clock.monotonicMs();
+    putLast(this.#gaps, partition, { ...batch, sinceMs, isRedirected: error === 'not-leader', lastArrival: this.#arrivalCount });
   }
 
   #expireGaps(): void {
     const nowMs = this.#clock.monotonicMs();
-    for (const [partition, { sinceMs }] of this.#gaps) {
-      if (nowMs - sinceMs < gapExpiryMs) return;
-      this.#forget(partition);
+    if (nowMs < this.#nextExpiryMs) return;
+    this.#nextExpiryMs = nowMs + redirectedGapExpiryMs;
+    for (const [partition, { sinceMs, isRedirected }] of this.#gaps) {
+      if (nowMs - sinceMs >= (isRedirected ? redirectedGapExpiryMs : gapExpiryMs)) this.#forget(partition);
     }
   }
 
@@ -127,6 +148,11 @@ export class ProducerSequenceGuard {
     this.#gaps.delete(partition);
     if (this.#gaps.size === 0) this.#onGapChange(false);
   }
+}
+
+/** Whether another node may have led the partition, and stored the missing batch, before `batch` arrived. */
+function mayBeFilledElsewhere(gap: Gap, batch: SequencedBatch): boolean {
+  return gap.isRedirected || (gap.leaderEpoch !== undefined && gap.leaderEpoch !== batch.leaderEpoch);
 }
 
 /** Inserts an entry as the newest, evicting the oldest if the map is full. */

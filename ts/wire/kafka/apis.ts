@@ -28,8 +28,11 @@ import { describeLogDirs } from './schema/35-describe-log-dirs.js';
 import { saslAuthenticate } from './schema/36-sasl-authenticate.js';
 import { createPartitions } from './schema/37-create-partitions.js';
 import { deleteGroups } from './schema/42-delete-groups.js';
+import { electLeaders } from './schema/43-elect-leaders.js';
 import { incrementalAlterConfigs } from './schema/44-incremental-alter-configs.js';
+import { listPartitionReassignments } from './schema/46-list-partition-reassignments.js';
 import { offsetDelete } from './schema/47-offset-delete.js';
+import { describeQuorum } from './schema/55-describe-quorum.js';
 import { describeCluster } from './schema/60-describe-cluster.js';
 import { describeProducers } from './schema/61-describe-producers.js';
 import { listConfigResources } from './schema/74-list-config-resources.js';
@@ -66,8 +69,11 @@ export const apis = [
   saslAuthenticate,
   createPartitions,
   deleteGroups,
+  electLeaders,
   incrementalAlterConfigs,
+  listPartitionReassignments,
   offsetDelete,
+  describeQuorum,
   describeCluster,
   describeProducers,
   listConfigResources,

@@ -1,12 +1,14 @@
-import type { Failure } from '../../../model/ports.js';
+import type { ClusterView, Failure } from '../../../model/ports.js';
 import type { Result } from '../../../model/result.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
-import type { Decoded, Encodable } from '../../../wire/kafka/field.js';
+import { type Decoded, type Encodable, noTopicId } from '../../../wire/kafka/field.js';
 import { produce } from '../../../wire/kafka/schema/00-produce.js';
 import { compressionOf } from '../../../wire/records/header.js';
 import { layout, magic } from '../../../wire/records/layout.js';
 import type { Acks, ProduceEntry, ProduceResult, StoredBatch } from '../../operations/produce.js';
+import type { Listener } from '../brokers.js';
 import { apiHandler, codeOf, messageOf, type RequestContext } from './handler.js';
+import { isLedElsewhere, LeaderHints, notLeader, routeIn } from './leadership.js';
 import { resolveTopicName } from './topics.js';
 
 const acksByNumber: ReadonlyMap<number, Acks> = new Map([
@@ -16,10 +18,13 @@ const acksByNumber: ReadonlyMap<number, Acks> = new Map([
 ]);
 
 /**
- * Lower bound for the produce timeout. Kafka applies the timeout only to replication, never to its own disk, so some
- * clients send 0. Honoring that would make them retry and store every batch twice.
+ * Lower bound for the timeout of a request that does not wait for followers. Kafka applies the timeout only to replication,
+ * never to its own disk, so some clients send 0. Honoring that would make them retry and store every batch twice.
  */
 export const produceTimeoutMsMin = 30_000;
+
+const leaderHintsFrom = 10;
+const topicIdsFrom = 13;
 
 type Request = Decoded<typeof produce.request.fields>;
 type Response = Encodable<typeof produce.response.fields>;
@@ -29,7 +34,7 @@ export const produceHandler = apiHandler(produce, (context, request, respond, ve
   const acks = acksByNumber.get(request.acks);
   const finish = (response: Response) => {
     if (acks === 'none') closeOnError(context, response, () => respond(undefined));
-    else respond(response);
+    else respond(withLeaderHints(response, version, context.operations.routing.view, context.listener));
   };
   const rejection = requestErrorCode(request, acks);
   if (rejection !== undefined) {
@@ -40,7 +45,7 @@ export const produceHandler = apiHandler(produce, (context, request, respond, ve
   const produceRequest = {
     // acks=0 runs as acks=1, so that a rejection can still be reported by closing the connection.
     acks: acks === 'all' ? 'all' : 'leader',
-    timeoutMs: Math.max(request.timeoutMs, produceTimeoutMsMin),
+    timeoutMs: timeoutMsOf(request, acks === 'all' && plan.isReplicated),
     minDurability: undefined,
     // Clients trigger auto-creation through Metadata. A produce must not recreate a deleted topic.
     createsTopics: false,
@@ -48,6 +53,27 @@ export const produceHandler = apiHandler(produce, (context, request, respond, ve
   } as const;
   context.operations.produce.start(produceRequest, (results) => finish(responseOf(request, plan.mapResults(results))));
 });
+
+/** The fast path does the same in `native/src/fast_path/produce.rs`. */
+function timeoutMsOf({ timeoutMs }: Request, waitsForFollowers: boolean): number {
+  return waitsForFollowers && timeoutMs > 0 ? timeoutMs : Math.max(timeoutMs, produceTimeoutMsMin);
+}
+
+/** Adds the current leader to each partition that was rejected because this node does not lead it. */
+export function withLeaderHints(response: Response, version: number, view: ClusterView, listener: Listener): Response {
+  if (version < leaderHintsFrom || !response.responses.some(({ partitionResponses }) => partitionResponses.some(isRejected)))
+    return response;
+  const hints = new LeaderHints(view, listener);
+  const responses = response.responses.map(({ name = '', topicId = noTopicId, partitionResponses }) => {
+    const topic = version < topicIdsFrom ? view.topic(name) : view.topicById(topicId);
+    const withHint = (each: PartitionResponse) => ({
+      ...each,
+      currentLeader: hints.hintFor(each.errorCode, topic?.partitions[each.index]),
+    });
+    return { name, topicId, partitionResponses: partitionResponses.map(withHint) };
+  });
+  return { responses, nodeEndpoints: hints.nodeEndpoints };
+}
 
 /**
  * Reports a rejected acks=0 produce by closing the connection, because the client would mistake a response for that of its
@@ -99,16 +125,18 @@ function isZstd(batch: Uint8Array | null): boolean {
 /** Builds the entries for the produce operation, and a function that maps its results back to the request's partitions. */
 function planOf({ operations, sequenceGuard }: RequestContext, { topicData }: Request, version: number) {
   const entries: ProduceEntry[] = [];
+  const { view } = operations.routing;
+  let isReplicated = false;
   const isFirst = firstOccurrenceTracker();
   const reject = (failure: Failure) => {
     operations.produce.count.rejected(failure.error);
     return failure;
   };
   const slots = topicData.map(({ name, topicId, partitionData }) => {
-    const isById = version >= 13;
+    const isById = version >= topicIdsFrom;
     const topic = resolveTopicName(operations.routing, { name, topicId, isById });
-    const sequenceCheck = (index: number, batch: Uint8Array) =>
-      sequenceGuard.checkFor(`${isById ? topicId : name} ${index}`, batch);
+    const sequenceCheck = (index: number, batch: Uint8Array, leaderEpoch?: number) =>
+      sequenceGuard.checkFor(`${isById ? topicId : name} ${index}`, batch, leaderEpoch);
     if (!topic.ok) {
       return partitionData.map(({ index, records }) => {
         sequenceCheck(index, records ?? none)?.onRejected(topic.error);
@@ -120,14 +148,23 @@ function planOf({ operations, sequenceGuard }: RequestContext, { topicData }: Re
       if (version < zstdSince && isZstd(records)) return reject(zstdUnsupported);
       // Null records become an empty batch, which the produce operation rejects.
       const batch = records ?? none;
-      return entries.push({ topic: topic.value, partition: index, batch, sequenceCheck: sequenceCheck(index, batch) }) - 1;
+      const route = routeIn(view, topic.value, index);
+      const check = sequenceCheck(index, batch, route?.leaderEpoch);
+      if (isLedElsewhere(view, route)) {
+        // The first call retires an earlier gap that this batch fills or has outlived.
+        check?.rejection();
+        check?.onRejected(notLeader);
+        return reject(notLeader);
+      }
+      isReplicated ||= route !== undefined && route.replicas.length > 1;
+      return entries.push({ topic: topic.value, partition: index, batch, sequenceCheck: check }) - 1;
     });
   });
   const mapResults = (results: readonly ProduceResult[]) => (topic: number, index: number, at: number) => {
     const slot = slots[topic]?.[at];
     return typeof slot === 'number' ? partitionResponse(index, results[slot]) : failure(index, slot);
   };
-  return { entries, mapResults };
+  return { entries, isReplicated, mapResults };
 }
 
 /** Returns a predicate that is true the first time it sees a partition. A request may carry only one batch per partition. */

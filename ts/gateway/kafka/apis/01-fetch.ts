@@ -2,22 +2,26 @@ import type { Offset } from '../../../model/offset.js';
 import type { ClusterView } from '../../../model/ports.js';
 import { effectiveConfig } from '../../../model/topic-config.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
+import { noTopicId } from '../../../wire/kafka/field.js';
 import { fetch as fetchApi } from '../../../wire/kafka/schema/01-fetch.js';
 import type { Fetch } from '../../operations/fetch.js';
 import type { FetchEntry, FetchResult } from '../../operations/fetch-types.js';
+import type { RoutedPartition, Routing } from '../../routing.js';
 import type { PartitionRequest, PartitionResponse, TopicRequest, TopicResponse } from '../fetch-session.js';
 import { spanOf } from '../outbox.js';
-import { type EpochCheck, epochErrorCode } from './epochs.js';
 import { apiHandler, codeOf, consumerCodeOf, type RequestContext } from './handler.js';
+import { findLed, LeaderHints } from './leadership.js';
 import { resolveTopicName } from './topics.js';
 
 /** Cap on the fetch wait time. A client that wants to wait longer fetches again. */
 const waitMsMax = 300_000;
+const topicIdsFrom = 13;
+const leaderHintsFrom = 16;
 
 export const fetchHandler = apiHandler(fetchApi, (context, request, respond, version) => {
   context.runInOrder(() => {
     const { clock, fetch } = context.operations;
-    const fetchContext = context.sessions.resolve(request, version >= 13, clock.monotonicMs());
+    const fetchContext = context.sessions.resolve(request, version >= topicIdsFrom, clock.monotonicMs());
     if (!fetchContext.ok) {
       respond({ errorCode: fetchContext.error, sessionId: 0, responses: [] });
       return noop;
@@ -31,12 +35,30 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
       waitMs: plan.entries.length === 0 || hasErrors ? 0 : Math.min(request.maxWaitMs, waitMsMax),
     };
     return fetch.start(fetchRequest, ({ results, release }) => {
-      respond(fetchContext.value.buildResponse(plan.mapResults(results), clock.monotonicMs()), release);
+      const { responses, nodeEndpoints } = withLeaderHints(context, plan.mapResults(results), version);
+      respond({ ...fetchContext.value.buildResponse(responses, clock.monotonicMs()), nodeEndpoints }, release);
     });
   });
 });
 
 const noop = () => undefined;
+
+/** Adds the current leader to each partition whose error is about leadership. */
+function withLeaderHints({ operations, listener }: RequestContext, topics: readonly TopicResponse[], version: number) {
+  if (version < leaderHintsFrom || topics.every(({ partitions }) => partitions.every(({ errorCode }) => errorCode === 0)))
+    return { responses: topics, nodeEndpoints: undefined };
+  const { view } = operations.routing;
+  const hints = new LeaderHints(view, listener);
+  const responses = topics.map((topic) => {
+    const routes = view.topicById(topic.topicId ?? noTopicId)?.partitions;
+    const withHint = (each: PartitionResponse) => ({
+      ...each,
+      currentLeader: hints.hintFor(each.errorCode, routes?.[each.partitionIndex]),
+    });
+    return { ...topic, partitions: topic.partitions.map(withHint) };
+  });
+  return { responses, nodeEndpoints: hints.nodeEndpoints };
+}
 
 /**
  * The first Fetch version that supports zstd. As in Kafka, only the topic's compression.type is checked, not individual
@@ -58,19 +80,16 @@ function planOf({ operations: { routing, fetch } }: RequestContext, topics: read
   /** Adds a fetch entry and returns 0, or returns an error code. */
   const add = (name: string, partitionRequest: PartitionRequest): number => {
     const { partition, fetchOffset, partitionMaxBytes, currentLeaderEpoch, lastFetchedEpoch } = partitionRequest;
-    const found = routing.find(name, partition);
-    if (!found.ok) return codeOf(found.error);
+    const found = findLed(routing, name, partition, currentLeaderEpoch);
+    if (!found.ok) return found.error;
     if (version < zstdSince && isZstd(routing.view, name)) return zstdUnsupported;
-    const check: EpochCheck = { requested: currentLeaderEpoch, current: found.value.route.leaderEpoch };
-    const epochError = epochErrorCode(check);
-    if (epochError !== 0) return epochError;
     if (fetchOffset < 0) return kafkaErrors.OFFSET_OUT_OF_RANGE.code;
     const sizeMax = Math.max(partitionMaxBytes, 1);
     entries.push({ routed: found.value, offset: fetchOffset as Offset, sizeMax, lastEpoch: lastFetchedEpoch });
     return 0;
   };
   const sources = topics.map(({ topic: name, topicId, partitions }) => {
-    const topic = resolveTopicName(routing, { name, topicId, isById: version >= 13 });
+    const topic = resolveTopicName(routing, { name, topicId, isById: version >= topicIdsFrom });
     return partitions.map((partition): ResponseSource => {
       const code = topic.ok ? add(topic.value, partition) : codeOf(topic.error);
       if (code === 0) return { entry: entries.length - 1 };
@@ -82,29 +101,32 @@ function planOf({ operations: { routing, fetch } }: RequestContext, topics: read
     topics.map(({ topic, topicId, partitions }, at) => ({
       topic,
       topicId,
-      partitions: partitions.map(({ partition }, index) =>
-        partitionResponse({ fetch, entries, results }, partition, sources[at]?.[index]),
+      partitions: partitions.map((partition, index) =>
+        partitionResponse({ routing, fetch, entries, results }, partition, sources[at]?.[index]),
       ),
     }));
   return { entries, hasRejections, mapResults };
 }
 
 interface Outcome {
+  readonly routing: Routing;
   readonly fetch: Fetch;
   readonly entries: readonly FetchEntry[];
   readonly results: FetchResult['results'];
 }
 
 function partitionResponse(
-  { fetch, entries, results }: Outcome,
-  partitionIndex: number,
+  { routing, fetch, entries, results }: Outcome,
+  { partition: partitionIndex, currentLeaderEpoch }: PartitionRequest,
   source: ResponseSource | undefined,
 ): PartitionResponse {
   if (source === undefined || 'code' in source) return empty(partitionIndex, source?.code ?? -1);
+  const routed = entries[source.entry]?.routed;
+  const movedCode = routed === undefined ? 0 : codeIfLeaderChanged(routing, routed, currentLeaderEpoch);
+  if (movedCode !== 0) return empty(partitionIndex, movedCode);
   const result = results[source.entry];
   if (result === undefined || !result.ok) return empty(partitionIndex, result === undefined ? -1 : consumerCodeOf(result.error));
   const { logStart, highWatermark, batches, divergence } = result.value;
-  const routed = entries[source.entry]?.routed;
   return {
     partitionIndex,
     errorCode: 0,
@@ -116,6 +138,14 @@ function partitionResponse(
     abortedTransactions: null,
     records: batches === undefined || routed === undefined ? none : spanOf(fetch, routed, batches),
   };
+}
+
+/** Returns the error that a new fetch would get if the leader epoch changed while this one waited, and otherwise 0. */
+function codeIfLeaderChanged(routing: Routing, { topic, route }: RoutedPartition, clientEpoch: number): number {
+  const current = routing.view.topicById(topic.topicId)?.partitions[route.partition];
+  if (current === undefined || current.leaderEpoch === route.leaderEpoch) return 0;
+  const found = findLed(routing, topic.name, route.partition, clientEpoch);
+  return found.ok ? 0 : found.error;
 }
 
 function empty(partitionIndex: number, errorCode: number): PartitionResponse {

@@ -1,12 +1,13 @@
 import type { Failure, FoundOffset, PartitionDescription } from '../../../model/ports.js';
 import type { Result } from '../../../model/result.js';
+import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import type { Decoded, Encodable } from '../../../wire/kafka/field.js';
 import { listOffsets } from '../../../wire/kafka/schema/02-list-offsets.js';
 import { newestRecord } from '../../operations/newest-record.js';
 import type { RoutedPartition } from '../../routing.js';
 import { eachPartition } from './each-partition.js';
-import { epochErrorCode } from './epochs.js';
 import { apiHandler, codeOf, consumerCodeOf, type RequestContext } from './handler.js';
+import { findLed } from './leadership.js';
 
 type Request = Decoded<typeof listOffsets.request.fields>;
 type PartitionRequest = Request['topics'][number]['partitions'][number];
@@ -34,8 +35,7 @@ export const listOffsetsHandler = apiHandler(listOffsets, (context, { topics }, 
   eachPartition(
     topics,
     ({ name }, partition, report: Report) => {
-      // Versions before 4 have no leader epochs.
-      const reportForVersion: Report = version < 4 ? (response) => report({ ...response, leaderEpoch: -1 }) : report;
+      const reportForVersion: Report = (response) => report(forVersion(response, version));
       if (isSupported(partition.timestamp, version)) find(context, name, partition, reportForVersion);
       else reportForVersion(errorResponse(partition.partitionIndex, codeOf({ error: 'unsupported-version' })));
     },
@@ -43,21 +43,26 @@ export const listOffsetsHandler = apiHandler(listOffsets, (context, { topics }, 
   );
 });
 
+/** Versions before 4 have no leader epochs, and versions before 5 do not know OFFSET_NOT_AVAILABLE (KIP-207). */
+function forVersion(response: PartitionResponse, version: number): PartitionResponse {
+  if (version < 5 && response.errorCode === kafkaErrors.OFFSET_NOT_AVAILABLE.code)
+    return errorResponse(response.partitionIndex, kafkaErrors.LEADER_NOT_AVAILABLE.code);
+  return version < 4 ? { ...response, leaderEpoch: -1 } : response;
+}
+
 function isSupported(timestamp: number, version: number): boolean {
   return timestamp >= 0 || version >= (minVersions.get(timestamp) ?? Number.POSITIVE_INFINITY);
 }
 
 function find({ operations }: RequestContext, topic: string, partition: PartitionRequest, report: Report): void {
   const { partitionIndex, currentLeaderEpoch, timestamp } = partition;
-  const found = operations.routing.find(topic, partitionIndex);
+  const found = findLed(operations.routing, topic, partitionIndex, currentLeaderEpoch);
   if (!found.ok) {
-    report(errorResponse(partitionIndex, codeOf(found.error)));
+    report(errorResponse(partitionIndex, found.error));
     return;
   }
   const routed = found.value;
-  const epochError = epochErrorCode({ requested: currentLeaderEpoch, current: routed.route.leaderEpoch });
-  if (epochError !== 0) report(errorResponse(partitionIndex, epochError));
-  else if (tieredQueries.has(timestamp)) report({ partitionIndex, errorCode: 0 });
+  if (tieredQueries.has(timestamp)) report({ partitionIndex, errorCode: 0 });
   else if (timestamp === maxTimestamp) newestRecord(routed, (result) => report(foundResponse(partitionIndex, result)));
   else if (timestamp >= 0) findByTime(routed, timestamp, (result) => report(foundResponse(partitionIndex, result)));
   else describe(routed, (result) => report(boundaryResponse(partition, result)));
@@ -80,7 +85,7 @@ function describe({ calls, route }: RoutedPartition, done: (result: Result<Parti
 
 /** Finding no record at or after the timestamp is not an error. The offset and timestamp are then reported as unknown. */
 function foundResponse(partitionIndex: number, result: Result<FoundOffset | undefined, Failure>): PartitionResponse {
-  if (!result.ok) return errorResponse(partitionIndex, consumerCodeOf(result.error));
+  if (!result.ok) return errorResponse(partitionIndex, lookupCodeOf(result.error));
   if (result.value === undefined) return { partitionIndex, errorCode: 0 };
   const { offset, timestampMs, leaderEpoch } = result.value;
   // A record's timestamp can be any 64-bit value.
@@ -92,9 +97,13 @@ function boundaryResponse(
   { partitionIndex, timestamp }: PartitionRequest,
   result: Result<PartitionDescription, Failure>,
 ): PartitionResponse {
-  if (!result.ok) return errorResponse(partitionIndex, consumerCodeOf(result.error));
+  if (!result.ok) return errorResponse(partitionIndex, lookupCodeOf(result.error));
   const { logStart, highWatermark, leaderEpoch } = result.value;
   return { partitionIndex, errorCode: 0, offset: timestamp === latest ? highWatermark : logStart, leaderEpoch };
+}
+
+function lookupCodeOf(failure: Failure): number {
+  return failure.error === 'offset-not-available' ? codeOf(failure) : consumerCodeOf(failure);
 }
 
 function errorResponse(partitionIndex: number, errorCode: number): PartitionResponse {

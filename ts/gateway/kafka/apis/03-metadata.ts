@@ -1,9 +1,10 @@
 import type { TopicId } from '../../../model/ids.js';
 import { isInternalTopic } from '../../../model/internal-topics.js';
-import type { Failure, TopicRoute } from '../../../model/ports.js';
+import type { ClusterView, Failure, PartitionRoute, TopicRoute } from '../../../model/ports.js';
 import { topicNameError } from '../../../model/topic-name.js';
-import { noTopicId } from '../../../wire/kafka/field.js';
+import { type Decoded, type Encodable, noTopicId } from '../../../wire/kafka/field.js';
 import { metadata } from '../../../wire/kafka/schema/03-metadata.js';
+import { Brokers } from '../brokers.js';
 import { allClusterOperations, allTopicOperations } from './authorized.js';
 import { distinct } from './distinct.js';
 import { apiHandler, codeOf, type RequestContext } from './handler.js';
@@ -16,30 +17,41 @@ interface TopicLookup {
   readonly found: TopicRoute | Failure;
 }
 
+type Request = Decoded<typeof metadata.request.fields>;
+type Response = Encodable<typeof metadata.response.fields>;
+
 export const metadataHandler = apiHandler(metadata, (context, request, respond, version) => {
-  const { routing } = context.operations;
-  const { nodeId, clusterId } = routing.view;
-  const { host, port } = context.advertised;
-  const authorizedOperations = request.includeTopicAuthorizedOperations ? allTopicOperations : undefined;
-  const respondWith = (lookups: readonly TopicLookup[]) =>
-    respond({
-      brokers: [{ nodeId, host, port }],
-      clusterId,
-      controllerId: nodeId,
-      topics: lookups.map((each) => ({
-        ...topicMetadata(each, nodeId, version),
-        topicAuthorizedOperations: authorizedOperations,
-      })),
-      clusterAuthorizedOperations: request.includeClusterAuthorizedOperations ? allClusterOperations : undefined,
-    });
   // Version 0 has no null list, so an empty list means all topics.
-  if (request.topics === null || (version === 0 && request.topics.length === 0)) {
-    respondWith([...routing.view.topics()].map((topic) => ({ name: topic.name, topicId: topic.topicId, found: topic })));
-    return;
-  }
-  const requested = distinct(request.topics, ({ name, topicId }) => `${topicId} ${name}`);
-  find(context, requested, request.allowAutoTopicCreation, respondWith);
+  const isForAll = request.topics === null || (version === 0 && request.topics.length === 0);
+  const requested = isForAll ? undefined : distinct(request.topics ?? [], ({ name, topicId }) => `${topicId} ${name}`);
+  const respondWith = (lookups: readonly TopicLookup[]) => respond(responseOf(context, request, lookups, version));
+  context.failoverWaits.whenSettled(
+    (view) => routesOf(view, requested),
+    () => {
+      if (requested !== undefined) return find(context, requested, request.allowAutoTopicCreation, respondWith);
+      const topics = [...context.operations.routing.view.topics()];
+      respondWith(topics.map((topic) => ({ name: topic.name, topicId: topic.topicId, found: topic })));
+    },
+  );
 });
+
+function* routesOf(view: ClusterView, requested: readonly RequestedTopic[] | undefined): Generator<PartitionRoute> {
+  const topics = requested?.map(({ name, topicId }) => view.topicById(topicId) ?? view.topic(name ?? '')) ?? view.topics();
+  for (const topic of topics) yield* topic?.partitions ?? [];
+}
+
+function responseOf(context: RequestContext, request: Request, lookups: readonly TopicLookup[], version: number): Response {
+  const { view } = context.operations.routing;
+  const brokers = new Brokers(view, context.listener);
+  const topicAuthorizedOperations = request.includeTopicAuthorizedOperations ? allTopicOperations : undefined;
+  return {
+    brokers: brokers.live,
+    clusterId: view.clusterId,
+    controllerId: brokers.controllerId,
+    topics: lookups.map((each) => ({ ...topicMetadata(each, brokers, view.nodeId, version), topicAuthorizedOperations })),
+    clusterAuthorizedOperations: request.includeClusterAuthorizedOperations ? allClusterOperations : undefined,
+  };
+}
 
 interface RequestedTopic {
   readonly topicId: TopicId;
@@ -76,7 +88,7 @@ function find(
     }
     waiting += 1;
     const rejection = missing.ensure(name, (failure) => {
-      recordResult(failure);
+      recordResult(failure !== undefined && isControllerOutage(failure) ? { error: 'leader-not-available' } : failure);
       completeOne();
     });
     if (rejection === undefined) continue;
@@ -84,6 +96,11 @@ function find(
     waiting -= 1;
   }
   completeOne();
+}
+
+/** Clients keep asking for a topic that has no leader yet, but some give up on a timeout. */
+function isControllerOutage({ error }: Failure): boolean {
+  return error === 'no-controller' || error === 'timed-out';
 }
 
 function noTopicOf(topicId: TopicId): Failure {
@@ -99,11 +116,11 @@ function noTopicNamed(name: string): Failure {
 /** The first version in which a topic's name may be null. */
 const namelessFrom = 12;
 
-function topicMetadata({ name, topicId, found }: TopicLookup, nodeId: number, version: number) {
+function topicMetadata({ name, topicId, found }: TopicLookup, brokers: Brokers, nodeId: number, version: number) {
   if ('error' in found) {
     const responseName = name ?? (version < namelessFrom ? '' : null);
     return { errorCode: codeOf(found), name: responseName, topicId, isInternal: isInternalTopic(name ?? ''), partitions: [] };
   }
-  const partitions = found.partitions.map((route) => partitionMetadata(route, nodeId));
+  const partitions = found.partitions.map((route) => partitionMetadata(route, brokers, nodeId));
   return { errorCode: 0, name: found.name, topicId: found.topicId, isInternal: isInternalTopic(found.name), partitions };
 }

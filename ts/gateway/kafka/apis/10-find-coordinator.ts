@@ -1,5 +1,7 @@
+import { noNode } from '../../../model/cluster.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { findCoordinator } from '../../../wire/kafka/schema/10-find-coordinator.js';
+import { Brokers } from '../brokers.js';
 import { apiHandler, messageOf, type RequestContext } from './handler.js';
 
 const keyTypes = { group: 0, transaction: 1 } as const;
@@ -13,24 +15,45 @@ interface Found {
   readonly errorMessage: string | null;
 }
 
-export const findCoordinatorHandler = apiHandler(findCoordinator, (context, { keyType, coordinatorKeys }, respond, version) => {
-  // This node coordinates every group, so the key does not matter.
-  find(context, keyType, (found) => {
-    if (version < batchedFrom) respond(found);
-    else respond({ coordinators: coordinatorKeys.map((each) => ({ key: each, ...found })) });
+export const findCoordinatorHandler = apiHandler(findCoordinator, (context, request, respond, version) => {
+  const keys = version < batchedFrom ? [request.key] : request.coordinatorKeys;
+  prepare(context, request.keyType, keys, (find) => {
+    if (version < batchedFrom) respond(find(request.key));
+    else respond({ coordinators: keys.map((key) => ({ key, ...find(key) })) });
   });
 });
 
-function find({ operations, advertised }: RequestContext, keyType: number, done: (found: Found) => void): void {
+/** Passes a function that finds a key's coordinator to `done`, once the offsets topic exists. */
+function prepare(
+  { operations: { groups, routing }, listener, failoverWaits }: RequestContext,
+  keyType: number,
+  keys: readonly string[],
+  done: (find: (key: string) => Found) => void,
+): void {
   if (keyType !== keyTypes.group) {
-    done(keyType === keyTypes.transaction ? noTransactions : unknownType(keyType));
+    done(() => (keyType === keyTypes.transaction ? noTransactions : unknownType(keyType)));
     return;
   }
-  operations.groups.prepare((failure) => {
-    const thisNode = { nodeId: operations.routing.view.nodeId, ...advertised, errorCode: 0, errorMessage: null };
-    done(failure === undefined ? thisNode : errorResult(kafkaErrors.COORDINATOR_NOT_AVAILABLE.code, messageOf(failure)));
+  groups.prepare((failure) => {
+    if (failure !== undefined) return done(() => notAvailable(messageOf(failure)));
+    failoverWaits.whenSettled(
+      () => keys.flatMap((key) => groups.routeOf(key) ?? []),
+      () => {
+        const brokers = new Brokers(routing.view, listener);
+        done((key) => {
+          const broker = brokers.findLive(groups.routeOf(key)?.leader ?? noNode);
+          return broker === undefined ? noLeader : { ...broker, errorCode: 0, errorMessage: null };
+        });
+      },
+    );
   });
 }
+
+function notAvailable(errorMessage: string): Found {
+  return errorResult(kafkaErrors.COORDINATOR_NOT_AVAILABLE.code, errorMessage);
+}
+
+const noLeader = notAvailable('The partition of __consumer_offsets that stores this group has no leader.');
 
 function errorResult(errorCode: number, errorMessage: string): Found {
   return { nodeId: -1, host: '', port: -1, errorCode, errorMessage };

@@ -37,14 +37,14 @@ function withDefaultConfigs<T extends { readonly name: string } & Outcome>(resul
 function descriptionOf(
   { routing }: RequestContext['operations'],
   { topicId, partitions }: TopicRoute,
-  { assignments, configs }: NewTopic,
+  { configs }: NewTopic,
   validateOnly: boolean,
 ) {
   const stored = checkTopicConfigs(configs);
   return {
     topicId: validateOnly ? noTopicId : topicId,
     numPartitions: partitions.length,
-    replicationFactor: assignments?.[0]?.length ?? 1,
+    replicationFactor: partitions[0]?.replicas.length ?? -1,
     configs: topicEntries(stored.ok ? stored.value : {}, routing.view.topicDefaults),
   };
 }

@@ -6,6 +6,7 @@ import { deleteRecords } from '../../../wire/kafka/schema/21-delete-records.js';
 import { deleteRecords as deleteRecordsOperation } from '../../operations/delete-records.js';
 import { eachPartition } from './each-partition.js';
 import { apiHandler, codeOf } from './handler.js';
+import { isLedElsewhere, notLeader, routeIn } from './leadership.js';
 
 /** The special offset that deletes all records up to the high watermark. */
 const everything = -1;
@@ -22,6 +23,8 @@ export const deleteRecordsHandler = apiHandler(deleteRecords, ({ operations }, {
           lowWatermark: result.ok ? result.value : -1,
           errorCode: result.ok ? 0 : codeOf(result.error),
         });
+      const { view } = operations.routing;
+      if (isLedElsewhere(view, routeIn(view, name, partitionIndex))) return onResult(failed(notLeader));
       if (offset < everything) return onResult(failed({ error: 'offset-out-of-range' }));
       const before = offset === everything ? undefined : offsetOf(offset);
       deleteRecordsOperation(operations.routing, { topic: name, partition: partitionIndex, before }, onResult);

@@ -4,17 +4,15 @@ import type { Encodable } from '../../../wire/kafka/field.js';
 import { offsetForLeaderEpoch } from '../../../wire/kafka/schema/23-offset-for-leader-epoch.js';
 import { type EpochEnd, endOfEpoch } from '../../operations/end-of-epoch.js';
 import { eachPartition } from './each-partition.js';
-import { epochErrorCode } from './epochs.js';
-import { apiHandler, codeOf, consumerCodeOf } from './handler.js';
+import { apiHandler, consumerCodeOf } from './handler.js';
+import { findLed } from './leadership.js';
 
 export const offsetForLeaderEpochHandler = apiHandler(offsetForLeaderEpoch, ({ operations }, { topics }, respond) => {
   eachPartition(
     topics,
     ({ topic }, { partition, currentLeaderEpoch, leaderEpoch }, report: (response: Response) => void) => {
-      const found = operations.routing.find(topic, partition);
-      if (!found.ok) return report({ partition, errorCode: codeOf(found.error) });
-      const epochError = epochErrorCode({ requested: currentLeaderEpoch, current: found.value.route.leaderEpoch });
-      if (epochError !== 0) return report({ partition, errorCode: epochError });
+      const found = findLed(operations.routing, topic, partition, currentLeaderEpoch);
+      if (!found.ok) return report({ partition, errorCode: found.error });
       // The client knows no epoch. Looking one up would return the log start, which it would mistake for the truncation point.
       if (leaderEpoch < 0) return report(responseOf(partition, ok(undefined)));
       endOfEpoch(found.value, leaderEpoch, (result) => report(responseOf(partition, result)));

@@ -48,11 +48,14 @@ function sizeOf(partitionIndex: number, { size: partitionSize }: PartitionDescri
   return { partitionIndex, partitionSize, offsetLag: 0, isFutureKey: false };
 }
 
+/** Returns this node's replicas of the requested partitions, whether it leads or follows them. */
 function routedPartitions(routing: Routing, requested: RequestedTopics): readonly RoutedPartition[] {
   const routedIn = (topic: TopicRoute, partitions: readonly number[]) =>
     partitions.flatMap((partition) => {
-      const found = routing.findInTopic(topic, partition);
-      return found.ok ? [found.value] : [];
+      const route = topic.partitions[partition];
+      const handle = route?.followerHandle ?? route?.handle ?? -1;
+      const calls = routing.shards[route?.shard ?? -1];
+      return route === undefined || handle < 0 || calls === undefined ? [] : [{ topic, route: { ...route, handle }, calls }];
     });
   const all = (topic: TopicRoute) => topic.partitions.map(({ partition }) => partition);
   if (requested === null) return [...routing.view.topics()].flatMap((topic) => routedIn(topic, all(topic)));

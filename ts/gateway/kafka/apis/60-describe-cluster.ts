@@ -1,4 +1,5 @@
 import { describeCluster } from '../../../wire/kafka/schema/60-describe-cluster.js';
+import { Brokers } from '../brokers.js';
 import { allClusterOperations } from './authorized.js';
 import { apiHandler } from './handler.js';
 import { rejected, succeeded } from './outcome.js';
@@ -6,15 +7,17 @@ import { rejected, succeeded } from './outcome.js';
 /** Kafka's endpoint types. */
 const endpoint = { brokers: 1, controllers: 2 } as const;
 
-export const describeClusterHandler = apiHandler(describeCluster, ({ operations, advertised }, request, respond) => {
-  const { clusterId, nodeId: brokerId } = operations.routing.view;
+export const describeClusterHandler = apiHandler(describeCluster, ({ operations, listener }, request, respond) => {
+  const { view } = operations.routing;
+  const { clusterId } = view;
   const { endpointType } = request;
   if (endpointType === endpoint.brokers) {
+    const { all, live, controllerId } = new Brokers(view, listener);
     respond({
       ...succeeded,
       clusterId,
-      controllerId: brokerId,
-      brokers: [{ brokerId, ...advertised }],
+      controllerId,
+      brokers: (request.includeFencedBrokers ? all : live).map(({ nodeId: brokerId, ...broker }) => ({ brokerId, ...broker })),
       clusterAuthorizedOperations: request.includeClusterAuthorizedOperations ? allClusterOperations : undefined,
     });
     return;

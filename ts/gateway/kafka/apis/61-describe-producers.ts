@@ -1,10 +1,11 @@
 import type { Failure, KnownProducer } from '../../../model/ports.js';
-import type { Result } from '../../../model/result.js';
+import { failed, type Result } from '../../../model/result.js';
 import type { Encodable } from '../../../wire/kafka/field.js';
 import { describeProducers } from '../../../wire/kafka/schema/61-describe-producers.js';
 import { distinctPartitions } from './distinct.js';
 import { eachPartition } from './each-partition.js';
 import { apiHandler, codeOf, messageOf } from './handler.js';
+import { isLedElsewhere, notLeader, routeIn } from './leadership.js';
 
 type Response = Encodable<typeof describeProducers.response.fields>['topics'][number]['partitions'][number];
 
@@ -14,6 +15,7 @@ export const describeProducersHandler = apiHandler(describeProducers, ({ operati
     requested,
     ({ name }, partitionIndex, report: (response: Response) => void) => {
       const onResult = (result: Result<readonly KnownProducer[], Failure>) => report(responseOf(partitionIndex, result));
+      if (isLedElsewhere(routing.view, routeIn(routing.view, name, partitionIndex))) return onResult(failed(notLeader));
       const found = routing.find(name, partitionIndex);
       if (!found.ok) return onResult(found);
       const { calls, route } = found.value;

@@ -21,5 +21,6 @@ export const listConfigResourcesHandler = apiHandler(
 
 function resourcesOf({ routing: { view } }: RequestContext['operations']) {
   const topics = [...view.topics()].map(({ name }) => ({ resourceName: name, resourceType: resourceType.topic as number }));
-  return [...topics, { resourceName: String(view.nodeId), resourceType: resourceType.broker as number }];
+  const nodeIds = new Set([view.nodeId, ...view.nodes.filter(({ state }) => state !== 'fenced').map(({ nodeId }) => nodeId)]);
+  return [...topics, ...Array.from(nodeIds, (id) => ({ resourceName: String(id), resourceType: resourceType.broker as number }))];
 }

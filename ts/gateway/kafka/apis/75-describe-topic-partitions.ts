@@ -5,6 +5,7 @@ import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { type Decoded, type Encodable, noTopicId } from '../../../wire/kafka/field.js';
 import { describeTopicPartitions } from '../../../wire/kafka/schema/75-describe-topic-partitions.js';
 import type { Routing } from '../../routing.js';
+import { Brokers } from '../brokers.js';
 import { allTopicOperations } from './authorized.js';
 import { apiHandler, codeOf } from './handler.js';
 import { partitionMetadata } from './partitions.js';
@@ -16,12 +17,15 @@ type Topic = Response['topics'][number];
 /** Maximum partitions per response, regardless of the request's limit. */
 const partitionsMax = 2000;
 
-export const describeTopicPartitionsHandler = apiHandler(describeTopicPartitions, ({ operations }, request, respond) => {
-  respond(pageOf(operations.routing, request));
-});
+export const describeTopicPartitionsHandler = apiHandler(
+  describeTopicPartitions,
+  ({ operations: { routing }, listener }, request, respond) => {
+    respond(pageOf(routing, new Brokers(routing.view, listener), request));
+  },
+);
 
 /** Returns one page of topics in name order, from the cursor up to the partition limit. */
-function pageOf(routing: Routing, { topics: requested, cursor, responsePartitionLimit }: Request): Response {
+function pageOf(routing: Routing, brokers: Brokers, { topics: requested, cursor, responsePartitionLimit }: Request): Response {
   const all = requested.length === 0 ? [...routing.view.topics()] : requested;
   const names = [...new Set(all.map(({ name }) => name))].sort();
   if (cursor !== null && (cursor.partitionIndex < 0 || (requested.length > 0 && !names.includes(cursor.topicName)))) {
@@ -38,7 +42,7 @@ function pageOf(routing: Routing, { topics: requested, cursor, responsePartition
       continue;
     }
     const partitions = topic.partitions.slice(first, first + left);
-    topics.push(withPartitions({ ...topic, partitions }, routing.view.nodeId));
+    topics.push(withPartitions({ ...topic, partitions }, brokers, routing.view.nodeId));
     left -= partitions.length;
     const next = first + partitions.length;
     if (next < topic.partitions.length) return { topics, nextCursor: { topicName: name, partitionIndex: next } };
@@ -51,15 +55,15 @@ function missingTopicCode(name: string): number {
   return codeOf({ error: isValidName ? 'unknown-topic' : 'invalid-topic' });
 }
 
-function withPartitions({ name, topicId, partitions }: TopicRoute, nodeId: number): Topic {
+function withPartitions({ name, topicId, partitions }: TopicRoute, brokers: Brokers, nodeId: number): Topic {
   return {
     errorCode: 0,
     name,
     topicId,
     isInternal: isInternalTopic(name),
     partitions: partitions.map((route) => ({
-      ...partitionMetadata(route, nodeId),
-      eligibleLeaderReplicas: [],
+      ...partitionMetadata(route, brokers, nodeId),
+      eligibleLeaderReplicas: route.elr,
       lastKnownElr: [],
     })),
     topicAuthorizedOperations: allTopicOperations,

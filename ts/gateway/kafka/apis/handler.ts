@@ -5,20 +5,15 @@ import type { Decoded, Encodable, Fields } from '../../../wire/kafka/field.js';
 import type { Operations } from '../../operations/operations.js';
 import type { ProducerSequenceGuard } from '../../operations/sequence-guard.js';
 import type { Identity } from '../authentication.js';
+import type { Listener } from '../brokers.js';
+import type { FailoverWaits } from '../failover-waits.js';
 import type { FetchSessions } from '../fetch-sessions.js';
 import type { Task } from '../pipeline.js';
-
-/** The address that clients are told to connect to. */
-export interface AdvertisedAddress {
-  readonly host: string;
-  readonly port: number;
-}
 
 /** What a handler needs to serve a request: the client's identity, its connection's state and the broker's operations. */
 export interface RequestContext {
   readonly operations: Operations;
-  /** The advertised address of the listener that the client connected to. */
-  readonly advertised: AdvertisedAddress;
+  readonly listener: Listener;
   readonly clientId: string | null;
   /** The client's identity. It is authenticated for every API except ApiVersions and the SASL APIs. */
   readonly identity: Identity;
@@ -29,6 +24,8 @@ export interface RequestContext {
   readonly runInOrder: (task: Task) => void;
   /** The fetch session cache, shared by all connections on this thread. */
   readonly sessions: FetchSessions;
+  /** Holds responses during a failover. Shared by all connections on this thread. */
+  readonly failoverWaits: Pick<FailoverWaits, 'whenSettled'>;
   /** This connection's guard against producer sequence gaps. */
   readonly sequenceGuard: ProducerSequenceGuard;
   /** The client's address. */
@@ -79,9 +76,15 @@ export function codeOf({ error }: Failure): number {
  * Transient failures are therefore reported as NOT_LEADER_OR_FOLLOWER.
  */
 export function consumerCodeOf(failure: Failure): number {
-  const isTransient = failure.error === 'overloaded' || failure.error === 'shutting-down';
-  return isTransient ? kafkaErrors.NOT_LEADER_OR_FOLLOWER.code : codeOf(failure);
+  return transientReadErrors.has(failure.error) ? kafkaErrors.NOT_LEADER_OR_FOLLOWER.code : codeOf(failure);
 }
+
+const transientReadErrors: ReadonlySet<Failure['error']> = new Set([
+  'overloaded',
+  'shutting-down',
+  'leader-not-available',
+  'offset-not-available',
+]);
 
 /** Returns the human-readable message, for responses that have a field for it. */
 export function messageOf({ error, message }: Failure): string {

@@ -27,8 +27,11 @@ import { describeLogDirsHandler } from './35-describe-log-dirs.js';
 import { saslAuthenticateHandler } from './36-sasl-authenticate.js';
 import { createPartitionsHandler } from './37-create-partitions.js';
 import { deleteGroupsHandler } from './42-delete-groups.js';
+import { electLeadersHandler } from './43-elect-leaders.js';
 import { incrementalAlterConfigsHandler } from './44-incremental-alter-configs.js';
+import { listPartitionReassignmentsHandler } from './46-list-partition-reassignments.js';
 import { offsetDeleteHandler } from './47-offset-delete.js';
+import { describeQuorumHandler } from './55-describe-quorum.js';
 import { describeClusterHandler } from './60-describe-cluster.js';
 import { describeProducersHandler } from './61-describe-producers.js';
 import { listConfigResourcesHandler } from './74-list-config-resources.js';
@@ -55,6 +58,9 @@ const others: readonly ApiHandler[] = [
   saslAuthenticateHandler,
   createPartitionsHandler,
   incrementalAlterConfigsHandler,
+  electLeadersHandler,
+  listPartitionReassignmentsHandler,
+  describeQuorumHandler,
   describeClusterHandler,
   describeProducersHandler,
   listConfigResourcesHandler,

@@ -1,19 +1,23 @@
 import type { PartitionRoute } from '../../../model/ports.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
+import type { Brokers } from '../brokers.js';
 
 /**
- * Builds a partition's metadata for clients. A partition whose files could not be opened is reported as having no leader
- * until they can be.
+ * Builds a partition's metadata for clients. It is reported as having no leader if the client cannot connect to that node, or
+ * if it is this node and the partition's files are not open.
  */
-export function partitionMetadata({ partition, leaderEpoch, handle }: PartitionRoute, nodeId: number) {
-  const isOnline = handle >= 0;
+export function partitionMetadata(route: PartitionRoute, brokers: Brokers, nodeId: number) {
+  const { partition, leader, leaderEpoch, replicas, isr } = route;
+  const isOfflineHere = leader === nodeId ? route.handle < 0 : route.offlineReason !== undefined;
+  const isOffline = (replica: number) => (replica === nodeId ? isOfflineHere : brokers.findLive(replica) === undefined);
+  const hasLeader = !isOffline(leader);
   return {
-    errorCode: isOnline ? 0 : kafkaErrors.LEADER_NOT_AVAILABLE.code,
+    errorCode: hasLeader ? 0 : kafkaErrors.LEADER_NOT_AVAILABLE.code,
     partitionIndex: partition,
-    leaderId: isOnline ? nodeId : -1,
+    leaderId: hasLeader ? leader : -1,
     leaderEpoch,
-    replicaNodes: [nodeId],
-    isrNodes: isOnline ? [nodeId] : [],
-    offlineReplicas: isOnline ? [] : [nodeId],
+    replicaNodes: replicas,
+    isrNodes: isOfflineHere ? isr.filter((replica) => replica !== nodeId) : isr,
+    offlineReplicas: replicas.filter(isOffline),
   };
 }

@@ -1,0 +1,59 @@
+import type { ClusterNode, QuorumDescription, QuorumMember } from '../../../model/cluster.js';
+import { parseAddress } from '../../../model/quantities.js';
+import { describeQuorum } from '../../../wire/kafka/schema/55-describe-quorum.js';
+import { apiHandler } from './handler.js';
+import { outcomeOf, rejected, succeeded } from './outcome.js';
+
+/** Kafka's name for the metadata log. Raft's indexes start at 1, so the index of the last entry is also the end offset. */
+const metadataTopic = '__cluster_metadata';
+const nodesFrom = 2;
+
+const unknownPartition = rejected('UNKNOWN_TOPIC_OR_PARTITION', `Only partition 0 of ${metadataTopic} has a quorum.`);
+
+export const describeQuorumHandler = apiHandler(describeQuorum, ({ operations }, { topics }, respond, version) => {
+  const requested = topics.flatMap(({ topicName, partitions }) =>
+    partitions.map((each) => `${topicName}-${each.partitionIndex}`),
+  );
+  if (requested.length !== 1 || requested[0] !== `${metadataTopic}-0`) {
+    const noQuorum = { ...unknownPartition, leaderId: 0, leaderEpoch: 0, highWatermark: 0, currentVoters: [], observers: [] };
+    const unknown = topics.map(({ topicName, partitions }) => ({
+      topicName,
+      partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, ...noQuorum })),
+    }));
+    return respond({ ...succeeded, topics: unknown });
+  }
+  void operations.commands.describeQuorum().then((quorum) => {
+    if (!quorum.ok) return respond({ ...outcomeOf(quorum.error), topics: [] });
+    respond({
+      ...succeeded,
+      topics: [{ topicName: metadataTopic, partitions: [partitionOf(quorum.value, operations.clock.wallMs())] }],
+      nodes: version < nodesFrom ? [] : voterAddresses(quorum.value, operations.routing.view.nodes),
+    });
+  });
+});
+
+function partitionOf({ controllerId, quorumEpoch, commitIndex, members }: QuorumDescription, nowMs: number) {
+  const stateOf = ({ nodeId, logEnd, silentMs }: QuorumMember) => {
+    const heardAtMs = silentMs === undefined ? -1 : Math.round(nowMs - silentMs);
+    // The controller does not remember when a lagging member was last caught up.
+    const lastCaughtUpTimestamp = logEnd >= commitIndex ? heardAtMs : -1;
+    return { replicaId: nodeId, logEndOffset: logEnd, lastFetchTimestamp: heardAtMs, lastCaughtUpTimestamp };
+  };
+  return {
+    partitionIndex: 0,
+    ...succeeded,
+    leaderId: controllerId,
+    leaderEpoch: quorumEpoch,
+    highWatermark: commitIndex,
+    currentVoters: members.filter(({ isVoter }) => isVoter).map(stateOf),
+    observers: members.filter(({ isVoter }) => !isVoter).map(stateOf),
+  };
+}
+
+function voterAddresses({ members }: QuorumDescription, nodes: readonly ClusterNode[]) {
+  const voters = new Set(members.filter(({ isVoter }) => isVoter).map(({ nodeId }) => nodeId));
+  return nodes.flatMap(({ nodeId, peer }) => {
+    const address = voters.has(nodeId) ? parseAddress(peer ?? '') : undefined;
+    return address === undefined ? [] : [{ nodeId, listeners: [{ name: 'PEER', ...address }] }];
+  });
+}

@@ -1,0 +1,67 @@
+import type { ClusterView, Failure, PartitionRoute } from '../../../model/ports.js';
+import { failed, type Result } from '../../../model/result.js';
+import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
+import type { RoutedPartition, Routing } from '../../routing.js';
+import { type Broker, Brokers, type Listener } from '../brokers.js';
+import { codeOf } from './handler.js';
+
+// Kafka clients are served only the partitions that this node leads. For any other, they are sent to the leader.
+
+export const notLeader: Failure = { error: 'not-leader' };
+
+/** Whether the partition exists and this node does not lead it. A leader whose shard is still opening it does not count yet. */
+export function isLedElsewhere({ nodeId }: ClusterView, route: PartitionRoute | undefined): boolean {
+  if (route === undefined) return false;
+  return route.leader !== nodeId || (route.handle < 0 && route.offlineReason === undefined);
+}
+
+export function routeIn(view: ClusterView, topic: string, partition: number): PartitionRoute | undefined {
+  return view.topic(topic)?.partitions[partition];
+}
+
+/**
+ * Finds a partition that this node leads, or returns a Kafka error code. `leaderEpoch` is the one that the client knows, or
+ * negative if it sent none. A client with an older epoch must refresh its metadata, and one with a newer epoch must retry.
+ */
+export function findLed(routing: Routing, topic: string, partition: number, leaderEpoch = -1): Result<RoutedPartition, number> {
+  const { view } = routing;
+  const route = routeIn(view, topic, partition);
+  // As in Kafka, a follower checks the epoch too, but a node without a replica does not.
+  if (route?.replicas.includes(view.nodeId) === true && leaderEpoch >= 0 && leaderEpoch !== route.leaderEpoch) {
+    return failed((leaderEpoch < route.leaderEpoch ? kafkaErrors.FENCED_LEADER_EPOCH : kafkaErrors.UNKNOWN_LEADER_EPOCH).code);
+  }
+  if (isLedElsewhere(view, route)) return failed(codeOf(notLeader));
+  const found = routing.find(topic, partition);
+  return found.ok ? found : failed(codeOf(found.error));
+}
+
+/** Collects the leader hints of one Produce or Fetch response (KIP-951), which save the client a Metadata request. */
+export class LeaderHints {
+  readonly #view: ClusterView;
+  readonly #listener: Listener;
+  #brokers: Brokers | undefined;
+  readonly #endpoints = new Set<Broker>();
+
+  constructor(view: ClusterView, listener: Listener) {
+    this.#view = view;
+    this.#listener = listener;
+  }
+
+  /** The addresses of the leaders that `hintFor` has returned. */
+  get nodeEndpoints(): readonly Broker[] {
+    return [...this.#endpoints];
+  }
+
+  /** Returns `undefined` unless the error is about leadership and this node knows where the client should go. */
+  hintFor(errorCode: number, route: PartitionRoute | undefined): { leaderId: number; leaderEpoch: number } | undefined {
+    if (route === undefined) return undefined;
+    // A shard learns that it was deposed before the view does, so the view may still name this node.
+    const isRedirect = errorCode === kafkaErrors.NOT_LEADER_OR_FOLLOWER.code && route.leader !== this.#view.nodeId;
+    if (!isRedirect && errorCode !== kafkaErrors.FENCED_LEADER_EPOCH.code) return undefined;
+    this.#brokers ??= new Brokers(this.#view, this.#listener);
+    const leader = this.#brokers.findLive(route.leader);
+    if (leader === undefined) return undefined;
+    this.#endpoints.add(leader);
+    return { leaderId: route.leader, leaderEpoch: route.leaderEpoch };
+  }
+}

@@ -1,0 +1,51 @@
+import type { ClusterNode } from '../../model/cluster.js';
+import type { ClusterView } from '../../model/ports.js';
+import { type Address, parseAddress } from '../../model/quantities.js';
+
+/** The Kafka listener that a client connected to. */
+export interface Listener {
+  /** The listener's position in `--kafka`. It stands in for Kafka's listener name, so every node must use the same order. */
+  readonly index: number;
+  readonly advertised: Address;
+}
+
+/** A node as a Kafka client sees it. */
+export interface Broker extends Address {
+  readonly nodeId: number;
+  readonly rack: string | null;
+  readonly isFenced: boolean;
+}
+
+/** The nodes of one cluster view, with the addresses that the clients of one listener must use. */
+export class Brokers {
+  /** All nodes that have the listener, including fenced ones. */
+  readonly all: readonly Broker[];
+  /** The nodes that clients may connect to. This node is always among them, because the client has just reached it. */
+  readonly live: readonly Broker[];
+  /**
+   * The node that clients should send admin requests to. Every node forwards them to the controller, so this node stands in
+   * during an election. Kafka's value for "none" would make several clients fail instead of wait.
+   */
+  readonly controllerId: number;
+  readonly #liveById: ReadonlyMap<number, Broker>;
+
+  constructor({ nodeId, nodes, controllerId }: ClusterView, { index, advertised }: Listener) {
+    const own = nodes.find((node) => node.nodeId === nodeId);
+    const others = nodes.filter((node) => node !== own).flatMap((node) => brokerOf(node, index) ?? []);
+    const self = { nodeId, ...advertised, rack: own?.rack ?? null, isFenced: false };
+    this.all = [self, ...others].sort((one, other) => one.nodeId - other.nodeId);
+    this.live = this.all.filter(({ isFenced }) => !isFenced);
+    this.#liveById = new Map(this.live.map((broker) => [broker.nodeId, broker]));
+    this.controllerId = this.#liveById.has(controllerId) ? controllerId : nodeId;
+  }
+
+  /** Returns `undefined` if the node is unknown, is fenced or does not have the listener. */
+  findLive(nodeId: number): Broker | undefined {
+    return this.#liveById.get(nodeId);
+  }
+}
+
+function brokerOf({ nodeId, kafka, rack, state }: ClusterNode, listener: number): Broker | undefined {
+  const address = parseAddress(kafka[listener] ?? '');
+  return address && { nodeId, ...address, rack: rack ?? null, isFenced: state === 'fenced' };
+}
