@@ -18,7 +18,7 @@ import type { TickLoop } from './threads/tick-loop.js';
 import type { LinkEndWiring } from './threads/wiring.js';
 
 /** Read errors, in the order in which native code expects their codes. */
-const readFailures = ['unknown-partition', 'offset-out-of-range', 'corrupt-log', 'storage-failed'] as const;
+const readFailures = ['unknown-partition', 'offset-out-of-range', 'corrupt-log', 'storage-failed', 'not-leader'] as const;
 
 /** Owns this thread's Kafka sockets and drives the Kafka server from the tick loop. */
 export class KafkaListener {

@@ -1,3 +1,4 @@
+import { errors } from '../model/errors.js';
 import { failed, ok, type Result } from '../model/result.js';
 import { errnoText, isNoSpace, isOutOfFiles } from './failure.js';
 import { decodeFileRegion, type FileRegion } from './slices.js';
@@ -7,7 +8,7 @@ import { decodeFileRegion, type FileRegion } from './slices.js';
 export const headerWords = 4;
 export const eventWords = 10;
 
-/** Reasons for rejecting an append. Except for `unconfirmed`, the batch was not written and the log is unchanged. */
+/** Reasons for rejecting an append. Except for `unconfirmed` and the last three, the batch was not written. */
 export const rejectionCodes = [
   'too-short',
   'unsupported-magic',
@@ -49,6 +50,13 @@ export const rejectionCodes = [
   'record-trailing-bytes',
   'record-offset-delta',
   'record-timestamp',
+  'not-leader',
+  'not-follower',
+  'unexpected-end',
+  'not-enough-replicas',
+  'not-enough-replicas-after-append',
+  'leader-changed',
+  'replication-timed-out',
 ] as const;
 
 type RejectionCode = (typeof rejectionCodes)[number];
@@ -64,6 +72,10 @@ export const storeCodes = [
   'out-of-range',
   'corrupt',
   'leader-epoch-used',
+  'not-leader',
+  'not-follower',
+  'below-high-watermark',
+  'offset-not-available',
 ] as const;
 
 export interface StoreFailure {
@@ -242,6 +254,13 @@ export function storeFailureOf(index: number, first: number, second: number, thi
       return { code, message: 'the log directory is offline because a write or sync failed' };
     case 'busy':
       return { code, message: 'another operation on this partition is in progress' };
+    case 'not-leader':
+    case 'offset-not-available':
+      return { code, message: errors[code].text };
+    case 'not-follower':
+      return { code, message: 'only a follower’s log can be truncated' };
+    case 'below-high-watermark':
+      return { code, message: `cannot truncate to offset ${second}: the records below ${first} are committed` };
     case 'leader-epoch-used':
       return {
         code,

@@ -46,6 +46,13 @@ const rejectionErrors: Readonly<Record<Rejection['code'], ErrorName>> = {
   'record-trailing-bytes': 'invalid-batch',
   'record-offset-delta': 'invalid-batch',
   'record-timestamp': 'invalid-batch',
+  'not-leader': 'not-leader',
+  'not-follower': 'internal',
+  'unexpected-end': 'internal',
+  'not-enough-replicas': 'not-enough-replicas',
+  'not-enough-replicas-after-append': 'not-enough-replicas-after-append',
+  'leader-changed': 'leader-changed',
+  'replication-timed-out': 'timed-out',
 };
 
 /**
@@ -85,6 +92,7 @@ const messages: Readonly<Partial<Record<Rejection['code'], (...details: Rejectio
   'offset-below-end': (end, got) => `offset ${got} is below the log end offset ${end}`,
   'log-full': () => 'the log has reached the maximum offset',
   'out-of-files': () => 'the node has too many open files: the batch was not stored',
+  'replication-timed-out': () => 'the in-sync replicas did not confirm the batch in time; it may or may not be kept',
   // These start with the phrases of Kafka's own record validation.
   'records-missing': (count) =>
     `Incorrect declared batch size, premature EOF reached: the batch declares more records than the ${count} it contains`,
@@ -129,6 +137,10 @@ const storeErrors: Readonly<Record<StoreFailure['code'], ErrorName>> = {
   busy: 'overloaded',
   'out-of-range': 'offset-out-of-range',
   corrupt: 'corrupt-log',
+  'not-leader': 'not-leader',
+  'not-follower': 'internal',
+  'below-high-watermark': 'internal',
+  'offset-not-available': 'offset-not-available',
   'leader-epoch-used': 'not-leader',
 };
 

@@ -33,7 +33,7 @@ pub const HEADER_WORDS: usize = 4;
 pub const EVENT_WORDS: usize = 10;
 
 /// Reasons for rejecting an append. Events carry an index into this list.
-pub const REJECTION_CODES: [&str; 40] = [
+pub const REJECTION_CODES: [&str; 47] = [
     "too-short",
     "unsupported-magic",
     "invalid-length",
@@ -74,11 +74,31 @@ pub const REJECTION_CODES: [&str; 40] = [
     "record-trailing-bytes",
     "record-offset-delta",
     "record-timestamp",
+    "not-leader",
+    "not-follower",
+    "unexpected-end",
+    "not-enough-replicas",
+    "not-enough-replicas-after-append",
+    "leader-changed",
+    "replication-timed-out",
 ];
 
 /// Reasons why a partition operation or a read failed. Index 0 means success.
-pub const STORE_CODES: [&str; 9] =
-    ["none", "io", "unknown-partition", "damaged", "offline", "busy", "out-of-range", "corrupt", "leader-epoch-used"];
+pub const STORE_CODES: [&str; 13] = [
+    "none",
+    "io",
+    "unknown-partition",
+    "damaged",
+    "offline",
+    "busy",
+    "out-of-range",
+    "corrupt",
+    "leader-epoch-used",
+    "not-leader",
+    "not-follower",
+    "below-high-watermark",
+    "offset-not-available",
+];
 
 /// Returns both code lists as JSON, so that tests can compare them with those in ts/native.
 #[napi]
@@ -143,6 +163,8 @@ pub(super) fn encode(event: Event, words: &mut [f64], keep: &mut impl FnMut(u32,
             put_failure(words, 6, partition, request_id.0, index_of(&STORE_CODES, code), details);
         }
         Event::FileRegion { partition, request_id, slice } => put(words, 9, partition, request_id.0, &encode_file_region(&slice)),
+        Event::HighWatermark { partition } => put(words, 10, partition, 0, &[]),
+        Event::LeadershipEnded { partition } => put(words, 11, partition, 0, &[]),
         Event::Recalled { partition, lease } => put(words, 8, partition, lease, &[]),
         Event::Offline { error, cause } => {
             let by = match cause {
@@ -188,6 +210,13 @@ pub(super) fn rejection(error: &AppendError) -> Details {
         AppendError::OffsetBelowEnd { end, got } => ("offset-below-end", pair(end.0 as f64, got.0 as f64)),
         AppendError::LeaderEpochRegression { latest, got } => ("leader-epoch-went-back", pair(f64::from(latest), f64::from(got))),
         AppendError::LeaderEpochUsed { needed, got } => ("leader-epoch-used", pair(f64::from(needed), f64::from(got))),
+        AppendError::NotLeader => ("not-leader", [0.0; 3]),
+        AppendError::NotFollower => ("not-follower", [0.0; 3]),
+        AppendError::UnexpectedEnd { end, expected } => ("unexpected-end", pair(end.0 as f64, expected.0 as f64)),
+        AppendError::NotEnoughReplicas => ("not-enough-replicas", [0.0; 3]),
+        AppendError::NotEnoughReplicasAfterAppend => ("not-enough-replicas-after-append", [0.0; 3]),
+        AppendError::LeaderChanged => ("leader-changed", [0.0; 3]),
+        AppendError::ReplicationTimedOut => ("replication-timed-out", [0.0; 3]),
         AppendError::NoSpace => ("no-space", [0.0; 3]),
         AppendError::OutOfFiles => ("out-of-files", [0.0; 3]),
         AppendError::Offline => ("offline", [0.0; 3]),
@@ -258,6 +287,11 @@ fn store_failure(error: &StoreError) -> Details {
         StoreError::UnknownPartition => ("unknown-partition", [0.0; 3]),
         StoreError::Damaged => ("damaged", [0.0; 3]),
         StoreError::Offline => ("offline", [0.0; 3]),
+        StoreError::NotLeader => ("not-leader", [0.0; 3]),
+        StoreError::NotFollower => ("not-follower", [0.0; 3]),
+        StoreError::BelowHighWatermark { high_watermark, to } => {
+            ("below-high-watermark", pair(high_watermark.0 as f64, to.0 as f64))
+        }
         StoreError::Busy => ("busy", [0.0; 3]),
         StoreError::LeaderEpochUsed { used, given } => ("leader-epoch-used", pair(f64::from(used), f64::from(given))),
         StoreError::OutOfRange { start, end } => ("out-of-range", pair(start.0 as f64, end.0 as f64)),
@@ -269,6 +303,8 @@ pub(super) fn read_failure(error: &ReadError) -> Details {
         ReadError::Io(error) => ("io", pair(f64::from(error.0), 0.0)),
         ReadError::UnknownPartition => ("unknown-partition", [0.0; 3]),
         ReadError::Damaged => ("damaged", [0.0; 3]),
+        ReadError::NotLeader => ("not-leader", [0.0; 3]),
+        ReadError::OffsetNotAvailable => ("offset-not-available", [0.0; 3]),
         ReadError::OutOfRange { log_start, end } => ("out-of-range", pair(log_start.0 as f64, end.0 as f64)),
         ReadError::Corrupt { offset, segment, position } => ("corrupt", [offset.0 as f64, segment.0 as f64, position.0 as f64]),
     }

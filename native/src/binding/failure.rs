@@ -86,6 +86,12 @@ impl From<StoreError> for BindingFailure {
             StoreError::UnknownPartition => Self::new(FailureCode::UnknownPartition, "the partition does not exist"),
             StoreError::Damaged => Self::new(FailureCode::Corrupt, "the partition is damaged"),
             StoreError::Offline => Self::new(FailureCode::Offline, "the log directory is offline because a write or sync failed"),
+            StoreError::NotLeader => Self::new(FailureCode::NotLeader, "this node is not the leader for the partition"),
+            StoreError::NotFollower => Self::new(FailureCode::WrongSetting, "only a follower's log can be truncated"),
+            StoreError::BelowHighWatermark { high_watermark, to } => Self::new(
+                FailureCode::OutOfRange,
+                format!("cannot truncate to offset {to}: the records below {high_watermark} are committed"),
+            ),
             StoreError::Busy => Self::new(FailureCode::Busy, "another operation on this partition is in progress"),
             StoreError::LeaderEpochUsed { used, given } => Self::new(
                 FailureCode::LeaderEpochUsed,

@@ -296,8 +296,8 @@ impl BindingFastPath {
         let own = options.doorbells.get(options.shard as usize).and_then(|doorbell| mailbox_of(*doorbell));
         let mailbox = own.ok_or("this thread has no doorbell")?;
         let timer = Timer::new().map_err(|error| error.to_string())?;
-        let [unknown_partition, out_of_range, corrupt, storage] = options.read_error_codes[..] else {
-            return Err("exactly four read error codes are required".to_owned());
+        let [unknown_partition, out_of_range, corrupt, storage, not_leader] = options.read_error_codes[..] else {
+            return Err("exactly five read error codes are required".to_owned());
         };
         let code = |code: i32| code as i16;
         let settings = FastPathSettings {
@@ -307,6 +307,7 @@ impl BindingFastPath {
             request_size_max: options.request_size_max as usize,
             produce_timeout_min_ms: options.produce_timeout_ms_min as u64,
             read_error_codes: ReadErrorCodes {
+                not_leader: code(not_leader),
                 unknown_partition: code(unknown_partition),
                 out_of_range: code(out_of_range),
                 corrupt: code(corrupt),

@@ -50,7 +50,7 @@ pub fn describe(store: &Store, handle: u32) -> Option<BindingPartition> {
         handle,
         topic: partition.id.topic.to_string(),
         index: partition.id.index,
-        leader_epoch: if partition.has_assigned_epoch { partition.leader_epoch } else { partition.leader_epoch_used() },
+        leader_epoch: if partition.has_assigned_epoch { partition.leader_epoch() } else { partition.leader_epoch_used() },
         log_start: exact(partition.log_start.0),
         end: exact(partition.end.0),
         local_durable_offset: exact(partition.local_durable_offset().0),

@@ -49,7 +49,7 @@ pub fn put_tail(store: &Store, tail: Option<&Tail>, words: &mut [f64], is_first:
     }
     let count = slices.len().min(capacity);
     words[0] = tail.map_or(-1.0, |tail| exact(tail.log_start.0));
-    words[1] = tail.map_or(-1.0, |tail| exact(tail.local_durable_offset.0));
+    words[1] = tail.map_or(-1.0, |tail| exact(tail.high_watermark.0));
     words[2] = count as f64;
     let targets = words[TAIL_WORDS..].chunks_exact_mut(SLICE_WORDS);
     slices.iter().zip(targets).for_each(|(slice, target)| put_slice(store, slice, target));

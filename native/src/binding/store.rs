@@ -196,7 +196,7 @@ impl BindingStore {
             let origin = match origin {
                 0 => AppendOrigin::Leader,
                 1 => AppendOrigin::Coordinator,
-                2 => AppendOrigin::Follower,
+                2 => AppendOrigin::Verbatim,
                 other => return Some(BindingFailure::new(FailureCode::WrongSetting, format!("unknown append origin {other}"))),
             };
             let mut buffer = AlignedBuffer::new(batch.len());
@@ -553,6 +553,7 @@ fn is_fast_path_event(event: &Event) -> bool {
     match event {
         Event::Appended { ack, .. } => is_fast_path(ack.request_id.0),
         Event::Rejected { request_id, .. } | Event::Read { request_id, .. } => is_fast_path(request_id.0),
+        Event::HighWatermark { .. } | Event::LeadershipEnded { .. } => true,
         _ => false,
     }
 }

@@ -1,7 +1,7 @@
 //! Pushes a partition's new batches to its live subscribers without entering JavaScript.
 //!
 //! ```text
-//!   feed.ts ── delegate: start offset, credit ──► push batches as they become durable ──┬─► credit is low, or a batch must be
+//!   feed.ts ── delegate: start offset, credit ──► push batches as they are committed ───┬─► credit is low, or a batch must be
 //!      ▲                                                                                │   read from disk ─► notify JavaScript
 //!      └─────────────── recall: offset reached ◄────────────────────────────────────────┘
 //! ```
@@ -65,7 +65,10 @@ impl Feeds {
     /// Returns false if the partition has advanced beyond the offset that JavaScript knows. JavaScript is notified of that
     /// advance separately.
     pub fn delegate(&mut self, store: &Store, feed: Feed) -> bool {
-        if store.partition(feed.handle).is_none_or(|partition| partition.local_durable_offset() != Offset(feed.next)) {
+        if store
+            .partition(feed.handle)
+            .is_none_or(|partition| !partition.replica.is_leader() || partition.high_watermark() != Offset(feed.next))
+        {
             return false;
         }
         self.handles.insert(feed.channel, feed.handle);
@@ -80,7 +83,7 @@ impl Feeds {
     pub fn recall(&mut self, store: &Store, channel: ChannelNumber) -> Option<FeedProgress> {
         let handle = self.handles.remove(&channel)?;
         let DelegatedFeed { feed, progress, .. } = self.delegated.remove(&handle)?;
-        let ends = store.partition(handle).map(|partition| (partition.local_durable_offset(), partition.log_start));
+        let ends = store.partition(handle).map(|partition| (partition.high_watermark(), partition.log_start));
         let (high_watermark, log_start) = ends.unwrap_or((Offset(feed.next), Offset(0)));
         Some(FeedProgress { next: feed.next, high_watermark: high_watermark.0, log_start: log_start.0, ..progress })
     }
@@ -150,7 +153,7 @@ impl DelegatedFeed {
 fn push_of(store: &Store, feed: &Feed, slices: &[HotSlice]) -> Push {
     let (first, last) = (slices.first().expect("a batch"), slices.last().expect("a batch"));
     let leader_epoch = BatchHeader::parse(last.slice.bytes()).map_or(0, |header| header.leader_epoch);
-    let high_watermark = store.partition(feed.handle).map_or(last.next, |partition| partition.local_durable_offset());
+    let high_watermark = store.partition(feed.handle).map_or(last.next, |partition| partition.high_watermark());
     Push {
         topic: feed.topic.0,
         partition: feed.partition,

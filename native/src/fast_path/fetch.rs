@@ -258,7 +258,7 @@ impl FastPath {
         Response::with_ranges(bytes, ranges)
     }
 
-    /// Handles an advance of the partition's end offset by scheduling the fetches that wait for it.
+    /// Handles a change of the partition's high watermark or role by scheduling the fetches that wait for it.
     pub(super) fn on_partition_advanced(&mut self, handle: u32) {
         self.messages.feeds.on_advanced(handle);
         for connection in self.delayed_fetches.remove(&handle).unwrap_or_default() {
@@ -271,17 +271,22 @@ impl FastPath {
 }
 
 fn end_of(store: &Store, handle: u32) -> u64 {
-    store.partition(handle).map_or(0, |state| state.local_durable_offset().0)
+    store.partition(handle).map_or(0, |state| state.high_watermark().0)
 }
 
 /// Whether the fetch offset is readable and the consumer's last fetched epoch does not diverge from the log.
 fn is_position_valid(store: &Store, handle: u32, requested: &FetchPartition) -> bool {
     let Some(state) = store.partition(handle).filter(|_| requested.offset >= 0) else { return false };
     let offset = requested.offset as u64;
-    if state.is_leaving || state.is_quarantined() || offset < state.log_start.0 || offset > state.local_durable_offset().0 {
+    if state.is_leaving
+        || state.is_quarantined()
+        || !state.replica.is_leader()
+        || offset < state.log_start.0
+        || offset > state.position_max().0
+    {
         return false;
     }
-    let is_current_epoch = requested.last_fetched_epoch < 0 || requested.last_fetched_epoch == state.leader_epoch;
+    let is_current_epoch = requested.last_fetched_epoch < 0 || requested.last_fetched_epoch == state.leader_epoch();
     is_current_epoch
         || state
             .epoch_end(requested.last_fetched_epoch)
@@ -292,13 +297,13 @@ fn partition_response(store: &Store, entry: &Entry) -> FetchPartitionResult {
     if let Records::Failed(error_code) = entry.records {
         return FetchPartitionResult { error_code, high_watermark: -1, last_stable: -1, log_start: -1, records_size: 0 };
     }
-    let ends = store.partition(entry.handle).map_or((0, 0), |state| (state.log_start.0, state.local_durable_offset().0));
-    let (log_start, durable_offset) = (ends.0 as i64, ends.1 as i64);
+    let ends = store.partition(entry.handle).map_or((0, 0), |state| (state.log_start.0, state.high_watermark().0));
+    let (log_start, high_watermark) = (ends.0 as i64, ends.1 as i64);
     // Without transactions, the last stable offset equals the high watermark.
     FetchPartitionResult {
         error_code: 0,
-        high_watermark: durable_offset,
-        last_stable: durable_offset,
+        high_watermark,
+        last_stable: high_watermark,
         log_start,
         records_size: entry.records.size(),
     }

@@ -6,6 +6,8 @@ use super::pending_ops::origin_shard_of;
 use crate::io::prefetch;
 use crate::protocol::records::masked::Masked;
 use crate::ring::{Claim, RingWriter};
+use crate::storage::types::Acks;
+use crate::storage::FLAG_ACKS_LEADER;
 use std::sync::Arc;
 
 /// The channel to one thread: its shard's batch ring and its mailbox.
@@ -49,9 +51,10 @@ impl Link {
     }
 
     /// Copies the batch into the claimed slot and publishes it.
-    pub fn publish(&mut self, claim: Claim, batch: Masked, handle: u32, request_id: u64) {
+    pub fn publish(&mut self, claim: Claim, batch: Masked, handle: u32, acks: Acks, request_id: u64) {
         claim.payload().modify(|slot| copy_to_cold(batch, slot));
-        self.needs_wakeup |= self.ring.publish(claim, handle, 0, request_id);
+        let flags = if acks == Acks::Leader { FLAG_ACKS_LEADER } else { 0 };
+        self.needs_wakeup |= self.ring.publish(claim, handle, flags, request_id);
     }
 }
 

@@ -26,6 +26,7 @@ use crate::net::{ConnectionNumber, Net, NetEvent, SlowPathState};
 use crate::protocol::kafka::TopicName;
 use crate::protocol::records::masked::Masked;
 use crate::protocol::websocket::{write_produce_reply, ProduceMessage, StoredBatch};
+use crate::storage::types::Acks;
 use crate::storage::{Now, Store};
 use std::collections::{HashMap, VecDeque};
 
@@ -322,7 +323,7 @@ impl FastPath {
         let reservation = self.request_budget.reserve(entries.len() * size_of::<Entry>())?;
         let key = self.messages.next;
         let batches = message.entries.iter().map(|entry| bytes.slice(entry.batch.clone()));
-        self.append_batches(&entries, batches, |fast_path, entry| {
+        self.append_batches(&entries, batches, Acks::All, |fast_path, entry| {
             fast_path.messages.pending_ops.register(PendingOp { connection, request: key, entry })
         })?;
         let timeout_ms = if message.timeout_ms == 0 { TIMEOUT_MS_DEFAULT } else { message.timeout_ms.min(TIMEOUT_MS_MAX) };

@@ -87,12 +87,14 @@ pub struct ReadErrorCodes {
     pub out_of_range: i16,
     pub corrupt: i16,
     pub storage: i16,
+    pub not_leader: i16,
 }
 
 impl ReadErrorCodes {
     fn code_for(&self, error: &ReadError) -> i16 {
         match error {
             ReadError::UnknownPartition => self.unknown_partition,
+            ReadError::NotLeader | ReadError::OffsetNotAvailable => self.not_leader,
             ReadError::OutOfRange { .. } => self.out_of_range,
             ReadError::Corrupt { .. } => self.corrupt,
             ReadError::Io(_) | ReadError::Damaged => self.storage,
@@ -249,13 +251,18 @@ impl FastPath {
 
     fn handle_store_event(&mut self, store: &Store, event: Event) -> Option<Event> {
         match event {
-            Event::Appended { partition, ack } => {
-                self.on_partition_advanced(partition);
-                if !is_fast_path(ack.request_id.0) {
-                    return Some(Event::Appended { partition, ack });
-                }
-                self.advances.record(partition, ack.next.0, self.messages.feeds.covers(partition));
+            Event::Appended { partition, ack } if is_fast_path(ack.request_id.0) => {
                 self.deliver_result(store, partition, ack.request_id.0, Outcome::Stored(ack));
+            }
+            Event::HighWatermark { partition } => {
+                self.on_partition_advanced(partition);
+                let end = store.partition(partition).map_or(0, |state| state.high_watermark().0);
+                self.advances.record(partition, end, self.messages.feeds.covers(partition));
+            }
+            // The waiting fetches fail when they read again, and a feed goes back to JavaScript.
+            Event::LeadershipEnded { partition } => {
+                self.on_partition_advanced(partition);
+                return Some(event);
             }
             Event::Rejected { partition, request_id, error } if is_fast_path(request_id.0) => {
                 self.deliver_result(store, partition, request_id.0, Outcome::Rejected(error));

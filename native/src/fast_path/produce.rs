@@ -13,6 +13,7 @@ use crate::protocol::kafka::{write_produce_response, ProducePartitionResult, Pro
 use crate::protocol::records::masked::Masked;
 use crate::ring::Claim;
 use crate::storage::log::partition::Ack;
+use crate::storage::types::Acks;
 use crate::storage::Now;
 use rustc_hash::{FxBuildHasher, FxHashSet};
 use std::ops::Range;
@@ -130,7 +131,8 @@ impl FastPath {
             .iter()
             .map(|partition| Masked::unmasked(&frame[partition.records.clone().expect("checked by entries_of")]));
         let op = |entry| PendingOp { connection: number, request: request_number, entry };
-        self.append_batches(&entries, batches, |fast_path, entry| fast_path.pending_ops.register(op(entry)))?;
+        let acks = if request.acks == -1 { Acks::All } else { Acks::Leader };
+        self.append_batches(&entries, batches, acks, |fast_path, entry| fast_path.pending_ops.register(op(entry)))?;
         let mut outline = Vec::with_capacity(outline_size);
         request.write_outline(frame, &mut outline);
         let produce = Produce {
@@ -172,12 +174,13 @@ impl FastPath {
         &mut self,
         entries: &[Entry],
         batches: impl Iterator<Item = Masked<'frame>> + Clone,
+        acks: Acks,
         register: impl Fn(&mut Self, usize) -> u64,
     ) -> Option<()> {
         let claims = self.claim_all(entries, batches.clone().map(Masked::size))?;
         for (index, ((batch, claim), entry)) in batches.zip(claims).zip(entries).enumerate() {
             let request_id = register(self, index);
-            self.links.to(entry.shard).publish(claim, batch, entry.handle, request_id);
+            self.links.to(entry.shard).publish(claim, batch, entry.handle, acks, request_id);
             self.has_appended |= entry.shard == self.links.local_shard;
             self.counters.copied_size += batch.size() as u64;
         }

@@ -13,7 +13,7 @@ use super::partitions::Partitions;
 use super::rings::Rings;
 use super::segments::SegmentCache;
 use super::writeback::Writeback;
-use super::{AppendError, JournalTag};
+use super::{roles, AppendError, JournalTag};
 use crate::io::{prefetch, FileId, IoResult, RawSlice};
 use crate::protocol::records::batch::{stamp_assigned, stamp_log_append_time, validate, BatchHeader, BatchRules, OFFSET_MAX};
 use crate::storage::journal::entry::{Entry, EntryKind};
@@ -24,10 +24,10 @@ use crate::storage::log::partition::{
 };
 use crate::storage::log::producer_state::SequenceCheck;
 use crate::storage::log::segment::Segment;
-use crate::storage::types::{BatchOffsets, Durability, FilePosition, Offset, RequestId};
+use crate::storage::types::{Acks, BatchOffsets, Durability, FilePosition, Offset, RequestId};
 use record_validation::{RecordValidator, Verdict};
 use reservations::Reservations;
-use responses::{ack_duplicates, reject, reject_waiting};
+use responses::{ack_duplicates, reject, reject_from, reject_waiting};
 use std::collections::VecDeque;
 
 /// How long an append waits for its segment while no file descriptors are available. It is short enough for the error to
@@ -39,7 +39,9 @@ const GROUP_MAX: usize = 16;
 
 /// The low bits of a ring slot's flags give the origin of the append.
 const FLAG_COORDINATOR: u32 = 1;
-const FLAG_FOLLOWER: u32 = 2;
+const FLAG_VERBATIM: u32 = 2;
+/// The slot flag for `Acks::Leader`. Without it, an append waits for all in-sync replicas.
+pub const FLAG_ACKS_LEADER: u32 = 4;
 
 enum Decision {
     Appended,
@@ -148,12 +150,13 @@ impl AppendPath {
             let memory = BatchMemory::Ring { ring: index, slot: ring.add(&slot, slot.target) };
             let origin = match slot.flags & 3 {
                 FLAG_COORDINATOR => AppendOrigin::Coordinator,
-                FLAG_FOLLOWER => AppendOrigin::Follower,
+                FLAG_VERBATIM => AppendOrigin::Verbatim,
                 _ => AppendOrigin::Leader,
             };
+            let acks = if slot.flags & FLAG_ACKS_LEADER == 0 { Acks::All } else { Acks::Leader };
             group.push((
                 slot.target,
-                PendingAppend { request_id: RequestId(slot.request_id), slice: slot.payload, memory, origin, since_ms },
+                PendingAppend { request_id: RequestId(slot.request_id), slice: slot.payload, memory, origin, acks, since_ms },
             ));
         }
         let count = group.len();
@@ -175,6 +178,15 @@ impl AppendPath {
         };
         if state.is_leaving {
             return reject(cx.env, cx.rings, partition, &append, AppendError::UnknownPartition);
+        }
+        // Checking here is enough, because a change of role rejects the appends that wait.
+        let has_role = match append.origin {
+            AppendOrigin::Leader | AppendOrigin::Coordinator => state.replica.is_leader(),
+            AppendOrigin::Follower { leader_epoch, .. } => state.replica.is_following_in(leader_epoch),
+            AppendOrigin::Verbatim => !cx.env.config.needs_roles,
+        };
+        if !has_role {
+            return reject_from(cx.env, state, cx.rings, partition, &append, AppendError::NotLeader);
         }
         if state.is_paused || !state.waiting.is_empty() {
             state.waiting.push_back(append);
@@ -207,7 +219,7 @@ impl AppendPath {
     fn process_append(&mut self, cx: &mut Context<'_>, partition: u32, append: PendingAppend) -> bool {
         match self.try_append(cx, partition, &append) {
             Decision::Appended => {}
-            Decision::Rejected(error) => reject(cx.env, cx.rings, partition, &append, error),
+            Decision::Rejected(error) => reject_from(cx.env, cx.partitions.live(partition), cx.rings, partition, &append, error),
             Decision::Duplicate(ack) => {
                 cx.rings.unpin(&append.memory);
                 cx.partitions.live(partition).duplicates.push(ack);
@@ -252,8 +264,7 @@ impl AppendPath {
     /// Appends the batch to the log. This is the point of no return: its offset and shard sequence are assigned.
     fn append_to_log(&mut self, cx: &mut Context<'_>, handle: u32, append: &PendingAppend, plan: &Plan, next: Offset) {
         let now = cx.env.now;
-        let timed = (cx.partitions.live(handle).config.is_log_append_time && append.origin != AppendOrigin::Follower)
-            .then_some(now.wall_ms);
+        let timed = (cx.partitions.live(handle).config.is_log_append_time && !append.origin.is_copy()).then_some(now.wall_ms);
         let stamped = stamp(append.slice, plan, timed);
         let state = cx.partitions.live(handle);
         let segment = state.segments.last_mut().expect("a segment must exist after space was prepared");
@@ -272,6 +283,7 @@ impl AppendPath {
             crc: stamped.crc,
             timestamp: stamped.max_timestamp,
             durability: state.durability,
+            acks: append.acks,
             leader_epoch: plan.leader_epoch,
             is_duplicate: false,
         };
@@ -301,6 +313,7 @@ impl AppendPath {
         state.appended = after;
         state.appended_size += u64::from(stamped.size);
         state.appended_ms = now.monotonic_ms;
+        roles::on_append(cx.env, state, handle);
         state.unwritten.push_back(UnwrittenBatch {
             slice: append.slice,
             memory: append.memory.clone(),
@@ -406,9 +419,18 @@ fn plan(
     let rules = match append.origin {
         AppendOrigin::Leader => BatchRules::client(state.config.batch_size_max.min(batch_size_max)),
         AppendOrigin::Coordinator => BatchRules::coordinator(state.config.batch_size_max.min(batch_size_max)),
-        AppendOrigin::Follower => BatchRules { size_max: batch_size_max, ..BatchRules::replica() },
+        AppendOrigin::Follower { .. } | AppendOrigin::Verbatim => {
+            BatchRules { size_max: batch_size_max, ..BatchRules::replica() }
+        }
     };
     let rejected = |error| Err(Decision::Rejected(error));
+    match append.origin {
+        AppendOrigin::Follower { expected_end, .. } if expected_end != state.end => {
+            return rejected(AppendError::UnexpectedEnd { end: state.end, expected: expected_end })
+        }
+        _ if append.acks == Acks::All && state.replica.is_under_min_isr() => return rejected(AppendError::NotEnoughReplicas),
+        _ => {}
+    }
     let header = match validate(append.slice.bytes(), &rules) {
         Ok(header) => header,
         Err(error) => return rejected(AppendError::Batch(error)),
@@ -421,11 +443,8 @@ fn plan(
             Verdict::Deferred => return Err(Decision::Deferred),
         }
     }
-    let (base, leader_epoch) = if append.origin == AppendOrigin::Follower {
-        (header.base(), header.leader_epoch)
-    } else {
-        (state.end, state.leader_epoch)
-    };
+    let (base, leader_epoch) =
+        if append.origin.is_copy() { (header.base(), header.leader_epoch) } else { (state.end, state.leader_epoch()) };
     if base < state.end {
         return rejected(AppendError::OffsetBelowEnd { end: state.end, got: base });
     }
@@ -437,10 +456,14 @@ fn plan(
     if leader_epoch < latest {
         return rejected(AppendError::LeaderEpochRegression { latest, got: leader_epoch });
     }
-    if append.origin != AppendOrigin::Follower && leader_epoch < state.leader_epoch_min {
+    // A batch from a later epoch than its sender's would keep this replica from ever leading in the epochs up to that one.
+    if matches!(append.origin, AppendOrigin::Follower { .. }) && leader_epoch > state.leader_epoch() {
+        return rejected(AppendError::NotFollower);
+    }
+    if !append.origin.is_copy() && leader_epoch < state.leader_epoch_min {
         return rejected(AppendError::LeaderEpochUsed { needed: state.leader_epoch_min, got: leader_epoch });
     }
-    if append.origin != AppendOrigin::Follower && header.has_producer() {
+    if !append.origin.is_copy() && header.has_producer() {
         match state.producers.check(&header) {
             SequenceCheck::Accept => {
                 let is_known = state.producers.contains(header.producer_id);
@@ -457,6 +480,7 @@ fn plan(
                     crc: header.crc,
                     timestamp,
                     durability: state.durability,
+                    acks: append.acks,
                     leader_epoch: state.epochs.epoch_of(base_offset).unwrap_or(-1),
                     is_duplicate: true,
                 }));

@@ -36,6 +36,11 @@ pub struct StoreConfig {
     pub read_ahead_stride: u64,
     /// How long the journal must be idle before a commit marker is written for its last write.
     pub commit_marker_delay_ms: u64,
+    /// Partitions do nothing until `Store::set_role` gives them a role, as on a running node. If false, as in offline tools, the
+    /// store is the only replica and the leader of every partition.
+    pub needs_roles: bool,
+    /// Maximum number of acknowledgements that wait for followers. Further ones time out at once.
+    pub held_acks_max: usize,
     /// Check all invariants after every tick. This is too slow for production; the simulator turns it on.
     pub checks_invariants: bool,
 }
@@ -58,6 +63,8 @@ impl Default for StoreConfig {
             checkpoint_age_max_ms: 10_000,
             read_ahead_stride: 2 * LARGE_PAGE_SIZE as u64,
             commit_marker_delay_ms: 50,
+            needs_roles: false,
+            held_acks_max: 1 << 18,
             checks_invariants: false,
         }
     }

@@ -1,5 +1,6 @@
 //! What every part of a store needs from its surroundings: settings, the time, the disk, and the queue of outgoing events.
 
+use super::roles::SharedReplicaState;
 use super::{Event, Now, OfflineCause, StoreConfig, StoreCounters, TaskResult, TASK};
 use crate::io::disk::task::{Files, Tasks};
 use crate::io::{Io, IoError};
@@ -15,6 +16,7 @@ pub struct Environment {
     pub tasks: Tasks<TaskResult>,
     /// Events that the store's owner has not taken yet.
     pub events: Vec<Event>,
+    pub replicas: SharedReplicaState,
     pub counters: StoreCounters,
     /// The disk failure that took the log directory offline. Only `Store::take_offline` sets it, and nothing clears it.
     pub offline: Option<(IoError, OfflineCause)>,
@@ -29,6 +31,7 @@ impl Environment {
             io,
             tasks: Tasks::new(TASK),
             events: Vec::new(),
+            replicas: SharedReplicaState::default(),
             counters: StoreCounters::default(),
             offline: None,
         }

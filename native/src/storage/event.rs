@@ -9,12 +9,21 @@ use std::rc::Rc;
 /// Events that the store reports to its owner, in the order they occurred.
 #[derive(Debug)]
 pub enum Event {
-    /// The batch has reached the durability that the ack states.
+    /// The batch has met the guarantee that the ack states.
     Appended {
         partition: u32,
         ack: Ack,
     },
-    /// The append was rejected. Nothing was written, unless the error is `Unconfirmed`.
+    /// The high watermark of a partition that is led here has moved. Several moves may share one event. Only this event means
+    /// that readers have something new.
+    HighWatermark {
+        partition: u32,
+    },
+    /// This node no longer leads the partition, so its waiting readers will get nothing more.
+    LeadershipEnded {
+        partition: u32,
+    },
+    /// The append was rejected. Nothing was written, unless the error's description says otherwise.
     Rejected {
         partition: u32,
         request_id: RequestId,
@@ -93,6 +102,22 @@ pub enum AppendError {
         needed: i32,
         got: i32,
     },
+    NotLeader,
+    /// The partition does not follow a leader in the epoch that the batch was sent in.
+    NotFollower,
+    /// A follower's log does not end where the leader assumed, because an earlier batch was rejected.
+    UnexpectedEnd {
+        end: Offset,
+        expected: Offset,
+    },
+    /// There are fewer in-sync replicas than the topic requires.
+    NotEnoughReplicas,
+    /// The batch was appended, and then the in-sync replicas became too few. It may still be committed.
+    NotEnoughReplicasAfterAppend,
+    /// The batch was appended, and then the leader or its epoch changed. It may still be committed.
+    LeaderChanged,
+    /// The batch was appended, but the followers did not confirm it in time. It may still be committed.
+    ReplicationTimedOut,
     NoSpace,
     /// The segment could not be opened because too many files are open. This may be temporary.
     OutOfFiles,
@@ -110,6 +135,13 @@ pub enum StoreError {
     UnknownPartition,
     Damaged,
     Offline,
+    NotLeader,
+    NotFollower,
+    /// The truncation would drop committed records, although no unclean election can have lost them.
+    BelowHighWatermark {
+        high_watermark: Offset,
+        to: Offset,
+    },
     /// Another operation is in progress on this partition.
     Busy,
     OutOfRange {
@@ -166,6 +198,9 @@ pub enum ReadError {
     Io(IoError),
     UnknownPartition,
     Damaged,
+    NotLeader,
+    /// The result depends on the high watermark, which this new leader does not know yet.
+    OffsetNotAvailable,
     /// The offset is below the log start or above the log end.
     OutOfRange {
         log_start: Offset,

@@ -16,7 +16,7 @@ use super::checkpointer::Checkpointer;
 use super::environment::Environment;
 use super::partitions::Partitions;
 use super::recovery::replay::Replay;
-use super::{Event, JournalTag, StoreError};
+use super::{roles, Event, JournalTag, StoreError};
 use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::journal::writer::Journal;
 use crate::storage::log::config::LogConfig;
@@ -115,7 +115,8 @@ impl Handovers {
     /// Emits the handover of a released partition that has left this shard. Its record holds all its state.
     pub fn hand_over(&mut self, state: &Partition, request_id: RequestId) {
         let record = self.released[&state.id].clone();
-        let Partition { config, leader_epoch, has_assigned_epoch, leader_epoch_min, .. } = *state;
+        let Partition { config, has_assigned_epoch, leader_epoch_min, .. } = *state;
+        let leader_epoch = state.leader_epoch();
         let handover = Handover { record, config, leader_epoch, has_assigned_epoch, leader_epoch_min };
         self.steps.push(HandoverStep::Released { request_id, handover: Box::new(handover) });
     }
@@ -136,6 +137,7 @@ impl Handovers {
         let mut partition = replay.map_err(|_| StoreError::Damaged)?.into_partition(handover.leader_epoch);
         partition.leader_epoch_min = handover.leader_epoch_min;
         partition.has_assigned_epoch = handover.has_assigned_epoch;
+        roles::initialize(env, &mut partition);
         partition.ownership += 1;
         partition.is_paused = true;
         partition.is_arriving = true;

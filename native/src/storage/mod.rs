@@ -2,7 +2,7 @@
 //! no locks. `tick` does a bounded amount of work and never blocks.
 //!
 //! ```text
-//!   ring slot ─► validate, deduplicate, stamp ─► journal (durable) ─► ack
+//!   ring slot ─► validate, deduplicate, stamp ─► journal (durable) ─► high watermark ─► ack
 //!                       └─► write-back to the segment (lazy) ─► checkpoint: sync, write record, free journal space
 //! ```
 //! `Store` is the public API and the tick. The work is done by parts that each own their state and borrow the others through a
@@ -12,6 +12,7 @@
 //! |---|---|
 //! | `append` | validates batches, assigns offsets, preallocates segments |
 //! | `journal` | makes entries durable with group commit |
+//! | `replica`, `roles` | role, high watermark, in-sync replicas, and when to acknowledge |
 //! | `writeback` | writes batches to their segments |
 //! | `read` | fetches, timestamp searches, zero-copy leases and read-ahead |
 //! | `segments` | caches open segment files and indexes |
@@ -26,6 +27,7 @@ mod commit_marker;
 mod config;
 mod environment;
 mod event;
+mod handle_set;
 mod handover;
 pub mod inspect;
 pub mod journal;
@@ -35,17 +37,21 @@ mod partition_ops;
 mod partitions;
 mod read;
 mod recovery;
+pub mod replica;
 mod rings;
+mod roles;
 mod segments;
 mod store;
 pub mod topics;
 pub mod types;
 mod writeback;
 
+pub use append::FLAG_ACKS_LEADER;
 pub use config::StoreConfig;
 pub use event::{AppendError, Event, OfflineCause, ReadBytes, ReadError, StoreError, TimestampMatch};
 pub use handover::{Handover, HandoverStep};
 pub use partition_ops::{PartitionOp, NO_REQUEST_ID};
+pub use read::follower::{FollowerRead, StoredBatch};
 pub use read::hot::{HotSlice, Tail};
 pub use read::zero_copy::FileRegion;
 pub use read::{ReadOutcome, TryRead};
@@ -158,4 +164,7 @@ pub struct StoreCounters {
     pub checkpoint_bytes: u64,
     pub file_syncs: u64,
     pub read_ahead_bytes: u64,
+    /// Committed changes that made the ISR of a partition led here smaller, and larger.
+    pub isr_shrinks: u64,
+    pub isr_expands: u64,
 }

@@ -73,7 +73,7 @@ impl Partitions {
     /// See `Store::set_leader_epoch`.
     pub fn set_leader_epoch(&mut self, partition: u32, leader_epoch: i32) {
         if let Some(state) = self.get_mut(partition) {
-            state.leader_epoch = state.leader_epoch.max(leader_epoch);
+            state.replica.set_leader_epoch_alone(state.leader_epoch().max(leader_epoch));
         }
     }
 
@@ -88,7 +88,7 @@ impl Partitions {
         if leader_epoch <= used {
             return Err(StoreError::LeaderEpochUsed { used, given: leader_epoch });
         }
-        state.leader_epoch = leader_epoch;
+        state.replica.set_leader_epoch_alone(leader_epoch);
         state.has_assigned_epoch = true;
         Ok(())
     }

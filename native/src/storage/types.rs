@@ -1,10 +1,12 @@
 //! The types that every part of the storage engine shares. The journal and the log both depend on this module, and not on
 //! each other.
 
+mod ack;
 pub mod fields;
 mod numbers;
 pub mod partition_record;
 
+pub use ack::{Ack, Acks};
 pub use numbers::{BatchOffsets, FilePosition, Offset, RequestId, Sequence};
 
 use std::fmt;

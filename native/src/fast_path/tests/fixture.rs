@@ -54,7 +54,7 @@ pub const SETTINGS: FastPathSettings = FastPathSettings {
     sends_files: true,
     request_size_max: 1 << 20,
     produce_timeout_min_ms: 5_000,
-    read_error_codes: ReadErrorCodes { unknown_partition: 3, out_of_range: 1, corrupt: 2, storage: 56 },
+    read_error_codes: ReadErrorCodes { unknown_partition: 3, out_of_range: 1, corrupt: 2, storage: 56, not_leader: 6 },
 };
 
 impl Fixture {

@@ -3,13 +3,13 @@
 use crate::protocol::records::batch::BatchHeader;
 use crate::storage::environment::Environment;
 use crate::storage::journal::writer::Journal;
-use crate::storage::log::partition::{Ack, AppendOrigin, PendingAppend};
+use crate::storage::log::partition::{Ack, AppendOrigin, Partition, PendingAppend};
 use crate::storage::partitions::Partitions;
 use crate::storage::rings::Rings;
 use crate::storage::types::RequestId;
-use crate::storage::{AppendError, Event, JournalTag};
+use crate::storage::{roles, AppendError, Event, JournalTag};
 
-/// Acknowledges duplicates, but only once their original batch has reached the guarantee that the ack states (rule 14).
+/// Passes on the duplicates whose original batch is durable here. Like any append, they then wait for their guarantee (rule 14).
 pub fn ack_duplicates(env: &mut Environment, partitions: &mut Partitions, partition: u32) {
     let state = partitions.live(partition);
     if state.duplicates.is_empty() {
@@ -18,7 +18,7 @@ pub fn ack_duplicates(env: &mut Environment, partitions: &mut Partitions, partit
     let durable_offset = state.durable.offset;
     let (due, rest): (Vec<Ack>, Vec<Ack>) = state.duplicates.drain(..).partition(|ack| ack.next <= durable_offset);
     state.duplicates = rest;
-    env.events.extend(due.into_iter().map(|ack| Event::Appended { partition, ack }));
+    due.into_iter().for_each(|ack| roles::on_durable(env, state, partition, ack));
 }
 
 pub fn reject(env: &mut Environment, rings: &mut Rings, partition: u32, append: &PendingAppend, error: AppendError) {
@@ -33,22 +33,38 @@ pub fn reject_waiting(
     partition: u32,
     error: &AppendError,
 ) {
-    let waiting = std::mem::take(&mut partitions.live(partition).waiting);
-    for append in waiting {
-        if matches!(error, AppendError::NoSpace | AppendError::OutOfFiles) {
-            record_rejection(env, partitions, partition, &append);
-        }
-        reject(env, rings, partition, &append, error.clone());
+    let state = partitions.live(partition);
+    for append in std::mem::take(&mut state.waiting) {
+        reject_from(env, state, rings, partition, &append, error.clone());
     }
 }
 
+/// Rejects an append to an existing partition.
+pub fn reject_from(
+    env: &mut Environment,
+    state: &mut Partition,
+    rings: &mut Rings,
+    partition: u32,
+    append: &PendingAppend,
+    error: AppendError,
+) {
+    use AppendError::{NoSpace, NotEnoughReplicas, NotFollower, NotLeader, OutOfFiles};
+    if matches!(error, NoSpace | OutOfFiles | NotLeader | NotEnoughReplicas) {
+        record_rejection(env, state, append);
+    }
+    // The partition may have become settled.
+    if state.replica.is_replicated() {
+        env.replicas.changed.insert(partition);
+    }
+    let error = if error == NotLeader && append.origin.is_copy() { NotFollower } else { error };
+    reject(env, rings, partition, append, error);
+}
+
 /// Records a temporarily rejected batch. The client will resend it, and has already sent later batches.
-fn record_rejection(env: &Environment, partitions: &mut Partitions, partition: u32, append: &PendingAppend) {
-    let now_ms = env.now.monotonic_ms;
+fn record_rejection(env: &Environment, state: &mut Partition, append: &PendingAppend) {
     let Ok(header) = BatchHeader::parse(append.slice.bytes()) else { return };
-    let state = partitions.live(partition);
     if append.origin == AppendOrigin::Leader && header.has_producer() && !state.producers.contains(header.producer_id) {
-        state.rejected_first_batches.record(&header, now_ms);
+        state.rejected_first_batches.record(&header, env.now.monotonic_ms);
     }
 }
 

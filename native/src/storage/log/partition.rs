@@ -12,8 +12,10 @@ use super::producer_state::{ProducerState, PRODUCERS_MAX};
 use super::rejected_first_batches::RejectedFirstBatches;
 use super::segment::Segment;
 use crate::io::{prefetch, prefetch_next_slot, AlignedBuffer, IoError, RawSlice, BLOCK_SIZE};
+use crate::storage::replica::{LogEnds, LogOffsets, Replica};
 use crate::storage::types::partition_record::PartitionRecord;
-use crate::storage::types::{Durability, FilePosition, Offset, PartitionId, RequestId, Sequence};
+pub use crate::storage::types::Ack;
+use crate::storage::types::{Acks, Durability, FilePosition, Offset, PartitionId, RequestId, Sequence};
 use std::collections::VecDeque;
 use std::rc::Rc;
 
@@ -34,21 +36,6 @@ pub enum BatchMemory {
     Ring { ring: u32, slot: u64 },
     /// A dedicated buffer (rule 19).
     Owned(Rc<AlignedBuffer>),
-}
-
-/// The acknowledgement of one appended batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Ack {
-    pub request_id: RequestId,
-    pub base: Offset,
-    /// The offset after the batch's last record.
-    pub next: Offset,
-    pub crc: u32,
-    pub timestamp: i64,
-    pub durability: Durability,
-    pub leader_epoch: i32,
-    /// True if an idempotent producer resent a batch that was already stored.
-    pub is_duplicate: bool,
 }
 
 /// An appended batch that has not been written to its segment file yet.
@@ -104,6 +91,7 @@ pub struct PendingAppend {
     pub slice: RawSlice,
     pub memory: BatchMemory,
     pub origin: AppendOrigin,
+    pub acks: Acks,
     pub since_ms: u64,
 }
 
@@ -113,8 +101,19 @@ pub enum AppendOrigin {
     Leader,
     /// A coordinator on this node. Same as `Leader`, but control batches are allowed.
     Coordinator,
-    /// The batch already carries its offsets and leader epoch. The offsets may leave a gap.
-    Follower,
+    /// The partition's leader in `leader_epoch` sent the batch, to be appended when the log ends at `expected_end`.
+    Follower { leader_epoch: i32, expected_end: Offset },
+    /// The batch is stored with the offsets and leader epoch that it carries, which may leave a gap. Only a store without
+    /// roles accepts this.
+    Verbatim,
+}
+
+impl AppendOrigin {
+    /// Whether the batch comes from another log, and so already has its offsets, leader epoch and timestamps.
+    #[must_use]
+    pub fn is_copy(self) -> bool {
+        matches!(self, Self::Follower { .. } | Self::Verbatim)
+    }
 }
 
 /// Whether the active segment is ready for appends.
@@ -136,7 +135,7 @@ pub struct Partition {
     pub config: LogConfig,
     pub durability: Durability,
     pub ownership: u64,
-    pub leader_epoch: i32,
+    pub replica: Replica,
     /// True if the controller assigned the epoch during this run, false if recovery only inferred it.
     pub has_assigned_epoch: bool,
     /// The minimum epoch for leader appends. Data dropped by a truncation used the epoch just below it (rule 15).
@@ -219,7 +218,7 @@ impl Partition {
             config,
             durability: config.durability,
             ownership: 1,
-            leader_epoch,
+            replica: Replica::alone(leader_epoch, Offset(0)),
             has_assigned_epoch: true,
             leader_epoch_min: 0,
             log_start: Offset(0),
@@ -277,6 +276,7 @@ impl Partition {
     /// Prefetches into the CPU cache the fields that an acknowledgement reads and updates.
     pub fn prefetch_for_ack(&self) {
         prefetch(&self.durable);
+        prefetch(&self.replica);
         prefetch(&self.duplicates);
         prefetch(&self.log_start);
     }
@@ -327,7 +327,48 @@ impl Partition {
         self.quarantined.is_some()
     }
 
-    /// The offset below which readers may be served. Everything below it meets the partition's durability guarantee.
+    /// The leader epoch of the current role.
+    #[must_use]
+    pub fn leader_epoch(&self) -> i32 {
+        self.replica.leader_epoch()
+    }
+
+    /// The offset below which consumers may be served.
+    #[must_use]
+    pub fn high_watermark(&self) -> Offset {
+        self.replica.high_watermark()
+    }
+
+    #[must_use]
+    pub fn offsets(&self) -> LogOffsets {
+        let (log_start, high_watermark) = (self.log_start, self.high_watermark());
+        LogOffsets { log_start, high_watermark, durable_end: self.durable.offset, log_end: self.end }
+    }
+
+    #[must_use]
+    pub fn log_ends(&self) -> LogEnds {
+        LogEnds { durable: self.durable.offset, appended: self.end }
+    }
+
+    /// The highest position that a consumer can have reached. An earlier leader may have served records above this replica's
+    /// high watermark, so on a replicated partition it is the log end.
+    #[must_use]
+    pub fn position_max(&self) -> Offset {
+        if self.replica.is_alone() {
+            self.high_watermark()
+        } else {
+            self.end
+        }
+    }
+
+    /// The leader epoch of the last record below the high watermark, or `None` if the log holds no such record.
+    #[must_use]
+    pub fn last_committed_epoch(&self) -> Option<i32> {
+        let high_watermark = self.high_watermark();
+        self.epochs.epoch_of(high_watermark.signed() - 1).filter(|_| high_watermark > self.log_start)
+    }
+
+    /// Everything below this offset meets the partition's durability guarantee on this node.
     #[must_use]
     pub fn local_durable_offset(&self) -> Offset {
         self.durable.offset
@@ -337,26 +378,26 @@ impl Partition {
     #[must_use]
     pub fn leader_epoch_used(&self) -> i32 {
         let written = self.epochs.latest().map_or(-1, |latest| latest.leader_epoch);
-        let assigned = if self.has_assigned_epoch { self.leader_epoch } else { -1 };
+        let assigned = if self.has_assigned_epoch { self.leader_epoch() } else { -1 };
         written.max(assigned).max(self.leader_epoch_min - 1)
     }
 
-    /// The largest epoch not above the requested one, and its end offset, capped at the local durable offset. A current
+    /// The largest epoch not above the requested one, and its end offset, capped at `position_max`. A current
     /// epoch that has written nothing ends at the end of the log. Returns `None` if the requested epoch is newer than all
     /// known ones.
     #[must_use]
     pub fn epoch_end(&self, leader_epoch: i32) -> Option<EpochEnd> {
-        let durable = self.local_durable_offset().signed();
+        let end = self.position_max().signed();
         let latest = self.epochs.latest().map(|latest| latest.leader_epoch);
-        let assigned = self.has_assigned_epoch.then_some(self.leader_epoch);
+        let assigned = self.has_assigned_epoch.then_some(self.leader_epoch());
         if Some(leader_epoch) > latest.max(assigned) {
             return None;
         }
         // An epoch above all written ones is either the current epoch or one that never wrote anything.
         let found = if Some(leader_epoch) == assigned { leader_epoch } else { latest.unwrap_or(leader_epoch) };
-        let at_the_end = EpochEnd { leader_epoch: found, end_offset: durable };
-        let known = self.epochs.end_offset_for(leader_epoch, durable).unwrap_or(at_the_end);
-        Some(EpochEnd { end_offset: known.end_offset.min(durable), ..known })
+        let at_the_end = EpochEnd { leader_epoch: found, end_offset: end };
+        let known = self.epochs.end_offset_for(leader_epoch, end).unwrap_or(at_the_end);
+        Some(EpochEnd { end_offset: known.end_offset.min(end), ..known })
     }
 
     /// Total size of all segments, including bytes not yet written to their files.
@@ -464,6 +505,8 @@ impl Partition {
     pub fn check_invariants(&self) {
         let Self { id, end, appended, .. } = self;
         self.assert_positions();
+        let LogOffsets { log_start, high_watermark, durable_end, .. } = self.offsets();
+        assert!((log_start..=durable_end).contains(&high_watermark), "{id:?}: offsets are out of order: {:?}", self.offsets());
         assert!(self.checkpointed.offset <= self.synced.offset, "{id:?}: the checkpoint is ahead of the recovery point");
         assert!(self.segments.is_sorted_by(|a, b| a.base < b.base), "{id:?}: segments are out of order");
         if let Some(last) = self.segments.iter().rfind(|segment| segment.base == appended.segment || segment.size > 0) {

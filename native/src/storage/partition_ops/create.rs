@@ -10,7 +10,7 @@ use crate::storage::log::partition::Partition;
 use crate::storage::partition_files::create_directories;
 use crate::storage::partitions::Partitions;
 use crate::storage::types::{PartitionId, RequestId};
-use crate::storage::{AppendError, Event, TaskResult};
+use crate::storage::{roles, AppendError, Event, TaskResult};
 
 /// See `Store::create`.
 pub fn create(
@@ -23,6 +23,7 @@ pub fn create(
     let mut directories = Vec::new();
     for (id, config, leader_epoch) in wanted {
         let mut partition = Partition::new(*id, *config, *leader_epoch);
+        roles::initialize(env, &mut partition);
         partition.is_paused = true;
         partition.is_arriving = true;
         let identity = Identity { partition: *id, durability: config.durability, ownership: partition.ownership };
@@ -45,11 +46,13 @@ pub fn created(cx: &mut Context<'_>, request_id: RequestId, partitions: &[u32], 
                 let state = cx.partitions.live(*handle);
                 state.is_paused = false;
                 state.is_arriving = false;
+                roles::on_log_changed(cx.env, state, *handle);
                 cx.appends.resume(*handle);
                 cx.env.events.push(Event::Done { partition: *handle, request_id });
             }
             Err(error) => {
-                let state = cx.partitions.take(*handle);
+                let mut state = cx.partitions.take(*handle);
+                roles::on_removed(cx.env, &mut state, *handle);
                 for append in &state.waiting {
                     reject(cx.env, cx.rings, *handle, append, AppendError::UnknownPartition);
                 }

@@ -23,7 +23,7 @@ use super::read::ReadPath;
 use super::rings::Rings;
 use super::segments::SegmentCache;
 use super::writeback::Writeback;
-use super::{read, AppendError, Event, JournalTag, ReadError, StoreError, TaskResult};
+use super::{read, roles, AppendError, Event, JournalTag, ReadError, StoreError, TaskResult};
 use crate::io::{IoError, IoResult};
 use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::journal::writer::Journal;
@@ -31,8 +31,9 @@ use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::{producers_at, LogPosition, Partition};
 use crate::storage::log::producer_state::{ProducerState, PRODUCERS_MAX};
 use crate::storage::log::segment::Segment;
+use crate::storage::replica::Role;
 use crate::storage::types::{Durability, FilePosition, Offset, RequestId};
-use retention::remove_old_segments;
+use retention::{follow_log_starts, remove_old_segments};
 use std::collections::HashMap;
 use std::path::PathBuf;
 use truncation::{find_truncation_point, set_log_end, TruncationPoint, TruncationRequest};
@@ -131,9 +132,11 @@ impl PartitionOps {
 
     /// See `Store::partition_op`.
     pub fn start(&mut self, cx: &mut Context<'_>, partition: u32, request_id: RequestId, partition_op: PartitionOp) {
-        match self.check(cx.env, cx.partitions, partition, partition_op) {
-            Ok(()) => {}
-            Err(error) => return cx.env.events.push(Event::OpFailed { partition, request_id, error }),
+        let is_own = request_id == NO_REQUEST_ID;
+        let role = cx.partitions.get(partition).filter(|_| cx.env.config.needs_roles && !is_own);
+        let allowed = role.map_or(Ok(()), |state| check_role(state, partition_op));
+        if let Err(error) = allowed.and_then(|()| self.check(cx.env, cx.partitions, partition, partition_op)) {
+            return cx.env.events.push(Event::OpFailed { partition, request_id, error });
         }
         self.running.insert(partition, RunningOp { partition_op, request_id, step: OpStep::Draining, producers: None });
         if matches!(partition_op, PartitionOp::LogStart { .. }) {
@@ -142,6 +145,10 @@ impl PartitionOps {
         let state = cx.partitions.live(partition);
         state.is_paused = true;
         state.is_leaving = matches!(partition_op, PartitionOp::Delete);
+        if matches!(partition_op, PartitionOp::Truncate { .. } | PartitionOp::Reset { .. }) {
+            state.replica.begin_truncation();
+        }
+        roles::on_log_changed(cx.env, state, partition);
         cx.writeback.make_due(cx.partitions, partition);
     }
 
@@ -176,7 +183,7 @@ impl PartitionOps {
         };
         match partition_op {
             PartitionOp::Truncate { to } => within(to, state.end),
-            PartitionOp::LogStart { to } => within(to, state.local_durable_offset()),
+            PartitionOp::LogStart { to } => within(to, state.high_watermark()),
             PartitionOp::Durability(_) | PartitionOp::Reset { .. } | PartitionOp::Delete | PartitionOp::Release => Ok(()),
         }
     }
@@ -184,6 +191,7 @@ impl PartitionOps {
     /// Advances each operation as far as it can go without waiting for the disk. Every remaining operation must have I/O in
     /// flight or a deadline, because nothing else triggers the next tick.
     pub fn advance(&mut self, cx: &mut Context<'_>) {
+        follow_log_starts(cx, self);
         for handle in self.ops_at(|step| matches!(step, OpStep::Draining)) {
             let is_free = !self.running(handle).partition_op.changes_files() || has_no_reader(cx, handle);
             if is_free && is_drained(cx, handle) {
@@ -204,7 +212,9 @@ impl PartitionOps {
                 cx.segments.close_files_of(cx.env, handle);
                 cx.segments.indexes.remove_partition(handle);
                 cx.reads.fail_parked_reads(cx.env, cx.partitions, handle, &ReadError::UnknownPartition);
-                cx.handovers.hand_over(&cx.partitions.take(handle), running.request_id);
+                let mut state = cx.partitions.take(handle);
+                cx.handovers.hand_over(&state, running.request_id);
+                roles::on_removed(cx.env, &mut state, handle);
             }
         }
     }
@@ -518,7 +528,8 @@ impl PartitionOps {
 
     fn deleted(&mut self, cx: &mut Context<'_>, handle: u32) {
         let running = self.running.remove(&handle).expect("a deletion must be in progress");
-        let state = cx.partitions.take(handle);
+        let mut state = cx.partitions.take(handle);
+        roles::on_removed(cx.env, &mut state, handle);
         for append in &state.waiting {
             reject(cx.env, cx.rings, handle, append, AppendError::UnknownPartition);
         }
@@ -549,6 +560,7 @@ impl PartitionOps {
         let is_offline = cx.env.offline.is_some();
         let state = cx.partitions.live(handle);
         state.is_paused = false;
+        roles::on_operation_ended(cx.env, state, handle);
         if !is_offline {
             cx.appends.resume(handle);
         }
@@ -563,6 +575,19 @@ impl PartitionOps {
             let needs_pause = !matches!(partition_op, PartitionOp::LogStart { .. });
             assert_eq!(state.is_paused, needs_pause, "{:?}: wrong pause state during {partition_op:?}", state.id);
         }
+    }
+}
+
+/// Checks that the partition's role allows a caller to request the operation.
+fn check_role(state: &Partition, partition_op: PartitionOp) -> Result<(), StoreError> {
+    match partition_op {
+        PartitionOp::LogStart { .. } if !state.replica.is_leader() => Err(StoreError::NotLeader),
+        PartitionOp::Truncate { to } | PartitionOp::Reset { to } => match state.replica.role() {
+            Role::Follower { .. } if state.replica.may_truncate_to(to, state.last_committed_epoch()) => Ok(()),
+            Role::Follower { .. } => Err(StoreError::BelowHighWatermark { high_watermark: state.high_watermark(), to }),
+            Role::None | Role::Leader => Err(StoreError::NotFollower),
+        },
+        _ => Ok(()),
     }
 }
 

@@ -15,9 +15,10 @@ pub fn apply_retention(cx: &mut Context<'_>, ops: &mut PartitionOps) -> usize {
         .partitions
         .handles()
         .filter_map(|handle| {
-            let state = cx.partitions.get(handle)?;
+            // Without a role the settings may be uncommitted ones, and a follower takes its log start from its leader.
+            let state = cx.partitions.get(handle).filter(|state| state.replica.is_leader())?;
             let start = expired_start(state, now.wall_ms, now.monotonic_ms)?;
-            Some((handle, start.min(state.local_durable_offset()))).filter(|(_, start)| *start > state.log_start)
+            Some((handle, start.min(state.high_watermark()))).filter(|(_, start)| *start > state.log_start)
         })
         .collect();
     for (handle, to) in &expired {
@@ -28,6 +29,18 @@ pub fn apply_retention(cx: &mut Context<'_>, ops: &mut PartitionOps) -> usize {
     // Without appends no checkpoint runs, so segments that were in use at the last checkpoint have to be cleaned up here.
     remove_all_old_segments(cx, ops);
     expired.len()
+}
+
+/// Advances the log start of the followers whose leader has advanced its own. A partition that is busy with another operation is
+/// listed again when that ends.
+pub fn follow_log_starts(cx: &mut Context<'_>, ops: &mut PartitionOps) {
+    for handle in cx.env.replicas.log_starts_due.drain().collect::<Vec<u32>>() {
+        let Some(state) = cx.partitions.get(handle) else { continue };
+        let Some(to) = state.replica.log_start_to_follow().filter(|to| *to > state.log_start) else { continue };
+        if ops.check(cx.env, cx.partitions, handle, PartitionOp::LogStart { to }).is_ok() {
+            ops.start(cx, handle, NO_REQUEST_ID, PartitionOp::LogStart { to });
+        }
+    }
 }
 
 /// Deletes segments below the log start that a checkpoint or a reader still needed when the log start advanced.

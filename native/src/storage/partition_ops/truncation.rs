@@ -85,7 +85,11 @@ pub fn set_log_end(partitions: &mut Partitions, handle: u32, log_position: LogPo
         state.checkpointed = LogPosition { sequence: state.checkpointed.sequence, ..log_position };
     }
     state.reserved = FilePosition::START;
-    state.leader_epoch_min = state.leader_epoch_min.max(state.leader_epoch + 1);
+    state.replica.on_truncated(state.log_start, state.end);
+    // A follower needs no such limit, because it can only lead in a later epoch than the one in which it truncates.
+    if state.replica.is_alone() {
+        state.leader_epoch_min = state.leader_epoch_min.max(state.leader_epoch() + 1);
+    }
     state.hot.retain(|hot| hot.next <= log_position.offset);
     state.is_file_dirty = true;
     state.is_directory_dirty = true;

@@ -9,6 +9,14 @@ use crate::storage::segments::walk::{self, SegmentFile, WalkStart};
 use crate::storage::types::{BatchOffsets, FilePosition, Offset, RequestId};
 use crate::storage::{ReadBytes, ReadError};
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reader {
+    /// Reads up to the high watermark.
+    Consumer,
+    /// Reads up to the log end.
+    Follower,
+}
+
 /// A read from a segment file.
 #[derive(Clone, Copy, Debug)]
 pub struct FileRead {
@@ -17,6 +25,7 @@ pub struct FileRead {
     pub offset: Offset,
     pub limit: Offset,
     pub size_max: usize,
+    pub reader: Reader,
 }
 
 /// The inputs of a read task, including the leader epochs that the batches are validated against.

@@ -20,19 +20,20 @@ pub struct HotSlice {
 #[derive(Debug)]
 pub struct Tail {
     pub log_start: Offset,
-    pub local_durable_offset: Offset,
-    /// Batches below the local durable offset. Empty if the first of them is no longer in ring memory.
+    pub high_watermark: Offset,
+    /// Batches below the high watermark. Empty if the first of them is no longer in ring memory.
     pub slices: Vec<HotSlice>,
 }
 
 /// See `Store::tail`.
 #[must_use]
 pub fn tail(partitions: &Partitions, rings: &Rings, partition: u32, from: Offset, size_max: usize) -> Option<Tail> {
-    let state = partitions.get(partition).filter(|state| !state.is_leaving && !state.is_quarantined())?;
-    let (log_start, local_durable_offset) = (state.log_start, state.local_durable_offset());
-    let is_new = from >= log_start && from < local_durable_offset;
-    let slices = if is_new { hot(partitions, rings, partition, from, local_durable_offset, size_max) } else { Vec::new() };
-    Some(Tail { log_start, local_durable_offset, slices })
+    let state =
+        partitions.get(partition).filter(|state| !state.is_leaving && !state.is_quarantined() && state.replica.is_leader())?;
+    let (log_start, high_watermark) = (state.log_start, state.high_watermark());
+    let is_new = from >= log_start && from < high_watermark;
+    let slices = if is_new { hot(partitions, rings, partition, from, high_watermark, size_max) } else { Vec::new() };
+    Some(Tail { log_start, high_watermark, slices })
 }
 
 /// The requested batches that are in ring memory.

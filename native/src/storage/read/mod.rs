@@ -1,8 +1,9 @@
 //! The read path. Batches are served from ring memory if they are still there, and otherwise from the segment file;
-//! `ReadOutcome` covers all cases. Nothing at or above the caller's limit or the local durable offset is ever returned.
+//! `ReadOutcome` covers all cases. Only a leader serves reads. A consumer never gets anything at or above the high watermark.
 
 mod batch_verifier;
 pub mod file_read;
+pub mod follower;
 pub mod hot;
 mod parked;
 mod read_ahead;
@@ -25,7 +26,8 @@ use crate::storage::log::open_files::FileKey;
 use crate::storage::log::read_ahead::ReadAheadId;
 use crate::storage::log::verified::{BatchStart, VerifiedRange, VerifiedRangeBuilder};
 use crate::storage::types::{BatchOffsets, Offset, RequestId};
-use file_read::{read_batches, FileRead, ReadTask};
+use file_read::{read_batches, FileRead, ReadTask, Reader};
+use follower::{unwritten_batches, FollowerRead, StoredBatch};
 use hot::{hot, HotSlice};
 use parked::{Parked, ParkedRequests};
 use read_ahead::{ReadAheadJobs, WaitingRead};
@@ -104,8 +106,8 @@ impl ReadPath {
 
     /// Serves a read from ring memory, or starts it from a file. `may_use_files` allows a zero-copy file region as the result.
     pub fn read(&mut self, cx: &mut Context<'_>, read: FileRead, may_use_files: bool) -> ReadOutcome {
-        let FileRead { partition, offset, limit, size_max, .. } = read;
-        let limit = match readable_until(cx.partitions, partition, offset, limit) {
+        let FileRead { partition, offset, size_max, .. } = read;
+        let limit = match readable_until(cx.partitions, &read) {
             Ok(limit) if offset < limit => limit,
             Ok(_) => return ReadOutcome::Empty,
             Err(error) => return ReadOutcome::Failed(error),
@@ -117,6 +119,26 @@ impl ReadPath {
         let read = FileRead { limit, ..read };
         let region = if may_use_files { self.start_zero_copy_read(cx, read) } else { self.start_copying_read(cx, read) };
         region.map_or(ReadOutcome::Pending, ReadOutcome::FileRegion)
+    }
+
+    /// See `Store::read_for_follower`.
+    pub fn read_for_follower(&mut self, cx: &mut Context<'_>, read: FileRead) -> FollowerRead {
+        let FileRead { partition, offset, size_max, .. } = read;
+        let limit = match readable_until(cx.partitions, &read) {
+            Ok(limit) if offset < limit => limit,
+            Ok(_) => return FollowerRead::Empty,
+            Err(error) => return FollowerRead::Failed(error),
+        };
+        let mut batches = unwritten_batches(cx.partitions.live(partition), offset, size_max);
+        if batches.is_empty() {
+            let hot = hot(cx.partitions, cx.rings, partition, offset, limit, size_max);
+            batches.extend(hot.iter().map(|&HotSlice { slice, base, next, .. }| StoredBatch { slice, base, next }));
+        }
+        if batches.is_empty() {
+            self.start_copying_read(cx, FileRead { limit, ..read });
+            return FollowerRead::Pending;
+        }
+        FollowerRead::InMemory(batches)
     }
 
     fn start_copying_read(&mut self, cx: &mut Context<'_>, read: FileRead) -> Option<FileRegion> {
@@ -150,7 +172,8 @@ impl ReadPath {
         size_max: usize,
         may_use_files: bool,
     ) -> TryRead {
-        let limit = match readable_until(cx.partitions, partition, offset, limit) {
+        let read = FileRead { partition, request_id: RequestId(0), offset, limit, size_max, reader: Reader::Consumer };
+        let limit = match readable_until(cx.partitions, &read) {
             Ok(limit) if offset < limit => limit,
             Ok(_) => return TryRead::Empty,
             Err(error) => return TryRead::Failed(error),
@@ -159,7 +182,7 @@ impl ReadPath {
         if !hot.is_empty() {
             return TryRead::Hot(hot);
         }
-        let read = FileRead { partition, request_id: RequestId(0), offset, limit, size_max };
+        let read = FileRead { limit, ..read };
         let found = if may_use_files {
             self.zero_copy.locate(cx, &read).filter(|location| self.zero_copy.is_resident(location))
         } else {
@@ -291,7 +314,7 @@ impl ReadPath {
 
     /// Retries a parked read against the current log, which may have been truncated in the meantime.
     fn read_again(&mut self, cx: &mut Context<'_>, read: FileRead) {
-        match readable_until(cx.partitions, read.partition, read.offset, read.limit) {
+        match readable_until(cx.partitions, &read) {
             Ok(limit) if read.offset < limit => self.read_file(cx, FileRead { limit, ..read }),
             Ok(_) => read_empty(cx.env, read.partition, read.request_id, read.offset),
             Err(error) => read_failed(cx.env, &read, error),
@@ -394,17 +417,22 @@ impl ReadPath {
     }
 }
 
-/// Validates `offset` and returns the offset up to which it may be read, at most `limit`.
-fn readable_until(partitions: &Partitions, partition: u32, offset: Offset, limit: Offset) -> Result<Offset, ReadError> {
+/// Validates the read's offset and returns the offset up to which it may go. A consumer between the high watermark and the log
+/// end is not out of range: it got there under an earlier leader, and waits.
+fn readable_until(partitions: &Partitions, read: &FileRead) -> Result<Offset, ReadError> {
+    let FileRead { partition, offset, limit, reader, .. } = *read;
     let served = partitions.get(partition).filter(|state| !state.is_leaving);
     let state = served.ok_or(ReadError::UnknownPartition)?;
     if state.is_quarantined() {
         return Err(ReadError::Damaged);
     }
+    if !state.replica.is_leader() {
+        return Err(ReadError::NotLeader);
+    }
     if offset < state.log_start || offset > state.end {
         return Err(ReadError::OutOfRange { log_start: state.log_start, end: state.end });
     }
-    Ok(limit.min(state.local_durable_offset()))
+    Ok(limit.min(if reader == Reader::Follower { state.end } else { state.high_watermark() }))
 }
 
 fn read_empty(env: &mut Environment, partition: u32, request_id: RequestId, offset: Offset) {

@@ -23,9 +23,11 @@ pub struct Search {
     pub partition: u32,
     request_id: RequestId,
     timestamp: i64,
-    /// The local durable offset when the search started. It is fixed because, under steady appends, the file never catches
+    /// The high watermark when the search started. It is fixed because, under steady appends, the file never catches
     /// up with the current one.
     until: Offset,
+    /// False if an earlier leader may have committed records above `until`.
+    is_until_known: bool,
     /// Segments with a lower base offset have already been searched.
     from: Offset,
 }
@@ -40,8 +42,9 @@ struct SearchTarget {
 
 /// See `Store::find`.
 pub fn begin(cx: &mut Context<'_>, parked: &mut ParkedRequests, partition: u32, request_id: RequestId, timestamp: i64) {
-    let until = cx.partitions.get(partition).map_or(Offset(0), Partition::local_durable_offset);
-    advance(cx, parked, Search { partition, request_id, timestamp, until, from: Offset(0) });
+    let until = cx.partitions.get(partition).map_or(Offset(0), Partition::high_watermark);
+    let is_until_known = cx.partitions.get(partition).is_some_and(|state| state.replica.is_high_watermark_known());
+    advance(cx, parked, Search { partition, request_id, timestamp, until, is_until_known, from: Offset(0) });
 }
 
 /// Continues the search in the next segment that may contain a match.
@@ -52,18 +55,23 @@ pub fn advance(cx: &mut Context<'_>, parked: &mut ParkedRequests, search: Search
     if state.is_quarantined() {
         return finish(cx.env, &search, Err(ReadError::Damaged));
     }
+    if !state.replica.is_leader() {
+        return finish(cx.env, &search, Err(ReadError::NotLeader));
+    }
     if cx.ops.is_closed_to_readers(search.partition) {
         return parked.park(cx.partitions, search.partition, Parked::Search(search));
     }
     // A truncation may have removed some of the data that the search is waiting for.
-    if state.written.offset < search.until.min(state.local_durable_offset()) {
+    if state.written.offset < search.until.min(state.high_watermark()) {
         if let Some(error) = state.write_error {
             return finish(cx.env, &search, Err(error.into()));
         }
         parked.park(cx.partitions, search.partition, Parked::Search(search));
         return cx.writeback.expedite(cx.partitions, search.partition);
     }
-    let Some(base) = next_segment(state, &search) else { return finish(cx.env, &search, Ok(None)) };
+    let Some(base) = next_segment(state, &search) else {
+        return finish(cx.env, &search, if search.is_until_known { Ok(None) } else { Err(ReadError::OffsetNotAvailable) });
+    };
     let key = FileKey { partition: search.partition, base };
     if let Some(file) = cx.segments.lease_or_open(cx.env, cx.partitions, key, Waiter::Search(search)) {
         scan_segment(cx, search, key, file);
@@ -118,9 +126,9 @@ pub fn finish(env: &mut Environment, search: &Search, result: Result<Option<Time
     env.events.push(Event::TimestampFound { partition: search.partition, request_id: search.request_id, result });
 }
 
-/// The end of the searchable range: data that is both durable and written to the segments.
+/// The end of the searchable range: data that is both committed and written to the segments.
 fn readable_end(state: &Partition) -> Offset {
-    state.local_durable_offset().min(state.written.offset)
+    state.high_watermark().min(state.written.offset)
 }
 
 fn next_segment(state: &Partition, search: &Search) -> Option<Offset> {

@@ -18,6 +18,7 @@ use crate::storage::log::partition::{producers_at, LogPosition, Partition};
 use crate::storage::log::producer_state::{ProducerState, PRODUCERS_MAX};
 use crate::storage::log::segment::{base_of_index_name, base_of_log_name, DataPaths, Segment};
 use crate::storage::partition_files::{release_preallocated, unlink_and_truncate};
+use crate::storage::replica::Replica;
 use crate::storage::segments::walk::{self, SegmentFile};
 use crate::storage::types::partition_record::{PartitionRecord, SegmentRecord};
 use crate::storage::types::{BatchOffsets, Durability, FilePosition, Offset, PartitionId, Sequence};
@@ -570,6 +571,7 @@ impl Replay {
     pub fn into_partition(mut self, leader_epoch: i32) -> Partition {
         let mut partition = Partition::new(self.id, self.config, leader_epoch);
         partition.has_assigned_epoch = false;
+        partition.replica = Replica::alone(leader_epoch, self.log_start);
         let log_position = LogPosition { sequence: Sequence(0), ..self.cursor };
         partition.durability = self.durability;
         partition.config.durability = self.durability;

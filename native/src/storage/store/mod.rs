@@ -1,5 +1,6 @@
 //! The store's public API. Each method hands its request to the part that does the work; `tick.rs` drives the parts.
 
+mod replication;
 #[cfg(test)]
 mod tests;
 mod tick;
@@ -13,7 +14,7 @@ use super::partition_ops::create::create;
 use super::partition_ops::retention::{apply_retention, remove_old_segments};
 use super::partition_ops::PartitionOps;
 use super::partitions::Partitions;
-use super::read::file_read::FileRead;
+use super::read::file_read::{FileRead, Reader};
 use super::read::hot::tail;
 use super::read::ReadPath;
 use super::rings::Rings;
@@ -21,7 +22,7 @@ use super::segments::SegmentCache;
 use super::writeback::direct_append::DirectAppender;
 use super::writeback::Writeback;
 use super::{
-    append, checkpointer, partition_ops, read, writeback, Event, Handover, HandoverStep, JournalTag, Now, OfflineCause,
+    append, checkpointer, partition_ops, read, roles, writeback, Event, Handover, HandoverStep, JournalTag, Now, OfflineCause,
     PartitionOp, ReadOutcome, RecoveredShard, StoreConfig, StoreCounters, StoreError, Tail, TryRead, JOURNAL,
 };
 use crate::io::disk::task::block_on;
@@ -33,7 +34,7 @@ use crate::storage::journal::superblock::Superblock;
 use crate::storage::journal::writer::{Journal, JournalStart};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::{AppendOrigin, BatchMemory, Partition, PendingAppend};
-use crate::storage::types::{Offset, PartitionId, RequestId, Sequence};
+use crate::storage::types::{Acks, Offset, PartitionId, RequestId, Sequence};
 use std::rc::Rc;
 
 pub struct Store {
@@ -99,6 +100,7 @@ impl Store {
         for mut partition in partitions {
             // Recovery reports these times relative to the start of this run.
             partition.segments.iter_mut().for_each(|segment| segment.created_ms += now.monotonic_ms as i64);
+            roles::initialize(&store.env, &mut partition);
             store.partitions.add(partition, now.monotonic_ms);
         }
         Ok(store)
@@ -187,7 +189,7 @@ impl Store {
         self.rings.after_wake();
     }
 
-    /// Appends a batch that is held in a dedicated buffer (rule 19).
+    /// Appends a batch that is held in a dedicated buffer (rule 19), with `Acks::All`.
     pub fn append(
         &mut self,
         partition: u32,
@@ -196,9 +198,21 @@ impl Store {
         size: usize,
         origin: AppendOrigin,
     ) {
+        self.append_with_acks(partition, request_id, buffer, size, origin, Acks::All);
+    }
+
+    pub fn append_with_acks(
+        &mut self,
+        partition: u32,
+        request_id: RequestId,
+        buffer: Rc<AlignedBuffer>,
+        size: usize,
+        origin: AppendOrigin,
+        acks: Acks,
+    ) {
         let slice = buffer.io_slice(0, size);
         let since_ms = self.env.now.monotonic_ms;
-        let append = PendingAppend { request_id, slice, memory: BatchMemory::Owned(buffer), origin, since_ms };
+        let append = PendingAppend { request_id, slice, memory: BatchMemory::Owned(buffer), origin, acks, since_ms };
         self.with_appends(|appends, cx| appends.offer(cx, partition, append));
     }
 
@@ -207,12 +221,12 @@ impl Store {
         while self.with_appends(AppendPath::read_rings) {}
     }
 
-    /// Raises the epoch in which this node leads the partition. The epoch never decreases.
+    /// In a store without roles: raises the epoch in which it leads the partition. The epoch never decreases.
     pub fn set_leader_epoch(&mut self, partition: u32, leader_epoch: i32) {
         self.partitions.set_leader_epoch(partition, leader_epoch);
     }
 
-    /// Makes this node the partition's leader in this epoch. The caller must have made that decision durable (rule 15).
+    /// In a store without roles: leads the partition in this epoch. The caller must have made that decision durable (rule 15).
     /// Until then, a recovered partition uses the data directory's start count as its epoch.
     ///
     /// # Errors
@@ -229,8 +243,8 @@ impl Store {
         self.partitions.configure(partition, config)
     }
 
-    /// The batches from `from` on that are durable and still in ring memory. It never reads a file and produces no event.
-    /// Returns `None` if this shard does not serve the partition.
+    /// The batches from `from` on that are committed and still in ring memory. It never reads a file and produces no event.
+    /// Returns `None` if this shard does not lead the partition.
     #[must_use]
     pub fn tail(&self, partition: u32, from: Offset, size_max: usize) -> Option<Tail> {
         tail(&self.partitions, &self.rings, partition, from, size_max)
@@ -240,7 +254,7 @@ impl Store {
     /// which needs no allocation, at least one batch is returned. From a file, an oversize first batch is not read and only
     /// its size is reported, because the caller controls the memory budget.
     pub fn read(&mut self, partition: u32, request_id: RequestId, offset: Offset, limit: Offset, size_max: usize) -> ReadOutcome {
-        let read = FileRead { partition, request_id, offset, limit, size_max };
+        let read = FileRead { partition, request_id, offset, limit, size_max, reader: Reader::Consumer };
         self.with_reads(|reads, cx| reads.read(cx, read, false))
     }
 
@@ -253,7 +267,7 @@ impl Store {
         limit: Offset,
         size_max: usize,
     ) -> ReadOutcome {
-        let read = FileRead { partition, request_id, offset, limit, size_max };
+        let read = FileRead { partition, request_id, offset, limit, size_max, reader: Reader::Consumer };
         self.with_reads(|reads, cx| reads.read(cx, read, true))
     }
 
@@ -342,10 +356,11 @@ impl Store {
 
     #[must_use]
     pub fn has_events(&self) -> bool {
-        !self.env.events.is_empty()
+        !self.env.events.is_empty() || !self.env.replicas.advanced.is_empty()
     }
 
     pub fn take_events(&mut self) -> Vec<Event> {
+        self.env.events.extend(self.env.replicas.advanced.drain().map(|partition| Event::HighWatermark { partition }));
         std::mem::take(&mut self.env.events)
     }
 

@@ -15,7 +15,7 @@ use crate::storage::read::{read_failed, search};
 use crate::storage::writeback::direct_append::{self, FinishedDirectAppend};
 use crate::storage::writeback::{SegmentWrite, Writeback};
 use crate::storage::{
-    Event, JournalTag, Now, OfflineCause, StoreError, TaskResult, Waiter, DIRECT_APPEND, IGNORED, JOURNAL, KIND_SHIFT,
+    roles, Event, JournalTag, Now, OfflineCause, StoreError, TaskResult, Waiter, DIRECT_APPEND, IGNORED, JOURNAL, KIND_SHIFT,
     SEGMENT_WRITE, TASK,
 };
 
@@ -38,7 +38,7 @@ impl Store {
         let deadline_ms = self.deadline_ms();
         self.run_round(|_| false);
         let is_due_earlier = self.deadline_ms().unwrap_or(u64::MAX) < deadline_ms.unwrap_or(u64::MAX);
-        is_due_earlier || !self.env.events.is_empty()
+        is_due_earlier || self.has_events()
     }
 
     fn run_round(&mut self, read: impl FnOnce(&mut Self) -> bool) -> bool {
@@ -75,6 +75,7 @@ impl Store {
     }
 
     fn end_tick(&mut self) {
+        roles::sweep(&mut self.env, &mut self.partitions);
         self.rings.reclaim(&mut self.partitions);
         if self.env.config.checks_invariants {
             self.check_invariants();
@@ -91,6 +92,8 @@ impl Store {
         self.checkpointer.check_invariants(&self.journal);
         self.ops.check_invariants(&self.partitions);
         self.rings.check_invariants(&self.partitions, &self.journal);
+        let held: usize = self.partitions.iter().map(|(_, state)| state.replica.held_acks_count()).sum();
+        assert_eq!(self.held_acks_count(), held, "the count of held acks differs from the sum over the partitions");
     }
 
     /// Submits the I/O queued since the last tick to the kernel.
@@ -209,10 +212,9 @@ impl Store {
             match tag {
                 JournalTag::Batch { partition, ack, after, memory } => {
                     self.rings.unpin(&memory);
-                    self.partitions.live(partition).advance_durable(after);
-                    if self.env.offline.is_none() {
-                        self.env.events.push(Event::Appended { partition, ack });
-                    }
+                    let state = self.partitions.live(partition);
+                    state.advance_durable(after);
+                    roles::on_durable(&mut self.env, state, partition, ack);
                     ack_duplicates(&mut self.env, &mut self.partitions, partition);
                 }
                 JournalTag::DirectAppend(write) => self.on_direct_append_acknowledged(&write),
@@ -350,6 +352,7 @@ impl Store {
         self.flush_all();
         self.env.events.push(Event::Offline { error, cause });
         reject_unconfirmed(&mut self.env, &mut self.partitions, &self.journal);
+        roles::on_offline(&mut self.env, &mut self.partitions);
         reject_all_waiting(&mut self.env, &mut self.partitions, &mut self.rings);
         self.with_ops(PartitionOps::fail_waiting);
         for (partition, request_id) in self.handovers.fail_pending() {
@@ -385,7 +388,8 @@ impl Store {
             self.checkpointer.deadline_ms(self.env.config.checkpoint_age_max_ms).filter(|_| self.env.offline.is_none());
         // An append can also be deferred between ticks.
         let deferred = self.appends.has_deferred().then_some(self.env.now.monotonic_ms);
-        [write, commit_marker, checkpoint, deferred, self.segments.deadline_ms(&self.env)].into_iter().flatten().min()
+        let replicas = roles::deadline_ms(&self.env);
+        [write, commit_marker, checkpoint, deferred, replicas, self.segments.deadline_ms(&self.env)].into_iter().flatten().min()
     }
 
     /// Shutdown does not wait for disk space or file descriptors. It fails instead, and the next start replays the journal.

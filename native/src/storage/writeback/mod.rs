@@ -16,7 +16,7 @@ use super::partitions::Partitions;
 use super::read::ReadPath;
 use super::rings::{Rings, ShardRing};
 use super::segments::SegmentCache;
-use super::{Event, JournalTag, Waiter, KIND_SHIFT, SEGMENT_WRITE};
+use super::{roles, JournalTag, Waiter, KIND_SHIFT, SEGMENT_WRITE};
 use crate::io::{FileId, IoError, IoResult, Op, Token};
 use crate::storage::journal::writer::Journal;
 use crate::storage::log::open_files::FileKey;
@@ -309,7 +309,7 @@ impl Writeback {
             state.unwritten_size -= size;
             if let Some(ack) = batch.ack {
                 state.advance_durable(batch.after);
-                cx.env.events.push(Event::Appended { partition: write.partition, ack });
+                roles::on_durable(cx.env, state, write.partition, ack);
             }
             self.unwritten_size -= size;
             cx.rings.unpin(&batch.memory);

@@ -203,7 +203,7 @@ impl<'a> Run<'a> {
         for event in self.shard.store.take_events() {
             match event {
                 Event::Appended { partition, ack } => self.record_ack(partition, &ack),
-                Event::Done { .. } => {}
+                Event::Done { .. } | Event::HighWatermark { .. } => {}
                 other => return Err(format!("run {}: unexpected event {other:?}", self.number)),
             }
         }

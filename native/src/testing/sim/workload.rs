@@ -478,7 +478,7 @@ impl Workload {
                     } else if let Some(Request::PartitionOp { id, op }) = request {
                         self.models.get_mut(&id).expect("the partition of a pending operation has a model").complete(op);
                         if let Some(handle) = shard.store.handle(&id) {
-                            let epoch = shard.store.partition(handle).expect("the handle is valid").leader_epoch;
+                            let epoch = shard.store.partition(handle).expect("the handle is valid").leader_epoch();
                             shard.store.set_leader_epoch(handle, epoch + 1);
                         }
                         if op == PendingOp::Delete {
@@ -500,6 +500,8 @@ impl Workload {
                 }
                 Event::Read { .. }
                 | Event::FileRegion { .. }
+                | Event::HighWatermark { .. }
+                | Event::LeadershipEnded { .. }
                 | Event::Recalled { .. }
                 | Event::TimestampFound { .. }
                 | Event::Offline { .. } => {}

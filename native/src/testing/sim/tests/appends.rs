@@ -78,13 +78,13 @@ fn follower_rejects_offsets_below_its_end_and_decreasing_epochs() {
 fn restart_raises_the_leader_epoch_even_if_the_last_epoch_left_no_data() {
     let mut fixture = Fixture::with_partition(1, small_log());
     fixture.append(id(1), &batch_of(1, 100));
-    let mut seen = vec![fixture.partition(id(1)).leader_epoch];
+    let mut seen = vec![fixture.partition(id(1)).leader_epoch()];
     for seed in 0..3 {
         // This batch gets an offset and may have been read, but can be lost with the power.
         fixture.submit(id(1), &batch_of(90 + seed, 100));
         fixture.tick();
         fixture.reopen_after_power_loss(seed);
-        seen.push(fixture.partition(id(1)).leader_epoch);
+        seen.push(fixture.partition(id(1)).leader_epoch());
     }
     assert!(seen.windows(2).all(|pair| pair[0] < pair[1]), "{seen:?}");
     let ack = fixture.append(id(1), &batch_of(2, 100));
@@ -96,7 +96,7 @@ fn append_after_truncation_requires_a_new_leader_epoch() {
     let mut fixture = Fixture::with_partition(1, small_log());
     fixture.append_each(id(1), 0..4, 100);
     assert_eq!(fixture.partition_op(id(1), crate::storage::PartitionOp::Truncate { to: Offset(2) }), Response::Done);
-    let used = fixture.partition(id(1)).leader_epoch;
+    let used = fixture.partition(id(1)).leader_epoch();
     assert_eq!(fixture.expect_rejection(id(1), &batch_of(9, 100)), AppendError::LeaderEpochUsed { needed: used + 1, got: used });
     fixture.raise_leader_epoch(id(1));
     assert_eq!(fixture.append(id(1), &batch_of(10, 100)).leader_epoch, used + 1);

@@ -107,9 +107,9 @@ fn producer_state_survives_every_kind_of_restart() {
 #[test]
 fn duplicate_ack_carries_the_original_leader_epoch() {
     let mut fixture = with_six_batches(1);
-    let before = fixture.partition(id(1)).leader_epoch;
+    let before = fixture.partition(id(1)).leader_epoch();
     fixture.reopen_after_power_loss(2);
-    assert!(fixture.partition(id(1)).leader_epoch > before);
+    assert!(fixture.partition(id(1)).leader_epoch() > before);
     assert_eq!(fixture.append(id(1), &sequenced(5, 5)).leader_epoch, before);
 }
 

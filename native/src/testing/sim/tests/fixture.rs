@@ -219,7 +219,7 @@ impl Fixture {
     }
 
     pub fn append_as_follower(&mut self, id: PartitionId, bytes: &[u8]) -> Response {
-        let request_id = self.try_submit(id, bytes, AppendOrigin::Follower).expect("free space in the ring");
+        let request_id = self.try_submit(id, bytes, AppendOrigin::Verbatim).expect("free space in the ring");
         self.await_response(request_id)
     }
 
@@ -241,7 +241,7 @@ impl Fixture {
     }
 
     pub fn raise_leader_epoch(&mut self, id: PartitionId) {
-        let (handle, leader_epoch) = (self.handle(id), self.partition(id).leader_epoch + 1);
+        let (handle, leader_epoch) = (self.handle(id), self.partition(id).leader_epoch() + 1);
         self.store().set_leader_epoch(handle, leader_epoch);
     }
 
@@ -426,6 +426,7 @@ impl Fixture {
                 }
                 Event::TimestampFound { request_id, result, .. } => self.record_response(request_id.0, Response::Found(result)),
                 Event::FileRegion { .. } | Event::Recalled { .. } => unreachable!("the simulator never returns file regions"),
+                Event::HighWatermark { .. } | Event::LeadershipEnded { .. } => {}
                 Event::Offline { cause, .. } => self.offline = Some(cause),
             }
         }
@@ -513,6 +514,7 @@ fn flags_of(origin: AppendOrigin) -> u32 {
     match origin {
         AppendOrigin::Leader => 0,
         AppendOrigin::Coordinator => 1,
-        AppendOrigin::Follower => 2,
+        AppendOrigin::Verbatim => 2,
+        AppendOrigin::Follower { .. } => unreachable!("a follower's batches do not come through a ring"),
     }
 }

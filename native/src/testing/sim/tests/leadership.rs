@@ -41,7 +41,7 @@ fn recovered_partition_accepts_any_epoch_above_its_history() {
     for _ in 0..9 {
         fixture.reopen_after_kill();
     }
-    assert!(fixture.partition(id(1)).leader_epoch > 8, "the incarnation number is the placeholder epoch until one is assigned");
+    assert!(fixture.partition(id(1)).leader_epoch() > 8, "the incarnation number is the placeholder epoch until one is assigned");
     assert_eq!(lead(&mut fixture, 7), Err(StoreError::LeaderEpochUsed { used: 7, given: 7 }));
     assert_eq!(lead(&mut fixture, 8), Ok(()), "an epoch below the unused placeholder is accepted");
     assert_eq!(fixture.append(id(1), &batch_of(1, 100)).leader_epoch, 8);

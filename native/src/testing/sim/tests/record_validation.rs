@@ -72,8 +72,8 @@ fn rejected_batch_leaves_the_producer_sequence_unchanged_and_is_never_a_duplicat
 fn records_are_not_validated_for_followers_coordinators_or_a_topic_that_opted_out() {
     let mut fixture = Fixture::with_partition(1, small_log());
     let mut batch = garbage(&batch_of(1, 10));
-    stamp_leader_epoch(fixture.partition(id(1)).leader_epoch).apply(&mut batch);
-    for origin in [AppendOrigin::Follower, AppendOrigin::Coordinator] {
+    stamp_leader_epoch(fixture.partition(id(1)).leader_epoch()).apply(&mut batch);
+    for origin in [AppendOrigin::Verbatim, AppendOrigin::Coordinator] {
         let request_id = fixture.try_submit(id(1), &batch, origin).unwrap();
         assert!(matches!(fixture.await_response(request_id), Response::Appended(_)), "{origin:?}");
     }

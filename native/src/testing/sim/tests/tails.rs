@@ -25,7 +25,7 @@ fn tail_returns_only_durable_batches() {
     fixture.store().tick(now);
     assert_eq!(fixture.partition(id(1)).end, Offset(4), "the batch has an offset");
     let seen = tail(&mut fixture, 1, 1 << 20);
-    assert_eq!((seen.log_start, seen.local_durable_offset, contents(&seen)), (Offset(0), Offset(3), vec![1, 2]));
+    assert_eq!((seen.log_start, seen.high_watermark, contents(&seen)), (Offset(0), Offset(3), vec![1, 2]));
     assert_eq!(contents(&tail(&mut fixture, 1, 1)), vec![1], "at least one batch is returned");
     assert!(tail(&mut fixture, 3, 1 << 20).slices.is_empty(), "nothing new");
     fixture.run_until_idle();
@@ -39,7 +39,7 @@ fn tail_reports_the_log_start_and_returns_nothing_below_it() {
     fixture.append_each(id(1), 0..4, 200);
     fixture.partition_op(id(1), PartitionOp::LogStart { to: Offset(2) });
     let seen = tail(&mut fixture, 1, 1 << 20);
-    assert_eq!((seen.log_start, seen.local_durable_offset, seen.slices.len()), (Offset(2), Offset(4), 0));
+    assert_eq!((seen.log_start, seen.high_watermark, seen.slices.len()), (Offset(2), Offset(4), 0));
     fixture.truncate(id(1), 3);
     assert_eq!(contents(&tail(&mut fixture, 2, 1 << 20)), vec![2]);
     let handle = fixture.handle(id(1));
@@ -63,7 +63,7 @@ fn slice_is_valid_until_the_ring_floor_passes_it() {
     }
     // The floor has passed the slice, so a lease on it would be denied and tail reads no longer return it.
     let now = tail(&mut fixture, 0, 1 << 20);
-    assert!(now.slices.is_empty() && now.local_durable_offset > Offset(0), "the reader must fall back to reading by offset");
+    assert!(now.slices.is_empty() && now.high_watermark > Offset(0), "the reader must fall back to reading by offset");
     let from = fixture.partition(id(1)).end - Offset(1);
     assert_eq!(contents(&tail(&mut fixture, from, 1)), vec![content - 1]);
 }
@@ -77,7 +77,7 @@ fn tail_reads_continue_when_the_shard_is_offline() {
     fixture.submit(id(1), &batch_of(3, 200));
     assert!(fixture.run_until(|fixture| fixture.offline.is_some()));
     let seen = tail(&mut fixture, 0, 1 << 20);
-    assert_eq!((seen.local_durable_offset, contents(&seen)), (Offset(3), vec![0, 1, 2]));
+    assert_eq!((seen.high_watermark, contents(&seen)), (Offset(3), vec![0, 1, 2]));
 }
 
 /// Otherwise the partition's list of in-memory batches would grow for as long as the other ring is idle.

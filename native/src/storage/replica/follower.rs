@@ -1,0 +1,32 @@
+//! What a follower knows about its leader's log in one leader epoch.
+
+use super::NodeId;
+use crate::storage::types::Offset;
+
+pub struct Follower {
+    pub leader: NodeId,
+    pub leader_high_watermark: Offset,
+    leader_log_start: Offset,
+    /// The leader's high watermark when it first reported `leader_log_start`.
+    log_start_needs: Offset,
+}
+
+impl Follower {
+    pub fn new(leader: NodeId) -> Self {
+        Self { leader, leader_high_watermark: Offset(0), leader_log_start: Offset(0), log_start_needs: Offset(0) }
+    }
+
+    pub fn on_offsets(&mut self, high_watermark: Offset, log_start: Offset) {
+        self.leader_high_watermark = self.leader_high_watermark.max(high_watermark);
+        if log_start > self.leader_log_start {
+            (self.leader_log_start, self.log_start_needs) = (log_start, high_watermark.max(log_start));
+        }
+    }
+
+    /// The leader's log start, once this replica's high watermark has reached the one that came with it. A coordinator
+    /// rewrites its state at the end of its log and then deletes the old records. A follower that deleted them before it held
+    /// the new ones would have neither.
+    pub fn log_start_at(&self, high_watermark: Offset) -> Option<Offset> {
+        (high_watermark >= self.log_start_needs).then_some(self.leader_log_start)
+    }
+}

@@ -1,0 +1,174 @@
+//! What a leader knows about its followers in one leader epoch, and the changes to the in-sync replicas (ISR) that it proposes.
+//!
+//! Only the controller changes the ISR. While a proposal is pending the leader cannot tell which set is in force, so the high
+//! watermark waits for the members of both (KIP-497): an addition counts at once, and a removal only when it is committed.
+
+use super::held_acks::HeldAcks;
+use super::{NodeId, RoleAssignment};
+use crate::storage::types::Offset;
+
+/// A follower that has been behind for this long is proposed for removal from the ISR.
+pub const LAG_MAX_MS: u64 = 5000;
+/// A proposal has no response, so it is repeated at this interval until the partition epoch rises.
+pub const PROPOSAL_REPEAT_MS: u64 = 500;
+
+/// The log end that a follower has to reach, and the time at which the log ended there. Under steady appends a follower never
+/// reaches the current end, so it keeps up if it reaches each such target in time.
+#[derive(Clone, Copy)]
+struct Target {
+    end: Offset,
+    since_ms: u64,
+}
+
+struct Progress {
+    node: NodeId,
+    /// The durable end that the follower reported in its current session, and the broker epoch of that session.
+    end: Option<Offset>,
+    broker_epoch: u64,
+    /// `None` while the follower is known to be at the log end.
+    target: Option<Target>,
+    is_in_isr: bool,
+    /// The pending proposal adds the follower.
+    is_joining: bool,
+}
+
+impl Progress {
+    fn is_lagging(&self, now_ms: u64) -> bool {
+        self.target.is_some_and(|target| now_ms >= target.since_ms + LAG_MAX_MS)
+    }
+}
+
+struct Proposal {
+    isr: Vec<(NodeId, u64)>,
+    sent_ms: u64,
+}
+
+pub struct Leader {
+    node: NodeId,
+    /// The log end at the election. Earlier leaders may have committed anything below it.
+    pub epoch_start: Offset,
+    min_in_sync_replicas: usize,
+    followers: Vec<Progress>,
+    proposal: Option<Proposal>,
+    pub held: HeldAcks,
+}
+
+impl Leader {
+    /// Call `update` next.
+    pub fn new(node: NodeId, epoch_start: Offset) -> Self {
+        Self { node, epoch_start, min_in_sync_replicas: 1, followers: Vec::new(), proposal: None, held: HeldAcks::default() }
+    }
+
+    /// Applies the committed replicas and ISR. A new partition epoch settles the pending proposal, because the controller
+    /// rejects every copy of it from then on.
+    pub fn update(&mut self, assignment: &RoleAssignment, is_new_partition_epoch: bool, log_end: Offset, now_ms: u64) {
+        self.min_in_sync_replicas = assignment.min_in_sync_replicas;
+        self.followers.retain(|follower| assignment.replicas.contains(&follower.node));
+        for &node in &assignment.replicas {
+            if node != self.node && self.follower(node).is_none() {
+                let target = Some(Target { end: log_end, since_ms: now_ms });
+                self.followers.push(Progress { node, end: None, broker_epoch: 0, target, is_in_isr: false, is_joining: false });
+            }
+        }
+        if is_new_partition_epoch {
+            self.proposal = None;
+        }
+        for follower in &mut self.followers {
+            follower.is_in_isr = assignment.isr.contains(&follower.node);
+            follower.is_joining &= self.proposal.is_some();
+        }
+    }
+
+    /// Moves the start of the epoch to the end of a truncation that was running at the election. Nothing was appended since.
+    pub fn restart_epoch_at(&mut self, log_end: Offset, now_ms: u64) {
+        self.epoch_start = log_end;
+        self.followers.iter_mut().for_each(|follower| follower.target = Some(Target { end: log_end, since_ms: now_ms }));
+    }
+
+    fn follower(&mut self, node: NodeId) -> Option<&mut Progress> {
+        self.followers.iter_mut().find(|follower| follower.node == node)
+    }
+
+    pub fn followers(&self) -> impl Iterator<Item = (NodeId, Option<Offset>)> + '_ {
+        self.followers.iter().map(|follower| (follower.node, follower.end))
+    }
+
+    pub fn isr_count(&self) -> usize {
+        1 + self.followers.iter().filter(|follower| follower.is_in_isr).count()
+    }
+
+    pub fn is_under_min_isr(&self) -> bool {
+        self.isr_count() < self.min_in_sync_replicas
+    }
+
+    pub fn needs_timer(&self) -> bool {
+        let is_behind = |follower: &Progress| follower.is_in_isr && follower.target.is_some();
+        self.proposal.is_some() || self.held.count() > 0 || self.followers.iter().any(is_behind)
+    }
+
+    /// The offset below which every replica that may be in the ISR is durable. `None` if one of them has not reported. Also
+    /// `None` below the minimum ISR, so that the replicas that left last keep every committed record (KIP-966).
+    pub fn committed_end(&self, durable_end: Offset) -> Option<Offset> {
+        if self.is_under_min_isr() {
+            return None;
+        }
+        let mut counted = self.followers.iter().filter(|follower| follower.is_in_isr || follower.is_joining);
+        counted.try_fold(durable_end, |lowest, follower| Some(lowest.min(follower.end?)))
+    }
+
+    pub fn on_append(&mut self, log_end: Offset, now_ms: u64) {
+        for follower in &mut self.followers {
+            follower.target.get_or_insert(Target { end: log_end, since_ms: now_ms });
+        }
+    }
+
+    pub fn on_progress(&mut self, (node, broker_epoch): (NodeId, u64), end: Offset, log_end: Offset, now_ms: u64) {
+        let Some(follower) = self.follower(node) else { return };
+        (follower.end, follower.broker_epoch) = (Some(end), broker_epoch);
+        if follower.target.is_none_or(|target| end >= target.end) {
+            follower.target = (end < log_end).then_some(Target { end: log_end, since_ms: now_ms });
+        }
+    }
+
+    pub fn on_lost(&mut self, node: NodeId, log_end: Offset, now_ms: u64) {
+        let Some(follower) = self.follower(node) else { return };
+        follower.end = None;
+        follower.target.get_or_insert(Target { end: log_end, since_ms: now_ms });
+    }
+
+    /// Returns the proposed ISR if a new or repeated proposal is due. At most one proposal is pending.
+    pub fn propose(
+        &mut self,
+        high_watermark: Offset,
+        active: &[(NodeId, u64)],
+        may_remove: bool,
+        now_ms: u64,
+    ) -> Option<Vec<(NodeId, u64)>> {
+        if let Some(proposal) = &mut self.proposal {
+            let is_due = now_ms >= proposal.sent_ms + PROPOSAL_REPEAT_MS;
+            return is_due.then(|| {
+                proposal.sent_ms = now_ms;
+                proposal.isr.clone()
+            });
+        }
+        // A new leader's high watermark may be too low, so a follower needs the start of the epoch as well.
+        let needed = high_watermark.max(self.epoch_start);
+        let belongs = |follower: &Progress| match follower.is_in_isr {
+            true => !(may_remove && follower.is_lagging(now_ms)),
+            false => {
+                let is_active = || active.contains(&(follower.node, follower.broker_epoch));
+                follower.end >= Some(needed) && !follower.is_lagging(now_ms) && is_active()
+            }
+        };
+        if self.followers.iter().all(|follower| belongs(follower) == follower.is_in_isr) {
+            return None;
+        }
+        let mut isr = vec![(self.node, 0)];
+        for follower in self.followers.iter_mut().filter(|follower| belongs(follower)) {
+            follower.is_joining = !follower.is_in_isr;
+            isr.push((follower.node, if follower.is_joining { follower.broker_epoch } else { 0 }));
+        }
+        self.proposal = Some(Proposal { isr: isr.clone(), sent_ms: now_ms });
+        Some(isr)
+    }
+}

@@ -1,0 +1,249 @@
+//! Connects each partition's `Replica` state machine to the store: passes it what happens to the log, and turns its decisions
+//! into events, ISR proposals and the lists of partitions that need attention.
+
+use super::append::responses::reject_waiting;
+use super::environment::Environment;
+use super::handle_set::HandleSet;
+use super::log::partition::Partition;
+use super::partitions::Partitions;
+use super::replica::{AckFailure, AckResult, IsrProposal, NodeId, Replica, ReplicaStatus, Role, RoleAssignment, NO_NODE};
+use super::rings::Rings;
+use super::types::{Ack, Acks};
+use super::{AppendError, Event, StoreError};
+use std::collections::BTreeMap;
+
+/// The interval at which leaders with held acknowledgements, lagging followers or a pending proposal are visited.
+const SWEEP_INTERVAL_MS: u64 = 100;
+/// A sweep that is this late follows a stall of this thread. It is postponed, so that the followers' reports are read first.
+const SWEEP_LATE_MS: u64 = 1000;
+
+/// The state that the replicas of one shard share.
+#[derive(Default)]
+pub struct SharedReplicaState {
+    /// The unfenced nodes and their broker epochs.
+    active_nodes: Vec<(NodeId, u64)>,
+    /// Led partitions whose high watermark moved since events were last taken.
+    pub advanced: HandleSet,
+    /// Replicated partitions whose `ReplicaStatus` changed since replication last asked.
+    pub changed: HandleSet,
+    /// Followers that may advance their log start.
+    pub log_starts_due: HandleSet,
+    /// Leaders to visit at `sweep_ms`.
+    timed: HandleSet,
+    sweep_ms: u64,
+    is_sweep_postponed: bool,
+    /// The latest proposal of each partition that the store's owner has not taken yet.
+    pub proposals: BTreeMap<u32, IsrProposal>,
+    pub held_acks_count: usize,
+}
+
+/// The time at which `sweep` or a follower's log start is due.
+pub fn deadline_ms(env: &Environment) -> Option<u64> {
+    let shared = &env.replicas;
+    let sweep = (!shared.timed.is_empty()).then_some(shared.sweep_ms);
+    (!shared.log_starts_due.is_empty()).then_some(env.now.monotonic_ms).or(sweep)
+}
+
+/// Gives a partition that is new to this store its initial role.
+pub fn initialize(env: &Environment, state: &mut Partition) {
+    if env.config.needs_roles {
+        state.replica = Replica::without_role(state.high_watermark());
+        state.has_assigned_epoch = false;
+    } else {
+        state.replica = Replica::alone(state.leader_epoch(), state.durable.offset);
+    }
+}
+
+/// See `Store::replica_status`.
+pub fn status(env: &Environment, state: &Partition, has_operation: bool) -> ReplicaStatus {
+    let is_unusable = env.offline.is_some() || state.is_leaving || state.is_quarantined();
+    // Followers must not compare their logs with one that is about to be cut.
+    let is_end_unknown = state.replica.is_leader() && state.replica.is_truncating();
+    ReplicaStatus {
+        role: if is_unusable || is_end_unknown { Role::None } else { state.replica.role() },
+        leader_epoch: state.leader_epoch(),
+        offsets: state.offsets(),
+        is_settled: !has_operation && !state.is_paused && state.waiting.is_empty() && state.durable.offset == state.end,
+    }
+}
+
+/// See `Store::set_role`.
+pub fn assign(
+    env: &mut Environment,
+    partitions: &mut Partitions,
+    rings: &mut Rings,
+    handle: u32,
+    node: NodeId,
+    assignment: &RoleAssignment,
+) -> Result<(), StoreError> {
+    let state = partitions.get_mut(handle).ok_or(StoreError::UnknownPartition)?;
+    if state.replica.is_stale(assignment) {
+        return Ok(());
+    }
+    let (is_new_role, was_leader) = (state.replica.is_new_role(node, assignment), state.replica.is_leader());
+    let used = state.leader_epoch_used();
+    if is_new_role && assignment.leader == node && assignment.leader_epoch <= used {
+        assign(env, partitions, rings, handle, node, &RoleAssignment { leader: NO_NODE, ..assignment.clone() })?;
+        return Err(StoreError::LeaderEpochUsed { used, given: assignment.leader_epoch });
+    }
+    let (log, now_ms, isr_before) = (state.log_ends(), env.now.monotonic_ms, state.replica.isr_count());
+    with_replica(env, state, handle, |replica, release| replica.assign(node, assignment, log, now_ms, release));
+    state.has_assigned_epoch = true;
+    if let (false, Some(before), Some(after)) = (is_new_role, isr_before, state.replica.isr_count()) {
+        env.counters.isr_shrinks += u64::from(after < before);
+        env.counters.isr_expands += u64::from(after > before);
+    }
+    if was_leader && !state.replica.is_leader() {
+        env.events.push(Event::LeadershipEnded { partition: handle });
+    }
+    if is_new_role {
+        env.events.extend(state.duplicates.drain(..).map(|ack| event_of(handle, ack, Err(AckFailure::LeaderChanged))));
+        reject_waiting(env, partitions, rings, handle, &AppendError::NotLeader);
+    }
+    on_log_changed(env, partitions.live(handle), handle);
+    Ok(())
+}
+
+/// See `Store::set_active_nodes`.
+pub fn set_active_nodes(env: &mut Environment, partitions: &mut Partitions, nodes: &[(NodeId, u64)]) {
+    if env.replicas.active_nodes != nodes {
+        env.replicas.active_nodes = nodes.to_vec();
+        partitions.iter_mut().for_each(|(handle, state)| propose(env, state, handle, false));
+    }
+}
+
+/// Call this after a batch was appended.
+pub fn on_append(env: &mut Environment, state: &mut Partition, handle: u32) {
+    if state.replica.is_replicated() {
+        state.replica.on_append(state.end, env.now.monotonic_ms);
+        env.replicas.changed.insert(handle);
+        start_timer(env, state, handle);
+    }
+}
+
+/// Takes the acknowledgement of a batch that is durable here, and sends it as soon as its guarantee is met.
+pub fn on_durable(env: &mut Environment, state: &mut Partition, handle: u32, ack: Ack) {
+    let now_ms = env.now.monotonic_ms;
+    let must_wait = ack.acks == Acks::All && state.replica.is_replicated() && ack.next > state.high_watermark();
+    if env.offline.is_some() {
+        // The append was rejected as unconfirmed when the store went offline.
+    } else if must_wait && env.replicas.held_acks_count >= env.config.held_acks_max {
+        env.events.push(event_of(handle, ack, Err(AckFailure::TimedOut)));
+    } else {
+        with_replica(env, state, handle, |replica, release| replica.on_durable(ack, now_ms, release));
+    }
+    on_log_changed(env, state, handle);
+}
+
+/// Call this after a partition operation has ended.
+pub fn on_operation_ended(env: &mut Environment, state: &mut Partition, handle: u32) {
+    state.replica.end_truncation(state.end, env.now.monotonic_ms);
+    on_log_changed(env, state, handle);
+}
+
+/// Call this when the partition has left the shard.
+pub fn on_removed(env: &mut Environment, state: &mut Partition, handle: u32) {
+    with_replica(env, state, handle, |replica, release| replica.resign(release));
+    on_log_changed(env, state, handle);
+}
+
+/// Fails every held acknowledgement, because an offline store acknowledges nothing.
+pub fn on_offline(env: &mut Environment, partitions: &mut Partitions) {
+    for (handle, state) in partitions.iter_mut() {
+        with_replica(env, state, handle, |replica, release| replica.fail_held_acks(AckFailure::Offline, release));
+        on_log_changed(env, state, handle);
+    }
+}
+
+/// Call this after any change to the partition's `ReplicaStatus`.
+pub fn on_log_changed(env: &mut Environment, state: &mut Partition, handle: u32) {
+    if state.replica.is_replicated() {
+        env.replicas.changed.insert(handle);
+    }
+    advance(env, state, handle);
+}
+
+/// Draws the conclusions from whatever the replica has learned.
+pub fn advance(env: &mut Environment, state: &mut Partition, handle: u32) {
+    let log = state.log_ends();
+    let has_moved = with_replica(env, state, handle, |replica, release| replica.advance(log, release));
+    if has_moved && state.replica.is_leader() {
+        env.replicas.advanced.insert(handle);
+    }
+    if !state.replica.is_replicated() {
+        return;
+    }
+    if has_moved {
+        env.replicas.changed.insert(handle);
+    }
+    if state.replica.log_start_to_follow() > Some(state.log_start) {
+        env.replicas.log_starts_due.insert(handle);
+    }
+    propose(env, state, handle, false);
+}
+
+/// Times out held acknowledgements, proposes to remove lagging followers and repeats pending proposals, if that is due.
+pub fn sweep(env: &mut Environment, partitions: &mut Partitions) {
+    let now_ms = env.now.monotonic_ms;
+    if env.replicas.timed.is_empty() || now_ms < env.replicas.sweep_ms {
+        return;
+    }
+    let is_late = now_ms >= env.replicas.sweep_ms + SWEEP_LATE_MS;
+    env.replicas.sweep_ms = now_ms + SWEEP_INTERVAL_MS;
+    // Only one sweep in a row is postponed, so that a thread that is always slow still times out its requests.
+    let was_postponed = std::mem::replace(&mut env.replicas.is_sweep_postponed, false);
+    if is_late && !was_postponed {
+        env.replicas.is_sweep_postponed = true;
+        return;
+    }
+    for handle in env.replicas.timed.drain().collect::<Vec<u32>>() {
+        let Some(state) = partitions.get_mut(handle) else { continue };
+        with_replica(env, state, handle, |replica, release| replica.expire_acks(now_ms, release));
+        propose(env, state, handle, true);
+    }
+}
+
+fn propose(env: &mut Environment, state: &mut Partition, handle: u32, may_remove: bool) {
+    // A leader that cannot serve its followers must not remove them, because one of them has to take over.
+    if env.offline.is_some() || state.is_leaving || state.is_quarantined() {
+        return;
+    }
+    if let Some(proposal) = state.replica.propose(handle, &env.replicas.active_nodes, may_remove, env.now.monotonic_ms) {
+        env.replicas.proposals.insert(handle, proposal);
+    }
+    start_timer(env, state, handle);
+}
+
+fn start_timer(env: &mut Environment, state: &Partition, handle: u32) {
+    if state.replica.needs_timer() {
+        if env.replicas.timed.is_empty() {
+            env.replicas.sweep_ms = env.now.monotonic_ms + SWEEP_INTERVAL_MS;
+        }
+        env.replicas.timed.insert(handle);
+    }
+}
+
+/// Calls the replica with a function that turns released acknowledgements into events, and counts those that it holds.
+#[inline]
+fn with_replica<T>(
+    env: &mut Environment,
+    state: &mut Partition,
+    handle: u32,
+    call: impl FnOnce(&mut Replica, &mut dyn FnMut(Ack, AckResult)) -> T,
+) -> T {
+    env.replicas.held_acks_count -= state.replica.held_acks_count();
+    let result = call(&mut state.replica, &mut |ack, result| env.events.push(event_of(handle, ack, result)));
+    env.replicas.held_acks_count += state.replica.held_acks_count();
+    result
+}
+
+fn event_of(partition: u32, ack: Ack, result: AckResult) -> Event {
+    let error = match result {
+        Ok(()) => return Event::Appended { partition, ack },
+        Err(AckFailure::LeaderChanged) => AppendError::LeaderChanged,
+        Err(AckFailure::NotEnoughReplicas) => AppendError::NotEnoughReplicasAfterAppend,
+        Err(AckFailure::TimedOut) => AppendError::ReplicationTimedOut,
+        Err(AckFailure::Offline) => AppendError::Unconfirmed,
+    };
+    Event::Rejected { partition, request_id: ack.request_id, error }
+}

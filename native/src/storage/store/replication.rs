@@ -1,0 +1,127 @@
+//! The store's API for the controller's roles and for replication. `storage/replica` holds the rules.
+
+use super::Store;
+use crate::io::AlignedBuffer;
+use crate::storage::log::partition::{AppendOrigin, BatchMemory, PendingAppend};
+use crate::storage::read::file_read::{FileRead, Reader};
+use crate::storage::replica::{IsrProposal, NodeId, ReplicaStatus, RoleAssignment};
+use crate::storage::types::{Acks, Offset, RequestId};
+use crate::storage::{roles, FollowerRead, Now, StoreError};
+use std::ops::Range;
+use std::rc::Rc;
+
+impl Store {
+    /// Sets the time for the calls that follow, without running a tick.
+    pub fn set_time(&mut self, now: Now) {
+        self.env.now = now;
+    }
+
+    /// Applies the partition's committed state. `node` is this node. An assignment older than the current one is ignored.
+    /// When the leader or the leader epoch changes, every append that has no response yet fails.
+    ///
+    /// # Errors
+    /// Fails if the partition does not exist, or if this node is to lead in an epoch that may already have written to the log.
+    /// The partition then has no role.
+    pub fn set_role(&mut self, partition: u32, node: NodeId, assignment: &RoleAssignment) -> Result<(), StoreError> {
+        assert!(self.env.config.needs_roles, "a store without a controller takes no roles");
+        roles::assign(&mut self.env, &mut self.partitions, &mut self.rings, partition, node, assignment)
+    }
+
+    /// Sets the unfenced nodes and their broker epochs. Only they are proposed for the in-sync replicas.
+    pub fn set_active_nodes(&mut self, nodes: &[(NodeId, u64)]) {
+        roles::set_active_nodes(&mut self.env, &mut self.partitions, nodes);
+    }
+
+    /// The partition's role and offsets. The role is `None` while the replica cannot take part in replication.
+    #[must_use]
+    pub fn replica_status(&self, partition: u32) -> Option<ReplicaStatus> {
+        Some(roles::status(&self.env, self.partitions.get(partition)?, self.ops.is_running(partition)))
+    }
+
+    #[must_use]
+    pub fn has_isr_proposals(&self) -> bool {
+        !self.env.replicas.proposals.is_empty()
+    }
+
+    /// The proposals to send to the controller, at most one per partition.
+    pub fn take_isr_proposals(&mut self) -> Vec<IsrProposal> {
+        std::mem::take(&mut self.env.replicas.proposals).into_values().collect()
+    }
+
+    #[must_use]
+    pub fn has_changed_replicas(&self) -> bool {
+        !self.env.replicas.changed.is_empty()
+    }
+
+    /// Appends to `handles` each replicated partition whose `replica_status` changed since the last call.
+    pub fn take_changed_replicas(&mut self, handles: &mut Vec<u32>) {
+        handles.extend(self.env.replicas.changed.drain());
+    }
+
+    /// Number of acknowledgements that wait for followers.
+    #[must_use]
+    pub fn held_acks_count(&self) -> usize {
+        self.env.replicas.held_acks_count
+    }
+
+    /// On a leader: records that the follower's log matches this one and is durable up to `durable_end`. A report from another
+    /// leader epoch, or of an end above the log end, is ignored.
+    pub fn on_follower_progress(
+        &mut self,
+        partition: u32,
+        leader_epoch: i32,
+        node: NodeId,
+        broker_epoch: u64,
+        durable_end: Offset,
+    ) {
+        let Some(state) = self.partitions.get_mut(partition) else { return };
+        let (log, now_ms) = (state.log_ends(), self.env.now.monotonic_ms);
+        state.replica.on_follower_progress(leader_epoch, (node, broker_epoch), durable_end, log, now_ms);
+        roles::advance(&mut self.env, state, partition);
+    }
+
+    /// On a leader: records that the follower's session has ended. The follower is behind until it reports again.
+    pub fn on_follower_lost(&mut self, partition: u32, node: NodeId) {
+        let Some(state) = self.partitions.get_mut(partition) else { return };
+        state.replica.on_follower_lost(node, state.log_ends(), self.env.now.monotonic_ms);
+        roles::advance(&mut self.env, state, partition);
+    }
+
+    /// On a leader: reads whole batches from the one that contains `offset` up to the log end, including those that are not
+    /// durable here yet. As with `read`, an oversize first batch is returned from memory but only announced from a file.
+    pub fn read_for_follower(&mut self, partition: u32, request_id: RequestId, offset: Offset, size_max: usize) -> FollowerRead {
+        let read = FileRead { partition, request_id, offset, limit: Offset::MAX, size_max, reader: Reader::Follower };
+        self.with_reads(|reads, cx| reads.read_for_follower(cx, read))
+    }
+
+    /// On a follower: appends the leader's batch that lies at `range` of the buffer. It is rejected unless the partition follows
+    /// in `leader_epoch` and its log ends at `expected_end` when the batch's turn comes, so a rejected batch never leaves a
+    /// hole. Only a rejection produces an event.
+    pub fn append_from_leader(
+        &mut self,
+        partition: u32,
+        request_id: RequestId,
+        buffer: Rc<AlignedBuffer>,
+        range: Range<usize>,
+        leader_epoch: i32,
+        expected_end: Offset,
+    ) {
+        let append = PendingAppend {
+            request_id,
+            slice: buffer.io_slice(range.start, range.len()),
+            memory: BatchMemory::Owned(buffer),
+            origin: AppendOrigin::Follower { leader_epoch, expected_end },
+            acks: Acks::None,
+            since_ms: self.env.now.monotonic_ms,
+        };
+        self.with_appends(|appends, cx| appends.offer(cx, partition, append));
+    }
+
+    /// On a follower whose log is known to be a prefix of the leader's: takes over the leader's high watermark and log start, as
+    /// far as this log has come.
+    pub fn on_leader_offsets(&mut self, partition: u32, leader_epoch: i32, high_watermark: Offset, log_start: Offset) {
+        let Some(state) = self.partitions.get_mut(partition) else { return };
+        state.replica.on_leader_offsets(leader_epoch, high_watermark, log_start);
+        roles::advance(&mut self.env, state, partition);
+    }
+}
