@@ -1,3 +1,4 @@
+import { closeSync } from 'node:fs';
 import type { StaticViewInfo, ViewChange } from '../../cluster/view.js';
 import type { CoordinatorSettings } from '../../coordinator/settings.js';
 import type { GatewaySettings } from '../../gateway/settings.js';
@@ -9,6 +10,7 @@ import { openConnectionLimiter } from '../../native/connection-limiter.js';
 import { copierOf } from '../../native/copy.js';
 import { pinToCore } from '../../native/process.js';
 import { openDoorbell, watchDoorbell } from '../../native/wakeup.js';
+import type { AcceptedConnection } from '../../peer/hello.js';
 import { GatewaySubsystem, type StaticNodeInfo } from '../gateway-subsystem.js';
 import { type ShardSubsystem, startShard } from '../shard-subsystem.js';
 import type { CommandCall, FromDataThread, NodeHealth, ToDataThread } from './messages.js';
@@ -118,6 +120,9 @@ export class DataThread {
         this.#applyView(message.change);
         this.#send({ kind: 'view-applied', version: message.change.version });
         return;
+      case 'peer-connection':
+        this.#adopt(message.connection);
+        return;
       case 'listen':
         return void this.#listen();
       case 'command-result':
@@ -178,6 +183,10 @@ export class DataThread {
       .get(shard)
       ?.shard.assignments.assign(assignment, (results) => this.#send({ kind: 'assigned', number, shard, results }));
     this.#loop.wakeSoon();
+  }
+
+  #adopt(connection: AcceptedConnection): void {
+    closeSync(connection.descriptor);
   }
 
   async #listen(): Promise<void> {

@@ -4,6 +4,7 @@ import type { LogLevel } from '../../model/log-level.js';
 import type { ClusterCommands, ConnectionUsage, Failure, NodeCommands } from '../../model/ports.js';
 import type { Result } from '../../model/result.js';
 import type { TopicUsage } from '../../native/log.js';
+import type { AcceptedConnection } from '../../peer/hello.js';
 import type { GroupLagInput, GroupLagReport } from '../health/group-lags.js';
 import type { LogLine } from './thread-log.js';
 
@@ -47,6 +48,7 @@ export interface GatewayAddresses {
 export type ToDataThread =
   | { readonly kind: 'assign'; readonly number: number; readonly assignment: ShardAssignment }
   | { readonly kind: 'view'; readonly change: ViewChange }
+  | { readonly kind: 'peer-connection'; readonly connection: AcceptedConnection }
   | { readonly kind: 'listen' }
   | { readonly kind: 'command-result'; readonly id: number; readonly result: Result<unknown, Failure> }
   | { readonly kind: 'health'; readonly health: NodeHealth }

@@ -5,6 +5,7 @@ import { assert } from '../../model/assert.js';
 import type { HostResult, ShardAssignment } from '../../model/assignment.js';
 import type { ConnectionUsage, Failure } from '../../model/ports.js';
 import type { Result } from '../../model/result.js';
+import type { AcceptedConnection } from '../../peer/hello.js';
 import { exitOnFailure } from '../fault.js';
 import type { DataThreadData } from '../http-library.js';
 import type { DataThreadStart } from './data-thread.js';
@@ -138,6 +139,11 @@ export class DataThreadHost {
 
   view(change: ViewChange): void {
     this.#send({ kind: 'view', change });
+  }
+
+  /** Passes a connection from another node to the thread, which closes its descriptor. */
+  adopt(connection: AcceptedConnection): void {
+    this.#send({ kind: 'peer-connection', connection });
   }
 
   /** Starts listening. Returns the addresses of each of the thread's gateways, or an error message. */
