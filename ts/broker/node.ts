@@ -128,7 +128,7 @@ export class Node {
       usage: (thread, usage) => this.#health.setUsage(thread, usage),
     };
     const topicDefaults = topicDefaultsOf(config);
-    const uncompacted = new UncompactedTopicWarner(topicDefaults, (topics) => {
+    const uncompacted = new UncompactedTopicWarner((topics) => {
       const text =
         'these topics have cleanup.policy=compact, but compaction is not implemented yet; they keep all records and grow without limit';
       log.warn({ topicsCount: topics.length, topics: topics.slice(0, loggedTopicsMax) }, text);
@@ -141,12 +141,17 @@ export class Node {
       const { topics, deleted } = this.#controller.image;
       return topics.get(topicId)?.name ?? deleted.get(topicId);
     });
+    const [gatewayName = config.gateway] = config['gateway-advertised'] ?? [];
     this.#controller = new Controller(
       {
         log: consensus.value,
         clock,
         random: systemRandom,
         shardsCount,
+        addresses: {
+          gateway: formatAddress(gatewayName),
+          kafka: (config['kafka-advertised'] ?? config.kafka).map(formatAddress),
+        },
         offsetsTopic: offsetsTopicSettings(config),
         defaults: {
           nodeId,
@@ -158,6 +163,7 @@ export class Node {
       },
       {
         onAssignment: (number, assignment) => this.#hostOf(assignment.shard).assign(number, assignment),
+        onRoles: (update) => this.#hostOf(update.shard).roles(update),
         onView: (change) => {
           uncompacted.update(change);
           for (const thread of this.#threads) thread.view(change);
@@ -167,21 +173,7 @@ export class Node {
         onFatal: (reason, message) => onFatal({ reason, message }),
       },
     );
-    const [gatewayName = config.gateway] = config['gateway-advertised'] ?? [];
-    const nodes = [
-      {
-        nodeId,
-        brokerEpoch: 1,
-        state: 'active' as const,
-        rack: undefined,
-        shardsCount,
-        version: '',
-        peer: undefined,
-        gateway: formatAddress(gatewayName),
-        kafka: (config['kafka-advertised'] ?? config.kafka).map(formatAddress),
-      },
-    ];
-    const facts = { nodeId, nodes, autoCreateTopics: config['auto.create.topics.enable'], topicDefaults };
+    const facts = { nodeId, autoCreateTopics: config['auto.create.topics.enable'] };
     const { batchSizeMax } = directory.report;
     const gateway = gatewaySettings(config, memory, plan.length, batchSizeMax);
     const node = { dataDirectory: resolve(config.data), settings: nodeSettings(config) };
@@ -232,7 +224,7 @@ export class Node {
     const running = await node.#start(directory.report.incarnation, claims);
     // The data threads are already running and would keep the process alive.
     if (!running.ok) onFatal(running.error);
-    else node.#checkReplicationFactor(config['default.replication.factor']);
+    else node.#checkReplicationFactor(config['default.replication.factor'] ?? 1);
     return running.ok ? ok(node) : running;
   }
 

@@ -38,6 +38,7 @@ export const startSections: readonly HelpSection[] = [
     'offsets.retention.minutes',
     'offsets.retention.check.interval.ms',
     'offsets.topic.num.partitions',
+    'offsets.topic.replication.factor',
     'offsets.topic.segment.bytes',
     'offset.metadata.max.bytes',
   ]),

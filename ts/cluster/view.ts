@@ -1,16 +1,10 @@
-import type { HostResult } from '../model/assignment.js';
+import { type ClusterNode, noNode } from '../model/cluster.js';
 import type { TopicId } from '../model/ids.js';
-import type { ClusterView, PartitionRoute, TopicRoute } from '../model/ports.js';
-import { produceRulesOf } from '../model/produce-rules.js';
+import type { ClusterView, TopicRoute } from '../model/ports.js';
 import type { TopicConfigs, TopicDefaults } from '../model/topic-config.js';
-import { shardOf } from './assignments/shard-of.js';
-import type { TopicImage } from './metadata/image.js';
 
-/** The shards' latest result for each partition, keyed by topic and partition. */
-export type HostResults = ReadonlyMap<TopicId, ReadonlyMap<number, HostResult>>;
-
-/** The handle of a partition that its shard failed to open or has not opened yet. */
-const noHandle = -1;
+/** The part of the view that does not belong to a topic. */
+export type ViewedCluster = Pick<ClusterView, 'clusterId' | 'nodes' | 'controllerId' | 'metadataVersion' | 'topicDefaults'>;
 
 export interface ViewedTopic {
   readonly route: TopicRoute;
@@ -21,70 +15,37 @@ export interface ViewedTopic {
 export interface ViewChange {
   /** Increases with each change. A gateway acknowledges the version once it routes by the change. */
   readonly version: number;
-  readonly clusterId: string;
+  /** Present in the first change, and whenever one of its fields has changed. */
+  readonly cluster?: ViewedCluster | undefined;
   readonly changed: readonly ViewedTopic[];
   readonly removed: readonly { readonly topicId: TopicId; readonly name: string }[];
 }
 
-export function routeOf(topic: TopicImage, results: HostResults, shardsCount: number, defaults: TopicDefaults): TopicRoute {
-  const { topicId, name, settings } = topic;
-  const known = results.get(topicId);
-  const partitions = topic.partitions.map(({ leader, leaderEpoch }, partition): PartitionRoute => {
-    const shard = shardOf(topicId, partition, shardsCount);
-    return {
-      topicId,
-      partition,
-      shard,
-      leader,
-      leaderEpoch,
-      replicas: [leader],
-      isr: [leader],
-      elr: [],
-      ...routeStatus(known?.get(partition)),
-    };
-  });
-  const { durability, batchSizeMax, isLogAppendTime } = settings;
-  const rules = produceRulesOf(topic.configs, defaults);
-  return { topicId, name, durability, batchSizeMax, isLogAppendTime, rules, minInSyncReplicas: 1, partitions };
-}
-
-function routeStatus(result: HostResult | undefined): Pick<PartitionRoute, 'handle' | 'offlineReason' | 'produceRejection'> {
-  if (result === undefined) return { handle: noHandle };
-  if (!('handle' in result)) return { handle: noHandle, offlineReason: result.failure };
-  const { handle } = result;
-  return 'failure' in result ? { handle, produceRejection: result.failure } : { handle };
-}
-
 export interface StaticViewInfo {
   readonly nodeId: number;
-  readonly nodes: ClusterView['nodes'];
   readonly autoCreateTopics: boolean;
-  readonly topicDefaults: TopicDefaults;
 }
 
 /** A gateway's view of the cluster, updated by the changes that the controller publishes. Each gateway thread has one. */
 export class View implements ClusterView {
   readonly nodeId: number;
-  readonly nodes: ClusterView['nodes'];
   readonly autoCreateTopics: boolean;
-  readonly topicDefaults: TopicDefaults;
   clusterId = '';
-  readonly controllerId: number;
-  readonly metadataVersion = 1;
+  nodes: readonly ClusterNode[] = [];
+  controllerId = noNode;
+  metadataVersion = 0;
+  topicDefaults: TopicDefaults = {};
   readonly #byId = new Map<TopicId, ViewedTopic>();
   readonly #byName = new Map<string, ViewedTopic>();
 
-  constructor({ nodeId, nodes, autoCreateTopics, topicDefaults }: StaticViewInfo) {
+  constructor({ nodeId, autoCreateTopics }: StaticViewInfo) {
     this.nodeId = nodeId;
-    this.nodes = nodes;
-    this.controllerId = nodeId;
     this.autoCreateTopics = autoCreateTopics;
-    this.topicDefaults = topicDefaults;
   }
 
   /** Applies a change and returns the topics that were created, changed or deleted. */
-  apply({ clusterId, changed, removed }: ViewChange): readonly { readonly name: string; readonly topicId: TopicId }[] {
-    this.clusterId = clusterId;
+  apply({ cluster, changed, removed }: ViewChange): readonly { readonly name: string; readonly topicId: TopicId }[] {
+    Object.assign(this, cluster);
     for (const { topicId, name } of removed) {
       this.#byId.delete(topicId);
       // A new topic may have reused the name.

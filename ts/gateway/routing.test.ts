@@ -30,9 +30,11 @@ const topic: TopicRoute = {
     route(1, 0, -1),
     route(2, 9, 8),
     { ...route(3, 0, -1), offlineReason: { error: 'disk-full' } as const },
+    { ...route(4, 0, -1), leader: 2 },
+    { ...route(5, 0, -1), leader: 0 },
   ],
 };
-const view = { topic: (name: string) => (name === 't' ? topic : undefined) } as ClusterView;
+const view = { nodeId: 1, topic: (name: string) => (name === 't' ? topic : undefined) } as ClusterView;
 const shard = {} as ShardCalls;
 const routing = new Routing({ view, onChange: () => undefined }, [shard]);
 
@@ -42,10 +44,11 @@ test('resolves a partition to its route and shard', () => {
 
 test.each([
   ['u', 0, 'unknown-topic'],
-  ['t', 4, 'unknown-partition'],
+  ['t', 6, 'unknown-partition'],
   ['t', 3, 'disk-full'],
-  // unknown-partition would make the client retry, which would not help here.
-  ['t', 1, 'storage-failed'],
+  ['t', 1, 'leader-not-available'],
+  ['t', 4, 'not-leader'],
+  ['t', 5, 'leader-not-available'],
   ['t', 2, 'not-leader'],
 ])('lookup of %s-%i fails with %s', (name, partition, error) => {
   expect(routing.find(name, partition)).toMatchObject({ ok: false, error: { error } });

@@ -1,3 +1,4 @@
+import { noNode } from '../model/cluster.js';
 import type { ClusterView, ClusterWatch, Failure, PartitionRoute, TopicRoute } from '../model/ports.js';
 import { failed, ok, type Result } from '../model/result.js';
 import type { ShardCalls } from './shard-calls.js';
@@ -11,11 +12,9 @@ export interface RoutedPartition {
 
 const unknownTopic: Failure = { error: 'unknown-topic' };
 const unknownPartition: Failure = { error: 'unknown-partition' };
-/** Retrying does not help: the partition stays unavailable until the node restarts. */
-const notOpened: Failure = {
-  error: 'storage-failed',
-  message: 'the partition could not be opened; see the broker log for the cause',
-};
+const notLeader: Failure = { error: 'not-leader' };
+/** The partition is offline, or this node leads it but is still creating it. */
+const noLeader: Failure = { error: 'leader-not-available' };
 
 /** Resolves topic names and partition numbers to shards, using the current cluster view. */
 export class Routing {
@@ -47,8 +46,11 @@ export class Routing {
   findInTopic(topic: TopicRoute, partition: number): Result<RoutedPartition, Failure> {
     const route = topic.partitions[partition];
     if (route === undefined) return failed(unknownPartition);
-    if (route.handle < 0) return failed(route.offlineReason ?? notOpened);
+    if (route.handle < 0) {
+      const isLedElsewhere = route.leader !== noNode && route.leader !== this.view.nodeId;
+      return failed(route.offlineReason ?? (isLedElsewhere ? notLeader : noLeader));
+    }
     const calls = this.#shards[route.shard];
-    return calls === undefined ? failed({ error: 'not-leader' }) : ok({ topic, route, calls });
+    return calls === undefined ? failed(notLeader) : ok({ topic, route, calls });
   }
 }

@@ -25,6 +25,11 @@ export interface ShardAssignment {
    * responds.
    */
   readonly remove: readonly PartitionName[];
+  /**
+   * In a shard's first assignment, all deleted topics. Recovery has kept the partitions of those that were deleted while the
+   * node was down, and the shard removes them like the ones in `remove`.
+   */
+  readonly deletedTopics?: readonly TopicId[];
 }
 
 /** A shard's result for one partition that it was asked to host or remove. */

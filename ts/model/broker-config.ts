@@ -225,10 +225,9 @@ export const brokerSettings = {
   'default.replication.factor': {
     kind: 'count',
     value: 'N',
-    default: 1,
     min: 1,
     max: 32_767,
-    help: 'Default replication factor for new topics.',
+    help: 'Default replication factor for new topics. Defaults to 3 in a cluster of three or more nodes, and otherwise to 1.',
   },
   'partitions-max': {
     kind: 'count',
@@ -236,7 +235,7 @@ export const brokerSettings = {
     default: 20_000,
     min: 1,
     max: 1_000_000,
-    help: 'Maximum number of partitions across all topics.',
+    help: 'Maximum number of partition replicas on each node.',
   },
   'connections-max': {
     kind: 'count',
@@ -345,6 +344,13 @@ export const brokerSettings = {
     min: 1,
     max: 1_000,
     help: 'Number of partitions of __consumer_offsets. Consumer groups are spread over them. It cannot be changed once the topic exists.',
+  },
+  'offsets.topic.replication.factor': {
+    kind: 'count',
+    value: 'N',
+    min: 1,
+    max: 32_767,
+    help: 'Replication factor of __consumer_offsets, which is created when the first group needs it. Defaults to 3 in a cluster of three or more nodes, and otherwise to 1.',
   },
   'offsets.topic.segment.bytes': {
     kind: 'size',

@@ -17,8 +17,8 @@ export type TopicConfigs = Readonly<Record<string, string>>;
 export const longMax = 2n ** 63n - 1n;
 const intMax = 2n ** 31n - 1n;
 
-/** The component that acts on a config: the native log, the produce path, or none. */
-type Effect = { readonly reader: 'log' | 'produce' } | { readonly reader: 'none'; readonly why: string };
+/** The component that acts on a config: the native log, the produce path, the controller, or none. */
+type Effect = { readonly reader: 'log' | 'produce' | 'controller' } | { readonly reader: 'none'; readonly why: string };
 
 type Row = Effect & {
   readonly default: string;
@@ -67,7 +67,7 @@ const longMin = -(2n ** 63n);
 const unlimited = String(longMax);
 
 const noCompaction = 'Log compaction is not implemented.';
-const oneReplica = 'Each partition has only one replica.';
+const noThrottle = 'Replication is not throttled.';
 const noTieredStorage = 'Remote storage is not supported, so the whole log is local.';
 
 export const topicConfigs = {
@@ -156,7 +156,7 @@ export const topicConfigs = {
     of: 'replicas',
     default: '',
     reader: 'none',
-    why: oneReplica,
+    why: noThrottle,
     doc: 'Follower replicas whose replication is throttled. The value is * or a list of PARTITION:BROKER.',
   },
   'index.interval.bytes': {
@@ -172,7 +172,7 @@ export const topicConfigs = {
     of: 'replicas',
     default: '',
     reader: 'none',
-    why: oneReplica,
+    why: noThrottle,
     doc: 'Leader replicas whose replication is throttled. The value is * or a list of PARTITION:BROKER.',
   },
   'local.retention.bytes': {
@@ -256,11 +256,10 @@ export const topicConfigs = {
   'min.insync.replicas': {
     type: 'int',
     min: 1n,
-    default: '1',
-    reader: 'none',
-    why: oneReplica,
+    default: '2',
+    reader: 'controller',
     synonym: 'min.insync.replicas',
-    doc: 'Minimum number of in-sync replicas for writes with acks=all. With fewer, such writes are rejected. As in Kafka, the value is capped at the replication factor.',
+    doc: 'Minimum number of in-sync replicas for writes with acks=all. With fewer, such writes are rejected and consumers see no new records. As in Kafka, the value is capped at the replication factor. The default in Kafka is 1.',
   },
   preallocate: {
     type: 'boolean',
@@ -357,10 +356,9 @@ export const topicConfigs = {
   'unclean.leader.election.enable': {
     type: 'boolean',
     default: 'false',
-    reader: 'none',
-    why: oneReplica,
+    reader: 'controller',
     synonym: 'unclean.leader.election.enable',
-    doc: 'Whether an out-of-sync replica may become leader.',
+    doc: 'Whether a replica that may lack committed records becomes leader when no other is available. Those records are then lost.',
   },
 } as const satisfies Readonly<Record<string, TopicConfigRow>>;
 
@@ -501,8 +499,11 @@ export function unknownConfig(name: string): string {
 /** The broker-level default for a config that a topic does not set. */
 export interface TopicDefault {
   readonly value: string;
-  /** The broker settings that were given for it, with their own names and units, in order of precedence. */
-  readonly given: readonly { readonly name: string; readonly value: string }[];
+  /**
+   * The broker settings that were given for it, with their own names and units, in order of precedence. Those that were
+   * set at run time come first and have `isDynamic`. The others come from the settings that nodes were started with.
+   */
+  readonly given: readonly { readonly name: string; readonly value: string; readonly isDynamic?: true }[];
 }
 
 export type TopicDefaults = { readonly [K in TopicConfigKey]?: TopicDefault };
@@ -510,6 +511,11 @@ export type TopicDefaults = { readonly [K in TopicConfigKey]?: TopicDefault };
 /** Returns the effective value: the topic's own, otherwise the broker default, otherwise the built-in default. */
 export function effectiveConfig(configs: TopicConfigs, key: TopicConfigKey, defaults: TopicDefaults): string {
   return (Object.hasOwn(configs, key) ? configs[key] : undefined) ?? defaults[key]?.value ?? topicConfigs[key].default;
+}
+
+/** A topic's `min.insync.replicas`, before it is capped by a partition's number of replicas. */
+export function minInSyncReplicasOf(configs: TopicConfigs, defaults: TopicDefaults): number {
+  return Number(effectiveConfig(configs, 'min.insync.replicas', defaults));
 }
 
 export interface DescribedConfig {

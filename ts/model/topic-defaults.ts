@@ -76,7 +76,12 @@ export const topicDefaultSettings = Object.fromEntries(Object.entries<TopicConfi
   Record<TopicDefaultName, TopicDefaultRow>
 >;
 
-export type TopicDefaultValues = Readonly<Record<TopicDefaultName, string | undefined>>;
+export type TopicDefaultValues = { readonly [Name in TopicDefaultName]?: string | undefined };
+
+/** Returns the row of a broker setting, or `undefined` if the setting is not a topic default. */
+export function topicDefaultRow(name: string): TopicDefaultRow | undefined {
+  return Object.hasOwn(topicDefaultSettings, name) ? topicDefaultSettings[name as TopicDefaultName] : undefined;
+}
 
 /** Validates a value and returns it in the setting's own unit, or an error message. */
 export function checkTopicDefault({ key, unit }: TopicDefaultRow, text: string): Result<string, string> {
@@ -100,6 +105,28 @@ export function topicDefaultsOf(settings: TopicDefaultValues): TopicDefaults {
     defaults[key] = { value: finest, given: [...given, { name, value }] };
   }
   return defaults;
+}
+
+/** Computes the cluster's defaults. A dynamic setting overrides every static one for the same config, in any unit. */
+export function clusterTopicDefaults(staticSettings: TopicDefaultValues, dynamicSettings: TopicDefaultValues): TopicDefaults {
+  const defaults = { ...topicDefaultsOf(staticSettings) };
+  for (const [name, { value, given }] of Object.entries(topicDefaultsOf(dynamicSettings))) {
+    const key = name as TopicConfigKey;
+    const dynamic = given.map((setting) => ({ ...setting, isDynamic: true as const }));
+    defaults[key] = { value, given: [...dynamic, ...(defaults[key]?.given ?? [])] };
+  }
+  return defaults;
+}
+
+/** Returns an error message unless every value is valid and normalized. Names that only a newer release knows are ignored. */
+export function topicDefaultsError(settings: Readonly<Record<string, string>>): string | undefined {
+  for (const [name, value] of Object.entries(settings)) {
+    const row = topicDefaultRow(name);
+    const checked = row === undefined ? undefined : checkTopicDefault(row, value);
+    if (checked !== undefined && !(checked.ok && checked.value === value))
+      return `the topic default ${name} has an invalid value`;
+  }
+  return undefined;
 }
 
 /** Converts a value to the topic config's unit. Negative values mean "no limit" in every unit and are not scaled. */

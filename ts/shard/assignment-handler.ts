@@ -90,7 +90,7 @@ export class AssignmentHandler {
    * Applies an assignment and calls `done` once it is durable, with a handle or a failure for each hosted partition, plus
    * the partitions that could not be removed.
    */
-  assign({ host, remove }: ShardAssignment, done: (results: readonly HostResult[]) => void): void {
+  assign({ host, remove, deletedTopics = [] }: ShardAssignment, done: (results: readonly HostResult[]) => void): void {
     const pending = new PendingAssignment(() => {
       done([...host.map((name) => this.#resultFor(name, pending)), ...pending.unremoved]);
     });
@@ -99,8 +99,14 @@ export class AssignmentHandler {
     const known = host.filter((hosted) => !isNew(hosted));
     for (const hosted of known) this.#change(hosted, pending);
     if (fresh.length > 0) this.#create(fresh, pending);
-    for (const name of remove) this.#remove(name, pending);
+    for (const name of [...remove, ...this.#partitionsOf(new Set(deletedTopics))]) this.#remove(name, pending);
     pending.end();
+  }
+
+  #partitionsOf(topics: ReadonlySet<TopicId>): readonly PartitionName[] {
+    if (topics.size === 0) return [];
+    const found = [...this.#byName.values()].filter(({ topicId }) => topics.has(topicId));
+    return found.map(({ topicId, index }) => ({ topicId, partition: index }));
   }
 
   #resultFor({ topicId, partition: index }: PartitionName, { failures }: PendingAssignment): HostResult {

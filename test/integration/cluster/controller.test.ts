@@ -42,7 +42,7 @@ class BrokerRun {
   readonly directory: DataDirectory;
   readonly log: Consensus;
   readonly controller: Controller;
-  readonly view = new View({ nodeId: 1, nodes: [], autoCreateTopics: true, topicDefaults: {} });
+  readonly view = new View({ nodeId: 1, autoCreateTopics: true });
   readonly ready: Promise<void>;
   readonly stores: readonly LogStore[];
   readonly events = new EventRecorder();
@@ -72,6 +72,7 @@ class BrokerRun {
       { log: this.log, clock, random, defaults, shardsCount: shards, offsetsTopic: { configs: {} } },
       {
         onAssignment: (number, assignment) => setImmediate(() => this.#applyAssignment(number, assignment)),
+        onRoles: () => undefined,
         onView: (change) => setImmediate(() => this.#applyView(change)),
         onReady,
         onOutgoing: () => undefined,

@@ -87,6 +87,7 @@ export class Broker {
         clock,
         random: systemRandom,
         shardsCount: shards,
+        addresses: { gateway: '127.0.0.1:9080', kafka: [] },
         offsetsTopic: offsetsTopicSettings(config),
         defaults: {
           nodeId: 1,
@@ -99,6 +100,7 @@ export class Broker {
       {
         onAssignment: (/** @type {number} */ number, /** @type {any} */ assignment) =>
           this.#post(assignment.shard, { kind: 'assign', number, assignment }),
+        onRoles: (/** @type {any} */ update) => this.#post(update.shard, { kind: 'roles', update }),
         onView: (/** @type {any} */ change) => {
           for (const shard of this.#threads.keys()) this.#post(shard, { kind: 'view', change });
         },
@@ -112,12 +114,7 @@ export class Broker {
     const viewApplied = new FanIn(shards, (/** @type {number} */ version) => this.controller.viewApplied(version));
     const settings = coordinatorSettings(config);
     const coordinators = { ...settings, deadRecordsMax: deadRecordsMax ?? settings.deadRecordsMax };
-    const facts = {
-      nodeId: 1,
-      nodes: [{ nodeId: 1, gateway: '127.0.0.1:9080', kafka: [] }],
-      autoCreateTopics: true,
-      topicDefaults,
-    };
+    const facts = { nodeId: 1, autoCreateTopics: true };
     const node = { dataDirectory: config.data, settings: [] };
     const connectionLimiter = createConnectionLimiter(10);
     this.#threads = threads.map((/** @type {any} */ wiring) => {

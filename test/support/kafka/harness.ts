@@ -100,7 +100,7 @@ export class KafkaHarness implements Peer {
       hold: () => undefined,
       onRecall: () => undefined,
     });
-    const watch = new ViewWatch({ nodeId: 1, nodes: [], autoCreateTopics: true, topicDefaults });
+    const watch = new ViewWatch({ nodeId: 1, autoCreateTopics: true });
     Object.defineProperty(watch.view, 'autoCreateTopics', { get: () => this.autoCreateTopics });
     const controller: Controller = new Controller(
       {
@@ -124,6 +124,7 @@ export class KafkaHarness implements Peer {
           });
           duty.wakeSoon();
         },
+        onRoles: () => undefined,
         onView: (change) => {
           watch.apply(change);
           setImmediate(() => controller.viewApplied(change.version));

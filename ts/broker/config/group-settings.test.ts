@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { TestCluster } from '../../cluster/commands/cluster.fixture.js';
 import { createInternalTopic } from '../../cluster/commands/create-topic.js';
-import { emptyImage } from '../../cluster/metadata/image.js';
 import { readBrokerConfig } from '../../model/broker-config-reader.js';
 import type { TopicId } from '../../model/ids.js';
 import { offsetsTopic } from '../../model/internal-topics.js';
@@ -10,6 +10,6 @@ test('creates the offsets topic even when default.replication.factor exceeds the
   const config = readBrokerConfig({ options: { 'default.replication.factor': '3' } });
   if (!config.ok) throw new Error(config.error);
   const request = { ...offsetsTopicSettings(config.value), name: offsetsTopic, topicId: '1'.repeat(32) as TopicId };
-  const defaults = { nodeId: 1, partitions: 1, replicationFactor: 3, partitionsMax: 100, topicDefaults: {} };
-  expect(createInternalTopic(emptyImage, request, defaults)).toMatchObject({ ok: true });
+  const defaults = { partitions: 1, replicationFactor: 3, partitionsMax: 100 };
+  expect(createInternalTopic(new TestCluster(1).image, request, defaults)).toMatchObject({ ok: true });
 });

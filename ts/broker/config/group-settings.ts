@@ -30,11 +30,10 @@ export function coordinatorSettings(config: BrokerConfig, batchSizeMax = config[
 
 /** Settings of `__consumer_offsets`, as Kafka reports them. Old records are removed by rewriting the log, never by age. */
 export function offsetsTopicSettings(config: BrokerConfig): Omit<NewTopic, 'name'> {
+  const replicationFactor = config['offsets.topic.replication.factor'];
   return {
     partitions: config['offsets.topic.num.partitions'],
-    // Not `default.replication.factor`: if that exceeded the number of nodes, the topic could not be created and no group
-    // would work.
-    replicationFactor: 1,
+    ...(replicationFactor === undefined ? {} : { replicationFactor }),
     configs: {
       'cleanup.policy': 'compact',
       'segment.bytes': String(config['offsets.topic.segment.bytes']),

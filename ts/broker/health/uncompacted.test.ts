@@ -11,7 +11,7 @@ const topic = (name: string, policy?: string): ViewedTopic => {
 
 test('warns once per compact-only topic, and again only after its policy changes or it is recreated', () => {
   const warnings: (readonly string[])[] = [];
-  const uncompacted = new UncompactedTopicWarner({}, (topics) => warnings.push(topics));
+  const uncompacted = new UncompactedTopicWarner((topics) => warnings.push(topics));
   const update = (changed: readonly ViewedTopic[]) => {
     uncompacted.update({ changed, removed: [] });
     return warnings.splice(0);

@@ -9,17 +9,17 @@ import { effectiveConfig, listOf, type TopicDefaults } from '../../model/topic-c
  * log. Internal topics are exempt, because the group coordinators shrink their own logs.
  */
 export class UncompactedTopicWarner {
-  readonly #defaults: TopicDefaults;
   readonly #warn: (topics: readonly string[]) => void;
   readonly #warned = new Set<TopicId>();
+  #defaults: TopicDefaults = {};
 
   /** `warn` is called once per topic, however often the topic changes. */
-  constructor(defaults: TopicDefaults, warn: (topics: readonly string[]) => void) {
-    this.#defaults = defaults;
+  constructor(warn: (topics: readonly string[]) => void) {
     this.#warn = warn;
   }
 
-  update({ changed, removed }: Pick<ViewChange, 'changed' | 'removed'>): void {
+  update({ cluster, changed, removed }: Omit<ViewChange, 'version'>): void {
+    this.#defaults = cluster?.topicDefaults ?? this.#defaults;
     for (const { topicId } of removed) this.#warned.delete(topicId);
     const newlyUncompacted: string[] = [];
     for (const { route, configs } of changed) {

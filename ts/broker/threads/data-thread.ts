@@ -116,6 +116,8 @@ export class DataThread {
       case 'assign':
         this.#assign(message);
         return;
+      case 'roles':
+        return;
       case 'view':
         this.#applyView(message.change);
         this.#send({ kind: 'view-applied', version: message.change.version });
@@ -150,7 +152,9 @@ export class DataThread {
 
   #assignCoordinators({ partitions, batchSizeMax }: TopicRoute): void {
     for (const [number, { groups }] of this.#shards) {
-      const own = partitions.filter(({ shard }) => shard === number);
+      const own = partitions.filter(
+        ({ shard, handle, offlineReason }) => shard === number && (handle >= 0 || offlineReason !== undefined),
+      );
       groups.lead(own, { partitionsCount: partitions.length, batchSizeMax });
     }
   }

@@ -2,6 +2,7 @@ import type { ViewChange } from '../../cluster/view.js';
 import type { HostResult, ShardAssignment } from '../../model/assignment.js';
 import type { LogLevel } from '../../model/log-level.js';
 import type { ClusterCommands, ConnectionUsage, Failure, NodeCommands } from '../../model/ports.js';
+import type { RoleUpdate } from '../../model/replication.js';
 import type { Result } from '../../model/result.js';
 import type { TopicUsage } from '../../native/log.js';
 import type { AcceptedConnection } from '../../peer/hello.js';
@@ -47,6 +48,7 @@ export interface GatewayAddresses {
 
 export type ToDataThread =
   | { readonly kind: 'assign'; readonly number: number; readonly assignment: ShardAssignment }
+  | { readonly kind: 'roles'; readonly update: RoleUpdate }
   | { readonly kind: 'view'; readonly change: ViewChange }
   | { readonly kind: 'peer-connection'; readonly connection: AcceptedConnection }
   | { readonly kind: 'listen' }

@@ -4,6 +4,7 @@ import type { ViewChange } from '../../cluster/view.js';
 import { assert } from '../../model/assert.js';
 import type { HostResult, ShardAssignment } from '../../model/assignment.js';
 import type { ConnectionUsage, Failure } from '../../model/ports.js';
+import type { RoleUpdate } from '../../model/replication.js';
 import type { Result } from '../../model/result.js';
 import type { AcceptedConnection } from '../../peer/hello.js';
 import { exitOnFailure } from '../fault.js';
@@ -135,6 +136,10 @@ export class DataThreadHost {
 
   assign(number: number, assignment: ShardAssignment): void {
     this.#send({ kind: 'assign', number, assignment });
+  }
+
+  roles(update: RoleUpdate): void {
+    this.#send({ kind: 'roles', update });
   }
 
   view(change: ViewChange): void {

@@ -4,8 +4,7 @@
 import type { HostedPartition, PartitionName, ShardAssignment } from '../../model/assignment.js';
 import type { TopicId } from '../../model/ids.js';
 import { areSameSettings } from '../../model/topic-settings.js';
-import type { Image, TopicImage } from '../metadata/image.js';
-import type { Placement } from '../metadata/records/partitions-placed.js';
+import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import { shardOf } from './shard-of.js';
 
 export interface NodeLayout {
@@ -13,11 +12,15 @@ export interface NodeLayout {
   readonly shardsCount: number;
 }
 
-/** Assigns every partition that the node hosts. Used at startup. */
+/** Assigns every partition that has a replica on the node. Used at startup, when every shard gets an assignment. */
 export function assignAll(image: Image, layout: NodeLayout): readonly ShardAssignment[] {
   const builder = new AssignmentBuilder(layout);
   for (const topic of image.topics.values()) builder.diff(topic.topicId, undefined, topic);
-  return builder.finish();
+  const assigned = new Map(builder.finish().map((assignment) => [assignment.shard, assignment]));
+  const deletedTopics = [...image.deleted.keys()];
+  return Array.from({ length: layout.shardsCount }, (_, shard) => {
+    return { shard, host: assigned.get(shard)?.host ?? [], remove: [], deletedTopics };
+  });
 }
 
 export function assignChanges(
@@ -67,10 +70,10 @@ class AssignmentBuilder {
     const isReconfigured = before !== undefined && after !== undefined && !areSameSettings(before.settings, after.settings);
     const count = Math.max(before?.partitions.length ?? 0, after?.partitions.length ?? 0);
     for (let partition = 0; partition < count; partition++) {
-      const previous = this.#ifLedHere(before?.partitions[partition]);
-      const current = this.#ifLedHere(after?.partitions[partition]);
+      const previous = this.#ifHostedHere(before?.partitions[partition]);
+      const current = this.#ifHostedHere(after?.partitions[partition]);
       if (after !== undefined && current !== undefined) {
-        if (isReconfigured || previous?.leaderEpoch !== current.leaderEpoch) {
+        if (isReconfigured || previous === undefined) {
           const { leaderEpoch } = current;
           this.#changesFor(topicId, partition).host.push({ topicId, partition, leaderEpoch, settings: after.settings });
         }
@@ -80,8 +83,8 @@ class AssignmentBuilder {
     }
   }
 
-  #ifLedHere(placement: Placement | undefined): Placement | undefined {
-    return placement?.leader === this.#layout.nodeId ? placement : undefined;
+  #ifHostedHere(state: PartitionImage | undefined): PartitionImage | undefined {
+    return state?.replicas.includes(this.#layout.nodeId) ? state : undefined;
   }
 
   #changesFor(topicId: TopicId, partition: number): ShardChanges {

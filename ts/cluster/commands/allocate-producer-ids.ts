@@ -1,6 +1,6 @@
 import { failed, ok } from '../../model/result.js';
 import type { Image } from '../metadata/image.js';
-import type { ClusterDefaults, Decision } from './decision.js';
+import type { Decision } from './decision.js';
 
 /** The producer IDs from `first` (inclusive) to `end` (exclusive). */
 export interface ProducerIds {
@@ -10,10 +10,10 @@ export interface ProducerIds {
 
 const blockSize = 1000;
 
-/** Allocates a block of producer IDs to this node. IDs still unused when the node stops are skipped and never reissued. */
-export function allocateProducerIds(image: Image, defaults: ClusterDefaults): Decision<ProducerIds> {
+/** Allocates a block of producer IDs to a node. IDs still unused when the node stops are skipped and never reissued. */
+export function allocateProducerIds(image: Image, nodeId: number): Decision<ProducerIds> {
   const first = image.producerIdsEnd;
   const end = first + blockSize;
   if (!Number.isSafeInteger(end)) return failed({ error: 'internal', message: 'all producer IDs have been used' });
-  return ok({ records: [{ type: 'producer-ids-taken', nodeId: defaults.nodeId, end }], response: { first, end } });
+  return ok({ records: [{ type: 'producer-ids-taken', nodeId, end }], response: { first, end } });
 }

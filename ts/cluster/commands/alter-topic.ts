@@ -8,24 +8,22 @@ import {
   listOf,
   storedKey,
   type TopicConfigs,
+  type TopicDefaults,
   topicConfigs,
   topicConfigsConflict,
   unknownConfig,
 } from '../../model/topic-config.js';
 import { settingsOf } from '../../model/topic-settings.js';
 import type { Image } from '../metadata/image.js';
-import type { ClusterDefaults, Decision } from './decision.js';
+import { areSameValues, type Decision } from './decision.js';
+import { PartitionChanges } from './partition-changes.js';
 import { topicOfName } from './topic-of-name.js';
 
 export interface AlterTopic extends ConfigChange {
   readonly name: string;
 }
 
-export function alterTopic(
-  image: Image,
-  request: AlterTopic,
-  defaults: ClusterDefaults,
-): Decision<{ readonly topicId: TopicId }> {
+export function alterTopic(image: Image, request: AlterTopic): Decision<{ readonly topicId: TopicId }> {
   const topic = topicOfName(image, request.name);
   if (!topic.ok) return topic;
   const fixed = isInternalTopic(request.name) ? namesIn(request).find(isFixed) : undefined;
@@ -35,20 +33,23 @@ export function alterTopic(
       message: `Cannot alter ${fixed ?? 'the whole configuration'} of internal topic '${request.name}'.`,
     });
   const { topicId, configs: current } = topic.value;
-  const changed = changedConfigs(current, request, defaults);
+  const changed = changedConfigs(current, request, image.topicDefaults);
   if (!changed.ok) return failed({ error: 'invalid-config', message: changed.error });
   const configs = changed.value;
-  if (areSame(configs, current)) return ok({ records: [], response: { topicId } });
+  if (areSameValues(configs, current)) return ok({ records: [], response: { topicId } });
+  const changes = new PartitionChanges(image);
+  changes.reconsider({ ...topic.value, configs });
   return ok({
     records: [
-      { type: 'topic-configured', topicId, settings: settingsOf(configs, defaults.topicDefaults) },
+      { type: 'topic-configured', topicId, settings: settingsOf(configs, image.topicDefaults) },
       { type: 'topic-configs-set', topicId, configs },
+      ...changes.records,
     ],
     response: { topicId },
   });
 }
 
-function changedConfigs(current: TopicConfigs, change: ConfigChange, defaults: ClusterDefaults): Result<TopicConfigs, string> {
+function changedConfigs(current: TopicConfigs, change: ConfigChange, defaults: TopicDefaults): Result<TopicConfigs, string> {
   const unknown = change.reset.find((name) => storedKey(name) === undefined);
   if (unknown !== undefined) return failed(unknownConfig(unknown));
   const lists = changedLists(current, change, defaults);
@@ -60,7 +61,7 @@ function changedConfigs(current: TopicConfigs, change: ConfigChange, defaults: C
   const reset = new Set<string | undefined>(change.reset.map(storedKey));
   const kept = change.resetsOthers === true ? [] : Object.entries(current).filter(([key]) => !reset.has(key));
   const configs = { ...Object.fromEntries(kept), ...set.value };
-  const conflict = topicConfigsConflict(configs, defaults.topicDefaults);
+  const conflict = topicConfigsConflict(configs, defaults);
   return conflict === undefined ? ok(configs) : failed(conflict);
 }
 
@@ -71,7 +72,7 @@ function changedConfigs(current: TopicConfigs, change: ConfigChange, defaults: C
 function changedLists(
   current: TopicConfigs,
   change: ConfigChange,
-  { topicDefaults }: ClusterDefaults,
+  topicDefaults: TopicDefaults,
 ): Result<Readonly<Record<string, string>>, string> {
   const { set, append = {}, subtract = {} } = change;
   const changed: Record<string, string> = {};
@@ -92,6 +93,7 @@ function changedLists(
 /** The configs that an operator may change on an internal topic. Any other could lose its data or block new writes. */
 const alterableInternalConfigs: ReadonlySet<string> = new Set([
   'flush.messages',
+  'min.insync.replicas',
   'segment.bytes',
   'segment.ms',
   'index.interval.bytes',
@@ -103,8 +105,4 @@ function namesIn({ set, reset, append = {}, subtract = {} }: ConfigChange): read
 
 function isFixed(name: string): boolean {
   return !alterableInternalConfigs.has(storedKey(name) ?? name);
-}
-
-function areSame(a: TopicConfigs, b: TopicConfigs): boolean {
-  return Object.keys(a).length === Object.keys(b).length && Object.entries(a).every(([key, value]) => b[key] === value);
 }

@@ -1,26 +1,40 @@
 import type { Failure } from '../../model/errors.js';
 import type { Assignments } from '../../model/topic-changes.js';
-import type { ClusterDefaults } from './decision.js';
+import type { Image } from '../metadata/image.js';
 
-/**
- * Validates a manual replica assignment and returns the failure, if any. Each partition must have exactly one replica, on
- * this node.
- */
-export function assignmentsError(assignments: Assignments, { nodeId }: ClusterDefaults): Failure | undefined {
+/** Validates a manual assignment of replicas to `added` new partitions, and returns the failure, if any. */
+export function assignmentsError(
+  image: Image,
+  assignments: Assignments,
+  added: number,
+  replicationFactor: number,
+): Failure | undefined {
+  const error = 'invalid-assignment';
+  if (assignments.length !== added)
+    return {
+      error,
+      message: `Attempted to add ${added} additional partition(s), but ${assignments.length} assignment(s) were specified.`,
+    };
   for (const [partition, replicas] of assignments.entries()) {
-    const unknown = replicas.find((node) => node !== nodeId);
-    if (replicas.length === 0)
-      return invalid(`The manual partition assignment includes an empty replica list for partition ${partition}.`);
-    if (unknown !== undefined)
-      return invalid(
-        `The manual partition assignment includes broker ${unknown} for partition ${partition}, but no such broker is registered.`,
-      );
-    if (replicas.length > 1)
-      return invalid(`The manual partition assignment includes the broker ${nodeId} more than once for partition ${partition}.`);
+    const problem = replicasProblem(image, partition, replicas, replicationFactor);
+    if (problem !== undefined) return { error, message: `The manual partition assignment includes ${problem}.` };
   }
   return undefined;
 }
 
-function invalid(message: string): Failure {
-  return { error: 'invalid-assignment', message };
+function replicasProblem(
+  { nodes }: Image,
+  partition: number,
+  replicas: readonly number[],
+  replicationFactor: number,
+): string | undefined {
+  if (replicas.length === 0) return `an empty replica list for partition ${partition}`;
+  const unknown = replicas.find((nodeId) => !nodes.has(nodeId));
+  if (unknown !== undefined) return `broker ${unknown} for partition ${partition}, but no such broker is registered`;
+  const repeated = replicas.find((nodeId, index) => replicas.indexOf(nodeId) < index);
+  if (repeated !== undefined) return `the broker ${repeated} more than once for partition ${partition}`;
+  if (replicas.length !== replicationFactor)
+    return `${replicas.length} replica(s) for partition ${partition}, but the other partitions have ${replicationFactor}`;
+  if (replicas.every((nodeId) => nodes.get(nodeId)?.state === 'fenced')) return `only fenced brokers for partition ${partition}`;
+  return undefined;
 }

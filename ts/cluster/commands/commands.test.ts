@@ -1,23 +1,21 @@
 import { expect, test } from 'vitest';
 import type { TopicId } from '../../model/ids.js';
 import type { ConfigChange } from '../../model/topic-changes.js';
-import type { TopicConfigs } from '../../model/topic-config.js';
 import { topicNameError } from '../../model/topic-name.js';
-import { emptyImage, type Image } from '../metadata/image.js';
+import type { Image, SettingValues } from '../metadata/image.js';
 import { reduce } from '../metadata/reducer.js';
 import { addPartitions } from './add-partitions.js';
 import { alterTopic } from './alter-topic.js';
+import { nextStart, TestCluster } from './cluster.fixture.js';
 import { type CreateTopic, createTopic } from './create-topic.js';
 import type { ClusterDefaults, Decision } from './decision.js';
 import { deleteTopic } from './delete-topic.js';
-import { startNode } from './start-node.js';
+import { registerNode } from './register-node.js';
 
 const defaults: ClusterDefaults = {
-  nodeId: 1,
   partitions: 3,
   replicationFactor: 1,
   partitionsMax: 100,
-  topicDefaults: {},
 };
 const topicId = '1'.repeat(32) as TopicId;
 const request: CreateTopic = { name: 'clicks', configs: { durability: 'buffered' }, topicId };
@@ -28,47 +26,48 @@ function after(image: Image, decision: Decision<unknown>): Image {
   return result.value.after;
 }
 
-const image = after(emptyImage, createTopic(emptyImage, request, defaults));
+const started = new TestCluster(1).image;
+const image = after(started, createTopic(started, request, defaults));
 
 test('a new topic gets the broker defaults for everything it does not set', () => {
   expect(image.byName.get('clicks')).toMatchObject({
     configs: { 'flush.messages': '9223372036854775807' },
     settings: { durability: 'buffered', batchSizeMax: 1_048_588 },
-    partitions: [{ leader: 1, leaderEpoch: 0 }, {}, {}],
+    partitions: [{ leader: 1, leaderEpoch: 1 }, {}, {}],
   });
 });
 
-/** Returns the cluster defaults of a node started with these topic defaults. */
-function defaultsWith(values: TopicConfigs): ClusterDefaults {
-  const topicDefaults = Object.fromEntries(Object.entries(values).map(([key, value]) => [key, { value, given: [] }]));
-  return { ...defaults, topicDefaults };
+/** Restarts the node with these settings. */
+function restarted(from: Image, settings: SettingValues): Image {
+  return after(from, registerNode(from, nextStart(from, 1, settings)));
 }
 
 test('broker defaults affect log settings but not topic configs, and changed defaults apply on restart', () => {
-  const keeping = defaultsWith({ 'retention.ms': '5', 'segment.ms': '6' });
-  const created = after(emptyImage, createTopic(emptyImage, { ...request, configs: { 'segment.ms': '7' } }, keeping));
+  const keeping = restarted(started, { 'log.retention.ms': '5', 'log.roll.ms': '6' });
+  const created = after(keeping, createTopic(keeping, { ...request, configs: { 'segment.ms': '7' } }, defaults));
   const topicIn = (image: Image) => image.byName.get('clicks');
   expect(topicIn(created)).toMatchObject({ configs: { 'segment.ms': '7' }, settings: { retentionMs: 5, segmentAgeMaxMs: 7 } });
-  const reset = after(created, alterTopic(created, { name: 'clicks', set: {}, reset: ['segment.ms'] }, keeping));
+  const reset = after(created, alterTopic(created, { name: 'clicks', set: {}, reset: ['segment.ms'] }));
   expect(topicIn(reset)).toMatchObject({ configs: {}, settings: { retentionMs: 5, segmentAgeMaxMs: 6 } });
 
-  const start = { nodeId: 1, startCount: 1, freshClusterId: 'x' };
-  const others = defaultsWith({ 'retention.ms': '8', 'flush.messages': '2' });
-  const started = after(created, startNode(created, start, others));
+  const others = { 'log.retention.ms': '8', 'log.flush.interval.messages': '2' };
+  const changed = restarted(created, others);
   const settings = { retentionMs: 8, segmentAgeMaxMs: 7, durability: 'buffered' };
-  expect(topicIn(started)).toMatchObject({ configs: { 'segment.ms': '7' }, settings });
-  expect(topicIn(started)?.configs).toEqual({ 'segment.ms': '7' });
-  const again = startNode(started, { ...start, startCount: 2 }, others);
-  expect(again.ok && again.value.records).toEqual([{ type: 'node-started', nodeId: 1, startCount: 2 }]);
+  expect(topicIn(changed)).toMatchObject({ configs: { 'segment.ms': '7' }, settings });
+  expect(topicIn(changed)?.configs).toEqual({ 'segment.ms': '7' });
+  const again = registerNode(changed, nextStart(changed, 1, others));
+  expect(again.ok && again.value.records.map(({ type }) => type)).toEqual(['node-started', 'node-registered']);
 });
 
 test('conflict checks and list operations take broker defaults into account', () => {
-  const lagging = defaultsWith({ 'max.compaction.lag.ms': '4', 'cleanup.policy': 'compact' });
+  const lagging = restarted(image, { 'log.cleaner.max.compaction.lag.ms': '4', 'log.cleanup.policy': 'compact' });
   const lag = { 'min.compaction.lag.ms': '5' };
-  expect(createTopic(emptyImage, { ...request, configs: lag }, lagging)).toMatchObject({ ok: false });
-  expect(alterTopic(image, { name: 'clicks', set: lag, reset: [] }, lagging)).toMatchObject({ ok: false });
+  expect(createTopic(lagging, { ...request, name: 'b', configs: lag }, defaults)).toMatchObject({
+    error: { error: 'invalid-config' },
+  });
+  expect(alterTopic(lagging, { name: 'clicks', set: lag, reset: [] })).toMatchObject({ ok: false });
   const change = { name: 'clicks', set: {}, reset: [], append: { 'cleanup.policy': ['delete'] } };
-  expect(after(image, alterTopic(image, change, lagging)).byName.get('clicks')?.configs['cleanup.policy']).toBe('compact,delete');
+  expect(after(lagging, alterTopic(lagging, change)).byName.get('clicks')?.configs['cleanup.policy']).toBe('compact,delete');
 });
 
 test.each<[string, Partial<CreateTopic>]>([
@@ -119,19 +118,19 @@ test('the partition count can only increase', () => {
 });
 
 test('sets and resets configs, and writes no records when nothing changes', () => {
-  const set = after(image, alterTopic(image, { name: 'clicks', set: { 'retention.ms': '5' }, reset: ['durability'] }, defaults));
+  const set = after(image, alterTopic(image, { name: 'clicks', set: { 'retention.ms': '5' }, reset: ['durability'] }));
   expect(set.byName.get('clicks')).toMatchObject({
     configs: { 'retention.ms': '5' },
     settings: { retentionMs: 5, durability: 'fsync' },
   });
-  const same = alterTopic(set, { name: 'clicks', set: { 'retention.ms': '5' }, reset: ['segment.ms'] }, defaults);
+  const same = alterTopic(set, { name: 'clicks', set: { 'retention.ms': '5' }, reset: ['segment.ms'] });
   expect(same).toMatchObject({ ok: true, value: { records: [] } });
-  const both = alterTopic(set, { name: 'clicks', set: { durability: 'fsync' }, reset: ['flush.messages'] }, defaults);
+  const both = alterTopic(set, { name: 'clicks', set: { durability: 'fsync' }, reset: ['flush.messages'] });
   expect(both).toMatchObject({
     ok: false,
     error: { error: 'invalid-config', message: 'Config flush.messages cannot be both set and reset in one request.' },
   });
-  expect(alterTopic(set, { name: 'clicks', set: {}, reset: ['x'] }, defaults)).toMatchObject({
+  expect(alterTopic(set, { name: 'clicks', set: {}, reset: ['x'] })).toMatchObject({
     error: { error: 'invalid-config' },
   });
 });
@@ -156,8 +155,7 @@ test('deletes a topic by name only if the given topic ID matches', () => {
 });
 
 test('appends to and subtracts from the current value of a list config', () => {
-  const change = (request: Partial<ConfigChange>) =>
-    alterTopic(image, { name: 'clicks', set: {}, reset: [], ...request }, defaults);
+  const change = (request: Partial<ConfigChange>) => alterTopic(image, { name: 'clicks', set: {}, reset: [], ...request });
   const policy = (request: Partial<ConfigChange>) =>
     after(image, change(request)).byName.get('clicks')?.configs['cleanup.policy'];
   expect(policy({ append: { 'cleanup.policy': ['delete', 'compact'] } })).toBe('delete,compact');
@@ -180,12 +178,12 @@ test('appends to and subtracts from the current value of a list config', () => {
 
 test('resetsOthers resets every config that the change does not name', () => {
   const change = { name: 'clicks', set: { 'retention.ms': '5' }, reset: [], resetsOthers: true };
-  expect(after(image, alterTopic(image, change, defaults)).byName.get('clicks')?.configs).toEqual({ 'retention.ms': '5' });
+  expect(after(image, alterTopic(image, change)).byName.get('clicks')?.configs).toEqual({ 'retention.ms': '5' });
 });
 
 test('rejects conflicting configs, whether set together or in separate requests', () => {
   const lag = (name: string, value: string) => ({ [`${name}.compaction.lag.ms`]: value });
-  const alter = (from: Image, set: Record<string, string>) => alterTopic(from, { name: 'clicks', set, reset: [] }, defaults);
+  const alter = (from: Image, set: Record<string, string>) => alterTopic(from, { name: 'clicks', set, reset: [] });
   expect(alter(image, { ...lag('min', '2'), ...lag('max', '1') })).toMatchObject({ error: { error: 'invalid-config' } });
   const first = after(image, alter(image, lag('min', '2')));
   expect(alter(first, lag('max', '1'))).toMatchObject({ error: { error: 'invalid-config' } });
@@ -196,7 +194,7 @@ test('rejects changes to a topic that does not exist', () => {
   for (const decision of [
     deleteTopic(image, { name: 'x' }),
     addPartitions(image, { name: 'x', partitions: 9 }, defaults),
-    alterTopic(image, { name: 'x', set: {}, reset: [] }, defaults),
+    alterTopic(image, { name: 'x', set: {}, reset: [] }),
   ]) {
     expect(decision).toMatchObject({ ok: false, error: { error: 'unknown-topic' } });
   }

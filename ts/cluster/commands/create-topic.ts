@@ -7,9 +7,8 @@ import { checkTopicConfigs, topicConfigsConflict } from '../../model/topic-confi
 import { topicNameError } from '../../model/topic-name.js';
 import { settingsOf } from '../../model/topic-settings.js';
 import { collisionKey, type Image } from '../metadata/image.js';
-import { assignmentsError } from './assignments.js';
 import type { ClusterDefaults, Decision } from './decision.js';
-import { placeOnThisNode } from './place.js';
+import { placePartitions } from './place.js';
 
 export interface CreateTopic {
   readonly name: string;
@@ -34,14 +33,17 @@ export function createTopic(
     : failed({ error: 'invalid-topic', message: nameError });
 }
 
-/** Creates an internal topic, whose name is reserved and rejected by `createTopic`. */
+/**
+ * Creates an internal topic, whose name is reserved and rejected by `createTopic`. It ignores `default.replication.factor`:
+ * if that exceeded the number of nodes, no consumer group would work.
+ */
 export function createInternalTopic(
   image: Image,
   request: CreateTopic,
   defaults: ClusterDefaults,
 ): Decision<{ readonly topicId: TopicId }> {
   assert(isInternalTopic(request.name), () => `${request.name} is not an internal topic`);
-  return decideCreateTopic(image, request, defaults);
+  return decideCreateTopic(image, request, { ...defaults, replicationFactor: undefined });
 }
 
 function decideCreateTopic(
@@ -51,7 +53,8 @@ function decideCreateTopic(
 ): Decision<{ readonly topicId: TopicId }> {
   const { name, topicId, assignments } = request;
   const partitions = assignments?.length ?? request.partitions ?? defaults.partitions;
-  const replicationFactor = assignments?.[0]?.length ?? request.replicationFactor ?? defaults.replicationFactor;
+  const replicationFactor =
+    assignments?.[0]?.length ?? request.replicationFactor ?? defaults.replicationFactor ?? (image.nodes.size >= 3 ? 3 : 1);
   if (image.byName.has(name)) return failed({ error: 'topic-exists', message: `Topic '${name}' already exists.` });
   const [collision] = image.collisions.get(collisionKey(name) ?? '') ?? [];
   if (collision !== undefined) {
@@ -60,32 +63,19 @@ function decideCreateTopic(
       message: `Topic '${name}' collides with existing topic: ${collision}. The characters '.' and '_' are treated as equal.`,
     });
   }
-  const assignmentError = assignments === undefined ? undefined : assignmentsError(assignments, defaults);
-  if (assignmentError !== undefined) return failed(assignmentError);
-  const placed = placeOnThisNode(image, 0, partitions, defaults);
+  const placed = placePartitions(image, { topicId, partitions: [] }, { partitions, replicationFactor, assignments }, defaults);
   if (!placed.ok) return placed;
-  if (!Number.isInteger(replicationFactor) || replicationFactor < 1) {
-    return failed({ error: 'invalid-replication-factor', message: 'Replication factor must be larger than 0.' });
-  }
-  // This node counts even before its own start record is in the image.
-  const nodesCount = Math.max(1, image.nodes.size);
-  if (replicationFactor > nodesCount) {
-    return failed({
-      error: 'invalid-replication-factor',
-      message: `The target replication factor of ${replicationFactor} cannot be reached because only ${nodesCount} broker(s) are registered.`,
-    });
-  }
   const configs = checkTopicConfigs(request.configs);
   if (!configs.ok) return failed({ error: 'invalid-config', message: configs.error });
-  const conflict = topicConfigsConflict(configs.value, defaults.topicDefaults);
+  const conflict = topicConfigsConflict(configs.value, image.topicDefaults);
   if (conflict !== undefined) return failed({ error: 'invalid-config', message: conflict });
   if (image.topics.has(topicId) || image.deleted.has(topicId))
     return failed({ error: 'internal', message: `topic ID ${topicId} is already in use` });
   return ok({
     records: [
-      { type: 'topic-created', topicId, name, partitions, settings: settingsOf(configs.value, defaults.topicDefaults) },
+      { type: 'topic-created', topicId, name, partitions, settings: settingsOf(configs.value, image.topicDefaults) },
       { type: 'topic-configs-set', topicId, configs: configs.value },
-      { type: 'partitions-placed', topicId, first: 0, placements: placed.value },
+      placed.value,
     ],
     response: { topicId },
   });

@@ -1,6 +1,6 @@
 import type { Failure } from '../../model/errors.js';
 import type { Result } from '../../model/result.js';
-import type { TopicDefaults } from '../../model/topic-config.js';
+import type { Image, NodeImage } from '../metadata/image.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 
 /**
@@ -16,15 +16,25 @@ export type Decision<A> = Result<CommandOutcome<A>, Failure>;
 
 /** The defaults and limits of the node that decides a command. */
 export interface ClusterDefaults {
-  readonly nodeId: number;
   readonly partitions: number;
-  readonly replicationFactor: number;
-  /** Maximum number of partitions across all topics. */
+  /** If undefined, new topics get 3 replicas in a cluster of three or more nodes, and otherwise 1. */
+  readonly replicationFactor: number | undefined;
+  /** Maximum number of replicas on each node. */
   readonly partitionsMax: number;
-  /**
-   * The broker's defaults for configs that a topic does not set. If nodes have different defaults, every node's logs use
-   * those of the node that decided last, because log settings are committed to the metadata. Listeners use their own node's
-   * defaults.
-   */
-  readonly topicDefaults: TopicDefaults;
+}
+
+/** Identifies one run of a node. */
+export interface NodeRun {
+  readonly nodeId: number;
+  readonly brokerEpoch: number;
+}
+
+/** Returns the node, unless it has registered again since this run. */
+export function nodeOfRun({ nodes }: Image, { nodeId, brokerEpoch }: NodeRun): NodeImage | undefined {
+  const node = nodes.get(nodeId);
+  return node?.brokerEpoch === brokerEpoch ? node : undefined;
+}
+
+export function areSameValues(a: Readonly<Record<string, string>>, b: Readonly<Record<string, string>>): boolean {
+  return Object.keys(a).length === Object.keys(b).length && Object.entries(a).every(([key, value]) => b[key] === value);
 }

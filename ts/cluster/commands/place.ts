@@ -1,31 +1,87 @@
 import type { Failure } from '../../model/errors.js';
 import { failed, ok, type Result } from '../../model/result.js';
-import type { Image } from '../metadata/image.js';
-import type { Placement } from '../metadata/records/partitions-placed.js';
+import type { Assignments } from '../../model/topic-changes.js';
+import { type Image, type PartitionImage, type TopicImage, topicPartitionsMax, unplaced } from '../metadata/image.js';
+import type { MetadataRecord } from '../metadata/records/record.js';
+import { assignmentsError } from './assignments.js';
 import type { ClusterDefaults } from './decision.js';
+import { spreadReplicas } from './spread.js';
 
-/**
- * Places a topic's partitions from `currentCount` up to `targetCount`, all on this node. They start with the leader epoch
- * that this run of the node uses for every partition it leads.
- */
-export function placeOnThisNode(
+export interface Placement {
+  /** The topic's number of partitions after the change. */
+  readonly partitions: number;
+  readonly replicationFactor: number;
+  /** The replicas of the new partitions, if the client chose them. */
+  readonly assignments?: Assignments | undefined;
+}
+
+/** Places a topic's new partitions, and returns the record that gives them their replicas and leaders. */
+export function placePartitions(
   image: Image,
-  currentCount: number,
-  targetCount: number,
-  defaults: ClusterDefaults,
-): Result<readonly Placement[], Failure> {
-  const { nodeId, partitionsMax } = defaults;
-  const invalid = (message: string) => failed({ error: 'invalid-partitions', message } as const);
+  topic: Pick<TopicImage, 'topicId' | 'partitions'>,
+  { partitions, replicationFactor, assignments }: Placement,
+  { partitionsMax }: ClusterDefaults,
+): Result<MetadataRecord, Failure> {
+  const first = topic.partitions.length;
+  const added = partitions - first;
+  const invalid =
+    countError(first, partitions) ??
+    (assignments && assignmentsError(image, assignments, added, replicationFactor)) ??
+    factorError(image, replicationFactor) ??
+    // Bounds the work below. The exact limit is checked once the replicas are known.
+    (added * replicationFactor > partitionsMax * image.nodes.size ? tooMany(image, added, partitionsMax) : undefined);
+  if (invalid !== undefined) return failed(invalid);
+  const replicas = assignments ?? spreadReplicas(image, topic, added, replicationFactor);
+  if (exceedsLimit(image, replicas, partitionsMax)) return failed(tooMany(image, added, partitionsMax));
+  const changes = replicas.map((nodes, index) => ({ partition: first + index, state: initialState(image, nodes) }));
+  return ok({ type: 'partitions-changed', topicId: topic.topicId, changes });
+}
+
+function countError(currentCount: number, targetCount: number): Failure | undefined {
+  const error = 'invalid-partitions';
   if (!Number.isInteger(targetCount) || targetCount < 1)
-    return invalid(`Number of partitions must be larger than 0, not ${targetCount}.`);
+    return { error, message: `Number of partitions must be larger than 0, not ${targetCount}.` };
   if (targetCount <= currentCount)
-    return invalid(`Topic already has ${currentCount} partition(s). The number of partitions can only be increased.`);
-  const added = targetCount - currentCount;
-  if (image.partitionsCount + added > partitionsMax) {
-    return invalid(
-      `Cannot add ${added} partition(s) to the existing ${image.partitionsCount}: the broker setting partitions-max allows ${partitionsMax} in total.`,
-    );
-  }
-  const leaderEpoch = image.nodes.get(nodeId) ?? 0;
-  return ok(Array.from({ length: added }, () => ({ leader: nodeId, leaderEpoch })));
+    return { error, message: `Topic already has ${currentCount} partition(s). The number of partitions can only be increased.` };
+  if (targetCount > topicPartitionsMax)
+    return { error, message: `Number of partitions must be at most ${topicPartitionsMax}, whatever partitions-max allows.` };
+  return undefined;
+}
+
+function factorError({ nodes }: Image, replicationFactor: number): Failure | undefined {
+  const error = 'invalid-replication-factor';
+  if (!Number.isInteger(replicationFactor) || replicationFactor < 1)
+    return { error, message: 'Replication factor must be larger than 0.' };
+  const unreachable = `The target replication factor of ${replicationFactor} cannot be reached because`;
+  if (replicationFactor > nodes.size) return { error, message: `${unreachable} only ${nodes.size} broker(s) are registered.` };
+  if ([...nodes.values()].every(({ state }) => state === 'fenced'))
+    return { error, message: `${unreachable} all brokers are currently fenced.` };
+  return undefined;
+}
+
+function replicasOn({ loads }: Image, nodeId: number): number {
+  return loads.get(nodeId)?.replicas.reduce((sum, count) => sum + count, 0) ?? 0;
+}
+
+function exceedsLimit(image: Image, assignments: Assignments, partitionsMax: number): boolean {
+  const counts = new Map<number, number>();
+  for (const nodeId of assignments.flat()) counts.set(nodeId, (counts.get(nodeId) ?? replicasOn(image, nodeId)) + 1);
+  return [...counts.values()].some((count) => count > partitionsMax);
+}
+
+function tooMany(image: Image, added: number, partitionsMax: number): Failure {
+  return {
+    error: 'invalid-partitions',
+    message: `Cannot add ${added} partition(s) to the existing ${image.partitionsCount}: the broker setting partitions-max allows ${partitionsMax} replicas on each node.`,
+  };
+}
+
+/** Replicas on nodes that are not active start outside the ISR. A stopping node leads only if no replica is active. */
+function initialState({ nodes }: Image, replicas: readonly number[]): PartitionImage {
+  const active = replicas.filter((nodeId) => nodes.get(nodeId)?.state === 'active');
+  const isr = active.length > 0 ? active : replicas.filter((nodeId) => nodes.get(nodeId)?.state === 'stopping').slice(0, 1);
+  const [leader = unplaced.leader] = isr;
+  // The only node of a cluster uses its start count as the leader epoch, as `log append` does (durability.md rule 15).
+  const leaderEpoch = nodes.size === 1 ? (nodes.get(leader)?.startCount ?? 0) : 0;
+  return { ...unplaced, replicas, isr, leader, leaderEpoch, partitionEpoch: 1 };
 }

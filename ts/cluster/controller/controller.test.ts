@@ -153,7 +153,7 @@ const shardsCount = 2;
 class Node {
   readonly clock = new TestClock();
   readonly recorded: RecordedEvents = { assignments: [], views: [], fatal: [], ready: 0 };
-  readonly view = new View({ nodeId: 1, nodes: [], autoCreateTopics: true, topicDefaults: {} });
+  readonly view = new View({ nodeId: 1, autoCreateTopics: true });
   readonly controller: Controller;
   readonly hosted = new Map<string, HostedPartition>();
   #handle = 0;
@@ -161,6 +161,7 @@ class Node {
   constructor(disk: TestDisk, options: Partial<ControllerOptions> = {}) {
     const events: ControllerEvents = {
       onAssignment: (number, assignment) => this.recorded.assignments.push({ number, assignment }),
+      onRoles: () => undefined,
       onView: (change) => this.recorded.views.push(change),
       onReady: () => {
         this.recorded.ready += 1;

@@ -1,38 +1,39 @@
 import { assert } from '../../model/assert.js';
-import type { HostResult, PartitionName, ShardAssignment } from '../../model/assignment.js';
+import type { HostResult } from '../../model/assignment.js';
+import { metadataVersions } from '../../model/cluster.js';
 import type { Failure } from '../../model/errors.js';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { type TopicId, topicIdOf } from '../../model/ids.js';
 import { offsetsTopic } from '../../model/internal-topics.js';
 import type { Assignments, Clock, ClusterCommands, ConfigChange, NewTopic, Random, TopicRoute } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import type { TopicDefaults } from '../../model/topic-config.js';
 import type { Failure as LogFailure } from '../../native/failure.js';
-import { assignAll, assignChanges, reassign } from '../assignments/diff.js';
 import { addPartitions } from '../commands/add-partitions.js';
 import { allocateProducerIds } from '../commands/allocate-producer-ids.js';
 import { alterTopic } from '../commands/alter-topic.js';
 import { createInternalTopic, createTopic } from '../commands/create-topic.js';
 import type { ClusterDefaults, Decision } from '../commands/decision.js';
 import { deleteTopic } from '../commands/delete-topic.js';
-import { startNode } from '../commands/start-node.js';
+import { electLeaders } from '../commands/elect-leaders.js';
+import { type NodeRegistration, registerNode } from '../commands/register-node.js';
+import { alterTopicDefaults } from '../commands/topic-defaults.js';
 import { emptyImage, type Image } from '../metadata/image.js';
 import { decodeRecords, encodeRecords } from '../metadata/records/record.js';
 import { reduce } from '../metadata/reducer.js';
 import { snapshotRecords } from '../metadata/snapshot.js';
+import { MetadataPublisher, type PublisherEvents } from '../publisher/publisher.js';
 import { type MetadataLog, RaftHost } from '../raft/host.js';
-import type { ViewChange } from '../view.js';
-import { OfflinePartitionRetrier } from './offline-retrier.js';
-import { Outbox } from './outbox.js';
-import { PendingChanges } from './pending-changes.js';
 import { type NewProducer, ProducerIdBlock } from './producer-ids.js';
 import { CommandQueue } from './queue.js';
-import { ViewPublisher } from './view-publisher.js';
 
 export interface ControllerOptions {
   readonly log: MetadataLog;
   readonly clock: Clock;
   readonly random: Random;
-  readonly defaults: ClusterDefaults;
+  readonly defaults: ClusterDefaults & { readonly nodeId: number; readonly topicDefaults: TopicDefaults };
+  /** The addresses that clients use to reach this node. */
+  readonly addresses?: Pick<NodeRegistration, 'gateway' | 'kafka'>;
   readonly shardsCount: number;
   /** Settings for creating `__consumer_offsets`. */
   readonly offsetsTopic: Omit<NewTopic, 'name'>;
@@ -43,14 +44,7 @@ export interface ControllerOptions {
   readonly capacity?: number;
 }
 
-export interface ControllerEvents {
-  /**
-   * Sends an assignment to a shard. The shard acknowledges it by calling `assigned` with the same number, and only then
-   * gets its next one.
-   */
-  onAssignment(number: number, assignment: ShardAssignment): void;
-  /** Sends a view change to the gateways. Once all of them route by it, the caller calls `viewPublisher` with its version. */
-  onView(change: ViewChange): void;
+export interface ControllerEvents extends PublisherEvents {
   /** Called once, when every partition is hosted and every gateway has the initial view. */
   onReady(): void;
   /** Sends a Raft message to another node of the quorum. */
@@ -74,11 +68,8 @@ export class Controller implements ClusterCommands {
   readonly #host: RaftHost;
   readonly #queue: CommandQueue;
   readonly #capacity: number;
-  readonly #pendingChanges: PendingChanges;
-  readonly #outbox: Outbox;
-  readonly #viewPublisher: ViewPublisher;
+  readonly #publisher: MetadataPublisher;
   readonly #producerIds: ProducerIdBlock;
-  readonly #offlineRetrier: OfflinePartitionRetrier;
   #image: Image = emptyImage;
   /** True once this run's start record is committed. Before that, the controller replays records without acting on them. */
   #isServing = false;
@@ -95,13 +86,9 @@ export class Controller implements ClusterCommands {
     this.#events = events;
     this.#capacity = options.capacity ?? capacityDefault;
     this.#queue = new CommandQueue(this.#capacity);
-    this.#outbox = new Outbox((number, assignment) => events.onAssignment(number, assignment));
-    this.#viewPublisher = new ViewPublisher(options.shardsCount, options.defaults.topicDefaults, (change) =>
-      events.onView(change),
-    );
-    this.#pendingChanges = new PendingChanges({ publish: (touched) => this.#viewPublisher.publish(this.#image, touched) });
+    const { shardsCount, clock, defaults } = options;
+    this.#publisher = new MetadataPublisher({ nodeId: defaults.nodeId, shardsCount, clock }, events);
     this.#producerIds = new ProducerIdBlock(this.#capacity, (done) => this.#refillProducerIds(done));
-    this.#offlineRetrier = new OfflinePartitionRetrier(options.clock, (names) => this.#assignAgain(names));
     this.#host = new RaftHost(options.log, {
       replace: (content) => this.#replace(content),
       apply: (content) => this.#apply(content),
@@ -122,8 +109,20 @@ export class Controller implements ClusterCommands {
     this.#host.start(true);
     if (this.#isStopped) return;
     const freshClusterId = base64url(this.#options.random.bytes(16));
-    const { defaults } = this.#options;
-    const started = startNode(this.#image, { nodeId: defaults.nodeId, startCount, freshClusterId }, defaults);
+    const { defaults, shardsCount, addresses = { gateway: '', kafka: [] } } = this.#options;
+    const { nodeId, topicDefaults } = defaults;
+    const identity = {
+      nodeId,
+      directoryId: '',
+      memberId: nodeId,
+      runId: freshClusterId,
+      startCount,
+      freshClusterId,
+      version: '',
+      metadataVersions,
+    };
+    const layout = { rack: undefined, peer: undefined, shardsCount, ...addresses };
+    const started = registerNode(this.#image, { ...identity, ...layout, topicDefaults });
     if (!started.ok) {
       this.#fatal('corruption', started.error.message ?? started.error.error);
       return;
@@ -137,15 +136,8 @@ export class Controller implements ClusterCommands {
 
   #serve(): void {
     this.#isServing = true;
-    const { shardsCount, defaults } = this.#options;
-    const assigned = new Map(
-      assignAll(this.#image, { nodeId: defaults.nodeId, shardsCount }).map((assignment) => [assignment.shard, assignment]),
-    );
-    const all = Array.from({ length: shardsCount }, (_, shard) => assigned.get(shard) ?? { shard, host: [], remove: [] });
-    this.#publish(new Set(this.#image.topics.keys()), all);
-    this.#pendingChanges.wait(this.#lastChange, undefined, (failure) => {
-      if (failure === undefined) this.#events.onReady();
-    });
+    this.#publisher.setController(this.#options.defaults.nodeId);
+    this.#publisher.start(this.#image, () => this.#events.onReady());
     this.#afterCommit();
   }
 
@@ -154,33 +146,17 @@ export class Controller implements ClusterCommands {
    * that the results list as failed.
    */
   assigned(number: number, shard: number, results: readonly HostResult[]): void {
-    // Ignore partitions that had already failed. The change was applied as far as possible and must not appear rejected.
-    const isNew = (result: HostResult) => 'isRemoval' in result || !this.#viewPublisher.hasFailed(result);
-    const failures = results.flatMap((result) =>
-      'failure' in result && isNew(result) ? [[result.topicId, result.failure] as const] : [],
-    );
-    for (const result of results) {
-      if (!('isRemoval' in result)) this.#viewPublisher.record(result);
-      this.#offlineRetrier.track(result);
-    }
-    this.#outbox.done(number, shard);
-    this.#pendingChanges.shardDone(number, shard, failures);
+    this.#publisher.assigned(number, shard, results);
   }
 
   /** Called when disk space is available again, to retry partitions that failed for lack of it. */
   onDiskSpaceAvailable(): void {
-    this.#offlineRetrier.onDiskSpaceAvailable();
-  }
-
-  #assignAgain(names: readonly PartitionName[]): void {
-    const { shardsCount } = this.#options;
-    const assignments = reassign(this.#image, names, shardsCount);
-    this.#publish(new Set(names.map(topicOf)), assignments);
+    this.#publisher.onDiskSpaceAvailable();
   }
 
   /** Called when every gateway routes by this view version, and therefore by all earlier ones. */
   viewApplied(version: number): void {
-    this.#pendingChanges.viewApplied(version);
+    this.#publisher.viewApplied(version);
   }
 
   /** Handles a Raft message from another node. */
@@ -224,10 +200,7 @@ export class Controller implements ClusterCommands {
   }
 
   async alterTopic(name: string, change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>> {
-    const changed = await this.#changeTopic(
-      (image) => alterTopic(image, { name, ...change }, this.#options.defaults),
-      validateOnly,
-    );
+    const changed = await this.#changeTopic((image) => alterTopic(image, { name, ...change }), validateOnly);
     return changed.ok ? ok(undefined) : changed;
   }
 
@@ -236,8 +209,19 @@ export class Controller implements ClusterCommands {
     return deleted.ok ? ok(deleted.value.topicId) : deleted;
   }
 
-  alterTopicDefaults: ClusterCommands['alterTopicDefaults'] = async () => failed({ error: 'no-controller' });
-  electLeaders: ClusterCommands['electLeaders'] = async () => failed({ error: 'no-controller' });
+  alterTopicDefaults: ClusterCommands['alterTopicDefaults'] = async (change, validateOnly) => {
+    const decide = (image: Image) => alterTopicDefaults(image, change);
+    const result = validateOnly ? decide(this.#image) : await this.#submit(decide, () => undefined);
+    if (!result.ok) return result;
+    return new Promise((resolve) =>
+      this.#publisher.wait(this.#lastChange, undefined, (failure) => resolve(failure ? failed(failure) : ok(undefined))),
+    );
+  };
+  electLeaders: ClusterCommands['electLeaders'] = (request) =>
+    this.#submit(
+      (image) => electLeaders(image, request),
+      () => undefined,
+    );
   describeQuorum: ClusterCommands['describeQuorum'] = async () => failed({ error: 'no-controller' });
 
   allocateProducer(): Promise<Result<NewProducer, Failure>> {
@@ -246,7 +230,7 @@ export class Controller implements ClusterCommands {
   }
 
   #refillProducerIds(done: (result: Result<{ readonly first: number; readonly end: number }, Failure>) => void): void {
-    const decide = (image: Image) => allocateProducerIds(image, this.#options.defaults);
+    const decide = (image: Image) => allocateProducerIds(image, this.#options.defaults.nodeId);
     void this.#submit(decide, () => undefined).then(done);
   }
 
@@ -272,7 +256,7 @@ export class Controller implements ClusterCommands {
     const topic = image.topics.get(topicId);
     if (topic === undefined)
       return failed({ error: 'unknown-topic', message: 'the topic was deleted while the request was in progress' });
-    return ok(this.#viewPublisher.routeOf(topic));
+    return ok(this.#publisher.routeOf(topic));
   }
 
   /**
@@ -286,7 +270,7 @@ export class Controller implements ClusterCommands {
     if (!this.#isServing || this.#isStopped) return Promise.resolve(failed({ error: 'shutting-down' }));
     return new Promise((resolve) => {
       const isQueued =
-        this.#pendingChanges.count < this.#capacity &&
+        this.#publisher.pendingCount < this.#capacity &&
         this.#queue.add<A>({
           decide,
           reject: (failure) => resolve(failed(failure)),
@@ -295,7 +279,7 @@ export class Controller implements ClusterCommands {
             if (this.#isStopped) resolve(failed({ error: 'shutting-down' }));
             else if (topicId === undefined) resolve(ok(response));
             else
-              this.#pendingChanges.wait(this.#lastChange, topicId, (failure) =>
+              this.#publisher.wait(this.#lastChange, topicId, (failure) =>
                 resolve(failure === undefined ? ok(response) : failed(failure)),
               );
           },
@@ -382,20 +366,7 @@ export class Controller implements ClusterCommands {
   }
 
   #publishChanges(before: Image, touched: ReadonlySet<TopicId>): void {
-    const { shardsCount, defaults } = this.#options;
-    this.#publish(touched, assignChanges(before, this.#image, touched, { nodeId: defaults.nodeId, shardsCount }));
-  }
-
-  #publish(touched: ReadonlySet<TopicId>, assignments: readonly ShardAssignment[]): void {
-    // Gateways must stop routing to deleted topics before the shards remove them.
-    this.#viewPublisher.withdraw(this.#image, touched);
-    const number = this.#pendingChanges.add(
-      touched,
-      assignments.map(({ shard }) => shard),
-    );
-    this.#lastChange = number;
-    for (const assignment of assignments) this.#outbox.add(number, assignment);
-    this.#pendingChanges.advance(number);
+    this.#lastChange = this.#publisher.update(before, this.#image, touched);
   }
 
   /** Stops accepting commands, fails those that are pending, and closes the log. Call it before closing the data directory. */
@@ -410,10 +381,8 @@ export class Controller implements ClusterCommands {
     this.#isStopped = true;
     this.#cancelDrain?.();
     this.#cancelCommitMarker?.();
-    this.#offlineRetrier.stop();
     this.#queue.rejectAll({ error: 'shutting-down' });
-    this.#outbox.clear();
-    this.#pendingChanges.rejectAll({ error: 'shutting-down' });
+    this.#publisher.stop();
   }
 
   #fail({ code, message }: LogFailure): void {

@@ -1,7 +1,72 @@
+import { type ClusterNode, noNode } from '../../model/cluster.js';
 import type { TopicId } from '../../model/ids.js';
-import type { TopicConfigs } from '../../model/topic-config.js';
+import type { TopicConfigs, TopicDefaults } from '../../model/topic-config.js';
 import type { CompleteSettings } from '../../model/topic-settings.js';
-import type { Placement } from './records/partitions-placed.js';
+
+/** Setting values by broker setting name, such as `log.retention.hours`. */
+export type SettingValues = Readonly<Record<string, string>>;
+
+/** The committed state of one partition. Immutable. commands/partition-rules.ts decides how it changes. */
+export interface PartitionImage {
+  /** Node IDs, with the preferred leader first. Empty for a partition that `log append` created, until a node starts. */
+  readonly replicas: readonly number[];
+  /** The in-sync replicas. They hold every committed record. Empty exactly if there is no leader. */
+  readonly isr: readonly number[];
+  /** Eligible leader replicas: not in sync, but they hold every committed record. */
+  readonly elr: readonly number[];
+  /** Replicas that would be eligible, had they not restarted with records that may not have been synced. */
+  readonly lastKnownElr: readonly number[];
+  /** Replicas that reported a failure, and have neither rejoined the ISR nor restarted since. */
+  readonly failed: readonly number[];
+  /** Replicas that lost their data and have not rejoined the ISR since. */
+  readonly emptied: readonly number[];
+  /** `noNode` if the partition is offline. */
+  readonly leader: number;
+  readonly leaderEpoch: number;
+  /** Increases with every change to this state. */
+  readonly partitionEpoch: number;
+  /** The leader epoch of the last election that may have lost committed records, or -1. */
+  readonly uncleanEpoch: number;
+}
+
+/** Sanity limit. Partition counts are stored in 32 bits, but no real topic is larger than this. */
+export const topicPartitionsMax = 1_000_000;
+
+/** The state of a partition that has no replicas yet. */
+export const unplaced: PartitionImage = {
+  replicas: [],
+  isr: [],
+  elr: [],
+  lastKnownElr: [],
+  failed: [],
+  emptied: [],
+  leader: noNode,
+  leaderEpoch: 0,
+  partitionEpoch: 0,
+  uncleanEpoch: -1,
+};
+
+/** A node as of its last registration. One that last ran a release without registration has the broker epoch 0. */
+export interface NodeImage extends ClusterNode {
+  /** Identifies the data directory. It changes when the disk is wiped. */
+  readonly directoryId: string;
+  /** The node's Raft ID. */
+  readonly memberId: number;
+  /** A random ID that the node's process chose when it started. */
+  readonly runId: string;
+  /** The start count from the directory's superblock. */
+  readonly startCount: number;
+  /** The metadata versions that the node's release can read. */
+  readonly metadataVersions: { readonly min: number; readonly max: number };
+  /** The topic defaults among the settings that the node was started with. */
+  readonly settings: SettingValues;
+}
+
+/** The number of replicas and of preferred leaders on one node, by shard. */
+export interface NodeLoad {
+  readonly replicas: readonly number[];
+  readonly leaders: readonly number[];
+}
 
 /** The metadata of one topic. Immutable: any change replaces it. */
 export interface TopicImage {
@@ -11,7 +76,12 @@ export interface TopicImage {
   readonly configs: TopicConfigs;
   /** The log settings derived from the configs, as recovery reads them. */
   readonly settings: CompleteSettings;
-  readonly partitions: readonly Placement[];
+  /**
+   * The last broker epoch issued before the topic changed from `buffered` to `fsync`, or 0. Node runs up to that epoch may
+   * hold acknowledged records that they have not synced.
+   */
+  readonly bufferedUntilEpoch: number;
+  readonly partitions: readonly PartitionImage[];
 }
 
 /** The cluster's metadata as of one position in the metadata log. Immutable. */
@@ -28,8 +98,17 @@ export interface Image {
   readonly partitionsCount: number;
   /** Producer IDs below this value may already be in use. */
   readonly producerIdsEnd: number;
-  /** The start count of each node, by node ID. */
-  readonly nodes: ReadonlyMap<number, number>;
+  readonly nodes: ReadonlyMap<number, NodeImage>;
+  /** The load of each node, derived from `topics`, so that placing a partition need not scan all others. */
+  readonly loads: ReadonlyMap<number, NodeLoad>;
+  /** The version of the records that the cluster writes. 0 until a node has registered. */
+  readonly metadataVersion: number;
+  /** Topic defaults from the settings that nodes were started with. */
+  readonly staticSettings: SettingValues;
+  /** Topic defaults that were set at run time. They override the static ones. */
+  readonly dynamicSettings: SettingValues;
+  /** The defaults that result from both. The object is replaced only when one of them is set. */
+  readonly topicDefaults: TopicDefaults;
 }
 
 export const emptyImage: Image = {
@@ -41,7 +120,28 @@ export const emptyImage: Image = {
   partitionsCount: 0,
   producerIdsEnd: 0,
   nodes: new Map(),
+  loads: new Map(),
+  metadataVersion: 0,
+  staticSettings: {},
+  dynamicSettings: {},
+  topicDefaults: {},
 };
+
+/** The highest broker epoch that any node has been given. */
+export function lastBrokerEpoch({ nodes }: Pick<Image, 'nodes'>): number {
+  let last = 0;
+  for (const { brokerEpoch } of nodes.values()) last = Math.max(last, brokerEpoch);
+  return last;
+}
+
+/** The nodes as shards and gateways see them, in order of their IDs. */
+export function clusterNodesOf({ nodes }: Image): readonly ClusterNode[] {
+  return [...nodes.values()]
+    .map(({ nodeId, brokerEpoch, state, rack, shardsCount, version, peer, gateway, kafka }) => {
+      return { nodeId, brokerEpoch, state, rack, shardsCount, version, peer, gateway, kafka };
+    })
+    .sort((a, b) => a.nodeId - b.nodeId);
+}
 
 /** Returns the name's key in the collision map, or `undefined` if no other name can collide with it. */
 export function collisionKey(name: string): string | undefined {

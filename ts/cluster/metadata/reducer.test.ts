@@ -6,22 +6,24 @@ import { assignAll, assignChanges } from '../assignments/diff.js';
 import { addPartitions } from '../commands/add-partitions.js';
 import { allocateProducerIds } from '../commands/allocate-producer-ids.js';
 import { alterTopic } from '../commands/alter-topic.js';
+import { nextStart } from '../commands/cluster.fixture.js';
 import { createTopic } from '../commands/create-topic.js';
 import type { ClusterDefaults, Decision } from '../commands/decision.js';
 import { deleteTopic } from '../commands/delete-topic.js';
-import { startNode } from '../commands/start-node.js';
+import { registerNode } from '../commands/register-node.js';
 import { emptyImage, type Image } from './image.js';
 import { decodeRecords, encodeRecords, type MetadataRecord } from './records/record.js';
 import { type Delta, reduce } from './reducer.js';
 import { snapshotRecords } from './snapshot.js';
 
 const defaults: ClusterDefaults = {
-  nodeId: 1,
   partitions: 2,
   replicationFactor: 1,
   partitionsMax: 60,
-  topicDefaults: {},
 };
+
+const startNode = (image: Image, nodeId: number, startCount: number, settings = {}) =>
+  registerNode(image, { ...nextStart(image, nodeId, settings), startCount });
 
 type Step =
   | { readonly kind: 'create'; readonly name: string; readonly partitions: number | undefined }
@@ -63,17 +65,13 @@ function decide(image: Image, step: Step, number: number): Decision<unknown> {
     case 'grow':
       return addPartitions(image, step, defaults);
     case 'alter':
-      return alterTopic(image, step, defaults);
+      return alterTopic(image, step);
     case 'delete':
       return deleteTopic(image, step);
     case 'producer':
-      return allocateProducerIds(image, defaults);
+      return allocateProducerIds(image, 1);
     case 'start':
-      return startNode(
-        image,
-        { nodeId: 1, startCount: (image.nodes.get(1) ?? 0) + step.by, freshClusterId: `cluster ${number}` },
-        defaults,
-      );
+      return startNode(image, 1, (image.nodes.get(1)?.startCount ?? 0) + step.by);
   }
 }
 
@@ -101,7 +99,7 @@ function history(steps: readonly Step[]): {
   return { images, batches };
 }
 
-const steps = fc.array(step, { maxLength: 40 });
+const steps = fc.array(step, { maxLength: 40 }).map((rest): readonly Step[] => [{ kind: 'start', by: 1 }, ...rest]);
 
 test('the reducer accepts the records of every command, and image invariants hold', () => {
   fc.assert(
@@ -147,8 +145,8 @@ test('a node start gives all its partitions a new leader epoch equal to the star
   fc.assert(
     fc.property(steps, (given) => {
       const image = history(given).images.at(-1) ?? emptyImage;
-      const startCount = (image.nodes.get(1) ?? 0) + 5;
-      const started = startNode(image, { nodeId: 1, startCount, freshClusterId: 'x' }, defaults);
+      const startCount = (image.nodes.get(1)?.startCount ?? 0) + 5;
+      const started = startNode(image, 1, startCount);
       const after = reduced(image, started.ok ? started.value.records : []).after;
       for (const topic of after.topics.values()) {
         for (const { leader, leaderEpoch } of topic.partitions)
@@ -167,13 +165,21 @@ test('incremental assignments add up to the full assignment at startup', () => {
       for (const records of history(given).batches) {
         const { before, after, touched } = reduced(image, records);
         for (const { shard, host, remove } of assignChanges(before, after, touched, layout)) {
-          for (const partition of host) hosted.set(`${partition.topicId}/${partition.partition}`, { shard, ...partition });
+          for (const partition of host)
+            hosted.set(`${partition.topicId}/${partition.partition}`, { shard, settings: partition.settings });
           for (const { topicId, partition } of remove) expect(hosted.delete(`${topicId}/${partition}`)).toBe(true);
         }
         image = after;
       }
       const all = assignAll(image, layout).flatMap(({ shard, host }) => host.map((partition) => ({ shard, ...partition })));
-      expect(new Map(all.map((partition) => [`${partition.topicId}/${partition.partition}`, partition]))).toEqual(hosted);
+      expect(
+        new Map(
+          all.map((partition) => [
+            `${partition.topicId}/${partition.partition}`,
+            { shard: partition.shard, settings: partition.settings },
+          ]),
+        ),
+      ).toEqual(hosted);
     }),
   );
 });
@@ -242,11 +248,11 @@ test('a topic created by log append gets configs from its settings, and a leader
     configs: { 'retention.ms': '5', 'flush.messages': '1' },
     partitions: [{ leader: 0 }, { leader: 0 }],
   });
-  const started = startNode(image, { nodeId: 7, startCount: 3, freshClusterId: 'x' }, defaults);
+  const started = startNode(image, 7, 3);
   const after = reduced(image, started.ok ? started.value.records : []).after;
-  expect(after.topics.get(topicId)?.partitions).toEqual([
-    { leader: 7, leaderEpoch: 3 },
-    { leader: 7, leaderEpoch: 3 },
+  expect(after.topics.get(topicId)?.partitions).toMatchObject([
+    { replicas: [7], isr: [7], leader: 7, leaderEpoch: 3 },
+    { replicas: [7], isr: [7], leader: 7, leaderEpoch: 3 },
   ]);
   expect(after.topics.get(topicId)).toMatchObject({
     configs: { 'retention.ms': '5' },
@@ -255,9 +261,10 @@ test('a topic created by log append gets configs from its settings, and a leader
 });
 
 test('a change by log append becomes a topic config, but broker defaults do not', () => {
-  const topicDefaults = { 'retention.ms': { value: '5', given: [] } };
-  const result = createTopic(emptyImage, { name: 'a', configs: {}, topicId }, { ...defaults, topicDefaults });
-  const image = reduced(emptyImage, result.ok ? result.value.records : []).after;
+  const start = startNode(emptyImage, 1, 1, { 'log.retention.ms': '5' });
+  const started = reduced(emptyImage, start.ok ? start.value.records : []).after;
+  const result = createTopic(started, { name: 'a', configs: {}, topicId }, defaults);
+  const image = reduced(started, result.ok ? result.value.records : []).after;
   const settings = image.topics.get(topicId)?.settings ?? logDefaults;
   expect(settings.retentionMs).toBe(5);
   const changed = reduced(image, [{ type: 'topic-configured', topicId, settings: { ...settings, durability: 'buffered' } }]);

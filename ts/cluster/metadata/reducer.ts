@@ -1,29 +1,59 @@
 // The metadata reducer: (image, records) → image, with the same result on every node. It never throws. Records that
 // contradict the image produce an error, which during replay means that the log is corrupt.
 
+import { noNode } from '../../model/cluster.js';
 import type { TopicId } from '../../model/ids.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import { clusterTopicDefaults, topicDefaultsError } from '../../model/topic-defaults.js';
 import { configsOf } from '../../model/topic-settings.js';
-import { collisionKey, type Image, type TopicImage } from './image.js';
+import {
+  collisionKey,
+  type Image,
+  lastBrokerEpoch,
+  type NodeImage,
+  type TopicImage,
+  topicPartitionsMax,
+  unplaced,
+} from './image.js';
+import { LoadsDraft } from './loads.js';
+import { epochMax, ledAlone, partitionContradiction } from './partition-state.js';
 import type { NodeStarted } from './records/node-started.js';
-import type { PartitionsPlaced, Placement } from './records/partitions-placed.js';
+import type { NodeStateChanged } from './records/node-state-changed.js';
+import type { PartitionChange } from './records/partitions-changed.js';
+import type { PartitionsPlaced } from './records/partitions-placed.js';
+import type { ProducerIdsTaken } from './records/producer-ids-taken.js';
 import type { MetadataRecord } from './records/record.js';
+import type { TopicConfigured } from './records/topic-configured.js';
 import type { TopicCreated } from './records/topic-created.js';
+import type { TopicDefaultsSet } from './records/topic-defaults-set.js';
 import type { TopicGrown } from './records/topic-grown.js';
 
 /** The effect of a batch of records on an image. */
 export interface Delta {
   readonly before: Image;
   readonly after: Image;
-  /** Topics that were created, changed or deleted. */
+  /** Topics that were created, changed or deleted. A change to the topic defaults touches every topic. */
   readonly touched: ReadonlySet<TopicId>;
 }
 
-/** Leader 0 marks a partition that was created offline. It gets a leader when a broker starts. */
-const unplaced: Placement = { leader: 0, leaderEpoch: 0 };
-const leaderEpochMax = 2 ** 31 - 1;
-/** Sanity limit. Partition counts are stored in 32 bits, but no real topic is larger than this. */
-const partitionsMax = 1_000_000;
+/** What is known about a node from a release without registration, apart from its ID and start count. */
+const unregistered: NodeImage = {
+  nodeId: noNode,
+  brokerEpoch: 0,
+  state: 'fenced',
+  rack: undefined,
+  shardsCount: 1,
+  version: '',
+  peer: undefined,
+  gateway: '',
+  kafka: [],
+  directoryId: '',
+  memberId: 0,
+  runId: '',
+  startCount: 0,
+  metadataVersions: { min: 1, max: 1 },
+  settings: {},
+};
 
 export function reduce(before: Image, records: readonly MetadataRecord[]): Result<Delta, string> {
   const draft = new Draft(before);
@@ -34,6 +64,7 @@ export function reduce(before: Image, records: readonly MetadataRecord[]): Resul
 /** Builds the next image. Each map is copied on its first write, once for any number of records. */
 export class Draft {
   readonly touched = new Set<TopicId>();
+  readonly #loads: LoadsDraft;
   #image: Image;
   #topics: Map<TopicId, TopicImage> | undefined;
   #byName: Map<string, TopicImage> | undefined;
@@ -42,6 +73,7 @@ export class Draft {
 
   constructor(before: Image) {
     this.#image = before;
+    this.#loads = new LoadsDraft(before.loads);
   }
 
   /** The current state. It shares maps with the draft, so keep it only if no more records will be applied. */
@@ -53,6 +85,7 @@ export class Draft {
       byName: this.#byName ?? byName,
       collisions: this.#collisions ?? collisions,
       deleted: this.#deleted ?? deleted,
+      loads: this.#loads.current,
     };
   }
 
@@ -72,24 +105,31 @@ export class Draft {
       case 'topic-grown':
         return this.#grow(record);
       case 'topic-configured':
-        return this.#change(record.topicId, (topic) => ({
-          ...topic,
-          settings: record.settings,
-          configs: configsOf(record.settings, topic),
-        }));
+        return this.#configure(record);
+      case 'topic-was-buffered':
+        return this.#change(record.topicId, (topic) => ({ ...topic, bufferedUntilEpoch: record.brokerEpoch }));
       case 'topic-configs-set':
         return this.#change(record.topicId, (topic) => ({ ...topic, configs: record.configs }));
       case 'topic-deleted':
         return this.#delete(record.topicId);
       case 'partitions-placed':
         return this.#place(record);
+      case 'partitions-changed':
+        return this.#changePartitions(record.topicId, record.changes);
       case 'node-started':
         return this.#start(record);
       case 'node-known':
-        this.#setStartCount(record.nodeId, record.startCount);
-        return undefined;
+        return this.#setStartCount(record.nodeId, record.startCount);
+      case 'node-registered':
+        return this.#register(record.node);
+      case 'node-state-changed':
+        return this.#setNodeState(record);
+      case 'topic-defaults-set':
+        return this.#setTopicDefaults(record);
+      case 'metadata-version-set':
+        return this.#setMetadataVersion(record.version);
       case 'producer-ids-taken':
-        return this.#takeProducerIds(record.end);
+        return this.#takeProducerIds(record);
       case 'cluster-named':
         return this.#setClusterId(record.clusterId);
     }
@@ -98,16 +138,16 @@ export class Draft {
   #create({ topicId, name, partitions, settings }: TopicCreated): string | undefined {
     if (this.#topic(topicId) !== undefined || this.#deletedIds().has(topicId)) return `topic ID ${topicId} is used twice`;
     if (this.#names().has(name)) return `topic ${name} is created twice`;
-    if (partitions > partitionsMax) return `topic ${name} has too many partitions (${partitions})`;
+    if (partitions > topicPartitionsMax) return `topic ${name} has too many partitions (${partitions})`;
     const placements = Array.from({ length: partitions }, () => unplaced);
-    this.#put({ topicId, name, settings, configs: configsOf(settings), partitions: placements });
+    this.#put({ topicId, name, settings, configs: configsOf(settings), bufferedUntilEpoch: 0, partitions: placements });
     this.#updateCollisions(name, (names) => names.add(name));
     this.#addPartitionsCount(partitions);
     return undefined;
   }
 
   #grow({ topicId, partitions }: TopicGrown): string | undefined {
-    if (partitions > partitionsMax) return `a topic grows to too many partitions (${partitions})`;
+    if (partitions > topicPartitionsMax) return `a topic grows to too many partitions (${partitions})`;
     return this.#change(topicId, (topic) => {
       const added = Math.max(0, partitions - topic.partitions.length);
       this.#addPartitionsCount(added);
@@ -115,19 +155,38 @@ export class Draft {
     });
   }
 
+  #configure({ topicId, settings }: TopicConfigured): string | undefined {
+    return this.#change(topicId, (topic) => {
+      const endsBuffering = topic.settings.durability === 'buffered' && settings.durability === 'fsync';
+      const bufferedUntilEpoch = endsBuffering ? lastBrokerEpoch(this.#image) : topic.bufferedUntilEpoch;
+      return { ...topic, settings, configs: configsOf(settings, topic), bufferedUntilEpoch };
+    });
+  }
+
   #place({ topicId, first, placements }: PartitionsPlaced): string | undefined {
+    const known = this.#topic(topicId)?.partitions ?? [];
+    const changes = placements.map(({ leader, leaderEpoch }, index) => {
+      const partition = first + index;
+      return { partition, state: leader === noNode ? unplaced : ledAlone(known[partition] ?? unplaced, leader, leaderEpoch) };
+    });
+    return this.#changePartitions(topicId, changes);
+  }
+
+  #changePartitions(topicId: TopicId, changes: readonly PartitionChange[]): string | undefined {
     const topic = this.#topic(topicId);
     if (topic === undefined) return unknownTopicError(topicId);
-    if (first + placements.length > topic.partitions.length)
-      return `topic ${topic.name} has no partition ${first + placements.length - 1}`;
-    const lowered = placements.find(
-      (placement, index) => placement.leaderEpoch < (topic.partitions[first + index]?.leaderEpoch ?? 0),
-    );
-    if (lowered !== undefined) return `a leader epoch of topic ${topic.name} decreases to ${lowered.leaderEpoch}`;
-    return this.#change(topicId, (known) => ({
-      ...known,
-      partitions: [...known.partitions.slice(0, first), ...placements, ...known.partitions.slice(first + placements.length)],
-    }));
+    const partitions = [...topic.partitions];
+    const count = this.#loads.counterFor(topicId);
+    for (const { partition, state } of changes) {
+      const before = partitions[partition];
+      if (before === undefined) return `topic ${topic.name} has no partition ${partition}`;
+      const contradiction = partitionContradiction(before, state);
+      if (contradiction !== undefined) return `in partition ${partition} of topic ${topic.name}, ${contradiction}`;
+      if (before.replicas.length === 0) count(partition, state.replicas, 1);
+      partitions[partition] = state;
+    }
+    this.#put({ ...topic, partitions });
+    return undefined;
   }
 
   #delete(topicId: TopicId): string | undefined {
@@ -140,32 +199,73 @@ export class Draft {
     this.#deleted.set(topicId, topic.name);
     this.touched.add(topicId);
     this.#addPartitionsCount(-topic.partitions.length);
+    const count = this.#loads.counterFor(topicId);
+    for (const [partition, { replicas }] of topic.partitions.entries()) count(partition, replicas, -1);
     return undefined;
   }
 
   #start({ nodeId, startCount }: NodeStarted): string | undefined {
-    if (nodeId === 0) return 'a start record has the invalid node ID 0';
-    const known = this.#image.nodes.get(nodeId) ?? 0;
-    if (startCount <= known || startCount > leaderEpochMax)
+    const known = this.#image.nodes.get(nodeId)?.startCount ?? 0;
+    if (startCount <= known || startCount > epochMax)
       return `node ${nodeId} has the invalid start count ${startCount} after ${known}`;
-    for (const topic of (this.#topics ?? this.#image.topics).values()) {
-      if (!topic.partitions.some(({ leader }) => isClaimedBy(leader, nodeId))) continue;
-      const partitions = topic.partitions.map((placement) => bumpEpoch(placement, nodeId, startCount));
-      if (partitions.some(({ leaderEpoch }) => leaderEpoch > leaderEpochMax))
-        return `topic ${topic.name} has exhausted its leader epochs`;
-      this.#put({ ...topic, partitions });
+    const invalid = this.#setStartCount(nodeId, startCount);
+    if (invalid !== undefined) return invalid;
+    for (const { topicId, partitions } of this.#allTopics().values()) {
+      const changes: PartitionChange[] = [];
+      for (const [partition, before] of partitions.entries()) {
+        if (before.replicas.some((replica) => replica !== nodeId)) continue;
+        changes.push({ partition, state: ledAlone(before, nodeId, Math.max(before.leaderEpoch + 1, startCount)) });
+      }
+      const contradiction = changes.length === 0 ? undefined : this.#changePartitions(topicId, changes);
+      if (contradiction !== undefined) return contradiction;
     }
-    this.#setStartCount(nodeId, startCount);
     return undefined;
   }
 
-  #setStartCount(nodeId: number, startCount: number): void {
-    this.#image = { ...this.#image, nodes: new Map(this.#image.nodes).set(nodeId, startCount) };
+  #setStartCount(nodeId: number, startCount: number): string | undefined {
+    return this.#putNode({ ...(this.#image.nodes.get(nodeId) ?? unregistered), nodeId, startCount });
   }
 
-  #takeProducerIds(end: number): string | undefined {
-    if (end < this.#image.producerIdsEnd)
-      return `the end of the allocated producer IDs decreases from ${this.#image.producerIdsEnd} to ${end}`;
+  #register(node: NodeImage): string | undefined {
+    const known = this.#image.nodes.get(node.nodeId)?.brokerEpoch ?? 0;
+    if (node.brokerEpoch <= known) return `node ${node.nodeId} registers with broker epoch ${node.brokerEpoch} after ${known}`;
+    return this.#putNode(node);
+  }
+
+  #setNodeState({ nodeId, brokerEpoch, state }: NodeStateChanged): string | undefined {
+    const node = this.#image.nodes.get(nodeId);
+    if (node?.brokerEpoch !== brokerEpoch) return `node ${nodeId} is not registered with broker epoch ${brokerEpoch}`;
+    return this.#putNode({ ...node, state });
+  }
+
+  #putNode(node: NodeImage): string | undefined {
+    if (node.nodeId === noNode) return 'a record has the invalid node ID 0';
+    if (node.shardsCount === 0) return `node ${node.nodeId} has no shards`;
+    this.#image = { ...this.#image, nodes: new Map(this.#image.nodes).set(node.nodeId, node) };
+    this.#loads.setShardsCount(node.nodeId, node.shardsCount, this.#allTopics());
+    return undefined;
+  }
+
+  #setTopicDefaults({ staticSettings, dynamicSettings }: TopicDefaultsSet): string | undefined {
+    const invalid = topicDefaultsError(staticSettings) ?? topicDefaultsError(dynamicSettings);
+    if (invalid !== undefined) return invalid;
+    const topicDefaults = clusterTopicDefaults(staticSettings, dynamicSettings);
+    this.#image = { ...this.#image, staticSettings, dynamicSettings, topicDefaults };
+    for (const topicId of this.#allTopics().keys()) this.touched.add(topicId);
+    return undefined;
+  }
+
+  #setMetadataVersion(metadataVersion: number): string | undefined {
+    const known = this.#image.metadataVersion;
+    if (metadataVersion < known) return `the metadata version decreases from ${known} to ${metadataVersion}`;
+    this.#image = { ...this.#image, metadataVersion };
+    return undefined;
+  }
+
+  #takeProducerIds({ nodeId, end }: ProducerIdsTaken): string | undefined {
+    const known = this.#image.producerIdsEnd;
+    if (end < known) return `the end of the allocated producer IDs decreases from ${known} to ${end}`;
+    if (end === known && nodeId !== noNode) return `the block of producer IDs that ends at ${end} overlaps an earlier one`;
     this.#image = { ...this.#image, producerIdsEnd: end };
     return undefined;
   }
@@ -195,7 +295,11 @@ export class Draft {
   }
 
   #topic(topicId: TopicId): TopicImage | undefined {
-    return (this.#topics ?? this.#image.topics).get(topicId);
+    return this.#allTopics().get(topicId);
+  }
+
+  #allTopics(): ReadonlyMap<TopicId, TopicImage> {
+    return this.#topics ?? this.#image.topics;
   }
 
   #names(): ReadonlyMap<string, TopicImage> {
@@ -226,16 +330,6 @@ export class Draft {
     this.#byName ??= new Map(this.#image.byName);
     return this.#byName;
   }
-}
-
-function isClaimedBy(leader: number, nodeId: number): boolean {
-  return leader === nodeId || leader === 0;
-}
-
-function bumpEpoch({ leader, leaderEpoch }: Placement, nodeId: number, startCount: number): Placement {
-  return isClaimedBy(leader, nodeId)
-    ? { leader: nodeId, leaderEpoch: Math.max(leaderEpoch + 1, startCount) }
-    : { leader, leaderEpoch };
 }
 
 function unknownTopicError(topicId: TopicId): string {

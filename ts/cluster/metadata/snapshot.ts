@@ -1,5 +1,5 @@
 import { logDefaults } from '../../model/topic-settings.js';
-import type { Image, TopicImage } from './image.js';
+import type { Image, NodeImage, TopicImage } from './image.js';
 import type { MetadataRecord } from './records/record.js';
 
 /**
@@ -7,24 +7,33 @@ import type { MetadataRecord } from './records/record.js';
  * records that they replace.
  */
 export function snapshotRecords(image: Image): readonly MetadataRecord[] {
-  const { clusterId, producerIdsEnd } = image;
+  const { clusterId, producerIdsEnd, metadataVersion, staticSettings, dynamicSettings } = image;
   return [
     ...(clusterId === undefined ? [] : [{ type: 'cluster-named', clusterId } as const]),
-    // Deleted topics come first, because a name may have been reused under a new ID.
+    { type: 'metadata-version-set', version: metadataVersion },
+    { type: 'topic-defaults-set', staticSettings, dynamicSettings },
+    ...[...image.nodes.values()].map(nodeRecord),
+    // Deleted topics precede the others, because a name may have been reused under a new ID.
     ...[...image.deleted].flatMap(([topicId, name]): readonly MetadataRecord[] => [
       { type: 'topic-created', topicId, name, partitions: 0, settings: logDefaults },
       { type: 'topic-deleted', topicId },
     ]),
     ...[...image.topics.values()].flatMap(topicRecords),
-    ...[...image.nodes].map(([nodeId, startCount]) => ({ type: 'node-known', nodeId, startCount }) as const),
     { type: 'producer-ids-taken', nodeId: 0, end: producerIdsEnd },
   ];
 }
 
-function topicRecords({ topicId, name, settings, configs, partitions }: TopicImage): readonly MetadataRecord[] {
+function nodeRecord(node: NodeImage): MetadataRecord {
+  const { nodeId, startCount, brokerEpoch } = node;
+  return brokerEpoch === 0 ? { type: 'node-known', nodeId, startCount } : { type: 'node-registered', node };
+}
+
+function topicRecords(topic: TopicImage): readonly MetadataRecord[] {
+  const { topicId, name, settings, configs, bufferedUntilEpoch, partitions } = topic;
   return [
     { type: 'topic-created', topicId, name, partitions: partitions.length, settings },
     { type: 'topic-configs-set', topicId, configs },
-    { type: 'partitions-placed', topicId, first: 0, placements: partitions },
+    ...(bufferedUntilEpoch === 0 ? [] : [{ type: 'topic-was-buffered', topicId, brokerEpoch: bufferedUntilEpoch } as const]),
+    { type: 'partitions-changed', topicId, changes: partitions.map((state, partition) => ({ partition, state })) },
   ];
 }

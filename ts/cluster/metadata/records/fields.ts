@@ -36,6 +36,13 @@ export class FieldWriter {
     return this;
   }
 
+  /** Writes a non-negative safe integer, seven bits per byte, lowest first. The top bit is set on all but the last byte. */
+  varint(value: number): this {
+    let rest = value;
+    for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) this.u8(0x80 + (rest % 0x80));
+    return this.u8(rest);
+  }
+
   raw(bytes: Uint8Array): this {
     const at = this.#claim(bytes.length);
     this.#bytes.set(bytes, at);
@@ -49,6 +56,14 @@ export class FieldWriter {
 
   text(value: string): this {
     return this.sized(encoder.encode(value));
+  }
+
+  /** Writes a u32 count, then each key and value as text, in key order. */
+  texts(values: Readonly<Record<string, string>>): this {
+    const entries = Object.entries(values).sort(([a], [b]) => (a < b ? -1 : 1));
+    this.u32(entries.length);
+    for (const [key, value] of entries) this.text(key).text(value);
+    return this;
   }
 
   /** Reserves space and returns its position. Call it before reading `#bytes` or `#view`, because it may replace them. */
@@ -110,6 +125,16 @@ export class FieldReader {
     return Number(value);
   }
 
+  varint(): number {
+    let value = 0;
+    for (let scale = 1; scale <= Number.MAX_SAFE_INTEGER; scale *= 0x80) {
+      const byte = this.u8();
+      value += (byte & 0x7f) * scale;
+      if (byte < 0x80 && Number.isSafeInteger(value)) return value;
+    }
+    throw new BadField('a varint exceeds the safe integer range');
+  }
+
   raw(size: number): Uint8Array {
     const at = this.#take(size);
     return this.#bytes.subarray(at, at + size);
@@ -128,12 +153,15 @@ export class FieldReader {
     }
   }
 
+  texts(): Readonly<Record<string, string>> {
+    return Object.fromEntries(this.list(() => [this.text(), this.text()] as const));
+  }
+
   /**
    * Reads a count-prefixed list. Each item takes at least one byte, so a bogus count is rejected before anything is
    * allocated.
    */
-  list<T>(read: (index: number) => T): readonly T[] {
-    const count = this.u32();
+  list<T>(read: (index: number) => T, count = this.u32()): readonly T[] {
     if (count > u32Max || count > this.remaining)
       throw new BadField(`a list of ${count} items cannot fit in ${this.remaining} bytes`);
     return Array.from({ length: count }, (_, index) => read(index));

@@ -1,8 +1,8 @@
 import type { Kind } from './kind.js';
 
 /**
- * Records a node's start count in a snapshot. Unlike `NodeStarted`, it changes no leader epoch. Layout: node u32 · start
- * count u64.
+ * Records, in a snapshot, the start count of a node that has never registered. Unlike `NodeStarted`, it changes no leader
+ * epoch. Layout: node u32 · start count u64.
  */
 export interface NodeKnown {
   readonly type: 'node-known';

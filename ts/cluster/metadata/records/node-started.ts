@@ -1,8 +1,8 @@
 import type { Kind } from './kind.js';
 
 /**
- * A node has started, with the start count from its superblock. Every partition that it leads, and every partition without
- * a leader, gets a new leader epoch (durability.md rule 15): the larger of the start count and the old epoch plus one.
+ * The cluster's only node has started, with the start count from its superblock. It becomes the leader of every partition
+ * that no other node has a replica of, under a new leader epoch (durability.md rule 15): the larger of the start count and the old epoch plus one.
  * Layout: node u32 · start count u64.
  */
 export interface NodeStarted {

@@ -3,15 +3,15 @@ import type { Kind } from './kind.js';
 import { decodeTopicId, encodeTopicId } from './topic-id.js';
 
 /** A partition's leader and leader epoch. */
-export interface Placement {
+interface Placement {
   /** 0 if the partition has no leader because the topic was created offline. */
   readonly leader: number;
   readonly leaderEpoch: number;
 }
 
 /**
- * Sets the placements of a topic's partitions, starting at `first`. Layout: topic ID (16 bytes) · first u32 · count u32 ·
- * leader u32 and leader epoch u32 per partition.
+ * Gives a topic's partitions, starting at `first`, one replica each. Only releases without replication wrote this record.
+ * Layout: topic ID (16 bytes) · first u32 · count u32 · leader u32 and leader epoch u32 per partition.
  */
 export interface PartitionsPlaced {
   readonly type: 'partitions-placed';

@@ -1,6 +1,9 @@
 import type { Kind } from './kind.js';
 
-/** Producer IDs below `end` are allocated to a node and may be in use. Layout: node u32 · end u64. */
+/**
+ * Producer IDs below `end` may be in use. Those above the previous end belong to the node, which is 0 in a snapshot. Layout:
+ * node u32 · end u64.
+ */
 export interface ProducerIdsTaken {
   readonly type: 'producer-ids-taken';
   readonly nodeId: number;

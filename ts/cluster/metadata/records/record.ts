@@ -9,15 +9,21 @@ import { failed, ok, type Result } from '../../../model/result.js';
 import { type ClusterNamed, clusterNamed } from './cluster-named.js';
 import { BadField, FieldReader, FieldWriter } from './fields.js';
 import type { Kind } from './kind.js';
+import { type MetadataVersionSet, metadataVersionSet } from './metadata-version-set.js';
 import { type NodeKnown, nodeKnown } from './node-known.js';
+import { type NodeRegistered, nodeRegistered } from './node-registered.js';
 import { type NodeStarted, nodeStarted } from './node-started.js';
+import { type NodeStateChanged, nodeStateChanged } from './node-state-changed.js';
+import { type PartitionsChanged, partitionsChanged } from './partitions-changed.js';
 import { type PartitionsPlaced, partitionsPlaced } from './partitions-placed.js';
 import { type ProducerIdsTaken, producerIdsTaken } from './producer-ids-taken.js';
 import { type TopicConfigsSet, topicConfigsSet } from './topic-configs-set.js';
 import { type TopicConfigured, topicConfigured } from './topic-configured.js';
 import { type TopicCreated, topicCreated } from './topic-created.js';
+import { type TopicDefaultsSet, topicDefaultsSet } from './topic-defaults-set.js';
 import { type TopicDeleted, topicDeleted } from './topic-deleted.js';
 import { type TopicGrown, topicGrown } from './topic-grown.js';
+import { type TopicWasBuffered, topicWasBuffered } from './topic-was-buffered.js';
 
 export type MetadataRecord =
   | TopicCreated
@@ -29,7 +35,13 @@ export type MetadataRecord =
   | NodeStarted
   | NodeKnown
   | ProducerIdsTaken
-  | ClusterNamed;
+  | ClusterNamed
+  | NodeRegistered
+  | NodeStateChanged
+  | PartitionsChanged
+  | TopicDefaultsSet
+  | MetadataVersionSet
+  | TopicWasBuffered;
 
 type KindOf<T extends MetadataRecord['type']> = Kind<Extract<MetadataRecord, { type: T }>>;
 
@@ -44,6 +56,12 @@ const kinds: { readonly [T in MetadataRecord['type']]: KindOf<T> } = {
   'node-known': nodeKnown,
   'producer-ids-taken': producerIdsTaken,
   'cluster-named': clusterNamed,
+  'node-registered': nodeRegistered,
+  'node-state-changed': nodeStateChanged,
+  'partitions-changed': partitionsChanged,
+  'topic-defaults-set': topicDefaultsSet,
+  'metadata-version-set': metadataVersionSet,
+  'topic-was-buffered': topicWasBuffered,
 };
 
 const byKind: ReadonlyMap<number, Kind<MetadataRecord>> = new Map(

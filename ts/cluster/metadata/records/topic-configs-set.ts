@@ -17,13 +17,9 @@ export const topicConfigsSet: Kind<TopicConfigsSet> = {
   kind: 5,
   encode({ topicId, configs }, fields) {
     encodeTopicId(topicId, fields);
-    const entries = Object.entries(configs).sort(([a], [b]) => (a < b ? -1 : 1));
-    fields.u32(entries.length);
-    for (const [key, value] of entries) fields.text(key).text(value);
+    fields.texts(configs);
   },
   decode(fields) {
-    const topicId = decodeTopicId(fields);
-    const entries = fields.list(() => [fields.text(), fields.text()] as const);
-    return { type: 'topic-configs-set', topicId, configs: Object.fromEntries(entries) };
+    return { type: 'topic-configs-set', topicId: decodeTopicId(fields), configs: fields.texts() };
   },
 };

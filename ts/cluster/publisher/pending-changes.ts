@@ -12,7 +12,8 @@ interface Waiter {
  */
 interface PendingChange {
   readonly number: number;
-  readonly touched: ReadonlySet<TopicId>;
+  /** The topics that the change's assignments concern. */
+  readonly assigned: ReadonlySet<TopicId>;
   readonly shardsLeft: Set<number>;
   /** The view version that the gateways must reach. `undefined` while shards are still applying the change. */
   version: number | undefined;
@@ -23,7 +24,7 @@ interface PendingChange {
 
 export interface PendingChangeEvents {
   /** Called when all shards are done. Publishes the change and returns its view version. */
-  publish(touched: ReadonlySet<TopicId>): number;
+  publish(number: number, assigned: ReadonlySet<TopicId>): number;
 }
 
 /** Tracks committed changes until the shards and gateways have applied them. They may complete in any order. */
@@ -42,12 +43,12 @@ export class PendingChanges {
   }
 
   /** Starts tracking a change. Returns the number with which shards acknowledge it. */
-  add(touched: ReadonlySet<TopicId>, shards: Iterable<number>): number {
+  add(assigned: ReadonlySet<TopicId>, shards: Iterable<number>): number {
     this.#lastNumber += 1;
     const number = this.#lastNumber;
     this.#pending.set(number, {
       number,
-      touched,
+      assigned,
       shardsLeft: new Set(shards),
       version: undefined,
       failures: new Map(),
@@ -74,7 +75,7 @@ export class PendingChanges {
   advance(number: number): void {
     const change = this.#pending.get(number);
     if (change === undefined || change.shardsLeft.size > 0) return;
-    change.version ??= this.#events.publish(change.touched);
+    change.version ??= this.#events.publish(number, change.assigned);
     if (change.version > this.#appliedVersion) return;
     this.#pending.delete(number);
     for (const { topicId, done } of change.waiters.splice(0)) {

@@ -1,0 +1,48 @@
+import { type LeaderElectionRequest, type LeaderElectionResult, noNode } from '../../model/cluster.js';
+import type { Failure } from '../../model/errors.js';
+import { ok } from '../../model/result.js';
+import type { Image } from '../metadata/image.js';
+import type { Decision } from './decision.js';
+import { PartitionChanges } from './partition-changes.js';
+
+type ElectionKind = LeaderElectionRequest['kind'];
+
+/** Runs the elections that an operator has requested. A request for all partitions omits those that need none. */
+export function electLeaders(
+  image: Image,
+  { kind, partitions }: LeaderElectionRequest,
+): Decision<readonly LeaderElectionResult[]> {
+  const changes = new PartitionChanges(image);
+  const results: LeaderElectionResult[] = [];
+  for (const { topic, partition } of partitions ?? allPartitions(image)) {
+    const failure = elect(image, changes, kind, topic, partition);
+    if (failure === undefined) results.push({ topic, partition });
+    else if (partitions !== undefined || failure.error !== 'election-not-needed') results.push({ topic, partition, failure });
+  }
+  return ok({ records: changes.records, response: results });
+}
+
+function* allPartitions({ topics }: Image): Iterable<{ readonly topic: string; readonly partition: number }> {
+  for (const { name, partitions } of topics.values()) for (const partition of partitions.keys()) yield { topic: name, partition };
+}
+
+function elect(
+  image: Image,
+  changes: PartitionChanges,
+  kind: ElectionKind,
+  topic: string,
+  partition: number,
+): Failure | undefined {
+  const topicId = image.byName.get(topic)?.topicId;
+  if (topicId === undefined) return { error: 'unknown-topic' };
+  const state = changes.stateOf({ topicId, partition });
+  if (state === undefined) return { error: 'unknown-partition' };
+  const isPreferred = kind === 'preferred';
+  if (isPreferred ? state.leader === state.replicas[0] : state.leader !== noNode) return { error: 'election-not-needed' };
+  let isElected = false;
+  changes.change({ topicId, partition }, (draft) => {
+    isElected = isPreferred ? draft.electPreferred() : draft.electUnclean();
+  });
+  if (isElected) return undefined;
+  return { error: isPreferred ? 'preferred-leader-not-available' : 'eligible-leaders-not-available' };
+}

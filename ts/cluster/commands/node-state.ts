@@ -1,0 +1,45 @@
+// Commands that change the state of a running node. One entry changes the state, the ISRs and the leaders together.
+
+import type { NodeState } from '../../model/cluster.js';
+import { ok } from '../../model/result.js';
+import type { Image } from '../metadata/image.js';
+import type { MetadataRecord } from '../metadata/records/record.js';
+import { type Decision, type NodeRun, nodeOfRun } from './decision.js';
+import { PartitionChanges } from './partition-changes.js';
+import type { PartitionDraft } from './partition-rules.js';
+
+/** Fences nodes that have stopped or cannot be reached. They lose their leaderships and leave every ISR. */
+export function fenceNodes(image: Image, runs: readonly NodeRun[]): Decision<undefined> {
+  const unfenced = runs.filter((run) => (nodeOfRun(image, run)?.state ?? 'fenced') !== 'fenced');
+  return changeState(image, unfenced, 'fenced', (draft, nodeId) => draft.leaveIsr(nodeId));
+}
+
+/** Makes a fenced node active again in the same run. It is elected for offline partitions for which it is eligible. */
+export function unfenceNode(image: Image, run: NodeRun): Decision<undefined> {
+  return changeState(image, nodeOfRun(image, run)?.state === 'fenced' ? [run] : [], 'active', () => undefined);
+}
+
+/** Controlled shutdown. The node keeps only the partitions that have no other in-sync replica. */
+export function stopNode(image: Image, run: NodeRun): Decision<undefined> {
+  const runs = nodeOfRun(image, run)?.state === 'active' ? [run] : [];
+  return changeState(image, runs, 'stopping', (draft, nodeId) => draft.stop(nodeId));
+}
+
+function changeState(
+  image: Image,
+  runs: readonly NodeRun[],
+  state: NodeState,
+  edit: (draft: PartitionDraft, nodeId: number) => void,
+): Decision<undefined> {
+  if (runs.length === 0) return ok({ records: [], response: undefined });
+  const nodes = new Map(image.nodes);
+  const records: MetadataRecord[] = [];
+  for (const { nodeId, brokerEpoch } of runs) {
+    const node = nodes.get(nodeId);
+    if (node !== undefined) nodes.set(nodeId, { ...node, state });
+    records.push({ type: 'node-state-changed', nodeId, brokerEpoch, state });
+  }
+  const changes = new PartitionChanges({ ...image, nodes });
+  changes.changeReplicasOf(new Set(runs.map(({ nodeId }) => nodeId)), edit);
+  return ok({ records: [...records, ...changes.records], response: undefined });
+}

@@ -1,0 +1,76 @@
+import type { PartitionName } from '../../model/assignment.js';
+import type { TopicId } from '../../model/ids.js';
+import { effectiveConfig, minInSyncReplicasOf } from '../../model/topic-config.js';
+import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
+import type { MetadataRecord } from '../metadata/records/record.js';
+import { LeaderBalance } from './leader-balance.js';
+import { PartitionDraft } from './partition-rules.js';
+
+/** Collects one command's changes to partitions, and turns them into records. */
+export class PartitionChanges {
+  readonly #image: Image;
+  readonly #balance: LeaderBalance;
+  readonly #changed = new Map<TopicId, Map<number, PartitionImage>>();
+
+  /** `image` must already have the nodes and topic defaults that will apply once the command is committed. */
+  constructor(image: Image) {
+    this.#image = image;
+    this.#balance = new LeaderBalance(image);
+  }
+
+  /** A partition's state, including the changes so far. */
+  stateOf({ topicId, partition }: PartitionName): PartitionImage | undefined {
+    return this.#changed.get(topicId)?.get(partition) ?? this.#image.topics.get(topicId)?.partitions[partition];
+  }
+
+  /** Changes one partition, if it exists. */
+  change(name: PartitionName, edit: (draft: PartitionDraft) => void): void {
+    const topic = this.#image.topics.get(name.topicId);
+    if (topic !== undefined) this.#change(topic, name.partition, edit);
+  }
+
+  /** Changes every partition that has a replica on one of the nodes. */
+  changeReplicasOf(nodes: ReadonlySet<number>, edit: (draft: PartitionDraft, nodeId: number, topic: TopicImage) => void): void {
+    for (const topic of this.#image.topics.values()) {
+      for (const [partition, { replicas }] of topic.partitions.entries()) {
+        if (!replicas.some((nodeId) => nodes.has(nodeId))) continue;
+        this.#change(topic, partition, (draft) => {
+          for (const nodeId of replicas) if (nodes.has(nodeId)) edit(draft, nodeId, topic);
+        });
+      }
+    }
+  }
+
+  /**
+   * Applies a topic's new configs to its partitions. A lower min.insync.replicas lets the high watermark move, so it must
+   * clear the ELR in the same entry. Enabling unclean elections brings offline partitions back.
+   */
+  reconsider(topic: TopicImage): void {
+    for (const [partition, { isr, replicas }] of topic.partitions.entries()) {
+      if (isr.length < replicas.length) this.#change(topic, partition, () => undefined);
+    }
+  }
+
+  get records(): readonly MetadataRecord[] {
+    return [...this.#changed].map(([topicId, states]) => {
+      return { type: 'partitions-changed', topicId, changes: [...states].map(([partition, state]) => ({ partition, state })) };
+    });
+  }
+
+  #change(topic: TopicImage, partition: number, edit: (draft: PartitionDraft) => void): void {
+    const { topicId, configs } = topic;
+    const { nodes, topicDefaults } = this.#image;
+    const before = this.stateOf({ topicId, partition });
+    if (before === undefined) return;
+    const draft = new PartitionDraft(before, {
+      minInSyncReplicas: Math.min(minInSyncReplicasOf(configs, topicDefaults), before.replicas.length),
+      allowsUncleanElection: effectiveConfig(configs, 'unclean.leader.election.enable', topicDefaults) === 'true',
+      stateOf: (nodeId) => nodes.get(nodeId)?.state,
+      choose: (candidates) => this.#balance.choose(topic, partition, candidates),
+    });
+    edit(draft);
+    const after = draft.finish();
+    if (after === undefined) return;
+    this.#changed.set(topicId, (this.#changed.get(topicId) ?? new Map<number, PartitionImage>()).set(partition, after));
+  }
+}

@@ -1,0 +1,226 @@
+// The rules for a partition's leader, in-sync replicas (ISR) and eligible leader replicas (ELR). Every command that changes
+// a partition does so through this file.
+//
+// The leader commits a record only when every ISR member has it, and commits nothing while the ISR is below
+// min.insync.replicas. A replica that leaves an ISR which is then below the minimum therefore keeps every committed record,
+// and joins the ELR (KIP-966). Once the ISR reaches the minimum again, the high watermark moves and the ELR is cleared.
+//
+// A leader is elected from the first of these that applies:
+//   1. the ISR;
+//   2. the ELR;
+//   3. the last known ELR, once the ELR is empty and all members are back. The longest log wins;
+//   4. any replica, if the topic or an operator allows an unclean election.
+
+import { type NodeState, noNode } from '../../model/cluster.js';
+import type { PartitionImage } from '../metadata/image.js';
+
+/** What the rules need to know about a partition's topic and cluster. */
+export interface PartitionContext {
+  /** `min.insync.replicas`, capped by the number of replicas. */
+  readonly minInSyncReplicas: number;
+  readonly allowsUncleanElection: boolean;
+  stateOf(nodeId: number): NodeState | undefined;
+  /** Chooses the new leader among one or more equally safe candidates. */
+  choose(candidates: readonly number[]): number;
+}
+
+/** The next state of one partition. A command calls the methods for what has happened, and then `finish`. */
+export class PartitionDraft {
+  readonly #before: PartitionImage;
+  readonly #context: PartitionContext;
+  readonly #next: { -readonly [K in keyof PartitionImage]: PartitionImage[K] };
+
+  constructor(before: PartitionImage, context: PartitionContext) {
+    this.#before = before;
+    this.#context = context;
+    this.#next = { ...before };
+  }
+
+  /** Raises the partition epoch even if nothing else changes, which invalidates requests that are in flight. */
+  touch(): void {
+    this.#next.partitionEpoch = this.#before.partitionEpoch + 1;
+  }
+
+  /** Takes a replica out of the ISR, with its data intact. */
+  leaveIsr(nodeId: number): void {
+    const next = this.#next;
+    if (!next.isr.includes(nodeId)) return;
+    this.#remove('isr', nodeId);
+    this.#add('elr', nodeId);
+    if (next.leader === nodeId) this.#setLeader(noNode);
+  }
+
+  /** The replica's node is stopping, or the replica has failed. If it leads, it stays until `finish` finds a successor. */
+  stop(nodeId: number): void {
+    if (this.#next.leader !== nodeId) this.leaveIsr(nodeId);
+  }
+
+  /** The replica's node has started again with the same disk. */
+  restart(nodeId: number, mayHaveLostRecords: boolean): void {
+    const { elr, lastKnownElr, isr } = this.#next;
+    const wasCandidate = [isr, elr, lastKnownElr].some((nodes) => nodes.includes(nodeId));
+    this.leaveIsr(nodeId);
+    this.#remove('failed', nodeId);
+    if (!wasCandidate || !(mayHaveLostRecords || lastKnownElr.includes(nodeId))) return;
+    this.#remove('elr', nodeId);
+    this.#add('lastKnownElr', nodeId);
+    // A log end that the previous run reported may no longer be true.
+    this.touch();
+  }
+
+  /** The replica's node has started again with an empty disk. */
+  wipe(nodeId: number): void {
+    this.#loseData(nodeId);
+    this.#remove('failed', nodeId);
+  }
+
+  /** The replica cannot be used, although its node is running. A sole replica keeps leading, and reports its own errors. */
+  fail(nodeId: number, isDataLost: boolean): void {
+    const next = this.#next;
+    if (next.replicas.length === 1) return;
+    const isKnown = next.failed.includes(nodeId) && (!isDataLost || next.emptied.includes(nodeId));
+    if (isKnown) return;
+    this.#add('failed', nodeId);
+    if (isDataLost) {
+      this.#loseData(nodeId);
+      // The broker epoch stays the same. Only a new leader epoch makes the leader forget how far this replica had come.
+      this.#setLeader(next.leader);
+    } else {
+      this.stop(nodeId);
+    }
+  }
+
+  /** Replaces the ISR with a set that the leader has proposed, and that includes the leader. */
+  setIsr(isr: readonly number[]): void {
+    const next = this.#next;
+    for (const nodeId of next.isr) if (!isr.includes(nodeId)) this.leaveIsr(nodeId);
+    for (const nodeId of isr) if (!next.isr.includes(nodeId)) this.#joinIsr(nodeId);
+    // A leader that can bring a follower in sync has recovered.
+    if (isr.some((nodeId) => !this.#before.isr.includes(nodeId))) this.#remove('failed', next.leader);
+  }
+
+  /** Moves the leadership to the preferred replica. Returns false if that replica is not in sync. */
+  electPreferred(): boolean {
+    const [preferred = noNode] = this.#next.replicas;
+    if (!this.#electable(this.#next.isr).includes(preferred)) return false;
+    this.#setLeader(preferred);
+    return true;
+  }
+
+  /** Elects one of these replicas, whose logs are the longest that are left. Committed records may be missing from them. */
+  electLongest(nodes: readonly number[]): void {
+    this.#elect(this.#context.choose(nodes));
+    this.#next.uncleanEpoch = this.#next.leaderEpoch;
+  }
+
+  /** Elects a replica that may lack committed records. Returns false if no replica is available. */
+  electUnclean(): boolean {
+    const next = this.#next;
+    const intact = next.replicas.filter((nodeId) => !next.emptied.includes(nodeId));
+    const candidates = [next.lastKnownElr, intact, next.replicas].map((nodes) => this.#electable(nodes));
+    const best = candidates.find((nodes) => nodes.length > 0);
+    if (best === undefined) return false;
+    // The new leader's log now defines what is committed, and the former candidates may disagree with it.
+    next.elr = [];
+    next.lastKnownElr = [];
+    this.electLongest(best);
+    return true;
+  }
+
+  /** Elects a leader if one is needed and possible, and returns the new state, or `undefined` if nothing has changed. */
+  finish(): PartitionImage | undefined {
+    const next = this.#next;
+    if (next.leader !== noNode) this.#handOver();
+    if (next.leader === noNode) this.#fillVacancy();
+    const mayCommit = next.isr.length >= this.#context.minInSyncReplicas;
+    if (mayCommit && next.elr.length + next.lastKnownElr.length > 0) {
+      next.elr = [];
+      next.lastKnownElr = [];
+      this.touch();
+    }
+    return next.partitionEpoch === this.#before.partitionEpoch ? undefined : next;
+  }
+
+  /** A leader that is stopping or has failed keeps the partition only until another replica can take over. */
+  #handOver(): void {
+    const { leader, isr, elr, failed } = this.#next;
+    const hasFailed = failed.includes(leader);
+    if (!hasFailed && this.#context.stateOf(leader) !== 'stopping') return;
+    if (this.#electable(hasFailed ? [...isr, ...elr] : isr).length > 0) this.leaveIsr(leader);
+  }
+
+  #fillVacancy(): void {
+    const next = this.#next;
+    const leader = this.#choose(next.isr) ?? this.#choose(next.elr);
+    if (leader !== undefined) {
+      this.#elect(leader);
+      return;
+    }
+    for (const nodeId of next.isr) this.leaveIsr(nodeId);
+    const restarted = logEndCandidates(next, this.#context.stateOf);
+    if (restarted.length === 1) this.electLongest(restarted);
+    else if (restarted.length === 0 && this.#context.allowsUncleanElection) this.electUnclean();
+  }
+
+  #loseData(nodeId: number): void {
+    this.leaveIsr(nodeId);
+    this.#remove('elr', nodeId);
+    this.#remove('lastKnownElr', nodeId);
+    this.#add('emptied', nodeId);
+  }
+
+  #elect(nodeId: number): void {
+    this.#joinIsr(nodeId);
+    this.#setLeader(nodeId);
+  }
+
+  #joinIsr(nodeId: number): void {
+    for (const list of ['elr', 'lastKnownElr', 'failed', 'emptied'] as const) this.#remove(list, nodeId);
+    this.#add('isr', nodeId);
+  }
+
+  #setLeader(nodeId: number): void {
+    this.#next.leader = nodeId;
+    this.#next.leaderEpoch = this.#before.leaderEpoch + 1;
+    this.touch();
+  }
+
+  #choose(nodes: readonly number[]): number | undefined {
+    const candidates = this.#electable(nodes);
+    return candidates.length === 0 ? undefined : this.#context.choose(candidates);
+  }
+
+  #electable(nodes: readonly number[]): readonly number[] {
+    return nodes.filter((nodeId) => isElectable(this.#next, nodeId, this.#context.stateOf));
+  }
+
+  /** Every list is kept in the order of the replicas. */
+  #add(list: NodeList, nodeId: number): void {
+    const members = this.#next[list];
+    if (members.includes(nodeId)) return;
+    this.#next[list] = this.#next.replicas.filter((replica) => replica === nodeId || members.includes(replica));
+    this.touch();
+  }
+
+  #remove(list: NodeList, nodeId: number): void {
+    if (!this.#next[list].includes(nodeId)) return;
+    this.#next[list] = this.#next[list].filter((member) => member !== nodeId);
+    this.touch();
+  }
+}
+
+type NodeList = 'isr' | 'elr' | 'lastKnownElr' | 'failed' | 'emptied';
+
+function isElectable({ failed }: PartitionImage, nodeId: number, stateOf: PartitionContext['stateOf']): boolean {
+  return stateOf(nodeId) === 'active' && !failed.includes(nodeId);
+}
+
+/**
+ * The replicas whose logs must be compared to elect a leader. Empty unless every candidate has restarted and is available,
+ * because the one that is missing may be the only one that lost nothing.
+ */
+export function logEndCandidates(partition: PartitionImage, stateOf: PartitionContext['stateOf']): readonly number[] {
+  const { leader, elr, lastKnownElr } = partition;
+  const isAwaiting = leader === noNode && elr.length === 0;
+  return isAwaiting && lastKnownElr.every((nodeId) => isElectable(partition, nodeId, stateOf)) ? lastKnownElr : [];
+}

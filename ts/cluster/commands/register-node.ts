@@ -1,0 +1,122 @@
+import { nodeIdMax } from '../../model/broker-config.js';
+import type { ClusterNode } from '../../model/cluster.js';
+import type { Failure } from '../../model/errors.js';
+import { failed, ok } from '../../model/result.js';
+import type { TopicDefaults } from '../../model/topic-config.js';
+import { clusterTopicDefaults, topicDefaultsError } from '../../model/topic-defaults.js';
+import { type Image, lastBrokerEpoch, type NodeImage, type SettingValues } from '../metadata/image.js';
+import { epochMax } from '../metadata/partition-state.js';
+import type { MetadataRecord } from '../metadata/records/record.js';
+import { areSameValues, type Decision } from './decision.js';
+import { PartitionChanges } from './partition-changes.js';
+import { mergeStaticSettings, reconcileSettings } from './topic-defaults.js';
+
+/** What a starting node tells the controller. Plain JSON data. */
+export interface NodeRegistration
+  extends Omit<ClusterNode, 'brokerEpoch' | 'state'>,
+    Pick<NodeImage, 'directoryId' | 'memberId' | 'runId' | 'startCount' | 'metadataVersions'> {
+  /** Becomes the cluster ID if the cluster has none yet. */
+  readonly freshClusterId: string;
+  /** The topic defaults in the node's own settings. */
+  readonly topicDefaults: TopicDefaults;
+}
+
+/**
+ * Ends the node's previous run and starts a new one, under a higher broker epoch. This is the first command of every run,
+ * and the node's shards get no role until it is committed. Repeating it changes nothing.
+ */
+export function registerNode(image: Image, registration: NodeRegistration): Decision<{ readonly brokerEpoch: number }> {
+  const node = nodeImageOf(registration, lastBrokerEpoch(image) + 1);
+  const previous = image.nodes.get(node.nodeId);
+  if (previous?.runId === node.runId && previous.brokerEpoch > 0)
+    return ok({ records: [], response: { brokerEpoch: previous.brokerEpoch } });
+  const rejection = invalidField(node) ?? rejectionOf(image, previous, node);
+  if (rejection !== undefined) return failed(rejection);
+
+  const nodes = new Map(image.nodes).set(node.nodeId, node);
+  const version = Math.min(...[...nodes.values()].map(({ metadataVersions }) => metadataVersions.max));
+  const { dynamicSettings } = image;
+  const staticSettings = mergeStaticSettings(image, node.nodeId, node.settings);
+  const hasNewDefaults = !areSameValues(staticSettings, image.staticSettings);
+  const topicDefaults = hasNewDefaults ? clusterTopicDefaults(staticSettings, dynamicSettings) : image.topicDefaults;
+  const records: readonly MetadataRecord[] = [
+    ...(image.clusterId === undefined ? [{ type: 'cluster-named', clusterId: registration.freshClusterId } as const] : []),
+    ...endPreviousRun({ ...image, nodes, topicDefaults }, previous, node, hasNewDefaults),
+    { type: 'node-registered', node },
+    ...(version > image.metadataVersion ? [{ type: 'metadata-version-set', version } as const] : []),
+    ...(hasNewDefaults ? [{ type: 'topic-defaults-set', staticSettings, dynamicSettings } as const] : []),
+    ...reconcileSettings(image, topicDefaults),
+  ];
+  return ok({ records, response: { brokerEpoch: node.brokerEpoch } });
+}
+
+function nodeImageOf(registration: NodeRegistration, brokerEpoch: number): NodeImage {
+  const { freshClusterId: _, topicDefaults, rack, peer, ...rest } = registration;
+  const given = Object.values(topicDefaults).flatMap((topicDefault) => topicDefault.given);
+  const settings: SettingValues = Object.fromEntries(given.map(({ name, value }) => [name, value]));
+  return { ...rest, rack: rack || undefined, peer: peer || undefined, brokerEpoch, state: 'active', settings };
+}
+
+/** A node that has never registered ran alone, so the metadata log that mentions it lies in its own directory. */
+function isSameDisk(previous: NodeImage, { directoryId, memberId }: NodeImage): boolean {
+  return previous.brokerEpoch === 0 || (previous.directoryId === directoryId && previous.memberId === memberId);
+}
+
+/** Rejects values that the record cannot hold or that the reducer would not accept. */
+function invalidField({ nodeId, memberId, startCount, shardsCount, metadataVersions, settings }: NodeImage): Failure | undefined {
+  const u16Max = 0xffff;
+  const bounds = [
+    ['node ID', nodeId, nodeIdMax],
+    ['member ID', memberId, Number.MAX_SAFE_INTEGER],
+    ['start count', startCount, epochMax],
+    ['number of shards', shardsCount, u16Max],
+    ['lowest metadata version', metadataVersions.min, metadataVersions.max],
+    ['highest metadata version', metadataVersions.max, u16Max],
+  ] as const;
+  const wrong = bounds.find(([, value, max]) => !Number.isInteger(value) || value < 1 || value > max);
+  const message = wrong === undefined ? topicDefaultsError(settings) : `the ${wrong[0]} ${wrong[1]} is invalid`;
+  return message === undefined ? undefined : { error: 'invalid-request', message: `cannot register node ${nodeId}: ${message}` };
+}
+
+function rejectionOf({ metadataVersion }: Image, previous: NodeImage | undefined, node: NodeImage): Failure | undefined {
+  const { nodeId, startCount, version, metadataVersions } = node;
+  const { min, max } = metadataVersions;
+  if (metadataVersion > 0 && (metadataVersion < min || metadataVersion > max)) {
+    const advice = metadataVersion > max ? 'upgrade this node' : 'first upgrade every node to a release that supports both';
+    return {
+      error: 'unsupported-version',
+      message: `the cluster uses metadata version ${metadataVersion}, but node ${nodeId} runs Millrace ${version}, which supports versions ${min} to ${max}; ${advice}`,
+    };
+  }
+  if (previous === undefined || !isSameDisk(previous, node) || startCount > previous.startCount) return undefined;
+  return {
+    error: 'invalid-request',
+    message: `start count ${startCount} of node ${nodeId} is not above its previous start count ${previous.startCount}; the data directory may be an old copy`,
+  };
+}
+
+/** Returns the changes to partitions. `image` already has the new run and the new defaults, but the topics' old settings. */
+function endPreviousRun(
+  image: Image,
+  previous: NodeImage | undefined,
+  node: NodeImage,
+  hasNewDefaults: boolean,
+): readonly MetadataRecord[] {
+  const { nodeId, startCount } = node;
+  const isWiped = previous !== undefined && !isSameDisk(previous, node);
+  // A node that runs alone is elected everywhere, which one short record says for any number of partitions. That record also
+  // places the partitions that `log append` created, and keeps the leader epochs above those that it used.
+  if (image.nodes.size === 1 && !isWiped && !hasEmptiedReplicas(image)) return [{ type: 'node-started', nodeId, startCount }];
+  const changes = new PartitionChanges(image);
+  const previousEpoch = previous?.brokerEpoch ?? 0;
+  changes.changeReplicasOf(new Set([nodeId]), (draft, _, { settings, bufferedUntilEpoch }) => {
+    if (isWiped) draft.wipe(nodeId);
+    else draft.restart(nodeId, settings.durability === 'buffered' || previousEpoch <= bufferedUntilEpoch);
+  });
+  if (hasNewDefaults) for (const topic of image.topics.values()) changes.reconsider(topic);
+  return changes.records;
+}
+
+function hasEmptiedReplicas({ topics }: Image): boolean {
+  return [...topics.values()].some(({ partitions }) => partitions.some(({ emptied }) => emptied.length > 0));
+}

@@ -1,0 +1,68 @@
+import type { TopicId } from '../../model/ids.js';
+import { shardsOfTopic } from '../assignments/shard-of.js';
+import type { NodeLoad, TopicImage } from './image.js';
+
+interface MutableLoad {
+  readonly replicas: number[];
+  readonly leaders: number[];
+}
+
+/** Adds a partition's replicas to the loads, or removes them if `sign` is -1. */
+type Counter = (partition: number, replicas: readonly number[], sign: 1 | -1) => void;
+
+/** Updates a copy of the nodes' loads. Each node's counts are copied on their first write. */
+export class LoadsDraft {
+  #loads: ReadonlyMap<number, NodeLoad>;
+  #copy: Map<number, NodeLoad> | undefined;
+  readonly #owned = new Map<number, MutableLoad>();
+
+  constructor(loads: ReadonlyMap<number, NodeLoad>) {
+    this.#loads = loads;
+  }
+
+  get current(): ReadonlyMap<number, NodeLoad> {
+    return this.#loads;
+  }
+
+  /** Replicas on a node that is not known yet are skipped. `setShardsCount` counts them later. */
+  counterFor(topicId: TopicId): Counter {
+    const shardOf = shardsOfTopic(topicId);
+    return (partition, replicas, sign) => {
+      for (const [index, nodeId] of replicas.entries()) {
+        const load = this.#mutable(nodeId);
+        if (load !== undefined) add(load, shardOf(partition, load.replicas.length), index === 0, sign);
+      }
+    };
+  }
+
+  /** Counts a node's replicas afresh if the node is new or its number of shards has changed. */
+  setShardsCount(nodeId: number, shardsCount: number, topics: ReadonlyMap<TopicId, TopicImage>): void {
+    if (this.#loads.get(nodeId)?.replicas.length === shardsCount) return;
+    const zeros = () => new Array<number>(shardsCount).fill(0);
+    const load = this.#own(nodeId, { replicas: zeros(), leaders: zeros() });
+    for (const { topicId, partitions } of topics.values()) {
+      const shardOf = shardsOfTopic(topicId);
+      for (const [partition, { replicas }] of partitions.entries()) {
+        if (replicas.includes(nodeId)) add(load, shardOf(partition, shardsCount), replicas[0] === nodeId, 1);
+      }
+    }
+  }
+
+  #mutable(nodeId: number): MutableLoad | undefined {
+    const load = this.#loads.get(nodeId);
+    if (load === undefined) return undefined;
+    return this.#owned.get(nodeId) ?? this.#own(nodeId, { replicas: [...load.replicas], leaders: [...load.leaders] });
+  }
+
+  #own(nodeId: number, load: MutableLoad): MutableLoad {
+    this.#copy ??= new Map(this.#loads);
+    this.#loads = this.#copy.set(nodeId, load);
+    this.#owned.set(nodeId, load);
+    return load;
+  }
+}
+
+function add({ replicas, leaders }: MutableLoad, shard: number, isLeader: boolean, sign: number): void {
+  replicas[shard] = (replicas[shard] ?? 0) + sign;
+  if (isLeader) leaders[shard] = (leaders[shard] ?? 0) + sign;
+}

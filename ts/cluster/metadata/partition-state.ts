@@ -1,0 +1,34 @@
+// The invariants of a partition's state, which the reducer checks on every change.
+
+import { noNode } from '../../model/cluster.js';
+import { type PartitionImage, unplaced } from './image.js';
+
+/** Leader and partition epochs are int32 in the Kafka protocol. */
+export const epochMax = 2 ** 31 - 1;
+
+/** The next state of a partition whose only replica leads it. */
+export function ledAlone({ partitionEpoch }: PartitionImage, leader: number, leaderEpoch: number): PartitionImage {
+  const replicas = [leader];
+  return { ...unplaced, replicas, isr: replicas, leader, leaderEpoch, partitionEpoch: partitionEpoch + 1 };
+}
+
+/** Returns an error message if `after` is not a valid state, or cannot follow `before`. */
+export function partitionContradiction(before: PartitionImage, after: PartitionImage): string | undefined {
+  const { replicas, isr, elr, lastKnownElr, leader, leaderEpoch, partitionEpoch } = after;
+  if (leaderEpoch > epochMax || partitionEpoch > epochMax) return 'the epochs are exhausted';
+  if (leaderEpoch < before.leaderEpoch) return `the leader epoch decreases to ${leaderEpoch}`;
+  const candidates = [...isr, ...elr, ...lastKnownElr];
+  if (hasDuplicates(replicas) || hasDuplicates(candidates)) return 'a replica is listed twice';
+  if (candidates.some((node) => !replicas.includes(node))) return 'a candidate for leader is not a replica';
+  if (leader === noNode ? isr.length > 0 : !isr.includes(leader)) return `leader ${leader} does not match the ISR [${isr}]`;
+  if (before.replicas.length === 0) return undefined;
+  if (replicas.length !== before.replicas.length || replicas.some((node, index) => node !== before.replicas[index]))
+    return `the replicas change from [${before.replicas}] to [${replicas}]`;
+  if (partitionEpoch <= before.partitionEpoch) return `partition epoch ${partitionEpoch} follows ${before.partitionEpoch}`;
+  if (leader !== before.leader && leaderEpoch === before.leaderEpoch) return `leader epoch ${leaderEpoch} has two leaders`;
+  return undefined;
+}
+
+export function hasDuplicates(nodes: readonly number[]): boolean {
+  return nodes.length > 1 && new Set(nodes).size < nodes.length;
+}

@@ -1,0 +1,155 @@
+import type { HostResult, PartitionName, ShardAssignment } from '../../model/assignment.js';
+import type { Failure } from '../../model/errors.js';
+import type { TopicId } from '../../model/ids.js';
+import type { Clock, TopicRoute } from '../../model/ports.js';
+import type { RoleUpdate } from '../../model/replication.js';
+import { assignAll, assignChanges, type NodeLayout, reassign } from '../assignments/diff.js';
+import { roleChanges } from '../assignments/roles.js';
+import { emptyImage, type Image, type TopicImage } from '../metadata/image.js';
+import type { ViewChange } from '../view.js';
+import { OfflinePartitionRetrier } from './offline-retrier.js';
+import { Outbox } from './outbox.js';
+import { PendingChanges } from './pending-changes.js';
+import { ViewPublisher } from './view-publisher.js';
+
+export interface PublisherOptions extends NodeLayout {
+  readonly clock: Clock;
+}
+
+export interface PublisherEvents {
+  /**
+   * Sends an assignment to a shard. The shard acknowledges it by calling `assigned` with the same number, and only then
+   * gets its next one.
+   */
+  onAssignment(number: number, assignment: ShardAssignment): void;
+  /** Sends roles to a shard. They are not acknowledged. */
+  onRoles(update: RoleUpdate): void;
+  /** Sends a view change to the gateways. Once all of them route by it, the caller calls `viewApplied` with its version. */
+  onView(change: ViewChange): void;
+}
+
+/**
+ * Publishes the metadata image to this node's shards and gateways. Roles, and the routes that follow from them, go out at
+ * once. Assignments create and remove files, so they queue for each shard, and their results reach the view later. Runs on
+ * the cluster thread of every node, whether or not it is the controller.
+ */
+export class MetadataPublisher {
+  readonly #layout: NodeLayout;
+  readonly #events: PublisherEvents;
+  readonly #pending: PendingChanges;
+  readonly #outbox: Outbox;
+  readonly #view: ViewPublisher;
+  readonly #retrier: OfflinePartitionRetrier;
+  #image = emptyImage;
+  #isRunning = false;
+
+  constructor({ nodeId, shardsCount, clock }: PublisherOptions, events: PublisherEvents) {
+    this.#layout = { nodeId, shardsCount };
+    this.#events = events;
+    this.#outbox = new Outbox((number, assignment) => events.onAssignment(number, assignment));
+    this.#view = new ViewPublisher(this.#layout, (change) => events.onView(change));
+    this.#pending = new PendingChanges({ publish: (number, assigned) => this.#view.release(this.#image, number, assigned) });
+    this.#retrier = new OfflinePartitionRetrier(clock, (names) => this.#assignAgain(names));
+  }
+
+  /** The number of changes that the shards or gateways have yet to apply. */
+  get pendingCount(): number {
+    return this.#pending.count;
+  }
+
+  /**
+   * Publishes the whole image, which must include this run's registration. Calls `done` when every replica is hosted and
+   * every gateway has the view, unless the publisher is stopped first.
+   */
+  start(image: Image, done: () => void): void {
+    this.#isRunning = true;
+    const number = this.#publish(emptyImage, image, new Set(image.topics.keys()), assignAll(image, this.#layout));
+    this.wait(number, undefined, (failure) => {
+      if (failure === undefined) done();
+    });
+  }
+
+  /**
+   * Publishes a committed change, and returns its number for `wait`. After a snapshot, `touched` must hold the topics of
+   * both images. Does nothing before `start` and after `stop`.
+   */
+  update(before: Image, after: Image, touched: ReadonlySet<TopicId>): number {
+    return this.#isRunning ? this.#publish(before, after, touched, assignChanges(before, after, touched, this.#layout)) : 0;
+  }
+
+  /** Calls back once this node's shards and gateways have applied the change. `topicId` selects the failure to report. */
+  wait(number: number, topicId: TopicId | undefined, done: (failure: Failure | undefined) => void): void {
+    this.#pending.wait(number, topicId, done);
+  }
+
+  /** Tells the gateways which node is the controller, or `noNode`. May be called before `start`. */
+  setController(nodeId: number): void {
+    this.#view.controllerId = nodeId;
+    if (this.#isRunning) this.#view.publish(this.#image, []);
+  }
+
+  /**
+   * Called when a shard has applied the assignment with this number. Removed partitions now have tombstones, except those
+   * that the results list as failed.
+   */
+  assigned(number: number, shard: number, results: readonly HostResult[]): void {
+    if (!this.#isRunning) return;
+    // Ignore partitions that had already failed. The change was applied as far as possible and must not appear rejected.
+    const isNew = (result: HostResult) => 'isRemoval' in result || !this.#view.hasFailed(result);
+    const failures = results.flatMap((result) =>
+      'failure' in result && isNew(result) ? [[result.topicId, result.failure] as const] : [],
+    );
+    for (const result of results) {
+      if (!('isRemoval' in result)) this.#view.record(result);
+      this.#retrier.track(result);
+    }
+    this.#outbox.done(number, shard);
+    this.#pending.shardDone(number, shard, failures);
+  }
+
+  /** Called when every gateway routes by this view version, and therefore by all earlier ones. */
+  viewApplied(version: number): void {
+    this.#pending.viewApplied(version);
+  }
+
+  /** Called when disk space is available again, to retry partitions that failed for lack of it. */
+  onDiskSpaceAvailable(): void {
+    this.#retrier.onDiskSpaceAvailable();
+  }
+
+  /** Builds a topic's route from the shard results received so far. */
+  routeOf(topic: TopicImage): TopicRoute {
+    return this.#view.routeOf(this.#image, topic);
+  }
+
+  /** Publishes nothing more, and fails those that wait. */
+  stop(): void {
+    this.#isRunning = false;
+    this.#retrier.stop();
+    this.#outbox.clear();
+    this.#pending.rejectAll({ error: 'shutting-down' });
+  }
+
+  #assignAgain(names: readonly PartitionName[]): void {
+    const image = this.#image;
+    this.#publish(image, image, new Set(), reassign(image, names, this.#layout.shardsCount));
+  }
+
+  #publish(before: Image, after: Image, touched: ReadonlySet<TopicId>, assignments: readonly ShardAssignment[]): number {
+    this.#image = after;
+    for (const update of roleChanges(before, after, touched, this.#layout)) this.#events.onRoles(update);
+    const assigned = new Set(assignments.flatMap(({ host, remove }) => [...host, ...remove].map(({ topicId }) => topicId)));
+    const number = this.#pending.add(
+      assigned,
+      assignments.map(({ shard }) => shard),
+    );
+    this.#view.holdSettings(before, after, number, assigned);
+    // Gateways must stop routing to deleted topics before the shards remove them. A node that runs alone has nothing else to
+    // say about a topic until its shards have responded.
+    const isDue = (topicId: TopicId) => after.nodes.size > 1 || !assigned.has(topicId) || !after.topics.has(topicId);
+    this.#view.publish(after, [...touched].filter(isDue));
+    for (const assignment of assignments) this.#outbox.add(number, assignment);
+    this.#pending.advance(number);
+    return number;
+  }
+}

@@ -1,0 +1,140 @@
+import type { HostResult, PartitionName } from '../../model/assignment.js';
+import { noNode } from '../../model/cluster.js';
+import type { TopicId } from '../../model/ids.js';
+import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
+import { produceRulesOf } from '../../model/produce-rules.js';
+import { minInSyncReplicasOf } from '../../model/topic-config.js';
+import { areSameSettings, type CompleteSettings } from '../../model/topic-settings.js';
+import type { NodeLayout } from '../assignments/diff.js';
+import { shardsOfTopic } from '../assignments/shard-of.js';
+import { clusterNodesOf, emptyImage, type Image, type TopicImage } from '../metadata/image.js';
+import type { ViewChange, ViewedCluster, ViewedTopic } from '../view.js';
+
+/** The handle of a partition that this node does not lead, or that its shard has not opened. */
+const noHandle = -1;
+
+/** Builds and publishes view changes from the image, the shards' results and what the gateways have already been sent. */
+export class ViewPublisher {
+  controllerId = noNode;
+  readonly #layout: NodeLayout;
+  readonly #onView: (change: ViewChange) => void;
+  /** The shards' latest result for each partition. */
+  readonly #results = new Map<TopicId, Map<number, HostResult>>();
+  /** For each change of log settings that the shards have yet to apply, oldest first: the settings that it replaces. */
+  readonly #held = new Map<TopicId, Map<number, CompleteSettings>>();
+  /** The names of the topics that the gateways know. */
+  readonly #names = new Map<TopicId, string>();
+  #sent = { image: emptyImage, controllerId: noNode };
+  #version = 0;
+
+  constructor(layout: NodeLayout, onView: (change: ViewChange) => void) {
+    this.#layout = layout;
+    this.#onView = onView;
+  }
+
+  routeOf({ topicDefaults }: Image, topic: TopicImage): TopicRoute {
+    const { topicId, name, configs } = topic;
+    const { nodeId, shardsCount } = this.#layout;
+    const results = this.#results.get(topicId);
+    const shardOf = shardsOfTopic(topicId);
+    const partitions = topic.partitions.map(({ leader, leaderEpoch, replicas, isr, elr }, partition): PartitionRoute => {
+      const status = localStatus(results?.get(partition), leader === nodeId);
+      return { topicId, partition, shard: shardOf(partition, shardsCount), leader, leaderEpoch, replicas, isr, elr, ...status };
+    });
+    const [{ durability, batchSizeMax, isLogAppendTime } = topic.settings] = this.#held.get(topicId)?.values() ?? [];
+    const rules = produceRulesOf(configs, topicDefaults);
+    const minInSyncReplicas = minInSyncReplicasOf(configs, topicDefaults);
+    return { topicId, name, durability, batchSizeMax, isLogAppendTime, rules, minInSyncReplicas, partitions };
+  }
+
+  record(record: HostResult): void {
+    const { topicId, partition } = record;
+    const known = this.#results.get(topicId) ?? new Map<number, HostResult>();
+    this.#results.set(topicId, known.set(partition, record));
+  }
+
+  /** Whether the partition's last result was a failure to create or change it. */
+  hasFailed({ topicId, partition }: PartitionName): boolean {
+    const result = this.#results.get(topicId)?.get(partition);
+    return result !== undefined && 'failure' in result;
+  }
+
+  /**
+   * Keeps changed log settings out of the view until `release`. Otherwise a leader change could publish them early, and a
+   * gateway would promise `fsync` for a partition that is still `buffered`.
+   */
+  holdSettings(before: Image, after: Image, number: number, assigned: Iterable<TopicId>): void {
+    for (const topicId of assigned) {
+      const [old, next] = [before, after].map(({ topics }) => topics.get(topicId)?.settings);
+      if (old === undefined || next === undefined || areSameSettings(old, next)) continue;
+      this.#held.set(topicId, (this.#held.get(topicId) ?? new Map<number, CompleteSettings>()).set(number, old));
+    }
+  }
+
+  /** Publishes the topics of a change that the shards have applied. Returns the version that includes it. */
+  release(image: Image, number: number, assigned: ReadonlySet<TopicId>): number {
+    for (const topicId of assigned) {
+      const held = this.#held.get(topicId);
+      if (held?.delete(number) === true && held.size === 0) this.#held.delete(topicId);
+      if (!image.topics.has(topicId)) this.#results.delete(topicId);
+    }
+    this.publish(image, assigned);
+    return this.#version;
+  }
+
+  /** Publishes the current state of these topics, and of the cluster if that has changed. */
+  publish(image: Image, topicIds: Iterable<TopicId>): void {
+    const changed: ViewedTopic[] = [];
+    const removed: ViewChange['removed'][number][] = [];
+    for (const topicId of topicIds) {
+      const topic = this.#viewedTopic(image, topicId);
+      const name = this.#names.get(topicId);
+      if (topic !== undefined) {
+        changed.push(topic);
+        this.#names.set(topicId, topic.route.name);
+      } else if (name !== undefined) {
+        removed.push({ topicId, name });
+        this.#names.delete(topicId);
+      }
+    }
+    const cluster = this.#changedCluster(image);
+    if (changed.length + removed.length === 0 && cluster === undefined) return;
+    this.#version += 1;
+    this.#onView({ version: this.#version, cluster, changed, removed });
+  }
+
+  #changedCluster(image: Image): ViewedCluster | undefined {
+    const { controllerId } = this;
+    const sent = this.#sent;
+    this.#sent = { image, controllerId };
+    const isSame = (['nodes', 'metadataVersion', 'topicDefaults'] as const).every((key) => image[key] === sent.image[key]);
+    if (isSame && controllerId === sent.controllerId) return undefined;
+    const { clusterId = '', metadataVersion, topicDefaults } = image;
+    return { clusterId, nodes: clusterNodesOf(image), controllerId, metadataVersion, topicDefaults };
+  }
+
+  /**
+   * Other nodes may already serve a new topic, so all its partitions are visible at once. A node that runs alone shows only
+   * the first partitions for which its shards have reported, which spares its clients a retry.
+   */
+  #viewedTopic(image: Image, topicId: TopicId): ViewedTopic | undefined {
+    const topic = image.topics.get(topicId);
+    if (topic === undefined) return undefined;
+    const route = this.routeOf(image, topic);
+    const results = this.#results.get(topicId);
+    const missing = image.nodes.size > 1 ? -1 : route.partitions.findIndex(({ partition }) => results?.has(partition) !== true);
+    const partitions = missing < 0 ? route.partitions : route.partitions.slice(0, missing);
+    return partitions.length === 0 ? undefined : { route: { ...route, partitions }, configs: topic.configs };
+  }
+}
+
+function localStatus(
+  result: HostResult | undefined,
+  isLeader: boolean,
+): Pick<PartitionRoute, 'handle' | 'followerHandle' | 'offlineReason' | 'produceRejection'> {
+  if (result === undefined) return { handle: noHandle };
+  if (!('handle' in result)) return isLeader ? { handle: noHandle, offlineReason: result.failure } : { handle: noHandle };
+  const { handle } = result;
+  if (!isLeader) return { handle: noHandle, followerHandle: handle };
+  return 'failure' in result ? { handle, produceRejection: result.failure } : { handle };
+}
