@@ -16,6 +16,7 @@ import { fatal } from '../native/process.js';
 import { ViewWatch } from './cluster-watch.js';
 import { exitOnFailure } from './fault.js';
 import { limitMetrics } from './health/bottleneck.js';
+import { clusterMetrics } from './health/cluster-metrics.js';
 import { healthMetrics, offlinePartitionCount, processMetrics, topicMetrics } from './health/scrape-metrics.js';
 import { chooseHttpServer } from './http-library.js';
 import { KafkaListener } from './kafka-listener.js';
@@ -166,6 +167,7 @@ export class GatewaySubsystem {
     for (const metricsBuffer of metricsBuffers)
       if (metricsBuffer.memory !== wiring.metricsBuffer.memory) registry.add(metricsBuffer);
     registry.collect(() => topicMetrics(this.watch.view, this.#health.usage));
+    registry.collect(() => clusterMetrics(this.watch.view));
     registry.collect(() => healthMetrics(this.#health));
     registry.collect(processMetrics);
     registry.collect(() => limitMetrics(metricsBuffers));

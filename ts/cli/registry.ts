@@ -18,6 +18,7 @@ export const registry: readonly CommandEntry[] = [
   { commandName: 'produce', load: () => import('./commands/produce.js') },
   { commandName: 'consume', load: () => import('./commands/consume.js') },
   { commandName: 'cluster status', load: () => import('./commands/cluster-status.js') },
+  { commandName: 'cluster elect-leaders', load: () => import('./commands/cluster-elect-leaders.js') },
   { commandName: 'cluster connections', load: () => import('./commands/cluster-connections.js') },
   { commandName: 'cluster log-level', load: () => import('./commands/cluster-log-level.js') },
   { commandName: 'doctor', load: () => import('./commands/doctor.js') },

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { limitMetric } from '../broker/health/bottleneck.js';
+import { clusterMetricDefinitions } from '../broker/health/cluster-metrics.js';
 import { machineMetrics } from '../broker/health/machine-metrics.js';
 import { collectedMetrics } from '../broker/health/scrape-metrics.js';
 import { threadMetrics } from '../broker/threads/thread-metrics.js';
@@ -65,6 +66,7 @@ const metricSets: Readonly<Record<string, MetricDefinitions>> = {
   Machine: machineMetrics,
   Gateways: gatewayMetricDefinitions,
   Shards: shardMetrics,
+  Cluster: clusterMetricDefinitions,
   'Topics, groups, disk and process': collectedMetrics,
   Bottleneck: { limitMetric },
 };

@@ -36,7 +36,18 @@ test('cluster status shows the Kafka address', async () => {
   const status = (...format: string[]) => runCommand(['cluster', 'status', '-b', node.gateway, ...format]);
   expect((await status()).stdout).toContain(node.kafka);
   expect((await status('--tsv')).stdout.split('\t').slice(0, 3)).toEqual(['1', node.gateway, node.kafka]);
-  expect(JSON.parse((await status('--json')).stdout).nodes).toEqual([{ nodeId: 1, gateway: node.gateway, kafka: [node.kafka] }]);
+  expect(JSON.parse((await status('--json')).stdout).nodes).toEqual([
+    {
+      nodeId: 1,
+      gateway: node.gateway,
+      kafka: [node.kafka],
+      state: 'active',
+      version: expect.any(String),
+      shards: 3,
+      leaders: 0,
+      replicas: 0,
+    },
+  ]);
 });
 
 test('a gateway that rejects the Host header is recognized, and its reason is shown', async () => {

@@ -20,6 +20,7 @@ const withNode = [
   'produce',
   'consume',
   'cluster status',
+  'cluster elect-leaders',
   'cluster connections',
   'cluster log-level',
   'doctor',

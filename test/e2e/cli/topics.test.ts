@@ -22,8 +22,8 @@ test('creates, lists, describes, alters and deletes a topic', async () => {
   expect(created).toBe('created orders: 3 partitions, replication factor 1, durability fsync\n');
 
   const rows = linesOf(await cli.out(['topic', 'list']));
-  expect(rows[0]).toMatch(/^topic +partitions +replicas +durability$/);
-  expect(rows.slice(1).map((row) => row.split(/ +/))).toEqual([['orders', '3', '1', 'fsync']]);
+  expect(rows[0]).toMatch(/^topic +partitions +replicas +durability +health$/);
+  expect(rows.slice(1).map((row) => row.split(/ +/))).toEqual([['orders', '3', '1', 'fsync', 'healthy']]);
 
   const topic = await describeTopic('orders');
   expect(topic).toMatchObject({ name: 'orders', durability: 'fsync' });
@@ -58,7 +58,7 @@ test('creates, lists, describes, alters and deletes a topic', async () => {
 
 test('--tsv prints tab-separated rows without a header, with sizes in bytes', async () => {
   await cli.out(['topic', 'create', 'plain', '--partitions', '2']);
-  expect(linesOf(await cli.out(['topic', 'list', '--tsv']))).toEqual(['plain\t2\t1\tfsync']);
+  expect(linesOf(await cli.out(['topic', 'list', '--tsv']))).toEqual(['plain\t2\t1\tfsync\thealthy']);
   const rows = linesOf(await cli.out(['topic', 'describe', 'plain', '--tsv'])).map((line) => line.split('\t'));
   expect(rows.map((row) => [row[0], row.length, row.at(-1)])).toEqual([
     ['0', 9, '0'],
@@ -74,6 +74,7 @@ test('--tsv prints tab-separated rows without a header, with sizes in bytes', as
     expect.any(String),
     '0',
     expect.stringMatching(/^\d+$/),
+    ...['active', '0', '2', '2', '', ''],
   ]);
   expect(await cli.run(['topic', 'list', '--tsv', '--json'])).toMatchObject({ status: 2, stdout: '' });
   await cli.out(['topic', 'delete', 'plain']);

@@ -182,5 +182,5 @@ test('a node bound to all addresses accepts its advertised host names and report
     expect(await responseFor(host)).toMatchObject({ status: 200 });
   expect(await responseFor('evil.example')).toEqual({ status: 403, text: expect.stringContaining('gateway-advertised') });
   const { nodes } = JSON.parse(await commandsAt(`127.0.0.1:${port}`).out(['cluster', 'status', '--json']));
-  expect(nodes).toEqual([{ nodeId: 1, gateway: `broker.example:${port}`, kafka: [node.kafka] }]);
+  expect(nodes).toMatchObject([{ nodeId: 1, gateway: `broker.example:${port}`, kafka: [node.kafka] }]);
 });

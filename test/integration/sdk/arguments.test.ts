@@ -16,7 +16,8 @@ const partition = { topic: 't', partition: 0 };
 
 test.each<readonly [string, Call]>([
   ['connect: brokers is not supported; pass the gateway address', () => untypedConnect({ brokers: ['a:9092'] })],
-  ['connect: the address must be a string', () => untypedConnect(['a:9080'])],
+  ['connect: the address must be a string or an array of strings', () => untypedConnect([9080])],
+  ['connect: the list of addresses is empty', () => untypedConnect([])],
   ["connect: unknown option 'clientID'; did you mean 'clientId'?", () => untypedConnect('a:1', { clientID: 'x' })],
   ["unknown option 'connectionTimeout'; did you mean 'connectTimeoutMs'?", () => untypedConnect('a:1', { connectionTimeout: 1 })],
   ["unknown option 'retries'; the options are initialMs, maxMs", () => untypedConnect('a:1', { reconnect: { retries: 1 } })],

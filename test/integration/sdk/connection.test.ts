@@ -8,7 +8,7 @@ import { until } from './model-client.js';
 import { wireError } from './model-session.js';
 
 const settings = {
-  url: 'ws://x/v1',
+  urls: ['ws://x/v1'],
   client: 'test',
   requestTimeoutMs: 500,
   backoff: { initialMs: 1, maxMs: 2 },

@@ -179,6 +179,8 @@ export class ModelServer {
         const configs = [{ name: 'retention.ms', value: '604800000' }];
         return { describeTopic: { topic: description(message.describeTopic.name, topic), configs, usage } };
       }
+      case 'describeCluster':
+        return { describeCluster: { clusterId: this.clusterId, controllerId: 1, nodes: [{ nodeId: 1, gateway: 'model:1' }] } };
       case 'describeNode':
         return { describeNode: { nodeId: 1, version: 'model', isReady: true } };
       case 'listOffsets': {

@@ -9,12 +9,16 @@ import { loopDelay } from './loop-delay.js';
 // Metrics that are computed on each scrape of /metrics: series with dynamic labels, and process statistics.
 
 export const collectedMetrics = {
-  topicSize: gauge('topic_data', 'bytes', 'Total size of the segments of a topic. Updated every few seconds.'),
-  topicSegments: gauge('topic_segments', 'none', 'Number of segment files of a topic. Updated every few seconds.'),
+  topicSize: gauge(
+    'topic_data',
+    'bytes',
+    'Total size of the segments of a topic on this node, as leader or follower. Updated every few seconds.',
+  ),
+  topicSegments: gauge('topic_segments', 'none', 'Number of segment files of a topic on this node. Updated every few seconds.'),
   topicAppended: counter(
     'topic_appended',
     'bytes',
-    'Bytes of record batches appended to a topic since the node started. Updated every few seconds.',
+    'Bytes of record batches appended to the replicas of a topic on this node since it started. Updated every few seconds.',
   ),
   groupLag: gauge(
     'group_lag_records',
@@ -24,7 +28,7 @@ export const collectedMetrics = {
   offlinePartitions: gauge(
     'offline_partitions',
     'none',
-    'Partitions on this node that are offline or read-only. The node log and the errors sent to clients give the reason.',
+    'Replicas on this node that are offline or read-only. The node log and the errors sent to clients give the reason.',
   ),
   diskFree: gauge('disk_free', 'bytes', 'Free space on the disk of the data directory. Updated every few seconds.'),
   diskHeadroom: gauge(

@@ -11,7 +11,7 @@ export const clientOptions = {
     kind: 'text',
     short: 'b',
     value: 'HOST:PORT,…',
-    help: `gateway address of any node, not its Kafka port (default: $${variable}, or ${defaultGateway})`,
+    help: `gateway addresses of one or more nodes, not their Kafka ports; if a node fails, the next is used (default: $${variable}, or ${defaultGateway})`,
   },
 } as const satisfies OptionTable;
 

@@ -4,9 +4,9 @@ import { type Client, connect, MillraceError } from '../../sdk/node/index.js';
 import type { Terminal } from '../command.js';
 import { bootstrapAddresses } from './bootstrap.js';
 import { reportConnectionChanges } from './connection-status.js';
+import { findGateway } from './find-gateway.js';
 import { withNextStep } from './next-step.js';
 import { explainMissingGateway } from './no-gateway.js';
-import { type ProbeResult, probe } from './probe.js';
 
 const connectTimeoutMs = 10_000;
 /** Kept short so that Ctrl-C does not wait long for an unreachable node. */
@@ -21,49 +21,64 @@ const usageCodes: ReadonlySet<string> = new Set([
   'invalid-assignment',
 ]);
 
-/** Runs `use` with the first bootstrap address that is a gateway. Failures are printed with a suggested next step. */
+/**
+ * Runs `use` with a bootstrap address that is a gateway, and the remaining addresses. Failures are printed with a suggested next
+ * step.
+ */
 export async function withGateway(
   bootstrap: string | undefined,
   terminal: Terminal,
-  use: (address: Address) => Promise<ExitReason>,
+  use: (address: Address, others: readonly Address[]) => Promise<ExitReason>,
 ): Promise<ExitReason> {
-  const address = await findGateway(bootstrapAddresses(bootstrap), terminal);
-  if (address === undefined) return 'failed';
+  const addresses = bootstrapAddresses(bootstrap);
+  const found = await findGateway(addresses);
+  if (!('host' in found)) {
+    for (const [address, result] of found) terminal.error(`millrace: ${await explainMissingGateway(address, result)}\n`);
+    return 'failed';
+  }
+  // The addresses before the chosen one have just failed, so they come last.
+  const index = addresses.indexOf(found);
   try {
-    return await use(address);
+    return await use(found, [...addresses.slice(index + 1), ...addresses.slice(0, index)]);
   } catch (error) {
     return reportError(error, terminal);
   }
 }
 
-/** Probes each address in turn. If an address is not a gateway, the WebSocket handshake would fail without revealing why. */
-async function findGateway(addresses: readonly Address[], terminal: Terminal): Promise<Address | undefined> {
-  const failures: (readonly [Address, Exclude<ProbeResult, { kind: 'gateway' }>])[] = [];
-  for (const address of addresses) {
-    const result = await probe(address);
-    if (result.kind === 'gateway') return address;
-    failures.push([address, result]);
-  }
-  for (const [address, result] of failures) terminal.error(`millrace: ${await explainMissingGateway(address, result)}\n`);
-  return undefined;
+/** Like `withGateway`, for a command about a single node. Says which node it uses if there is a choice. */
+export function withNode(
+  bootstrap: string | undefined,
+  terminal: Terminal,
+  use: (address: Address) => Promise<ExitReason>,
+): Promise<ExitReason> {
+  return withGateway(bootstrap, terminal, (address, others) => {
+    if (others.length > 0) terminal.error(`millrace: using the node at ${formatAddress(address)}\n`);
+    return use(address);
+  });
 }
 
-/** Connects a client, runs `use`, and closes the client. */
+/** Connects a client that fails over between all bootstrap addresses, runs `use`, and closes the client. */
 export function withClient(
   bootstrap: string | undefined,
   terminal: Terminal,
   use: (client: Client) => Promise<ExitReason>,
 ): Promise<ExitReason> {
-  return withGateway(bootstrap, terminal, async (address) => {
-    const client = await connect(formatAddress(address), { clientId: 'millrace-cli', connectTimeoutMs, closeTimeoutMs });
-    const stopReporting = reportConnectionChanges(terminal);
-    try {
-      return await use(client);
-    } finally {
-      stopReporting();
-      await client.close().catch(() => undefined);
-    }
-  });
+  return withGateway(bootstrap, terminal, (address, others) => withClientOf([address, ...others], terminal, use));
+}
+
+export async function withClientOf(
+  addresses: readonly Address[],
+  terminal: Terminal,
+  use: (client: Client) => Promise<ExitReason>,
+): Promise<ExitReason> {
+  const client = await connect(addresses.map(formatAddress), { clientId: 'millrace-cli', connectTimeoutMs, closeTimeoutMs });
+  const stopReporting = reportConnectionChanges(terminal);
+  try {
+    return await use(client);
+  } finally {
+    stopReporting();
+    await client.close().catch(() => undefined);
+  }
 }
 
 /** Prints an SDK error and returns the exit reason for it. */

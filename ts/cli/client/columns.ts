@@ -1,10 +1,15 @@
 type Cell = string | number;
 
-/** Formats a table with a header. Columns fit their content, and numeric columns are right-aligned. */
+/** Formats a table with a header. Columns fit their content, and numeric columns are right-aligned. `-` is a missing value. */
 export function columns(heading: readonly string[], rawRows: readonly (readonly Cell[])[]): string {
   const rows = rawRows.map((row) => row.map((cell) => (typeof cell === 'string' ? printable(cell) : cell)));
   const widths = heading.map((title, at) => Math.max(title.length, ...rows.map((row) => String(row[at] ?? '').length)));
-  const isNumber = heading.map((_, at) => rows.length > 0 && rows.every((row) => typeof row[at] === 'number'));
+  const isNumber = heading.map(
+    (_, at) =>
+      rows.length > 0 &&
+      rows.every((row) => typeof row[at] === 'number' || row[at] === '-') &&
+      rows.some((row) => row[at] !== '-'),
+  );
   const line = (row: readonly Cell[]) =>
     row
       .map((cell, at) => (isNumber[at] ? String(cell).padStart(widths[at] ?? 0) : String(cell).padEnd(widths[at] ?? 0)))
@@ -22,6 +27,11 @@ export function plainRows(rows: readonly (readonly Cell[])[]): string {
 function printable(text: string): string {
   return text.replaceAll(/\p{Cc}/gu, ' ');
 }
+
+export const counted = (count: number, noun: string) => `${count} ${noun}${count === 1 ? '' : 's'}`;
+
+/** A leader's node id as a table cell. 0 means that there is none. */
+export const nodeIdText = (nodeId: number): Cell => (nodeId === 0 ? '-' : nodeId);
 
 const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'] as const;
 

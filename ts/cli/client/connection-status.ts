@@ -6,17 +6,18 @@ import type { Terminal } from '../command.js';
  * reconnects. Returns a function that stops reporting.
  */
 export function reportConnectionChanges(terminal: Terminal): () => void {
-  let isLost = false;
+  let lostUrl: string | undefined;
   const onLost = (detail: unknown) => {
     // Every failed reconnect attempt emits this event. Report only the first.
-    if (isLost) return;
-    isLost = true;
+    if (lostUrl !== undefined) return;
     const { url, reason } = detail as { readonly url: string; readonly reason: string };
+    lostUrl = url;
     terminal.error(`millrace: lost connection to ${new URL(url).host} (${reason}); reconnecting, press Ctrl-C to quit\n`);
   };
-  const onOpen = () => {
-    if (isLost) terminal.error('millrace: reconnected\n');
-    isLost = false;
+  const onOpen = (detail: unknown) => {
+    const { url } = detail as { readonly url: string };
+    if (lostUrl !== undefined) terminal.error(`millrace: reconnected${url === lostUrl ? '' : ` to ${new URL(url).host}`}\n`);
+    lostUrl = undefined;
   };
   subscribe('millrace:connection.lost', onLost);
   subscribe('millrace:connection.open', onOpen);

@@ -9,8 +9,8 @@ const responseSizeMax = 64 << 10;
 const correlationId = 0x6d72;
 
 /** Checks for a Kafka listener by sending ApiVersions, as every Kafka client does first. */
-export async function speaksKafka(address: Address): Promise<boolean> {
-  return (await sendRequest(address, 18, 0, Buffer.alloc(0))) !== undefined;
+export async function speaksKafka(address: Address, signal?: AbortSignal): Promise<boolean> {
+  return (await sendRequest(address, 18, 0, Buffer.alloc(0), signal)) !== undefined;
 }
 
 /** Returns the gateway address of the node behind a Kafka port, if it is a Millrace node. */
@@ -37,9 +37,17 @@ export async function findGatewayViaKafka(kafka: Address): Promise<string | unde
 }
 
 /** Sends one request and returns the response body, or undefined if there was no valid Kafka response. */
-function sendRequest({ host, port }: Address, api: number, version: number, body: Buffer): Promise<Buffer | undefined> {
+function sendRequest(
+  { host, port }: Address,
+  api: number,
+  version: number,
+  body: Buffer,
+  signal?: AbortSignal,
+): Promise<Buffer | undefined> {
   return new Promise((resolve) => {
-    const socket = connectSocket({ host, port, timeout: timeoutMs }, () => socket.write(encodeRequest(api, version, body)));
+    const socket = connectSocket({ host, port, timeout: timeoutMs, ...(signal && { signal }) }, () =>
+      socket.write(encodeRequest(api, version, body)),
+    );
     let response: Buffer = Buffer.alloc(0);
     const end = (found?: Buffer) => {
       socket.destroy();

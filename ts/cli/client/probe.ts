@@ -5,7 +5,8 @@ import { speaksKafka } from './kafka-port.js';
 
 /** The kind of service found at an address. */
 export type ProbeResult =
-  | { readonly kind: 'gateway' }
+  /** `isIsolated` means that the node is cut off from the rest of its cluster. */
+  | { readonly kind: 'gateway'; readonly isIsolated: boolean }
   /** A gateway that rejected the request. `text` is its explanation. */
   | { readonly kind: 'rejected'; readonly text: string }
   /** No connection could be made. `code` is the system error code. */
@@ -15,7 +16,7 @@ export type ProbeResult =
   | { readonly kind: 'http' | 'unknown' };
 
 const timeoutMs = 3_000;
-const bodySizeMax = 64 << 10;
+const bodySizeMax = 1 << 20;
 
 /** System error codes that mean no connection was established. */
 const connectErrorCodes: ReadonlySet<string> = new Set([
@@ -35,31 +36,35 @@ interface HttpResponse {
 }
 
 /** Identifies the service at an address, so that error messages can suggest a fix. */
-export async function probe(address: Address): Promise<ProbeResult> {
-  const response = await fetchNodeInfo(address);
+export async function probe(address: Address, signal?: AbortSignal): Promise<ProbeResult> {
+  const response = await fetchNodeInfo(address, signal);
   if (typeof response === 'string') {
-    if (connectErrorCodes.has(response)) return { kind: 'unreachable', code: response };
-    return { kind: (await speaksKafka(address)) ? 'kafka' : 'unknown' };
+    if (connectErrorCodes.has(response) || signal?.aborted) return { kind: 'unreachable', code: response };
+    return { kind: (await speaksKafka(address, signal)) ? 'kafka' : 'unknown' };
   }
-  if (response.status === 200 && isNodeInfo(response.body)) return { kind: 'gateway' };
+  const info = response.status === 200 ? parseNodeInfo(response.body) : undefined;
+  if (info !== undefined) return { kind: 'gateway', isIsolated: 'isIsolated' in info && info.isIsolated === true };
   if (response.isRejected) return { kind: 'rejected', text: response.body.trim() };
   return { kind: 'http' };
 }
 
-function isNodeInfo(body: string): boolean {
+function parseNodeInfo(body: string): object | undefined {
   try {
     const response: unknown = JSON.parse(body);
-    return typeof response === 'object' && response !== null && 'clusterId' in response && 'nodeId' in response;
+    return typeof response === 'object' && response !== null && 'clusterId' in response && 'nodeId' in response
+      ? response
+      : undefined;
   } catch {
-    return false;
+    return undefined;
   }
 }
 
 /** Requests `/api/v1/node`. Returns the response, or an error code string if there was none. */
-function fetchNodeInfo({ host, port }: Address): Promise<HttpResponse | string> {
+function fetchNodeInfo({ host, port }: Address, signal: AbortSignal | undefined): Promise<HttpResponse | string> {
   return new Promise((resolve) => {
     const headers = { host: formatAddress({ host, port }) };
-    const httpRequest = request({ host, port, path: '/api/v1/node', headers, agent: false, timeout: timeoutMs }, (reply) => {
+    const options = { host, port, path: '/api/v1/node', headers, agent: false, timeout: timeoutMs, signal };
+    const httpRequest = request(options, (reply) => {
       let body = '';
       reply.setEncoding('utf8').on('data', (text: string) => {
         body += text;

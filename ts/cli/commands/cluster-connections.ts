@@ -1,6 +1,6 @@
 import type { ConnectionUsage } from '../../model/ports.js';
 import { checkTableOptions, clientOptions, tableOptions } from '../client/bootstrap.js';
-import { withGateway } from '../client/client-session.js';
+import { withNode } from '../client/client-session.js';
 import { columns, durationText, plainRows, sizeText } from '../client/columns.js';
 import { requestNode } from '../client/rest.js';
 import { defineCommand } from '../command.js';
@@ -11,7 +11,7 @@ export const command = defineCommand({
   options: { ...tableOptions, ...clientOptions },
   run({ options }, terminal) {
     checkTableOptions(options);
-    return withGateway(options.bootstrap, terminal, async (address) => {
+    return withNode(options.bootstrap, terminal, async (address) => {
       const response = await requestNode(address, { method: 'GET', path: '/api/v1/connections' });
       const connections = response['connections'] as readonly ConnectionUsage[];
       if (options.json) terminal.out(`${JSON.stringify({ connections })}\n`);

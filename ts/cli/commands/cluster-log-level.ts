@@ -1,6 +1,6 @@
 import { logLevels } from '../../model/log-level.js';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
-import { withGateway } from '../client/client-session.js';
+import { withNode } from '../client/client-session.js';
 import { requestNode } from '../client/rest.js';
 import { defineCommand } from '../command.js';
 
@@ -19,7 +19,7 @@ export const command = defineCommand({
     ...clientOptions,
   },
   run({ options }, terminal) {
-    return withGateway(options.bootstrap, terminal, async (address) => {
+    return withNode(options.bootstrap, terminal, async (address) => {
       const { set } = options;
       const { level } = await requestNode(
         address,

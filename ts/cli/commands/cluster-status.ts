@@ -1,62 +1,59 @@
+import { noNode } from '../../model/cluster.js';
+import type { NodeStatus } from '../../model/cluster-status.js';
+import { parseAddress } from '../../model/quantities.js';
 import { checkTableOptions, clientOptions, tableOptions } from '../client/bootstrap.js';
-import { withClient } from '../client/client-session.js';
-import { columns, durationText, plainRows, sizeText } from '../client/columns.js';
+import { withClientOf, withGateway } from '../client/client-session.js';
+import { plainRows } from '../client/columns.js';
+import { probe } from '../client/probe.js';
+import { quorumCells, type StatusReport, stateOf, statusPage } from '../cluster/status-page.js';
 import { defineCommand } from '../command.js';
 
+const reachTimeoutMs = 1_000;
+
 export const command = defineCommand({
-  summary: "Show the cluster's nodes and the status of the node at --bootstrap",
+  summary: "Show the cluster's nodes, controller and unhealthy partitions, and the status of the node at --bootstrap",
   example: 'millrace cluster status',
   options: { ...tableOptions, ...clientOptions },
   run({ options }, terminal) {
     checkTableOptions(options);
-    return withClient(options.bootstrap, terminal, async (client) => {
-      const [{ clusterId, controllerId, nodes, topics }, node] = await Promise.all([
-        client.admin.describeCluster(),
-        client.admin.describeNode(),
-      ]);
-      const partitions = topics.reduce((sum, topic) => sum + topic.partitions.length, 0);
-      if (options.json) {
-        const status = { clusterId, controllerId, nodes, topics: topics.length, partitions, node };
-        terminal.out(`${JSON.stringify(status)}\n`);
+    // The client gets only the address that responded. Without a controller, it would first look for a better node.
+    return withGateway(options.bootstrap, terminal, (address) =>
+      withClientOf([address], terminal, async ({ admin }) => {
+        const [cluster, node] = await Promise.all([admin.describeCluster(), admin.describeNode()]);
+        const others = cluster.nodes.filter(({ nodeId }) => nodeId !== node.nodeId);
+        const report = { cluster, node, unreachable: cluster.controllerId === noNode ? await unreachableOf(others) : [] };
+        if (options.json) terminal.out(`${JSON.stringify(jsonOf(report))}\n`);
+        else terminal.out(options.tsv ? plainRows(rowsOf(report)) : statusPage(report));
         return 'done';
-      }
-      if (options.tsv) {
-        // One row per node. The node that responded also gets its status columns.
-        const rows = nodes.map(({ nodeId, gateway, kafka }) => {
-          const statusColumns =
-            nodeId === node.nodeId ? [node.isReady ? 'ready' : 'not ready', node.version, node.dataSize, node.diskFree] : [];
-          return [nodeId, gateway, kafka.join(','), nodeId === controllerId ? 'controller' : '', ...statusColumns];
-        });
-        terminal.out(plainRows(rows));
-        return 'done';
-      }
-      terminal.out(`cluster ${clusterId}: ${counted(topics.length, 'topic')}, ${counted(partitions, 'partition')}\n\n`);
-      const rows = nodes.map(({ nodeId, gateway, kafka }) => [
-        nodeId,
-        gateway,
-        kafka.join(','),
-        nodeId === controllerId ? 'yes' : '',
-      ]);
-      if (rows.length > 0) terminal.out(`${columns(['node', 'gateway', 'kafka', 'controller'], rows)}\n`);
-      const state = node.isReady ? 'ready' : 'not ready';
-      terminal.out(
-        `${columns(
-          [`node ${node.nodeId}`, state],
-          [
-            ['version', node.version],
-            ['uptime', durationText(node.uptimeMs)],
-            ['shards', String(node.shards)],
-            ['connections', String(node.connections)],
-            ['subscriptions', String(node.subscriptions)],
-            ['topic data', sizeText(node.dataSize)],
-            ['disk free', sizeText(node.diskFree)],
-            ...node.reasons.map((reason) => ['note', reason]),
-          ],
-        )}`,
-      );
-      return 'done';
-    });
+      }),
+    );
   },
 });
 
-const counted = (count: number, noun: string) => `${count} ${noun}${count === 1 ? '' : 's'}`;
+/** Only a controller can fence a node, so without one the metadata still shows dead nodes as active. */
+async function unreachableOf(nodes: readonly NodeStatus[]): Promise<readonly number[]> {
+  const signal = AbortSignal.timeout(reachTimeoutMs);
+  const found = nodes.map(async ({ nodeId, gateway }) => {
+    const address = parseAddress(gateway);
+    const kind = address && (await probe(address, signal)).kind;
+    return kind === 'gateway' || kind === 'rejected' ? [] : [nodeId];
+  });
+  return (await Promise.all(found)).flat();
+}
+
+function jsonOf({ cluster, node, unreachable }: StatusReport) {
+  const { clusterId, controllerId, nodes, quorum = null, counts, unhealthy } = cluster;
+  return { clusterId, controllerId, nodes, quorum, ...counts, unhealthy, unreachable, node };
+}
+
+/** One row per node. Readiness and disk usage are known only for the node that responded. */
+function rowsOf(report: StatusReport) {
+  const { cluster, node: own } = report;
+  return cluster.nodes.map((node) => {
+    const { nodeId, gateway, kafka, version, leaders, replicas, rack = '', peer = '' } = node;
+    const [role, lag] = quorumCells(cluster, nodeId);
+    const readiness = own.isReady ? 'ready' : 'not ready';
+    const status = nodeId === own.nodeId ? [readiness, version, own.dataSize, own.diskFree] : ['', version, '', ''];
+    return [nodeId, gateway, kafka.join(','), role, ...status, stateOf(report, node), lag, leaders, replicas, rack, peer];
+  });
+}

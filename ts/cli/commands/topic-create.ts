@@ -2,6 +2,7 @@ import { listOf } from '../../model/topic-config.js';
 import type { TopicDescription } from '../../sdk/node/index.js';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
+import { counted } from '../client/columns.js';
 import { parseRecord } from '../client/pairs.js';
 import { defineCommand } from '../command.js';
 
@@ -24,7 +25,7 @@ export const command = defineCommand({
       value: 'N',
       min: 1,
       max: 1_000,
-      help: "number of replicas of each partition (default: the node's setting)",
+      help: "number of replicas of each partition (default: the cluster's setting, which is 3 on three or more nodes)",
     },
     config: {
       kind: 'list',
@@ -54,7 +55,6 @@ export const command = defineCommand({
   },
 });
 
-function summarize({ name, partitions, durability }: TopicDescription): string {
-  const replicas = partitions[0]?.replicas.length ?? 1;
-  return `${name}: ${partitions.length} partition${partitions.length === 1 ? '' : 's'}, replication factor ${replicas}, durability ${durability}`;
+function summarize({ name, partitions, replicationFactor, durability }: TopicDescription): string {
+  return `${name}: ${counted(partitions.length, 'partition')}, replication factor ${replicationFactor}, durability ${durability}`;
 }

@@ -1,12 +1,12 @@
-import type { TopicDetails } from '../../sdk/node/index.js';
+import type { PartitionDescription, PartitionUsage, TopicDetails } from '../../sdk/node/index.js';
 import { checkTableOptions, clientOptions, tableOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
-import { columns, plainRows, sizeText } from '../client/columns.js';
+import { columns, nodeIdText, plainRows, sizeText } from '../client/columns.js';
 import { existingTopic } from '../client/topics.js';
 import { defineCommand } from '../command.js';
 
 export const command = defineCommand({
-  summary: "Show a topic's partitions, offsets, sizes and configs",
+  summary: "Show a topic's partitions with their leaders, replicas, follower lag, offsets and sizes, and its configs",
   example: 'millrace topic describe orders',
   positionals: [{ name: 'NAME', help: 'topic name' }],
   options: {
@@ -19,7 +19,7 @@ export const command = defineCommand({
     return withClient(options.bootstrap, terminal, async (client) => {
       await existingTopic(client, name);
       const topic = await client.admin.describeTopic(name);
-      const shown = () => (options.tsv ? plainRows(partitionRows(topic)) : formatTopic(topic, options.all));
+      const shown = () => (options.tsv ? plainRows(partitionRows(topic, (size) => size)) : formatTopic(topic, options.all));
       terminal.out(options.json ? `${JSON.stringify(jsonOf(topic))}\n` : shown());
       return 'done';
     });
@@ -35,32 +35,43 @@ function jsonOf({ usage, ...topic }: TopicDetails) {
 }
 
 function formatTopic(topic: TopicDetails, isAll: boolean): string {
-  const { name, topicId, durability, configs } = topic;
+  const { name, topicId, durability, replicationFactor, minInSyncReplicas, configs } = topic;
   const shown = configs.filter(({ source }) => isAll || source !== 'default');
   const rows = shown.map(({ name: config, value, source = '' }) => [config, value, source]);
-  const head = `topic ${name}, id ${topicId}, durability ${durability}\n`;
+  const replication =
+    replicationFactor > 1 ? `, replication factor ${replicationFactor}, min.insync.replicas ${minInSyncReplicas}` : '';
+  const head = `topic ${name}, id ${topicId}, durability ${durability}${replication}\n`;
   const settings = rows.length === 0 ? '' : `\n${columns(['config', 'value', 'source'], rows)}`;
   return `${head}\n${partitionTable(topic)}${settings}`;
 }
 
 function partitionTable(topic: TopicDetails): string {
   const heading = ['partition', 'leader', 'epoch', 'replicas', 'isr', 'log start', 'high watermark', 'segments', 'size'];
-  return columns(
-    heading,
-    partitionRows(topic).map((row) => [...row.slice(0, -1), sizeText(Number(row.at(-1)))]),
-  );
+  return columns(hasReplicationColumns(topic) ? [...heading, 'follower lag', 'health'] : heading, partitionRows(topic, sizeText));
 }
 
-/** One row per partition, with sizes in bytes. */
-function partitionRows({ partitions, usage }: TopicDetails): readonly (readonly (string | number)[])[] {
-  return partitions.map(({ partition, leaderId, leaderEpoch, replicas, inSyncReplicas }) => {
-    const {
-      logStartOffset = 0,
-      highWatermark = 0,
-      segments = 0,
-      size = 0,
-    } = usage.find((row) => row.partition === partition) ?? {};
-    const assignment = [partition, leaderId, leaderEpoch, replicas.join(','), inSyncReplicas.join(',')];
-    return [...assignment, logStartOffset, highWatermark, segments, size];
+/** A healthy topic without followers has nothing to show in them. */
+function hasReplicationColumns({ replicationFactor, health }: TopicDetails): boolean {
+  return replicationFactor > 1 || health !== 'healthy';
+}
+
+/** One row per partition. Values that only a leader knows are `-` if there is none, or if it did not respond. */
+function partitionRows(topic: TopicDetails, formatSize: (size: number) => string | number) {
+  const usages = new Map(topic.usage.map((usage) => [usage.partition, usage]));
+  return topic.partitions.map((description) => {
+    const { partition, leaderId, leaderEpoch, replicas, inSyncReplicas, health } = description;
+    const usage = usages.get(partition);
+    const assignment = [partition, nodeIdText(leaderId), leaderEpoch, replicas.join(','), inSyncReplicas.join(',') || '-'];
+    const log = usage
+      ? [usage.logStartOffset, usage.highWatermark, usage.segments, formatSize(usage.size)]
+      : ['-', '-', '-', '-'];
+    return [...assignment, ...log, ...(hasReplicationColumns(topic) ? [lagText(description, usage), health] : [])];
   });
+}
+
+/** Lists each follower as NODE:LAG, with `?` for one that has not reported to the leader. */
+function lagText({ leaderId, replicas }: PartitionDescription, usage: PartitionUsage | undefined): string {
+  if (usage === undefined) return '-';
+  const lagOf = (follower: number) => usage.followers.find(({ nodeId }) => nodeId === follower)?.lag ?? '?';
+  return replicas.flatMap((nodeId) => (nodeId === leaderId ? [] : `${nodeId}:${lagOf(nodeId)}`)).join(',') || '-';
 }

@@ -4,6 +4,7 @@ import type { NodeView } from '../../model/ports.js';
 import type { Operations } from '../operations/operations.js';
 import type { GatewaySettings } from '../settings.js';
 import type { Admission } from './admission.js';
+import { electLeaders, getCluster } from './cluster.js';
 import { listConnections } from './connections.js';
 import { getLogLevel, setLogLevel } from './log-level.js';
 import type { HttpRequest, HttpResponse } from './message.js';
@@ -44,7 +45,7 @@ export class HttpHandler {
     const openapi = openapiRoute(() => openapiDocument(this.routes, ports.node.version));
     const topics = [listTopics, createTopic, getTopic, alterTopic, deleteTopic];
     const nodeRoutes = [healthz, readyz, metrics, openapi, node, listConnections, getLogLevel, setLogLevel];
-    this.routes = [...nodeRoutes, ...topics, produceRecords, readRecords];
+    this.routes = [...nodeRoutes, getCluster, electLeaders, ...topics, produceRecords, readRecords];
     this.#context = {
       operations,
       records: ports.records,

@@ -1,4 +1,5 @@
 import { expositionType } from '../../metrics/exposition.js';
+import { isIsolated } from '../../model/cluster-status.js';
 import { json, text } from './responses.js';
 import type { Route } from './route.js';
 
@@ -48,6 +49,7 @@ export const node: Route = {
       uptimeMs: Math.floor(operations.node.uptimeMs()),
       isReady: reasons.length === 0,
       reasons,
+      isIsolated: isIsolated(operations.routing.view),
       offline: operations.node.offlineCounts(),
       shards: operations.routing.shards.length,
       ...operations.counts(),

@@ -49,17 +49,24 @@ const statuses: Partial<Readonly<Record<ErrorName, number>>> = {
   'storage-failed': 503,
   'not-leader': 503,
   'not-enough-replicas': 503,
+  'not-enough-replicas-after-append': 503,
+  'no-controller': 503,
+  'leader-not-available': 503,
+  'leader-changed': 503,
+  'offset-not-available': 503,
   internal: 500,
   unconfirmed: 500,
   'deletion-incomplete': 500,
   'corrupt-log': 500,
 };
 
-export function failure({ error, message, retry: retryOverride }: Failure): HttpResponse {
+export function errorJson({ error, message, retry: retryOverride }: Failure): object {
   const { code, retry, text: defaultMessage } = errorRow(error);
-  return json(statuses[error] ?? 400, {
-    error: { name: error, code, retry: retryOverride ?? retry, message: message ?? defaultMessage },
-  });
+  return { name: error, code, retry: retryOverride ?? retry, message: message ?? defaultMessage };
+}
+
+export function failure(cause: Failure): HttpResponse {
+  return json(statuses[cause.error] ?? 400, { error: errorJson(cause) });
 }
 
 export function badRequest(message: string): HttpResponse {

@@ -1,28 +1,42 @@
+import { partitionStatus, worstHealth } from '../../model/cluster-status.js';
 import type { TopicRoute } from '../../model/ports.js';
 import { describeTopic } from '../operations/describe-topic.js';
 import { isFlag, isNonNegativeInteger, jsonBody, stringMap, unknownField } from './body.js';
 import type { HttpResponse } from './message.js';
 import { badRequest, failure, json } from './responses.js';
 import { type Route, topicParameter } from './route.js';
+import { arrayOf, health, integer, integers, objectOf, partitionStatusFields, string } from './schemas.js';
 
 const invalidValidateOnly = 'validateOnly must be true or false';
 const configs = { type: 'object', additionalProperties: { type: 'string' }, description: 'Topic configs, by their Kafka names' };
 
-const summarySchema = {
-  type: 'object',
-  properties: {
-    name: { type: 'string' },
-    topicId: { type: 'string' },
-    durability: { enum: ['fsync', 'buffered'] },
-    partitions: { type: 'integer' },
-  },
+const topicFields = {
+  name: string,
+  topicId: string,
+  durability: { enum: ['fsync', 'buffered'] },
+  ...integers('replicationFactor', 'minInSyncReplicas'),
+  health: { ...health, description: 'The health of its worst partition' },
 };
 
-const summaryOf = ({ name, topicId, durability, partitions }: TopicRoute) => ({
-  name,
-  topicId,
-  durability,
-  partitions: partitions.length,
+const summarySchema = objectOf({ ...topicFields, partitions: integer });
+
+const partitionSchema = {
+  ...objectOf({
+    ...partitionStatusFields,
+    ...integers('logStart', 'highWatermark', 'size', 'segments'),
+    followers: arrayOf(objectOf(integers('nodeId', 'lag'))),
+  }),
+  description: 'Offsets, sizes and followers are absent if the partition has no leader, or if its leader did not respond',
+};
+
+const summaryOf = (topic: TopicRoute) => ({
+  name: topic.name,
+  topicId: topic.topicId,
+  durability: topic.durability,
+  partitions: topic.partitions.length,
+  replicationFactor: topic.partitions[0]?.replicas.length,
+  minInSyncReplicas: topic.minInSyncReplicas,
+  health: worstHealth(topic.partitions.map((route) => partitionStatus(topic, route))),
 });
 
 export const listTopics: Route = {
@@ -89,40 +103,23 @@ export const createTopic: Route = {
 export const getTopic: Route = {
   method: 'GET',
   path: '/api/v1/topics/{topic}',
-  summary: 'Describe a topic: its configs, and the offsets and sizes of its partitions',
+  summary: 'Describe a topic: its configs, and the leaders, replicas, offsets and sizes of its partitions',
   parameters: [topicParameter],
   replies: {
     200: {
       description: 'The topic',
-      schema: {
-        type: 'object',
-        properties: {
-          name: { type: 'string' },
-          topicId: { type: 'string' },
-          durability: { enum: ['fsync', 'buffered'] },
-          partitions: {
-            type: 'array',
-            items: {
-              type: 'object',
-              properties: Object.fromEntries(
-                ['partition', 'logStart', 'highWatermark', 'leaderEpoch', 'size', 'segments'].map((name) => [
-                  name,
-                  { type: 'integer' },
-                ]),
-              ),
-            },
-          },
-          configs: { type: 'array', items: { type: 'object' } },
-        },
-      },
+      schema: objectOf({ ...topicFields, partitions: arrayOf(partitionSchema), configs: arrayOf({ type: 'object' }) }),
     },
     404: { description: 'The topic does not exist' },
   },
   handle: ({ operations }, _request, { topic = '' }) =>
     new Promise<HttpResponse>((resolve) => {
-      describeTopic(operations.routing, topic, (result) => {
+      describeTopic(operations, topic, (result) => {
         if (!result.ok) return resolve(failure(result.error));
-        const partitions = result.value.partitions.map(({ segmentsCount, ...rest }) => ({ ...rest, segments: segmentsCount }));
+        const partitions = result.value.topic.partitions.map((route) => {
+          const { segmentsCount, ...usage } = result.value.usage.get(route.partition) ?? { segmentsCount: undefined };
+          return { ...partitionStatus(result.value.topic, route), ...usage, segments: segmentsCount };
+        });
         resolve(json(200, { ...summaryOf(result.value.topic), partitions, configs: operations.node.configsOf(topic) }));
       });
     }),

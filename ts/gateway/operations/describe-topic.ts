@@ -1,42 +1,67 @@
+import type { ErrorName } from '../../model/errors.js';
 import type { Failure, PartitionDescription, TopicRoute } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
-import type { Routing } from '../routing.js';
+import type { Operations } from './operations.js';
+
+/** A partition's log, as its leader reports it. */
+interface PartitionUsage extends Pick<PartitionDescription, 'logStart' | 'highWatermark' | 'size' | 'segmentsCount'> {
+  /** How many offsets each follower is behind the leader's log end. Followers that have not reported to it are omitted. */
+  readonly followers: readonly { readonly nodeId: number; readonly lag: number }[];
+}
 
 export interface TopicUsage {
   readonly topic: TopicRoute;
-  readonly partitions: readonly ({ readonly partition: number } & PartitionDescription)[];
+  /** By partition number. A partition whose leader is missing or did not respond has no entry. */
+  readonly usage: ReadonlyMap<number, PartitionUsage>;
 }
 
-/** Describes a topic with the current offsets and sizes of its partitions. Fails with the first partition error. */
-export function describeTopic(routing: Routing, name: string, done: (result: Result<TopicUsage, Failure>) => void): void {
+/** How long to wait for leaders on other nodes. One of them may be frozen and not yet fenced. */
+const remoteWaitMs = 2_000;
+
+/** Errors that are expected while leadership moves, and so do not fail the whole description. */
+const leaderErrors: ReadonlySet<ErrorName> = new Set(['not-leader', 'leader-not-available', 'leader-changed']);
+
+/** Describes a topic with the current offsets and sizes of its partitions. Fails if a partition on this node has an error. */
+export function describeTopic(
+  { routing, clock }: Pick<Operations, 'routing' | 'clock'>,
+  name: string,
+  done: (result: Result<TopicUsage, Failure>) => void,
+): void {
   const topic = routing.topic(name);
   if (topic === undefined) {
     done(failed({ error: 'unknown-topic' }));
     return;
   }
-  const partitions = new Array<TopicUsage['partitions'][number]>(topic.partitions.length);
-  let pending = partitions.length;
+  const usage = new Map<number, PartitionUsage>();
+  const local = topic.partitions.filter(({ leader }) => leader === routing.view.nodeId);
+  const pending = { local: new Set(local), all: new Set(topic.partitions) };
+  let isLate = false;
   let isDone = false;
-  const onResult = (index: number, partition: number, result: Result<PartitionDescription, Failure>) => {
-    if (isDone) return;
-    pending -= 1;
-    if (result.ok) partitions[index] = { partition, ...result.value };
-    isDone = !result.ok || pending === 0;
-    if (isDone) done(result.ok ? ok({ topic, partitions }) : result);
+  const finish = (failure?: Failure) => {
+    if (isDone || (failure === undefined && (isLate ? pending.local : pending.all).size > 0)) return;
+    isDone = true;
+    cancel();
+    done(failure === undefined ? ok({ topic, usage }) : failed(failure));
   };
-  if (pending === 0) {
-    done(ok({ topic, partitions }));
-    return;
+  const cancel = clock.after(remoteWaitMs, () => {
+    isLate = true;
+    finish();
+  });
+  for (const route of topic.partitions) {
+    const onResult = (result: Result<PartitionDescription, Failure>) => {
+      const isLocal = pending.local.delete(route);
+      pending.all.delete(route);
+      if (result.ok) usage.set(route.partition, usageOf(result.value));
+      finish(!result.ok && isLocal && !leaderErrors.has(result.error.error) ? result.error : undefined);
+    };
+    const found = routing.findInTopic(topic, route.partition);
+    if (found.ok) found.value.calls.call((port, callback) => port.describe(found.value.route.handle, callback), onResult);
+    else onResult(found);
   }
-  for (const [index, { partition }] of topic.partitions.entries()) {
-    const found = routing.findInTopic(topic, partition);
-    if (!found.ok) onResult(index, partition, found);
-    else {
-      const { calls, route } = found.value;
-      calls.call<PartitionDescription>(
-        (port, done) => port.describe(route.handle, done),
-        (result) => onResult(index, partition, result),
-      );
-    }
-  }
+  finish();
+}
+
+function usageOf({ logStart, highWatermark, size, segmentsCount, replication }: PartitionDescription): PartitionUsage {
+  const followers = replication?.followers.map(({ nodeId, end }) => ({ nodeId, lag: Math.max(0, replication.logEnd - end) }));
+  return { logStart, highWatermark, size, segmentsCount, followers: followers ?? [] };
 }

@@ -1,3 +1,4 @@
+import { isIsolated } from '../../model/cluster-status.js';
 import type { Batches, DebugLog, Failure } from '../../model/ports.js';
 import type { ClientMessage, FetchResponse, ServerMessage } from '../../wire/proto/generated/messages.js';
 import { type Draft, decodeClientMessage, encodeReply, encodeServerMessage, fetchReplyFrame } from '../../wire/proto/messages.js';
@@ -137,12 +138,10 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     const { requestId } = message;
     if (message.body === 'hello') this.client = clientName(message.hello.client);
     log.debug({ client: this.client }, 'WebSocket client sent hello');
-    const { clusterId, nodeId } = operations.routing.view;
+    const { view } = operations.routing;
     const { helloMsMax: _, ...limits } = operations.limits;
-    this.#send({
-      requestId,
-      welcome: { version: protocolVersion, server, clusterId, nodeId, limits, nowMs: operations.clock.wallMs() },
-    });
+    const node = { clusterId: view.clusterId, nodeId: view.nodeId, isIsolated: isIsolated(view) };
+    this.#send({ requestId, welcome: { version: protocolVersion, server, ...node, limits, nowMs: operations.clock.wallMs() } });
   }
 
   onDrain(): void {

@@ -1,6 +1,6 @@
 // Browser entry point of the SDK: binds the portable core to the page's WebSocket, timers and wake-up events.
 
-import { type Client, type ConnectOptions, connectWith, type Runtime } from '../core/client.js';
+import { type Client, type ConnectOptions, connectWith, type GatewayAddresses, type Runtime } from '../core/client.js';
 import { systemClock } from '../core/clock.js';
 import { codecLoaders } from '../core/compression/loaders.js';
 import { version } from '../core/version.js';
@@ -36,9 +36,12 @@ function onWake(wake: () => void): () => void {
   };
 }
 
-/** Connects to the gateway at `url`. Defaults to the gateway that served this page. */
-export function connect(url: string = defaultGateway(), options: ConnectOptions = {}): Promise<Client> {
-  return connectWith(url, options, runtime);
+/**
+ * Connects to a gateway, by default the one that served this page. With several addresses, the client uses the first that responds
+ * and moves to another when its node fails.
+ */
+export function connect(addresses: GatewayAddresses = defaultGateway(), options: ConnectOptions = {}): Promise<Client> {
+  return connectWith(addresses, options, runtime);
 }
 
 function defaultGateway(): string {

@@ -1,10 +1,5 @@
-import { topicIdOf } from '../../model/ids.js';
-import { type AckedDurability, type ConfigSourceName, configSourceNameOf, durabilityNameOf } from '../../wire/proto/enums.js';
-import type {
-  DescribeNodeResponse,
-  PartitionDescription as WirePartition,
-  TopicDescription as WireTopic,
-} from '../../wire/proto/generated/messages.js';
+import type { ClientMessage } from '../../wire/proto/generated/messages.js';
+import type { Draft } from '../../wire/proto/messages.js';
 import {
   aBoolean,
   aCount,
@@ -14,65 +9,25 @@ import {
   checkOptions,
   checkTopicName,
   objectOf,
+  oneOf,
   partitionNumbers,
   rule,
   type Shape,
 } from './arguments.js';
+import type { Body, Reply } from './connection/connection.js';
 import { type StartPosition, startAt } from './consumer/start.js';
 import { type Context, withRetries } from './context.js';
-import { fromWireError, MillraceError, ProtocolError } from './errors.js';
-
-export interface PartitionDescription {
-  readonly partition: number;
-  readonly leaderId: number;
-  readonly leaderEpoch: number;
-  readonly replicas: readonly number[];
-  readonly inSyncReplicas: readonly number[];
-}
-
-export interface TopicDescription {
-  readonly name: string;
-  /** 32 hexadecimal digits. A topic that is deleted and recreated gets a new id. */
-  readonly topicId: string;
-  readonly durability: AckedDurability;
-  readonly partitions: readonly PartitionDescription[];
-}
-
-/** Status of the node that handled the request. */
-export interface NodeDescription {
-  readonly nodeId: number;
-  readonly version: string;
-  readonly uptimeMs: number;
-  readonly isReady: boolean;
-  /** Why the node is not ready. If it is ready, any warnings for the operator. */
-  readonly reasons: readonly string[];
-  readonly shards: number;
-  readonly connections: number;
-  readonly subscriptions: number;
-  readonly dataSize: number;
-  readonly diskFree: number;
-}
-
-export interface TopicConfig {
-  readonly name: string;
-  readonly value: string;
-  readonly source: ConfigSourceName | undefined;
-  readonly documentation: string;
-  readonly isReadOnly: boolean;
-}
-
-export interface PartitionUsage {
-  readonly partition: number;
-  readonly logStartOffset: number;
-  readonly highWatermark: number;
-  readonly size: number;
-  readonly segments: number;
-}
-
-export interface TopicDetails extends TopicDescription {
-  readonly configs: readonly TopicConfig[];
-  readonly usage: readonly PartitionUsage[];
-}
+import {
+  type ClusterDescription,
+  clusterStatusOf,
+  type NodeDescription,
+  nodeOf,
+  type TopicDescription,
+  type TopicDetails,
+  topicDetailsOf,
+  topicOf,
+} from './descriptions.js';
+import { fromWireError, MillraceError } from './errors.js';
 
 export interface ListedOffset {
   readonly partition: number;
@@ -90,6 +45,7 @@ interface ChangeOptions {
 export interface NewTopic extends ChangeOptions {
   /** Number of partitions. Defaults to the node's `num.partitions`. */
   readonly partitions?: number;
+  /** Number of replicas of each partition. Defaults to the cluster's setting, which is 3 on three or more nodes. */
   readonly replicationFactor?: number;
   /** Topic configs under their Kafka names, plus Millrace's `durability`. */
   readonly configs?: Readonly<Record<string, string>>;
@@ -102,17 +58,36 @@ const topicShape: Shape<Omit<NewTopic, 'validateOnly'>> = {
   configs: objectOf(aString),
 };
 
-export interface ClusterDescription {
-  readonly clusterId: string;
-  readonly controllerId: number;
-  /** Each node's advertised addresses, as host:port. */
-  readonly nodes: readonly { readonly nodeId: number; readonly gateway: string; readonly kafka: readonly string[] }[];
-  readonly topics: readonly TopicDescription[];
+export interface ElectionOptions {
+  /**
+   * `preferred` (the default) moves leadership back to each partition's first replica, if that is in sync. `unclean` gives each
+   * offline partition any live replica as its leader, and can lose acknowledged records.
+   */
+  readonly type?: 'preferred' | 'unclean';
+  /** By default, every partition that needs this type of election. */
+  readonly partitions?: readonly { readonly topic: string; readonly partition: number }[];
 }
+
+export interface ElectionResult {
+  readonly topic: string;
+  readonly partition: number;
+  /** Undefined if a leader was elected. */
+  readonly error: MillraceError | undefined;
+}
+
+const isTopicPartition = (value: unknown) => {
+  const { topic, partition } = Object(value);
+  return aString.test(topic) && aCount.test(partition);
+};
+
+const electionShape: Shape<ElectionOptions> = {
+  type: oneOf('preferred', 'unclean'),
+  partitions: arrayOf('{ topic, partition }', rule('', isTopicPartition)),
+};
 
 /**
  * Admin client for topics, offsets and cluster metadata. Read-only requests are retried. Requests that change something are
- * not, because the first attempt may have succeeded.
+ * not, because the first attempt may have succeeded, unless a node that is shutting down has refused to start them.
  */
 export class Admin {
   readonly #context: Context;
@@ -123,12 +98,23 @@ export class Admin {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Describes all nodes and topics of the cluster. */
+  /** Describes the cluster's nodes, metadata quorum and topics, and lists its unhealthy partitions. */
   async describeCluster(): Promise<ClusterDescription> {
-    const reply = await this.#query((ms) => this.#context.connection.call({ metadata: {} }, 'metadata', ms));
-    const { clusterId, controllerId, nodes, topics } = reply;
-    const nodeDescriptions = nodes.map(({ nodeId, gateway, kafka }) => ({ nodeId, gateway, kafka }));
-    return { clusterId, controllerId, nodes: nodeDescriptions, topics: topics.map(topicOf) };
+    const [reply, topics] = await Promise.all([
+      this.#query((ms) => this.#context.connection.call({ describeCluster: {} }, 'describeCluster', ms)),
+      this.listTopics(),
+    ]);
+    return { ...clusterStatusOf(reply), topics };
+  }
+
+  /** Elects partition leaders. Returns one result per partition that was named, or else per partition that needed an election. */
+  async electLeaders(options: ElectionOptions = {}): Promise<readonly ElectionResult[]> {
+    checkOptions('electLeaders', options, electionShape);
+    const { type, partitions } = options;
+    // In the request, an empty list would mean all partitions.
+    if (partitions?.length === 0) return [];
+    const { results } = await this.#change({ electLeaders: { isUnclean: type === 'unclean', partitions } }, 'electLeaders');
+    return results.map(({ topic, partition, error }) => ({ topic, partition, error: error ? fromWireError(error) : undefined }));
   }
 
   /** Describes the named topics, omitting those that do not exist. Lists all topics if `names` is empty. */
@@ -166,32 +152,24 @@ export class Admin {
     return topic;
   }
 
-  /** Describes a topic's partitions, configs and sizes. If the topic does not exist, this fails at once instead of retrying. */
+  /** Describes a topic's partitions, follower lag, configs and sizes. If the topic does not exist, this fails at once instead of retrying. */
   async describeTopic(name: string): Promise<TopicDetails> {
     checkTopicName('describeTopic', name);
-    const { topic, configs, usage } = await this.#queryTopic(name, (ms) =>
-      this.#context.connection.call({ describeTopic: { name } }, 'describeTopic', ms),
-    );
-    const rows = configs.map(({ name: config, value, source, documentation, isReadOnly }) => {
-      return { name: config, value, source: configSourceNameOf(source), documentation, isReadOnly };
-    });
-    const partitionUsage = usage.map(({ partition, logStartOffset, highWatermark, size, segments }) => {
-      return { partition, logStartOffset, highWatermark, size, segments };
-    });
-    return { ...topicOf(requireTopic(topic)), configs: rows, usage: partitionUsage };
+    const body = { describeTopic: { name } };
+    return topicDetailsOf(await this.#queryTopic(name, (ms) => this.#context.connection.call(body, 'describeTopic', ms)));
   }
 
   async createTopic(name: string, topic: NewTopic = {}): Promise<TopicDescription> {
     checkTopicName('createTopic', name);
     checkOptions('createTopic', topic, { ...topicShape, ...changeShape });
-    const reply = await this.#context.connection.call({ createTopic: { name, ...topic } }, 'createTopic', this.#timeoutMs);
+    const reply = await this.#change({ createTopic: { name, ...topic } }, 'createTopic');
     if (topic.validateOnly !== true) this.#context.recentTopics.add(name);
-    return topicOf(requireTopic(reply.topic));
+    return topicOf(reply.topic);
   }
 
   async deleteTopic(name: string): Promise<void> {
     checkTopicName('deleteTopic', name);
-    await this.#context.connection.call({ deleteTopic: { name } }, 'deleteTopic', this.#timeoutMs);
+    await this.#change({ deleteTopic: { name } }, 'deleteTopic');
     this.#context.recentTopics.delete(name);
   }
 
@@ -202,8 +180,8 @@ export class Admin {
     checkOptions('createPartitions', options, changeShape);
     const { validateOnly = false } = options;
     const body = { addPartitions: { name, partitions, validateOnly } };
-    const reply = await this.#context.connection.call(body, 'addPartitions', this.#timeoutMs);
-    return topicOf(requireTopic(reply.topic));
+    const reply = await this.#change(body, 'addPartitions');
+    return topicOf(reply.topic);
   }
 
   /** Changes topic configs, given under their Kafka names. A null value resets that config to its default. */
@@ -224,7 +202,7 @@ export class Admin {
     const rows = Object.entries(configs);
     const set = Object.fromEntries(rows.filter((row): row is [string, string] => row[1] !== null));
     const reset = rows.flatMap(([config, value]) => (value === null ? [config] : []));
-    await this.#context.connection.call({ alterTopic: { name, set, reset, validateOnly } }, 'alterTopic', this.#timeoutMs);
+    await this.#change({ alterTopic: { name, set, reset, validateOnly } }, 'alterTopic');
   }
 
   /** Resolves `from` to an offset in each of the given partitions, or in all partitions if none are given. */
@@ -253,6 +231,11 @@ export class Admin {
     return this.#context.clock.monotonicMs() - startedAt;
   }
 
+  #change<Name extends Body>(body: Draft<ClientMessage>, responseType: Name): Promise<Reply<Name>> {
+    const attempt = (ms: number) => this.#context.connection.call(body, responseType, ms);
+    return withRetries(this.#context, this.#timeoutMs, attempt, ({ code }) => code === 'shutting-down');
+  }
+
   #queryTopic<T>(topic: string, request: (timeoutMs: number) => Promise<T>): Promise<T> {
     return this.#query((ms) => this.#context.recentTopics.request(topic, () => request(ms)));
   }
@@ -260,31 +243,4 @@ export class Admin {
   #query<T>(query: (timeoutMs: number) => Promise<T>): Promise<T> {
     return withRetries(this.#context, this.#timeoutMs, query);
   }
-}
-
-function requireTopic(topic: WireTopic | null): WireTopic {
-  if (topic === null) throw new ProtocolError('unexpected-reply', 'the response contains no topic');
-  return topic;
-}
-
-// Decoded messages keep the defaults of absent fields on their prototype, where JSON.stringify and spread do not see them.
-// These functions therefore copy each field explicitly.
-
-function topicOf({ name, topicId, durability, partitions }: WireTopic): TopicDescription {
-  const partitionDescriptions = partitions.map(partitionOf);
-  return {
-    name,
-    topicId: topicIdOf(topicId) ?? '',
-    durability: durabilityNameOf(durability) ?? 'none',
-    partitions: partitionDescriptions,
-  };
-}
-
-function partitionOf({ partition, leaderId, leaderEpoch, replicas, inSyncReplicas }: WirePartition): PartitionDescription {
-  return { partition, leaderId, leaderEpoch, replicas, inSyncReplicas };
-}
-
-function nodeOf(reply: DescribeNodeResponse): NodeDescription {
-  const { nodeId, version, uptimeMs, isReady, reasons, shards, connections, subscriptions, dataSize, diskFree } = reply;
-  return { nodeId, version, uptimeMs, isReady, reasons, shards, connections, subscriptions, dataSize, diskFree };
 }

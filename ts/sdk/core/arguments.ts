@@ -76,7 +76,7 @@ export function checkOptions(method: string, options: unknown, shape: Readonly<R
   }
 }
 
-const useAddress = "pass the gateway address (not the Kafka port) as the first argument: connect('127.0.0.1:9080')";
+const useAddress = "pass the gateway addresses (not the Kafka ports) as the first argument: connect(['127.0.0.1:9080'])";
 
 /** Options of Kafka clients that have no counterpart here, and what to do instead. */
 const unsupported: ReadonlyMap<string, string> = new Map([

@@ -4,12 +4,14 @@ import { Admin } from './admin.js';
 import {
   aNumber,
   anObject,
+  arrayOf,
   aString,
   checkArgument,
   checkOptions,
   checkRange,
   isPlainObject,
   requestTimeoutMsMax,
+  rule,
   type Shape,
   timerMsMax,
 } from './arguments.js';
@@ -31,6 +33,9 @@ import { Producer } from './producer/producer.js';
 import { RecentTopics } from './recent-topics.js';
 import type { Bytes } from './serde.js';
 
+/** The gateways of one or more nodes of a cluster: an array, or one string with commas between them. */
+export type GatewayAddresses = string | readonly string[];
+
 export interface ConnectOptions {
   /** Client id, shown in the server's log. */
   readonly clientId?: string;
@@ -45,7 +50,7 @@ export interface ConnectOptions {
   readonly closeTimeoutMs?: number;
   /** A batch that decompresses to more bytes than this is reported as a `CorruptDataError` and skipped. Default: 256 MiB. */
   readonly maxDecompressedBytes?: number;
-  /** Backoff between connection attempts. It starts at `initialMs` and doubles up to `maxMs`. Default: 100 ms to 5 s. */
+  /** Backoff after every address has been tried. It starts at `initialMs` and doubles up to `maxMs`. Default: 100 ms to 5 s. */
   readonly reconnect?: { readonly initialMs?: number; readonly maxMs?: number };
 }
 
@@ -92,6 +97,12 @@ export function gatewayUrl(address: string): string {
   return url.href;
 }
 
+function gatewayUrls(addresses: GatewayAddresses): readonly string[] {
+  const list = typeof addresses === 'string' ? addresses.split(',') : addresses;
+  if (list.length === 0) throw invalidArgument('connect: the list of addresses is empty');
+  return [...new Set(list.map((address) => gatewayUrl(address.trim())))];
+}
+
 /**
  * A client for one cluster. The producers and consumers created from it share one connection. Extra connections are opened
  * only when several consumers read the same topic.
@@ -106,14 +117,14 @@ export class Client {
   readonly #consumers = new Set<{ close(): Promise<void> }>();
 
   /** Internal. Use `connect` to create a client. */
-  constructor(url: string, options: ConnectOptions, runtime: Runtime) {
+  constructor(addresses: GatewayAddresses, options: ConnectOptions, runtime: Runtime) {
     const requestTimeoutMs = checkRange('requestTimeoutMs', options.requestTimeoutMs ?? 30_000, 1, requestTimeoutMsMax);
     const closeTimeoutMs = checkRange('closeTimeoutMs', options.closeTimeoutMs ?? 5_000, 0, timerMsMax);
     const decompressedSizeMax = options.maxDecompressedBytes ?? defaultDecompressedSizeMax;
     const codecs = new Codecs(runtime.codecs, checkRange('maxDecompressedBytes', decompressedSizeMax, 1, 2 ** 31 - 1));
     this.#requestTimeoutMs = requestTimeoutMs;
     const settings = {
-      url: gatewayUrl(url),
+      urls: gatewayUrls(addresses),
       client: options.clientId ?? runtime.name,
       requestTimeoutMs,
       backoff: {
@@ -137,6 +148,11 @@ export class Client {
   /** The cluster id, or undefined while disconnected. */
   get clusterId(): string | undefined {
     return this.#context.connection.welcome?.clusterId;
+  }
+
+  /** The id of the node that the client is connected to, or undefined while disconnected. */
+  get nodeId(): number | undefined {
+    return this.#context.connection.welcome?.nodeId;
   }
 
   get isConnected(): boolean {
@@ -224,13 +240,15 @@ export class Client {
   }
 }
 
-export async function connectWith(url: string, options: ConnectOptions, runtime: Runtime): Promise<Client> {
+const anAddressList = rule('a string or an array of strings', (value) => aString.test(value) || arrayOf('', aString).test(value));
+
+export async function connectWith(addresses: GatewayAddresses, options: ConnectOptions, runtime: Runtime): Promise<Client> {
   // kafkajs takes the addresses among the options. Checking them first gives the more helpful message.
-  if (isPlainObject(url)) checkOptions('connect', url, connectShape);
-  checkArgument('connect', 'the address', url, aString);
+  if (isPlainObject(addresses)) checkOptions('connect', addresses, connectShape);
+  checkArgument('connect', 'the address', addresses, anAddressList);
   checkOptions('connect', options, connectShape);
   checkOptions('connect', options.reconnect ?? {}, { initialMs: aNumber, maxMs: aNumber });
-  const client = new Client(url, options, runtime);
+  const client = new Client(addresses, options, runtime);
   try {
     await client.waitUntilConnected(checkRange('connectTimeoutMs', options.connectTimeoutMs ?? 10_000, 1, timerMsMax));
     return client;

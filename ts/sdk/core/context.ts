@@ -4,7 +4,7 @@ import { type Backoff, backoffMs } from './backoff.js';
 import type { Random } from './clock.js';
 import type { Codecs } from './compression/codec.js';
 import type { Connection } from './connection/connection.js';
-import { MillraceError } from './errors.js';
+import { MillraceError, UnavailableError } from './errors.js';
 import type { Observer } from './observer.js';
 import type { RecentTopics } from './recent-topics.js';
 
@@ -26,20 +26,29 @@ export function sleep(clock: Clock, delayMs: number): Promise<void> {
   return new Promise((resolve) => clock.after(delayMs, resolve));
 }
 
+/** The delay before retrying after `error`. `attempt` counts the earlier consecutive failures. */
+export function retryDelayMs({ retryBackoff, random }: Context, error: MillraceError, attempt: number): number {
+  const { initialMs, maxMs } = retryBackoff;
+  // A failover takes from 0.1 to 5 s. With exponential growth, the last delay could be as long as the failover itself.
+  const limitMs = error instanceof UnavailableError ? Math.min(maxMs, 50 + 4 * attempt) : maxMs;
+  return Math.max(error.retryAfterMs, backoffMs({ initialMs, maxMs: limitMs }, attempt, random));
+}
+
 /** Runs `attempt`, retrying with backoff until it succeeds, throws a non-retriable error or `timeoutMs` expires. */
 export async function withRetries<T>(
   context: Context,
   timeoutMs: number,
   attempt: (remainingMs: number) => Promise<T>,
+  isRetriable = (error: MillraceError) => error.retriable,
 ): Promise<T> {
-  const { clock, random, retryBackoff } = context;
+  const { clock } = context;
   const deadline = clock.monotonicMs() + timeoutMs;
   for (let attempts = 0; ; attempts++) {
     try {
       return await attempt(Math.max(1, deadline - clock.monotonicMs()));
     } catch (error) {
-      if (!(error instanceof MillraceError) || !error.retriable) throw error;
-      const delay = Math.max(error.retryAfterMs, backoffMs(retryBackoff, attempts, random));
+      if (!(error instanceof MillraceError) || !isRetriable(error)) throw error;
+      const delay = retryDelayMs(context, error, attempts);
       if (clock.monotonicMs() + delay >= deadline) throw error;
       await sleep(clock, delay);
     }

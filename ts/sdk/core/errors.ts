@@ -73,6 +73,14 @@ export class UnknownTopicError extends MillraceError {
   override readonly name = 'UnknownTopicError';
 }
 
+/**
+ * The cluster cannot serve the request for now, because a partition has no leader or too few in-sync replicas, or because there is
+ * no controller. This normally ends with a failover or when a node returns.
+ */
+export class UnavailableError extends MillraceError {
+  override readonly name = 'UnavailableError';
+}
+
 /** The server rejected a batch. None of its records were stored. */
 export class BatchRejectedError extends MillraceError {
   override readonly name = 'BatchRejectedError';
@@ -103,7 +111,7 @@ export class CorruptDataError extends MillraceError {
   override readonly name = 'CorruptDataError';
 }
 
-/** The address now leads to a different cluster, where this client's offsets, positions and producer ids are not valid. */
+/** Every address now leads to a different cluster, where this client's offsets, positions and producer ids are not valid. */
 export class ClusterChangedError extends MillraceError {
   override readonly name = 'ClusterChangedError';
 }
@@ -141,7 +149,7 @@ const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
   'invalid-assignment': InvalidArgumentError,
   'policy-violation': InvalidArgumentError,
   'stale-topic-id': UnknownTopicError,
-  'not-leader': UnknownTopicError,
+  'not-leader': UnavailableError,
   'deletion-incomplete': StorageError,
   'corrupt-batch': BatchRejectedError,
   'batch-too-large': BatchRejectedError,
@@ -153,15 +161,15 @@ const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
   'invalid-batch': BatchRejectedError,
   'unsupported-compression': BatchRejectedError,
   'no-transaction': BatchRejectedError,
-  'not-enough-replicas': BatchRejectedError,
-  'no-controller': ServerError,
-  'leader-not-available': ServerError,
-  'leader-changed': ServerError,
-  'offset-not-available': ServerError,
-  'election-not-needed': ServerError,
-  'preferred-leader-not-available': ServerError,
-  'eligible-leaders-not-available': ServerError,
-  'not-enough-replicas-after-append': ServerError,
+  'not-enough-replicas': UnavailableError,
+  'no-controller': UnavailableError,
+  'leader-not-available': UnavailableError,
+  'leader-changed': UnavailableError,
+  'offset-not-available': UnavailableError,
+  'election-not-needed': InvalidArgumentError,
+  'preferred-leader-not-available': UnavailableError,
+  'eligible-leaders-not-available': UnavailableError,
+  'not-enough-replicas-after-append': UnavailableError,
   'storage-failed': StorageError,
   'disk-full': StorageError,
   'offset-out-of-range': OffsetOutOfRangeError,
@@ -177,8 +185,16 @@ const hintByRetry: Readonly<Record<Retry, string>> = {
   refresh: 'refresh the topic metadata and retry',
 };
 
+const checkNodes = 'check that enough nodes are running: millrace cluster status';
+
 /** Specific hint for errors where the generic hint of the retry class is not enough. */
 const hintByError: Readonly<Partial<Record<ErrorName, string>>> = {
+  'no-controller': checkNodes,
+  'leader-not-available': checkNodes,
+  'not-enough-replicas': checkNodes,
+  'not-enough-replicas-after-append': checkNodes,
+  'eligible-leaders-not-available': 'start a node that has a replica of the partition',
+  'preferred-leader-not-available': 'retry when its node is running and has caught up',
   'storage-failed':
     'nothing was written; do not retry on this node until it has been restarted with a working disk; its existing data can still be read',
   unconfirmed: 'after the node restarts, check whether the records were stored before resending them',

@@ -1,5 +1,6 @@
 // The public API of the package, common to all runtimes.
 
+export type { NodeStatus, PartitionHealth, QuorumStatus } from '../../model/cluster-status.js';
 export type { ErrorName } from '../../model/errors.js';
 export type { AckedDurability, Acks } from '../../wire/proto/enums.js';
 export { BatchWriter, recordSizeMax as maxRecordSize } from '../../wire/records/batch-writer.js';
@@ -7,19 +8,8 @@ export type { CompressionName } from '../../wire/records/header.js';
 export { headersAt as readHeaders } from '../../wire/records/iterate.js';
 export { partitionOfKey as partitionForKey } from '../../wire/records/murmur2.js';
 export { absent as nullLength, type RecordScan } from '../../wire/records/scan.js';
-export type {
-  Admin,
-  ClusterDescription,
-  ListedOffset,
-  NewTopic,
-  NodeDescription,
-  PartitionDescription,
-  PartitionUsage,
-  TopicConfig,
-  TopicDescription,
-  TopicDetails,
-} from './admin.js';
-export type { Client, ConnectOptions } from './client.js';
+export type { Admin, ElectionOptions, ElectionResult, ListedOffset, NewTopic } from './admin.js';
+export type { Client, ConnectOptions, GatewayAddresses } from './client.js';
 export type { ConsumerBatch, ConsumerHeader, ConsumerRecord, RawBatch } from './consumer/batch.js';
 export type { Consumer } from './consumer/consumer.js';
 export type { ConsumerEvent } from './consumer/events.js';
@@ -28,6 +18,15 @@ export type { ConsumerOptions, TopicSelection } from './consumer/options.js';
 export type { Position, Positions } from './consumer/positions.js';
 export type { RangeOptions } from './consumer/range.js';
 export type { StartPosition } from './consumer/start.js';
+export type {
+  ClusterDescription,
+  NodeDescription,
+  PartitionDescription,
+  PartitionUsage,
+  TopicConfig,
+  TopicDescription,
+  TopicDetails,
+} from './descriptions.js';
 export {
   BatchRejectedError,
   ClosedError,
@@ -45,6 +44,7 @@ export {
   ServerError,
   StorageError,
   TimeoutError,
+  UnavailableError,
   UnknownTopicError,
 } from './errors.js';
 export type { InstrumentationEvents } from './observer.js';

@@ -1,6 +1,6 @@
 // Node entry point of the SDK: binds the portable core to `ws`, zlib and diagnostics channels.
 
-import { type Client, type ConnectOptions, connectWith, type Runtime } from '../core/client.js';
+import { type Client, type ConnectOptions, connectWith, type GatewayAddresses, type Runtime } from '../core/client.js';
 import { systemClock } from '../core/clock.js';
 import { codecLoaders } from '../core/compression/loaders.js';
 import { version } from '../core/version.js';
@@ -20,7 +20,10 @@ const runtime: Runtime = {
   onWake: () => () => undefined,
 };
 
-/** Connects to the gateway of any node in the cluster, given as `host:port` or `ws://host:port`. */
-export function connect(url = '127.0.0.1:9080', options: ConnectOptions = {}): Promise<Client> {
-  return connectWith(url, options, runtime);
+/**
+ * Connects to the gateway of any node in the cluster, given as `host:port` or `ws://host:port`. With several addresses, the client
+ * uses the first that responds and moves to another when its node fails.
+ */
+export function connect(addresses: GatewayAddresses = '127.0.0.1:9080', options: ConnectOptions = {}): Promise<Client> {
+  return connectWith(addresses, options, runtime);
 }

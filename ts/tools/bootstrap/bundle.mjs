@@ -47,9 +47,14 @@ const withoutUnused = {
   },
 };
 
+/** Matches the code in each generated decoder that keeps unknown fields, and the code in each encoder that writes them back. */
+const unknownFields =
+  /^ +if \(!reader\.discardUnknown\) \{[^}]*\}$|^ +if \(message\.\$unknowns != null.*\n.*\n.*\$unknowns\[i\]\);$/gm;
+
 /**
  * Drops the generated protocol functions that only a server calls. A client encodes `ClientMessage`, decodes `ServerMessage`
- * and needs whatever those two call. esbuild cannot drop the others, because they are assigned as properties.
+ * and needs whatever those two call. esbuild cannot drop the others, because they are assigned as properties. A client never
+ * encodes a message that it has decoded, so it does not need to keep unknown fields either.
  * @type {import('esbuild').Plugin}
  */
 const clientSideOnly = {
@@ -62,7 +67,8 @@ const clientSideOnly = {
       const used = new Set(['ClientMessage.encode', 'ServerMessage.decode']);
       // Iterating over a Set also visits the entries added meanwhile.
       for (const name of used) for (const callee of bodies.get(name)?.match(/\w+\.(?:en|de)code(?=\()/g) ?? []) used.add(callee);
-      return { contents: source.replace(definition, (body, _, name) => (used.has(name) ? body : '')) };
+      const needed = source.replace(definition, (body, _, name) => (used.has(name) ? body : ''));
+      return { contents: needed.replace(unknownFields, '') };
     });
   },
 };

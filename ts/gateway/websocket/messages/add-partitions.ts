@@ -2,8 +2,8 @@ import type { MessageHandler } from './handler.js';
 import { wireTopic } from './topics.js';
 
 export const addPartitions: MessageHandler<'addPartitions'> = async (context, requestId, { name, partitions, validateOnly }) => {
-  const { commands, routing } = context.operations;
+  const { commands } = context.operations;
   const result = await commands.addPartitions(name, partitions, validateOnly);
-  if (result.ok) context.respond(requestId, { addPartitions: { topic: wireTopic(result.value, routing.view.nodeId) } });
+  if (result.ok) context.respond(requestId, { addPartitions: { topic: wireTopic(result.value) } });
   else context.fail(requestId, result.error);
 };

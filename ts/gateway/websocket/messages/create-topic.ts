@@ -2,7 +2,7 @@ import type { MessageHandler } from './handler.js';
 import { wireTopic } from './topics.js';
 
 export const createTopic: MessageHandler<'createTopic'> = async (context, requestId, body) => {
-  const { commands, routing } = context.operations;
+  const { commands } = context.operations;
   const topic = {
     name: body.name,
     configs: body.configs,
@@ -10,6 +10,6 @@ export const createTopic: MessageHandler<'createTopic'> = async (context, reques
     ...(body.replicationFactor > 0 ? { replicationFactor: body.replicationFactor } : {}),
   };
   const result = await commands.createTopic(topic, body.validateOnly);
-  if (result.ok) context.respond(requestId, { createTopic: { topic: wireTopic(result.value, routing.view.nodeId) } });
+  if (result.ok) context.respond(requestId, { createTopic: { topic: wireTopic(result.value) } });
   else context.fail(requestId, result.error);
 };

@@ -4,18 +4,16 @@ import type { MessageHandler } from './handler.js';
 import { wireTopic } from './topics.js';
 
 export const describeTopic: MessageHandler<'describeTopic'> = (context, requestId, { name }) => {
-  const { routing, node } = context.operations;
-  describeTopicOperation(routing, name, (result) => {
+  describeTopicOperation(context.operations, name, (result) => {
     if (!result.ok) return context.fail(requestId, result.error);
-    const usage = result.value.partitions.map(({ partition, logStart, highWatermark, size, segmentsCount }) => ({
-      partition,
-      logStartOffset: logStart,
-      highWatermark,
-      size,
-      segments: segmentsCount,
-    }));
-    const configs = node.configsOf(name).map((config) => ({ ...config, source: configSources[config.source] }));
-    const topic = wireTopic(result.value.topic, routing.view.nodeId);
-    context.respond(requestId, { describeTopic: { topic, configs, usage } });
+    const { topic } = result.value;
+    const usage = topic.partitions.flatMap(({ partition }) => {
+      const found = result.value.usage.get(partition);
+      return found === undefined ? [] : { ...found, partition, logStartOffset: found.logStart, segments: found.segmentsCount };
+    });
+    const configs = context.operations.node
+      .configsOf(name)
+      .map((config) => ({ ...config, source: configSources[config.source] }));
+    context.respond(requestId, { describeTopic: { topic: wireTopic(topic), configs, usage } });
   });
 };

@@ -12,8 +12,8 @@ export const metadata: MessageHandler<'metadata'> = (context, requestId, { topic
   }
   findTopics(routing, missing, { topics, createsMissing: createMissing }, (result) => {
     if (!result.ok) return context.fail(requestId, result.error);
-    const { clusterId, nodeId, nodes } = routing.view;
-    const found = result.value.map((topic) => wireTopic(topic, nodeId));
-    context.respond(requestId, { metadata: { clusterId, controllerId: nodeId, nodes, topics: found } });
+    const { clusterId, controllerId } = routing.view;
+    const nodes = routing.view.nodes.filter(({ state }) => state !== 'fenced');
+    context.respond(requestId, { metadata: { clusterId, controllerId, nodes, topics: result.value.map(wireTopic) } });
   });
 };

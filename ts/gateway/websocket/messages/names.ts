@@ -19,6 +19,8 @@ const names: { readonly [Name in RequestName]: Name } = {
   alterTopic: 'alterTopic',
   describeTopic: 'describeTopic',
   describeNode: 'describeNode',
+  describeCluster: 'describeCluster',
+  electLeaders: 'electLeaders',
 };
 
 /** Kept separate from the handlers, so that the cluster thread can allocate the request counters without loading them. */

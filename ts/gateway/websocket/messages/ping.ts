@@ -1,5 +1,7 @@
+import { isIsolated } from '../../../model/cluster-status.js';
 import type { MessageHandler } from './handler.js';
 
 export const ping: MessageHandler<'ping'> = (context, requestId) => {
-  context.respond(requestId, { pong: { nowMs: context.operations.clock.wallMs() } });
+  const { clock, routing } = context.operations;
+  context.respond(requestId, { pong: { nowMs: clock.wallMs(), isIsolated: isIsolated(routing.view) } });
 };

@@ -5,8 +5,10 @@ import { alterTopic } from './alter-topic.js';
 import { createTopic } from './create-topic.js';
 import { credit } from './credit.js';
 import { deleteTopic } from './delete-topic.js';
+import { describeCluster } from './describe-cluster.js';
 import { describeNode } from './describe-node.js';
 import { describeTopic } from './describe-topic.js';
+import { electLeaders } from './elect-leaders.js';
 import { fetch } from './fetch.js';
 import type { MessageContext, MessageHandler } from './handler.js';
 import { listOffsets } from './list-offsets.js';
@@ -33,6 +35,8 @@ const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   alterTopic,
   describeTopic,
   describeNode,
+  describeCluster,
+  electLeaders,
 };
 
 export function dispatchRequest(context: MessageContext, message: ClientMessage & { readonly body: RequestName }): void {

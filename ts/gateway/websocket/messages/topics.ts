@@ -1,21 +1,20 @@
+import { type PartitionStatus, partitionStatus } from '../../../model/cluster-status.js';
 import { topicIdBytes } from '../../../model/ids.js';
 import type { TopicRoute } from '../../../model/ports.js';
-import { durabilities } from '../../../wire/proto/enums.js';
-import type { TopicDescription } from '../../../wire/proto/generated/messages.js';
+import { durabilities, partitionHealths } from '../../../wire/proto/enums.js';
+import type { PartitionDescription, TopicDescription } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
 
-/** Describes a topic for clients. All routes are local, so this node is the leader of every partition. */
-export function wireTopic({ name, topicId, durability, partitions }: TopicRoute, nodeId: number): Draft<TopicDescription> {
+export function wireTopic(topic: TopicRoute): Draft<TopicDescription> {
   return {
-    name,
-    topicId: topicIdBytes(topicId),
-    durability: durabilities[durability],
-    partitions: partitions.map(({ partition, leaderEpoch }) => ({
-      partition,
-      leaderId: nodeId,
-      leaderEpoch,
-      replicas: [nodeId],
-      inSyncReplicas: [nodeId],
-    })),
+    name: topic.name,
+    topicId: topicIdBytes(topic.topicId),
+    durability: durabilities[topic.durability],
+    minInSyncReplicas: topic.minInSyncReplicas,
+    partitions: topic.partitions.map((route) => wirePartition(partitionStatus(topic, route))),
   };
+}
+
+export function wirePartition(status: PartitionStatus): Draft<PartitionDescription> {
+  return { ...status, health: partitionHealths[status.health] };
 }

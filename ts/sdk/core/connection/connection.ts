@@ -1,7 +1,9 @@
 import type { Clock } from '../../../model/ports.js';
 import type {
   ClientMessage,
+  Hello,
   Limits,
+  Pong,
   Push,
   ServerMessage,
   SubscriptionEvent,
@@ -20,6 +22,7 @@ import {
   timedOut,
 } from '../errors.js';
 import type { Observer } from '../observer.js';
+import { Addresses } from './addresses.js';
 import {
   type Decision,
   decide,
@@ -30,11 +33,11 @@ import {
   type Phase,
   tickAt,
 } from './lifecycle.js';
+import { NodeCheck } from './node-check.js';
 import { PendingRequests } from './pending.js';
 import { type CloseInfo, closeCodeBase, closedNormally, type Dial, type Transport } from './transport.js';
 
 export interface ConnectionSettings extends LifecycleSettings {
-  readonly url: string;
   /** Client name and version, shown in the server's log. */
   readonly client: string;
   readonly requestTimeoutMs: number;
@@ -47,12 +50,12 @@ export interface ConnectionRuntime {
   readonly observe: Observer;
 }
 
-/**
- * The id of the first cluster that the client connected to. If a different cluster appears at the same address, all client
- * state is invalid.
- */
+/** What the connections of one client have learned. */
 export interface KnownCluster {
+  /** The id of the first cluster that the client connected to. The client's state is invalid in any other cluster. */
   id: string | undefined;
+  /** The address that was connected to last. A further connection tries it first. */
+  url?: string;
 }
 
 /** Receives connection state changes and server-initiated messages. */
@@ -65,8 +68,8 @@ export interface Listener {
   onEnd?(error: Error): void;
 }
 
-type Body = NonNullable<ServerMessage['body']>;
-type Reply<Name extends Body> =
+export type Body = NonNullable<ServerMessage['body']>;
+export type Reply<Name extends Body> =
   Extract<ServerMessage, { readonly body: Name }> extends infer Message
     ? Name extends keyof Message
       ? Message[Name]
@@ -80,7 +83,7 @@ const waitersMax = 10_000;
 const fatalCodes: ReadonlySet<string> = new Set(['unsupported-version', 'unexpected-message', 'malformed']);
 
 /**
- * A connection to one node that reconnects automatically. Each request ends with a response, a typed error or
+ * A connection to one node at a time. It reconnects automatically, to the next address if there are several. Each request ends with a response, a typed error or
  * `connection-lost`. This class never resends a request, because only the caller knows whether a retry is safe.
  */
 export class Connection {
@@ -95,14 +98,19 @@ export class Connection {
   #limits: Limits | undefined;
   readonly #cluster: KnownCluster;
   #session = 0;
+  /** The reason that the node gave for closing the current transport. */
+  #goodbye: string | undefined;
   #closeError: Error | undefined;
-  #lastFailure = 'not connected yet';
+  readonly #addresses: Addresses;
+  /** Set while the connection is open, if there are other addresses. */
+  #nodeCheck: NodeCheck | undefined;
   #cancelTick: () => void = () => undefined;
 
   constructor(settings: ConnectionSettings, runtime: ConnectionRuntime, cluster: KnownCluster = { id: undefined }) {
     this.#settings = settings;
     this.#runtime = runtime;
     this.#cluster = cluster;
+    this.#addresses = new Addresses(settings.urls, cluster.url ?? settings.urls[0] ?? '');
     const first = initialDecision(this.#now(), settings);
     this.#phase = first.phase;
     this.#apply(first);
@@ -132,9 +140,9 @@ export class Connection {
     return this.#pending.count;
   }
 
-  /** Human-readable reason for the most recent failure. */
+  /** Human-readable reason for the most recent failure of each address. */
   get lastFailure(): string {
-    return this.#lastFailure;
+    return this.#addresses.failures;
   }
 
   /**
@@ -163,7 +171,7 @@ export class Connection {
         this.#waiters.delete(waiter);
         action();
       };
-      const rejectWithTimeout = () => reject(connectionLost(`could not reconnect within ${timeoutMs} ms: ${this.#lastFailure}`));
+      const rejectWithTimeout = () => reject(connectionLost(`could not reconnect within ${timeoutMs} ms: ${this.lastFailure}`));
       const cancel = this.#runtime.clock.after(timeoutMs, () => settled(rejectWithTimeout)());
       const waiter = { resolve: settled(resolve), reject: (error: Error) => settled(() => reject(error))() };
       this.#waiters.add(waiter);
@@ -192,7 +200,7 @@ export class Connection {
     onReply?: (reply: Reply<Name>) => void,
   ): Promise<Reply<Name>> {
     if (this.#closeError !== undefined) return Promise.reject(this.#closeError);
-    if (this.welcome === undefined) return Promise.reject(connectionLost(this.#lastFailure));
+    if (this.welcome === undefined) return Promise.reject(connectionLost(this.lastFailure));
     return this.#sendRequest(body, responseType, timeoutMs, onReply as ((reply: unknown) => void) | undefined) as Promise<
       Reply<Name>
     >;
@@ -214,7 +222,8 @@ export class Connection {
   reset(cause: string): void {
     const transport = this.#transport;
     if (transport === undefined) return;
-    this.#drop(closedNormally, cause);
+    // A WebSocket close reason may have at most 123 bytes.
+    this.#drop(closedNormally, 'reset by the client');
     this.#handleTransportClosed({ code: closedNormally, reason: cause });
   }
 
@@ -295,18 +304,22 @@ export class Connection {
         this.#sendHello();
         return;
       case 'ping':
-        this.#sendRequest({ ping: {} }, 'pong', this.#settings.pingTimeoutMs).catch(() => undefined);
+        this.#sendPing();
+        return;
+      case 'suspect':
+        this.#nodeCheck?.onSilence();
         return;
       case 'drop':
         if (this.#transport === undefined) return;
         this.#drop(closedNormally, 'closed by the client');
-        this.#notifyLost({ code: closedNormally, reason: 'timed out, or closed by the client' });
+        this.#notifyLost({ code: closedNormally, reason: this.#goodbye ?? 'timed out, or closed by the client' });
         return;
     }
   }
 
   #dial(): void {
-    const { url } = this.#settings;
+    const url = this.#addresses.advance();
+    this.#goodbye = undefined;
     this.#runtime.observe('connection.connecting', { url });
     // Ignore events from transports that have been replaced.
     const isCurrent = () => this.#transport === transport;
@@ -322,12 +335,21 @@ export class Connection {
     this.#transport = transport;
   }
 
+  #sendPing(): void {
+    const onPong = (pong: unknown) => this.#nodeCheck?.onStatus((pong as Pong).isIsolated);
+    this.#sendRequest({ ping: {} }, 'pong', this.#settings.pingTimeoutMs, onPong).catch(() => undefined);
+  }
+
+  get #hello(): Draft<Hello> {
+    return { version: protocolVersion, client: this.#settings.client };
+  }
+
   #sendHello(): void {
-    const hello = { version: protocolVersion, client: this.#settings.client };
-    this.#sendRequest({ hello }, 'welcome', this.#settings.connectTimeoutMs).then(
+    this.#sendRequest({ hello: this.#hello }, 'welcome', this.#settings.connectTimeoutMs).then(
       (welcome) => this.#open(welcome as Welcome),
       (error: Error & { readonly code?: string }) => {
-        this.#lastFailure = error.message;
+        // The reason for a lost connection has been recorded already.
+        if (error.code !== 'connection-lost') this.#addresses.recordFailure(error.message);
         if (fatalCodes.has(error.code ?? '')) this.close(error);
       },
     );
@@ -341,24 +363,52 @@ export class Connection {
     }
     const { id } = this.#cluster;
     if (id !== undefined && id !== welcome.clusterId) {
-      const message = `the cluster at this address changed from ${id} to ${welcome.clusterId}`;
-      this.close(new ClusterChangedError('cluster-changed', message, false, 'create a new client and discard saved positions'));
+      this.#refuseOtherCluster(id, welcome.clusterId);
+      return;
+    }
+    const { all, current: url } = this.#addresses;
+    // A new client tries every address once before it settles for an isolated node. A client that is failing over does not: all
+    // nodes are isolated for a moment when the controller dies.
+    if (welcome.isIsolated && id === undefined && all.length > 1 && this.#phase.attempt < all.length) {
+      this.reset('the node knows no controller');
       return;
     }
     this.#cluster.id = welcome.clusterId;
+    this.#cluster.url = url;
+    this.#addresses.recordSuccess();
     this.#welcome = welcome;
     this.#limits = welcome.limits ?? undefined;
     this.#session++;
     this.#handleEvent({ type: 'handshake-complete', idleMsMax: welcome.limits?.idleMsMax ?? 0 });
-    const { url } = this.#settings;
+    if (all.length > 1) this.#startNodeCheck(welcome);
     this.#runtime.observe('connection.open', { url, nodeId: welcome.nodeId, clusterId: welcome.clusterId });
     for (const waiter of [...this.#waiters]) waiter.resolve();
     for (const listener of [...this.#listeners]) listener.onOpen?.(welcome);
   }
 
+  /** Moves on to the next address. If all of them lead to another cluster, closes the connection permanently. */
+  #refuseOtherCluster(expectedId: string, foundId: string): void {
+    const message = `the cluster at this address changed from ${expectedId} to ${foundId}`;
+    if (this.#addresses.refuse())
+      this.close(new ClusterChangedError('cluster-changed', message, false, 'create a new client and discard saved positions'));
+    else this.reset(`the node belongs to cluster ${foundId}, not to ${expectedId}`);
+  }
+
+  #startNodeCheck({ clusterId, isIsolated }: Welcome): void {
+    const { dial, clock } = this.#runtime;
+    const { all: urls, current: currentUrl } = this.#addresses;
+    const leave = (toUrl: string, reason: string) => {
+      this.#addresses.prefer(toUrl);
+      this.reset(reason);
+    };
+    this.#nodeCheck = new NodeCheck({ dial, clock, hello: this.#hello, urls, currentUrl, clusterId, leave });
+    this.#nodeCheck.onStatus(isIsolated);
+  }
+
   #handleMessage(bytes: Uint8Array): void {
     // Update the state without rescheduling the timer for every message. The next tick re-evaluates the deadline.
     this.#phase = this.#decide({ type: 'received' }).phase;
+    this.#nodeCheck?.onMessage();
     const decoded = decodeServerMessage(bytes);
     if (!decoded.ok) this.reset(`invalid message from the server: ${decoded.error}`);
     else if (decoded.value.requestId === 0) this.#handleNotification(decoded.value);
@@ -387,13 +437,14 @@ export class Connection {
         for (const listener of this.#listeners) listener.onEvent?.(message.event);
         return;
       case 'goodbye':
-        this.#lastFailure = message.goodbye.reason;
+        this.#goodbye = message.goodbye.reason;
+        this.#addresses.recordFailure(this.#goodbye);
         this.#handleEvent({ type: 'goodbye', reconnectAfterMs: message.goodbye.reconnectAfterMs });
         if (this.#pending.count === 0) this.#finishDraining();
         return;
       case 'error': {
         const error = fromWireError(message.error);
-        this.#lastFailure = error.message;
+        this.#addresses.recordFailure(error.message);
         // The server closes the connection next. The client reconnects after a backoff unless the error is fatal.
         if (fatalCodes.has(error.code)) this.close(error);
         return;
@@ -414,21 +465,23 @@ export class Connection {
     this.#handleEvent({ type: 'lost' });
     this.#notifyLost(closed);
     // A client that has been connected keeps trying: the node may be restarted once more, with its earlier settings.
-    if (closed.isRejected && this.#cluster.id === undefined)
+    if (closed.isRejected && this.#cluster.id === undefined && this.#addresses.refuse())
       this.close(new ConnectionError('connection-rejected', closed.reason));
   }
 
   #notifyLost({ code, reason }: CloseInfo): void {
     const cause = reason || (code >= closeCodeBase ? `closed with code ${code}` : this.#describeCloseCode(code));
-    if (reason !== '' || code !== closedNormally) this.#lastFailure = cause;
+    if (reason !== '' || code !== closedNormally) this.#addresses.recordFailure(cause);
     this.#welcome = undefined;
-    this.#runtime.observe('connection.lost', { url: this.#settings.url, code, reason: cause });
+    this.#nodeCheck?.close();
+    this.#nodeCheck = undefined;
+    this.#runtime.observe('connection.lost', { url: this.#addresses.current, code, reason: cause });
     this.#pending.failAll(this.#closeError ?? connectionLost(cause));
     for (const listener of [...this.#listeners]) listener.onLost?.();
   }
 
   #describeCloseCode(code: number): string {
-    return code === 1006 ? `cannot reach ${this.#settings.url}` : `closed with code ${code}`;
+    return code === 1006 ? `cannot reach ${this.#addresses.current}` : `closed with code ${code}`;
   }
 }
 

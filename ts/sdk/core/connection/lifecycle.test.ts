@@ -2,7 +2,12 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { decide, initialDecision, type LifecycleEvent, type LifecycleSettings, type Phase, tickAt } from './lifecycle.js';
 
-const settings: LifecycleSettings = { backoff: { initialMs: 100, maxMs: 5000 }, connectTimeoutMs: 1000, pingTimeoutMs: 30_000 };
+const settings: LifecycleSettings = {
+  urls: ['a'],
+  backoff: { initialMs: 100, maxMs: 5000 },
+  connectTimeoutMs: 1000,
+  pingTimeoutMs: 30_000,
+};
 const half = () => 0.5;
 
 /** Applies each event after its delay in milliseconds. Returns the final phase and all actions. */

@@ -8,8 +8,11 @@ import type { Random } from '../clock.js';
 //    ▲                   │                             │                 │
 //    └──── backoff ◄─────┴──────────── lost ───────────┴─────────────────┘        closed: terminal
 // ```
+//
+// With several addresses, each attempt goes to the next one, and the backoff phase has a delay only after a full round.
 
 export interface LifecycleSettings {
+  readonly urls: readonly string[];
   readonly backoff: Backoff;
   /** Applies separately to dialing and to the handshake. */
   readonly connectTimeoutMs: number;
@@ -19,6 +22,9 @@ export interface LifecycleSettings {
 
 interface Open {
   readonly name: 'open';
+  /** The attempt that opened the connection, and when it did. */
+  readonly attempt: number;
+  readonly since: number;
   readonly pingEveryMs: number;
   readonly pingAt: number;
   /** Deadline for receiving any message. Infinite if a message has arrived since the last ping. */
@@ -40,8 +46,11 @@ export type LifecycleEvent =
   | { readonly type: 'goodbye'; readonly reconnectAfterMs: number }
   | { readonly type: 'lost' };
 
-/** Actions that connection.ts performs in order. `drop` closes the transport without producing a `lost` event. */
-export type LifecycleAction = 'dial' | 'handshake' | 'ping' | 'drop';
+/**
+ * Actions that connection.ts performs in order. `drop` closes the transport without producing a `lost` event.
+ * `suspect` reports that a ping is still unanswered, and happens only with several addresses.
+ */
+export type LifecycleAction = 'dial' | 'handshake' | 'ping' | 'suspect' | 'drop';
 
 export interface Decision {
   readonly phase: Phase;
@@ -51,6 +60,10 @@ export interface Decision {
 const noActions: readonly LifecycleAction[] = [];
 /** How long in-flight requests may delay the disconnect after the server's goodbye. */
 const drainMsMax = 10_000;
+/** Shorter times for a client that has other addresses to move to. `connectTimeoutMs` applies to the first round of attempts. */
+const failover = { drainMsMax: 3_000, pingEveryMs: 1_000, connectTimeoutMs: 1_500 };
+/** A connection that is lost sooner counts as a failed attempt. Otherwise nodes that drop every client would get no backoff. */
+const stableAfterMs = 1_000;
 
 export function initialDecision(now: number, settings: LifecycleSettings): Decision {
   return dial(0, now, settings);
@@ -65,13 +78,20 @@ export function decide(phase: Phase, event: LifecycleEvent, now: number, setting
       return wait(phase, now, settings, random);
     case 'opened':
       if (phase.name !== 'dialing') return { phase, actions: noActions };
-      return { phase: { ...phase, name: 'handshaking', until: now + settings.connectTimeoutMs }, actions: ['handshake'] };
+      return {
+        phase: { ...phase, name: 'handshaking', until: attemptDeadline(phase.attempt, now, settings) },
+        actions: ['handshake'],
+      };
     case 'handshake-complete':
-      return welcome(phase, event.idleMsMax, now);
+      return welcome(phase, event.idleMsMax, now, settings);
     case 'goodbye':
       if (phase.name !== 'open') return { phase, actions: noActions };
       return {
-        phase: { name: 'draining', reconnectAfterMs: event.reconnectAfterMs, until: now + drainMsMax },
+        phase: {
+          name: 'draining',
+          reconnectAfterMs: event.reconnectAfterMs,
+          until: now + (hasOthers(settings) ? failover.drainMsMax : drainMsMax),
+        },
         actions: noActions,
       };
     case 'drained':
@@ -95,16 +115,26 @@ export function tickAt(phase: Phase): number | undefined {
   return Math.min(phase.pingAt, phase.responseDeadline);
 }
 
-function dial(attempt: number, now: number, { connectTimeoutMs }: LifecycleSettings): Decision {
-  return { phase: { name: 'dialing', attempt, until: now + connectTimeoutMs }, actions: ['dial'] };
+function hasOthers({ urls }: LifecycleSettings): boolean {
+  return urls.length > 1;
 }
 
-function welcome(phase: Phase, idleMsMax: number, now: number): Decision {
+function attemptDeadline(attempt: number, now: number, settings: LifecycleSettings): number {
+  const isFirstRound = hasOthers(settings) && attempt < settings.urls.length;
+  return now + Math.min(settings.connectTimeoutMs, isFirstRound ? failover.connectTimeoutMs : Number.POSITIVE_INFINITY);
+}
+
+function dial(attempt: number, now: number, settings: LifecycleSettings): Decision {
+  return { phase: { name: 'dialing', attempt, until: attemptDeadline(attempt, now, settings) }, actions: ['dial'] };
+}
+
+function welcome(phase: Phase, idleMsMax: number, now: number, settings: LifecycleSettings): Decision {
   if (phase.name !== 'handshaking') return { phase, actions: noActions };
   // Ping three times within the server's idle timeout, and at least every 10 s to detect a dead network.
-  const pingEveryMs = Math.min(idleMsMax > 0 ? idleMsMax / 3 : Number.POSITIVE_INFINITY, 10_000);
-  const responseDeadline = Number.POSITIVE_INFINITY;
-  return { phase: { name: 'open', pingEveryMs, pingAt: now + pingEveryMs, responseDeadline }, actions: noActions };
+  const pingEveryMsMax = hasOthers(settings) ? failover.pingEveryMs : 10_000;
+  const pingEveryMs = Math.min(idleMsMax > 0 ? idleMsMax / 3 : Number.POSITIVE_INFINITY, pingEveryMsMax);
+  const timing = { pingEveryMs, pingAt: now + pingEveryMs, responseDeadline: Number.POSITIVE_INFINITY };
+  return { phase: { name: 'open', attempt: phase.attempt, since: now, ...timing }, actions: noActions };
 }
 
 function ping(phase: Open, now: number, responseDeadline: number): Decision {
@@ -113,9 +143,13 @@ function ping(phase: Open, now: number, responseDeadline: number): Decision {
 
 function wait(phase: Phase, now: number, settings: LifecycleSettings, random: Random): Decision {
   if (phase.name === 'backoff') return { phase, actions: noActions };
-  const attempt = 'attempt' in phase ? phase.attempt + 1 : 0;
+  const wasStable = phase.name === 'open' && (!hasOthers(settings) || now - phase.since >= stableAfterMs);
+  const attempt = 'attempt' in phase && !wasStable ? phase.attempt + 1 : 0;
+  const round = attempt / settings.urls.length;
+  if (hasOthers(settings) && (round === 0 || !Number.isInteger(round)))
+    return { phase: { name: 'backoff', attempt, until: now }, actions: noActions };
   const delay = phase.name === 'draining' ? phase.reconnectAfterMs : 0;
-  const until = now + delay + backoffMs(settings.backoff, attempt, random);
+  const until = now + delay + backoffMs(settings.backoff, round, random);
   return { phase: { name: 'backoff', attempt, until }, actions: noActions };
 }
 
@@ -136,5 +170,7 @@ function tick(phase: Phase, now: number, settings: LifecycleSettings, random: Ra
   // An open connection is dropped only if a ping went unanswered. Silence alone proves nothing: timers in a hidden page fire
   // late, so no ping may have been sent.
   if (phase.name !== 'open' || now >= phase.responseDeadline) return dropAndWait(phase, now, settings, random);
+  if (hasOthers(settings) && phase.responseDeadline < Number.POSITIVE_INFINITY)
+    return { phase: { ...phase, pingAt: now + phase.pingEveryMs }, actions: ['suspect'] };
   return ping(phase, now, Math.min(phase.responseDeadline, now + settings.pingTimeoutMs));
 }

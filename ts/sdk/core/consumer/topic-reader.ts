@@ -1,8 +1,8 @@
 import { type TopicId, topicIdOf } from '../../../model/ids.js';
 import type { Push, SubscribeResponse, SubscriptionEvent, Error as WireError } from '../../../wire/proto/generated/messages.js';
 import { backoffMs } from '../backoff.js';
-import { type Context, sleep } from '../context.js';
-import { fromWireError, type MillraceError, toMillraceError } from '../errors.js';
+import { type Context, retryDelayMs, sleep } from '../context.js';
+import { fromWireError, type MillraceError, toMillraceError, UnavailableError } from '../errors.js';
 import type { ConsumerEvent } from './events.js';
 import type { Inbox } from './inbox.js';
 import type { Selection } from './options.js';
@@ -11,7 +11,10 @@ import { PausedPartitions } from './pauses.js';
 import { type Position, wirePosition } from './positions.js';
 import { type StartPosition, startAt } from './start.js';
 
-/** How long retriable subscribe errors (such as an unknown topic) are retried before the application sees them. */
+/**
+ * How long retriable subscribe errors (such as an unknown topic) are retried before the application sees them. A missing leader is
+ * waited for without limit, like a lost connection.
+ */
 const retryTimeoutMs = 15_000;
 
 /**
@@ -300,7 +303,7 @@ export class TopicReader {
   }
 
   async #handleSubscribeError(error: unknown): Promise<void> {
-    const { clock, random, retryBackoff, connection } = this.#context;
+    const { clock, connection } = this.#context;
     const failure = toMillraceError(error);
     // Reconnecting triggers another sync.
     if (failure.code === 'connection-lost' || connection.welcome === undefined || this.#isClosed) return;
@@ -309,7 +312,7 @@ export class TopicReader {
       return;
     }
     const now = clock.monotonicMs();
-    this.#failingSince ??= now;
+    if (this.#failingSince === undefined || failure instanceof UnavailableError) this.#failingSince = now;
     if (!failure.retriable || now - this.#failingSince > retryTimeoutMs) {
       this.#queueError(failure, () => true);
       this.#failingSince = undefined;
@@ -317,7 +320,7 @@ export class TopicReader {
       return;
     }
     this.#needsSync = true;
-    const pause = sleep(clock, Math.max(failure.retryAfterMs, backoffMs(retryBackoff, this.#attempts++, random)));
+    const pause = sleep(clock, retryDelayMs(this.#context, failure, this.#attempts++));
     await Promise.race([pause, this.#closing]);
   }
 
@@ -420,8 +423,7 @@ export class TopicReader {
       return;
     }
     this.#queueEvent({ type: 'partition-failed', topic, partition, error }, () => true);
-    const { clock, random, retryBackoff } = this.#context;
-    sleep(clock, Math.max(error.retryAfterMs, backoffMs(retryBackoff, this.#attempts++, random))).then(() => this.sync());
+    sleep(this.#context.clock, retryDelayMs(this.#context, error, this.#attempts++)).then(() => this.sync());
   }
 
   /**

@@ -1,7 +1,7 @@
 import { acks, durabilities } from '../../../wire/proto/enums.js';
 import type { Limits, ProduceResponse } from '../../../wire/proto/generated/messages.js';
 import { backoffMs } from '../backoff.js';
-import type { Context } from '../context.js';
+import { type Context, retryDelayMs } from '../context.js';
 import { MillraceError, ProtocolError, toMillraceError } from '../errors.js';
 import type { OpenBatch } from './open-batch.js';
 import type { ProducerSettings } from './options.js';
@@ -224,11 +224,11 @@ export class ProduceDispatcher {
   }
 
   #applyOutcome({ queue, entry }: RequestBatch, outcome: Outcome): void {
-    const { clock, random, retryBackoff, observe } = this.#context;
+    const { clock, observe } = this.#context;
     let retryAt = 0;
     if (outcome.kind === 'stored') queue.attempts = 0;
     else {
-      const delay = Math.max(backoffMs(retryBackoff, queue.attempts++, random), outcome.error.retryAfterMs);
+      const delay = retryDelayMs(this.#context, outcome.error, queue.attempts++);
       retryAt = outcome.kind === 'retry' ? clock.monotonicMs() + delay : 0;
       observe('producer.retry', { topic: queue.topic, partition: queue.partition, reason: outcome.error.code });
       if (refreshCodes.has(outcome.error.code)) this.#onUnknownTopic(queue.topic);
@@ -279,4 +279,4 @@ export class ProduceDispatcher {
   }
 }
 
-const refreshCodes: ReadonlySet<string> = new Set(['unknown-topic', 'unknown-partition', 'not-leader', 'stale-topic-id']);
+const refreshCodes: ReadonlySet<string> = new Set(['unknown-topic', 'unknown-partition', 'stale-topic-id']);

@@ -34,6 +34,7 @@ export declare const millrace: {
     readonly DescribeTopicResponse: Codec<DescribeTopicResponse>;
     readonly ConfigDescription: Codec<ConfigDescription>;
     readonly PartitionUsage: Codec<PartitionUsage>;
+    readonly FollowerLag: Codec<FollowerLag>;
     readonly DescribeNodeRequest: Codec<DescribeNodeRequest>;
     readonly DescribeNodeResponse: Codec<DescribeNodeResponse>;
     readonly ProduceRequest: Codec<ProduceRequest>;
@@ -43,6 +44,16 @@ export declare const millrace: {
     readonly AllocateProducerRequest: Codec<AllocateProducerRequest>;
     readonly AllocateProducerResponse: Codec<AllocateProducerResponse>;
     readonly Error: Codec<Error>;
+    readonly DescribeClusterRequest: Codec<DescribeClusterRequest>;
+    readonly DescribeClusterResponse: Codec<DescribeClusterResponse>;
+    readonly NodeStatus: Codec<NodeStatus>;
+    readonly QuorumStatus: Codec<QuorumStatus>;
+    readonly QuorumMemberStatus: Codec<QuorumMemberStatus>;
+    readonly UnhealthyPartition: Codec<UnhealthyPartition>;
+    readonly TopicPartition: Codec<TopicPartition>;
+    readonly ElectLeadersRequest: Codec<ElectLeadersRequest>;
+    readonly ElectLeadersResponse: Codec<ElectLeadersResponse>;
+    readonly ElectionResult: Codec<ElectionResult>;
     readonly StartAt: Codec<StartAt>;
     readonly Beginning: Codec<Beginning>;
     readonly End: Codec<End>;
@@ -67,11 +78,13 @@ export declare const millrace: {
     readonly ListOffsetsRequest: Codec<ListOffsetsRequest>;
     readonly ListOffsetsResponse: Codec<ListOffsetsResponse>;
     readonly ListedOffset: Codec<ListedOffset>;
+    readonly PartitionHealth: { readonly PARTITION_HEALTH_HEALTHY: 0; readonly PARTITION_HEALTH_UNDER_REPLICATED: 1; readonly PARTITION_HEALTH_UNDER_MIN_ISR: 2; readonly PARTITION_HEALTH_OFFLINE: 3 };
     readonly ConfigSource: { readonly CONFIG_SOURCE_DEFAULT: 0; readonly CONFIG_SOURCE_NODE: 1; readonly CONFIG_SOURCE_TOPIC: 2 };
     readonly Durability: { readonly DURABILITY_UNSPECIFIED: 0; readonly DURABILITY_BUFFERED: 1; readonly DURABILITY_FSYNC: 2 };
     readonly Acks: { readonly ACKS_ALL: 0; readonly ACKS_LEADER: 1; readonly ACKS_NONE: 2 };
     readonly ErrorCode: { readonly ERROR_CODE_NONE: 0; readonly ERROR_CODE_MALFORMED: 1; readonly ERROR_CODE_UNSUPPORTED_VERSION: 2; readonly ERROR_CODE_UNEXPECTED_MESSAGE: 3; readonly ERROR_CODE_LIMIT_EXCEEDED: 4; readonly ERROR_CODE_IDLE: 5; readonly ERROR_CODE_SHUTTING_DOWN: 6; readonly ERROR_CODE_INVALID_REQUEST: 7; readonly ERROR_CODE_TIMED_OUT: 8; readonly ERROR_CODE_INTERNAL: 9; readonly ERROR_CODE_OVERLOADED: 10; readonly ERROR_CODE_NO_CONTROLLER: 11; readonly ERROR_CODE_UNKNOWN_TOPIC: 20; readonly ERROR_CODE_UNKNOWN_PARTITION: 21; readonly ERROR_CODE_TOPIC_EXISTS: 22; readonly ERROR_CODE_INVALID_TOPIC: 23; readonly ERROR_CODE_INVALID_CONFIG: 24; readonly ERROR_CODE_INVALID_PARTITIONS: 25; readonly ERROR_CODE_INVALID_REPLICATION_FACTOR: 26; readonly ERROR_CODE_STALE_TOPIC_ID: 27; readonly ERROR_CODE_NOT_LEADER: 28; readonly ERROR_CODE_DELETION_INCOMPLETE: 29; readonly ERROR_CODE_INVALID_ASSIGNMENT: 30; readonly ERROR_CODE_POLICY_VIOLATION: 31; readonly ERROR_CODE_LEADER_NOT_AVAILABLE: 32; readonly ERROR_CODE_LEADER_CHANGED: 33; readonly ERROR_CODE_OFFSET_NOT_AVAILABLE: 34; readonly ERROR_CODE_ELECTION_NOT_NEEDED: 35; readonly ERROR_CODE_PREFERRED_LEADER_NOT_AVAILABLE: 36; readonly ERROR_CODE_ELIGIBLE_LEADERS_NOT_AVAILABLE: 37; readonly ERROR_CODE_CORRUPT_BATCH: 40; readonly ERROR_CODE_BATCH_TOO_LARGE: 41; readonly ERROR_CODE_INVALID_TIMESTAMP: 42; readonly ERROR_CODE_OUT_OF_ORDER_SEQUENCE: 43; readonly ERROR_CODE_UNKNOWN_PRODUCER: 44; readonly ERROR_CODE_PRODUCER_FENCED: 45; readonly ERROR_CODE_DUPLICATE_SEQUENCE: 46; readonly ERROR_CODE_INVALID_BATCH: 47; readonly ERROR_CODE_UNSUPPORTED_COMPRESSION: 48; readonly ERROR_CODE_NO_TRANSACTION: 49; readonly ERROR_CODE_NOT_ENOUGH_REPLICAS: 50; readonly ERROR_CODE_NOT_ENOUGH_REPLICAS_AFTER_APPEND: 51; readonly ERROR_CODE_STORAGE_FAILED: 60; readonly ERROR_CODE_DISK_FULL: 61; readonly ERROR_CODE_OFFSET_OUT_OF_RANGE: 62; readonly ERROR_CODE_CORRUPT_LOG: 63; readonly ERROR_CODE_DURABILITY_UNAVAILABLE: 64; readonly ERROR_CODE_UNCONFIRMED: 65 };
     readonly Retry: { readonly RETRY_NEVER: 0; readonly RETRY_LATER: 1; readonly RETRY_RECONNECT: 2; readonly RETRY_REFRESH: 3 };
+    readonly NodeState: { readonly NODE_STATE_ACTIVE: 0; readonly NODE_STATE_STOPPING: 1; readonly NODE_STATE_FENCED: 2 };
   };
 };
 
@@ -95,6 +108,8 @@ export type ClientMessage = {
   | { readonly body: 'alterTopic'; readonly alterTopic: AlterTopicRequest }
   | { readonly body: 'describeTopic'; readonly describeTopic: DescribeTopicRequest }
   | { readonly body: 'describeNode'; readonly describeNode: DescribeNodeRequest }
+  | { readonly body: 'describeCluster'; readonly describeCluster: DescribeClusterRequest }
+  | { readonly body: 'electLeaders'; readonly electLeaders: ElectLeadersRequest }
   | { readonly body?: undefined }
 );
 
@@ -121,6 +136,8 @@ export type ServerMessage = {
   | { readonly body: 'alterTopic'; readonly alterTopic: AlterTopicResponse }
   | { readonly body: 'describeTopic'; readonly describeTopic: DescribeTopicResponse }
   | { readonly body: 'describeNode'; readonly describeNode: DescribeNodeResponse }
+  | { readonly body: 'describeCluster'; readonly describeCluster: DescribeClusterResponse }
+  | { readonly body: 'electLeaders'; readonly electLeaders: ElectLeadersResponse }
   | { readonly body?: undefined }
 );
 
@@ -145,6 +162,8 @@ export interface Welcome {
   readonly limits: Limits | null;
   /** The server's clock, in milliseconds since the Unix epoch. */
   readonly nowMs: number;
+  /** As in Pong. */
+  readonly isIsolated: boolean;
 }
 
 /** Per-connection limits. Exceeding one fails the request with LIMIT_EXCEEDED, unless the field says otherwise. */
@@ -170,11 +189,13 @@ export interface Ping {}
 
 export interface Pong {
   readonly nowMs: number;
+  /** The node knows no controller, or has been fenced. A client should move to another node if it finds one that is not isolated. */
+  readonly isIsolated: boolean;
 }
 
 export interface Goodbye {
   readonly reason: string;
-  /** How long to wait before reconnecting. */
+  /** How long to wait before reconnecting to this node. Other nodes can be tried at once. */
   readonly reconnectAfterMs: number;
 }
 
@@ -187,7 +208,9 @@ export interface MetadataRequest {
 
 export interface MetadataResponse {
   readonly clusterId: string;
+  /** 0 if the node knows no controller. */
   readonly controllerId: number;
+  /** The nodes that are running. */
   readonly nodes: readonly NodeDescription[];
   /** The requested topics that exist. */
   readonly topics: readonly TopicDescription[];
@@ -206,14 +229,21 @@ export interface TopicDescription {
   readonly topicId: Uint8Array;
   readonly durability: number;
   readonly partitions: readonly PartitionDescription[];
+  /** The topic's `min.insync.replicas`. For each partition, it is capped by the number of replicas. */
+  readonly minInSyncReplicas: number;
 }
 
 export interface PartitionDescription {
   readonly partition: number;
+  /** 0 if the partition has no leader. */
   readonly leaderId: number;
   readonly leaderEpoch: number;
+  /** Node ids, with the preferred leader first. */
   readonly replicas: readonly number[];
   readonly inSyncReplicas: readonly number[];
+  /** Replicas that are not in sync, but are known to hold every committed record. */
+  readonly eligibleLeaderReplicas: readonly number[];
+  readonly health: number;
 }
 
 export interface CreateTopicRequest {
@@ -268,6 +298,7 @@ export interface DescribeTopicRequest {
 export interface DescribeTopicResponse {
   readonly topic: TopicDescription | null;
   readonly configs: readonly ConfigDescription[];
+  /** Omits partitions that have no leader, or whose leader did not respond within two seconds. */
   readonly usage: readonly PartitionUsage[];
 }
 
@@ -285,6 +316,14 @@ export interface PartitionUsage {
   readonly highWatermark: number;
   readonly size: number;
   readonly segments: number;
+  /** Omits followers that have not reported to the current leader. */
+  readonly followers: readonly FollowerLag[];
+}
+
+export interface FollowerLag {
+  readonly nodeId: number;
+  /** How many offsets the follower is behind the leader's log end. */
+  readonly lag: number;
 }
 
 export interface DescribeNodeRequest {}
@@ -353,6 +392,91 @@ export interface Error {
   readonly text: string;
   readonly retry: number;
   readonly retryAfterMs: number;
+}
+
+export interface DescribeClusterRequest {}
+
+/** The cluster as the responding node knows it. Without a controller, this is the last state that the node learned. */
+export interface DescribeClusterResponse {
+  readonly clusterId: string;
+  /** 0 during an election, and while the node cannot reach a majority of the voters. */
+  readonly controllerId: number;
+  /** All registered nodes, including those that are down. */
+  readonly nodes: readonly NodeStatus[];
+  /** Absent if there is no controller, or if it did not respond within a second. */
+  readonly quorum: QuorumStatus | null;
+  readonly topics: number;
+  readonly partitions: number;
+  /** Partitions that have a leader, but fewer in-sync replicas than replicas. Includes those below their minimum. */
+  readonly underReplicated: number;
+  readonly underMinIsr: number;
+  readonly offline: number;
+  /** Partitions whose preferred leader is in sync but does not lead. */
+  readonly notOnPreferredLeader: number;
+  /** At most 100 of the partitions that are not healthy, worst first. */
+  readonly unhealthy: readonly UnhealthyPartition[];
+}
+
+export interface NodeStatus {
+  readonly nodeId: number;
+  readonly state: number;
+  readonly rack: string | null;
+  readonly version: string;
+  readonly shards: number;
+  /** Advertised addresses, as host:port. */
+  readonly gateway: string;
+  readonly kafka: readonly string[];
+  readonly peer: string | null;
+  /** Partitions that the node leads. */
+  readonly leaders: number;
+  /** Partitions of which the node has a replica, including those that it leads. */
+  readonly replicas: number;
+}
+
+/** The Raft group that replicates the cluster's metadata. */
+export interface QuorumStatus {
+  /** Raft's term. It increases with each controller election. */
+  readonly epoch: number;
+  readonly commitIndex: number;
+  readonly members: readonly QuorumMemberStatus[];
+}
+
+export interface QuorumMemberStatus {
+  readonly nodeId: number;
+  /** A member that does not vote is a learner. */
+  readonly isVoter: boolean;
+  /** Committed metadata entries that the node has not stored. */
+  readonly lag: number;
+  /** Time since the controller last heard from the node. Absent if it never has. */
+  readonly silentMs: number | null;
+}
+
+export interface UnhealthyPartition {
+  readonly topic: string;
+  readonly description: PartitionDescription | null;
+}
+
+export interface TopicPartition {
+  readonly topic: string;
+  readonly partition: number;
+}
+
+export interface ElectLeadersRequest {
+  /** If false, leadership moves to each partition's first replica, provided that it is in sync. If true, each offline partition gets any live replica as its leader, which can lose acknowledged records. */
+  readonly isUnclean: boolean;
+  /** Empty means every partition that needs this kind of election. */
+  readonly partitions: readonly TopicPartition[];
+}
+
+export interface ElectLeadersResponse {
+  readonly results: readonly ElectionResult[];
+}
+
+export interface ElectionResult {
+  readonly topic: string;
+  readonly partition: number;
+  /** Absent if a leader was elected. */
+  readonly error: Error | null;
 }
 
 /** The position at which to start reading a partition. */

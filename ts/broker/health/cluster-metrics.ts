@@ -1,0 +1,65 @@
+import { gauge, type Metric, valuesOf } from '../../metrics/definitions.js';
+import type { Collected } from '../../metrics/registry.js';
+import { noNode } from '../../model/cluster.js';
+import { countPartitions } from '../../model/cluster-status.js';
+import type { ClusterView } from '../../model/ports.js';
+
+// Metrics computed from the cluster view on each scrape. As in Kafka, a partition's leader reports its replication state, so
+// those metrics add up over the nodes. Every node reports the `cluster_` metrics for the whole cluster.
+
+export const clusterMetricDefinitions = {
+  nodes: gauge(
+    'cluster_nodes',
+    'none',
+    'Registered nodes in the whole cluster, by state. A fenced node has stopped, or the controller cannot reach it.',
+    valuesOf('state', ['active', 'stopping', 'fenced']),
+  ),
+  offline: gauge('cluster_offline_partitions', 'none', 'Partitions in the whole cluster that have no leader to serve them.'),
+  notOnPreferredLeader: gauge(
+    'cluster_preferred_leader_imbalance',
+    'none',
+    'Partitions in the whole cluster whose preferred leader is in sync but does not lead. See millrace cluster elect-leaders.',
+  ),
+  isController: gauge('active_controller', 'none', '1 if this node is the controller. The sum over all nodes should be 1.'),
+  knowsController: gauge(
+    'controller_known',
+    'none',
+    '1 if this node knows a controller. While it is 0, the other cluster metrics of this node may be out of date.',
+  ),
+  leaders: gauge('leader_partitions', 'none', 'Partitions that this node leads.'),
+  replicas: gauge('replicas', 'none', 'Partitions of which this node has a replica, including those that it leads.'),
+  inSyncReplicas: gauge('in_sync_replicas', 'none', "This node's replicas that are in their partition's in-sync replica set."),
+  underReplicated: gauge(
+    'under_replicated_partitions',
+    'none',
+    'Partitions led by this node that have a replica that is not in sync.',
+  ),
+  underMinIsr: gauge(
+    'under_min_isr_partitions',
+    'none',
+    'Partitions led by this node with fewer in-sync replicas than min.insync.replicas. They reject writes with acks=all.',
+  ),
+} as const;
+
+export function clusterMetrics(view: ClusterView): readonly Collected[] {
+  const { nodeId, nodes, controllerId } = view;
+  const metrics = clusterMetricDefinitions;
+  const all = countPartitions(view);
+  const led = countPartitions(view, ({ leader }) => leader === nodeId);
+  const single = (metric: Metric, value: number) => ({ metric, samples: [{ labels: {}, value }] });
+  const byState = metrics.nodes.series.map((labels) => {
+    return { labels, value: nodes.filter(({ state }) => state === labels['state']).length };
+  });
+  return [
+    { metric: metrics.nodes, samples: byState },
+    single(metrics.offline, all.offline),
+    single(metrics.notOnPreferredLeader, all.notOnPreferredLeader),
+    single(metrics.isController, Number(controllerId === nodeId)),
+    single(metrics.knowsController, Number(controllerId !== noNode)),
+    single(metrics.leaders, led.partitions),
+    single(metrics.replicas, countPartitions(view, ({ replicas }) => replicas.includes(nodeId)).partitions),
+    single(metrics.inSyncReplicas, countPartitions(view, ({ isr }) => isr.includes(nodeId)).partitions),
+    single(metrics.underReplicated, led.underReplicated),
+    single(metrics.underMinIsr, led.underMinIsr),
+  ];
+}

@@ -1,0 +1,43 @@
+import type { Address } from '../../model/quantities.js';
+import { type ProbeResult, probe } from './probe.js';
+
+export type ProbeFailure = readonly [Address, Exclude<ProbeResult, { kind: 'gateway' }>];
+
+/** How long an address may take to respond before the next one is probed as well. */
+const headStartMs = 500;
+
+/**
+ * Returns the first address to respond as a gateway, or else why none did. A node that is cut off from its cluster is chosen
+ * only if no other responds in time. Probing comes before the WebSocket handshake, which would fail without revealing why.
+ */
+export async function findGateway(addresses: readonly Address[]): Promise<Address | readonly ProbeFailure[]> {
+  const search = new AbortController();
+  const results = new Map<Address, ProbeResult>();
+  const gateway = (isIsolated: boolean) =>
+    [...results].find(([, result]) => result.kind === 'gateway' && result.isIsolated === isIsolated)?.[0];
+  let onResult = () => {};
+  /** Resolves at the next result, or after the time given. */
+  const progress = (timeoutMs?: number) =>
+    new Promise<void>((resolve) => {
+      const timer = timeoutMs === undefined ? undefined : setTimeout(resolve, timeoutMs);
+      onResult = () => {
+        clearTimeout(timer);
+        resolve();
+      };
+    });
+  for (const address of addresses) {
+    void probe(address, search.signal).then((result) => {
+      results.set(address, result);
+      onResult();
+    });
+    await progress(headStartMs);
+    if (gateway(false) !== undefined) break;
+  }
+  while (results.size < addresses.length && (gateway(false) ?? gateway(true)) === undefined) await progress();
+  search.abort();
+  const failures = addresses.flatMap((address): readonly ProbeFailure[] => {
+    const result = results.get(address);
+    return result === undefined || result.kind === 'gateway' ? [] : [[address, result]];
+  });
+  return gateway(false) ?? gateway(true) ?? failures;
+}

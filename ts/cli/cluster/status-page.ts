@@ -1,0 +1,115 @@
+import type { ClusterStatus, NodeStatus } from '../../model/cluster-status.js';
+import type { NodeDescription } from '../../sdk/node/index.js';
+import { columns, counted, durationText, nodeIdText, sizeText } from '../client/columns.js';
+
+/** What `millrace cluster status` has found. */
+export interface StatusReport {
+  readonly cluster: ClusterStatus;
+  /** The node that responded. */
+  readonly node: NodeDescription;
+  /** Nodes whose gateway did not respond to this command. They are only checked while there is no controller. */
+  readonly unreachable: readonly number[];
+}
+
+const unhealthyShownMax = 20;
+
+export function statusPage(report: StatusReport): string {
+  const { cluster, node } = report;
+  return [summary(report), nodeTable(report), unhealthyTable(cluster), nodeFacts(node)].filter((part) => part !== '').join('\n');
+}
+
+/** The node's state in the metadata, unless that is out of date and the node is known to be down. */
+export function stateOf({ unreachable }: StatusReport, { nodeId, state }: NodeStatus): string {
+  return state !== 'fenced' && unreachable.includes(nodeId) ? 'unreachable' : state;
+}
+
+/** The node's role in the metadata quorum and its metadata lag. Only the controller knows them. */
+export function quorumCells({ controllerId, quorum }: ClusterStatus, nodeId: number): readonly [string, number | '-'] {
+  const member = quorum?.members.find((each) => each.nodeId === nodeId);
+  const role = member === undefined ? '-' : member.isVoter ? 'voter' : 'learner';
+  return [nodeId === controllerId ? 'controller' : role, member?.lag ?? '-'];
+}
+
+function summary({ cluster, node }: StatusReport): string {
+  const { topics, partitions, underReplicated, underMinIsr, offline, notOnPreferredLeader } = cluster.counts;
+  const lines = [
+    `cluster ${cluster.clusterId}: ${counted(cluster.nodes.length, 'node')}, ${counted(topics, 'topic')}, ${counted(partitions, 'partition')}`,
+    controllerLine(cluster, node.nodeId),
+    `partitions: ${underReplicated} under-replicated, ${underMinIsr} below min.insync.replicas, ${offline} offline`,
+  ];
+  if (notOnPreferredLeader > 0)
+    lines.push(
+      `${counted(notOnPreferredLeader, 'partition')} can return to the preferred leader: millrace cluster elect-leaders`,
+    );
+  return `${lines.join('\n')}\n`;
+}
+
+function controllerLine({ controllerId, quorum }: ClusterStatus, nodeId: number): string {
+  if (controllerId === 0)
+    return (
+      `controller: none; node ${nodeId} cannot reach a majority of the voters, or an election is under way\n` +
+      `leaders and in-sync replicas cannot change until there is one; what follows is the last state that node ${nodeId} learned`
+    );
+  if (quorum === undefined) return `controller: node ${controllerId}, which did not respond in time`;
+  const voters = quorum.members.filter(({ isVoter }) => isVoter).length;
+  const learners = quorum.members.length - voters;
+  const members = counted(voters, 'voter') + (learners > 0 ? ` and ${counted(learners, 'learner')}` : '');
+  return `controller: node ${controllerId}, in a quorum of ${members} at epoch ${quorum.epoch}`;
+}
+
+function nodeTable(report: StatusReport): string {
+  const heading = [
+    'node',
+    'state',
+    'quorum',
+    'metadata lag',
+    'leaders',
+    'replicas',
+    'rack',
+    'version',
+    'gateway',
+    'kafka',
+    'peer',
+  ];
+  const rows = report.cluster.nodes.map((node) => {
+    const { nodeId, leaders, replicas, rack = '-', version, gateway, kafka, peer = '-' } = node;
+    const addresses = [gateway, kafka.join(',') || '-', peer];
+    return [
+      nodeId,
+      stateOf(report, node),
+      ...quorumCells(report.cluster, nodeId),
+      leaders,
+      replicas,
+      rack,
+      version,
+      ...addresses,
+    ];
+  });
+  return columns(heading, rows);
+}
+
+function unhealthyTable({ unhealthy, counts }: ClusterStatus): string {
+  if (unhealthy.length === 0) return '';
+  const rows = unhealthy.slice(0, unhealthyShownMax).map(({ topic, partition, health, leaderId, replicas, inSyncReplicas }) => {
+    return [topic, partition, health, nodeIdText(leaderId), replicas.join(','), inSyncReplicas.join(',') || '-'];
+  });
+  const more = counts.underReplicated + counts.offline - rows.length;
+  const table = columns(['topic', 'partition', 'health', 'leader', 'replicas', 'isr'], rows);
+  return more > 0 ? `${table}and ${more} more; see millrace topic list\n` : table;
+}
+
+function nodeFacts(node: NodeDescription): string {
+  return columns(
+    [`node ${node.nodeId}`, node.isReady ? 'ready' : 'not ready'],
+    [
+      ['version', node.version],
+      ['uptime', durationText(node.uptimeMs)],
+      ['shards', String(node.shards)],
+      ['connections', String(node.connections)],
+      ['subscriptions', String(node.subscriptions)],
+      ['topic data', sizeText(node.dataSize)],
+      ['disk free', sizeText(node.diskFree)],
+      ...node.reasons.map((reason) => ['note', reason]),
+    ],
+  );
+}

@@ -1,0 +1,96 @@
+import type { LeaderElectionRequest } from '../../model/cluster.js';
+import { describeCluster } from '../operations/describe-cluster.js';
+import { electLeaders as electLeadersOperation } from '../operations/elect-leaders.js';
+import { isFields, isNonNegativeInteger, jsonBody, unknownField } from './body.js';
+import { badRequest, errorJson, failure, json } from './responses.js';
+import type { Route } from './route.js';
+import { arrayOf, integer, integers, objectOf, partitionStatusFields, string } from './schemas.js';
+
+const nodeSchema = objectOf({
+  nodeId: integer,
+  state: { enum: ['active', 'stopping', 'fenced'] },
+  rack: string,
+  version: string,
+  shards: integer,
+  gateway: string,
+  kafka: arrayOf(string),
+  peer: string,
+  ...integers('leaders', 'replicas'),
+});
+
+const quorumSchema = objectOf({
+  ...integers('epoch', 'commitIndex'),
+  members: arrayOf(objectOf({ ...integers('nodeId', 'lag', 'silentMs'), isVoter: { type: 'boolean' } })),
+});
+
+export const getCluster: Route = {
+  method: 'GET',
+  path: '/api/v1/cluster',
+  summary: 'Describe the cluster: its nodes, controller, metadata quorum and unhealthy partitions',
+  replies: {
+    200: {
+      description: 'The cluster as this node knows it',
+      schema: objectOf({
+        clusterId: string,
+        controllerId: { ...integer, description: '0 if this node knows no controller. The other fields may then be out of date' },
+        nodes: arrayOf(nodeSchema),
+        quorum: { ...quorumSchema, description: 'Absent if there is no controller, or if it did not respond within a second' },
+        counts: objectOf(integers('topics', 'partitions', 'underReplicated', 'underMinIsr', 'offline', 'notOnPreferredLeader')),
+        unhealthy: { ...arrayOf(objectOf({ topic: string, ...partitionStatusFields })), description: 'At most 100, worst first' },
+      }),
+    },
+  },
+  handle: async ({ operations }) => json(200, await describeCluster(operations)),
+};
+
+const partitionFields = { topic: string, partition: integer };
+
+export const electLeaders: Route = {
+  method: 'POST',
+  path: '/api/v1/cluster/elections',
+  summary: 'Elect partition leaders',
+  body: {
+    'application/json': objectOf({
+      type: {
+        enum: ['preferred', 'unclean'],
+        default: 'preferred',
+        description:
+          'An unclean election gives an offline partition any live replica as leader, and can lose acknowledged records',
+      },
+      partitions: { ...arrayOf(objectOf(partitionFields)), description: 'By default, all that need this type of election' },
+    }),
+  },
+  replies: {
+    200: {
+      description: 'One result per partition. It has no error if a leader was elected',
+      schema: objectOf({ results: arrayOf(objectOf({ ...partitionFields, error: { type: 'object' } })) }),
+    },
+  },
+  handle: async ({ operations }, request) => {
+    const body = jsonBody(request);
+    if (!body.ok) return badRequest(body.error);
+    const unknown = unknownField(body.value, ['type', 'partitions']);
+    if (unknown !== undefined) return badRequest(`unknown field ${unknown}`);
+    const { type: kind = 'preferred', partitions } = body.value;
+    if (kind !== 'preferred' && kind !== 'unclean') return badRequest('type must be preferred or unclean');
+    if (partitions !== undefined && !isPartitionList(partitions))
+      return badRequest('partitions must be an array of objects with a topic and a partition number');
+    const result = await electLeadersOperation(operations, { kind, ...(partitions && { partitions }) });
+    if (!result.ok) return failure(result.error);
+    const results = result.value.map(({ topic, partition, failure }) => ({
+      topic,
+      partition,
+      error: failure && errorJson(failure),
+    }));
+    return json(200, { results });
+  },
+};
+
+function isPartitionList(value: unknown): value is NonNullable<LeaderElectionRequest['partitions']> {
+  const isPartition = (each: unknown) =>
+    isFields(each) &&
+    typeof each['topic'] === 'string' &&
+    isNonNegativeInteger(each['partition']) &&
+    unknownField(each, Object.keys(partitionFields)) === undefined;
+  return Array.isArray(value) && value.every(isPartition);
+}

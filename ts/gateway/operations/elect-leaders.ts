@@ -1,0 +1,16 @@
+import type { LeaderElectionRequest } from '../../model/cluster.js';
+import type { ClusterCommands } from '../../model/ports.js';
+import { failed } from '../../model/result.js';
+import type { Operations } from './operations.js';
+
+/** The request may be forwarded to the controller, so its size is bounded here. */
+const partitionsMax = 10_000;
+
+export async function electLeaders(
+  { commands }: Operations,
+  request: LeaderElectionRequest,
+): ReturnType<ClusterCommands['electLeaders']> {
+  if ((request.partitions?.length ?? 0) <= partitionsMax) return commands.electLeaders(request);
+  const message = `an election request may name at most ${partitionsMax} partitions; name none to include all`;
+  return failed({ error: 'limit-exceeded', message });
+}

@@ -1,0 +1,18 @@
+import { nodeStates } from '../../../wire/proto/enums.js';
+import { describeCluster as describeClusterOperation } from '../../operations/describe-cluster.js';
+import type { MessageHandler } from './handler.js';
+import { wirePartition } from './topics.js';
+
+export const describeCluster: MessageHandler<'describeCluster'> = async (context, requestId) => {
+  const { clusterId, controllerId, nodes, quorum, counts, unhealthy } = await describeClusterOperation(context.operations);
+  context.respond(requestId, {
+    describeCluster: {
+      clusterId,
+      controllerId,
+      nodes: nodes.map((node) => ({ ...node, state: nodeStates[node.state] })),
+      quorum,
+      ...counts,
+      unhealthy: unhealthy.map((partition) => ({ topic: partition.topic, description: wirePartition(partition) })),
+    },
+  });
+};

@@ -1,0 +1,154 @@
+// What the admin client returns, and how it is built from responses.
+//
+// Decoded messages keep the defaults of absent fields on their prototype, where JSON.stringify and spread do not see them.
+// These functions therefore copy each field explicitly.
+
+import type { ClusterStatus, NodeStatus, PartitionHealth, PartitionStatus, QuorumStatus } from '../../model/cluster-status.js';
+import { worstHealth } from '../../model/cluster-status.js';
+import { topicIdOf } from '../../model/ids.js';
+import {
+  type AckedDurability,
+  type ConfigSourceName,
+  configSourceNameOf,
+  durabilityNameOf,
+  nodeStateOf,
+  partitionHealthOf,
+} from '../../wire/proto/enums.js';
+import type * as wire from '../../wire/proto/generated/messages.js';
+import { ProtocolError } from './errors.js';
+
+export type PartitionDescription = PartitionStatus;
+
+export interface TopicDescription {
+  readonly name: string;
+  /** 32 hexadecimal digits. A topic that is deleted and recreated gets a new id. */
+  readonly topicId: string;
+  readonly durability: AckedDurability;
+  readonly replicationFactor: number;
+  /** The topic's `min.insync.replicas`. For each partition, it is capped by the number of replicas. */
+  readonly minInSyncReplicas: number;
+  /** The health of its worst partition. */
+  readonly health: PartitionHealth;
+  readonly partitions: readonly PartitionDescription[];
+}
+
+/** Status of the node that handled the request. */
+export interface NodeDescription {
+  readonly nodeId: number;
+  readonly version: string;
+  readonly uptimeMs: number;
+  readonly isReady: boolean;
+  /** Why the node is not ready. If it is ready, any warnings for the operator. */
+  readonly reasons: readonly string[];
+  readonly shards: number;
+  readonly connections: number;
+  readonly subscriptions: number;
+  readonly dataSize: number;
+  readonly diskFree: number;
+}
+
+export interface TopicConfig {
+  readonly name: string;
+  readonly value: string;
+  readonly source: ConfigSourceName | undefined;
+  readonly documentation: string;
+  readonly isReadOnly: boolean;
+}
+
+/** A partition's log, as its leader reports it. */
+export interface PartitionUsage {
+  readonly partition: number;
+  readonly logStartOffset: number;
+  readonly highWatermark: number;
+  readonly size: number;
+  readonly segments: number;
+  /** How many offsets each follower is behind the leader's log end. Followers that have not reported to it are omitted. */
+  readonly followers: readonly { readonly nodeId: number; readonly lag: number }[];
+}
+
+export interface TopicDetails extends TopicDescription {
+  readonly configs: readonly TopicConfig[];
+  /** Omits partitions that have no leader, or whose leader did not respond. */
+  readonly usage: readonly PartitionUsage[];
+}
+
+export interface ClusterDescription extends ClusterStatus {
+  readonly topics: readonly TopicDescription[];
+}
+
+export function topicOf(topic: wire.TopicDescription | null): TopicDescription {
+  if (topic === null) throw new ProtocolError('unexpected-reply', 'the response contains no topic');
+  const partitions = topic.partitions.map(partitionOf);
+  return {
+    name: topic.name,
+    topicId: topicIdOf(topic.topicId) ?? '',
+    durability: durabilityNameOf(topic.durability) ?? 'none',
+    replicationFactor: partitions[0]?.replicas.length ?? 1,
+    minInSyncReplicas: topic.minInSyncReplicas || 1,
+    health: worstHealth(partitions),
+    partitions,
+  };
+}
+
+function partitionOf(description: wire.PartitionDescription): PartitionDescription {
+  const { partition, leaderId, leaderEpoch, replicas, inSyncReplicas, eligibleLeaderReplicas } = description;
+  // A value from a newer node can only name another kind of trouble.
+  const health = partitionHealthOf(description.health) ?? 'under-replicated';
+  return { partition, leaderId, leaderEpoch, replicas, inSyncReplicas, eligibleLeaderReplicas, health };
+}
+
+export function topicDetailsOf({ topic, configs, usage }: wire.DescribeTopicResponse): TopicDetails {
+  return {
+    ...topicOf(topic),
+    configs: configs.map(({ name, value, source, documentation, isReadOnly }) => {
+      return { name, value, source: configSourceNameOf(source), documentation, isReadOnly };
+    }),
+    usage: usage.map(({ partition, logStartOffset, highWatermark, size, segments, followers }) => {
+      const lags = followers.map(({ nodeId, lag }) => ({ nodeId, lag }));
+      return { partition, logStartOffset, highWatermark, size, segments, followers: lags };
+    }),
+  };
+}
+
+export function nodeOf(reply: wire.DescribeNodeResponse): NodeDescription {
+  const { nodeId, version, uptimeMs, isReady, reasons, shards, connections, subscriptions, dataSize, diskFree } = reply;
+  return { nodeId, version, uptimeMs, isReady, reasons, shards, connections, subscriptions, dataSize, diskFree };
+}
+
+export function clusterStatusOf(reply: wire.DescribeClusterResponse): ClusterStatus {
+  const { clusterId, controllerId, quorum, topics, partitions, underReplicated, underMinIsr, offline, notOnPreferredLeader } =
+    reply;
+  return {
+    clusterId,
+    controllerId,
+    nodes: reply.nodes.map(nodeStatusOf),
+    quorum: quorum === null ? undefined : quorumOf(quorum),
+    counts: { topics, partitions, underReplicated, underMinIsr, offline, notOnPreferredLeader },
+    unhealthy: reply.unhealthy.flatMap(({ topic, description }) => (description ? { topic, ...partitionOf(description) } : [])),
+  };
+}
+
+function nodeStatusOf(node: wire.NodeStatus): NodeStatus {
+  const { nodeId, version, shards, gateway, kafka, leaders, replicas } = node;
+  const state = nodeStateOf(node.state) ?? 'fenced';
+  return {
+    nodeId,
+    state,
+    rack: node.rack ?? undefined,
+    version,
+    shards,
+    gateway,
+    kafka,
+    peer: node.peer ?? undefined,
+    leaders,
+    replicas,
+  };
+}
+
+function quorumOf({ epoch, commitIndex, members }: wire.QuorumStatus): QuorumStatus {
+  return {
+    epoch,
+    commitIndex,
+    members: members.map(({ nodeId, isVoter, lag, silentMs }) => ({ nodeId, isVoter, lag, silentMs: silentMs ?? undefined })),
+  };
+}
