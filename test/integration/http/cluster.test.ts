@@ -2,6 +2,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { clusterMetrics } from '../../../ts/broker/health/cluster-metrics.js';
 import { fullName } from '../../../ts/metrics/definitions.js';
 import type { ClusterNode } from '../../../ts/model/cluster.js';
+import { offset } from '../../../ts/model/offset.js';
 import type { ClusterView, PartitionRoute } from '../../../ts/model/ports.js';
 import { failed, ok } from '../../../ts/model/result.js';
 import { type Client, connect } from '../../../ts/sdk/node/index.js';
@@ -95,7 +96,7 @@ test('the status comes without the quorum if the controller is unknown or does n
 
 test('a topic is described with follower lag, although some of its leaders are missing', async () => {
   const describe = server.shard.describe.bind(server.shard);
-  const replication = { logEnd: 10, followers: [{ nodeId: 2, end: 6 }] };
+  const replication = { logEnd: offset(10), followers: [{ nodeId: 2, end: offset(6) }] };
   server.shard.describe = (handle, done) =>
     describe(handle, (result) => done(result.ok ? ok({ ...result.value, replication }) : result));
   const { usage, partitions } = await client.admin.describeTopic('t');

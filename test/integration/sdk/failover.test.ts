@@ -167,7 +167,7 @@ describe('producers and consumers', () => {
       write();
       await model.run(3100);
       expect(client.nodeId).toBe(((index + 1) % 3) + 1);
-      nodes[0].state = 'up';
+      if (index === 1) nodes[0].state = 'up';
     }
     const expected = sent.map((_, index) => `record ${index}`);
     expect(model.server.values('t', 0)).toEqual(expected);

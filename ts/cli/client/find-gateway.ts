@@ -15,7 +15,7 @@ export async function findGateway(addresses: readonly Address[]): Promise<Addres
   const results = new Map<Address, ProbeResult>();
   const gateway = (isIsolated: boolean) =>
     [...results].find(([, result]) => result.kind === 'gateway' && result.isIsolated === isIsolated)?.[0];
-  let onResult = () => {};
+  let onResult: () => void = () => undefined;
   /** Resolves at the next result, or after the time given. */
   const progress = (timeoutMs?: number) =>
     new Promise<void>((resolve) => {

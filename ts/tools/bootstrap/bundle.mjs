@@ -34,27 +34,50 @@ const externalCodecs = {
   },
 };
 
+/** Matches the definition of a protobufjs reader or writer method for a field type that the protocol does not use. */
+const unusedFieldType =
+  /^(?:Reader|Writer)\.prototype\.(?:(?:s?fixed|sint)\d+s?|floats?|doubles?|bools|int32s|u?int64s) = (?:Writer.*;|function[\s\S]*?^\};)$/gm;
+
 /**
- * Drops unused parts of protobufjs: its RPC support, and its 64-bit integer class, since integer fields are plain numbers
- * or are rejected.
+ * Drops unused parts of protobufjs: its RPC support with its helpers, its classes for Node's Buffer, bytes given as base64,
+ * unused field types, and its 64-bit integer class, since integer fields are plain numbers or are rejected.
  * @type {import('esbuild').Plugin}
  */
 const withoutUnused = {
   name: 'without-unused',
   setup(build) {
-    build.onResolve({ filter: /^(long|\.\/rpc)$/ }, ({ path }) => ({ path, namespace: 'without-unused' }));
-    build.onLoad({ filter: /.*/, namespace: 'without-unused' }, () => ({ contents: 'module.exports = null;' }));
+    const filter = /^(long|\.\/(rpc|aspromise|eventemitter|float|base64|reader_buffer|writer_buffer))$/;
+    build.onResolve({ filter }, ({ path, importer }) =>
+      importer.includes('/protobufjs/') ? { path, namespace: 'without-unused' } : undefined,
+    );
+    build.onLoad({ filter: /.*/, namespace: 'without-unused' }, ({ path }) => ({
+      contents: `module.exports = ${path.endsWith('_buffer') ? '{ _configure() {} }' : 'null'};`,
+    }));
+    build.onLoad({ filter: /protobufjs\/src\/(reader|writer)\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replace(unusedFieldType, ''),
+    }));
   },
 };
 
-/** Matches the code in each generated decoder that keeps unknown fields, and the code in each encoder that writes them back. */
-const unknownFields =
-  /^ +if \(!reader\.discardUnknown\) \{[^}]*\}$|^ +if \(message\.\$unknowns != null.*\n.*\n.*\$unknowns\[i\]\);$/gm;
+/** Code that pbjs repeats for every message, and that a client does not need. */
+const unusedPerMessage = [
+  // Keeping unknown fields and writing them back. A client never encodes a message that it has decoded.
+  /^ +if \(!reader\.discardUnknown\) \{[^}]*\}$/gm,
+  /^ +if \(message\.\$unknowns != null.*\n.*\n.*\$unknowns\[i\]\);$/gm,
+  // Constructing a message from properties. Messages to encode are plain objects.
+  /^ +if \(properties\)\n.*\n.*\n.*= properties\[keys\[i\]\];$/gm,
+  // Creating a missing reader or writer, which ts/wire/proto/messages.ts always passes, and limiting the depth of messages, none
+  // of which contains itself.
+  /^ +if \(!(writer|\(reader instanceof \$Reader\))\)\n.*;$/gm,
+  /^ +if \(_depth > .*\n.*"max depth exceeded"\);$/gm,
+  // The oneof that stands for an optional field. An absent field is null.
+  /^ +\/\/ Virtual OneOf[\s\S]*?\}\);$/gm,
+  /^ +message\._\w+ = "\w+";$/gm,
+];
 
 /**
  * Drops the generated protocol functions that only a server calls. A client encodes `ClientMessage`, decodes `ServerMessage`
- * and needs whatever those two call. esbuild cannot drop the others, because they are assigned as properties. A client never
- * encodes a message that it has decoded, so it does not need to keep unknown fields either.
+ * and needs whatever those two call. esbuild cannot drop the others, because they are assigned as properties.
  * @type {import('esbuild').Plugin}
  */
 const clientSideOnly = {
@@ -68,7 +91,8 @@ const clientSideOnly = {
       // Iterating over a Set also visits the entries added meanwhile.
       for (const name of used) for (const callee of bodies.get(name)?.match(/\w+\.(?:en|de)code(?=\()/g) ?? []) used.add(callee);
       const needed = source.replace(definition, (body, _, name) => (used.has(name) ? body : ''));
-      return { contents: needed.replace(unknownFields, '') };
+      const lean = unusedPerMessage.reduce((text, unused) => text.replace(unused, ''), needed);
+      return { contents: lean.replaceAll('$root.millrace.v1.', 'v1.') };
     });
   },
 };

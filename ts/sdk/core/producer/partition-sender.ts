@@ -21,8 +21,8 @@ import type { Outcome } from './outcome.js';
 //    stored fail, because resending them under a new id could duplicate them.
 // 4. If the log accepts a batch although an earlier one was rejected (because it had forgotten this producer), the rejected
 //    batch fails. Retrying it would store it after its successor.
-// 5. After a lost connection or a failover, only one batch is in flight again until the log acknowledges one. The new leader may
-//    never have seen this producer, because its batches were truncated or had expired, and rule 1 then applies afresh.
+// 5. After an error that announces a failover, only one batch is in flight again until the log acknowledges one. The new leader
+//    may never have seen this producer, because its batches were truncated or had expired, and rule 1 then applies afresh.
 
 export interface ProducerIdentity {
   readonly producerId: number;
@@ -87,7 +87,7 @@ export class PartitionSender<Batch extends SentBatch> {
   #consecutiveIdentities = 0;
   #nextSequence = 0;
   #nextOrdinal = 0;
-  /** Whether the log has acknowledged a batch under the current producer id, and since the last possible change of leader. */
+  /** Whether the log has acknowledged a batch under the current producer id, and since the last change of leader. */
   #isKnownToLog = false;
   #isRecovering = false;
   #recoveryAction: RecoveryAction = 'none';
@@ -194,7 +194,6 @@ export class PartitionSender<Batch extends SentBatch> {
   /** Handles a lost connection, after which no response will arrive for the in-flight batches. */
   handleConnectionLost(): readonly Settled<Batch>[] {
     if (!this.#settings.canRetry) return this.#failInFlight();
-    this.#isKnownToLog = false;
     for (const entry of this.#entries) {
       if (!entry.isInFlight) continue;
       entry.isInFlight = false;
