@@ -72,7 +72,7 @@ test('browser: the bundle round-trips records and loads its codecs from sibling 
     for (const compression of ['none', 'gzip', 'snappy', 'lz4'] as const) {
       await roundTrip(sdk, `browser-${compression}`, compression);
     }
-    const client = await sdk.connect(['127.0.0.1:1', listener.url]);
+    const client = await sdk.connect([listener.url, '127.0.0.1:1']);
     const reference = await node.connect(listener.url);
     expect(await client.admin.describeCluster()).toEqual(await reference.admin.describeCluster());
     await reference.close();

@@ -53,7 +53,7 @@ function rowsOf(report: StatusReport) {
     const { nodeId, gateway, kafka, version, leaders, replicas, rack = '', peer = '' } = node;
     const [role, lag] = quorumCells(cluster, nodeId);
     const readiness = own.isReady ? 'ready' : 'not ready';
-    const status = nodeId === own.nodeId ? [readiness, version, own.dataSize, own.diskFree] : ['', version, '', ''];
+    const status = nodeId === own.nodeId ? [readiness, own.version, own.dataSize, own.diskFree] : ['', version, '', ''];
     return [nodeId, gateway, kafka.join(','), role, ...status, stateOf(report, node), lag, leaders, replicas, rack, peer];
   });
 }

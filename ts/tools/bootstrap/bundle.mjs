@@ -75,6 +75,9 @@ const unusedPerMessage = [
   /^ +message\._\w+ = "\w+";$/gm,
 ];
 
+/** Matches the decoding of a scalar field, which deletes the field instead of assigning a default value that was sent. */
+const scalarField = /if \(.*value = (reader\.\w+\(\)).*\n +(message\.\w+) = value;\n +else\n +delete \2;/g;
+
 /**
  * Drops the generated protocol functions that only a server calls. A client encodes `ClientMessage`, decodes `ServerMessage`
  * and needs whatever those two call. esbuild cannot drop the others, because they are assigned as properties.
@@ -92,7 +95,7 @@ const clientSideOnly = {
       for (const name of used) for (const callee of bodies.get(name)?.match(/\w+\.(?:en|de)code(?=\()/g) ?? []) used.add(callee);
       const needed = source.replace(definition, (body, _, name) => (used.has(name) ? body : ''));
       const lean = unusedPerMessage.reduce((text, unused) => text.replace(unused, ''), needed);
-      return { contents: lean.replaceAll('$root.millrace.v1.', 'v1.') };
+      return { contents: lean.replace(scalarField, '$2 = $1;').replaceAll('$root.millrace.v1.', 'v1.') };
     });
   },
 };
