@@ -1,3 +1,4 @@
+import type { Failure } from '../model/errors.js';
 import type { GroupError } from '../model/group-errors.js';
 import type { CoordinatorLog, GroupCoordinator } from '../model/group-ports.js';
 import type {
@@ -19,6 +20,7 @@ import type { DeletedTopic } from './group/offsets.js';
 import { nameLengthMax } from './group/settings.js';
 import { freshMemberId } from './member-id.js';
 import { Replay } from './replay.js';
+import { RequestTimeouts } from './request-timeouts.js';
 import { type CommittedTopic, Serving } from './serving.js';
 import type { CoordinatorSettings } from './settings.js';
 import { responseWhileLoading } from './while-loading.js';
@@ -27,6 +29,8 @@ export interface RuntimeOptions {
   /** The partition of `__consumer_offsets` to coordinate. `partitionsCount` is the topic's total. */
   readonly partition: number;
   readonly partitionsCount: number;
+  /** Whether appends wait for other nodes, and may therefore never complete. */
+  readonly isReplicated: boolean;
   readonly log: CoordinatorLog;
   readonly clock: Clock;
   readonly random: Random;
@@ -40,7 +44,7 @@ export interface RuntimeOptions {
 type Phase =
   | { readonly name: 'loading' }
   | { readonly name: 'serving'; readonly serving: Serving }
-  | { readonly name: 'backoff'; readonly cancel: () => void }
+  | { readonly name: 'backoff'; readonly error: GroupError; readonly cancel: () => void }
   | { readonly name: 'closed' };
 
 type AnyResponse = GroupResponse | Result<readonly ListedGroup[], GroupRejection>;
@@ -55,6 +59,14 @@ const allowsEmptyGroupId: ReadonlySet<GroupOperation> = new Set(['commit', 'fetc
 
 /** Operations whose response depends on other members and can take minutes. */
 const waitsForOthers: ReadonlySet<PendingRequest['operation']> = new Set(['join', 'sync']);
+/** Failures after which the view change that closes this coordinator is already on its way. */
+const leadershipErrors: ReadonlySet<Failure['error']> = new Set(['not-leader', 'leader-changed']);
+/** Failures that end as soon as other nodes return, so that a long backoff would only prolong the outage. */
+const replicationErrors: ReadonlySet<Failure['error']> = new Set([
+  'not-enough-replicas',
+  'not-enough-replicas-after-append',
+  'timed-out',
+]);
 const notCoordinator = failed<GroupRejection>({ error: 'not-coordinator' });
 
 /**
@@ -62,13 +74,15 @@ const notCoordinator = failed<GroupRejection>({ error: 'not-coordinator' });
  *
  * When an append fails, all pending requests fail with `coordinator-not-available`, all groups are dropped, and the log is
  * reloaded after a backoff. Nothing is rolled back in memory, because a failed append may still be in the log after the
- * next start, and only the log can tell.
+ * next start, and only the log can tell. If the append failed because this node no longer leads the partition, the error
+ * is `not-coordinator` instead.
  *
- * Runs on the thread of the shard that leads the partition. The broker owns it from becoming leader until `close`.
+ * Runs on the thread of the shard that leads the partition. `ShardGroups` owns it for one leader epoch.
  */
 export class GroupRuntime implements GroupCoordinator {
   readonly #options: RuntimeOptions;
   readonly #waiting = new Map<RequestId, PendingRequest>();
+  readonly #timeouts: RequestTimeouts;
   /** Deleted topics, kept until the removal of their offsets is durable. */
   readonly #deletedTopics = new Set<DeletedTopic>();
   #phase: Phase = { name: 'loading' };
@@ -80,6 +94,7 @@ export class GroupRuntime implements GroupCoordinator {
 
   constructor(options: RuntimeOptions) {
     this.#options = options;
+    this.#timeouts = new RequestTimeouts(options.clock, options.settings.replicationTimeoutMs, (id) => this.#onTimeout(id));
     this.#load();
   }
 
@@ -129,7 +144,19 @@ export class GroupRuntime implements GroupCoordinator {
   #register(operation: PendingRequest['operation'], done: PendingRequest['done']): RequestId {
     this.#lastRequestId += 1;
     this.#waiting.set(this.#lastRequestId, { operation, done });
+    if (this.#options.isReplicated && !waitsForOthers.has(operation)) this.#timeouts.add(this.#lastRequestId);
     return this.#lastRequestId;
+  }
+
+  /**
+   * Sends the client to look for its coordinator again, because this node may be cut off from the others. The request still
+   * counts as pending, since its records are still in flight.
+   */
+  #onTimeout(requestId: RequestId): void {
+    const waiting = this.#waiting.get(requestId);
+    if (waiting === undefined) return;
+    this.#waiting.set(requestId, { ...waiting, done: () => undefined });
+    deliver(waiting.done, failed({ error: 'coordinator-not-available' }));
   }
 
   /** Removes a deleted topic's offsets, which would otherwise misposition consumers of a new topic with the same name. */
@@ -149,6 +176,7 @@ export class GroupRuntime implements GroupCoordinator {
   close(): void {
     if (this.#phase.name === 'backoff') this.#phase.cancel();
     this.#transitionTo({ name: 'closed' }, 'not-coordinator');
+    this.#timeouts.close();
   }
 
   #rejectionFor(request: GroupRequest): GroupError | undefined {
@@ -169,7 +197,7 @@ export class GroupRuntime implements GroupCoordinator {
       case 'loading':
         return 'coordinator-load-in-progress';
       case 'backoff':
-        return 'coordinator-not-available';
+        return this.#phase.error;
       case 'closed':
         return 'not-coordinator';
       case 'serving':
@@ -188,9 +216,9 @@ export class GroupRuntime implements GroupCoordinator {
       },
       (result) => {
         if (!isCurrent()) return;
-        const problem = result.ok ? replay.problem : (result.error.message ?? result.error.error);
-        if (problem === undefined) this.#serve(replay);
-        else this.#backOff(problem);
+        if (!result.ok) this.#backOff(result.error);
+        else if (replay.problem !== undefined) this.#backOff({ error: 'corrupt-log', message: replay.problem });
+        else this.#serve(replay);
       },
     );
   }
@@ -206,7 +234,7 @@ export class GroupRuntime implements GroupCoordinator {
         counters,
         onNote: (group, note) => debug?.debug({ group }, note),
         onReply: (requestId, response) => this.#respond(requestId, response),
-        onFailure: ({ error, message }) => this.#backOff(message ?? error),
+        onFailure: (failure) => this.#backOff(failure),
       },
       replay,
     );
@@ -220,24 +248,26 @@ export class GroupRuntime implements GroupCoordinator {
       this.#phase.serving.forgetTopic(deleted, () => void this.#deletedTopics.delete(deleted));
   }
 
-  #backOff(problem: string): void {
-    const { clock, counters, onProblem } = this.#options;
-    counters.failures.add();
-    this.#backoffMs = this.#nextBackoffMs(clock.monotonicMs());
+  #backOff({ error, message = error }: Failure): void {
+    const { clock, counters, onProblem, partition } = this.#options;
+    this.#backoffMs = this.#nextBackoffMs(clock.monotonicMs(), error);
     this.#backoffStartedMs = clock.monotonicMs();
     const cancel = clock.after(this.#backoffMs, () => this.#load());
-    this.#transitionTo({ name: 'backoff', cancel }, 'coordinator-not-available');
+    const isDeposed = leadershipErrors.has(error);
+    const groupError = isDeposed ? 'not-coordinator' : 'coordinator-not-available';
+    this.#transitionTo({ name: 'backoff', error: groupError, cancel }, groupError);
+    if (isDeposed) return;
+    counters.failures.add();
     const seconds = Math.ceil(this.#backoffMs / 1000);
-    onProblem(
-      `the group coordinator for partition ${this.#options.partition} failed and will reload in ${seconds} s: ${problem}`,
-    );
+    onProblem(`the group coordinator for partition ${partition} failed and will reload in ${seconds} s: ${message}`);
   }
 
   /** Backs off exponentially on repeated failures, because the disk may keep rejecting appends and each reload can be long. */
-  #nextBackoffMs(nowMs: number): number {
+  #nextBackoffMs(nowMs: number, error: Failure['error']): number {
     const { reloadDelayMs, reloadDelayMsMax } = this.#options.settings;
     const isSoon = nowMs - this.#backoffStartedMs < 3 * this.#backoffMs;
-    return isSoon ? Math.min(2 * this.#backoffMs, reloadDelayMsMax) : reloadDelayMs;
+    const delayMsMax = replicationErrors.has(error) ? 2 * reloadDelayMs : reloadDelayMsMax;
+    return isSoon ? Math.min(2 * this.#backoffMs, delayMsMax) : reloadDelayMs;
   }
 
   #transitionTo(phase: Phase, error: GroupError): void {
@@ -249,6 +279,7 @@ export class GroupRuntime implements GroupCoordinator {
   #respond(requestId: RequestId, response: AnyResponse): void {
     const waiting = this.#waiting.get(requestId);
     this.#waiting.delete(requestId);
+    this.#timeouts.remove(requestId);
     if (waiting !== undefined) deliver(waiting.done, response);
   }
 }

@@ -17,6 +17,8 @@ export interface CoordinatorSettings {
    * `groupSizeMax`.
    */
   readonly appendSizeMax: number;
+  /** How long a response may wait for followers to store its records, like Kafka's `offsets.commit.timeout.ms`. */
+  readonly replicationTimeoutMs: number;
   /** Delay before reloading the log after a failure. It doubles with each failure that follows soon after the last. */
   readonly reloadDelayMs: number;
   readonly reloadDelayMsMax: number;
@@ -32,6 +34,7 @@ export const coordinatorDefaults: CoordinatorSettings = {
   sizeMax: 256 << 20,
   requestsMax: 50_000,
   appendSizeMax: 256 << 10,
+  replicationTimeoutMs: 5_000,
   reloadDelayMs: 1_000,
   reloadDelayMsMax: 60_000,
   sweepIntervalMs: 600_000,

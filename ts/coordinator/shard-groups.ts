@@ -22,7 +22,7 @@ import type { CoordinatorSettings } from './settings.js';
 import { responseWhileLoading } from './while-loading.js';
 
 export interface ShardGroupsOptions {
-  readonly openLog: (handle: number) => CoordinatorLog;
+  readonly openLog: (handle: number, leaderEpoch: number) => CoordinatorLog;
   readonly clock: Clock;
   readonly random: Random;
   readonly settings: CoordinatorSettings;
@@ -35,11 +35,22 @@ export interface ShardGroupsOptions {
 /** The error for a partition whose files could not be opened, so that its committed offsets are unknown. */
 const notOpened: GroupRejection = { error: 'coordinator-not-available' };
 
+const notCoordinator: GroupRejection = { error: 'not-coordinator' };
+
+/** The coordinator of one partition for one leader epoch. */
+interface Term {
+  readonly leaderEpoch: number;
+  readonly log: CoordinatorLog;
+  readonly runtime: GroupRuntime;
+}
+
+type LedPartition = Pick<PartitionRoute, 'partition' | 'handle' | 'leaderEpoch' | 'replicas'>;
+
 /** The coordinators of all `__consumer_offsets` partitions that one shard leads. Runs on the shard's thread. */
 export class ShardGroups implements GroupCoordinator {
   readonly #options: ShardGroupsOptions;
   readonly #counters: CoordinatorCounters;
-  readonly #runtimes = new Map<number, GroupRuntime>();
+  readonly #terms = new Map<number, Term>();
   readonly #unopened = new Set<number>();
   readonly #seriesSelector = new SeriesSelector(groupCommitsMax);
   #partitionsCount = 0;
@@ -49,9 +60,16 @@ export class ShardGroups implements GroupCoordinator {
     this.#counters = new CoordinatorCounters(options.metricsBuffer);
   }
 
-  /** Starts coordinators for the partitions that this shard leads. Existing coordinators are unaffected. */
+  get #runtimes(): readonly GroupRuntime[] {
+    return Array.from(this.#terms.values(), ({ runtime }) => runtime);
+  }
+
+  /**
+   * Sets the partitions that this shard leads. A coordinator lasts for one leader epoch, because another node may have led
+   * the partition, and changed its groups, between two epochs of this one.
+   */
   lead(
-    own: readonly Pick<PartitionRoute, 'partition' | 'handle'>[],
+    own: readonly LedPartition[],
     { partitionsCount, batchSizeMax }: { readonly partitionsCount: number; readonly batchSizeMax: number },
   ): void {
     const { openLog, metricsBuffer: _, settings, ...rest } = this.#options;
@@ -59,20 +77,33 @@ export class ShardGroups implements GroupCoordinator {
     const groupSizeMax = Math.min(settings.group.groupSizeMax, groupSizeMaxIn(batchSizeMax));
     const options = { ...rest, settings: { ...settings, group: { ...settings.group, groupSizeMax } } };
     this.#partitionsCount = partitionsCount;
-    for (const { partition, handle } of own) {
-      if (this.#runtimes.has(partition)) continue;
+    this.#resignAllBut(own);
+    for (const { partition, handle, leaderEpoch, replicas } of own) {
+      if (this.#terms.has(partition)) continue;
       if (handle < 0) {
         this.#unopened.add(partition);
         continue;
       }
-      this.#unopened.delete(partition);
-      const log = openLog(handle);
-      this.#runtimes.set(partition, new GroupRuntime({ ...options, partition, partitionsCount, log, counters: this.#counters }));
+      const log = openLog(handle, leaderEpoch);
+      const isReplicated = replicas.length > 1;
+      const runtime = new GroupRuntime({ ...options, partition, partitionsCount, isReplicated, log, counters: this.#counters });
+      this.#terms.set(partition, { leaderEpoch, log, runtime });
+    }
+  }
+
+  #resignAllBut(own: readonly LedPartition[]): void {
+    const epochs = new Map(own.map(({ partition, leaderEpoch }) => [partition, leaderEpoch]));
+    this.#unopened.clear();
+    for (const [partition, { leaderEpoch, log, runtime }] of this.#terms) {
+      if (epochs.get(partition) === leaderEpoch) continue;
+      this.#terms.delete(partition);
+      runtime.close();
+      log.close();
     }
   }
 
   forgetTopic(topic: string, topicId: TopicId): void {
-    for (const runtime of this.#runtimes.values()) runtime.forgetTopic(topic, topicId);
+    for (const runtime of this.#runtimes) runtime.forgetTopic(topic, topicId);
   }
 
   send<V extends GroupOperation>(
@@ -81,15 +112,20 @@ export class ShardGroups implements GroupCoordinator {
     done: (response: GroupResponse<V>) => void,
   ): void {
     const partition = partitionOfGroup(request.groupId, Math.max(1, this.#partitionsCount));
-    const runtime = this.#runtimes.get(partition);
-    // An unknown partition is treated as loading: its shard has it, but this thread has not received the view change yet.
+    const runtime = this.#terms.get(partition)?.runtime;
     if (runtime !== undefined) runtime.send(operation, request, done);
-    else queueMicrotask(() => done(this.#unopened.has(partition) ? failed(notOpened) : responseWhileLoading(operation)));
+    else queueMicrotask(() => done(this.#responseWithoutCoordinator(operation, partition)));
+  }
+
+  #responseWithoutCoordinator<V extends GroupOperation>(operation: V, partition: number): GroupResponse<V> {
+    // The offsets topic has just been created, and this thread has not received the view change yet.
+    if (this.#partitionsCount === 0) return responseWhileLoading(operation);
+    return failed(this.#unopened.has(partition) ? notOpened : notCoordinator);
   }
 
   list(request: ListRequest, done: (response: Result<readonly ListedGroup[], GroupRejection>) => void): void {
     if (this.#unopened.size > 0) queueMicrotask(() => done(failed(notOpened)));
-    else listGroups([...this.#runtimes.values()], request, done);
+    else listGroups(this.#runtimes, request, done);
   }
 
   /** Updates the gauges. It visits every group, so call it only periodically. */
@@ -97,7 +133,7 @@ export class ShardGroups implements GroupCoordinator {
     let groups = 0;
     let members = 0;
     let offline = this.#unopened.size;
-    for (const runtime of this.#runtimes.values()) {
+    for (const runtime of this.#runtimes) {
       groups += runtime.groupsCount;
       members += runtime.membersCount;
       if (!runtime.isServing) offline += 1;
@@ -109,19 +145,21 @@ export class ShardGroups implements GroupCoordinator {
 
   /** Returns committed offsets for the lag metric. Called periodically. */
   commits(): readonly GroupCommits[] {
-    const all = [...this.#runtimes.values()].flatMap((runtime) => [...runtime.commits()]);
+    const all = this.#runtimes.flatMap((runtime) => [...runtime.commits()]);
     return this.#seriesSelector.choose(all).map(({ group, topic, isIdle, offsets }) => {
-      const pairs = Array.from(offsets, ([partition, { offset }]) => [partition, offset]);
-      return { group, topic, isIdle, offsets: Float64Array.from(pairs.flat()) };
+      // A coordinator that took over just after a topic was deleted may still hold offsets of the old topic with that name.
+      const { topicId } = [...offsets.values()].reduce((newest, each) => (each.committedAtMs > newest.committedAtMs ? each : newest));
+      const current = [...offsets].filter(([, committed]) => (committed.topicId ?? topicId) === topicId);
+      return { group, topic, topicId, isIdle, offsets: Float64Array.from(current.flatMap(([partition, { offset }]) => [partition, offset])) };
     });
   }
 
   /** Prepares the coordinators for shutdown. */
   drain(): void {
-    for (const runtime of this.#runtimes.values()) runtime.drain();
+    for (const runtime of this.#runtimes) runtime.drain();
   }
 
   close(): void {
-    for (const runtime of this.#runtimes.values()) runtime.close();
+    this.#resignAllBut([]);
   }
 }

@@ -9,7 +9,7 @@ const ids = new Map([
 ]);
 
 const committed = (group: string, topic: string, ...offsets: readonly number[]) => {
-  return { group, topic, isIdle: false, offsets: Float64Array.from(offsets) };
+  return { group, topic, topicId: ids.get(topic), isIdle: false, offsets: Float64Array.from(offsets) };
 };
 
 test('computes lag from the commits of one thread and the end offsets that other threads report', () => {
@@ -28,4 +28,15 @@ test('computes lag from the commits of one thread and the end offsets that other
     { group: 'late', topic: 'orders', lag: 90 + 2 },
     { group: 'ahead', topic: 'orders', lag: 0 },
   ]);
+});
+
+test('omits a series if this node does not know the end of one of its partitions, or the offsets belong to a deleted topic', () => {
+  const lags = new GroupLags((topic) => ids.get(topic));
+  const commits = [
+    committed('partly-elsewhere', 'orders', 0, 10, 1, 3),
+    committed('here', 'orders', 0, 10),
+    { ...committed('outdated', 'orders', 0, 10), topicId: bills },
+  ];
+  const ends = [{ topicId: orders, ends: [0, 100] }];
+  expect(lags.compute([{ commits, ends }]).lags).toEqual([{ group: 'here', topic: 'orders', lag: 90 }]);
 });

@@ -7,7 +7,7 @@ import type { TopicEnds } from '../../shard/topic-ends.js';
 export interface GroupLagInput {
   /** Committed offsets of the groups that it coordinates. */
   readonly commits: readonly GroupCommits[];
-  /** End offsets of the partitions that it leads, for topics with committed offsets. */
+  /** End offsets of its in-sync replicas, for topics with committed offsets. */
   readonly ends: readonly TopicEnds[];
 }
 
@@ -24,7 +24,8 @@ export interface GroupLagReport {
 
 /**
  * Computes consumer group lag by joining committed offsets with partition end offsets, which different threads report
- * independently.
+ * independently. A group is reported by the node that coordinates it, and only for topics of which that node has an in-sync
+ * replica of every committed partition.
  */
 export class GroupLags {
   readonly #idOf: (topic: string) => TopicId | undefined;
@@ -38,13 +39,13 @@ export class GroupLags {
     const ends = endsIn(usages);
     const committed = new Set<TopicId>();
     const lags: GroupLag[] = [];
-    for (const { group, topic, offsets } of this.#series.choose(usages.flatMap(({ commits }) => commits))) {
+    for (const { group, topic, topicId: committedFor, offsets } of this.#series.choose(usages.flatMap(({ commits }) => commits))) {
       const topicId = this.#idOf(topic);
-      if (topicId === undefined) continue;
+      if (topicId === undefined || (committedFor ?? topicId) !== topicId) continue;
       committed.add(topicId);
-      const known = ends.get(topicId);
       // The end offsets of a new topic are missing until the threads have been asked for them.
-      if (known !== undefined) lags.push({ group, topic, lag: lagOf(offsets, known) });
+      const lag = lagOf(offsets, ends.get(topicId));
+      if (lag !== undefined) lags.push({ group, topic, lag });
     }
     return { lags, committed: [...committed] };
   }
@@ -60,12 +61,14 @@ function endsIn(usages: readonly GroupLagInput[]): ReadonlyMap<TopicId, Readonly
   return all;
 }
 
-function lagOf(offsets: Float64Array, ends: ReadonlyMap<number, number>): number {
+/** Returns `undefined` if an end offset is unknown, because a sum over only some partitions would hide lag. */
+function lagOf(offsets: Float64Array, ends: ReadonlyMap<number, number> | undefined): number | undefined {
   let lag = 0;
   for (let at = 0; at < offsets.length; at += 2) {
-    const offset = offsets[at + 1] ?? 0;
+    const end = ends?.get(offsets[at] ?? 0);
+    if (end === undefined) return undefined;
     // The offset may have been committed after the end offset was sampled.
-    lag += Math.max(0, (ends.get(offsets[at] ?? 0) ?? offset) - offset);
+    lag += Math.max(0, end - (offsets[at + 1] ?? 0));
   }
   return lag;
 }

@@ -38,6 +38,7 @@ const usageIntervalMs = 5000;
 /** A data thread. It hosts shards and gateways, and exchanges control messages with the cluster thread. */
 export class DataThread {
   readonly gateways: readonly GatewaySubsystem[];
+  readonly #nodeId: number;
   readonly #send: (message: FromDataThread) => void;
   readonly #loop: TickLoop;
   readonly #log: ThreadLog;
@@ -52,6 +53,7 @@ export class DataThread {
 
   constructor(start: DataThreadStart, clock: SystemClock, send: (message: FromDataThread) => void) {
     const { wiring, facts, gateway, node } = start;
+    this.#nodeId = facts.nodeId;
     this.#send = send;
     const writer = new MetricsWriter(wiring.metricsBuffer);
     const copies = writer.counter('copies');
@@ -152,9 +154,7 @@ export class DataThread {
 
   #assignCoordinators({ partitions, batchSizeMax }: TopicRoute): void {
     for (const [number, { groups }] of this.#shards) {
-      const own = partitions.filter(
-        ({ shard, handle, offlineReason }) => shard === number && (handle >= 0 || offlineReason !== undefined),
-      );
+      const own = partitions.filter(({ shard, leader }) => shard === number && leader === this.#nodeId);
       groups.lead(own, { partitionsCount: partitions.length, batchSizeMax });
     }
   }

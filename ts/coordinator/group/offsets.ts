@@ -86,25 +86,17 @@ function commitOne(
   return undefined;
 }
 
-/**
- * Builds the stored offset. The record format with an expiry time predates leader epochs and topic IDs, as do the clients
- * that request one.
- */
 function toStoredOffset(
   { now }: StepContext,
   { offset, metadata, leaderEpoch = -1 }: PartitionCommit & Pick<CommittedOffset, 'offset'>,
   { topicId, retentionMs = -1 }: CommitOptions,
 ): CommittedOffset {
   const committedAtMs = now.wallMs;
-  if (retentionMs >= 0) {
-    const expiresAtMs = addSaturating(committedAtMs, retentionMs);
-    return { offset, metadata, committedAtMs, expiresAtMs, leaderEpoch: undefined, topicId: undefined };
-  }
   return {
     offset,
     metadata,
     committedAtMs,
-    expiresAtMs: undefined,
+    expiresAtMs: retentionMs < 0 ? undefined : addSaturating(committedAtMs, retentionMs),
     leaderEpoch: leaderEpoch < 0 ? undefined : leaderEpoch,
     topicId,
   };
@@ -165,7 +157,7 @@ export interface DeletedTopic {
 
 /**
  * Removes a deleted topic's offsets, so that consumers of a new topic with the same name start from its beginning. Offsets
- * are matched by topic ID. Those of the oldest clients are stored without an ID and are matched by commit time.
+ * are matched by topic ID. Some that an earlier release stored have no ID, and are matched by commit time.
  */
 export function forgetTopic(context: StepContext, { topic, topicId, deletedAtMs }: DeletedTopic): void {
   for (const [partition, committed] of [...(context.group.stored.offsets.get(topic) ?? [])]) {

@@ -3,7 +3,10 @@ import { isOffset } from '../../model/offset.js';
 import { int32, int64, noTopicId, string, topicId } from '../../wire/kafka/field.js';
 import { VersionedCodec } from './stored.js';
 
-/** Kafka's OffsetCommitValue. */
+/**
+ * Kafka's OffsetCommitValue. None of Kafka's versions holds both an expiry time and a topic ID, so `expiresAt` is an extension,
+ * which Kafka's tools skip like any unknown tag.
+ */
 const schema = new VersionedCodec(
   'offset commit',
   {
@@ -13,23 +16,27 @@ const schema = new VersionedCodec(
     commitTimestamp: int64,
     expireTimestamp: int64.since(1).upTo(1).default(-1),
     topicId: topicId.since(4).tagged(0).ignorable(),
+    expiresAt: int64.since(4).tagged(100).default(-1).ignorable(),
   },
   { last: 4, flexibleFrom: 4 },
 );
 
 /** Returns the oldest record version that can hold all of the fields. */
-function versionFor({ expiresAtMs, topicId: id }: CommittedOffset): number {
-  if (expiresAtMs !== undefined) return 1;
-  return id === undefined ? 3 : 4;
+function versionFor({ expiresAtMs, leaderEpoch, topicId: id }: CommittedOffset): number {
+  if (id !== undefined) return 4;
+  if (expiresAtMs === undefined) return 3;
+  return leaderEpoch === undefined ? 1 : 4;
 }
 
 export function encodeOffsetCommit(committed: CommittedOffset): Uint8Array {
-  return schema.encode(versionFor(committed), {
+  const version = versionFor(committed);
+  return schema.encode(version, {
     offset: committed.offset,
     leaderEpoch: committed.leaderEpoch,
     metadata: committed.metadata,
     commitTimestamp: committed.committedAtMs,
-    expireTimestamp: committed.expiresAtMs,
+    expireTimestamp: version === 1 ? committed.expiresAtMs : undefined,
+    expiresAt: committed.expiresAtMs,
     topicId: committed.topicId,
   });
 }
@@ -43,7 +50,7 @@ export function decodeOffsetCommit(value: Uint8Array): CommittedOffset | undefin
     leaderEpoch: undefinedIfNegative(stored.leaderEpoch),
     metadata: stored.metadata,
     committedAtMs: stored.commitTimestamp,
-    expiresAtMs: undefinedIfNegative(stored.expireTimestamp),
+    expiresAtMs: undefinedIfNegative(Math.max(stored.expireTimestamp, stored.expiresAt)),
     topicId: stored.topicId === noTopicId ? undefined : stored.topicId,
   };
 }

@@ -148,7 +148,7 @@ const at = { offset: fc.integer({ min: 0, max: offsetMax }).map(offset), metadat
 const none = fc.constant(undefined);
 const committed: fc.Arbitrary<CommittedOffset> = fc.oneof(
   fc.record({ ...at, expiresAtMs: time, leaderEpoch: none, topicId: none }),
-  fc.record({ ...at, expiresAtMs: none, leaderEpoch: optional(i32), topicId: optional(fc.constant(topicId)) }),
+  fc.record({ ...at, expiresAtMs: optional(time), leaderEpoch: optional(i32), topicId: optional(fc.constant(topicId)) }),
 );
 const member = fc.record({
   memberId: text,

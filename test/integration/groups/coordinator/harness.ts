@@ -44,7 +44,7 @@ export class Harness {
     const debug = { debug: note, info: note };
     const onProblem = (problem: string) => this.problems.push(problem);
     const options = { log, clock, random, settings, counters: newCounters(), onProblem, debug };
-    return new GroupRuntime({ partition: 0, partitionsCount: 1, ...options });
+    return new GroupRuntime({ partition: 0, partitionsCount: 1, isReplicated: false, ...options });
   }
 
   send<V extends GroupOperation>(operation: V, request: GroupOperations[V]['request']): PendingResponse<V> {

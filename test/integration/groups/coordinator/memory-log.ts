@@ -9,7 +9,8 @@ interface Append {
   readonly done: (result: Result<Offset, Failure>) => void;
 }
 
-const failure = failed<Failure>({ error: 'storage-failed', message: 'injected failure' });
+const injected: Failure = { error: 'storage-failed', message: 'injected failure' };
+const failure = failed(injected);
 
 /** An in-memory log whose disk the test controls. Appends become durable, fail or are lost when the test says so. */
 export class MemoryLog implements CoordinatorLog {
@@ -64,11 +65,11 @@ export class MemoryLog implements CoordinatorLog {
   }
 
   /** Fails all pending appends. The first `storedCount` are stored anyway, without the caller knowing. */
-  fail(storedCount: number): void {
+  fail(storedCount: number, error: Failure = injected): void {
     this.#isBroken = true;
     const pending = this.#pending.splice(0);
     for (const append of pending.slice(0, storedCount)) this.#store(append);
-    for (const { done } of pending) done(failure);
+    for (const { done } of pending) done(failed(error));
   }
 
   /** Simulates a power loss: stores the first `storedCount` pending appends and runs no callback. */

@@ -118,6 +118,15 @@ test('an offset without a topic ID is removed if it was committed before the top
   expect(fetchOffset(scenario, 'orders')).toBeUndefined();
 });
 
+test('an offset with an expiry time is not served for a new topic of the same name, even if the deletion was never seen', () => {
+  const scenario = new Scenario();
+  const [old, recreated] = ['1'.repeat(32) as TopicId, '2'.repeat(32) as TopicId];
+  const topics = [{ topic: 'orders', topicId: old, partitions: [{ partition: 0, offset: 5, metadata: '' }] }];
+  commitAsNonMember(scenario, 'orders', 5, { topics, retentionMs: 60_000 });
+  expect(fetchOffset(scenario, 'orders', old)).toMatchObject({ offset: 5, expiresAtMs: scenario.wallMs + 60_000 });
+  expect(fetchOffset(scenario, 'orders', recreated)).toBeUndefined();
+});
+
 test('fetches all offsets of a group at once', () => {
   const scenario = new Scenario();
   commitAsNonMember(scenario, 'a', 1);

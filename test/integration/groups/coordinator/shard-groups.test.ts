@@ -10,7 +10,7 @@ import { flushMicrotasks } from './harness.js';
 import { MemoryLog } from './memory-log.js';
 
 /** Sets up a shard that leads two of four partitions. */
-function createHarness(handles: readonly [number, number]) {
+function createHarness(handles?: readonly [number, number]) {
   const logs = new Map<number, MemoryLog>();
   const openLog = (handle: number) => {
     if (logs.has(handle)) throw new Error(`log ${handle} is opened twice`);
@@ -31,12 +31,12 @@ function createHarness(handles: readonly [number, number]) {
   });
   const lead = ([first, second]: readonly [number, number]) => {
     const partitions = [
-      { partition: 1, handle: first },
-      { partition: 3, handle: second },
+      { partition: 1, handle: first, leaderEpoch: 0, replicas: [1] },
+      { partition: 3, handle: second, leaderEpoch: 0, replicas: [1] },
     ];
     groups.lead(partitions, { partitionsCount: 4, batchSizeMax: 1 << 20 });
   };
-  lead(handles);
+  if (handles !== undefined) lead(handles);
   const offlineCount = () => {
     groups.updateMetrics();
     return valuesIn([metricsBuffer], coordinatorMetrics, 'offline');
@@ -65,14 +65,16 @@ async function listed(groups: ShardGroups): Promise<Result<readonly ListedGroup[
 // Java's hash of a single letter is its character code.
 const [inFirst, inSecond, elsewhere] = ['a', 'c', 'b'];
 
-test('routes each group to its partition, and reports an unknown partition as loading and not as empty', async () => {
-  const { groups, logs, lead } = createHarness([5, 6]);
+test('routes each group to its partition, and never reports the groups of another partition as empty', async () => {
+  const { groups, logs, lead } = createHarness();
+  expect(await fetched(groups, inFirst ?? '')).toEqual(failed({ error: 'coordinator-load-in-progress' }));
+  lead([5, 6]);
   await flushMicrotasks();
   expect([await fetched(groups, inFirst ?? ''), await fetched(groups, inSecond ?? '')]).toMatchObject([
     { ok: true },
     { ok: true },
   ]);
-  expect(await fetched(groups, elsewhere ?? '')).toEqual(failed({ error: 'coordinator-load-in-progress' }));
+  expect(await fetched(groups, elsewhere ?? '')).toEqual(failed({ error: 'not-coordinator' }));
   // The view is sent again on every change of the topic.
   lead([5, 6]);
   expect([...logs.keys()]).toEqual([5, 6]);
