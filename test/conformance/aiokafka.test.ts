@@ -1,14 +1,4 @@
+import { aiokafka } from './client-libraries.js';
 import { testClient } from './client-suite.js';
-import { openPythonClient } from './python-environment.js';
 
-testClient({
-  open: (kafka) => openPythonClient('aio', kafka),
-  codecs: ['none', 'gzip', 'snappy', 'lz4', 'zstd'],
-  lacks: ['deleteGroup'],
-  errors: {
-    unknownTopic: /UnknownTopicOrPartitionError/,
-    tooLarge: /MessageSizeTooLargeError/,
-    badConfig: /InvalidConfigurationError/,
-    exists: /TopicAlreadyExistsError/,
-  },
-});
+testClient(aiokafka);

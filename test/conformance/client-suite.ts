@@ -1,14 +1,15 @@
 import { randomBytes } from 'node:crypto';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
-import { killAll, type RunningNode, startNode } from '../support/node-process.mjs';
+import { removeDirectoriesAfterwards } from '../support/directory.js';
+import { killAll, type RunningNode } from '../support/node-process.mjs';
+import { type Deployment, oneNode } from './deployments.js';
 import { type Driver, killDrivers } from './driver.js';
-import { createTopic, headerOf, newNode, pushedRecords, waitingFetches, webSocketBatches } from './kafka-clients.js';
+import { createTopic as createTopicOn, headerOf, pushedRecords, waitingFetches, webSocketBatches } from './kafka-clients.js';
 
-// The conformance suite that every third-party client must pass. Each client is wrapped in a driver that implements the
-// commands below. `?` marks optional fields, and a client may ignore fields that it does not need.
+// The conformance suite that every third-party client must pass, on one node and on three. Each client is wrapped in a driver
+// that implements the commands below.
+// `?` marks optional fields, and a client may ignore fields that it does not need.
 //
 // ```
 // produce {topic, partition, records, codec?, acks?, idempotent?}   the offsets of the records
@@ -92,14 +93,17 @@ interface Subject {
   readonly client: Driver;
 }
 
-export function testClient({ open, codecs, errors, lacks = [] }: ClientUnderTest): () => Subject {
+export function testClient({ open, codecs, errors, lacks = [] }: ClientUnderTest, deploy = oneNode): () => Subject {
+  let deployment: Deployment;
+  /** The node that clients connect to first. */
   let node: RunningNode;
   let client: Driver;
 
   removeDirectoriesAfterwards();
 
   beforeAll(async () => {
-    node = await newNode(['--auto-create-topics-enable', 'false', '--group-min-session-timeout-ms', '1000']);
+    deployment = await deploy(['--auto-create-topics-enable', 'false', '--group-min-session-timeout-ms', '1000']);
+    [node] = deployment.nodes;
     client = await open(node.kafka);
   });
 
@@ -112,11 +116,21 @@ export function testClient({ open, codecs, errors, lacks = [] }: ClientUnderTest
   const stored = records.map((record, offset) => ({ offset, ...record }));
   /** The records as this client reports them. */
   const expected = lacks.includes('emptiness') ? stored.map(emptyAsNull) : stored;
+  const createTopic = async (topic: string, configs = {}, partitions = 1) => {
+    await createTopicOn(node.gateway, topic, configs, partitions);
+    await deployment.untilMetadataApplied();
+  };
+  /** Runs an admin command. As with Kafka, the other nodes of a cluster learn of the change slightly later. */
+  const administer = async (command: string, args: object) => {
+    await client.call(command, args);
+    await deployment.untilMetadataApplied();
+  };
+  const waitingCount = async () => (await Promise.all(deployment.nodes.map(waitingFetches))).reduce((sum, count) => sum + count);
   const produce = (topic: string, more: object = {}) => client.call('produce', { topic, partition: 0, records, ...more });
   const read = (topic: string, from: string, at = 0) => client.call('read', { topic, partition: 0, from, at });
 
   test.each(codecs)('%s: keys, headers, nulls and timestamps round-trip', async (codec) => {
-    await createTopic(node.gateway, codec);
+    await createTopic(codec);
     expect(await produce(codec, { codec })).toEqual([0, 1, 2, 3]);
     expect(await read(codec, 'beginning')).toEqual(expected);
     // A client may send the first records in a batch of their own, and librdkafka leaves a batch uncompressed if compression
@@ -135,7 +149,7 @@ export function testClient({ open, codecs, errors, lacks = [] }: ClientUnderTest
 
   test.each(Object.entries(producerModes))('%s', async (name, mode) => {
     const topic = name.replace(' ', '-');
-    await createTopic(node.gateway, topic);
+    await createTopic(topic);
     expect(await produce(topic, mode)).toEqual([0, 1, 2, 3]);
     expect(await produce(topic, mode)).toEqual([4, 5, 6, 7]);
     const headers = (await webSocketBatches(node.gateway, topic)).map(headerOf);
@@ -143,13 +157,13 @@ export function testClient({ open, codecs, errors, lacks = [] }: ClientUnderTest
   });
 
   test('acks 0', async () => {
-    await createTopic(node.gateway, 'acks-0');
+    await createTopic('acks-0');
     await produce('acks-0', { acks: 0 });
     await expect.poll(() => read('acks-0', 'beginning'), pollOptions).toEqual(expected);
   });
 
   test('seeks to the beginning, the end, an offset and a timestamp', async () => {
-    await createTopic(node.gateway, 'seeks');
+    await createTopic('seeks');
     await produce('seeks');
     expect(await read('seeks', 'beginning')).toEqual(expected);
     expect(await read('seeks', 'end')).toEqual([]);
@@ -161,17 +175,17 @@ export function testClient({ open, codecs, errors, lacks = [] }: ClientUnderTest
   });
 
   test('reads nothing from an empty topic, from any start position', async () => {
-    await createTopic(node.gateway, 'empty', {}, 3);
+    await createTopic('empty', {}, 3);
     for (const from of ['beginning', 'end', 'offset']) expect(await read('empty', from)).toEqual([]);
     expect(await client.call('offsets', { topic: 'empty', partition: 2, time: 0 })).toEqual({ beginning: 0, end: 0, found: -1 });
   });
 
   test('waits on an empty topic and receives a record produced later', async () => {
-    await createTopic(node.gateway, 'awaited');
-    await expect.poll(() => waitingFetches(node), pollOptions).toBe(0);
+    await createTopic('awaited');
+    await expect.poll(waitingCount, pollOptions).toBe(0);
     await client.call('join', { member: 'waits', group: 'waiting', topic: 'awaited', sessionMs });
     // Many clients skip fetching from a partition that they know to be empty, but a group member does fetch.
-    await expect.poll(() => waitingFetches(node), pollOptions).toBe(1);
+    await expect.poll(waitingCount, pollOptions).toBe(1);
     await sleep(1000);
     const values = async () => (await client.call<Member>('member', { member: 'waits' })).values;
     expect(await values()).toEqual([]);
@@ -181,8 +195,8 @@ export function testClient({ open, codecs, errors, lacks = [] }: ClientUnderTest
   });
 
   test('accepts a 10 MiB record only if the topic allows it', async () => {
-    await createTopic(node.gateway, 'large', { 'max.message.bytes': String(12 << 20) });
-    await createTopic(node.gateway, 'usual');
+    await createTopic('large', { 'max.message.bytes': String(12 << 20) });
+    await createTopic('usual');
     const value = randomBytes(largeSize).toString('base64').slice(0, largeSize);
     const large = [{ timestamp: 1, key: null, value, headers: [] }];
     expect(await produce('large', { records: large })).toEqual([0]);
@@ -205,18 +219,18 @@ export function testClient({ open, codecs, errors, lacks = [] }: ClientUnderTest
 
   test('admin client: creates, grows, reconfigures, trims and deletes a topic', async () => {
     const topic = 'administered';
-    expect(await client.call('nodes')).toBe(1);
+    expect(await client.call('nodes')).toBe(deployment.nodes.length);
     if (!lacks.includes('validateOnly')) {
-      await client.call('createTopic', { topic, partitions: 2, validateOnly: true });
+      await administer('createTopic', { topic, partitions: 2, validateOnly: true });
       expect(await client.call('topics')).not.toContain(topic);
     }
-    await client.call('createTopic', { topic, partitions: 2, configs: { 'retention.ms': '1000000' } });
+    await administer('createTopic', { topic, partitions: 2, configs: { 'retention.ms': '1000000' } });
     expect(await client.call('topics')).toContain(topic);
-    await client.call('growTopic', { topic, partitions: 3 });
+    await administer('growTopic', { topic, partitions: 3 });
     expect(await client.call('partitions', { topic })).toBe(3);
     const retention = () => client.call('config', { topic, name: 'retention.ms' });
     expect(await retention()).toBe('1000000');
-    await client.call('alterConfig', { topic, name: 'retention.ms', value: '2000000' });
+    await administer('alterConfig', { topic, name: 'retention.ms', value: '2000000' });
     expect(await retention()).toBe('2000000');
     const altering = client.call('alterConfig', { topic, name: 'retention.ms', value: 'soon' });
     await expect(altering).rejects.toThrow(errors.badConfig);
@@ -225,7 +239,7 @@ export function testClient({ open, codecs, errors, lacks = [] }: ClientUnderTest
       await client.call('deleteRecords', { topic, partition: 0, before: 3 });
       expect(await read(topic, 'beginning')).toEqual(expected.slice(3));
     }
-    await client.call('deleteTopic', { topic });
+    await administer('deleteTopic', { topic });
     expect(await client.call('topics')).not.toContain(topic);
   });
 
@@ -239,7 +253,7 @@ export function testClient({ open, codecs, errors, lacks = [] }: ClientUnderTest
       client.call('produce', { topic, partition, records: [{ timestamp: 1, key: null, value, headers: [] }] });
 
     test('a new member resumes from the offset committed by the member that left', async () => {
-      await createTopic(node.gateway, 'committed');
+      await createTopic('committed');
       for (const value of ['0', '1']) await send('committed', 0, value);
       await join(client, 'first', 'one', 'committed');
       await expect.poll(() => values(client, 'first'), pollOptions).toEqual(['0', '1']);
@@ -257,7 +271,7 @@ export function testClient({ open, codecs, errors, lacks = [] }: ClientUnderTest
     });
 
     test('members share partitions, and take over those of a member that leaves or whose session expires', async () => {
-      await createTopic(node.gateway, 'shared', {}, 4);
+      await createTopic('shared', {}, 4);
       const other = await open(node.kafka);
       await join(client, 'stays', 'two', 'shared');
       await join(client, 'leaves', 'two', 'shared');
@@ -281,18 +295,15 @@ export function testClient({ open, codecs, errors, lacks = [] }: ClientUnderTest
   });
 
   test('anomalies 1, 3, 12, 13, 14: across a kill -9, every acknowledged record is at its reported offset, in order and exactly once', async () => {
-    const data = join(await newDirectory(), 'data');
-    const options = ['--group-initial-rebalance-delay-ms', '0'];
-    const first = await startNode(data, options);
-    await createTopic(first.gateway, 'numbers');
-    const driver = await open(first.kafka);
-    await driver.call('join', { member: 'reader', group: 'readers', topic: 'numbers', sessionMs: 10_000 });
+    const crash = await deployment.prepareCrash('numbers');
+    const driver = await open(crash.kafka);
+    await driver.call('join', { member: 'reader', group: crash.group, topic: 'numbers', sessionMs: 10_000 });
     await driver.call('begin', { topic: 'numbers' });
     const acked = () => driver.call<number>('acked');
     await expect.poll(acked, pollOptions).toBeGreaterThan(100);
-    await first.kill('SIGKILL');
+    await crash.kill();
     const before = await acked();
-    const second = await startNode(data, [...options, '--kafka', first.kafka]);
+    await crash.recover();
     await expect.poll(acked, pollOptions).toBeGreaterThan(before + 100);
     const acks = await driver.call<readonly Ack[]>('end');
     const log = await driver.call<readonly { offset: number; value: string }[]>('read', {
@@ -311,7 +322,7 @@ export function testClient({ open, codecs, errors, lacks = [] }: ClientUnderTest
     const distinct = async () => new Set((await driver.call<Member>('member', { member: 'reader' })).values).size;
     await expect.poll(distinct, pollOptions).toBe(sent.length);
     await driver.kill();
-    await second.kill('SIGKILL');
+    await crash.end();
   });
 
   return () => ({ node, client });

@@ -2,24 +2,15 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { newDirectory } from '../support/directory.js';
 import { startNode } from '../support/node-process.mjs';
+import { franzGo } from './client-libraries.js';
 import { testClient } from './client-suite.js';
-import { openGoClient } from './go-clients.js';
 import { createTopic } from './kafka-clients.js';
 
 // franz-go uses the highest version of each API that both it and the broker support.
 
-const open = (kafka: string) => openGoClient('franz', kafka);
+const { open } = franzGo;
 
-const subject = testClient({
-  open,
-  codecs: ['none', 'gzip', 'snappy', 'lz4', 'zstd'],
-  errors: {
-    unknownTopic: /UNKNOWN_TOPIC_OR_PARTITION/,
-    tooLarge: /MESSAGE_TOO_LARGE/,
-    badConfig: /INVALID_CONFIG/,
-    exists: /TOPIC_ALREADY_EXISTS/,
-  },
-});
+const subject = testClient(franzGo);
 
 test('anomaly 27: a timestamp lookup during retention returns the first remaining record, never no result', async () => {
   const { node, client } = subject();

@@ -7,26 +7,17 @@ import { fetch } from '../../ts/wire/kafka/schema/01-fetch.js';
 import { offsetForLeaderEpoch } from '../../ts/wire/kafka/schema/23-offset-for-leader-epoch.js';
 import { newDirectory } from '../support/directory.js';
 import { startNode } from '../support/node-process.mjs';
+import { java } from './client-libraries.js';
 import { testClient } from './client-suite.js';
 import type { Driver } from './driver.js';
-import { openJava } from './java.js';
 import { createTopic, newNode } from './kafka-clients.js';
 import { Wiretap } from './wiretap.js';
 
 // Kafka's own Java clients, which use the highest version of every API.
 
-const open = (kafka: string) => openJava('KafkaClient', kafka);
+const { open } = java;
 
-const subject = testClient({
-  open,
-  codecs: ['none', 'gzip', 'snappy', 'lz4', 'zstd'],
-  errors: {
-    unknownTopic: /not present in metadata/,
-    tooLarge: /RecordTooLargeException/,
-    badConfig: /InvalidConfigurationException: .*retention\.ms/,
-    exists: /TopicExistsException/,
-  },
-});
+const subject = testClient(java);
 
 test('finds the offset of the maximum timestamp and describes the log directories', async () => {
   const { node, client: java } = subject();

@@ -26,7 +26,8 @@ export async function createTopic(gateway: string, name: string, configs: Readon
 
 /** Fetches a partition's batches over WebSocket, as views on the response frame. */
 export async function webSocketBatches(gateway: string, topic: string): Promise<readonly Uint8Array[]> {
-  const client = await Client.open(Number(gateway.split(':')[1]));
+  const [host = '', port] = gateway.split(':');
+  const client = await Client.open(Number(port), { host });
   const reply = await client.request({ fetch: { topic, partition: 0, offset: 0, maxBytes: 16 << 20 } });
   client.close();
   if (reply.body !== 'fetch') throw new Error(JSON.stringify(reply));

@@ -1,14 +1,4 @@
+import { kafkaPython } from './client-libraries.js';
 import { testClient } from './client-suite.js';
-import { openPythonClient } from './python-environment.js';
 
-testClient({
-  open: (kafka) => openPythonClient('pure', kafka),
-  codecs: ['none', 'gzip', 'snappy', 'lz4', 'zstd'],
-  lacks: ['nullHeaders'],
-  errors: {
-    unknownTopic: /KafkaTimeoutError/,
-    tooLarge: /MessageSizeTooLargeError/,
-    badConfig: /InvalidConfigurationError/,
-    exists: /TopicAlreadyExistsError/,
-  },
-});
+testClient(kafkaPython);

@@ -30,7 +30,7 @@ export class Client {
 
   constructor(port: number, options: { headers?: Record<string, string>; protocol?: string; keepsRecords?: boolean } = {}) {
     this.#keepsRecords = options.keepsRecords ?? true;
-    this.socket = new WebSocket(`ws://127.0.0.1:${port}/v1`, options.protocol ?? 'millrace.v1', {
+    this.socket = new WebSocket(`ws://${options.host ?? '127.0.0.1'}:${port}/v1`, options.protocol ?? 'millrace.v1', {
       headers: options.headers ?? {},
     });
     this.socket.on('message', (bytes: Buffer) => this.#onMessage(new Uint8Array(bytes)));

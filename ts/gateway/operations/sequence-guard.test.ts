@@ -9,11 +9,11 @@ function harness() {
   const gapChanges: boolean[] = [];
   const clock = { nowMs: 0, monotonicMs: () => clock.nowMs };
   const guard = new ProducerSequenceGuard(clock, (hasGap) => gapChanges.push(hasGap));
-  const batch = (baseSequence: number, producerEpoch = 0, partition = 't 0') => {
+  const batch = (baseSequence: number, producerEpoch = 0, partition = 't 0', leaderEpoch = 1) => {
     const plan = new BatchPlan([{ timestamp: 0, key: null, value: null }]);
     const bytes = new Uint8Array(plan.size);
     plan.write(bytes, crc32c, { producerId: 7n, producerEpoch, baseSequence });
-    const check = guard.checkFor(partition, bytes);
+    const check = guard.checkFor(partition, bytes, leaderEpoch);
     if (check === undefined) throw new Error('the batch has no producer id');
     return check;
   };
@@ -69,4 +69,20 @@ test('timeouts and permanent errors do not block later batches', () => {
   const { gapChanges, guard, batch, errorFor } = harness();
   for (const error of ['timed-out', 'invalid-batch'] as const) batch(0).onRejected({ error });
   expect([errorFor(100), gapChanges, guard.checkFor('t 0', new Uint8Array(3))]).toEqual([undefined, [], undefined]);
+});
+
+test('after a redirect, batches in flight are redirected too, and the gap is soon forgotten because another node fills it', () => {
+  const { gapChanges, clock, batch, errorFor } = harness();
+  batch(0).onRejected({ error: 'not-leader' });
+  expect(errorFor(100)).toBe('not-leader');
+  clock.nowMs += 1000;
+  expect([errorFor(0, 0, 't 1'), gapChanges, errorFor(100)]).toEqual([undefined, [true, false], undefined]);
+});
+
+test('a gap from an earlier leader epoch never causes a sequence error, because another leader may have filled it', () => {
+  const { clock, batch, errorFor } = harness();
+  batch(0).onRejected({ error: 'not-enough-replicas' });
+  expect(errorFor(100, 0, 't 0', 3)).toBe('not-leader');
+  clock.nowMs += 1000;
+  expect([errorFor(100), errorFor(100, 0, 't 0', 3)]).toEqual(['out-of-order-sequence', undefined]);
 });

@@ -97,6 +97,11 @@ const otherClients: readonly Stage[] = [
   conformanceStage('kafka-frameworks', ['kafka-streams', 'kafka-connect', 'mirror-maker'], 'jvm'),
   conformanceStage('prometheus', ['prometheus'], 'prometheus'),
   conformanceStage('captures', ['captures'], 'jvm'),
+  // The client suite again, on three nodes.
+  conformanceStage('cluster-java', ['cluster-java', 'cluster-tools'], 'jvm'),
+  conformanceStage('cluster-node', ['cluster-node'], 'kcat'),
+  conformanceStage('cluster-python', ['cluster-python'], 'python311'),
+  conformanceStage('cluster-go', ['cluster-go'], 'go'),
 ];
 
 /** The stages of `npm run conformance`: all third-party clients and Kafka's command-line tools. */

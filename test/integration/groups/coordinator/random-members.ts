@@ -96,7 +96,7 @@ export class RandomMembers {
     const { log } = this;
     return new GroupRuntime({
       partition: 0,
-      partitionsCount: 1,
+      partitionsCount: 1, isReplicated: false,
       log,
       clock: this.#clock,
       random,
