@@ -61,7 +61,7 @@ test('kafka-configs sets and removes a default for the whole cluster', async () 
   expect(await tools.expectSuccess('kafka-configs', ['--describe', ...defaults])).toContain(`log.retention.ms=86400000 ${dynamic}`);
   expect(await tools.expectSuccess('kafka-configs', topic)).toContain(` retention.ms=86400000 ${dynamic}`);
   expect(await tools.expectFailure('kafka-configs', ['--alter', ...defaults, '--add-config', 'num.partitions=3'])).toMatch(
-    /Cannot update these configs dynamically: num\.partitions/,
+    /Cannot update num\.partitions dynamically/,
   );
   await tools.expectSuccess('kafka-configs', ['--alter', ...defaults, '--delete-config', 'log.retention.ms']);
   await cluster.untilMetadataApplied();

@@ -98,7 +98,7 @@ test('kafka-broker-api-versions, kafka-cluster and kafka-features describe the n
   expect(await tools.expectSuccess('kafka-cluster', ['list-endpoints'])).toMatch(
     /^1 +127\.0\.0\.1 +\d+ +null +unfenced +broker/m,
   );
-  expect(await tools.expectSuccess('kafka-features', ['describe'])).toBe('');
+  expect(await tools.expectSuccess('kafka-features', ['describe'])).toMatch(/^Feature: millrace\.metadata\.version\s.*\n$/);
 });
 
 test('kafka-metadata-quorum shows a quorum of one, and there is nothing to elect or reassign', async () => {

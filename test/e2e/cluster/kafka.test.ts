@@ -264,7 +264,7 @@ describe('after kill -9 of node 1', () => {
     expect(await member.fetch('orders', [0])).toEqual([[0, 2, 1, 'm', 0]]);
     expect([await member.heartbeat(), await member.commit('orders', [3])]).toEqual([0, [0]]);
     expect(await member.fetch('recreated', [0])).toEqual([[0, 5, 1, 'm', 0]]);
-    await cluster.request(2, deleteTopics, { topics: [{ name: 'recreated' }], timeoutMs: 30_000 });
+    await cluster.request(2, deleteTopics, { topicNames: ['recreated'], timeoutMs: 30_000 }, 5);
     await cluster.createTopic('recreated', [3, 2]);
     expect(await member.fetch('recreated', [0])).toEqual([[0, -1, -1, '', 0]]);
   });

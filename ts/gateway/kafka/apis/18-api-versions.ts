@@ -1,9 +1,13 @@
+import { metadataVersions } from '../../../model/cluster.js';
+import type { ClusterView } from '../../../model/ports.js';
 import { apiVersions } from '../../../wire/kafka/schema/18-api-versions.js';
 import { type ApiHandler, apiHandler } from './handler.js';
 
 /** Creates the ApiVersions handler, which advertises the given APIs and itself. */
 export function apiVersionsHandler(others: readonly ApiHandler[]): ApiHandler {
-  const own: ApiHandler = apiHandler(apiVersions, (_context, _request, respond) => respond({ errorCode: 0, apiKeys }));
+  const own: ApiHandler = apiHandler(apiVersions, ({ operations }, _request, respond) =>
+    respond({ errorCode: 0, apiKeys, ...featuresOf(operations.routing.view) }),
+  );
   const apiKeys = [...others, own]
     .map(
       ({
@@ -15,4 +19,16 @@ export function apiVersionsHandler(others: readonly ApiHandler[]): ApiHandler {
     )
     .sort((a, b) => a.apiKey - b.apiKey);
   return own;
+}
+
+/** Not Kafka's `metadata.version`, because tools would read its level as a Kafka release. */
+const metadataFeature = 'millrace.metadata.version';
+
+function featuresOf({ metadataVersion }: ClusterView) {
+  return {
+    supportedFeatures: [{ name: metadataFeature, minVersion: metadataVersions.min, maxVersion: metadataVersions.max }],
+    // Clients keep the features with the highest epoch, and the version only ever increases.
+    finalizedFeaturesEpoch: metadataVersion,
+    finalizedFeatures: [{ name: metadataFeature, minVersionLevel: metadataVersion, maxVersionLevel: metadataVersion }],
+  };
 }

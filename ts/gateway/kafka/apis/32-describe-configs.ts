@@ -2,7 +2,7 @@ import { isInternalTopic } from '../../../model/internal-topics.js';
 import { topicNameError } from '../../../model/topic-name.js';
 import type { Decoded } from '../../../wire/kafka/field.js';
 import { describeConfigs } from '../../../wire/kafka/schema/32-describe-configs.js';
-import { type ConfigEntry, nodeEntries, resourceType, topicEntries } from './config-entries.js';
+import { type ConfigEntry, clusterEntries, nodeEntries, resourceType, topicEntries } from './config-entries.js';
 import { distinct } from './distinct.js';
 import { apiHandler, type RequestContext } from './handler.js';
 import { type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';
@@ -66,11 +66,12 @@ function topicConfigs({ routing }: RequestContext['operations'], name: string, r
   return { ...outcomeOf({ error: fault === undefined ? 'unknown-topic' : 'invalid-topic' }), configs: [] };
 }
 
-/** An empty name requests the cluster-wide dynamic broker defaults, of which there are none. */
+/** An empty name requests the cluster-wide dynamic broker defaults. */
 function brokerConfigs({ routing, node }: RequestContext['operations'], name: string): ConfigLookup {
-  if (name === '') return { ...succeeded, configs: [] };
-  const rejection = checkBrokerId(name, routing.view.nodeId);
-  return rejection === undefined ? { ...succeeded, configs: nodeEntries(node.settings) } : { ...rejection, configs: [] };
+  const { nodeId, topicDefaults } = routing.view;
+  if (name === '') return { ...succeeded, configs: clusterEntries(node.settings, topicDefaults) };
+  const rejection = checkBrokerId(name, nodeId);
+  return rejection === undefined ? { ...succeeded, configs: nodeEntries(node.settings, topicDefaults) } : { ...rejection, configs: [] };
 }
 
 export function checkBrokerId(name: string, nodeId: number): Outcome | undefined {

@@ -4,20 +4,21 @@ import { listOf, storedKey } from '../../../model/topic-config.js';
 import type { Decoded } from '../../../wire/kafka/field.js';
 import { incrementalAlterConfigs } from '../../../wire/kafka/schema/44-incremental-alter-configs.js';
 import { alterResources } from './alter-resource.js';
+import { resourceType } from './config-entries.js';
 import { apiHandler } from './handler.js';
 import { type Outcome, rejected } from './outcome.js';
 
-type Config = Decoded<typeof incrementalAlterConfigs.request.fields>['resources'][number]['configs'][number];
+type Resource = Decoded<typeof incrementalAlterConfigs.request.fields>['resources'][number];
 
 const operation = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
 const configOperations: ReadonlySet<number> = new Set(Object.values(operation));
 
 export const incrementalAlterConfigsHandler = apiHandler(incrementalAlterConfigs, ({ operations }, request, respond) => {
-  const altered = alterResources(operations, request, ({ configs }) => changeOf(configs));
+  const altered = alterResources(operations, request, changeOf);
   void altered.then((responses) => respond({ responses }));
 });
 
-function changeOf(configs: readonly Config[]): Result<ConfigChange, Outcome> {
+function changeOf({ resourceType: type, configs }: Resource): Result<ConfigChange, Outcome> {
   const unknown = configs.find(({ configOperation }) => !configOperations.has(configOperation));
   if (unknown !== undefined) return failed(rejected('INVALID_REQUEST', `Unknown config operation ${unknown.configOperation}.`));
   const empty = configs.find(({ configOperation, value }) => value === null && configOperation !== operation.delete);
@@ -27,8 +28,8 @@ function changeOf(configs: readonly Config[]): Result<ConfigChange, Outcome> {
   const lists = (wanted: number) => Object.fromEntries(by(wanted).map(({ name, value }) => [name, listOf(value ?? '')]));
   return ok({
     set: Object.fromEntries(by(operation.set).map(({ name, value }) => [name, value ?? ''])),
-    // Deleting an unknown config is a no-op. Mirroring tools delete configs that only older brokers know.
-    reset: by(operation.delete).flatMap(({ name }) => (storedKey(name) === undefined ? [] : [name])),
+    // Deleting an unknown topic config is a no-op. Mirroring tools delete configs that only older brokers know.
+    reset: by(operation.delete).flatMap(({ name }) => (type === resourceType.topic && storedKey(name) === undefined ? [] : [name])),
     append: lists(operation.append),
     subtract: lists(operation.subtract),
   });

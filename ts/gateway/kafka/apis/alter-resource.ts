@@ -1,5 +1,6 @@
 import type { ConfigChange } from '../../../model/ports.js';
 import type { Result } from '../../../model/result.js';
+import { topicDefaultRow } from '../../../model/topic-defaults.js';
 import { mapBoundedAsync } from '../../operations/map-bounded.js';
 import { brokerLoggerMessage, checkBrokerId } from './32-describe-configs.js';
 import { resourceType } from './config-entries.js';
@@ -42,11 +43,14 @@ async function alter<R extends Resource>(
   if (rejection !== undefined) return rejection;
   const change = changeOf(resource);
   if (!change.ok) return change.error;
-  const result = await operations.commands.alterTopic(resource.resourceName, change.value, validateOnly);
+  const { commands } = operations;
+  const result = await (resource.resourceType === resourceType.broker
+    ? commands.alterTopicDefaults(change.value, validateOnly)
+    : commands.alterTopic(resource.resourceName, change.value, validateOnly));
   return result.ok ? succeeded : outcomeOf(result.error);
 }
 
-/** Validates a resource. Only topic configs can be altered. */
+/** Validates a resource. Only topics and the default broker resource, whose name is empty, can be altered. */
 function validateResource(
   { routing }: RequestContext['operations'],
   { resourceType: type, resourceName, configs }: Resource,
@@ -59,7 +63,7 @@ function validateResource(
         ? rejected('INVALID_REQUEST', 'Default configs are not supported for topic entities. Specify a topic name.')
         : undefined;
     case resourceType.broker:
-      return (resourceName === '' ? undefined : checkBrokerId(resourceName, routing.view.nodeId)) ?? brokerConfigsReadOnly;
+      return resourceName === '' ? checkDynamic(configs) : (checkBrokerId(resourceName, routing.view.nodeId) ?? brokerConfigsReadOnly);
     case resourceType.brokerLogger:
       return rejected('INVALID_REQUEST', brokerLoggerMessage);
     default:
@@ -67,7 +71,16 @@ function validateResource(
   }
 }
 
+function checkDynamic(configs: Resource['configs']): Outcome | undefined {
+  const fixed = configs.find(({ name }) => topicDefaultRow(name) === undefined);
+  if (fixed === undefined) return undefined;
+  return rejected(
+    'INVALID_REQUEST',
+    `Cannot update ${fixed.name.slice(0, 250)} dynamically. Only defaults for topic configs, such as log.retention.ms, can change at run time. For other settings, edit millrace.config.json and restart the node.`,
+  );
+}
+
 const brokerConfigsReadOnly = rejected(
   'INVALID_REQUEST',
-  'Cannot update broker configs dynamically. Edit millrace.config.json and restart the node.',
+  'Cannot update the configs of a single broker dynamically. Change topic defaults for the whole cluster (kafka-configs --entity-default). For other settings, edit millrace.config.json and restart the node.',
 );

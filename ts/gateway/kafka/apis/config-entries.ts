@@ -2,20 +2,23 @@ import { assert } from '../../../model/assert.js';
 import type { NodeSetting } from '../../../model/node-settings.js';
 import {
   describeConfigs,
+  effectiveConfig,
   isAlias,
   storedKey,
   type TopicConfigKey,
   type TopicConfigRow,
   type TopicConfigs,
+  type TopicDefault,
   type TopicDefaults,
   topicConfigs,
 } from '../../../model/topic-config.js';
+import { topicDefaultRow } from '../../../model/topic-defaults.js';
 
 // Converts settings to the config entries of Kafka responses. No config is sensitive, and no topic config is read-only.
 
 /** Kafka's numeric codes. */
 export const resourceType = { topic: 2, broker: 4, brokerLogger: 8, clientMetrics: 16, group: 32 } as const;
-const source = { topic: 1, node: 4, default: 5 } as const;
+const source = { topic: 1, cluster: 3, node: 4, default: 5 } as const;
 const configType = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7 } as const;
 
 interface Synonym {
@@ -53,14 +56,14 @@ export function topicEntries(
       const isStored = !isAlias(name);
       const { default: fallback, synonym } = definition;
       const topicSynonyms = from === 'topic' ? [{ name, value, source: source.topic }] : [];
-      const given = (defaults[key]?.given ?? []).map((setting) => ({ ...setting, source: source.node }));
+      const given = (defaults[key]?.given ?? []).map(synonymOf);
       const inheritedSynonyms =
         isStored && synonym !== undefined ? [...given, { name: synonym, value: fallback, source: source.default }] : [];
       return {
         name,
         value,
         readOnly: false,
-        configSource: source[from],
+        configSource: from === 'node' ? (given[0]?.source ?? source.node) : source[from],
         isSensitive: false,
         synonyms: [...topicSynonyms, ...inheritedSynonyms],
         configType: configType[isStored && definition.type !== 'choice' ? definition.type : 'string'],
@@ -69,25 +72,40 @@ export function topicEntries(
     });
 }
 
+function synonymOf({ name, value, isDynamic }: TopicDefault['given'][number]): Synonym {
+  return { name, value, source: isDynamic === true ? source.cluster : source.node };
+}
+
 function keyOf(name: string): TopicConfigKey {
   const key = storedKey(name);
   assert(key !== undefined, 'every described config has a definition');
   return key;
 }
 
-/** Returns the node's settings. They are read-only, because they are loaded at startup. */
-export function nodeEntries(settings: readonly NodeSetting[]): readonly ConfigEntry[] {
-  return settings.map(({ name, value, isDefault, type, documentation }) => {
-    const configSource = isDefault ? source.default : source.node;
-    return {
-      name,
-      value,
-      readOnly: true,
-      configSource,
-      isSensitive: false,
-      synonyms: [{ name, value, source: configSource }],
-      configType: configType[type],
-      documentation,
-    };
-  });
+/** Returns the node's settings. They are read-only, because none can be changed for a single node while it runs. */
+export function nodeEntries(settings: readonly NodeSetting[], defaults: TopicDefaults): readonly ConfigEntry[] {
+  return settings.map((setting) => entryOf(setting, effectiveValueOf(setting, defaults), true));
+}
+
+/** Returns the topic defaults that were set at run time, which make up Kafka's default broker resource. */
+export function clusterEntries(settings: readonly NodeSetting[], defaults: TopicDefaults): readonly ConfigEntry[] {
+  const dynamic = Object.values(defaults).flatMap(({ given }) => given.filter(({ isDynamic }) => isDynamic === true));
+  return settings.flatMap((setting) =>
+    dynamic.filter(({ name }) => name === setting.name).map((each) => entryOf(setting, synonymOf(each), false)),
+  );
+}
+
+/** A topic default has the cluster's value, which need not be the one that this node was started with. */
+function effectiveValueOf({ name, value, isDefault }: NodeSetting, defaults: TopicDefaults): Synonym {
+  const row = topicDefaultRow(name);
+  if (row === undefined) return { name, value, source: isDefault ? source.default : source.node };
+  const given = (defaults[row.key]?.given ?? []).map(synonymOf);
+  // A setting in a coarser unit shows only a value that was given in that unit.
+  if (row.unit > 1) return given.find((each) => each.name === name) ?? { name, value: null, source: source.default };
+  return { name, value: effectiveConfig({}, row.key, defaults), source: given[0]?.source ?? source.default };
+}
+
+function entryOf({ name, type, documentation }: NodeSetting, effective: Synonym, readOnly: boolean): ConfigEntry {
+  const { value, source: configSource } = effective;
+  return { name, value, readOnly, configSource, isSensitive: false, synonyms: [effective], configType: configType[type], documentation };
 }
