@@ -58,7 +58,9 @@ test('kafka-configs sets and removes a default for the whole cluster', async () 
   await tools.expectSuccess('kafka-configs', ['--alter', ...defaults, '--add-config', 'log.retention.ms=86400000']);
   await cluster.untilMetadataApplied();
   const dynamic = 'sensitive=false synonyms={DYNAMIC_DEFAULT_BROKER_CONFIG:log.retention.ms=86400000';
-  expect(await tools.expectSuccess('kafka-configs', ['--describe', ...defaults])).toContain(`log.retention.ms=86400000 ${dynamic}`);
+  expect(await tools.expectSuccess('kafka-configs', ['--describe', ...defaults])).toContain(
+    `log.retention.ms=86400000 ${dynamic}`,
+  );
   expect(await tools.expectSuccess('kafka-configs', topic)).toContain(` retention.ms=86400000 ${dynamic}`);
   expect(await tools.expectFailure('kafka-configs', ['--alter', ...defaults, '--add-config', 'num.partitions=3'])).toMatch(
     /Cannot update num\.partitions dynamically/,
@@ -73,7 +75,9 @@ test('after a node dies, kcat carries on, and kafka-topics and kafka-cluster sho
   await cluster.kill(1);
   await kcat(cluster.addressOf(3), ['-P', '-t', 'orders'], 'after\n');
   expect((await kcatRead(cluster.addressOf(3), 'orders')).map(({ payload }) => payload)).toEqual(['before', 'after']);
-  expect(await describeTopics('--under-replicated-partitions')).toMatch(/Topic: orders\s+Partition: 0\s+Leader: 2\s+Replicas: 1,2,3\s+Isr: 2,3/);
+  expect(await describeTopics('--under-replicated-partitions')).toMatch(
+    /Topic: orders\s+Partition: 0\s+Leader: 2\s+Replicas: 1,2,3\s+Isr: 2,3/,
+  );
   const endpoints = await tools.expectSuccess('kafka-cluster', ['list-endpoints', '--include-fenced-brokers']);
   expect(endpoints).toMatch(/^1 .* rack-1 +fenced/m);
   expect(endpoints).toMatch(/^2 .* rack-2 +unfenced/m);
@@ -88,5 +92,7 @@ test('kafka-leader-election returns leadership to the preferred replica once it 
     'Successfully completed leader election (PREFERRED) for partitions orders-0',
   );
   await cluster.untilPartition('orders', { leaderId: 1 });
-  expect(await tools.expectSuccess('kafka-leader-election', election)).toContain('Valid replica already elected for partitions orders-0');
+  expect(await tools.expectSuccess('kafka-leader-election', election)).toContain(
+    'Valid replica already elected for partitions orders-0',
+  );
 });

@@ -98,7 +98,7 @@ export class ShardGroups implements GroupCoordinator {
       if (epochs.get(partition) === leaderEpoch) continue;
       this.#terms.delete(partition);
       runtime.close();
-      log.close();
+      log.close?.();
     }
   }
 
@@ -148,9 +148,17 @@ export class ShardGroups implements GroupCoordinator {
     const all = this.#runtimes.flatMap((runtime) => [...runtime.commits()]);
     return this.#seriesSelector.choose(all).map(({ group, topic, isIdle, offsets }) => {
       // A coordinator that took over just after a topic was deleted may still hold offsets of the old topic with that name.
-      const { topicId } = [...offsets.values()].reduce((newest, each) => (each.committedAtMs > newest.committedAtMs ? each : newest));
+      const { topicId } = [...offsets.values()].reduce((newest, each) =>
+        each.committedAtMs > newest.committedAtMs ? each : newest,
+      );
       const current = [...offsets].filter(([, committed]) => (committed.topicId ?? topicId) === topicId);
-      return { group, topic, topicId, isIdle, offsets: Float64Array.from(current.flatMap(([partition, { offset }]) => [partition, offset])) };
+      return {
+        group,
+        topic,
+        topicId,
+        isIdle,
+        offsets: Float64Array.from(current.flatMap(([partition, { offset }]) => [partition, offset])),
+      };
     });
   }
 

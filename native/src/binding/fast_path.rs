@@ -196,6 +196,7 @@ pub struct BindingProducePolicy {
     /// How far timestamps may be ahead of the broker's clock. Infinity disables the check.
     pub timestamp_after_max_ms: f64,
     pub is_log_append_time: bool,
+    pub is_replicated: bool,
     /// The id of the compression codec that batches must use. Absent if any is allowed.
     pub compression: Option<u32>,
 }
@@ -535,6 +536,7 @@ fn policy_of(id: TopicId, policy: BindingTopicPolicy) -> TopicPolicy {
         // The cast saturates, so infinity becomes `i64::MAX`.
         timestamp_after_max_ms: rules.timestamp_after_max_ms as i64,
         is_log_append_time: rules.is_log_append_time,
+        is_replicated: rules.is_replicated,
         compression: rules.compression.map(|id| id as u8),
     });
     let routes = policy.partitions.as_chunks().0.iter();

@@ -75,7 +75,7 @@ pub struct FastPathSettings {
     /// Memory budget for in-flight requests across all connections. Requests beyond it go to the slow path, which has its
     /// own budget.
     pub request_size_max: usize,
-    /// Lower bound on the timeout of a Produce request.
+    /// Lower bound on the timeout of a Produce request that does not wait for followers, or that has no timeout.
     pub produce_timeout_min_ms: u64,
     /// Kafka error codes for failed reads, supplied by TypeScript.
     pub read_error_codes: ReadErrorCodes,

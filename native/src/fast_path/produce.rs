@@ -42,6 +42,7 @@ pub struct Entry {
     shard: u32,
     handle: u32,
     is_log_append_time: bool,
+    is_replicated: bool,
     pub outcome: Option<Outcome>,
     pub log_start: u64,
 }
@@ -135,13 +136,16 @@ impl FastPath {
         self.append_batches(&entries, batches, acks, |fast_path, entry| fast_path.pending_ops.register(op(entry)))?;
         let mut outline = Vec::with_capacity(outline_size);
         request.write_outline(frame, &mut outline);
+        let timeout_ms = request.timeout_ms.max(0) as u64;
+        let waits_for_followers = request.acks == -1 && entries.iter().any(|entry| entry.is_replicated);
+        let timeout_min_ms = if waits_for_followers && timeout_ms > 0 { 0 } else { self.settings.produce_timeout_min_ms };
         let produce = Produce {
             outline,
             expects_response: request.acks != 0,
             pending_count: entries.len(),
             entries,
             started_us: self.now_us,
-            due_ms: self.now.monotonic_ms + (request.timeout_ms.max(0) as u64).max(self.settings.produce_timeout_min_ms),
+            due_ms: self.now.monotonic_ms + timeout_ms.max(timeout_min_ms),
             is_sent_to_js: false,
         };
         Some((produce, reservation))
@@ -279,6 +283,7 @@ pub(super) fn entry_of(route: PartitionRoute, rules: ProducePolicy, batch: Maske
         shard: route.shard,
         handle: route.handle,
         is_log_append_time: rules.is_log_append_time,
+        is_replicated: rules.is_replicated,
         outcome: None,
         log_start: 0,
     };

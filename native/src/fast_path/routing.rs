@@ -25,6 +25,8 @@ pub struct ProducePolicy {
     /// How far a batch's timestamps may be ahead of the broker's clock.
     pub timestamp_after_max_ms: i64,
     pub is_log_append_time: bool,
+    /// Whether the topic has more than one replica, so that acks=all waits for other nodes.
+    pub is_replicated: bool,
     /// The compression codec that batches must use, or `None` for any.
     pub compression: Option<u8>,
 }
@@ -131,8 +133,13 @@ mod tests {
         let batch =
             BatchBuilder::new().record(&NewRecord { timestamp: 10_000, value: Some(b"v"), ..NewRecord::default() }).finish();
         let (batch, batch_size_max) = (Masked::unmasked(&batch), batch.len());
-        let policy =
-            |after| ProducePolicy { batch_size_max, timestamp_after_max_ms: after, is_log_append_time: false, compression: None };
+        let policy = |after| ProducePolicy {
+            batch_size_max,
+            timestamp_after_max_ms: after,
+            is_log_append_time: false,
+            is_replicated: false,
+            compression: None,
+        };
         let at = |wall_ms| Now { monotonic_ms: 0, wall_ms };
         assert!(policy(5).accepts(batch, at(9_995)) && policy(5).accepts(batch, at(i64::MAX)));
         assert!(!policy(5).accepts(batch, at(9_994)) && policy(i64::MAX).accepts(batch, at(0)));

@@ -59,9 +59,19 @@ function batchOf(producerId?: number, sequence = 0): Uint8Array {
   return batch;
 }
 
-async function send(nodeId: number, { topicId }: Topic, records = batchOf(), options: { acks?: number; timeoutMs?: number } = {}) {
+async function send(
+  nodeId: number,
+  { topicId }: Topic,
+  records = batchOf(),
+  options: { acks?: number; timeoutMs?: number } = {},
+) {
   const topicData = [{ topicId, partitionData: [{ index: 0, records }] }];
-  const { responses, nodeEndpoints } = await cluster.request(nodeId, produce, { acks: -1, timeoutMs: 30_000, topicData, ...options });
+  const { responses, nodeEndpoints } = await cluster.request(nodeId, produce, {
+    acks: -1,
+    timeoutMs: 30_000,
+    topicData,
+    ...options,
+  });
   return { ...responses[0]?.partitionResponses[0], nodeEndpoints };
 }
 
@@ -73,7 +83,11 @@ interface FetchOptions {
 
 async function read(socket: KafkaSocket, { topicId }: Topic, options: FetchOptions = {}, maxWaitMs = 0) {
   const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1 << 20, ...options }];
-  const { responses, nodeEndpoints } = await socket.request(fetch, 17, { maxWaitMs, minBytes: 1, topics: [{ topicId, partitions }] });
+  const { responses, nodeEndpoints } = await socket.request(fetch, 17, {
+    maxWaitMs,
+    minBytes: 1,
+    topics: [{ topicId, partitions }],
+  });
   return { ...responses[0]?.partitions[0], nodeEndpoints };
 }
 
@@ -104,19 +118,30 @@ async function epochOf({ name }: Topic): Promise<number> {
 
 /** A member of a group whose requests go to whichever node `at.nodeId` names. */
 function consumerOf(groupId: string, at: { nodeId: number }): Consumer {
-  return new Consumer({ roundTrip: (frame) => cluster.socket(at.nodeId).roundTrip(frame) }, groupId, { ...newest, commit: 9, fetch: 9 });
+  return new Consumer({ roundTrip: (frame) => cluster.socket(at.nodeId).roundTrip(frame) }, groupId, {
+    ...newest,
+    commit: 9,
+    fetch: 9,
+  });
 }
 
 describe('a healthy cluster', () => {
   test('every node reports all brokers with their racks, the same controller, and the replicas of a partition', async () => {
     expect(await cluster.createTopic('placed', [2, 3, 1])).toMatchObject({ numPartitions: 1, replicationFactor: 3 });
-    const [quorum] = (await cluster.request(3, describeQuorum, { topics: [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }] })).topics[0]?.partitions ?? [];
+    const [quorum] =
+      (
+        await cluster.request(3, describeQuorum, {
+          topics: [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }],
+        })
+      ).topics[0]?.partitions ?? [];
     expect(quorum?.currentVoters.map(({ replicaId }) => replicaId).sort()).toEqual([1, 2, 3]);
     for (const nodeId of [1, 2, 3]) {
       expect(await cluster.metadataOf(nodeId, ['placed'])).toMatchObject({
         brokers: [1, 2, 3].map(endpointOf),
         controllerId: quorum?.leaderId,
-        topics: [{ partitions: [{ errorCode: 0, leaderId: 2, replicaNodes: [2, 3, 1], isrNodes: { length: 3 }, offlineReplicas: [] }] }],
+        topics: [
+          { partitions: [{ errorCode: 0, leaderId: 2, replicaNodes: [2, 3, 1], isrNodes: { length: 3 }, offlineReplicas: [] }] },
+        ],
       });
     }
   });
@@ -134,14 +159,17 @@ describe('a healthy cluster', () => {
         await latestOffset(nodeId, topic),
         await endOfEpoch(nodeId, topic, 0),
         (await cluster.request(nodeId, deleteRecords, deleting)).topics[0]?.partitions[0],
-        (await cluster.request(nodeId, describeProducers, { topics: [{ name, partitionIndexes: [0] }] })).topics[0]?.partitions[0],
+        (await cluster.request(nodeId, describeProducers, { topics: [{ name, partitionIndexes: [0] }] })).topics[0]
+          ?.partitions[0],
       ];
       expect(others.map((each) => each?.errorCode)).toEqual(others.map(() => notLeader));
     }
     expect(await send(2, topic)).toMatchObject({ errorCode: 0, baseOffset: 0, nodeEndpoints: [] });
     const sizesOn = async (nodeId: number) => {
       const { results } = await cluster.request(nodeId, describeLogDirs, { topics: [{ topic: name, partitions: [0] }] });
-      return results.flatMap(({ topics }) => topics).flatMap(({ partitions }) => partitions.map(({ partitionSize }) => partitionSize));
+      return results
+        .flatMap(({ topics }) => topics)
+        .flatMap(({ partitions }) => partitions.map(({ partitionSize }) => partitionSize));
     };
     expect([await sizesOn(1), await sizesOn(2), await sizesOn(3)]).toEqual([[], [batchOf().length], [batchOf().length]]);
   });
@@ -150,22 +178,30 @@ describe('a healthy cluster', () => {
   test.each([
     ['fast', {}],
     ['slow', { 'message.timestamp.before.max.ms': String(2 ** 50) }],
-  ])('on the %s path, acks=all waits for a stopped follower until the request times out, and acks=1 does not', async (path, configs) => {
-    const { controllerId } = await cluster.metadataOf(1, []);
-    const follower = (controllerId % 3) + 1;
-    const topic = await cluster.createTopic(`timed-${path}`, [controllerId, follower], configs);
-    expect(await send(controllerId, topic)).toMatchObject({ errorCode: 0 });
-    const { pid } = cluster.processes.node(follower);
-    process.kill(pid, 'SIGSTOP');
-    try {
-      expect(await send(controllerId, topic, batchOf(), { timeoutMs: 50 })).toMatchObject({ errorCode: code('REQUEST_TIMED_OUT') });
-      expect(await send(controllerId, topic, batchOf(), { acks: 1, timeoutMs: 1 })).toMatchObject({ errorCode: 0, baseOffset: 2 });
-      expect(await latestOffset(controllerId, topic)).toMatchObject({ offset: 1 });
-    } finally {
-      process.kill(pid, 'SIGCONT');
-    }
-    await expect.poll(() => latestOffset(controllerId, topic), untilSettled).toMatchObject({ offset: 3 });
-  });
+  ])(
+    'on the %s path, acks=all waits for a stopped follower until the request times out, and acks=1 does not',
+    async (path, configs) => {
+      const { controllerId } = await cluster.metadataOf(1, []);
+      const follower = (controllerId % 3) + 1;
+      const topic = await cluster.createTopic(`timed-${path}`, [controllerId, follower], configs);
+      expect(await send(controllerId, topic)).toMatchObject({ errorCode: 0 });
+      const { pid } = cluster.processes.node(follower);
+      process.kill(pid, 'SIGSTOP');
+      try {
+        expect(await send(controllerId, topic, batchOf(), { timeoutMs: 50 })).toMatchObject({
+          errorCode: code('REQUEST_TIMED_OUT'),
+        });
+        expect(await send(controllerId, topic, batchOf(), { acks: 1, timeoutMs: 1 })).toMatchObject({
+          errorCode: 0,
+          baseOffset: 2,
+        });
+        expect(await latestOffset(controllerId, topic)).toMatchObject({ offset: 1 });
+      } finally {
+        process.kill(pid, 'SIGCONT');
+      }
+      await expect.poll(() => latestOffset(controllerId, topic), untilSettled).toMatchObject({ offset: 3 });
+    },
+  );
 
   test('a cluster default that is set through one node applies to the topics of all', async () => {
     const configs = [{ name: 'log.retention.ms', configOperation: 0, value: '123456789' }];
@@ -206,7 +242,8 @@ describe('after kill -9 of node 1', () => {
     await cluster.createTopic('recreated', [2, 3]);
     firstEpoch = await epochOf(topic);
     ({ producerId } = await cluster.request(3, initProducerId, { transactionalId: null, transactionTimeoutMs: 0 }));
-    for (const sequence of [0, 1, 2]) expect(await send(1, topic, batchOf(producerId, sequence))).toMatchObject({ baseOffset: sequence });
+    for (const sequence of [0, 1, 2])
+      expect(await send(1, topic, batchOf(producerId, sequence))).toMatchObject({ baseOffset: sequence });
     member = consumerOf(await cluster.groupCoordinatedBy(1, 'moved'), coordinator);
     await member.join();
     await member.sync([[member, 'everything']]);
@@ -225,21 +262,38 @@ describe('after kill -9 of node 1', () => {
 
   test('the node is listed only as fenced, and its unreplicated partition has no leader', async () => {
     expect((await cluster.metadataOf(2, [])).brokers).toEqual([2, 3].map(endpointOf));
-    const { brokers } = await cluster.request(3, describeCluster, { includeClusterAuthorizedOperations: false, includeFencedBrokers: true });
-    expect(brokers.map(({ brokerId, isFenced }) => [brokerId, isFenced])).toEqual([[1, true], [2, false], [3, false]]);
-    expect(await cluster.partitionOf('lonely')).toMatchObject({ errorCode: code('LEADER_NOT_AVAILABLE'), leaderId: -1, offlineReplicas: [1] });
+    const { brokers } = await cluster.request(3, describeCluster, {
+      includeClusterAuthorizedOperations: false,
+      includeFencedBrokers: true,
+    });
+    expect(brokers.map(({ brokerId, isFenced }) => [brokerId, isFenced])).toEqual([
+      [1, true],
+      [2, false],
+      [3, false],
+    ]);
+    expect(await cluster.partitionOf('lonely')).toMatchObject({
+      errorCode: code('LEADER_NOT_AVAILABLE'),
+      leaderId: -1,
+      offlineReplicas: [1],
+    });
   });
 
   test('below min.insync.replicas, acks=all is rejected and the lost replica stays eligible', async () => {
     const [strict] = (await cluster.request(2, describeTopicPartitions, { topics: [{ name: 'strict' }] })).topics;
     expect(strict?.partitions).toMatchObject([{ leaderId: 2, isrNodes: { length: 2 }, eligibleLeaderReplicas: [1] }]);
-    expect(await send(2, { name: 'strict', topicId: strict?.topicId as TopicId })).toMatchObject({ errorCode: code('NOT_ENOUGH_REPLICAS') });
+    expect(await send(2, { name: 'strict', topicId: strict?.topicId as TopicId })).toMatchObject({
+      errorCode: code('NOT_ENOUGH_REPLICAS'),
+    });
   });
 
   test('anomalies 3, 12, 13: the new leader continues the sequence, reports the first offset of a retry, and rejects a gap', async () => {
     await expect.poll(async () => (await send(2, topic, batchOf(producerId, 4))).errorCode, untilSettled).not.toBe(notLeader);
-    for (const sequence of [2, 3, 4]) expect(await send(2, topic, batchOf(producerId, sequence))).toMatchObject({ errorCode: 0, baseOffset: sequence });
-    expect(await send(2, topic, batchOf(producerId, 6))).toMatchObject({ errorCode: code('OUT_OF_ORDER_SEQUENCE_NUMBER'), baseOffset: -1 });
+    for (const sequence of [2, 3, 4])
+      expect(await send(2, topic, batchOf(producerId, sequence))).toMatchObject({ errorCode: 0, baseOffset: sequence });
+    expect(await send(2, topic, batchOf(producerId, 6))).toMatchObject({
+      errorCode: code('OUT_OF_ORDER_SEQUENCE_NUMBER'),
+      baseOffset: -1,
+    });
     expect(await send(2, topic, batchOf(producerId, 5))).toMatchObject({ errorCode: 0, baseOffset: 5 });
     expect(await logOf(2, topic)).toEqual([0, 1, 2, 3, 4, 5].map((offset) => [offset, offset]));
   });
@@ -251,7 +305,9 @@ describe('after kill -9 of node 1', () => {
       errorCode: code('FENCED_LEADER_EPOCH'),
       currentLeader: { leaderId: 2, leaderEpoch },
     });
-    expect(await read(leader, topic, { currentLeaderEpoch: leaderEpoch + 1 })).toMatchObject({ errorCode: code('UNKNOWN_LEADER_EPOCH') });
+    expect(await read(leader, topic, { currentLeaderEpoch: leaderEpoch + 1 })).toMatchObject({
+      errorCode: code('UNKNOWN_LEADER_EPOCH'),
+    });
     expect(await endOfEpoch(2, topic, firstEpoch)).toMatchObject({ leaderEpoch: firstEpoch, endOffset: 4 });
     expect(await read(leader, topic, { fetchOffset: 5, lastFetchedEpoch: firstEpoch })).toMatchObject({
       divergingEpoch: { epoch: firstEpoch, endOffset: 4 },
@@ -275,7 +331,9 @@ describe('after kill -9 of node 1', () => {
       return replicaElectionResults.flatMap(({ partitionResult }) => partitionResult.map(({ errorCode }) => errorCode));
     };
     const requested = ['orders', 'strict', 'missing'].map((name) => ({ topic: name, partitions: [0] }));
-    expect(await elect(requested)).toEqual((['PREFERRED_LEADER_NOT_AVAILABLE', 'ELECTION_NOT_NEEDED', 'UNKNOWN_TOPIC_OR_PARTITION'] as const).map(code));
+    expect(await elect(requested)).toEqual(
+      (['PREFERRED_LEADER_NOT_AVAILABLE', 'ELECTION_NOT_NEEDED', 'UNKNOWN_TOPIC_OR_PARTITION'] as const).map(code),
+    );
     await cluster.restart(1);
     await cluster.untilPartition('orders', { leaderId: 2, isrNodes: { length: 3 } });
     // A fetch of many partitions takes the slow path. Neither fetch times out before the test does.
@@ -284,10 +342,16 @@ describe('after kill -9 of node 1', () => {
     const waiting = [
       read(fast, topic, { fetchOffset: 6 }, 300_000),
       slow
-        .request(fetch, 17, { maxWaitMs: 300_000, minBytes: 1, sessionEpoch: 0, topics: [{ topicId: topic.topicId, partitions }] })
+        .request(fetch, 17, {
+          maxWaitMs: 300_000,
+          minBytes: 1,
+          sessionEpoch: 0,
+          topics: [{ topicId: topic.topicId, partitions }],
+        })
         .then(({ responses }) => responses[0]?.partitions[0]),
     ];
-    const waitingCount = async () => totalOf('millrace_gateway_delayed_fetches', await currentMetricsOf(cluster.processes.node(2).url));
+    const waitingCount = async () =>
+      totalOf('millrace_gateway_delayed_fetches', await currentMetricsOf(cluster.processes.node(2).url));
     await expect.poll(waitingCount, untilSettled).toBe(2);
     expect(await elect(requested.slice(0, 1))).toEqual([0]);
     expect(await Promise.all(waiting)).toMatchObject([{ errorCode: notLeader }, { errorCode: notLeader }]);

@@ -191,21 +191,32 @@ test('rejects unknown or unsupported resources with Kafka’s error codes', asyn
 
 test('sets, describes and removes cluster defaults, which override the settings that the node was started with', async () => {
   const own = await KafkaHarness.open(join(await newDirectory(), 'data'), { 'log.retention.hours': '2' });
-  await own.request(createTopics, 7, { topics: [{ name: 't', numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }] });
+  await own.request(createTopics, 7, {
+    topics: [{ name: 't', numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }],
+  });
   const change = async (name: string, configOperation = 0, value: string | null = null, validateOnly = false) => {
     const resources = [{ resourceType: broker, resourceName: '', configs: [{ name, configOperation, value }] }];
     return (await own.request(incrementalAlterConfigs, 1, { resources, validateOnly })).responses[0]?.errorCode;
   };
   const shown = async (resourceType: number, resourceName: string, configurationKeys: readonly string[] | null) => {
-    const { results } = await own.request(describeConfigs, 4, { resources: [{ resourceType, resourceName, configurationKeys }], includeSynonyms: true });
+    const { results } = await own.request(describeConfigs, 4, {
+      resources: [{ resourceType, resourceName, configurationKeys }],
+      includeSynonyms: true,
+    });
     return results[0]?.configs;
   };
-  expect([await change('log.retention.ms', set, 'soon'), await change('log.retention.ms', set, '1', true)]).toEqual([code('INVALID_CONFIG'), 0]);
+  expect([await change('log.retention.ms', set, 'soon'), await change('log.retention.ms', set, '1', true)]).toEqual([
+    code('INVALID_CONFIG'),
+    0,
+  ]);
   expect(await shown(broker, '', null)).toEqual([]);
   expect(await change('log.retention.ms', set, '5000')).toBe(0);
   const dynamic = { name: 'log.retention.ms', value: '5000', configSource: 3 };
   expect(await shown(broker, '', null)).toMatchObject([{ ...dynamic, readOnly: false }]);
-  expect(await shown(broker, '1', ['log.retention.ms', 'log.retention.hours'])).toMatchObject([{ value: '2', configSource: 4 }, dynamic]);
+  expect(await shown(broker, '1', ['log.retention.ms', 'log.retention.hours'])).toMatchObject([
+    { value: '2', configSource: 4 },
+    dynamic,
+  ]);
   expect(await shown(topic, 't', ['retention.ms'])).toMatchObject([
     { value: '5000', configSource: 3, synonyms: [{ source: 3 }, { name: 'log.retention.hours', source: 4 }, { source: 5 }] },
   ]);

@@ -28,7 +28,10 @@ export class Client {
   #requestId = 0;
   readonly #keepsRecords: boolean;
 
-  constructor(port: number, options: { host?: string; headers?: Record<string, string>; protocol?: string; keepsRecords?: boolean } = {}) {
+  constructor(
+    port: number,
+    options: { host?: string; headers?: Record<string, string>; protocol?: string; keepsRecords?: boolean } = {},
+  ) {
     this.#keepsRecords = options.keepsRecords ?? true;
     this.socket = new WebSocket(`ws://${options.host ?? '127.0.0.1'}:${port}/v1`, options.protocol ?? 'millrace.v1', {
       headers: options.headers ?? {},

@@ -79,7 +79,8 @@ export class KafkaCluster {
 
   /** Waits until every running node reports these fields for partition 0 of the topic. */
   async untilPartition(topic: string, expected: object): Promise<void> {
-    for (const nodeId of this.running) await expect.poll(() => this.partitionOf(topic, nodeId), untilSettled).toMatchObject(expected);
+    for (const nodeId of this.running)
+      await expect.poll(() => this.partitionOf(topic, nodeId), untilSettled).toMatchObject(expected);
   }
 
   /** Creates a topic with one partition, led by the first replica, and waits until every running node knows it. */

@@ -39,7 +39,9 @@ export class GroupLags {
     const ends = endsIn(usages);
     const committed = new Set<TopicId>();
     const lags: GroupLag[] = [];
-    for (const { group, topic, topicId: committedFor, offsets } of this.#series.choose(usages.flatMap(({ commits }) => commits))) {
+    for (const { group, topic, topicId: committedFor, offsets } of this.#series.choose(
+      usages.flatMap(({ commits }) => commits),
+    )) {
       const topicId = this.#idOf(topic);
       if (topicId === undefined || (committedFor ?? topicId) !== topicId) continue;
       committed.add(topicId);

@@ -27,7 +27,9 @@ test('lists the nodes that have the client’s listener, with their addresses fo
 });
 
 test('names this node as controller if the client cannot connect to the real one, or there is none', () => {
-  expect([2, 3, 4, noNode].map((controllerId) => new Brokers(viewWith(controllerId), outside).controllerId)).toEqual([2, 1, 1, 1]);
+  expect([2, 3, 4, noNode].map((controllerId) => new Brokers(viewWith(controllerId), outside).controllerId)).toEqual([
+    2, 1, 1, 1,
+  ]);
 });
 
 test('a partition has no leader for a client that cannot connect to it', () => {
@@ -43,6 +45,9 @@ test('a hint names a reachable leader once, and never sends a rejected client ba
   const hinted = (error: keyof typeof kafkaErrors, leader: number) => hints.hintFor(kafkaErrors[error].code, routeLedBy(leader));
   const redirects = [2, 2, 1, 3, noNode].map((leader) => hinted('NOT_LEADER_OR_FOLLOWER', leader)?.leaderId);
   expect(redirects).toEqual([2, 2, undefined, undefined, undefined]);
-  expect([hinted('FENCED_LEADER_EPOCH', 1), hinted('OFFSET_OUT_OF_RANGE', 2)]).toEqual([{ leaderId: 1, leaderEpoch: 7 }, undefined]);
+  expect([hinted('FENCED_LEADER_EPOCH', 1), hinted('OFFSET_OUT_OF_RANGE', 2)]).toEqual([
+    { leaderId: 1, leaderEpoch: 7 },
+    undefined,
+  ]);
   expect(hints.nodeEndpoints.map(({ nodeId }) => nodeId)).toEqual([2, 1]);
 });

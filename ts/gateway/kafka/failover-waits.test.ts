@@ -22,7 +22,7 @@ function harness() {
     [1, 2, 3].map((nodeId) => ({ nodeId, state: nodeId === fenced ? 'fenced' : 'active' }) as ClusterNode);
   const cluster = {
     view: { controllerId: 1, nodes: nodesWith(), deadNodes: [] } as unknown as ClusterView,
-    notify: (_: []) => {},
+    notify: (_: []): void => undefined,
     onChange: (callback: (changed: []) => void) => {
       cluster.notify = callback;
     },
@@ -56,7 +56,7 @@ test('holds a response while the controller is unknown, until the view that name
 
 test('holds only the responses about a dead leader, until that partition has a new one', () => {
   const { nodesWith, change, request } = harness();
-  change({ deadNodes: [2] });
+  change({ nodes: nodesWith(2) });
   const route = { leader: 2 };
   const [affected, unaffected] = [request(route), request({ leader: 3 })];
   expect([affected.count, unaffected.count]).toEqual([0, 1]);

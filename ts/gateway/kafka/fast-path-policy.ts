@@ -3,7 +3,7 @@ import type { TopicRoute } from '../../model/ports.js';
 import type { ProducePolicy, TopicPolicy } from '../../native/fast-path.js';
 
 /**
- * Builds the policy by which the fast path handles requests for a topic. Returns `undefined` if this node serves none of
+ * Builds the policy by which the fast path handles requests for a topic. Returns `undefined` if this node leads none of
  * its partitions.
  */
 export function topicPolicyOf(topic: TopicRoute, batchSizeMax: number): TopicPolicy | undefined {
@@ -24,6 +24,7 @@ function producePolicyOf(topic: TopicRoute, nodeMax: number): ProducePolicy | un
   const { needsKeys, timestampBeforeMaxMs, timestampAfterMaxMs, compression } = rules;
   const inspectsRecords = needsKeys || timestampBeforeMaxMs !== Number.POSITIVE_INFINITY;
   if (inspectsRecords || isInternalTopic(name)) return undefined;
-  const policy = { batchSizeMax: Math.min(batchSizeMax, nodeMax), timestampAfterMaxMs, isLogAppendTime };
+  const isReplicated = partitions.some(({ replicas }) => replicas.length > 1);
+  const policy = { batchSizeMax: Math.min(batchSizeMax, nodeMax), timestampAfterMaxMs, isLogAppendTime, isReplicated };
   return compression === undefined ? policy : { ...policy, compression: compression.id };
 }

@@ -872,6 +872,7 @@ export interface ProducePolicy {
   /** How far timestamps may be ahead of the broker's clock. Infinity disables the check. */
   readonly timestampAfterMaxMs: number
   readonly isLogAppendTime: boolean
+  readonly isReplicated: boolean
   /** The id of the compression codec that batches must use. Absent if any is allowed. */
   readonly compression?: number
 }

@@ -134,6 +134,7 @@ impl Fixture {
             batch_size_max: 1 << 20,
             timestamp_after_max_ms: i64::MAX,
             is_log_append_time: false,
+            is_replicated: false,
             compression: None,
         };
         let mut policy = TopicPolicy { id: TOPIC, name: "t".into(), produce: Some(produce), partitions: partitions.collect() };

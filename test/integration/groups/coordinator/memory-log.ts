@@ -19,6 +19,7 @@ export class MemoryLog implements CoordinatorLog {
   logStart = 0;
   appends = 0;
   isLoadHeld = false;
+  isClosed = false;
   #pending: Append[] = [];
   #held: (() => void)[] = [];
   #isBroken = false;
@@ -43,6 +44,10 @@ export class MemoryLog implements CoordinatorLog {
   trim(to: Offset, done: (result: Result<void, Failure>) => void): void {
     this.logStart = to;
     queueMicrotask(() => done(ok(undefined)));
+  }
+
+  close(): void {
+    this.isClosed = true;
   }
 
   releaseLoads(): void {

@@ -96,7 +96,8 @@ export class RandomMembers {
     const { log } = this;
     return new GroupRuntime({
       partition: 0,
-      partitionsCount: 1, isReplicated: false,
+      partitionsCount: 1,
+      isReplicated: false,
       log,
       clock: this.#clock,
       random,

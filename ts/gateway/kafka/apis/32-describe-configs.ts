@@ -71,7 +71,9 @@ function brokerConfigs({ routing, node }: RequestContext['operations'], name: st
   const { nodeId, topicDefaults } = routing.view;
   if (name === '') return { ...succeeded, configs: clusterEntries(node.settings, topicDefaults) };
   const rejection = checkBrokerId(name, nodeId);
-  return rejection === undefined ? { ...succeeded, configs: nodeEntries(node.settings, topicDefaults) } : { ...rejection, configs: [] };
+  return rejection === undefined
+    ? { ...succeeded, configs: nodeEntries(node.settings, topicDefaults) }
+    : { ...rejection, configs: [] };
 }
 
 export function checkBrokerId(name: string, nodeId: number): Outcome | undefined {

@@ -29,7 +29,9 @@ function changeOf({ resourceType: type, configs }: Resource): Result<ConfigChang
   return ok({
     set: Object.fromEntries(by(operation.set).map(({ name, value }) => [name, value ?? ''])),
     // Deleting an unknown topic config is a no-op. Mirroring tools delete configs that only older brokers know.
-    reset: by(operation.delete).flatMap(({ name }) => (type === resourceType.topic && storedKey(name) === undefined ? [] : [name])),
+    reset: by(operation.delete).flatMap(({ name }) =>
+      type === resourceType.topic && storedKey(name) === undefined ? [] : [name],
+    ),
     append: lists(operation.append),
     subtract: lists(operation.subtract),
   });

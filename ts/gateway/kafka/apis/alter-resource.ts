@@ -63,7 +63,9 @@ function validateResource(
         ? rejected('INVALID_REQUEST', 'Default configs are not supported for topic entities. Specify a topic name.')
         : undefined;
     case resourceType.broker:
-      return resourceName === '' ? checkDynamic(configs) : (checkBrokerId(resourceName, routing.view.nodeId) ?? brokerConfigsReadOnly);
+      return resourceName === ''
+        ? checkDynamic(configs)
+        : (checkBrokerId(resourceName, routing.view.nodeId) ?? brokerConfigsReadOnly);
     case resourceType.brokerLogger:
       return rejected('INVALID_REQUEST', brokerLoggerMessage);
     default:

@@ -107,5 +107,14 @@ function effectiveValueOf({ name, value, isDefault }: NodeSetting, defaults: Top
 
 function entryOf({ name, type, documentation }: NodeSetting, effective: Synonym, readOnly: boolean): ConfigEntry {
   const { value, source: configSource } = effective;
-  return { name, value, readOnly, configSource, isSensitive: false, synonyms: [effective], configType: configType[type], documentation };
+  return {
+    name,
+    value,
+    readOnly,
+    configSource,
+    isSensitive: false,
+    synonyms: [effective],
+    configType: configType[type],
+    documentation,
+  };
 }
