@@ -67,3 +67,15 @@ test('saves the results after each case, before recording the case as measured',
   ]);
   expect(existsSync(join(directory, 'scratch/0'))).toBe(false);
 });
+
+test('cases that share a process are measured by one run of their program and judged separately', async () => {
+  const { places, options, runs } = prepare(
+    "console.log(JSON.stringify({ scenario: 's', case: 'two', ours_s: 1, asked: process.argv[5] }));",
+  );
+  const shared = runs.map((run) => ({ ...run, scenario: { ...scenario, sharesProcess: true } }));
+  const rows = await measureAll(shared, join(directory, 'scratch'), options, places, () => undefined);
+  expect(rows.map(({ run, verdict, measurement }) => [run.case, verdict, measurement?.texts['asked']])).toEqual([
+    ['one', 'failed', undefined],
+    ['two', 'no goal', 'one,two'],
+  ]);
+});

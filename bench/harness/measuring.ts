@@ -12,7 +12,7 @@ import { type Measurement, parseMeasurement } from './measurement.js';
 import { disturbanceMeter, isDisturbedByHostAlone } from './meters/disturbance.js';
 import { idleStealMeter } from './meters/idle-disk-steal.js';
 import type { Options } from './options.js';
-import type { PlannedCase } from './plan.js';
+import { type PlannedCase, type PlannedProcess, planProcesses } from './plan.js';
 import { expectedSeconds, formatDuration, progressLine, secondsLeft } from './progress.js';
 import { syncFilesystem } from './sync-filesystem.js';
 
@@ -31,7 +31,7 @@ export interface BenchPaths {
  * an interrupted session keeps its results.
  */
 export async function measureAll(
-  runs: readonly PlannedCase[],
+  cases: readonly PlannedCase[],
   directory: string,
   options: Options,
   places: BenchPaths,
@@ -39,10 +39,14 @@ export async function measureAll(
 ): Promise<readonly Measured[]> {
   const rows: Measured[] = [];
   const endMs = performance.now() + (options.budgetSeconds ?? Number.POSITIVE_INFINITY) * 1000;
-  for (const [index, run] of runs.entries()) {
+  const runs = planProcesses(cases);
+  for (const [index, planned] of runs.entries()) {
+    const run = planned.whole;
     // Read again each time, to include the durations of the preceding cases.
     const durations = readDurations(places.durations);
-    const seconds = runs.map((one) => expectedSeconds(one, options.isQuick, durations));
+    const seconds = runs.map((one) =>
+      one.cases.reduce((sum, each) => sum + expectedSeconds(each, options.isQuick, durations), 0),
+    );
     const startTime = performance.now();
     const position = () => ({ index, seconds, elapsed: (performance.now() - startTime) / 1000 });
     if (index > 0 && startTime + (seconds[index] ?? 0) * 1000 > endMs) {
@@ -54,7 +58,7 @@ export async function measureAll(
       () => progressLine(run, position()),
       `${title}, about ${formatDuration(secondsLeft(position()))} left`,
     );
-    const { measured, problems } = await measure(run, join(directory, String(index)), options, places);
+    const { measured, problems } = await measure(planned, join(directory, String(index)), options, places);
     stopShowing(title);
     console.log([outcomeOf(measured), ...problems].join('\n  '));
     rows.push(...measured);
@@ -95,7 +99,8 @@ function showProgress(lineNow: () => string, staticLine: string): (title: string
 
 function outcomeOf(measured: readonly Measured[]): string {
   const verdicts = measured.map(({ verdict }) => verdict).join(', ');
-  const { seconds = 0, stealShare = 0, idleDiskStealShare, otherProcessesShare = 0 } = measured[0]?.conditions ?? {};
+  const seconds = (measured[0]?.conditions.seconds ?? 0) * new Set(measured.map(({ run }) => run)).size;
+  const { stealShare = 0, idleDiskStealShare, otherProcessesShare = 0 } = measured[0]?.conditions ?? {};
   const whileIdle = idleDiskStealShare === undefined ? '' : `, ${percentOf(idleDiskStealShare)} with idle disks`;
   const shares = `${percentOf(stealShare)} steal time${whileIdle}, ${percentOf(otherProcessesShare)} used by other processes`;
   return `${verdicts} (${Math.round(seconds)} s, ${shares})`;
@@ -105,7 +110,7 @@ export function percentOf(share: number): string {
   return `${Math.round(share * 100)} %`;
 }
 
-async function measure(run: PlannedCase, directory: string, options: Options, places: BenchPaths) {
+async function measure({ whole: run, cases }: PlannedProcess, directory: string, options: Options, places: BenchPaths) {
   const measurements: Measurement[] = [];
   const problems: string[] = [];
   const finishTracking = startDisturbanceTracking(places.nativeProgram, options.isQuick);
@@ -121,14 +126,17 @@ async function measure(run: PlannedCase, directory: string, options: Options, pl
     },
   });
   if (failure !== undefined) problems.push(failure);
-  const conditions = await finishTracking();
+  const tracked = await finishTracking();
+  const conditions = { ...tracked, seconds: tracked.seconds / cases.length };
   rmSync(directory, { recursive: true, force: true });
   // Flush the disk work caused by the removal, so that it does not affect the next case.
   if (!options.isQuick) syncFilesystem(dirname(directory));
-  const measured = judge(run, measurements).map(
-    // If the child fails, even after printing its last measurement, none of its measurements can be trusted.
-    (row): Measured => ({ ...row, ...(failure === undefined ? {} : { verdict: 'failed', misses: [failure] }), conditions }),
-  );
+  const measured = cases
+    .flatMap((one) => judge(one, measurements))
+    .map(
+      // If the child fails, even after printing its last measurement, none of its measurements can be trusted.
+      (row): Measured => ({ ...row, ...(failure === undefined ? {} : { verdict: 'failed', misses: [failure] }), conditions }),
+    );
   return { measured, problems };
 }
 

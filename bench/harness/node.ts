@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Server, startServer } from './child-server.js';
+import { Cluster, planNodes } from './cluster.js';
 import { millraceProgram, sdk } from './product.js';
 
 export interface MillraceNode extends Server {
@@ -18,7 +19,7 @@ export function startMillrace(data: string, ...options: string[]): Promise<Millr
 /** Like `startMillrace`, with the build of another checkout if one is given. */
 export async function startBuild(checkout: string | undefined, data: string, ...options: string[]): Promise<MillraceNode> {
   const program = checkout === undefined ? fileURLToPath(millraceProgram) : join(checkout, 'dist/cli/main.js');
-  const ports = ['--gateway', '127.0.0.1:0', '--kafka', '127.0.0.1:0'];
+  const ports = ['--gateway', '--kafka'].flatMap((name) => (options.includes(name) ? [] : [name, '127.0.0.1:0']));
   const server = await startServer({
     file: process.execPath,
     args: [program, 'start', '--data', data, ...ports, '--log-level', 'warn', ...options],
@@ -27,6 +28,19 @@ export async function startBuild(checkout: string | undefined, data: string, ...
   const { gateway, kafka } = JSON.parse(server.ready) as { gateway: string; kafka: readonly string[] };
   const address = gateway.replace('http://', '');
   return { ...server, address, port: Number(address.split(':')[1]), kafka: kafka[0] ?? '' };
+}
+
+/** Starts three nodes with default settings, apart from `options`. */
+export async function startMillraceCluster(directory: string, ...options: string[]): Promise<Cluster> {
+  const nodes = await planNodes();
+  const quorum = nodes.map(({ nodeId, peerPort }) => `${nodeId}@127.0.0.1:${peerPort}`).join(',');
+  const launchers = nodes.map(({ nodeId, kafkaPort, gatewayPort, peerPort }) => {
+    const ports = Object.entries({ kafka: kafkaPort, gateway: gatewayPort, peer: peerPort });
+    const addresses = ports.flatMap(([name, port]) => [`--${name}`, `127.0.0.1:${port}`]);
+    const membership = ['--node-id', String(nodeId), '--quorum', quorum];
+    return () => startMillrace(join(directory, `node-${nodeId}`), ...membership, ...addresses, ...options);
+  });
+  return Cluster.start(nodes, launchers);
 }
 
 export type Durability = 'fsync' | 'buffered';

@@ -32,6 +32,22 @@ function selectedModes(coresAwake: readonly CoresAwake[], choice: CaseSelection[
   return coresAwake.filter((mode) => mode === 'none' || choice === 'both' || choice === mode);
 }
 
+/** Cases that run in one process. `whole` stands for all of them in its command line, its time limit and the progress line. */
+export interface PlannedProcess {
+  readonly whole: PlannedCase;
+  readonly cases: readonly PlannedCase[];
+}
+
+export function planProcesses(runs: readonly PlannedCase[]): readonly PlannedProcess[] {
+  return runs.flatMap((run) => {
+    if (run.scenario.sharesProcess !== true) return [{ whole: run, cases: [run] }];
+    const cases = runs.filter(({ scenario }) => scenario.name === run.scenario.name);
+    const secondsMax = cases.reduce((sum, { scenario }) => sum + scenario.secondsMax, 0);
+    const whole = { ...run, scenario: { ...run.scenario, secondsMax }, case: cases.map((one) => one.case).join(',') };
+    return cases[0] === run ? [{ whole, cases }] : [];
+  });
+}
+
 export function findMeasurement(
   { scenario, case: caseName }: PlannedCase,
   coresAwake: CoresAwake,

@@ -49,6 +49,12 @@ export const { createTopics } = (await load(
 export const { deleteTopics } = (await load(
   `${apis}/20-delete-topics.js`,
 )) as typeof import('../../ts/wire/kafka/schema/20-delete-topics.js');
+export const { electLeaders } = (await load(
+  `${apis}/43-elect-leaders.js`,
+)) as typeof import('../../ts/wire/kafka/schema/43-elect-leaders.js');
+export const { describeQuorum } = (await load(
+  `${apis}/55-describe-quorum.js`,
+)) as typeof import('../../ts/wire/kafka/schema/55-describe-quorum.js');
 
 /** The installed `millrace` command. */
 export const millraceProgram = new URL('cli/main.js', dist);

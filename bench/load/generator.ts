@@ -4,7 +4,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import type { Numbers } from '../harness/measurement.js';
-import { meter } from '../harness/meters/processes.js';
+import { meter, type Pids } from '../harness/meters/processes.js';
 import { type ResourceUsage, usageNumbers } from '../harness/meters/usage.js';
 import { perRun } from '../harness/statistics.js';
 import { type Distribution, mergeDistributions } from './distribution.js';
@@ -32,7 +32,7 @@ export interface LoadRun {
 /** A run, with the resources that the server and the clients used during it. */
 export interface MeteredRun extends LoadRun, ResourceUsage {}
 
-export async function meterRun(pid: number, load: LoadGenerator, work: () => Promise<LoadRun>): Promise<MeteredRun> {
+export async function meterRun(pid: Pids, load: LoadGenerator, work: () => Promise<LoadRun>): Promise<MeteredRun> {
   const [server, client] = [meter(pid), meter(load.pid)];
   const run = await work();
   return { ...run, server: server(), client: { ...client(), wallSeconds: run.wall_s + run.drained_s } };

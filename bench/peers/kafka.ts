@@ -3,6 +3,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Server, startServer } from '../harness/child-server.js';
+import { Cluster, planNodes } from '../harness/cluster.js';
 import { jvmFlags } from '../load/kafka/java.js';
 import { fetchJars } from './jars.js';
 import { isAvailable, type Peer } from './outcome.js';
@@ -38,16 +39,39 @@ export async function startKafka(cache: string, directory: string): Promise<Peer
 
 /** Starts a broker from jars that are already downloaded. */
 export async function startKafkaFromJars(jars: string, directory: string): Promise<Peer<KafkaBroker>> {
-  mkdirSync(directory, { recursive: true });
   const [port, controllerPort] = [await freePort(), await freePort()];
-  const properties = join(directory, 'server.properties');
-  writeFileSync(properties, propertiesOf(port, controllerPort, join(directory, 'logs')));
-  const java = [...jvmFlags, '-Xms1g', '-Xmx1g', '-cp', `${directory}:${jars}/*`];
+  const properties = `${propertiesOf(1, port, controllerPort)}controller.quorum.bootstrap.servers=127.0.0.1:${controllerPort}
+offsets.topic.replication.factor=1
+transaction.state.log.replication.factor=1
+transaction.state.log.min.isr=1
+`;
+  const args = format(jars, directory, properties, ['--standalone']);
+  return isAvailable(args) ? { value: await launch(args.value, `127.0.0.1:${port}`) } : args;
+}
+
+/** Starts three combined brokers and controllers with `min.insync.replicas=2`. Timeouts keep their defaults. */
+export async function startKafkaCluster(jars: string, directory: string): Promise<Cluster> {
+  const nodes = await planNodes();
+  const voters = nodes.map(({ nodeId, peerPort }) => `${nodeId}@127.0.0.1:${peerPort}`).join(',');
+  const launchers = nodes.map(({ nodeId, kafkaPort, peerPort }) => {
+    const properties = `${propertiesOf(nodeId, kafkaPort, peerPort)}controller.quorum.voters=${voters}\nmin.insync.replicas=2\n`;
+    const args = format(jars, join(directory, `node-${nodeId}`), properties, []);
+    if (!isAvailable(args)) throw new Error(args.unavailable);
+    return () => launch(args.value, `127.0.0.1:${kafkaPort}`);
+  });
+  return Cluster.start(nodes, launchers);
+}
+
+/** Prepares a broker's directory, and returns the JVM arguments that start it. */
+function format(jars: string, directory: string, properties: string, options: readonly string[]): Peer<readonly string[]> {
+  mkdirSync(directory, { recursive: true });
+  const file = join(directory, 'server.properties');
+  writeFileSync(file, `${properties}log.dirs=${join(directory, 'logs')}\n`);
   writeFileSync(join(directory, 'log4j2.properties'), logging);
-  const format = [...java, 'kafka.tools.StorageTool', 'format', '--standalone', '-t', clusterId, '-c', properties];
-  const formatFailure = runTool('java', format, { secondsMax: toolSecondsMax });
-  if (formatFailure !== undefined) return { unavailable: `no Kafka: ${formatFailure}` };
-  return { value: await launch([...java, 'kafka.Kafka', properties], `127.0.0.1:${port}`) };
+  const java = [...jvmFlags, '-Xms1g', '-Xmx1g', '-cp', `${directory}:${jars}/*`];
+  const args = [...java, 'kafka.tools.StorageTool', 'format', ...options, '-t', clusterId, '-c', file];
+  const failure = runTool('java', args, { secondsMax: toolSecondsMax });
+  return failure === undefined ? { value: [...java, 'kafka.Kafka', file] } : { unavailable: `no Kafka: ${failure}` };
 }
 
 async function launch(args: readonly string[], address: string): Promise<KafkaBroker> {
@@ -56,20 +80,15 @@ async function launch(args: readonly string[], address: string): Promise<KafkaBr
   return { ...server, address, restart: () => launch(args, address) };
 }
 
-function propertiesOf(port: number, controllerPort: number, logs: string): string {
+function propertiesOf(nodeId: number, port: number, controllerPort: number): string {
   return `process.roles=broker,controller
-node.id=1
-controller.quorum.bootstrap.servers=127.0.0.1:${controllerPort}
+node.id=${nodeId}
 listeners=PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPort}
 advertised.listeners=PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPort}
 controller.listener.names=CONTROLLER
 listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT
-log.dirs=${logs}
 num.partitions=1
 socket.listen.backlog.size=1024
-offsets.topic.replication.factor=1
-transaction.state.log.replication.factor=1
-transaction.state.log.min.isr=1
 group.initial.rebalance.delay.ms=0
 log.segment.delete.delay.ms=500
 `;

@@ -104,3 +104,49 @@ export const tables: readonly Table[] = [
     },
   },
 ];
+
+/** Three nodes of each system on one machine, with three replicas, `min.insync.replicas=2` and `acks=all`. */
+export const clusterTables: readonly Table[] = [
+  {
+    title: 'Three nodes: produce, against three Kafka nodes',
+    description:
+      'Three replicas of 8 partitions, with `acks=all`. CPU is the sum over the nodes, which share the cores and the disk. The `buffered` columns give Millrace the same guarantee as Kafka.',
+    columns: {
+      ...{ ...ratios, '`buffered` CPU ratio': 'buffered_cpu_ratio', '`buffered` rate ratio': 'buffered_rate_ratio' },
+      ...recordRates,
+    },
+    rows: { 'cluster/produce 100 B': '100 B', 'cluster/produce 1 KiB': '1 KiB' },
+  },
+  {
+    title: 'Three nodes: end-to-end latency',
+    description: 'From the scheduled send time of a 100 B record to its arrival at a consumer, with three replicas.',
+    columns: {
+      ...{ 'p50 ratio': 'p50_ratio', 'p99 ratio': 'p99_ratio', '`buffered` p50 ratio': 'buffered_p50_ratio' },
+      ...{ '`buffered` p99 ratio': 'buffered_p99_ratio', 'Millrace p50 ms': 'ours_p50_ms', 'Millrace p99 ms': 'ours_p99_ms' },
+    },
+    rows: { 'cluster/latency': '1000 records/s' },
+  },
+  {
+    title: 'Three nodes: failover',
+    description:
+      'The longest gap between acknowledgements in any partition, in ms, as the median over the faults. The node that is killed or frozen leads a third of the partitions, is the controller, and is the one that the SDK is connected to. Clients have default settings, except that "tuned" sets `topic.metadata.refresh.interval.ms=100`. A rolling restart stops and starts each node in turn.',
+    columns: {
+      ...{ SDK: 'sdk_gap_ms', 'SDK, worst': 'sdk_worst_gap_ms', Java: 'java_gap_ms', 'Java, worst': 'java_worst_gap_ms' },
+      ...{ librdkafka: 'librdkafka_gap_ms', 'librdkafka, tuned': 'tuned_gap_ms', 'Failed sends': 'sends_failed' },
+      ...{ 'Kafka: Java': 'peer_java_gap_ms', 'Kafka: librdkafka': 'peer_librdkafka_gap_ms' },
+      ...{ 'Kafka: tuned': 'peer_tuned_gap_ms', 'Kafka: failed sends': 'peer_sends_failed' },
+    },
+    rows: {
+      'cluster/kill': '`kill -9`, 6 partitions',
+      'cluster/kill with 1000 partitions': '`kill -9`, 1000 partitions',
+      'cluster/freeze': 'SIGSTOP, 6 partitions',
+      'cluster/rolling restart': 'Rolling restart, 6 partitions',
+    },
+  },
+  {
+    title: 'Three nodes: idle',
+    description: 'CPU per node without clients, in percent of one core.',
+    columns: { Millrace: 'ours_core_percent', Kafka: 'kafka_core_percent', 'CPU ratio': 'cpu_ratio' },
+    rows: { 'cluster/idle': '1000 partitions, 3 replicas' },
+  },
+];

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Baseline, Summary } from './baseline.js';
-import { tables } from './benchmark-tables.js';
+import { clusterTables, tables } from './benchmark-tables.js';
 import { benchmarksPage, committedBaselines, scenarioByName } from './benchmarks-page.js';
 
 const summaryOf = (name: string, cpuRatio: number): Summary => ({
@@ -43,4 +43,11 @@ test('the most complete baseline has every metric that the tables show', () => {
     }),
   );
   expect(missing).toEqual([]);
+});
+
+test('the cluster tables show every cluster case, for any baseline that has it', () => {
+  const names = [...scenarioByName.keys()].filter((name) => name.startsWith('cluster/'));
+  expect(clusterTables.flatMap(({ rows }) => Object.keys(rows)).toSorted()).toEqual(names.toSorted());
+  const page = benchmarksPage([baselineOf(), baselineOf(summaryOf('cluster/produce 100 B', 0.3))], '');
+  expect(page).toContain('| 100 B | fsync / page cache | **0.30** ±5% | **1.30** |');
 });

@@ -33,8 +33,10 @@ export interface Scenario {
   readonly name: string;
   /** The program in this folder that measures a case. */
   readonly program: `${string}.js`;
-  /** Each case runs in its own process. */
+  /** Each case runs in its own process, unless `sharesProcess` is set. */
   readonly cases: readonly Case[];
+  /** All selected cases of this name run in one process, so that they can reuse servers. It gets them separated by commas. */
+  readonly sharesProcess?: boolean;
   /** The cores-awake modes for which each case must produce a measurement. */
   readonly coresAwake: readonly CoresAwake[];
   readonly headline: HeadlineMetrics;

@@ -1,7 +1,8 @@
+import { clusterScenarios } from './cluster-scenarios.js';
 import type { Scenario } from './definition.js';
 import { kafkaScenarios } from './kafka-scenarios.js';
 import { nodeScenarios } from './node-scenarios.js';
 import { produceScenarios } from './produce-scenarios.js';
 
 /** All scenarios, in the order in which they run. */
-export const scenarios: readonly Scenario[] = [...nodeScenarios, ...produceScenarios, ...kafkaScenarios];
+export const scenarios: readonly Scenario[] = [...nodeScenarios, ...produceScenarios, ...kafkaScenarios, ...clusterScenarios];

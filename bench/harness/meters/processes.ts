@@ -120,6 +120,9 @@ function storageNanosecondsOf(id: string): number | undefined {
   }
 }
 
+/** A server's process, or those of all nodes of a cluster. */
+export type Pids = number | readonly number[];
+
 export interface ProcessUsage {
   readonly wallSeconds: number;
   readonly cpuSeconds: number;
@@ -129,14 +132,15 @@ export interface ProcessUsage {
   readonly residentKib: number;
 }
 
-/** Returns a function that reports the process's resource usage since this call. */
-export function meter(pid: number): () => ProcessUsage {
-  const [switches, cpu, wall] = [switchesOf(pid), cpuSecondsOf(pid), performance.now()];
+/** Returns a function that reports the resource usage of a process, or the sum over several, since this call. */
+export function meter(processes: Pids): () => ProcessUsage {
+  const before = [processes].flat().map((pid) => ({ pid, switches: switchesOf(pid), cpu: cpuSecondsOf(pid) }));
+  const wall = performance.now();
   return () => ({
     wallSeconds: (performance.now() - wall) / 1000,
-    cpuSeconds: cpuSecondsOf(pid) - cpu,
-    switches: increaseSince(switches, switchesOf(pid)),
-    residentKib: residentKibOf(pid),
+    cpuSeconds: sumOf(before.map(({ pid, cpu }) => cpuSecondsOf(pid) - cpu)),
+    switches: sumOf(before.map(({ pid, switches }) => increaseSince(switches, switchesOf(pid)))),
+    residentKib: sumOf(before.map(({ pid }) => residentKibOf(pid))),
   });
 }
 

@@ -30,9 +30,11 @@ export class KafkaConnection {
     });
   }
 
-  static async open(address: string): Promise<KafkaConnection> {
+  /** Aborting `signal` closes the connection, or ends the attempt to open it. */
+  static async open(address: string, signal?: AbortSignal): Promise<KafkaConnection> {
     const [host = '', port] = address.split(':');
     const socket = connect({ host, port: Number(port), noDelay: true });
+    signal?.addEventListener('abort', () => socket.destroy(new Error(`timed out connecting to ${address}`)));
     await new Promise<void>((resolve, reject) => socket.once('connect', resolve).once('error', reject));
     // From here on, errors are reported through the close event.
     socket.on('error', () => undefined);

@@ -7,7 +7,7 @@ import type { PersistentTool } from './java.js';
 import { type Counts, type FullRun, Pace, type RunLength } from './pace.js';
 import { perfProduce } from './perf-tools.js';
 import { createTopic, deleteTopic, recordCounts } from './topics.js';
-import { type BrokerVariant, meterUntilFlushed } from './variant.js';
+import { type Brokers, type BrokerVariant, meterUntilFlushed } from './variant.js';
 
 /** One invocation of the producer tool, writing to a fresh topic. */
 interface ProduceAttempt extends ResourceUsage {
@@ -37,7 +37,7 @@ export interface ProduceLoad extends RunLength {
   prepare?(): void;
 }
 
-export type ProduceVariant = BrokerVariant<ProduceRun>;
+export type ProduceVariant = BrokerVariant<ProduceRun, Brokers>;
 
 /**
  * Producer settings that spread records round-robin over many partitions. Batch buffers are allocated at full size, so with

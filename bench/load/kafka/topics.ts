@@ -2,7 +2,8 @@ import { createTopics, deleteTopics, listOffsets } from '../../harness/product.j
 import { sleep } from '../../harness/scenario.js';
 import { KafkaConnection } from './connection.js';
 
-// Topic administration over the Kafka protocol, so that both brokers receive identical requests.
+// Topic administration over the Kafka protocol, so that both brokers receive identical requests. For a cluster,
+// `address` lists all nodes separated by commas, and a topic gets a replica on each.
 
 /** Versions that both brokers support. */
 const versions = { createTopics: 5, deleteTopics: 4, listOffsets: 6 } as const;
@@ -27,14 +28,14 @@ export interface Creation {
 
 /** Creates a topic and resolves when every partition is served. */
 export async function createTopic(address: string, { name, partitions, configs }: NewTopic): Promise<Creation> {
-  const connection = await KafkaConnection.open(address);
+  const connections = await connectToAll(address);
   const startTime = performance.now();
-  const { topics } = await connection.request(createTopics, versions.createTopics, {
+  const { topics } = await connections[0].request(createTopics, versions.createTopics, {
     topics: [
       {
         name,
         numPartitions: partitions,
-        replicationFactor: 1,
+        replicationFactor: connections.length,
         assignments: [],
         configs: Object.entries(configs).map(([key, value]) => ({ name: key, value })),
       },
@@ -45,18 +46,18 @@ export async function createTopic(address: string, { name, partitions, configs }
   if (rejected !== undefined)
     throw new Error(`failed to create topic ${name}: ${rejected.errorCode} ${rejected.errorMessage ?? ''}`);
   const responseMs = performance.now() - startTime;
-  while ((await endOffsetsOf(connection, name, partitions)) === undefined) {
+  while ((await endOffsetsOf(connections, name, partitions)) === undefined) {
     if (performance.now() - startTime > servedSecondsMax * 1000)
       throw new Error(`timed out waiting for the partitions of ${name} to be served`);
     await sleep(pollIntervalMs);
   }
   const servedMs = performance.now() - startTime;
-  connection.close();
+  for (const connection of connections) connection.close();
   return { responseMs, servedMs };
 }
 
 export async function deleteTopic(address: string, name: string): Promise<void> {
-  const connection = await KafkaConnection.open(address);
+  const connection = await KafkaConnection.open(address.split(',')[0] ?? '');
   const { responses } = await connection.request(deleteTopics, versions.deleteTopics, {
     topicNames: [name],
     topics: [],
@@ -69,24 +70,28 @@ export async function deleteTopic(address: string, name: string): Promise<void> 
 
 /** Returns the record count of each partition, assuming that no records were deleted. */
 export async function recordCounts(address: string, name: string, partitions: number): Promise<readonly number[]> {
-  const connection = await KafkaConnection.open(address);
-  const ends = await endOffsetsOf(connection, name, partitions);
-  connection.close();
+  const connections = await connectToAll(address);
+  const ends = await endOffsetsOf(connections, name, partitions);
+  for (const connection of connections) connection.close();
   if (ends === undefined) throw new Error(`not all partitions of ${name} reported their end offset`);
   return ends;
 }
 
-/** Returns the end offsets, or `undefined` while any partition reports an error. */
-async function endOffsetsOf(connection: KafkaConnection, name: string, count: number): Promise<readonly number[] | undefined> {
+function connectToAll(address: string): Promise<readonly [KafkaConnection, ...KafkaConnection[]]> {
+  const [first = '', ...others] = address.split(',');
+  return Promise.all([KafkaConnection.open(first), ...others.map((other) => KafkaConnection.open(other))]);
+}
+
+/** Returns the end offsets, or `undefined` while any partition has no node that reports it without an error. */
+async function endOffsetsOf(
+  nodes: readonly KafkaConnection[],
+  name: string,
+  count: number,
+): Promise<readonly number[] | undefined> {
   const partitions = Array.from({ length: count }, (_, partitionIndex) => ({ partitionIndex, timestamp: endOfLog }));
-  const { topics } = await connection.request(listOffsets, versions.listOffsets, {
-    replicaId: -1,
-    isolationLevel: 0,
-    topics: [{ name, partitions }],
-    timeoutMs,
-  });
-  const results = topics.flatMap((topic) => topic.partitions);
-  return results.length === count && results.every(({ errorCode }) => errorCode === 0)
-    ? results.map(({ offset }) => Number(offset))
-    : undefined;
+  const request = { replicaId: -1, isolationLevel: 0, topics: [{ name, partitions }], timeoutMs };
+  const responses = await Promise.all(nodes.map((node) => node.request(listOffsets, versions.listOffsets, request)));
+  const results = responses.flatMap(({ topics }) => topics.flatMap((topic) => topic.partitions));
+  const served = results.filter(({ errorCode }) => errorCode === 0).toSorted((a, b) => a.partitionIndex - b.partitionIndex);
+  return served.length === count ? served.map(({ offset }) => Number(offset)) : undefined;
 }

@@ -1,4 +1,4 @@
-import { kernelMeter, meter } from '../../harness/meters/processes.js';
+import { kernelMeter, meter, type Pids } from '../../harness/meters/processes.js';
 import { syncFilesystem } from '../../harness/sync-filesystem.js';
 
 /** A Kafka-compatible broker: Millrace or Apache Kafka. */
@@ -7,11 +7,17 @@ export interface Broker {
   readonly address: string;
 }
 
+/** A broker or a whole cluster. The addresses of a cluster's nodes are separated by commas. */
+export interface Brokers {
+  readonly pid: Pids;
+  readonly address: string;
+}
+
 /** A variant to measure: a broker together with a topic configuration. */
-export interface BrokerVariant<Run> {
+export interface BrokerVariant<Run, Server = Broker> {
   /** The prefix of its metric names. */
   readonly name: string;
-  readonly broker: Broker;
+  readonly broker: Server;
   readonly configs: Readonly<Record<string, string>>;
   readonly runs: Run[];
 }
@@ -25,7 +31,7 @@ export const unsynced = { durability: 'buffered' } as const;
  * Measures the usage of a server and of the kernel's storage threads during `work`, until everything written is on disk.
  * Late writeback is thus charged to this server and does not disturb the next run.
  */
-export async function meterUntilFlushed<Result>(pid: number, directory: string, work: () => Promise<Result>) {
+export async function meterUntilFlushed<Result>(pid: Pids, directory: string, work: () => Promise<Result>) {
   syncFilesystem(directory);
   const [server, kernel] = [meter(pid), kernelMeter()];
   const result = await work();

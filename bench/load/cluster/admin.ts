@@ -1,0 +1,79 @@
+// Observes a cluster over the Kafka protocol, so that Millrace and Apache Kafka receive the same requests.
+
+import { describeQuorum, electLeaders, metadata } from '../../harness/product.js';
+import { KafkaConnection } from '../kafka/connection.js';
+
+export interface PartitionState {
+  /** TOPIC-NUMBER */
+  readonly name: string;
+  /** Negative if the partition has no leader. */
+  readonly leader: number;
+  readonly leaderEpoch: number;
+  readonly replicas: readonly number[];
+  readonly isr: readonly number[];
+}
+
+export interface QuorumState {
+  readonly controller: number;
+  readonly epoch: number;
+  readonly voters: readonly number[];
+}
+
+/** Versions that both brokers support. */
+const versions = { metadata: 9, describeQuorum: 0, electLeaders: 2 } as const;
+const requestMsMax = 5000;
+const electionMsMax = 30_000;
+const preferredElection = 0;
+
+/** Returns all partitions, including internal ones, as one node sees them. */
+export async function partitionStatesAt(address: string): Promise<readonly PartitionState[]> {
+  const { topics } = await withConnection(address, requestMsMax, (connection) =>
+    connection.request(metadata, versions.metadata, {
+      topics: null,
+      includeClusterAuthorizedOperations: false,
+      includeTopicAuthorizedOperations: false,
+    }),
+  );
+  return topics.flatMap(({ name, partitions }) =>
+    partitions.map(({ partitionIndex, leaderId, leaderEpoch, replicaNodes, isrNodes }) => {
+      return { name: `${name}-${partitionIndex}`, leader: leaderId, leaderEpoch, replicas: replicaNodes, isr: isrNodes };
+    }),
+  );
+}
+
+export function isFullyReplicated({ leader, replicas, isr }: PartitionState): boolean {
+  return leader >= 0 && isr.length === replicas.length;
+}
+
+/** Asks for the real controller. In its Metadata responses, Apache Kafka names a random broker instead. */
+export async function quorumStateAt(address: string): Promise<QuorumState> {
+  const { errorCode, topics } = await withConnection(address, requestMsMax, (connection) =>
+    connection.request(describeQuorum, versions.describeQuorum, {
+      topics: [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }],
+    }),
+  );
+  const quorum = topics[0]?.partitions[0];
+  if (quorum === undefined || quorum.errorCode !== 0)
+    throw new Error(`DescribeQuorum at ${address} failed with error ${quorum?.errorCode ?? errorCode}`);
+  return {
+    controller: quorum.leaderId,
+    epoch: quorum.leaderEpoch,
+    voters: quorum.currentVoters.map(({ replicaId }) => replicaId),
+  };
+}
+
+/** Asks for each partition to be led by its first replica. Metadata shows the outcome. */
+export async function electPreferredLeaders(address: string): Promise<void> {
+  const request = { electionType: preferredElection, topicPartitions: null, timeoutMs: electionMsMax };
+  await withConnection(address, electionMsMax, (connection) => connection.request(electLeaders, versions.electLeaders, request));
+}
+
+/** The time limit also covers connecting, because a node may be frozen or unreachable. */
+async function withConnection<T>(address: string, timeoutMs: number, use: (connection: KafkaConnection) => Promise<T>) {
+  const connection = await KafkaConnection.open(address, AbortSignal.timeout(timeoutMs));
+  try {
+    return await use(connection);
+  } finally {
+    connection.close();
+  }
+}
