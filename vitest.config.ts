@@ -21,7 +21,7 @@ export default defineConfig({
     // One more than the cores, because tests that start a node spend about a third of their time waiting.
     maxWorkers: availableParallelism() + 1,
     projects: [
-      project('unit', testsIn('ts', 'bench', 'test/support')),
+      project('unit', [...testsIn('ts', 'bench', 'test/support'), 'test/fault/cluster/!(campaign).test.ts']),
       project('integration', testsIn('test/integration')),
       project('e2e', testsIn('test/e2e/!(browser)')),
       project('crash', testsIn('test/fault/crash')),
@@ -32,6 +32,8 @@ export default defineConfig({
       project('disk', testsIn('test/fault/disk')),
       // Needs an empty network namespace, whose one throttled interface all files share.
       project('network', testsIn('test/fault/network'), { fileParallelism: false }),
+      // Needs root. Only `npm run test:all` runs it.
+      project('cluster-faults', ['test/fault/cluster/campaign.test.ts'], { testTimeout: 600_000 }),
       // The first run installs the third-party clients in a hook.
       project('conformance', testsIn('test/conformance'), { testTimeout: 180_000, hookTimeout: 300_000 }),
     ],

@@ -24,7 +24,7 @@ function chooseTargets(all: readonly Target[], options: CampaignArguments): [rea
   const named = all.filter(({ name }) => options.targets.includes(name));
   const inner = options.targets.filter((name) => !named.some((target) => target.name === name));
   const rest = [...inner.flatMap((name) => ['--target', name]), ...options.rest];
-  return [named.length === 0 ? all : named, { ...options, rest }];
+  return [named.length === 0 ? all.filter(({ isOptIn }) => !isOptIn) : named, { ...options, rest }];
 }
 
 async function runTargets(campaign: Campaign, targets: readonly Target[], options: CampaignArguments): Promise<number> {

@@ -24,7 +24,8 @@ export const usages = {
   },
   conformance: { text: `Runs third-party clients against a real node.\n\n${stages}`, example: 'npm run conformance' },
   sim: {
-    text: `Runs crash tests with simulated disks, crash images of real disks and killed processes.\n\n${campaign}`,
+    text: `Runs crash tests with simulated disks, crash images of real disks and killed processes.
+With --target cluster, injects faults into a real cluster; docs/internals/testing.md lists its options.\n\n${campaign}`,
     example: 'npm run sim -- --target crashes --seconds 10',
   },
   fuzz: { text: `Fuzzes every decoder with arbitrary bytes.\n\n${campaign}`, example: 'npm run fuzz -- --seconds 20' },

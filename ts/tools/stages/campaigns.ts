@@ -7,6 +7,8 @@ export interface Target {
    * N survived".
    */
   command(isUnoptimized: boolean): Command;
+  /** The target runs only when `--target` names it. `npm run test:all` covers it with a stage of its own. */
+  readonly isOptIn?: boolean;
 }
 
 type Command = readonly [string, ...string[]];
@@ -79,6 +81,8 @@ const simTargets: readonly Target[] = [
   example('images', 'images'),
   // The same, but the installed command produces and recovers the images.
   example('shipped-images', 'images', '--binary', 'node_modules/.bin/millrace'),
+  // Real nodes in network namespaces, under load from three client libraries. It needs root, Java and Python.
+  { ...script('cluster', 'test/fault/cluster/campaign.mjs'), isOptIn: true },
 ];
 
 /** All campaigns. To add a target, add an entry here, and `npm run test:all` will run a slice of it. */

@@ -8,6 +8,10 @@ place=$(mktemp -d) && command -v fstrim resizepart >/dev/null && unshare --mount
   addpart "$device" 1 2048 4096 && mkfs.ext4 -q "\${device}p1" && mount "\${device}p1" disk' "$place"
 status=$?; rmdir "$place"; exit $status`;
 
+const clusterFaultsProbe = `
+ip link add hub type bridge; nft add table inet probe; mvn --version; javac -version
+python3 -c 'import sys, venv, ensurepip; sys.exit(not (3, 11) <= sys.version_info < (3, 15))'`;
+
 // The tools that may be missing. A stage that needs one of them is skipped without it, while any other missing tool is a
 // failure. MILLRACE_NO_SKIP=1 (set in .ci/run) forbids skipping, except for the tools listed in MILLRACE_MAY_SKIP, which is
 // meant for privileges that no package can provide.
@@ -25,6 +29,11 @@ export const optionalTools = {
   tc: {
     probe: ['unshare', '--net', 'tc', ...'qdisc add dev lo root tbf rate 1mbit burst 64k latency 1ms'.split(' ')],
     install: 'root and a kernel with sch_tbf; apt-get install iproute2 util-linux',
+  },
+  // Packet filters in private namespaces, and the Java and Python clients, as test/fault/cluster requires.
+  clusterFaults: {
+    probe: ['unshare', '--net', '--pid', '--fork', '--mount-proc', 'sh', '-ec', clusterFaultsProbe],
+    install: 'root; apt-get install nftables iproute2 util-linux maven default-jdk-headless python3-venv, Python 3.11 to 3.14',
   },
   // Java sources are run directly, and jars are downloaded.
   jvm: {

@@ -142,6 +142,7 @@ export const allStages: readonly Stage[] = [
   },
   { name: 'typescript-long', command: vitest('long'), ...vitestResults },
   ...otherClients,
+  { name: 'cluster-faults', command: vitest('cluster-faults'), ...vitestResults, needs: 'clusterFaults', secondsMax: 900 },
   ...campaigns.map(sliceOf),
   // Runs as many mutants as can start within the time limit. `npm run mutants` runs all of them.
   {

@@ -1,0 +1,16 @@
+// The compiled modules that the campaign uses: the SDK, and the cluster clients that it shares with the benchmarks.
+
+const load = (/** @type {string} */ path) => import(new URL(`../../../dist/${path}`, import.meta.url).href);
+
+/** @type {typeof import('../../../ts/sdk/node/index.js')} */
+export const sdk = await load('sdk/node/index.js');
+/** @type {typeof import('../../../bench/load/cluster/admin.js')} */
+export const admin = await load('bench/load/cluster/admin.js');
+/** @type {typeof import('../../../bench/load/cluster/ack-gaps.js')} */
+export const { AckGaps } = await load('bench/load/cluster/ack-gaps.js');
+/** @type {typeof import('../../../bench/load/cluster/events.js')} */
+export const { monotonicMs, parseEvent } = await load('bench/load/cluster/events.js');
+/** @type {typeof import('../../../bench/load/cluster/until.js')} */
+export const { until } = await load('bench/load/cluster/until.js');
+/** @type {typeof import('../../../bench/load/cluster/workload.js')} */
+export const { installWorkloads, WorkloadProcess } = await load('bench/load/cluster/workload.js');

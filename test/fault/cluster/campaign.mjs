@@ -1,0 +1,47 @@
+// Runs a real cluster under load while faults are injected, then checks what the clients saw (run.mjs). It needs root.
+// options.mjs lists the options.
+//
+// ```
+//   node test/fault/cluster/campaign.mjs --seed S --seconds N
+// ```
+//
+// The program runs itself again in new network and process namespaces. That network has no route to any other. When the
+// inner process ends, in whatever way, the kernel ends all its descendants, and their namespaces disappear with them.
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { installWorkloads } from './built.mjs';
+import { parseOptions } from './options.mjs';
+import { Run } from './run.mjs';
+
+const insideVariable = 'CLUSTER_CAMPAIGN_IS_ISOLATED';
+
+const options = parseOptions(process.argv.slice(2));
+if (typeof options === 'string') {
+  console.error(options);
+  process.exit(2);
+}
+// Downloads happen on the first call, outside the namespaces.
+const programs = await installWorkloads();
+process.exit(process.env[insideVariable] === undefined ? runIsolated() : await runCampaign(options));
+
+function runIsolated() {
+  const unshare = ['unshare', '--net', '--pid', '--fork', '--kill-child', '--mount-proc'];
+  const { status, error } = spawnSync('setpriv', ['--pdeathsig', 'KILL', ...unshare, ...process.argv], {
+    stdio: 'inherit',
+    env: { ...process.env, [insideVariable]: '1' },
+  });
+  if (error !== undefined) console.error(`${error.message}: the campaign needs root, util-linux, iproute2 and nftables`);
+  return status ?? 1;
+}
+
+/** @param {import('./options.mjs').Options} options */
+async function runCampaign(options) {
+  mkdirSync(options.directory, { recursive: true });
+  const directory = mkdtempSync(join(options.directory, `seed-${options.seed}-`));
+  const { episodesCount, isClean } = await new Run(options, directory, programs).execute();
+  if (isClean && !options.keeps) rmSync(directory, { recursive: true, force: true, maxRetries: 10 });
+  else console.log(`the schedule, the history, the logs and the data of seed ${options.seed} are in ${directory}`);
+  console.log(`${Math.max(episodesCount, 1)} run, ${isClean ? 0 : 1} failed`);
+  return isClean ? 0 : 1;
+}

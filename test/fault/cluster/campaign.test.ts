@@ -1,0 +1,27 @@
+import { spawnSync } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { expect, test } from 'vitest';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+
+removeDirectoriesAfterwards();
+
+async function runCampaign(...options: string[]) {
+  const program = fileURLToPath(new URL('campaign.mjs', import.meta.url));
+  const args = [program, '--directory', await newDirectory(), ...options];
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 500_000 });
+  return { status, output: stdout + stderr };
+}
+
+test('anomalies 1 to 4, 10 to 14: three nodes under load survive a minute of mixed faults', async () => {
+  const { status, output } = await runCampaign('--seed', '1', '--seconds', '60');
+  expect(status, output).toBe(0);
+  expect(output).toMatch(/^records: [1-9]\d{3,} acknowledged, [1-9]\d{3,} read, [1-9]\d+ offsets committed$/m);
+  expect(output).toContain('compared the replicas of 10 partitions');
+});
+
+test('the campaign fails when all nodes return to an old copy of their data', async () => {
+  const { status, output } = await runCampaign('--faults', 'rollback', '--seconds', '1', '--clients', 'sdk');
+  expect(status, output).toBe(1);
+  expect(output).toMatch(/^violations: .*(lost|unseen)-write/m);
+  expect(output).toMatch(/^violations: .*read-then-lost/m);
+});

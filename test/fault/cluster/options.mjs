@@ -1,0 +1,87 @@
+import { resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
+import { faultKinds, plantedLoss } from './schedule.mjs';
+
+/** @typedef {import('./schedule.mjs').FaultKind} FaultKind */
+/** @typedef {import('../../../bench/load/cluster/workload.js').Library} Library */
+/** @typedef {Exclude<ReturnType<typeof parseOptions>, string>} Options */
+
+/** @type {readonly Library[]} */
+const libraries = ['sdk', 'java', 'librdkafka'];
+
+const usage = `usage: npm run sim -- --target cluster [OPTIONS]
+
+  --seed S          chooses the schedule of faults
+  --seconds N       how long to inject faults
+  --nodes N         3 or 5 (default: 3)
+  --shards N        shards per node (default: 2, and 3 on every second node)
+  --faults KIND,…   ${faultKinds.join(', ')} (default: all)
+  --faults none     saturate every core instead, and fail on any election or fencing
+  --faults ${plantedLoss} restore old copies of all data directories, which must fail
+  --clients NAME,…  ${libraries.join(', ')} (default: all)
+  --rate N          records per second of each producer (default: 200, or 2000 without faults)
+  --log-level LEVEL of the nodes (default: info)
+  --directory DIR   where the data and the logs go (default: native/target/cluster-faults)
+  --keep            keep them even if the run passes`;
+
+/**
+ * Returns the options, or an error message with the usage.
+ * @param {readonly string[]} args
+ */
+export function parseOptions(args) {
+  try {
+    return parseOrThrow(args);
+  } catch (error) {
+    return `${error instanceof Error ? error.message : error}\n\n${usage}`;
+  }
+}
+
+/** @param {readonly string[]} args */
+function parseOrThrow(args) {
+  const { values } = parseArgs({
+    args: [...args],
+    options: {
+      seed: { type: 'string', default: '1' },
+      seconds: { type: 'string', default: '60' },
+      nodes: { type: 'string', default: '3' },
+      shards: { type: 'string' },
+      faults: { type: 'string', default: faultKinds.join(',') },
+      clients: { type: 'string', default: libraries.join(',') },
+      rate: { type: 'string' },
+      'log-level': { type: 'string', default: 'info' },
+      directory: { type: 'string', default: fileURLToPath(new URL('../../../native/target/cluster-faults', import.meta.url)) },
+      keep: { type: 'boolean', default: false },
+    },
+  });
+  /** @type {readonly FaultKind[]} */
+  const faults = values.faults === 'none' ? [] : listOf('faults', values.faults, [...faultKinds, plantedLoss]);
+  return {
+    seed: integerOf('seed', values.seed, 0, 2 ** 32),
+    seconds: integerOf('seconds', values.seconds, 1, 7200),
+    nodesCount: Number(listOf('nodes', values.nodes, ['3', '5'])[0]),
+    shardsCount: values.shards === undefined ? undefined : integerOf('shards', values.shards, 1, 8),
+    faults,
+    libraries: listOf('clients', values.clients, libraries),
+    rate: integerOf('rate', values.rate ?? (faults.length === 0 ? '2000' : '200'), 10, 20_000),
+    logLevel: values['log-level'],
+    directory: resolve(values.directory),
+    keeps: values.keep,
+  };
+}
+
+/** @param {string} name @param {string} text @param {number} min @param {number} max */
+function integerOf(name, text, min, max) {
+  const value = Number(text);
+  if (Number.isInteger(value) && value >= min && value <= max) return value;
+  throw new Error(`--${name} must be an integer from ${min} to ${max}, not "${text}"`);
+}
+
+/** @template {string} T @param {string} name @param {string} text @param {readonly T[]} known */
+function listOf(name, text, known) {
+  return text.split(',').map((word) => {
+    const found = known.find((one) => one === word);
+    if (found === undefined) throw new Error(`--${name} must be among ${known.join(', ')}, not "${word}"`);
+    return found;
+  });
+}

@@ -1,0 +1,57 @@
+// Compares the replicas of each partition byte for byte, in the data directories of stopped nodes.
+import { execFile } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { millrace } from './nodes.mjs';
+
+/** @typedef {{ base: number, end: number, digest: string }} StoredBatch */
+/** @typedef {{ nodeId: number, batches: readonly StoredBatch[] }} Replica */
+
+/** A batch starts with its base offset and the size of the rest. */
+const batchPrefix = { sizeAt: 8, size: 12 };
+
+/**
+ * Returns the batches of each partition in a data directory. Rejects if any is corrupt.
+ * @param {string} data
+ */
+export async function readBatches(data) {
+  const dump = [millrace, 'log', 'dump', data, '--json'];
+  const { stdout } = await promisify(execFile)(process.execPath, dump, { maxBuffer: 500 << 20 });
+  /** @type {Map<string, StoredBatch[]>} */
+  const partitions = new Map();
+  let segment = { file: '', bytes: Buffer.alloc(0) };
+  for (const line of stdout.split('\n').filter((one) => one !== '')) {
+    const { topic, partition, base, last, file, position } = JSON.parse(line);
+    if (file !== segment.file) segment = { file, bytes: readFileSync(join(data, file)) };
+    const size = batchPrefix.size + segment.bytes.readInt32BE(position + batchPrefix.sizeAt);
+    const digest = createHash('sha256').update(segment.bytes.subarray(position, position + size));
+    const batches = partitions.get(`${topic}-${partition}`) ?? [];
+    batches.push({ base, end: last + 1, digest: digest.digest('base64') });
+    partitions.set(`${topic}-${partition}`, batches);
+  }
+  return partitions;
+}
+
+/**
+ * Describes the first difference between the replicas of a partition, if there is one.
+ * @param {readonly Replica[]} replicas
+ * @param {number | undefined} end Where every replica must end, having started at 0. Without it, only the offsets that all
+ *   replicas hold are compared, which suits a log that is trimmed or still being written.
+ */
+export function findDifference(replicas, end) {
+  const ranges = replicas.map(({ nodeId, batches }) => ({ nodeId, from: batches[0]?.base ?? 0, to: batches.at(-1)?.end ?? 0 }));
+  const wrong = ranges.find(({ from, to }) => end !== undefined && (from !== 0 || to !== end));
+  if (wrong !== undefined) return `node ${wrong.nodeId} holds offsets ${wrong.from} to ${wrong.to} instead of 0 to ${end}`;
+  const [from, to] = [Math.max(...ranges.map((range) => range.from)), Math.min(...ranges.map((range) => range.to))];
+  if (from >= to && ranges.some((range) => range.to > 0)) return 'the replicas have no offset in common';
+  const [first, ...others] = replicas.map(({ nodeId, batches }) => {
+    return { nodeId, batches: batches.filter((batch) => batch.end > from && batch.base < to) };
+  });
+  for (const { nodeId, batches } of others) {
+    const different = first?.batches.find(({ digest }, index) => digest !== batches[index]?.digest);
+    if (different !== undefined) return `nodes ${first?.nodeId} and ${nodeId} differ at offset ${different.base}`;
+  }
+  return undefined;
+}

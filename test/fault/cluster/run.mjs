@@ -1,0 +1,221 @@
+// One run of the campaign: starts the cluster and the clients, injects faults until the time is up or something is violated,
+// and then checks the healed cluster.
+import { spawn } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { admin, monotonicMs, sdk, until } from './built.mjs';
+import { Clients } from './clients.mjs';
+import { runFaults } from './faults.mjs';
+import { addressOf, Network } from './network.mjs';
+import { Nodes } from './nodes.mjs';
+import { findDifference, readBatches } from './replicas.mjs';
+import { Report, secondsOf } from './report.mjs';
+import { planEpisodes } from './schedule.mjs';
+
+/** How long a healed cluster and its clients may take for each step of their recovery. */
+const recoverySecondsMax = 60;
+const progressIntervalMs = 10_000;
+const replicationFactor = 3;
+
+export class Run {
+  #options;
+  #directory;
+  #programs;
+  #report;
+  #network = new Network();
+  #nodes;
+  #topics;
+  #partitions;
+  #clients;
+  #episodesCount = 0;
+
+  /**
+   * @param {import('./options.mjs').Options} options
+   * @param {string} directory
+   * @param {import('../../../bench/load/cluster/workload.js').WorkloadPrograms} programs
+   */
+  constructor(options, directory, programs) {
+    this.#options = options;
+    this.#directory = directory;
+    this.#programs = programs;
+    this.#report = new Report(directory);
+    this.#nodes = new Nodes(directory, this.#network, options, this.#report.onViolation);
+    // Each topic is named after its durability.
+    this.#topics = Object.entries({ fsync: 2 * options.nodesCount, buffered: options.nodesCount });
+    this.#partitions = this.#topics.flatMap(([topic, length]) =>
+      Array.from({ length }, (_, partition) => ({ topic, partition })),
+    );
+    this.#clients = new Clients(directory, options, this.#partitions, this.#report.onViolation);
+  }
+
+  async execute() {
+    try {
+      await this.#start();
+      if (this.#report.isClean) {
+        await (this.#options.faults.length === 0 ? this.#saturate() : this.#injectFaults());
+        await this.#checkHealedCluster();
+      }
+    } catch (error) {
+      this.#report.onViolation('aborted', error instanceof Error ? `${error.stack}` : String(error));
+    }
+    await Promise.all([this.#clients.end(), this.#nodes.endAll('SIGKILL')]);
+    this.#report.noteGaps(this.#clients.gaps.takeLongest());
+    this.#report.printSummary(this.#clients.history);
+    return { episodesCount: this.#episodesCount, isClean: this.#report.isClean };
+  }
+
+  async #start() {
+    const { ids } = this.#nodes;
+    await this.#network.create(ids);
+    for (const nodeId of ids) this.#nodes.start(nodeId);
+    if (!(await this.#await(() => this.#findUnhealthy()))) return;
+    const client = await this.#connect();
+    for (const [topic, partitions] of this.#topics) {
+      const configs = { durability: topic, 'segment.bytes': String(1 << 20) };
+      await client.admin.createTopic(topic, { partitions, replicationFactor, configs });
+    }
+    await client.close();
+    this.#clients.start(this.#programs, ids);
+    if (await this.#awaitRecovery()) this.#report.print(`${ids.length} nodes serve ${this.#options.libraries.join(', ')}`);
+    // The clients' own startup is not a gap.
+    this.#clients.gaps.takeLongest();
+  }
+
+  async #injectFaults() {
+    const { seed, seconds, faults: kinds } = this.#options;
+    const episodes = planEpisodes(seed, seconds, kinds);
+    writeFileSync(join(this.#directory, 'schedule.json'), JSON.stringify(episodes, undefined, 1));
+    const scene = { nodes: this.#nodes, network: this.#network, recovery: () => this.#awaitRecovery() };
+    const endMs = monotonicMs() + seconds * 1000;
+    for (const { faults, awaitsRecovery, restMs } of episodes) {
+      if (monotonicMs() >= endMs || !this.#report.isClean) return;
+      this.#episodesCount += 1;
+      for (const { kind } of faults) this.#report.countFault(kind);
+      await runFaults(faults, scene, (text) => this.#report.print(text));
+      const healedMs = monotonicMs();
+      if (awaitsRecovery && (await this.#awaitRecovery()))
+        this.#printProgress(`recovered in ${secondsOf(monotonicMs() - healedMs)}`);
+      await sleep(restMs);
+    }
+  }
+
+  /** Every node leads partitions, so fencing one would raise their leader epochs. */
+  async #saturate() {
+    const seconds = this.#options.seconds;
+    const spin = ['-e', `for (const end = Date.now() + ${seconds * 1000}; Date.now() < end; );`];
+    const before = await this.#describeLeadership();
+    const spinners = Array.from({ length: availableParallelism() }, () => spawn(process.execPath, spin, { stdio: 'ignore' }));
+    for (const endMs = monotonicMs() + seconds * 1000; monotonicMs() < endMs && this.#report.isClean; ) {
+      await sleep(Math.min(progressIntervalMs, endMs - monotonicMs()));
+      const changes = (await this.#describeLeadership()).filter((line) => !before.includes(line));
+      for (const change of changes) this.#report.onViolation('election', `without any fault, ${change}`);
+      if (changes.length === 0) this.#printProgress('no election');
+    }
+    for (const spinner of spinners) spinner.kill('SIGKILL');
+  }
+
+  async #describeLeadership() {
+    const address = addressOf(1, 'kafka');
+    /** @type {string[]} */
+    let lines = [];
+    const obstacle = await until(recoverySecondsMax, async () => {
+      const [{ controller, epoch }, partitions] = [await admin.quorumStateAt(address), await admin.partitionStatesAt(address)];
+      const leaders = partitions.map(({ name, leader, leaderEpoch }) => `node ${leader} leads ${name} in epoch ${leaderEpoch}`);
+      lines = [`node ${controller} is the controller in epoch ${epoch}`, ...leaders];
+      return undefined;
+    });
+    if (obstacle !== undefined) throw new Error(obstacle);
+    return lines;
+  }
+
+  /** After a violation this waits for nothing but the nodes, and still reads the logs to show how much was lost. */
+  async #checkHealedCluster() {
+    const [clients, report] = [this.#clients, this.#report];
+    await this.#awaitRecovery();
+    clients.stopProducing();
+    await this.#await(() => clients.findUnflushedProducer());
+    await this.#await(() => clients.findLaggingConsumer(clients.history.ends()));
+    await clients.end();
+    report.print('reading all partitions');
+    const ends = await this.#checkLogs();
+    if (!(await this.#await(() => this.#findUnhealthy()))) return;
+    const partitions = await admin.partitionStatesAt(addressOf(1, 'kafka'));
+    await this.#nodes.endAll('SIGTERM');
+    const stored = [];
+    for (const nodeId of this.#nodes.ids) stored.push(await readBatches(this.#nodes.dataOf(nodeId)));
+    for (const { name, replicas } of partitions) {
+      const logs = [];
+      for (const nodeId of replicas) logs.push({ nodeId, batches: stored[nodeId - 1]?.get(name) ?? [] });
+      const difference = replicas.length === replicationFactor ? findDifference(logs, ends.get(name)) : 'too few replicas';
+      if (difference !== undefined) report.onViolation('replicas-differ', `${name}: ${difference}`);
+    }
+    report.print(`compared the replicas of ${partitions.length} partitions`);
+  }
+
+  /** Reads every partition with a new client, checks the history against it, and returns the end offsets. */
+  async #checkLogs() {
+    const client = await this.#connect();
+    /** @type {Map<string, number>} */
+    const ends = new Map();
+    for (const { topic, partition } of this.#partitions) {
+      const name = `${topic}-${partition}`;
+      /** @type {string[]} */
+      const log = [];
+      for await (const { offset, value } of client.read({ topic, partition, from: 'beginning' })) {
+        if (offset !== log.length) throw new Error(`the final read of ${name} returned offset ${offset} after ${log.length - 1}`);
+        log.push(Buffer.from(value?.subarray(0, value.indexOf(0x20)) ?? []).toString());
+      }
+      this.#clients.history.checkAgainst(name, log);
+      ends.set(name, log.length);
+    }
+    await client.close();
+    return ends;
+  }
+
+  /** The progress watchdog: all replicas are in sync, every producer is served everywhere, and consumers get that far. */
+  async #awaitRecovery() {
+    const healedMs = monotonicMs();
+    await this.#await(() => this.#clients.findWaitingProducer(healedMs));
+    const ends = this.#clients.history.ends();
+    await this.#await(() => this.#clients.findLaggingConsumer(ends));
+    return this.#await(() => this.#findUnhealthy());
+  }
+
+  async #findUnhealthy() {
+    const { ids } = this.#nodes;
+    const starting = ids.find((nodeId) => !this.#nodes.isReady(nodeId));
+    if (starting !== undefined) return `node ${starting} is not ready`;
+    for (const nodeId of ids) {
+      const lacking = (await admin.partitionStatesAt(addressOf(nodeId, 'kafka'))).find((one) => !admin.isFullyReplicated(one));
+      if (lacking !== undefined) return `node ${nodeId} reports ${JSON.stringify(lacking)}`;
+    }
+    const { voters } = await admin.quorumStateAt(addressOf(1, 'kafka'));
+    return voters.toSorted().join() === ids.join() ? undefined : `the voters are ${voters}`;
+  }
+
+  /**
+   * Waits until an obstacle is gone, and reports it if it stays. Returns whether the run is still free of violations.
+   * @param {() => Promise<string | undefined> | string | undefined} findObstacle
+   */
+  async #await(findObstacle) {
+    const obstacle = await until(recoverySecondsMax, () => (this.#report.isClean ? findObstacle() : undefined));
+    if (obstacle !== undefined) {
+      const unhealthy = (await this.#findUnhealthy().catch(String)) ?? 'all replicas are in sync';
+      this.#report.onViolation('stuck', `after ${recoverySecondsMax} s, ${obstacle} (${unhealthy})`);
+    }
+    return this.#report.isClean;
+  }
+
+  /** @param {string} text */
+  #printProgress(text) {
+    const gaps = this.#report.noteGaps(this.#clients.gaps.takeLongest());
+    this.#report.print(`  ${text}; ${this.#clients.history.acksCount} records; longest gaps: ${gaps}`);
+  }
+
+  #connect() {
+    const gateways = this.#nodes.ids.map((nodeId) => addressOf(nodeId, 'gateway'));
+    return sdk.connect(gateways.join(','), { connectTimeoutMs: recoverySecondsMax * 1000 });
+  }
+}
