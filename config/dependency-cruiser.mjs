@@ -25,6 +25,7 @@ const may = {
 /** Files and subfolders that may import more than their parent folder. */
 const exceptions = [
   { from: 'ts/gateway/(kafka|sockets|websocket/native)/', also: ['native'] },
+  { from: 'ts/gateway/proxy/', also: ['peer'] },
   { from: 'ts/cli/commands/start\\.', also: ['broker'] },
   { from: 'ts/cli/(commands/(doctor|tune)\\.|doctor/|tune/)', also: ['native'] },
   { from: 'ts/cli/(commands/log-[a-z-]+\\.|log/)', also: ['native', 'ring', 'wire'] },

@@ -1,3 +1,5 @@
+import { Socket } from 'node:net';
+import { shardOf } from '../cluster/assignments/shard-of.js';
 import type { StaticViewInfo } from '../cluster/view.js';
 import { coordinatorMetrics } from '../coordinator/metrics.js';
 import { Gateway } from '../gateway/gateway.js';
@@ -13,6 +15,7 @@ import { describeConfigs } from '../model/topic-config.js';
 import { recordWork } from '../native/codec.js';
 import type { BindingConnectionLimiter } from '../native/generated/addon.js';
 import { fatal } from '../native/process.js';
+import type { AcceptedConnection } from '../peer/hello.js';
 import { ViewWatch } from './cluster-watch.js';
 import { exitOnFailure } from './fault.js';
 import { limitMetrics } from './health/bottleneck.js';
@@ -115,6 +118,8 @@ export class GatewaySubsystem {
     const reason = this.#kafka?.net.fallbackReason;
     if (reason !== undefined) log.info({ reason }, 'io_uring is unavailable; Kafka sockets fall back to epoll');
     this.#gateway = new Gateway(settings, {
+      gateway: wiring.gateway,
+      shardOf,
       shards: this.#links,
       coordinators: wiring.links.map(
         ({ memory, groups }) => options.localShard(memory.shard)?.groups ?? new RemoteGroups(groups),
@@ -182,6 +187,11 @@ export class GatewaySubsystem {
     if (!port.ok) return port;
     const address = formatAddress({ host: this.#settings.host, port: port.value });
     return ok({ gateway: `http://${address}`, kafka: kafka?.value ?? [] });
+  }
+
+  /** Serves a gateway of another node, on a connection that the cluster thread has accepted. */
+  acceptProxy({ descriptor, from }: AcceptedConnection): void {
+    this.#gateway.acceptProxy(new Socket({ fd: descriptor }).setNoDelay(), from.nodeId);
   }
 
   setHealth(health: NodeHealth): void {

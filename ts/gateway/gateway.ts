@@ -1,3 +1,4 @@
+import type { Socket as PeerSocket } from 'node:net';
 import { createMetricsBuffer, type MetricsBuffer, valuesIn } from '../metrics/buffer.js';
 import type { MetricsRegistry } from '../metrics/registry.js';
 import { assert } from '../model/assert.js';
@@ -16,6 +17,7 @@ import type {
   RecordProcessor,
   ShardPort,
   SystemClock,
+  TopicRoute,
 } from '../model/ports.js';
 import type { Result } from '../model/result.js';
 import { withLeases } from '../ring/link/held.js';
@@ -29,6 +31,7 @@ import type { RecordViews, StaticFiles } from './http/ports.js';
 import { KafkaFastPath } from './kafka/fast-path.js';
 import { noSecurity } from './kafka/no-security.js';
 import { KafkaServer, type KafkaSockets } from './kafka/server.js';
+import { Leaders } from './leaders.js';
 import { gatewayMetricDefinitions } from './metric-definitions.js';
 import { GatewayMetrics } from './metrics.js';
 import { MetricsSampler } from './metrics-sampler.js';
@@ -37,6 +40,8 @@ import { Groups } from './operations/groups.js';
 import { MissingTopics } from './operations/missing-topics.js';
 import type { Operations } from './operations/operations.js';
 import { Produce } from './operations/produce.js';
+import { ProxyClient, type ProxyClientPorts } from './proxy/client.js';
+import { ProxyServer } from './proxy/server.js';
 import { type RoutedPartition, Routing } from './routing.js';
 import type { GatewaySettings } from './settings.js';
 import { ShardCalls } from './shard-calls.js';
@@ -51,7 +56,7 @@ import { delegatedSizeMin, NativeWebSocketServer, type WebSocketSockets } from '
 import { ResponseBatcher } from './websocket/response-batcher.js';
 import { type ServerOptions, UwsServer } from './websocket/server.js';
 
-export interface GatewayPorts {
+export interface GatewayPorts extends Pick<ProxyClientPorts, 'gateway' | 'shardOf'> {
   /** Indexed by the shard number in a partition's route. */
   readonly shards: readonly ShardPort[];
   /** Group coordinators, indexed by shard number. */
@@ -110,6 +115,9 @@ export class Gateway implements Deadline {
   readonly #deadlines: Deadlines;
   readonly #shards: readonly ShardCalls[];
   readonly #tails = new Tails();
+  readonly #leaders: Leaders;
+  readonly #proxyClient: ProxyClient;
+  readonly #proxyServer: ProxyServer;
   readonly #sendBudget: SendBudget;
   readonly #subscriptions: Subscriptions;
   readonly #connectionPorts: ConnectionPorts;
@@ -138,11 +146,18 @@ export class Gateway implements Deadline {
     const calls = { sizeMax: settings.waitingSizeMax, countMax: settings.waitingCallsMax };
     this.#shards = ports.shards.map((shard) => new ShardCalls(shard, calls));
     const routing = new Routing(ports.cluster, this.#shards);
+    const { gateway, shardOf, cluster, clock, copy, log } = ports;
+    const proxy = { clock, copy, log, deadlines: this.#deadlines, count: this.#metrics.proxy };
+    this.#proxyClient = new ProxyClient(settings, {
+      ...proxy,
+      gateway,
+      shardOf,
+      cluster,
+      onConnected: () => this.#leaders.wake(),
+    });
+    this.#leaders = new Leaders({ ...proxy, routing, remotes: this.#proxyClient, waitingSizeMax: settings.waitingSizeMax });
     this.#sendBudget = new SendBudget(sendBudgetSettings(settings), ports.clock, this.#deadlines);
-    this.#subscriptions = this.#createSubscriptions(
-      routing,
-      new Framer((routed, batches, done) => this.#reread(routed, batches, done)),
-    );
+    this.#subscriptions = this.#createSubscriptions(new Framer((routed, batches, done) => this.#reread(routed, batches, done)));
     this.#fetchMemory = new MemoryBudget(settings.fetchMemoryMax);
     this.#fetch = new Fetch({
       tails: this.#tails,
@@ -154,6 +169,7 @@ export class Gateway implements Deadline {
     });
     const operations = this.#createOperations(routing);
     this.operations = operations;
+    this.#proxyServer = new ProxyServer(settings, { ...proxy, routing, produce: operations.produce, tails: this.#tails });
     this.#connectionPorts = {
       operations,
       subscriptions: this.#subscriptions,
@@ -191,9 +207,22 @@ export class Gateway implements Deadline {
       fetch: this.#fetch,
       connectionsCount: () => this.#connections.size,
     });
-    ports.cluster.onChange((changed) => {
-      if (!this.#isClosed) this.#subscriptions.onTopicsChanged(changed.map(({ name }) => name));
-    });
+    ports.cluster.onChange((changed) => this.#onViewChanged(changed));
+  }
+
+  /** Ends what went to former leaders first, so that it continues on the new ones before anything newer starts. */
+  #onViewChanged(changed: readonly Pick<TopicRoute, 'name' | 'topicId'>[]): void {
+    if (this.#isClosed) return;
+    this.#proxyClient.onViewChanged(changed);
+    if (changed.length > 0) this.#tails.endStale((routed) => this.#leaders.isCurrent(routed));
+    this.#subscriptions.onTopicsChanged(changed.map(({ name }) => name));
+    this.#leaders.wake();
+    this.#proxyServer.onViewChanged();
+  }
+
+  /** Takes over a proxy connection from a gateway of node `nodeId`. */
+  acceptProxy(socket: PeerSocket, nodeId: number): void {
+    this.#proxyServer.accept(socket, nodeId);
   }
 
   /** Starts listening. Returns the bound port or an error message. */
@@ -221,6 +250,8 @@ export class Gateway implements Deadline {
     this.#listener.drain(options.reconnectAfterMs);
     for (const connection of [...this.#connections]) connection.sendGoodbye(reason, options.reconnectAfterMs);
     this.kafkaServer?.drain();
+    this.#proxyServer.drain();
+    this.#leaders.drain();
     this.#fetch.completeAll();
     const endMs = this.#ports.clock.monotonicMs() + options.waitMs;
     while (this.#hasRequestsInFlight() && this.#ports.clock.monotonicMs() < endMs) {
@@ -244,6 +275,9 @@ export class Gateway implements Deadline {
     this.#listener.close();
     this.kafkaServer?.close();
     for (const connection of [...this.#connections]) connection.onClosed();
+    this.#leaders.drain();
+    this.#proxyServer.close();
+    this.#proxyClient.close();
     this.#deadlines.close();
   }
 
@@ -271,13 +305,13 @@ export class Gateway implements Deadline {
   #hasRequestsInFlight(): boolean {
     for (const connection of this.#connections) if (connection.hasRequests) return true;
     if ((this.kafkaServer?.connectionsCount ?? 0) > 0) return true;
-    return this.#listener.hasRequests;
+    return this.#proxyServer.hasWrites || this.#listener.hasRequests;
   }
 
-  #createSubscriptions(routing: Routing, framer: Framer): Subscriptions {
+  #createSubscriptions(framer: Framer): Subscriptions {
     const { limits, readsMax, partitionsPerConnectionMax } = this.#settings;
     return new Subscriptions({
-      routing,
+      leaders: this.#leaders,
       tails: this.#tails,
       sendBudget: this.#sendBudget,
       deadlines: this.#deadlines,
@@ -314,11 +348,13 @@ export class Gateway implements Deadline {
     const missing = new MissingTopics(routing, commands, this.#settings.waitingSizeMax / 4);
     const count = this.#metrics.produce;
     const deadlines = this.#deadlines;
+    const leaders = this.#leaders;
     const { batchSizeMax } = limits;
-    const produce = new Produce({ routing, missing, node, deadlines, batchSizeMax, clock, recordWork, count });
+    const produce = new Produce({ leaders, missing, node, deadlines, batchSizeMax, clock, recordWork, count });
     const groups = new Groups({ routing, commands, coordinators });
     return {
       routing,
+      leaders,
       commands,
       nodeCommands,
       missing,

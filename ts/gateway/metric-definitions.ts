@@ -7,6 +7,9 @@ import { requestNames } from './websocket/messages/names.js';
 /** The places where bytes are copied, in the order in which a record passes through them. */
 export const copySites = ['kafka-receive', 'waiting', 'shard', 'frame', 'library', 'kafka-send'] as const;
 
+export const proxyRoles = ['sent', 'served'] as const;
+export const proxyDirections = ['sent', 'received'] as const;
+
 /** Values of the `error` label for rejected batches. `other` covers failed topic auto-creation and invalid requests. */
 export const rejectionErrors = [
   'batch-too-large',
@@ -24,6 +27,9 @@ export const rejectionErrors = [
   'invalid-topic',
   'stale-topic-id',
   'not-leader',
+  'leader-not-available',
+  'leader-changed',
+  'not-enough-replicas-after-append',
   'disk-full',
   'storage-failed',
   'unconfirmed',
@@ -167,6 +173,23 @@ export const gatewayMetricDefinitions = {
   ),
   kafkaConnections: gauge('gateway_kafka_connections', 'none', 'Open Kafka connections.'),
   kafkaOpened: counter('gateway_kafka_connections_opened', 'none', 'Kafka connections accepted.'),
+  proxyRequests: counter(
+    'gateway_proxy_requests',
+    'none',
+    'Requests for WebSocket and REST clients that crossed between nodes, by role. sent: to a leader on another node. served: as the leader, for another node.',
+    valuesOf('role', proxyRoles),
+  ),
+  proxyBytes: counter(
+    'gateway_proxy',
+    'bytes',
+    'Bytes on the connections that carry WebSocket and REST requests between nodes, by direction.',
+    valuesOf('direction', proxyDirections),
+  ),
+  proxyLost: counter(
+    'gateway_proxy_connections_lost',
+    'none',
+    'Connections to a leader on another node that ended or fell silent while requests or subscriptions used them.',
+  ),
   kafkaRejected: counter(
     'gateway_kafka_connections_rejected',
     'none',

@@ -3,8 +3,9 @@ import { closeCodes } from '../wire/websocket/frames.js';
 import { closeReasons, rejectCodes } from './kafka/close-reasons.js';
 import type { FastPathCounters } from './kafka/fast-path.js';
 import type { KafkaServerMetrics, NetCounters } from './kafka/server.js';
-import { copySites, gatewayMetricDefinitions, rejectionErrors } from './metric-definitions.js';
+import { copySites, gatewayMetricDefinitions, proxyDirections, proxyRoles, rejectionErrors } from './metric-definitions.js';
 import type { ProduceCounts } from './operations/produce.js';
+import type { ProxyCounts } from './proxy/channel.js';
 import type { ConnectionCounts } from './websocket/connection.js';
 import { type Rejection, rejectionKinds } from './websocket/listener.js';
 import { type RequestName, requestNames } from './websocket/messages/names.js';
@@ -37,6 +38,7 @@ export class GatewayMetrics implements ConnectionCounts {
   readonly produce: ProduceCounts;
   readonly #produceTime;
   readonly kafka: KafkaServerMetrics;
+  readonly proxy: ProxyCounts;
   /** Bytes of fast-path messages already added to the `received` counter. */
   #messagesSize = 0;
 
@@ -56,6 +58,7 @@ export class GatewayMetrics implements ConnectionCounts {
     this.#produceTime = writer.histogram('produceTime');
     this.produce = { recordLatency: (ms) => this.#produceTime.observe(ms / 1000), rejected: rejectionCounter(writer) };
     this.kafka = kafkaServerMetrics(writer);
+    this.proxy = proxyCounts(writer);
   }
 
   received(size: number): void {
@@ -177,6 +180,16 @@ function rejectionCounter(writer: MetricsWriter): ProduceCounts['rejected'] {
   const count = labeledCounter(writer, 'batchesRejected', rejectionErrors);
   const known: ReadonlySet<string> = new Set(rejectionErrors);
   return (error) => count(known.has(error) ? (error as (typeof rejectionErrors)[number]) : 'other');
+}
+
+function proxyCounts(writer: MetricsWriter): ProxyCounts {
+  const bytes = new Map(proxyDirections.map((direction, index) => [direction, writer.counter('proxyBytes', index)]));
+  const lost = writer.counter('proxyLost');
+  return {
+    request: labeledCounter(writer, 'proxyRequests', proxyRoles),
+    bytes: (direction, size) => bytes.get(direction)?.add(size),
+    lost: () => lost.add(),
+  };
 }
 
 function kafkaServerMetrics(writer: MetricsWriter): KafkaServerMetrics {

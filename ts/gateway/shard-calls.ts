@@ -1,4 +1,4 @@
-import type { Appended, AppendSubmitStatus, Failure, ShardPort, SubmitStatus } from '../model/ports.js';
+import type { Acks, Appended, AppendSubmitStatus, Failure, ShardPort, SubmitStatus } from '../model/ports.js';
 import type { Result } from '../model/result.js';
 import { type CallLimits, CallQueue, type SubmitResult } from './call-queue.js';
 import type { SequenceCheck } from './operations/sequence-guard.js';
@@ -40,16 +40,17 @@ export class ShardCalls {
     batch: Uint8Array,
     done: (result: Result<Appended, Failure>) => void,
     sequenceCheck?: Pick<SequenceCheck, 'rejection'>,
+    acks: Acks = 'all',
   ): SubmitResult {
     let status: AppendSubmitStatus | undefined;
     if (!this.#appends.mustQueue(handle)) {
-      status = this.#append(handle, batch, done);
+      status = this.#append(handle, batch, done, acks);
       if (status === 'accepted') return 'started';
       if (status === 'closed' || status === 'unordered') return status;
     }
     // The queued copy is passed as an argument. If the closure captured it, it would stay alive as long as the queue entry,
     // even after cancellation.
-    const call = (copy: Uint8Array) => this.#append(handle, copy, done);
+    const call = (copy: Uint8Array) => this.#append(handle, copy, done, acks);
     // An earlier batch of the same producer may be abandoned while this one is queued.
     const rejection = () => sequenceCheck?.rejection();
     const waiting = { partition: handle, batch, call, rejection, fail: (error: Failure) => done({ ok: false, error }) };
@@ -64,8 +65,8 @@ export class ShardCalls {
     this.#appends.rejectAll(failure);
   }
 
-  #append(handle: number, batch: Uint8Array, done: (result: Result<Appended, Failure>) => void): AppendSubmitStatus {
-    const status = this.port.append(handle, batch, done);
+  #append(handle: number, batch: Uint8Array, done: (result: Result<Appended, Failure>) => void, acks: Acks): AppendSubmitStatus {
+    const status = this.port.append(handle, batch, done, acks);
     if (status === 'accepted' || status === 'unordered') this.#sentSize += batch.length;
     return status;
   }

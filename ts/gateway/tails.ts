@@ -1,15 +1,19 @@
 import type { Failure, PartitionDescription, PartitionOffsets, Tail } from '../model/ports.js';
-import type { Result } from '../model/result.js';
+import { failed, type Result } from '../model/result.js';
+import { remoteShard } from './leaders.js';
 import type { RoutedPartition } from './routing.js';
 
 /** Each sweep refreshes the log start offset of one in this many watched partitions. */
 const logStartRefreshSweeps = 10;
 
+const moved: Failure = { error: 'not-leader' };
+
 /** A listener that is notified when a partition's high watermark advances. */
 export interface TailFollower {
   /**
    * Called once with the partition's current offsets, possibly before `follow` returns. All `onTail` calls continue from
-   * those offsets.
+   * those offsets. If the watch ends, for example because the partition has a new leader, this is called again with the
+   * failure, and the follower no longer follows.
    */
   onOpened(ends: Result<PartitionOffsets, Failure>): void;
   onTail(tail: Tail): void;
@@ -29,6 +33,8 @@ class TailWatch {
   /** The number of sweeps that the watch survives without followers. */
   sweepsLeft = 0;
   isClosed = false;
+  /** Set if the partition's route changed while the watch was opening. */
+  isStale = false;
 
   constructor(routed: RoutedPartition) {
     this.routed = routed;
@@ -89,8 +95,9 @@ export class Tails {
     const watch = new TailWatch(routed);
     watch.add(follower);
     this.#watches.set(key, watch);
+    const onEnded = (failure: Failure) => this.#end(key, watch, failure);
     routed.calls.call<PartitionOffsets>(
-      (port, done) => port.watch(routed.route.handle, (tail) => this.#onTail(watch, tail), done),
+      (port, done) => port.watch(routed.route.handle, (tail) => this.#onTail(watch, tail), done, onEnded),
       (result) => this.#onOpened(key, watch, result),
     );
   }
@@ -123,6 +130,15 @@ export class Tails {
       onTail: () => undefined,
     };
     this.follow(routed, follower);
+  }
+
+  /** Called after a change of the view. Ends the watches of local partitions that have a new route or leader epoch. */
+  endStale(isCurrent: (routed: RoutedPartition) => boolean): void {
+    for (const [key, watch] of [...this.#watches]) {
+      if (watch.routed.route.shard === remoteShard || isCurrent(watch.routed)) continue;
+      if (watch.ends === undefined) watch.isStale = true;
+      else this.#end(key, watch, moved);
+    }
   }
 
   /** Called periodically. Closes unused watches and refreshes the log start offsets of paused ones. */
@@ -161,7 +177,17 @@ export class Tails {
     watch.routed.calls.port.unwatch(watch.routed.route.handle);
   }
 
+  #end(key: number, watch: TailWatch, failure: Failure): void {
+    if (watch.isClosed) return;
+    this.#close(key, watch);
+    for (const follower of [...watch.followers]) follower.onOpened(failed(failure));
+  }
+
   #onOpened(key: number, watch: TailWatch, result: Result<PartitionOffsets, Failure>): void {
+    if (result.ok && watch.isStale) {
+      this.#end(key, watch, moved);
+      return;
+    }
     if (!result.ok) {
       watch.isClosed = true;
       this.#watches.delete(key);
@@ -186,5 +212,5 @@ const shardsMax = 256;
 
 // The key is a number for speed: a fetch of thousands of partitions looks up one key for each.
 function keyOf({ route }: RoutedPartition): number {
-  return route.handle * shardsMax + route.shard;
+  return route.handle * (shardsMax + 1) + route.shard - remoteShard;
 }

@@ -229,6 +229,13 @@ export interface KnownProducer {
 }
 
 export interface PartitionDescription extends PartitionOffsets {
+  /**
+   * False on a follower, and on a new leader until its high watermark has reached the start of its epoch. An earlier leader
+   * may have reported a higher one, so it must not be given out as the latest offset (KIP-207).
+   */
+  readonly isHighWatermarkKnown: boolean;
+  /** The highest position that a consumer can have reached. Between the high watermark and here, it waits. */
+  readonly logEnd: Offset;
   readonly leaderEpoch: number;
   readonly size: number;
   readonly segmentsCount: number;
@@ -288,6 +295,7 @@ export interface ShardPort {
     leaderEpoch: number,
     done: (result: Result<{ readonly leaderEpoch: number; readonly end: Offset }, Failure>) => void,
   ): SubmitStatus;
+  /** Unlike every other call, this one also works on a replica that this node does not lead. */
   describe(handle: number, done: (result: Result<PartitionDescription, Failure>) => void): SubmitStatus;
   /**
    * Advances the log start offset to `to`, or to the high watermark if `to` is undefined. Responds with the log start
@@ -299,8 +307,16 @@ export interface ShardPort {
    * returned.
    */
   producers(handle: number, done: (result: Result<readonly KnownProducer[], Failure>) => void): SubmitStatus;
-  /** Calls `tail` whenever the high watermark advances, until `unwatch`. Each gateway may have one watcher per partition. */
-  watch(handle: number, tail: (tail: Tail) => void, done: (result: Result<PartitionOffsets, Failure>) => void): SubmitStatus;
+  /**
+   * Calls `tail` whenever the high watermark advances, until `unwatch`. Each gateway may have one watcher per partition. A
+   * shard of another node calls `ended` if it cannot continue.
+   */
+  watch(
+    handle: number,
+    tail: (tail: Tail) => void,
+    done: (result: Result<PartitionOffsets, Failure>) => void,
+    ended?: (failure: Failure) => void,
+  ): SubmitStatus;
   unwatch(handle: number): void;
   /** Calls back once, when a call that was not accepted is worth retrying. */
   onSpace(callback: () => void): void;

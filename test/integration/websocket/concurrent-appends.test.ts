@@ -10,6 +10,7 @@ import type { Offset } from '../../../ts/model/offset.js';
 import type { Failure, ReadResult, SubmitStatus } from '../../../ts/model/ports.js';
 import type { Result } from '../../../ts/model/result.js';
 import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
+import { localLeaders } from '../../support/gateway/local-leaders.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 
@@ -21,15 +22,17 @@ function harness(shard = new MemoryShard()) {
   const routing = new Routing(cluster, [new ShardCalls(shard, { sizeMax: 1000, countMax: 10 })]);
   const handle = cluster.topics.get('t')?.partitions[0]?.handle ?? -1;
   const store = (size = 10, timestampMs = 0) => shard.store(handle, 1, new Uint8Array(size), timestampMs);
-  return { shard, routing, store, partition: shard.partition(handle) };
+  const clock = new ManualClock();
+  const leaders = localLeaders(routing, new Deadlines(clock), clock);
+  return { shard, leaders, store, partition: shard.partition(handle) };
 }
 
 test('a timestamp lookup with no match returns an offset before any concurrent append', () => {
-  const { shard, routing, store } = harness();
+  const { shard, leaders, store } = harness();
   for (let count = 0; count < 3; count++) store();
   const results: Result<ListedOffsets, Failure>[] = [];
   const request = { topic: 't', partitions: [0], at: { at: 'timestamp', timestampMs: 50 } } as const;
-  listOffsets(routing, request, (listed) => results.push(listed));
+  listOffsets(leaders, request, (listed) => results.push(listed));
   shard.runOne(0);
   // Whatever this record's timestamp, a consumer that starts at the returned offset must read it.
   store(10, 40);
@@ -64,7 +67,7 @@ class LateReads extends MemoryShard {
 
 test('a waiting fetch counts data appended during its read', () => {
   const shard = new LateReads();
-  const { routing, store, partition } = harness(shard);
+  const { leaders, store, partition } = harness(shard);
   const fetch = new Fetch(portsOf(new MemoryBudget(1000)));
   const results: Result<Fetched, Failure>[] = [];
   const where = { topic: 't', partition: 0, offset: 0 as Offset, topicId: undefined, leaderEpoch: undefined };
@@ -73,7 +76,7 @@ test('a waiting fetch counts data appended during its read', () => {
     shard.delayedResults.shift()?.();
     shard.runAll();
   };
-  fetchPartition({ routing, fetch }, { ...where, sizeMax: 1000, sizeMin: 300, waitMs: 30_000 }, (fetched) =>
+  fetchPartition({ leaders, fetch }, { ...where, sizeMax: 1000, sizeMin: 300, waitMs: 30_000 }, (fetched) =>
     results.push(fetched),
   );
   completeRead();
@@ -90,10 +93,10 @@ test('a waiting fetch counts data appended during its read', () => {
 });
 
 test('a WebSocket fetch is served while Kafka clients hold all fetch memory, also when an append wakes it', () => {
-  const { shard, routing, store, partition } = harness();
+  const { shard, leaders, store, partition } = harness();
   const memory = new MemoryBudget(1000);
   memory.reserve(1000, () => undefined);
-  const operations = { routing, fetch: new Fetch(portsOf(memory)) };
+  const operations = { leaders, fetch: new Fetch(portsOf(memory)) };
   const results: Result<Fetched, Failure>[] = [];
   const where = {
     topic: 't',

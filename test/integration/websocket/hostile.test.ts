@@ -18,6 +18,7 @@ import { ok } from '../../../ts/model/result.js';
 import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
 import type { ClientMessage } from '../../../ts/wire/proto/generated/messages.js';
 import { type Draft, decodeClientMessage, decodeServerMessage, encodeClientMessage } from '../../../ts/wire/proto/messages.js';
+import { localLeaders } from '../../support/gateway/local-leaders.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { newProduce } from '../../support/gateway/produce-operation.js';
@@ -65,8 +66,9 @@ class Harness implements Socket {
     const { clock, deadlines, sendBudget, tails, cluster } = this;
     const routing = new Routing(cluster, [new ShardCalls(this.shard, { sizeMax: 5000, countMax: 10 })]);
     const framer = new Framer(() => undefined);
+    const leaders = localLeaders(routing, deadlines, clock);
     this.subscriptions = new Subscriptions({
-      routing,
+      leaders,
       tails,
       sendBudget,
       deadlines,
@@ -109,6 +111,7 @@ class Harness implements Socket {
     this.connection = new Connection(this, {
       operations: {
         routing,
+        leaders,
         commands: cluster,
         nodeCommands,
         missing,

@@ -12,6 +12,7 @@ import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subs
 import { Tails } from '../../../ts/gateway/tails.js';
 import type { Offset } from '../../../ts/model/offset.js';
 import type { PartitionRoute, TopicRoute } from '../../../ts/model/ports.js';
+import { localLeaders } from '../../support/gateway/local-leaders.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 
@@ -262,7 +263,7 @@ class Harness {
     const settings = { sizeMax: options.budget, roundSizeMax: options.round, stallMsMin: 1000, unreadSizeMax: 1000 };
     this.sendBudget = new SendBudget(settings, this.clock, this.deadlines);
     this.subscriptions = new Subscriptions({
-      routing: new Routing(this.cluster, [calls]),
+      leaders: localLeaders(new Routing(this.cluster, [calls]), this.deadlines, this.clock),
       tails: this.tails,
       sendBudget: this.sendBudget,
       deadlines: this.deadlines,

@@ -6,6 +6,7 @@ import type {
   ConfigChange,
   Failure,
   NewTopic,
+  PartitionRoute,
   SystemClock,
   TopicRoute,
 } from '../../../ts/model/ports.js';
@@ -113,6 +114,18 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
   grow(name: string, partitions: number): void {
     const topic = this.topics.get(name);
     if (topic !== undefined) this.#route(topic, partitions);
+  }
+
+  changePartition(name: string, partition: number, change: Partial<PartitionRoute>): void {
+    const topic = this.topics.get(name);
+    if (topic === undefined) return;
+    const partitions = topic.partitions.map((route) => (route.partition === partition ? { ...route, ...change } : route));
+    this.topics.set(name, { ...topic, partitions });
+    this.#notify(topic);
+  }
+
+  notifyOfNodes(): void {
+    for (const callback of this.#callbacks) callback([]);
   }
 
   #notify({ name, topicId }: TopicRoute): void {

@@ -138,11 +138,11 @@ export class MemoryShard implements ShardPort {
     if (this.held.has(handle)) return 'blocked';
     if (this.isFull) return 'full';
     const bytes = batch.slice();
-    this.#later('append', () => done(this.#append(handle, bytes)));
+    this.#later('append', () => done(this.appendNow(handle, bytes)));
     return 'accepted';
   }
 
-  #append(handle: number, bytes: Uint8Array): Result<Appended, Failure> {
+  protected appendNow(handle: number, bytes: Uint8Array): Result<Appended, Failure> {
     if (this.appendFailure !== undefined) return failed(this.appendFailure);
     if (bytes.length < layout.headerSize || bytes[layout.magic] !== 2) return failed({ error: 'corrupt-batch' });
     const partition = this.partition(handle);
@@ -221,7 +221,8 @@ export class MemoryShard implements ShardPort {
     return this.#call('describe', () => {
       const partition = this.partition(handle);
       const size = partition.batches.reduce((sum, { bytes }) => sum + bytes.length, 0);
-      done(ok({ ...partition.ends, leaderEpoch: partition.leaderEpoch, size, segmentsCount: 1 }));
+      const { ends, leaderEpoch } = partition;
+      done(ok({ ...ends, logEnd: ends.highWatermark, isHighWatermarkKnown: true, leaderEpoch, size, segmentsCount: 1 }));
     });
   }
 

@@ -24,9 +24,21 @@ import { library, type Transport } from './transports.js';
 /** A real-time clock that a test can also jump forward. */
 class SkippingClock implements SystemClock {
   #skippedMs = 0;
+  readonly #timers = new Set<{ readonly atMs: number; readonly fire: () => void }>();
 
   skip(ms: number): void {
     this.#skippedMs += ms;
+  }
+
+  /** Like `skip`, but also fires the timers that become due, in order. */
+  advance(ms: number): void {
+    const endMs = this.monotonicMs() + ms;
+    for (;;) {
+      const [next] = [...this.#timers].filter(({ atMs }) => atMs <= endMs).sort((a, b) => a.atMs - b.atMs);
+      this.skip(Math.max(0, (next?.atMs ?? endMs) - this.monotonicMs()));
+      if (next === undefined) return;
+      next.fire();
+    }
   }
 
   monotonicMs(): number {
@@ -42,8 +54,18 @@ class SkippingClock implements SystemClock {
   }
 
   after(delayMs: number, callback: () => void): () => void {
-    const timer = setTimeout(callback, delayMs);
-    return () => clearTimeout(timer);
+    const cancel = () => {
+      clearTimeout(timeout);
+      this.#timers.delete(timer);
+    };
+    const fire = () => {
+      cancel();
+      callback();
+    };
+    const timer = { atMs: this.monotonicMs() + delayMs, fire };
+    const timeout = setTimeout(fire, delayMs);
+    this.#timers.add(timer);
+    return cancel;
   }
 }
 
@@ -105,8 +127,8 @@ class NativeSockets implements WebSocketSockets {
 
 export class TestGateway {
   readonly clock = new SkippingClock();
-  readonly cluster = new MemoryCluster();
-  readonly shard = new MemoryShard();
+  readonly cluster: MemoryCluster;
+  readonly shard: MemoryShard;
   readonly gateway: Gateway;
   readonly faults: unknown[] = [];
   readonly reasons: string[] = [];
@@ -125,12 +147,17 @@ export class TestGateway {
     settings: Partial<GatewaySettings> = {},
     connectionLimiter = createConnectionLimiter(10_000),
     transport: Transport = 'native',
+    { cluster, shard } = { cluster: new MemoryCluster(), shard: new MemoryShard() },
   ) {
+    this.cluster = cluster;
+    this.shard = shard;
     const { messageSizeMax } = settings.limits ?? defaultSettings.limits;
     this.#sockets = transport !== 'library' ? new NativeSockets(messageSizeMax, connectionLimiter, this.clock) : undefined;
     this.gateway = new Gateway(
       { ...defaultSettings, port: 0, ...settings },
       {
+        gateway: 0,
+        shardOf: () => 0,
         shards: [this.shard],
         coordinators: [],
         commands: this.cluster,

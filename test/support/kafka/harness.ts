@@ -35,6 +35,7 @@ import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
 import type { Api } from '../../../ts/wire/kafka/api.js';
 import type { Decoded, Encodable, Fields } from '../../../ts/wire/kafka/field.js';
 import { Reader } from '../../../ts/wire/kafka/reader.js';
+import { localLeaders } from '../gateway/local-leaders.js';
 import { newProduce } from '../gateway/produce-operation.js';
 import { openDirectory, opened } from '../store.js';
 import { toWireBytes } from './messages.js';
@@ -156,6 +157,7 @@ export class KafkaHarness implements Peer {
     };
     this.operations = {
       routing,
+      leaders: localLeaders(routing, deadlines, clock),
       commands: controller,
       nodeCommands: { setLogLevel: async () => ok(undefined), listConnections: async () => ok([]) },
       missing,

@@ -190,7 +190,9 @@ export class DataThread {
   }
 
   #adopt(connection: AcceptedConnection): void {
-    closeSync(connection.descriptor);
+    const [gateway] = this.gateways;
+    if (connection.plane.kind === 'proxy' && gateway !== undefined) gateway.acceptProxy(connection);
+    else closeSync(connection.descriptor);
   }
 
   async #listen(): Promise<void> {

@@ -2,10 +2,12 @@ import type { Offset } from '../../model/offset.js';
 import type { Failure } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { concatBytes } from '../../wire/concat.js';
+import { leaderWaitMs } from '../leader-waits.js';
+import { mustWait } from '../leaders.js';
 import type { ListedOffsets } from '../operations/list-offsets.js';
 import { listOffsets } from '../operations/list-offsets.js';
 import { fetchPartition } from '../operations/partition-fetch.js';
-import type { ProduceResult } from '../operations/produce.js';
+import type { ProduceEntry, ProduceResult, StoredBatch } from '../operations/produce.js';
 import type { Start } from '../operations/start.js';
 import { isNonNegativeInteger, jsonBody, unknownField } from './body.js';
 import type { HttpRequest, HttpResponse } from './message.js';
@@ -120,22 +122,42 @@ interface StoreRequest {
   readonly partitions: number;
 }
 
-function store(context: RouteContext, { topic, acks, records, partitions }: StoreRequest): Promise<HttpResponse> {
+async function store(context: RouteContext, { topic, acks, records, partitions }: StoreRequest): Promise<HttpResponse> {
   const byPartition = [...assignPartitions(records, partitions, context.rotation())];
   const entries = byPartition.map(([partition, { records: group }]) => ({ topic, partition, batch: batchOf(group) }));
-  return new Promise((resolve) => {
-    context.operations.produce.start({ acks, timeoutMs, minDurability: undefined, createsTopics: true, entries }, (results) => {
-      const recordResults = new Array<object>(records.length);
-      for (const [at, [partition, { indexes }]] of byPartition.entries()) {
-        for (const [delta, index] of indexes.entries())
-          recordResults[index] = resultOf(partition, delta, results[at] as ProduceResult);
-      }
-      const [first] = results;
-      // If the request had only one batch and it failed, report that failure in the HTTP status.
-      const isOneFailure = first !== undefined && !first.ok && results.length === 1;
-      resolve(isOneFailure ? failure(first.error) : json(200, { results: recordResults }));
-    });
-  });
+  const results = await produceAll(context, acks, entries);
+  const recordResults = new Array<object>(records.length);
+  for (const [at, [partition, { indexes }]] of byPartition.entries()) {
+    for (const [delta, index] of indexes.entries())
+      recordResults[index] = resultOf(partition, delta, results[at] as ProduceResult);
+  }
+  const [first] = results;
+  // If the request had only one batch and it failed, report that failure in the HTTP status.
+  const isOneFailure = first !== undefined && !first.ok && results.length === 1;
+  return isOneFailure ? failure(first.error) : json(200, { results: recordResults });
+}
+
+/**
+ * Sends a batch again if a leader that had just resigned rejected it. That is safe here: the batch was not stored, and a
+ * request has only one batch for each partition.
+ */
+async function produceAll(
+  { operations: { produce, leaders, clock } }: RouteContext,
+  acks: StoreRequest['acks'],
+  entries: readonly ProduceEntry[],
+): Promise<readonly ProduceResult[]> {
+  const request = { acks, timeoutMs, minDurability: undefined, createsTopics: true, forwards: true };
+  const endMs = clock.monotonicMs() + leaderWaitMs;
+  const results = await new Promise<readonly ProduceResult[]>((resolve) => produce.start({ ...request, entries }, resolve));
+  const resend = (entry: ProduceEntry) =>
+    new Promise<ProduceResult>((resolve) =>
+      leaders.withLeader<StoredBatch | undefined>(
+        { topic: entry.topic, partition: entry.partition, waitMs: endMs - clock.monotonicMs() },
+        (_, done) => produce.start({ ...request, entries: [entry] }, ([result]) => done(result as ProduceResult)),
+        resolve,
+      ),
+    );
+  return Promise.all(results.map((result, index) => (mustWait(result) ? resend(entries[index] as ProduceEntry) : result)));
 }
 
 function resultOf(partition: number, delta: number, result: ProduceResult): object {
@@ -243,7 +265,7 @@ async function firstOffset(
 ): Promise<Result<Offset, Failure>> {
   if (start.at === 'offset') return ok(start.offset);
   const listed = await new Promise<Result<ListedOffsets, Failure>>((resolve) => {
-    listOffsets(operations.routing, { topic, partitions: [partition], at: start }, resolve);
+    listOffsets(operations.leaders, { topic, partitions: [partition], at: start }, resolve);
   });
   if (!listed.ok) return listed;
   const [first] = listed.value.offsets;

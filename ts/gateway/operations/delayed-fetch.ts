@@ -300,6 +300,8 @@ export class DelayedFetch implements Deadline {
 
   #onArrived(index: number, size: number, ends: PartitionOffsets | undefined, held: Tail['held']): void {
     this.#ends[index] = ends;
+    // The entry's watch has failed or ended, so nothing would wake the fetch again.
+    if (ends === undefined) this.#isLast = true;
     if (this.#canRespondFromTail(size)) {
       const batches = held?.();
       if (ends !== undefined && batches?.base === this.#request.entries[index]?.offset) {

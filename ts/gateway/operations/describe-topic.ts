@@ -1,6 +1,8 @@
+import { noNode } from '../../model/cluster.js';
 import type { ErrorName } from '../../model/errors.js';
 import type { Failure, PartitionDescription, TopicRoute } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import type { RoutedPartition } from '../routing.js';
 import type { Operations } from './operations.js';
 
 /** A partition's log, as its leader reports it. */
@@ -23,7 +25,7 @@ const leaderErrors: ReadonlySet<ErrorName> = new Set(['not-leader', 'leader-not-
 
 /** Describes a topic with the current offsets and sizes of its partitions. Fails if a partition on this node has an error. */
 export function describeTopic(
-  { routing, clock }: Pick<Operations, 'routing' | 'clock'>,
+  { routing, leaders, clock }: Pick<Operations, 'routing' | 'leaders' | 'clock'>,
   name: string,
   done: (result: Result<TopicUsage, Failure>) => void,
 ): void {
@@ -54,11 +56,17 @@ export function describeTopic(
       if (result.ok) usage.set(route.partition, usageOf(result.value));
       finish(!result.ok && isLocal && !leaderErrors.has(result.error.error) ? result.error : undefined);
     };
-    const found = routing.findInTopic(topic, route.partition);
-    if (found.ok) found.value.calls.call((port, callback) => port.describe(found.value.route.handle, callback), onResult);
-    else onResult(found);
+    const request = { topic: name, partition: route.partition, waitMs: route.leader === noNode ? 0 : remoteWaitMs };
+    leaders.withLeader(request, describePartition, onResult);
   }
   finish();
+}
+
+function describePartition(
+  { calls, route }: RoutedPartition,
+  done: (result: Result<PartitionDescription, Failure>) => void,
+): void {
+  calls.call((port, callback) => port.describe(route.handle, callback), done);
 }
 
 function usageOf({ logStart, highWatermark, size, segmentsCount, replication }: PartitionDescription): PartitionUsage {

@@ -2,8 +2,8 @@ import type { TopicId } from '../../model/ids.js';
 import type { Offset } from '../../model/offset.js';
 import type { Failure, FoundOffset, PartitionDescription } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
-import type { RoutedPartition, Routing } from '../routing.js';
-import { findStart, type Start } from './start.js';
+import type { Leaders } from '../leaders.js';
+import { findStartWithin, type Start, type StartLookup } from './start.js';
 
 export interface ListedOffset {
   readonly offset: Offset;
@@ -22,11 +22,11 @@ export interface ListedOffsets {
  * returns.
  */
 export function listOffsets(
-  routing: Routing,
+  leaders: Leaders,
   request: { readonly topic: string; readonly partitions: readonly number[]; readonly at: Start },
   done: (result: Result<ListedOffsets, Failure>) => void,
 ): void {
-  const topic = routing.topic(request.topic);
+  const topic = leaders.routing.topic(request.topic);
   if (topic === undefined) {
     done(failed({ error: 'unknown-topic' }));
     return;
@@ -49,33 +49,35 @@ export function listOffsets(
     done(ok({ topicId: topic.topicId, offsets }));
     return;
   }
+  const startedMs = leaders.clock.monotonicMs();
   for (const [index, partition] of wanted.entries()) {
-    const found = routing.findInTopic(topic, partition);
-    if (!found.ok) onResult(index, partition, found);
-    else listOne(found.value, request.at, (result) => onResult(index, partition, result));
+    leaders.withLeader<ListedOffset>(
+      { topic: topic.name, partition },
+      (routed, onListed) => listOne({ routed, start: request.at, hasCaughtUp: leaders.hasCaughtUp(startedMs) }, onListed),
+      (result) => onResult(index, partition, result),
+    );
   }
 }
 
-function listOne(routed: RoutedPartition, at: Start, done: (result: Result<ListedOffset, Failure>) => void): void {
-  const { calls, route } = routed;
+function listOne(lookup: StartLookup, done: (result: Result<ListedOffset, Failure>) => void): void {
+  const { calls, route } = lookup.routed;
   calls.call<PartitionDescription>(
     (port, callback) => port.describe(route.handle, callback),
     (described) => {
       if (!described.ok) done(described);
-      else if (at.at === 'timestamp') findByTimestamp(routed, at.timestampMs, described.value, done);
-      else findPosition(routed, at, described.value, done);
+      else if (lookup.start.at === 'timestamp') findByTimestamp(lookup, lookup.start.timestampMs, described.value, done);
+      else findPosition(lookup, described.value, done);
     },
   );
 }
 
 function findPosition(
-  routed: RoutedPartition,
-  at: Start,
-  ends: PartitionDescription,
+  lookup: StartLookup,
+  log: PartitionDescription,
   done: (result: Result<ListedOffset, Failure>) => void,
 ): void {
-  const { leaderEpoch } = ends;
-  findStart(routed, ends, at, (start) => {
+  const { leaderEpoch } = log;
+  findStartWithin(lookup, log, (start) => {
     done(start.ok ? ok({ offset: start.value.offset, timestampMs: undefined, leaderEpoch }) : start);
   });
 }
@@ -85,13 +87,18 @@ function findPosition(
  * match.
  */
 function findByTimestamp(
-  { calls, route }: RoutedPartition,
+  lookup: StartLookup,
   timestampMs: number,
-  { highWatermark, leaderEpoch }: PartitionDescription,
+  log: PartitionDescription,
   done: (result: Result<ListedOffset, Failure>) => void,
 ): void {
+  const { calls, route } = lookup.routed;
   calls.call<FoundOffset | undefined>(
     (port, callback) => port.find(route.handle, timestampMs, callback),
-    (found) => done(found.ok ? ok(found.value ?? { offset: highWatermark, timestampMs: undefined, leaderEpoch }) : found),
+    (found) => {
+      if (!found.ok) done(found);
+      else if (found.value !== undefined) done(ok(found.value));
+      else findPosition({ ...lookup, start: { at: 'end' } }, log, done);
+    },
   );
 }

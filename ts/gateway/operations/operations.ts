@@ -1,4 +1,5 @@
 import type { Clock, ClusterCommands, NodeCommands, NodeView } from '../../model/ports.js';
+import type { Leaders } from '../leaders.js';
 import type { Routing } from '../routing.js';
 import type { SessionLimits } from '../websocket/session.js';
 import type { Fetch } from './fetch.js';
@@ -9,6 +10,7 @@ import type { Produce } from './produce.js';
 /** The protocol-independent operations that the Kafka, WebSocket and HTTP handlers share. */
 export interface Operations {
   readonly routing: Routing;
+  readonly leaders: Leaders;
   readonly commands: ClusterCommands;
   readonly nodeCommands: NodeCommands;
   readonly missing: MissingTopics;

@@ -5,10 +5,18 @@ import { assert } from '../../model/assert.js';
 import type { Offset } from '../../model/offset.js';
 import type { Batches, Failure, HeldBatches, PartitionDescription, PartitionOffsets } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import { leaderWaitMs } from '../leader-waits.js';
 import type { RoutedPartition } from '../routing.js';
 import type { FetchRequest } from './fetch-types.js';
 import type { Operations } from './operations.js';
-import { type Divergence, findCommonOffset, type Position } from './start.js';
+import {
+  checkViewIsCurrent,
+  type Divergence,
+  findCommonOffset,
+  type Position,
+  readableEndOf,
+  type StartLookup,
+} from './start.js';
 
 export interface PartitionFetchRequest extends Position, Pick<FetchRequest, 'sizeMax' | 'sizeMin' | 'waitMs'> {
   readonly topic: string;
@@ -22,18 +30,33 @@ export interface Fetched extends PartitionOffsets {
   readonly divergence: Divergence | undefined;
 }
 
-/** `done` is called once, possibly before this returns. */
-export function fetchPartition(
-  { routing, fetch }: Pick<Operations, 'routing' | 'fetch'>,
-  { topic, partition, topicId, offset, leaderEpoch, sizeMax, sizeMin, waitMs }: PartitionFetchRequest,
-  done: (result: Result<Fetched, Failure>) => void,
+type FetchOperations = Pick<Operations, 'leaders' | 'fetch'>;
+type Done = (result: Result<Fetched, Failure>) => void;
+
+/** Continues on the new leader if the leader changes meanwhile. `done` is called once, possibly before this returns. */
+export function fetchPartition(operations: FetchOperations, request: PartitionFetchRequest, done: Done): void {
+  const { leaders } = operations;
+  const { topic, partition, sizeMin } = request;
+  // A fetch that will not wait must read the current offsets, so it must not look like one that may wait.
+  const waitMs = sizeMin === 0 ? 0 : request.waitMs;
+  const startedMs = leaders.clock.monotonicMs();
+  const attempt = (routed: RoutedPartition, onResult: Done) => {
+    const leftMs = waitMs - Math.floor(leaders.clock.monotonicMs() - startedMs);
+    fetchFrom(operations, { routed, hasCaughtUp: leaders.hasCaughtUp(startedMs) }, { ...request, waitMs: leftMs }, onResult);
+  };
+  leaders.withLeader({ topic, partition, waitMs: waitMs + leaderWaitMs }, attempt, done);
+}
+
+function fetchFrom(
+  { leaders, fetch }: FetchOperations,
+  { routed, hasCaughtUp }: Omit<StartLookup, 'start'>,
+  request: PartitionFetchRequest,
+  done: Done,
 ): void {
-  const found = routing.find(topic, partition);
-  if (!found.ok) {
-    done(found);
-    return;
-  }
-  const routed = found.value;
+  const { topicId, offset, leaderEpoch, sizeMax, sizeMin, waitMs } = request;
+  // Only a position, which has a topic id, comes from an earlier response. A bare offset beyond the end fails at once.
+  const checkView = (end: number) =>
+    hasCaughtUp || (topicId === undefined && leaderEpoch === undefined) ? undefined : checkViewIsCurrent(routed, request, end);
 
   const reportDivergence = (kind: Divergence['kind'], common = 0) =>
     routed.calls.call<PartitionDescription>(
@@ -42,7 +65,8 @@ export function fetchPartition(
         if (!result.ok) return done(result);
         const { logStart, highWatermark } = result.value;
         // An offset above the log end is an error: there is no position to resume at.
-        if (kind === 'offset-out-of-range' && offset >= logStart) return done(failed({ error: 'offset-out-of-range' }));
+        if (kind === 'offset-out-of-range' && offset >= logStart)
+          return done(failed(checkView(readableEndOf(routed, result.value)) ?? { error: 'offset-out-of-range' }));
         const divergence = { kind, requested: offset, offset: Math.max(common, logStart) as Offset };
         done(ok({ routed, logStart, highWatermark, batches: undefined, divergence }));
       },
@@ -50,20 +74,20 @@ export function fetchPartition(
 
   const read = () => {
     const entries = [{ routed, offset, sizeMax }];
-    // A fetch that will not wait must read the current offsets, so it must not look like one that may wait.
-    fetch.start(
-      { entries, sizeMax, sizeMin, waitMs: sizeMin === 0 ? 0 : waitMs, isBorrowed: true },
-      ({ results: [result], release }) => {
-        assert(result !== undefined, () => 'a fetch has no result for its partition');
-        if (result.ok) done(ok({ ...result.value, routed, batches: borrow(result.value.batches), divergence: undefined }));
-        else if (result.error.error === 'offset-out-of-range') reportDivergence('offset-out-of-range');
-        else done(result);
-        release();
-      },
-    );
+    fetch.start({ entries, sizeMax, sizeMin, waitMs, isBorrowed: true }, ({ results: [result], release }) => {
+      assert(result !== undefined, () => 'a fetch has no result for its partition');
+      // The position was checked against the log of the earlier leader epoch only.
+      if (!leaders.isCurrent(routed)) done(failed({ error: 'not-leader' }));
+      else if (result.ok) done(ok({ ...result.value, routed, batches: borrow(result.value.batches), divergence: undefined }));
+      else if (result.error.error === 'offset-out-of-range') reportDivergence('offset-out-of-range');
+      else done(result);
+      release();
+    });
   };
 
+  const behind = checkView(Number.POSITIVE_INFINITY);
   if (topicId !== undefined && topicId !== routed.topic.topicId) reportDivergence('recreated');
+  else if (behind !== undefined) done(failed(behind));
   else if (leaderEpoch === undefined) read();
   else {
     findCommonOffset(routed, offset, leaderEpoch, (common) => {

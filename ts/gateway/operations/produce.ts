@@ -4,7 +4,9 @@ import type { Appended, Durability, Failure, NodeView, RecordProcessor, SystemCl
 import { failed, ok, type Result } from '../../model/result.js';
 import type { CancelHandle } from '../call-queue.js';
 import type { Deadline, Deadlines } from '../deadlines.js';
-import type { RoutedPartition, Routing } from '../routing.js';
+import { leaderWaitMs } from '../leader-waits.js';
+import { type Leaders, mustWait, remoteShard, waitKeyOf } from '../leaders.js';
+import type { RoutedPartition } from '../routing.js';
 import type { MissingTopics } from './missing-topics.js';
 import { recompressed } from './recompressed.js';
 import type { SequenceCheck } from './sequence-guard.js';
@@ -31,6 +33,11 @@ export interface ProduceRequest {
   readonly minDurability: Durability | undefined;
   /** Whether to auto-create a missing topic, if the node allows it. */
   readonly createsTopics: boolean;
+  /**
+   * Set for clients that do not connect to leaders themselves. Batches then go to the leader on any node, wait briefly if
+   * there is none, and are stored with acks=all. `acks` only decides whether the response waits for that.
+   */
+  readonly forwards?: boolean;
   readonly entries: readonly ProduceEntry[];
 }
 
@@ -42,7 +49,7 @@ export interface StoredBatch extends Appended {
 export type ProduceResult = Result<StoredBatch | undefined, Failure>;
 
 export interface ProduceOptions {
-  readonly routing: Routing;
+  readonly leaders: Leaders;
   readonly missing: MissingTopics;
   readonly node: Pick<NodeView, 'produceRejection'>;
   readonly deadlines: Deadlines;
@@ -64,7 +71,7 @@ export interface ProduceCounts {
  * when all of its entries have. Entries for the same partition reach the shard in arrival order.
  */
 export class Produce {
-  readonly routing: Routing;
+  readonly leaders: Leaders;
   readonly missing: MissingTopics;
   readonly node: ProduceOptions['node'];
   readonly deadlines: Deadlines;
@@ -74,7 +81,7 @@ export class Produce {
   readonly count: ProduceCounts;
 
   constructor(options: ProduceOptions) {
-    this.routing = options.routing;
+    this.leaders = options.leaders;
     this.missing = options.missing;
     this.node = options.node;
     this.deadlines = options.deadlines;
@@ -106,7 +113,7 @@ class PendingProduce implements Deadline {
   readonly #request: ProduceRequest;
   readonly #done: (results: readonly ProduceResult[]) => void;
   readonly #results: (ProduceResult | undefined)[];
-  /** Cancel handles for the entries that are waiting for ring space. */
+  /** Cancel handles for the entries that are waiting for a leader or for ring space. */
   #cancelHandles: (CancelHandle | undefined)[] | undefined;
   #pendingCount: number;
   readonly #startedMs: number;
@@ -177,8 +184,42 @@ class PendingProduce implements Deadline {
     else held = { ...held, batch: batch.slice() };
   }
 
-  #append(index: number, { topic, partition, batch }: ProduceEntry): void {
-    const found = this.#operation.routing.find(topic, partition);
+  #append(index: number, entry: ProduceEntry): void {
+    const { leaders } = this.#operation;
+    const { topic, partition, batch } = entry;
+    if (this.#request.forwards !== true) {
+      this.#appendTo(index, leaders.routing.find(topic, partition), batch);
+      return;
+    }
+    const found = leaders.find(topic, partition);
+    const mustQueue = !leaders.writes.isEmpty && leaders.writes.has(waitKeyOf(topic, partition));
+    if (mustQueue || mustWait(found)) this.#waitForLeader(index, { topic, partition, batch: batch.slice() }, found);
+    else this.#appendTo(index, found, batch);
+  }
+
+  /** The batch has not been sent anywhere. It waits behind the partition's earlier batches, so their order is kept. */
+  #waitForLeader(index: number, { topic, partition, batch }: ProduceEntry, last: Result<unknown, Failure>): void {
+    const { leaders } = this.#operation;
+    const resume = () => {
+      const found = leaders.find(topic, partition);
+      if (mustWait(found)) return false;
+      this.#setCancelHandle(index, undefined);
+      this.#appendTo(index, found, batch);
+      return true;
+    };
+    const onExpired = () => this.#complete(index, last.ok ? failed({ error: 'leader-not-available' }) : last);
+    const limit = { waitMs: Math.min(leaderWaitMs, this.#request.timeoutMs), size: batch.length, onExpired };
+    const handle = leaders.writes.add(waitKeyOf(topic, partition), { resume, limit });
+    if (handle === undefined) onExpired();
+    else this.#setCancelHandle(index, handle);
+  }
+
+  #setCancelHandle(index: number, handle: CancelHandle | undefined): void {
+    this.#cancelHandles ??= [];
+    this.#cancelHandles[index] = handle;
+  }
+
+  #appendTo(index: number, found: Result<RoutedPartition, Failure>, batch: Uint8Array): void {
     if (!found.ok) {
       this.#complete(index, found);
       return;
@@ -212,7 +253,8 @@ class PendingProduce implements Deadline {
     const sizeError = this.#checkSize(routed, batch);
     if (sizeError !== undefined) return sizeError;
     if (batch.length === 0) return noBatch;
-    const blocked = this.#operation.node.produceRejection() ?? route.produceRejection;
+    // Only the leader's disk matters, and a remote leader checks its own.
+    const blocked = route.shard === remoteShard ? undefined : (this.#operation.node.produceRejection() ?? route.produceRejection);
     if (blocked !== undefined) return blocked;
     if (this.#request.minDurability === 'fsync' && topic.durability !== 'fsync') return durabilityUnavailable;
     const { clock, recordWork } = this.#operation;
@@ -220,12 +262,13 @@ class PendingProduce implements Deadline {
   }
 
   #send(index: number, { topic, route, calls }: RoutedPartition, batch: Uint8Array): void {
-    const { acks, minDurability, entries } = this.#request;
+    const { acks, minDurability, entries, forwards } = this.#request;
     const done = (result: Result<Appended, Failure>) => {
       if (acks === 'none') this.#onAcksNoneResult(index, result);
       else this.#complete(index, resultOf(result, topic.isLogAppendTime, minDurability));
     };
-    const submitted = calls.append(route.handle, batch, done, entries[index]?.sequenceCheck);
+    const storeAcks = acks === 'all' || forwards === true ? 'all' : 'leader';
+    const submitted = calls.append(route.handle, batch, done, entries[index]?.sequenceCheck, storeAcks);
     if (submitted === 'overloaded') {
       this.#complete(index, failed({ error: 'overloaded' }));
       return;
@@ -240,9 +283,7 @@ class PendingProduce implements Deadline {
       if (acks === 'none') this.#complete(index, ok(undefined));
       return;
     }
-    if (submitted === 'unordered') return;
-    this.#cancelHandles ??= [];
-    this.#cancelHandles[index] = submitted;
+    if (submitted !== 'unordered') this.#setCancelHandle(index, submitted);
   }
 
   /** Handles the append result of an acks=none entry, which may already be complete. Failures are only counted. */

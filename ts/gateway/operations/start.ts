@@ -1,6 +1,6 @@
 import type { TopicId } from '../../model/ids.js';
 import type { Offset } from '../../model/offset.js';
-import type { Failure, FoundOffset, PartitionOffsets } from '../../model/ports.js';
+import type { Failure, FoundOffset, PartitionDescription, PartitionOffsets } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { RoutedPartition } from '../routing.js';
 
@@ -38,82 +38,130 @@ function diverged(kind: Divergence['kind'], requested: Offset, offset: Offset): 
   return ok({ offset, divergence: { kind, requested, offset } });
 }
 
+const viewIsBehind: Failure = {
+  error: 'offset-not-available',
+  message: 'the position is from a leader that this node does not know yet',
+};
+
+/** What is known of a partition's log. On a new leader, committed records may lie between the high watermark and the end. */
+type KnownLog = PartitionOffsets & Pick<PartitionDescription, 'logEnd' | 'isHighWatermarkKnown'>;
+
+export interface StartLookup {
+  readonly routed: RoutedPartition;
+  readonly start: Start;
+  /** Whether this node's view includes every change of leader that the client can have seen. See `checkViewIsCurrent`. */
+  readonly hasCaughtUp: boolean;
+}
+
 /**
- * Resolves `start` to an offset, given the partition's known offsets. `done` may be called before this returns.
+ * Resolves a start to an offset, given the partition's known offsets. `done` may be called before this returns.
  *
  * If the requested offset is above the known high watermark, the shard is queried first. The client may have newer
- * information, because a produce response can arrive before the tail notification.
+ * information, because a produce response can arrive before the tail notification. A start that depends on the end of a
+ * replicated partition also queries the shard, which alone knows whether its high watermark is current.
  */
-export function findStart(routed: RoutedPartition, ends: PartitionOffsets, start: Start, done: Done): void {
-  if (offsetIn(start) <= ends.highWatermark) {
-    findStartWithin(routed, ends, start, done);
+export function findStart(lookup: StartLookup, ends: PartitionOffsets, done: Done): void {
+  const { routed, start } = lookup;
+  const needsEnd = (start.at === 'end' || start.at === 'timestamp') && routed.route.replicas.length > 1;
+  if (!needsEnd && offsetIn(start) <= ends.highWatermark) {
+    const { logStart, highWatermark } = ends;
+    findStartWithin(lookup, { logStart, highWatermark, logEnd: highWatermark, isHighWatermarkKnown: true }, done);
     return;
   }
-  routed.calls.call<PartitionOffsets>(
+  routed.calls.call<PartitionDescription>(
     (port, callback) => port.describe(routed.route.handle, callback),
-    (newest) => (newest.ok ? findStartWithin(routed, newest.value, start, done) : done(newest)),
+    (newest) => (newest.ok ? findStartWithin(lookup, newest.value, done) : done(newest)),
   );
 }
 
+/** The offset that the client gave, or 0 if it gave none. */
 function offsetIn(start: Start): number {
   if (start.at === 'offset') return start.offset;
   return start.at === 'position' ? start.position.offset : 0;
 }
 
-function findStartWithin(routed: RoutedPartition, ends: PartitionOffsets, start: Start, done: Done): void {
+/** The highest offset at which a reader may wait. Without other replicas, no reader can have seen more than the high watermark. */
+export function readableEndOf({ route }: RoutedPartition, log: KnownLog): Offset {
+  return route.replicas.length > 1 ? log.logEnd : log.highWatermark;
+}
+
+/** Like `findStart`, for a caller that has just described the partition. */
+export function findStartWithin(lookup: StartLookup, log: KnownLog, done: Done): void {
+  const { routed, start } = lookup;
+  const atEnd = log.isHighWatermarkKnown ? startAt(log.highWatermark) : failed<Failure>({ error: 'offset-not-available' });
   switch (start.at) {
     case 'beginning': {
-      done(startAt(ends.logStart));
+      done(startAt(log.logStart));
       return;
     }
     case 'end': {
-      done(startAt(ends.highWatermark));
+      done(atEnd);
       return;
     }
     case 'offset': {
-      done(withinLog(ends, start.offset));
+      done(withinLog(routed, log, start.offset));
       return;
     }
     case 'timestamp': {
       routed.calls.call<FoundOffset | undefined>(
         (port, callback) => port.find(routed.route.handle, start.timestampMs, callback),
-        (found) => done(found.ok ? startAt(found.value?.offset ?? ends.highWatermark) : found),
+        (found) => {
+          if (!found.ok) done(found);
+          else done(found.value === undefined ? atEnd : startAt(found.value.offset));
+        },
       );
       return;
     }
     case 'position': {
-      resume(routed, ends, start.position, done);
+      resume(lookup, log, start.position, done);
       return;
     }
   }
 }
 
-function withinLog(ends: PartitionOffsets, requested: Offset): Result<ResolvedStart, Failure> {
-  if (requested < ends.logStart) return diverged('offset-out-of-range', requested, ends.logStart);
-  if (requested <= ends.highWatermark) return startAt(requested);
+function withinLog(routed: RoutedPartition, log: KnownLog, requested: Offset): Result<ResolvedStart, Failure> {
+  if (requested < log.logStart) return diverged('offset-out-of-range', requested, log.logStart);
+  if (requested <= readableEndOf(routed, log)) return startAt(requested);
   return failed({
     error: 'offset-out-of-range',
-    message: `offset ${requested} is beyond the high watermark, ${ends.highWatermark}`,
+    message: `offset ${requested} is beyond the high watermark, ${log.highWatermark}`,
   });
 }
 
-function resume(routed: RoutedPartition, ends: PartitionOffsets, position: Position, done: Done): void {
+function resume({ routed, hasCaughtUp }: StartLookup, log: KnownLog, position: Position, done: Done): void {
   const { offset, topicId, leaderEpoch } = position;
   if (topicId !== undefined && topicId !== routed.topic.topicId) {
-    done(diverged('recreated', offset, ends.logStart));
+    done(diverged('recreated', offset, log.logStart));
+    return;
+  }
+  const end = readableEndOf(routed, log);
+  const behind = hasCaughtUp ? undefined : checkViewIsCurrent(routed, position, end);
+  if (behind !== undefined) {
+    done(failed(behind));
     return;
   }
   const finish = (known: Offset) => {
     // If the log ends below the consumer's position, it has lost records that the consumer read.
-    const common = Math.min(known, ends.highWatermark) as Offset;
-    if (common < offset) return done(diverged('truncated', offset, Math.max(common, ends.logStart) as Offset));
-    done(offset < ends.logStart ? diverged('offset-out-of-range', offset, ends.logStart) : startAt(offset));
+    const common = Math.min(known, end) as Offset;
+    if (common < offset) return done(diverged('truncated', offset, Math.max(common, log.logStart) as Offset));
+    done(offset < log.logStart ? diverged('offset-out-of-range', offset, log.logStart) : startAt(offset));
   };
   if (leaderEpoch === undefined) {
     finish(offset);
     return;
   }
   findCommonOffset(routed, offset, leaderEpoch, (result) => (result.ok ? finish(result.value) : done(result)));
+}
+
+/**
+ * Fails if the position may come from a later leader than the one in this node's view: its leader epoch is higher, or it has
+ * none and lies beyond `end`. A deposed leader still responds until it learns of its successor, and judging the position by
+ * its log would report a truncation that never happened.
+ */
+export function checkViewIsCurrent({ route }: RoutedPartition, position: Position, end: number): Failure | undefined {
+  if (route.replicas.length === 1) return undefined;
+  const { leaderEpoch, offset } = position;
+  return (leaderEpoch === undefined ? offset > end : leaderEpoch > route.leaderEpoch) ? viewIsBehind : undefined;
 }
 
 /**

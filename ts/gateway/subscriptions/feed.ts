@@ -2,6 +2,7 @@ import type { Offset } from '../../model/offset.js';
 import type { Batches, Failure, PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
 import type { Result } from '../../model/result.js';
 import type { Frame } from '../frame.js';
+import { remoteShard } from '../leaders.js';
 import type { RoutedPartition } from '../routing.js';
 import type { TailFollower } from '../tails.js';
 import type { Flow } from './backpressure.js';
@@ -69,7 +70,8 @@ const delegatedPushesMin = 8;
  *
  * Everything below `next` has been sent to the readers that were live at the time. A reader that reaches `next` joins the
  * live set. A reader that cannot accept a publish leaves before it and catches up by offset. Each reader therefore gets
- * every batch once and in order, regardless of the others.
+ * every batch once and in order, regardless of the others. A feed reads from one leader in one leader epoch. When that ends,
+ * it fails, and its readers continue on a new feed.
  *
  * ```text
  * tail with batches at `next`          ─► publish them
@@ -96,7 +98,7 @@ export class Feed implements TailFollower {
   #recalledAt: Offset | undefined;
   /** Size of the most recent push. */
   #pushSize = 0;
-  /** Why the feed failed to open. Kept for readers that attach after the others were notified. */
+  /** Why the feed failed to open, or ended. Kept for readers that attach after the others were notified. */
   failure: Failure | undefined;
   isClosed = false;
 
@@ -171,7 +173,7 @@ export class Feed implements TailFollower {
     // While the feed is delegated, native code sees new batches itself and requests a recall if it cannot publish them.
     if (this.isClosed || this.#isDelegated) return;
     const { batches, highWatermark, logStart } = tail;
-    if (highWatermark < this.#next && this.#next === this.#recalledAt) return;
+    if (highWatermark < this.#next && (this.#next === this.#recalledAt || this.#isInCluster)) return;
     this.#ends = { highWatermark, logStart };
     if (highWatermark < this.#next) {
       this.#onTruncated(highWatermark);
@@ -184,6 +186,15 @@ export class Feed implements TailFollower {
       this.#publish(batches);
       this.#readBacklog();
     } else this.#readBacklog();
+  }
+
+  /**
+   * In a cluster only a change of leader truncates a log, and that ends the feed. A tail below `next` was just overtaken by a
+   * read.
+   */
+  get #isInCluster(): boolean {
+    const { shard, replicas } = this.routed.route;
+    return shard === remoteShard || replicas.length > 1;
   }
 
   #recall(): void {
@@ -239,6 +250,7 @@ export class Feed implements TailFollower {
 
   #fail(failure: Failure): void {
     this.failure = failure;
+    this.#dropRead();
     for (const reader of [...this.#members]) reader.fail(failure);
   }
 

@@ -3,6 +3,7 @@ import type { Offset } from '../../model/offset.js';
 import type { Batches, Failure, PartitionOffsets } from '../../model/ports.js';
 import type { Deadlines } from '../deadlines.js';
 import type { Frame } from '../frame.js';
+import type { Leaders } from '../leaders.js';
 import type { Divergence } from '../operations/start.js';
 import type { RoutedPartition } from '../routing.js';
 import type { SendBudget } from './backpressure.js';
@@ -11,6 +12,7 @@ import type { ReadScheduler } from './read-scheduler.js';
 
 /** Dependencies shared by the readers of all subscriptions. */
 export interface SubscriptionsPorts {
+  readonly leaders: Leaders;
   readonly sendBudget: SendBudget;
   readonly readScheduler: ReadScheduler;
   readonly deadlines: Deadlines;

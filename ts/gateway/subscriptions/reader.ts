@@ -1,16 +1,23 @@
+import { assert } from '../../model/assert.js';
 import { errorRow } from '../../model/errors.js';
+import type { TopicId } from '../../model/ids.js';
 import type { Offset } from '../../model/offset.js';
-import type { Failure, PartitionDescription, PartitionOffsets, ReadResult } from '../../model/ports.js';
+import type { Failure, PartitionDescription, PartitionOffsets, ReadResult, TopicRoute } from '../../model/ports.js';
 import type { Result } from '../../model/result.js';
+import type { CancelHandle } from '../call-queue.js';
 import type { Deadline } from '../deadlines.js';
 import type { Frame } from '../frame.js';
+import { isLeaderFailure } from '../leader-waits.js';
+import { mustWait, waitKeyOf } from '../leaders.js';
 import type { Divergence, ResolvedStart, Start } from '../operations/start.js';
-import { findStart } from '../operations/start.js';
+import { findStart, readableEndOf } from '../operations/start.js';
 import type { CatchUpReader, Flow } from './backpressure.js';
 import type { Feed, FeedMember } from './feed.js';
 import type { SubscriptionsPorts } from './ports.js';
 
 type State =
+  /** Without a feed, waiting for the partition to have a leader that can be reached. */
+  | 'waiting-for-leader'
   /** Resolving its start offset. */
   | 'starting'
   /** Waiting for credit, for the socket, for the feed, or for the subscribe response to be sent. */
@@ -56,23 +63,37 @@ export interface ReaderOwner {
   readonly isSingle: boolean;
   onCreditReturned(): void;
   onStarted(reader: Reader, divergence: Divergence | undefined): void;
-  onFailed(reader: Reader, failure: Failure, wasStarting: boolean): void;
+  onWaitingForLeader(failure: Failure): void;
+  onFailed(reader: Reader, failure: Failure): void;
   notifyDivergence(reader: Reader, divergence: Divergence): void;
 }
 
 /**
  * Delivers one partition of one subscription. It is either live, receiving its feed's publishes, or catching up by reading
  * from its own offset.
+ *
+ * When the partition's leader changes, the reader starts again from its position, as a client would with a resume token.
  */
 export class Reader implements FeedMember, CatchUpReader, Deadline {
   readonly subscription: ReaderOwner;
   readonly flow: Flow;
   readonly partition: number;
-  #feed: Feed;
+  #topic: Pick<TopicRoute, 'name' | 'topicId'>;
+  #attachedFeed: Feed | undefined;
   readonly #ports: SubscriptionsPorts;
-  #state: State = 'starting';
+  #state: State = 'waiting-for-leader';
+  #leaderWait: CancelHandle | undefined;
+  /** Where the reader starts once it has a feed. Cleared when that has been resolved to an offset. */
   #start: Start | undefined;
+  readonly #createdMs: number;
   #isResolvingStart = false;
+  /**
+   * A leader epoch in whose log everything below `next` was committed. It need not be that of the last batch read: a later
+   * leader that has all those records ends this epoch at or above `next` too.
+   */
+  #leaderEpoch: number | undefined;
+  /** The partition's offsets when the reader last started. */
+  #startEnds: PartitionOffsets | undefined;
   /** Whether it may take grants in advance: it is live and was its subscription's only reader when it joined. */
   #isAhead = false;
   #next = 0 as Offset;
@@ -83,18 +104,33 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   #refreshes = 0;
   liveIndex = -1;
 
-  constructor(subscription: ReaderOwner, feed: Feed, start: Start, ports: SubscriptionsPorts) {
+  constructor(subscription: ReaderOwner, topic: TopicRoute, partition: number, start: Start, ports: SubscriptionsPorts) {
     this.subscription = subscription;
     this.flow = subscription.flow;
-    this.partition = feed.routed.route.partition;
-    this.#feed = feed;
+    this.partition = partition;
+    this.#topic = topic;
     this.#start = start;
     this.#ports = ports;
-    feed.attach(this);
+    this.#createdMs = ports.leaders.clock.monotonicMs();
   }
 
-  get feed(): Feed {
-    return this.#feed;
+  get #feed(): Feed {
+    assert(this.#attachedFeed !== undefined, () => `a reader that is ${this.#state} has no feed`);
+    return this.#attachedFeed;
+  }
+
+  get topicId(): TopicId {
+    return this.#topic.topicId;
+  }
+
+  /** The newest known offsets of the partition. `undefined` if the reader has never reached its leader. */
+  get ends(): PartitionOffsets | undefined {
+    return this.#attachedFeed?.ends ?? this.#startEnds;
+  }
+
+  /** Where the reader will start. `undefined` while it is running. */
+  get start(): Start | undefined {
+    return this.#start;
   }
 
   /** The next offset to deliver. While the reader is live, the feed tracks it. */
@@ -106,31 +142,52 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     return this.#state;
   }
 
+  /** Attaches to the partition's feed, or waits for a leader. */
+  open(): void {
+    if (this.#state !== 'waiting-for-leader') return;
+    const found = this.#ports.leaders.find(this.#topic.name, this.partition);
+    if (found.ok) this.#attach(this.#ports.acquire(found.value));
+    else this.fail(found.error);
+  }
+
+  #attach(feed: Feed): void {
+    this.#attachedFeed = feed;
+    this.#state = 'starting';
+    feed.attach(this);
+    this.onOpened();
+  }
+
   /** Called once the feed knows the partition's offsets, so that the start offset can be resolved. */
   onOpened(): void {
-    const { ends, failure } = this.#feed;
+    if (this.#state !== 'starting') return;
+    const { ends, failure, routed } = this.#feed;
     if (failure !== undefined) {
       this.fail(failure);
       return;
     }
-    if (this.#state !== 'starting' || this.#start === undefined || this.#isResolvingStart || ends === undefined) return;
+    const start = this.#start;
+    if (start === undefined || this.#isResolvingStart || ends === undefined) return;
     this.#isResolvingStart = true;
-    const feed = this.#feed;
-    findStart(feed.routed, ends, this.#start, (result) => {
-      if (this.#state === 'starting' && this.#feed === feed) this.#onStart(result);
+    const number = this.#readNumber;
+    findStart({ routed, start, hasCaughtUp: this.#ports.leaders.hasCaughtUp(this.#createdMs) }, ends, (result) => {
+      if (number !== this.#readNumber) return;
+      this.#isResolvingStart = false;
+      if (result.ok) this.#onStart(start, result.value);
+      else this.fail(result.error);
     });
   }
 
-  #onStart(result: Result<ResolvedStart, Failure>): void {
+  #onStart(start: Start, { offset, divergence }: ResolvedStart): void {
+    const { ends, routed } = this.#feed;
+    // An offset that the client gave may be above this leader's high watermark, and is then not known to be in its log.
+    const given = start.at === 'position' ? start.position.leaderEpoch : undefined;
+    const isGiven = divergence === undefined && (start.at === 'position' || start.at === 'offset');
+    this.#leaderEpoch = isGiven && offset > (ends?.highWatermark ?? 0) ? given : routed.route.leaderEpoch;
     this.#start = undefined;
-    this.#isResolvingStart = false;
-    if (!result.ok) {
-      this.fail(result.error);
-      return;
-    }
-    this.#next = result.value.offset;
+    this.#startEnds = ends;
+    this.#next = offset;
     this.#state = 'idle';
-    this.subscription.onStarted(this, result.value.divergence);
+    this.subscription.onStarted(this, divergence);
   }
 
   /** Takes the next possible step. If the reader is blocked, whatever unblocks it calls this again. */
@@ -139,6 +196,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     if (this.subscription.credit <= 0) this.subscription.isStarved = true;
     else if (this.#next === this.#feed.next) {
       this.#state = 'live';
+      this.#leaderEpoch = this.#feed.routed.route.leaderEpoch;
       this.#isAhead = this.subscription.isSingle;
       if (this.#isAhead) this.#ports.sendBudget.aheadCount += 1;
       this.#feed.join(this);
@@ -255,7 +313,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     this.#ports.sendBudget.endRead(this.flow);
     this.#ports.sendBudget.refresh(this.flow);
     this.#ports.readScheduler.readEnded(this.flow);
-    if (!isWanted) return;
+    if (!isWanted || this.#attachedFeed === undefined) return;
     if (result.ok) this.advance();
     else this.#onReadFailed(result.error);
     this.subscription.onCreditReturned();
@@ -263,6 +321,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
 
   #deliver(result: ReadResult): void {
     this.#refreshes = 0;
+    this.#leaderEpoch = this.#feed.routed.route.leaderEpoch;
     const { batches, logStart, highWatermark } = result;
     if (logStart > this.#next) {
       batches?.file?.release?.();
@@ -294,7 +353,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
       this.#handleOutOfRange();
       return;
     }
-    if (!this.#mayRetry(failure)) {
+    if (isLeaderFailure(failure) || !this.#mayRetry(failure)) {
       this.fail(failure);
       return;
     }
@@ -322,29 +381,30 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   /** Handles an out-of-range offset, caused by retention overtaking the reader or by log truncation. */
   #handleOutOfRange(): void {
     this.#state = 'out-of-range';
-    const feed = this.#feed;
-    const { calls, route } = feed.routed;
+    const number = this.#readNumber;
+    const { routed } = this.#feed;
+    const { calls, route } = routed;
     calls.call<PartitionDescription>(
       (port, done) => port.describe(route.handle, done),
       (result) => {
-        if (this.#state !== 'out-of-range' || this.#feed !== feed) return;
+        if (this.#state !== 'out-of-range' || number !== this.#readNumber) return;
         if (!result.ok) return this.fail(result.error);
         this.#state = 'idle';
-        this.#resumeWithin(result.value);
+        this.#resumeWithin(result.value, readableEndOf(routed, result.value));
       },
     );
   }
 
-  #resumeWithin({ logStart, highWatermark }: PartitionOffsets): void {
+  #resumeWithin({ logStart, highWatermark }: PartitionOffsets, end: Offset): void {
     const requested = this.#next;
     if (requested < logStart) this.#moveTo({ kind: 'offset-out-of-range', requested, offset: logStart });
-    else if (requested > highWatermark) this.#moveTo({ kind: 'truncated', requested, offset: highWatermark });
+    else if (requested > end) this.#moveTo({ kind: 'truncated', requested, offset: highWatermark });
     else this.#pause();
     this.advance();
   }
 
   onTruncated(highWatermark: Offset): void {
-    if (this.#state === 'closed' || this.#state === 'starting' || this.#state === 'out-of-range') return;
+    if (this.#attachedFeed === undefined || this.#state === 'starting' || this.#state === 'out-of-range') return;
     if (this.next <= highWatermark) return;
     this.#dropRead();
     this.#moveTo({ kind: 'truncated', requested: this.next, offset: highWatermark });
@@ -366,44 +426,55 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   }
 
   /** Restarts from the beginning after the topic was recreated. */
-  restart(feed: Feed): void {
-    this.#leaveFeed();
-    this.#feed = feed;
-    this.#state = 'starting';
+  restart(topic: TopicRoute): void {
+    if (this.#state === 'closed') return;
+    this.#leaveFeed('waiting-for-leader');
+    this.#topic = topic;
     this.#start = { at: 'beginning' };
-    feed.attach(this);
-    this.onOpened();
+    this.open();
   }
 
-  /** Continues from the current offset on a new feed, after the partition's route changed. */
-  reroute(feed: Feed): void {
-    const next = this.next;
-    const wasStarted = this.#state !== 'starting';
-    this.#leaveFeed();
-    this.#feed = feed;
-    feed.attach(this);
-    this.#state = 'starting';
-    if (wasStarted) this.#start = { at: 'position', position: { topicId: undefined, offset: next, leaderEpoch: undefined } };
-    this.onOpened();
-  }
-
-  #leaveFeed(): void {
-    this.#isResolvingStart = false;
-    this.#dropRead();
-    this.#feed.detach(this);
-    this.#ports.release(this.#feed);
-  }
-
+  /** Ends the reader, unless another attempt or another leader may succeed. */
   fail(failure: Failure): void {
     if (this.#state === 'closed') return;
-    const wasStarting = this.#state === 'starting';
+    if (isLeaderFailure(failure) || (failure.error === 'overloaded' && this.subscription.isStarted)) {
+      this.#waitForLeader(failure);
+      return;
+    }
     this.close();
-    this.subscription.onFailed(this, failure, wasStarting);
+    this.subscription.onFailed(this, failure);
+  }
+
+  #waitForLeader(failure: Failure): void {
+    const { leaders } = this.#ports;
+    const { name, topicId } = this.#topic;
+    this.#next = this.next;
+    this.#start ??= { at: 'position', position: { topicId, offset: this.#next, leaderEpoch: this.#leaderEpoch } };
+    this.#leaveFeed('waiting-for-leader');
+    const resume = () => {
+      if (mustWait(leaders.find(name, this.partition))) return false;
+      this.#leaderWait = undefined;
+      this.open();
+      return true;
+    };
+    this.#leaderWait = leaders.reads.add(waitKeyOf(name, this.partition), { resume });
+    this.subscription.onWaitingForLeader(failure);
+  }
+
+  /** The state changes first, because returning credit wakes all of the subscription's readers. */
+  #leaveFeed(state: 'waiting-for-leader' | 'closed'): void {
+    const feed = this.#attachedFeed;
+    this.#state = state;
+    this.#attachedFeed = undefined;
+    this.#isResolvingStart = false;
+    this.#leaderWait?.cancel();
+    this.#leaderWait = undefined;
+    feed?.detach(this);
+    if (feed !== undefined) this.#ports.release(feed);
+    this.#dropRead();
   }
 
   close(): void {
-    if (this.#state === 'closed') return;
-    this.#leaveFeed();
-    this.#state = 'closed';
+    if (this.#state !== 'closed') this.#leaveFeed('closed');
   }
 }

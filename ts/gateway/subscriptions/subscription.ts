@@ -3,6 +3,8 @@ import type { TopicId } from '../../model/ids.js';
 import type { Offset } from '../../model/offset.js';
 import type { Failure, PartitionOffsets, TopicRoute } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import type { Deadline } from '../deadlines.js';
+import { isLeaderFailure, leaderWaitMs } from '../leader-waits.js';
 import type { Divergence, Start } from '../operations/start.js';
 import type { Routing } from '../routing.js';
 import type { Flow } from './backpressure.js';
@@ -54,7 +56,7 @@ export interface SubscriptionOwner {
 }
 
 /** One subscription on a connection. Holds its credit and one reader per partition. */
-export class Subscription implements ReaderOwner {
+export class Subscription implements ReaderOwner, Deadline {
   readonly id: number;
   readonly name: string;
   credit: number;
@@ -65,7 +67,12 @@ export class Subscription implements ReaderOwner {
   // An array is enough, because there is usually one reader and lookups by partition are rare.
   #readers: Reader[] = [];
   #topicId: TopicId;
-  #startingCount = 0;
+  /** The readers that the subscribe response waits for. */
+  #starting: Set<Reader> | undefined;
+  /** Set while the subscribe response waits for a leader. */
+  #leaderWait: { readonly tick: number; failure: Failure } | undefined;
+  /** The partitions that the subscribe request names. Cleared when it has its response. */
+  #named: readonly RequestedPartition[] | undefined;
   #pendingDivergences: { readonly reader: Reader; readonly divergence: Divergence }[] | undefined;
   #added: Set<Reader> | undefined;
   /** Partitions that failed. They are not added again, because the client may have subscribed to them separately. */
@@ -113,8 +120,9 @@ export class Subscription implements ReaderOwner {
       this.#failStart(failure);
       return;
     }
-    this.#startingCount = this.#readers.length;
-    for (const reader of [...this.#readers]) reader.onOpened();
+    this.#named = request.partitions;
+    this.#starting = new Set(this.#readers);
+    for (const reader of [...this.#readers]) reader.open();
   }
 
   addCredit(size: number): void {
@@ -135,6 +143,7 @@ export class Subscription implements ReaderOwner {
   close(): void {
     const done = this.#done;
     this.#done = undefined;
+    this.#stopStarting();
     const readers = this.#readers;
     this.#readers = [];
     for (const reader of readers) reader.close();
@@ -148,7 +157,7 @@ export class Subscription implements ReaderOwner {
       const isNew = this.#added?.delete(reader) === true;
       if (isNew) this.#emit(reader.partition, { kind: 'added', offset: reader.next });
       else if (divergence !== undefined) this.notifyDivergence(reader, divergence);
-      else if (reader.feed.routed.topic.topicId !== this.#topicIdOf(reader)) this.#emitRecreated(reader);
+      else if (reader.topicId !== this.#topicIdOf(reader)) this.#emitRecreated(reader);
       reader.advance();
       return;
     }
@@ -156,12 +165,42 @@ export class Subscription implements ReaderOwner {
       this.#pendingDivergences ??= [];
       this.#pendingDivergences.push({ reader, divergence });
     }
-    this.#startingCount -= 1;
-    if (this.#startingCount === 0) this.#start();
+    this.#starting?.delete(reader);
+    if (this.#starting?.size === 0) this.#start();
   }
 
-  onFailed(reader: Reader, failure: Failure, wasStarting: boolean): void {
-    if (!this.isStarted && wasStarting) {
+  onWaitingForLeader(failure: Failure): void {
+    if (this.isStarted) return;
+    this.#leaderWait = { tick: this.#leaderWait?.tick ?? this.#owner.ports.deadlines.add(leaderWaitMs, this), failure };
+  }
+
+  /**
+   * Some partitions still have no leader. The others start without them if that can skip no record: each must either have
+   * its offset in the request, or be one that the client would accept as added later.
+   */
+  onDeadline(): void {
+    const failure = this.#leaderWait?.failure;
+    if (failure === undefined) return;
+    const named = new Set(this.#named?.map(({ partition }) => partition));
+    const unknown = [...(this.#starting ?? [])].filter((reader) => this.#givenOffsetOf(reader) === undefined);
+    const canBeAdded = ({ partition, start }: Reader) => this.#includesNew && !named.has(partition) && start?.at === 'beginning';
+    if (unknown.length === this.#readers.length || !unknown.every(canBeAdded)) {
+      this.#failStart(failure);
+      return;
+    }
+    this.#added = new Set(unknown);
+    this.#start();
+  }
+
+  /** The offset at which a reader that has not started will start, if that is known without its leader. */
+  #givenOffsetOf({ start }: Reader): Offset | undefined {
+    if (start?.at === 'offset') return start.offset;
+    if (start?.at !== 'position') return undefined;
+    return (start.position.topicId ?? this.#topicId) === this.#topicId ? start.position.offset : undefined;
+  }
+
+  onFailed(reader: Reader, failure: Failure): void {
+    if (!this.isStarted) {
       this.#failStart(failure);
       return;
     }
@@ -188,7 +227,6 @@ export class Subscription implements ReaderOwner {
       this.#onRecreated(topic);
       return;
     }
-    for (const reader of [...this.#readers]) this.#reroute(reader, topic);
     if (this.#includesNew && this.isStarted) this.#addNew(topic);
   }
 
@@ -196,10 +234,14 @@ export class Subscription implements ReaderOwner {
     const done = this.#done;
     this.#done = undefined;
     this.isStarted = true;
-    const partitions = this.#readers.map((reader) => {
-      const { logStart, highWatermark } = reader.feed.ends as PartitionOffsets;
-      return { partition: reader.partition, offset: reader.next, logStart, highWatermark };
-    });
+    this.#stopStarting();
+    const partitions = this.#readers
+      .filter((reader) => this.#added?.has(reader) !== true)
+      .map((reader) => {
+        const offset = this.#givenOffsetOf(reader) ?? reader.next;
+        const { logStart = 0 as Offset, highWatermark = offset } = reader.ends ?? {};
+        return { partition: reader.partition, offset, logStart, highWatermark };
+      });
     done?.(ok({ topicId: this.#topicId, partitions }));
     for (const { reader, divergence } of this.#pendingDivergences ?? []) this.#emit(reader.partition, divergence);
     this.#pendingDivergences = undefined;
@@ -207,6 +249,13 @@ export class Subscription implements ReaderOwner {
     const topic = this.#includesNew ? this.#owner.routing.topic(this.name) : undefined;
     if (topic !== undefined && topic.topicId === this.#topicId) this.#addNew(topic);
     this.advance();
+  }
+
+  #stopStarting(): void {
+    if (this.#leaderWait !== undefined) this.#owner.ports.deadlines.remove(this.#leaderWait.tick, this);
+    this.#leaderWait = undefined;
+    this.#starting = undefined;
+    this.#named = undefined;
   }
 
   #failStart(failure: Failure): void {
@@ -232,10 +281,9 @@ export class Subscription implements ReaderOwner {
   }
 
   #openReader(topic: TopicRoute, partition: number, start: Start): Failure | undefined {
-    const found = this.#owner.routing.findInTopic(topic, partition);
-    if (!found.ok) return found.error;
-    const feed = this.#owner.ports.acquire(found.value);
-    this.#readers.push(new Reader(this, feed, start, this.#owner.ports));
+    const found = this.#owner.ports.leaders.findInTopic(topic, partition);
+    if (!found.ok && !isLeaderFailure(found.error)) return found.error;
+    this.#readers.push(new Reader(this, topic, partition, start, this.#owner.ports));
     return undefined;
   }
 
@@ -247,22 +295,11 @@ export class Subscription implements ReaderOwner {
       const reader = this.#readers.at(-1) as Reader;
       this.#added ??= new Set();
       this.#added.add(reader);
-      reader.onOpened();
+      reader.open();
     }
     if (!this.isSingle) soleReader?.returnAdvanceCredit();
     // The new readers may have found no credit, because the previous sole reader held all of it until now.
     this.onCreditReturned();
-  }
-
-  #reroute(reader: Reader, topic: TopicRoute): void {
-    const found = this.#owner.routing.findInTopic(topic, reader.partition);
-    if (!found.ok) {
-      reader.fail(found.error);
-      return;
-    }
-    const { route } = reader.feed.routed;
-    if (found.value.route.shard === route.shard && found.value.route.handle === route.handle) return;
-    reader.reroute(this.#owner.ports.acquire(found.value));
   }
 
   #onDeleted(): void {
@@ -285,11 +322,7 @@ export class Subscription implements ReaderOwner {
       return;
     }
     this.#recreation = { from: this.#topicId, readers: new Set(this.#readers) };
-    for (const reader of [...this.#readers]) {
-      const found = this.#owner.routing.findInTopic(topic, reader.partition);
-      if (!found.ok) reader.fail(found.error);
-      else reader.restart(this.#owner.ports.acquire(found.value));
-    }
+    for (const reader of [...this.#readers]) reader.restart(topic);
     this.#topicId = topic.topicId;
     this.#failed = undefined;
     if (this.#includesNew) this.#addNew(topic);
@@ -303,7 +336,7 @@ export class Subscription implements ReaderOwner {
   }
 
   #emitRecreated(reader: Reader): void {
-    const { topicId } = reader.feed.routed.topic;
+    const { topicId } = reader;
     this.#emit(reader.partition, { kind: 'topic-replaced', topicId, offset: reader.next });
     this.#recreation?.readers.delete(reader);
   }

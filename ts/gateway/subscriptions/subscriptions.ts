@@ -2,6 +2,7 @@ import type { Batches, Failure, PartitionOffsets } from '../../model/ports.js';
 import { failed, type Result } from '../../model/result.js';
 import type { Deadlines } from '../deadlines.js';
 import type { Frame } from '../frame.js';
+import type { Leaders } from '../leaders.js';
 import type { RoutedPartition, Routing } from '../routing.js';
 import type { Tails } from '../tails.js';
 import type { Flow, SendBudget } from './backpressure.js';
@@ -27,7 +28,7 @@ export interface SubscriptionLimits {
 }
 
 export interface SubscriptionsOptions {
-  readonly routing: Routing;
+  readonly leaders: Leaders;
   readonly tails: Tails;
   readonly sendBudget: SendBudget;
   readonly deadlines: Deadlines;
@@ -38,7 +39,7 @@ export interface SubscriptionsOptions {
 
 /** All subscriptions on this gateway, and the feeds that serve them. */
 export class Subscriptions implements SubscriptionsPorts {
-  readonly routing: Routing;
+  readonly leaders: Leaders;
   readonly sendBudget: SendBudget;
   readonly readScheduler: ReadScheduler;
   readonly deadlines: Deadlines;
@@ -52,7 +53,7 @@ export class Subscriptions implements SubscriptionsPorts {
 
   constructor(options: SubscriptionsOptions) {
     this.#options = options;
-    this.routing = options.routing;
+    this.leaders = options.leaders;
     this.sendBudget = options.sendBudget;
     this.deadlines = options.deadlines;
     this.limits = options.limits;
@@ -156,7 +157,7 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
   }
 
   get routing(): Routing {
-    return this.#all.routing;
+    return this.#all.leaders.routing;
   }
 
   get ports(): SubscriptionsPorts {
@@ -176,7 +177,7 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
   }
 
   subscribe(request: SubscribeRequest, done: (result: Result<Subscribed, Failure>) => void): void {
-    const topic = this.#all.routing.topic(request.topic);
+    const topic = this.routing.topic(request.topic);
     if (topic === undefined) {
       done(failed({ error: 'unknown-topic' }));
       return;

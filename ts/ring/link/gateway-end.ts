@@ -267,6 +267,8 @@ export class GatewayEnd implements ShardPort, Sleeper {
         ok({
           logStart: offsetOf(word(0)),
           highWatermark: offsetOf(word(1)),
+          isHighWatermarkKnown: true,
+          logEnd: offsetOf(word(1)),
           leaderEpoch: word(2),
           size: word(3),
           segmentsCount: word(4),

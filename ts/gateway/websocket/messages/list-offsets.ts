@@ -8,7 +8,7 @@ export const listOffsets: MessageHandler<'listOffsets'> = (context, requestId, {
   const start = startOf(at);
   if (!start.ok) return context.fail(requestId, start.error);
   const request = { topic, partitions, at: start.value ?? ({ at: 'end' } as const) };
-  listOffsetsOperation(context.operations.routing, request, (result) => {
+  listOffsetsOperation(context.operations.leaders, request, (result) => {
     if (!result.ok) return context.fail(requestId, result.error);
     const offsets = result.value.offsets.map(({ partition, result: each }) =>
       each.ok ? { partition, ...each.value } : { partition, error: wireError(each.error) },

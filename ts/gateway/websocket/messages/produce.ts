@@ -24,7 +24,8 @@ export const produce: MessageHandler<'produce'> = (context, requestId, body) => 
   }
   const timeoutMs = Math.min(body.timeoutMs || timeoutMsDefault, timeoutMsMax);
   const minDurability = durability === 'none' ? undefined : durability;
-  context.operations.produce.start({ acks, timeoutMs, minDurability, createsTopics: true, entries: body.entries }, (results) => {
+  const request = { acks, timeoutMs, minDurability, createsTopics: true, forwards: true, entries: body.entries };
+  context.operations.produce.start(request, (results) => {
     context.respond(requestId, { produce: { results: results.map(wireResult) } });
   });
 };

@@ -1,0 +1,229 @@
+import { once } from 'node:events';
+import type { Socket } from 'node:net';
+import { afterEach, expect, test } from 'vitest';
+import { heartbeatMs, silentHeartbeatsMax } from '../../../ts/gateway/proxy/channel.js';
+import type { Header } from '../../../ts/gateway/proxy/protocol.js';
+import { roleWaitMs } from '../../../ts/gateway/proxy/served-gateway.js';
+import type { Offset } from '../../../ts/model/offset.js';
+import type { Failure, ShardPort, SubmitStatus } from '../../../ts/model/ports.js';
+import type { Result } from '../../../ts/model/result.js';
+import { dialPeer } from '../../../ts/peer/dial.js';
+import { FrameStream } from '../../../ts/peer/frame-stream.js';
+import { MemoryNodes } from '../../support/gateway/memory-nodes.js';
+import { batchOf } from '../../support/gateway/test-gateway.js';
+import { metricsOf, valuesBy } from '../../support/metrics.js';
+import { subscribe, write, writeAll } from './requests.js';
+
+// Node 2 leads the partition. The tests play either end of a proxy connection.
+
+let nodes: MemoryNodes;
+afterEach(() => nodes.stop());
+
+const poll = <T>(value: () => T) => expect.poll(value, { interval: 2, timeout: 30_000 });
+const target = { topicId: '1'.padStart(32, '0'), partition: 0, leaderEpoch: 1 };
+const window = { callsMax: 100, appendSizeMax: 1000, readSizeMax: 1 << 20, batchSizeMax: 1000 };
+
+class RawEnd {
+  readonly socket: Socket;
+  readonly received: Header[] = [];
+  readonly closed: Promise<unknown>;
+  readonly stream: FrameStream;
+
+  constructor(socket: Socket, onMessage: (header: Header) => void = () => undefined) {
+    this.socket = socket;
+    this.closed = new Promise((resolve) => socket.on('close', resolve));
+    const onFrame = (frame: Buffer) => {
+      if (frame.length === 0) return;
+      const header = JSON.parse(frame.subarray(4, 4 + frame.readUInt32BE()).toString()) as Header;
+      this.received.push(header);
+      onMessage(header);
+    };
+    this.stream = new FrameStream(
+      socket,
+      { frameSizeMax: 1 << 24, unsentSizeMax: 1 << 24 },
+      { onFrame, onClose: () => undefined },
+    );
+  }
+
+  send(header: object, batch: Uint8Array = new Uint8Array(0)): void {
+    const text = Buffer.from(JSON.stringify(header));
+    const size = Buffer.alloc(4);
+    size.writeUInt32BE(text.length);
+    this.stream.send(size, text, batch);
+  }
+}
+
+/** Connects to node 2 as a gateway of node 3. */
+async function dial(gateway = 7): Promise<RawEnd> {
+  const from = { clusterId: 'test-cluster', nodeId: 3, brokerEpoch: 1 };
+  const dialed = await dialPeer(nodes.node(2).peer, { from, to: 2, plane: { kind: 'proxy', shard: 0 } });
+  if (!dialed.ok) throw new Error(dialed.error.message);
+  const end = new RawEnd(dialed.value.socket);
+  end.send({ kind: 'start', gateway });
+  await once(end.socket, 'data');
+  return end;
+}
+
+const call = (fields: object) => ({ kind: 'call', id: 1, target, ...fields });
+
+test('a malformed message, or one beyond the window, closes its connection and no other', async () => {
+  nodes = await MemoryNodes.start([2], { waitingSizeMax: 12_000, waitingCallsMax: 64 });
+  const client = await nodes.connect(1);
+  await subscribe(client, { end: {} });
+  const [healthy] = nodes.node(2).sockets;
+  const waiting = { ...target, leaderEpoch: 9 };
+  const attacks: ((end: RawEnd) => void)[] = [
+    (end) => end.stream.send(Buffer.from([1])),
+    (end) => end.stream.send(Buffer.from([0, 0, 1, 0, 123, 125])),
+    (end) => end.stream.send(Buffer.from([0, 0, 0, 2, 123, 123])),
+    (end) => end.socket.write(Buffer.from([127, 0, 0, 0])),
+    (end) => end.send([]),
+    (end) => end.send({ kind: 'start', gateway: 7 }),
+    (end) => end.send(call({ method: 'unwatch' })),
+    (end) => end.send(call({ method: 'append' })),
+    (end) => end.send(call({ method: 'describe' }), batchOf(['a'])),
+    (end) => end.send(call({ method: 'read', offset: -1, sizeMax: 10 })),
+    (end) => end.send(call({ method: 'read', offset: 0, sizeMax: 2 ** 40 })),
+    (end) => end.send(call({ method: 'raiseLogStart', to: 'all' })),
+    (end) => end.send(call({ method: 'describe', target: { ...target, partition: 'length' } })),
+    (end) => {
+      for (let id = 0; id < 17; id++) end.send(call({ id, method: 'describe', target: waiting }));
+    },
+    (end) => {
+      for (let id = 0; id < 2; id++) end.send(call({ id, method: 'append', target: waiting }), new Uint8Array(2000));
+    },
+  ];
+  for (const attack of attacks) {
+    const end = await dial();
+    // Heartbeats rule out silence as the reason for the close.
+    const heartbeats = setInterval(() => end.stream.send(), 100);
+    attack(end);
+    await end.closed;
+    clearInterval(heartbeats);
+  }
+  expect(await write(client, 'a')).toBe(0);
+  await client.until(() => client.values.length === 1);
+  expect(healthy?.destroyed).toBe(false);
+});
+
+test.each<[string, (id: unknown) => object]>([
+  ['a result of the wrong shape', (id) => ({ kind: 'result', id, value: { base: 'x' } })],
+  ['a result for an unknown call', () => ({ kind: 'result', id: 99, value: 0 })],
+  ['an unknown error', (id) => ({ kind: 'failure', id, failure: { error: 'toString' } })],
+  ['a second window', () => ({ kind: 'window', window })],
+])('a gateway that gets %s closes the connection and dials again', async (_, responseTo) => {
+  nodes = await MemoryNodes.start([2]);
+  const leader = nodes.node(2);
+  const { serve } = leader;
+  leader.serve = (socket) => {
+    leader.serve = serve;
+    const end: RawEnd = new RawEnd(socket, ({ kind, id }) =>
+      end.send(kind === 'start' ? { kind: 'window', window } : responseTo(id)),
+    );
+    const heartbeats = setInterval(() => end.stream.send(), 100);
+    void end.closed.then(() => clearInterval(heartbeats));
+  };
+  const client = await nodes.connect(1);
+  expect([await write(client, 'a'), await write(client, 'b')]).toEqual(['leader-changed', 0]);
+});
+
+test('a gateway replaces a silent connection, and its subscriptions continue', async () => {
+  nodes = await MemoryNodes.start([2]);
+  const client = await nodes.connect(1);
+  await subscribe(client, { end: {} });
+  const [socket] = nodes.node(2).sockets;
+  // Nothing that the leader sends on this connection arrives any more.
+  Object.assign(socket as Socket, { write: () => true });
+  const written = write(client, 'a');
+  await poll(() => nodes.logOf(0).length).toBe(1);
+  nodes.node(1).test.clock.advance((silentHeartbeatsMax + 1) * heartbeatMs);
+  expect(await written).toBe('leader-changed');
+  await client.until(() => client.values.length === 1);
+  expect([client.values, client.events()]).toEqual([['a'], []]);
+});
+
+test('a leader closes a silent connection and ends its watches', async () => {
+  nodes = await MemoryNodes.start([2]);
+  const end = await dial();
+  end.send(call({ method: 'watch' }));
+  await poll(() => end.received.length).toBe(2);
+  nodes.node(2).test.clock.advance((silentHeartbeatsMax + 1) * heartbeatMs);
+  expect(nodes.node(2).shard.partition(0).watcher).toBeUndefined();
+  await end.closed;
+});
+
+test("a gateway's new connection ends its earlier one, whose waiting writes are then never stored", async () => {
+  nodes = await MemoryNodes.start([2]);
+  nodes.elect(0, 2, { behind: [2] });
+  const [earlier, otherGateway] = [await dial(7), await dial(8)];
+  earlier.send(call({ method: 'append', target: { ...target, leaderEpoch: 2 } }), batchOf(['old']));
+  earlier.send(call({ id: 2, method: 'describe', target: { ...target, partition: 0, leaderEpoch: 2 } }));
+  const served = async () => valuesBy('role', 'millrace_gateway_proxy_requests_total', await metricsOf(nodes.node(2).test.url));
+  await poll(served).toEqual({ served: 2 });
+  await dial(7);
+  nodes.node(2).catchUp();
+  expect(await write(await nodes.connect(2), 'new')).toBe(0);
+  await earlier.closed;
+  expect(otherGateway.socket.destroyed).toBe(false);
+});
+
+test('a call for an unknown topic fails once the leader has waited to learn of it', async () => {
+  nodes = await MemoryNodes.start([2]);
+  const end = await dial();
+  end.send(call({ id: 1, method: 'describe', target: { ...target, topicId: 'f'.repeat(32) } }));
+  end.send(call({ id: 2, method: 'describe' }));
+  await poll(() => end.received.length).toBeGreaterThan(1);
+  nodes.node(2).test.clock.advance(roleWaitMs + 100);
+  await poll(() => end.received.slice(1)).toMatchObject([{ id: 2 }, { id: 1, failure: { error: 'leader-not-available' } }]);
+});
+
+test('a gateway that stops reading costs the leader bounded memory, and later gets the newest offsets', async () => {
+  nodes = await MemoryNodes.start([2], { unsentSizeMax: 1 << 20 });
+  const end = await dial();
+  const heartbeats = setInterval(() => end.stream.send(), 100);
+  end.send(call({ method: 'watch' }));
+  await poll(() => end.received.length).toBe(2);
+  end.socket.pause();
+  const { shard, sockets } = nodes.node(2);
+  const bytes = new Uint8Array(1 << 19);
+  for (let count = 0; count < 64; count++) {
+    shard.store(0, 1, bytes);
+    shard.runAll();
+  }
+  // Each of these returns a whole batch.
+  for (let id = 2; id < 66; id++) end.send(call({ id, method: 'read', offset: 0, sizeMax: 1 }));
+  const served = async () => valuesBy('role', 'millrace_gateway_proxy_requests_total', await metricsOf(nodes.node(2).test.url));
+  await poll(served).toEqual({ served: 65 });
+  expect(await write(await nodes.connect(2), 'local')).toBe(64);
+  expect([...sockets].map(({ writableLength }) => writableLength < 8 << 20)).toEqual([true]);
+  end.socket.resume();
+  await poll(() => end.received.findLast(({ kind }) => kind === 'tail')).toMatchObject({ value: { highWatermark: 65 } });
+  clearInterval(heartbeats);
+});
+
+test('writes that exceed the window queue at the gateway and keep their order', async () => {
+  nodes = await MemoryNodes.start([2], { waitingSizeMax: 40_000, waitingCallsMax: 64 });
+  const client = await nodes.connect(1);
+  await write(client, 'first');
+  const values = Array.from({ length: 40 }, (_, index) => String(index).repeat(index % 2 === 0 ? 1 : 600));
+  expect(await writeAll(client, values)).toEqual(values.map((_, index) => index + 1));
+});
+
+test('every other method of a shard port works on a remote partition', async () => {
+  nodes = await MemoryNodes.start([2]);
+  const client = await nodes.connect(1);
+  await writeAll(client, ['a', 'b']);
+  const found = nodes.node(1).test.gateway.operations.leaders.find('t', 0);
+  if (!found.ok) throw new Error(found.error.error);
+  const { calls, route } = found.value;
+  const resultOf = (start: (port: ShardPort, done: (result: Result<unknown, Failure>) => void) => SubmitStatus) =>
+    new Promise((resolve) => calls.call(start, resolve));
+  const hold = (sizeMax: number) =>
+    resultOf((port, done) => port.hold(route.handle, { offset: 0 as Offset, sizeMax, allowFileRegion: true }, done));
+  expect(await hold(1000)).toMatchObject({ value: { batches: { base: 0, next: 2 } } });
+  expect(await hold(10)).toMatchObject({ value: { sizeNeeded: batchOf(['a']).length } });
+  expect(await resultOf((port, done) => port.find(route.handle, 1000, done))).toMatchObject({ value: { offset: 0 } });
+  expect(await resultOf((port, done) => port.find(route.handle, 1001, done))).toEqual({ ok: true, value: undefined });
+  expect(await resultOf((port, done) => port.producers(route.handle, done))).toEqual({ ok: true, value: [] });
+  expect(await resultOf((port, done) => port.raiseLogStart(route.handle, undefined, done))).toEqual({ ok: true, value: 2 });
+});

@@ -1,0 +1,11 @@
+import type { Deadlines } from '../../../ts/gateway/deadlines.js';
+import { Leaders } from '../../../ts/gateway/leaders.js';
+import type { Routing } from '../../../ts/gateway/routing.js';
+import type { Clock } from '../../../ts/model/ports.js';
+import { failed } from '../../../ts/model/result.js';
+
+/** Creates `Leaders` for a gateway that can reach no other node. */
+export function localLeaders(routing: Routing, deadlines: Deadlines, clock: Clock): Leaders {
+  const remotes = { find: () => failed({ error: 'leader-not-available' } as const) };
+  return new Leaders({ routing, remotes, deadlines, clock, waitingSizeMax: 1 << 20 });
+}

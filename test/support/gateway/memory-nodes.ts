@@ -1,0 +1,191 @@
+import { once } from 'node:events';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
+import type { GatewaySettings } from '../../../ts/gateway/settings.js';
+import { type ClusterNode, noNode } from '../../../ts/model/cluster.js';
+import type { ClusterView } from '../../../ts/model/ports.js';
+import { readHandshake } from '../../../ts/peer/handshake.js';
+import { encodeHandshake, isHello } from '../../../ts/peer/hello.js';
+import { Client } from './client.js';
+import { MemoryCluster } from './memory-cluster.js';
+import type { StoredBatch } from './memory-shard.js';
+import { ReplicaShard } from './replica-shard.js';
+import { TestGateway } from './test-gateway.js';
+import type { Transport } from './transports.js';
+
+// Test fixture: three gateways that proxy for each other over real sockets. They share the topic `t`, and the test plays the
+// controller. A partition's handle is its number on every node.
+
+class NodeCluster extends MemoryCluster {
+  nodeId = 1;
+  nodes: readonly ClusterNode[] = [];
+  controllerId = 1;
+
+  override get view(): ClusterView {
+    return { ...super.view, nodeId: this.nodeId, nodes: this.nodes, controllerId: this.controllerId };
+  }
+}
+
+export class MemoryNode {
+  readonly nodeId: number;
+  readonly cluster = new NodeCluster();
+  readonly shard = new ReplicaShard();
+  readonly test: TestGateway;
+  /** The proxy connections that this node has accepted. */
+  readonly sockets = new Set<Socket>();
+  /** Metadata changes that this node has not applied yet. */
+  readonly backlog: (() => void)[] = [];
+  readonly #server = createServer({ noDelay: true }, (socket) => this.#accept(socket));
+
+  constructor(nodeId: number, settings: Partial<GatewaySettings>, transport: Transport) {
+    this.nodeId = nodeId;
+    this.cluster.nodeId = nodeId;
+    this.test = new TestGateway(settings, undefined, transport, this);
+  }
+
+  async start(): Promise<ClusterNode> {
+    await Promise.all([this.test.start(), once(this.#server.listen(0, '127.0.0.1'), 'listening')]);
+    const { nodeId, peer } = this;
+    return {
+      nodeId,
+      brokerEpoch: 1,
+      state: 'active',
+      rack: undefined,
+      shardsCount: 1,
+      version: '0',
+      peer,
+      gateway: '',
+      kafka: [],
+    };
+  }
+
+  get peer(): string {
+    return `127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
+  }
+
+  /** Replace this to play the leader's end of proxy connections. */
+  serve = (socket: Socket, nodeId: number) => this.test.gateway.acceptProxy(socket, nodeId);
+
+  #accept(socket: Socket): void {
+    this.sockets.add(socket);
+    socket.on('close', () => this.sockets.delete(socket));
+    readHandshake(socket, 60_000, (hello) => {
+      if (!hello.ok || !isHello(hello.value)) return;
+      socket.write(encodeHandshake({ version: 1, from: { clusterId: 'test-cluster', nodeId: this.nodeId, brokerEpoch: 1 } }));
+      this.serve(socket, hello.value.from.nodeId);
+    });
+  }
+
+  catchUp(): void {
+    for (const apply of this.backlog.splice(0)) apply();
+  }
+
+  cutConnections(): void {
+    for (const socket of this.sockets) socket.destroy();
+  }
+
+  stop(): void {
+    this.#server.close();
+    this.cutConnections();
+    this.test.stop();
+  }
+}
+
+export interface Election {
+  /** How many batches are above the new leader's high watermark. */
+  readonly lagCount?: number;
+  /** How many committed batches the new leader lacks, after an unclean election. */
+  readonly lostCount?: number;
+  /** The nodes that learn of the election only when they catch up. */
+  readonly behind?: readonly number[];
+}
+
+interface PartitionState {
+  leader: number;
+  leaderEpoch: number;
+  /** The log as of the last election. */
+  log: readonly StoredBatch[];
+  /** Whether the leader has learned of its election. Until then `log` is current. */
+  isLed: boolean;
+}
+
+export class MemoryNodes {
+  readonly all: readonly MemoryNode[];
+  readonly #partitions: PartitionState[] = [];
+  readonly #clients: Client[] = [];
+
+  /** `leaders` has the first leader of each partition. */
+  static async start(leaders: readonly number[], settings: Partial<GatewaySettings> = {}, transport: Transport = 'node-http') {
+    const nodes = new MemoryNodes(settings, transport);
+    const registered = await Promise.all(nodes.all.map((node) => node.start()));
+    for (const { cluster } of nodes.all) {
+      cluster.nodes = registered;
+      cluster.add('t', leaders.length);
+    }
+    for (const [partition, leader] of leaders.entries()) {
+      nodes.#partitions.push({ leader: noNode, leaderEpoch: 0, log: [], isLed: false });
+      nodes.elect(partition, leader);
+    }
+    return nodes;
+  }
+
+  constructor(settings: Partial<GatewaySettings>, transport: Transport) {
+    this.all = [1, 2, 3].map((nodeId) => new MemoryNode(nodeId, settings, transport));
+  }
+
+  node(nodeId: number): MemoryNode {
+    const node = this.all[nodeId - 1];
+    if (node === undefined) throw new Error(`there is no node ${nodeId}`);
+    return node;
+  }
+
+  async connect(nodeId: number): Promise<Client> {
+    const client = await Client.open(this.node(nodeId).test.port);
+    this.#clients.push(client);
+    return client;
+  }
+
+  /** The partition's committed batches. */
+  logOf(partition: number): readonly StoredBatch[] {
+    const { leader, log, isLed } = this.#partitions[partition] as PartitionState;
+    return isLed ? this.node(leader).shard.logOf(partition) : log;
+  }
+
+  /** Starts a new leader epoch. `leader` may be the current leader, or `noNode`. */
+  elect(partition: number, leader: number, { lagCount = 0, lostCount = 0, behind = [] }: Election = {}): void {
+    const earlier = this.#partitions[partition] as PartitionState;
+    const whole = earlier.isLed ? this.node(earlier.leader).shard.depose(partition) : earlier.log;
+    const state = { leader, leaderEpoch: earlier.leaderEpoch + 1, log: whole.slice(0, whole.length - lostCount), isLed: false };
+    this.#partitions[partition] = state;
+    this.#publish(behind, ({ nodeId, shard, cluster }) => {
+      const { leaderEpoch, log } = state;
+      shard.resign(partition);
+      if (nodeId === leader) {
+        shard.lead(partition, leaderEpoch, log, lagCount);
+        state.isLed = true;
+        if (this.#partitions[partition] !== state) shard.depose(partition);
+      }
+      // A follower's thread must run before it can lead again, so no append can wait in its ring until then.
+      if (nodeId !== leader) shard.runAll();
+      const handle = nodeId === leader ? partition : -1;
+      cluster.changePartition('t', partition, { handle, leader, leaderEpoch, replicas: [1, 2, 3], isr: [1, 2, 3] });
+    });
+  }
+
+  /** Marks a node as fenced in the views of the others. */
+  fence(fencedId: number): void {
+    this.#publish([fencedId], ({ cluster }) => {
+      cluster.nodes = cluster.nodes.map((node) => (node.nodeId === fencedId ? { ...node, state: 'fenced' } : node));
+      cluster.notifyOfNodes();
+    });
+  }
+
+  #publish(behind: readonly number[], apply: (node: MemoryNode) => void): void {
+    for (const node of this.all) node.backlog.push(() => apply(node));
+    for (const node of this.all) if (!behind.includes(node.nodeId)) node.catchUp();
+  }
+
+  stop(): void {
+    for (const client of this.#clients) client.close();
+    for (const node of this.all) node.stop();
+  }
+}

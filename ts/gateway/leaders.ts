@@ -1,0 +1,126 @@
+import { noNode } from '../model/cluster.js';
+import type { Clock, Failure, PartitionRoute, TopicRoute } from '../model/ports.js';
+import { failed, type Result } from '../model/result.js';
+import type { Deadlines } from './deadlines.js';
+import { isLeaderFailure, LeaderWaits, leaderWaitMs } from './leader-waits.js';
+import type { RoutedPartition, Routing } from './routing.js';
+
+/** The `shard` in the route of a partition that is reached through another node. */
+export const remoteShard = -1;
+
+/** Resolves partitions that other nodes lead. */
+export interface RemoteRouting {
+  /** Fails with `leader-not-available` until there is a connection to the leader, and starts to make one. */
+  find(topic: TopicRoute, route: PartitionRoute): Result<RoutedPartition, Failure>;
+}
+
+export interface LeadersOptions {
+  readonly routing: Routing;
+  readonly remotes: RemoteRouting;
+  readonly deadlines: Deadlines;
+  readonly clock: Clock;
+  /** Memory budget for waiting writes, and the same again for other waiting requests. */
+  readonly waitingSizeMax: number;
+}
+
+export interface LeaderRequest {
+  readonly topic: string;
+  readonly partition: number;
+  /** How long the request may wait for a leader. Defaults to `leaderWaitMs`. */
+  readonly waitMs?: number;
+}
+
+type Done<T> = (result: Result<T, Failure>) => void;
+
+/** A node that knows a controller for this long has caught up with it, or else would have been fenced. */
+const viewLagMsMax = 4000;
+
+/**
+ * Finds the leader of any partition, on this node or another, and lets requests wait while there is none. WebSocket and REST
+ * clients are served through this class. Kafka clients connect to leaders themselves, so they use `Routing` alone.
+ */
+export class Leaders {
+  readonly routing: Routing;
+  /** Batches that have not been sent anywhere, by `waitKeyOf`. */
+  readonly writes: LeaderWaits;
+  /** All other work, by `waitKeyOf`. */
+  readonly reads: LeaderWaits;
+  readonly clock: Clock;
+  readonly #remotes: RemoteRouting;
+  #isDraining = false;
+
+  constructor({ routing, remotes, deadlines, clock, waitingSizeMax }: LeadersOptions) {
+    this.routing = routing;
+    this.writes = new LeaderWaits(deadlines, waitingSizeMax);
+    this.reads = new LeaderWaits(deadlines, waitingSizeMax);
+    this.clock = clock;
+    this.#remotes = remotes;
+  }
+
+  find(name: string, partition: number): Result<RoutedPartition, Failure> {
+    const topic = this.routing.topic(name);
+    return topic === undefined ? failed({ error: 'unknown-topic' }) : this.findInTopic(topic, partition);
+  }
+
+  findInTopic(topic: TopicRoute, partition: number): Result<RoutedPartition, Failure> {
+    const route = topic.partitions[partition];
+    if (route === undefined || route.leader === this.routing.view.nodeId) return this.routing.findInTopic(topic, partition);
+    if (route.leader !== noNode) return this.#remotes.find(topic, route);
+    // Why this node's replica is offline is final only if there is no other.
+    return route.replicas.length > 1 ? failed({ error: 'leader-not-available' }) : this.routing.findInTopic(topic, partition);
+  }
+
+  /** Whether the partition still has the leader and leader epoch that it had when it was resolved. */
+  isCurrent({ topic, route }: RoutedPartition): boolean {
+    const now = this.routing.topic(topic.name)?.partitions[route.partition];
+    if (now?.topicId !== route.topicId || now.leader !== route.leader || now.leaderEpoch !== route.leaderEpoch) return false;
+    return route.shard === remoteShard || now.handle === route.handle;
+  }
+
+  /** Whether this node's view must by now include everything that a client knew at `sinceMs`. */
+  hasCaughtUp(sinceMs: number): boolean {
+    return this.routing.view.controllerId !== noNode && this.clock.monotonicMs() - sinceMs >= viewLagMsMax;
+  }
+
+  /**
+   * Runs `attempt` against the partition's leader, and again whenever it fails with a leader failure. `done` is called
+   * once, possibly before this returns.
+   */
+  withLeader<T>(request: LeaderRequest, attempt: (routed: RoutedPartition, done: Done<T>) => void, done: Done<T>): void {
+    const { topic, partition, waitMs = leaderWaitMs } = request;
+    const endMs = this.clock.monotonicMs() + waitMs;
+    const run = (found: Result<RoutedPartition, Failure>) => (found.ok ? attempt(found.value, onResult) : onResult(found));
+    const resume = () => {
+      const found = this.find(topic, partition);
+      if (mustWait(found)) return false;
+      run(found);
+      return true;
+    };
+    const onResult: Done<T> = (result) => {
+      if (!mustWait(result) || this.#isDraining) return done(result);
+      const limit = { waitMs: endMs - this.clock.monotonicMs(), size: 0, onExpired: () => done(result) };
+      if (limit.waitMs <= 0 || this.reads.add(waitKeyOf(topic, partition), { resume, limit }) === undefined) done(result);
+    };
+    run(this.find(topic, partition));
+  }
+
+  /** Called when the view has changed or a connection to a leader has opened. */
+  wake(): void {
+    this.writes.wake();
+    this.reads.wake();
+  }
+
+  /** Called at shutdown. Requests other than writes stop waiting, because a fetch could wait longer than the shutdown does. */
+  drain(): void {
+    this.#isDraining = true;
+    this.reads.expireAll();
+  }
+}
+
+export function mustWait(result: Result<unknown, Failure>): boolean {
+  return !result.ok && isLeaderFailure(result.error);
+}
+
+export function waitKeyOf(topic: string, partition: number): string {
+  return `${topic}/${partition}`;
+}

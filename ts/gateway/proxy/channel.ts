@@ -1,0 +1,123 @@
+import type { Socket } from 'node:net';
+import type { Clock, CopyInto, DebugLog } from '../../model/ports.js';
+import { FrameStream, type FrameStreamLimits } from '../../peer/frame-stream.js';
+import { isRecord, parseJson } from '../../peer/json.js';
+import type { Header } from './protocol.js';
+
+export interface ProxyCounts {
+  /** Counts a call that this gateway sent to a leader, or served as the leader. */
+  request(role: 'sent' | 'served'): void;
+  bytes(direction: 'sent' | 'received', size: number): void;
+  /** Counts a connection to a leader that ended while it was in use. */
+  lost(): void;
+}
+
+/** What both ends of a proxy connection need from their gateway. */
+export interface ChannelPorts {
+  readonly clock: Clock;
+  readonly copy: CopyInto;
+  readonly count: ProxyCounts;
+  readonly log: DebugLog;
+}
+
+export interface ChannelEvents {
+  /** Returns false if the message is malformed or unexpected, which closes the connection. */
+  onMessage(header: Header, batches: Uint8Array): boolean;
+  /** Called with each heartbeat that this end sends. */
+  onHeartbeat?(): void;
+  /** Called when the kernel has accepted a backlog of unsent bytes. */
+  onDrain?(): void;
+  /** Called once, during `close` if this end closes. */
+  onClose(reason: string): void;
+}
+
+export const heartbeatMs = 1000;
+/** Silence is counted in this end's own heartbeats, so that a stall of this thread is not blamed on the other node. */
+export const silentHeartbeatsMax = 5;
+
+const sizeFieldSize = 4;
+const noParts: readonly Uint8Array[] = [];
+
+/** One end of a proxy connection. Encodes and decodes its frames, and closes it if the other end falls silent. */
+export class Channel {
+  readonly #socket: Socket;
+  readonly #stream: FrameStream;
+  readonly #ports: ChannelPorts;
+  readonly #events: ChannelEvents;
+  #cancelTimer: () => void;
+  /** Bytes received as of the last heartbeat. */
+  #receivedSize: number;
+  #silentCount = 0;
+  #isClosed = false;
+
+  constructor(socket: Socket, limits: FrameStreamLimits, ports: ChannelPorts, events: ChannelEvents) {
+    this.#socket = socket;
+    this.#ports = ports;
+    this.#events = events;
+    this.#receivedSize = socket.bytesRead;
+    this.#stream = new FrameStream(socket, limits, {
+      onFrame: (frame) => this.#onFrame(frame),
+      onClose: (reason) => this.close(reason),
+    });
+    socket.on('drain', () => events.onDrain?.());
+    this.#cancelTimer = ports.clock.after(heartbeatMs, () => this.#onTimer());
+  }
+
+  get unsentSize(): number {
+    return this.#stream.unsentSize;
+  }
+
+  /** The batches are copied before this returns. */
+  send(header: object, batches = noParts): void {
+    if (this.#isClosed) return;
+    const text = JSON.stringify(header);
+    const headerSize = Buffer.byteLength(text);
+    let at = sizeFieldSize + headerSize;
+    const frame = Buffer.allocUnsafe(batches.reduce((size, { length }) => size + length, at));
+    frame.writeUInt32BE(headerSize);
+    frame.write(text, sizeFieldSize);
+    for (const part of batches) {
+      this.#ports.copy(frame, at, part);
+      at += part.length;
+    }
+    this.#ports.count.bytes('sent', frame.length);
+    this.#stream.send(frame);
+  }
+
+  close(reason: string): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#cancelTimer();
+    this.#stream.close(reason);
+    this.#events.onClose(reason);
+  }
+
+  #onFrame(frame: Buffer): void {
+    if (frame.length === 0) return;
+    this.#ports.count.bytes('received', frame.length);
+    if (!this.#deliver(frame)) this.close('the other node sent a malformed or unexpected message');
+  }
+
+  #deliver(frame: Buffer): boolean {
+    if (frame.length < sizeFieldSize) return false;
+    const end = sizeFieldSize + frame.readUInt32BE();
+    const header = end > frame.length ? undefined : parseJson(frame.subarray(sizeFieldSize, end));
+    // A plain array, because receivers copy with `slice`, which on a Buffer does not copy.
+    return (
+      isRecord(header) && this.#events.onMessage(header, new Uint8Array(frame.buffer, frame.byteOffset + end, frame.length - end))
+    );
+  }
+
+  #onTimer(): void {
+    const { bytesRead } = this.#socket;
+    this.#silentCount = bytesRead === this.#receivedSize ? this.#silentCount + 1 : 0;
+    this.#receivedSize = bytesRead;
+    if (this.#silentCount >= silentHeartbeatsMax) {
+      this.close(`the other node has sent nothing for ${silentHeartbeatsMax * heartbeatMs} ms`);
+      return;
+    }
+    this.#cancelTimer = this.#ports.clock.after(heartbeatMs, () => this.#onTimer());
+    this.#stream.send();
+    this.#events.onHeartbeat?.();
+  }
+}

@@ -1,0 +1,119 @@
+import type { Socket } from 'node:net';
+import type { ClusterNode } from '../../model/cluster.js';
+import type { ClusterWatch } from '../../model/ports.js';
+import { dialPeer } from '../../peer/dial.js';
+import type { CallLimits } from '../call-queue.js';
+import type { Deadlines } from '../deadlines.js';
+import { ShardCalls } from '../shard-calls.js';
+import { Channel, type ChannelPorts } from './channel.js';
+import { type Header, headerSizeMax, isToGateway, type ToLeader, type Window } from './protocol.js';
+import { RemoteShard } from './remote-shard.js';
+
+export interface LinkPorts extends ChannelPorts {
+  /** The number of this gateway on its node. */
+  readonly gateway: number;
+  readonly cluster: ClusterWatch;
+  readonly deadlines: Deadlines;
+  onConnected(): void;
+}
+
+const redialMs = { min: 20, max: 1000 };
+/** A connection without calls or watches closes after this many heartbeats. */
+const idleHeartbeatsMax = 60;
+/** A log may hold batches up to the largest `--message-size-max`, whatever this node's own setting is. */
+const frameSizeMax = 2 ** 30 + headerSizeMax;
+
+/** The connection from this gateway to one shard of one run of another node. It is dialled when a request needs it. */
+export class Link {
+  readonly node: ClusterNode;
+  readonly port: RemoteShard;
+  readonly calls: ShardCalls;
+  readonly #shard: number;
+  readonly #ports: LinkPorts;
+  #state: 'down' | 'connecting' | 'up' | 'closed' = 'down';
+  #channel: Channel | undefined;
+  #redialAtMs = 0;
+  #redialDelayMs = redialMs.min;
+  #idleCount = 0;
+
+  constructor(node: ClusterNode, shard: number, queueLimits: CallLimits, ports: LinkPorts) {
+    this.node = node;
+    this.port = new RemoteShard(ports.deadlines);
+    this.calls = new ShardCalls(this.port, queueLimits);
+    this.#shard = shard;
+    this.#ports = ports;
+  }
+
+  /** Whether calls can be sent. If not, starts to connect, unless the last attempt was too recent. */
+  ensureConnected(): boolean {
+    this.#idleCount = 0;
+    if (this.#state === 'down' && this.#ports.clock.monotonicMs() >= this.#redialAtMs) void this.#dial();
+    return this.#state === 'up';
+  }
+
+  close(reason: string): void {
+    this.#state = 'closed';
+    this.#channel?.close(reason);
+  }
+
+  async #dial(): Promise<void> {
+    this.#state = 'connecting';
+    const { clusterId, nodeId, nodes } = this.#ports.cluster.view;
+    const from = { clusterId, nodeId, brokerEpoch: nodes.find((node) => node.nodeId === nodeId)?.brokerEpoch ?? 0 };
+    const plane = { kind: 'proxy', shard: this.#shard } as const;
+    const dialed = await dialPeer(this.node.peer ?? '', { from, to: this.node.nodeId, plane });
+    if (!dialed.ok) this.#onClosed(dialed.error.message);
+    else if (this.#state !== 'connecting') dialed.value.socket.destroy();
+    else this.#start(dialed.value.socket);
+  }
+
+  #start(socket: Socket): void {
+    // The window bounds what this end sends.
+    const limits = { frameSizeMax, unsentSizeMax: Number.POSITIVE_INFINITY };
+    this.#channel = new Channel(socket, limits, this.#ports, {
+      onMessage: (header, batches) => this.#onMessage(header, batches),
+      onHeartbeat: () => this.#closeIfIdle(),
+      onClose: (reason) => this.#onClosed(reason),
+    });
+    this.#send({ kind: 'start', gateway: this.#ports.gateway });
+  }
+
+  #send(message: ToLeader, batches?: readonly Uint8Array[]): void {
+    if (message.kind === 'call') this.#ports.count.request('sent');
+    this.#channel?.send(message, batches);
+  }
+
+  #onMessage(header: Header, batches: Uint8Array): boolean {
+    if (!isToGateway(header, batches.length)) return false;
+    if (header.kind !== 'window') return this.#state === 'up' && this.port.onMessage(header, batches);
+    if (this.#state !== 'connecting') return false;
+    this.#onWindow(header.window);
+    return true;
+  }
+
+  #onWindow(window: Window): void {
+    this.#state = 'up';
+    this.#redialDelayMs = redialMs.min;
+    this.port.onConnected({ window, send: (message, batches) => this.#send(message, batches) });
+    this.#ports.onConnected();
+  }
+
+  #closeIfIdle(): void {
+    this.#idleCount = this.port.isInUse ? 0 : this.#idleCount + 1;
+    if (this.#idleCount >= idleHeartbeatsMax) this.#channel?.close('the connection is idle');
+  }
+
+  #onClosed(reason: string): void {
+    const { clock, count, log } = this.#ports;
+    const fields = { nodeId: this.node.nodeId, shard: this.#shard, reason };
+    if (this.#state === 'up' && this.port.isInUse) {
+      count.lost();
+      log.info(fields, 'lost a proxy connection to another node; its requests wait for a leader');
+    } else log.debug(fields, 'no proxy connection to another node');
+    this.#channel = undefined;
+    if (this.#state !== 'closed') this.#state = 'down';
+    this.#redialAtMs = clock.monotonicMs() + this.#redialDelayMs;
+    this.#redialDelayMs = Math.min(2 * this.#redialDelayMs, redialMs.max);
+    this.port.onDisconnected();
+  }
+}

@@ -1,0 +1,283 @@
+import type { Offset } from '../../model/offset.js';
+import type {
+  Appended,
+  Failure,
+  FoundOffset,
+  HeldBatches,
+  HeldRange,
+  HeldRead,
+  KnownProducer,
+  LargerBatch,
+  PartitionDescription,
+  PartitionOffsets,
+  ReadResult,
+  ShardPort,
+  SubmitStatus,
+  Tail,
+} from '../../model/ports.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import { BytesChunk } from '../../ring/link/held.js';
+import type { Deadlines } from '../deadlines.js';
+import type { EpochEnd } from '../operations/end-of-epoch.js';
+import {
+  isResultOf,
+  type Method,
+  type ReadHeader,
+  readSizeMax,
+  type Target,
+  type ToGateway,
+  type ToLeader,
+  type Window,
+} from './protocol.js';
+
+type Done<T> = (result: Result<T, Failure>) => void;
+
+/** An open connection to the shard. */
+export interface ShardConnection {
+  readonly window: Window;
+  send(message: ToLeader, batches?: readonly Uint8Array[]): void;
+}
+
+interface PendingCall {
+  readonly handle: number;
+  readonly method: Method['method'];
+  /** The bytes that the call takes of the window for appends, or of that for reads. */
+  readonly size: number;
+  /** Cleared if the call has failed early. It still occupies the window until the leader responds. */
+  done: Done<unknown> | undefined;
+}
+
+interface Watch {
+  readonly id: number;
+  readonly handle: number;
+  readonly tail: (tail: Tail) => void;
+  readonly ended: ((failure: Failure) => void) | undefined;
+  isOpen: boolean;
+}
+
+/** How long a former leader that is not fenced gets to report the outcome of the writes that it was sent. */
+export const formerLeaderWaitMs = 250;
+
+const moved: Failure = { error: 'not-leader', message: 'the leader of the partition has changed' };
+const disconnected: Failure = { error: 'leader-not-available', message: 'this node has no connection to the leader' };
+const unknownOutcome: Failure = { error: 'leader-changed' };
+
+/**
+ * A shard of another node. Each handle stands for one partition in one leader epoch, and all calls share one ordered
+ * connection. Nothing is ever sent twice: a write without a response fails with `leader-changed`, and one that was not sent
+ * fails as not stored. Appends always use acks=all.
+ */
+export class RemoteShard implements ShardPort {
+  readonly #deadlines: Deadlines;
+  readonly #targets = new Map<number, Target>();
+  readonly #pending = new Map<number, PendingCall>();
+  readonly #watchesByHandle = new Map<number, Watch>();
+  readonly #watchesById = new Map<number, Watch>();
+  readonly #inFlightSize = { append: 0, read: 0 };
+  #connection: ShardConnection | undefined;
+  #lastId = 0;
+  #waiting: (() => void)[] = [];
+
+  constructor(deadlines: Deadlines) {
+    this.#deadlines = deadlines;
+  }
+
+  get isInUse(): boolean {
+    return this.#pending.size > 0 || this.#watchesById.size > 0;
+  }
+
+  addTarget(handle: number, target: Target): void {
+    this.#targets.set(handle, target);
+  }
+
+  /** Called when these partitions have a new leader or leader epoch, or no longer exist. */
+  removeTargets(handles: readonly number[]): void {
+    for (const handle of handles) this.#targets.delete(handle);
+    const calls = [...this.#pending.values()].filter(({ handle }) => !this.#targets.has(handle));
+    const writes = calls.filter(({ method }) => method === 'append');
+    const onDeadline = () => {
+      for (const write of writes) complete(write, failed(unknownOutcome));
+    };
+    if (writes.length > 0) this.#deadlines.add(formerLeaderWaitMs, { onDeadline });
+    for (const handle of handles) this.#endWatch(this.#watchesByHandle.get(handle), moved);
+    for (const call of calls) if (call.method !== 'append') complete(call, failed(moved));
+    this.#wakeWaiting();
+  }
+
+  onConnected(connection: ShardConnection): void {
+    this.#connection = connection;
+  }
+
+  onDisconnected(): void {
+    this.#connection = undefined;
+    const calls = [...this.#pending.values()];
+    this.#pending.clear();
+    this.#inFlightSize.append = 0;
+    this.#inFlightSize.read = 0;
+    for (const watch of [...this.#watchesById.values()]) this.#endWatch(watch, disconnected);
+    for (const call of calls) complete(call, failed(call.method === 'append' ? unknownOutcome : disconnected));
+    // Queued writes fail now. On the next connection they could be stored although an earlier one was lost.
+    this.#wakeWaiting();
+  }
+
+  /** Returns false if the message does not fit the call that it names. */
+  onMessage(message: Exclude<ToGateway, { kind: 'window' }>, batches: Uint8Array): boolean {
+    if (message.kind === 'tail' || message.kind === 'ended') {
+      // The message may have been in flight when this end gave the watch up.
+      const watch = this.#watchesById.get(message.id);
+      if (message.kind !== 'tail') this.#endWatch(watch, message.failure);
+      else if (watch?.isOpen === true) watch.tail(tailOf(message.value, batches));
+      return true;
+    }
+    const call = this.#pending.get(message.id);
+    if (call === undefined || (message.kind === 'result' && !isResultOf(call.method, message.value, batches.length)))
+      return false;
+    this.#pending.delete(message.id);
+    this.#inFlightSize[poolOf(call)] -= call.size;
+    if (call.method === 'watch') this.#onWatchResult(message.id, message.kind === 'result');
+    if (message.kind !== 'result') complete(call, failed(message.failure));
+    else complete(call, ok(call.method === 'read' ? withBatches(message.value as ReadHeader, batches) : message.value));
+    this.#wakeWaiting();
+    return true;
+  }
+
+  append(handle: number, batch: Uint8Array, done: Done<Appended>): SubmitStatus {
+    const sizeMax = this.#connection?.window.batchSizeMax ?? batch.length;
+    if (batch.length <= sizeMax) return this.#call(handle, { method: 'append' }, done, batch.length, [batch]);
+    const message = `a batch of ${batch.length} bytes is larger than the maximum for its leader, ${sizeMax} bytes`;
+    return reject(done, { error: 'batch-too-large', message });
+  }
+
+  read(handle: number, offset: Offset, wantedSize: number, done: Done<ReadResult>): SubmitStatus {
+    const sizeMax = Math.max(1, Math.min(wantedSize, readSizeMax));
+    return this.#call(handle, { method: 'read', offset, sizeMax }, done, sizeMax);
+  }
+
+  hold(handle: number, { offset, sizeMax }: HeldRange, done: Done<HeldRead | LargerBatch>): SubmitStatus {
+    return this.read(handle, offset, sizeMax, (result) => {
+      if (!result.ok) return done(result);
+      const { logStart, highWatermark, batches } = result.value;
+      if (batches !== undefined && batches.size > sizeMax) return done(ok({ sizeNeeded: batches.size }));
+      done(ok({ logStart, highWatermark, batches: heldOf(batches) }));
+    });
+  }
+
+  find(handle: number, timestampMs: number, done: Done<FoundOffset | undefined>): SubmitStatus {
+    return this.#call(handle, { method: 'find', timestampMs }, done);
+  }
+
+  epochEnd(handle: number, epoch: number, done: Done<EpochEnd>): SubmitStatus {
+    return this.#call(handle, { method: 'epochEnd', epoch }, done);
+  }
+
+  describe(handle: number, done: Done<PartitionDescription>): SubmitStatus {
+    return this.#call(handle, { method: 'describe' }, done);
+  }
+
+  raiseLogStart(handle: number, to: Offset | undefined, done: Done<Offset>): SubmitStatus {
+    return this.#call(handle, { method: 'raiseLogStart', to }, done);
+  }
+
+  producers(handle: number, done: Done<readonly KnownProducer[]>): SubmitStatus {
+    return this.#call(handle, { method: 'producers' }, done);
+  }
+
+  watch(handle: number, tail: Watch['tail'], done: Done<PartitionOffsets>, ended?: Watch['ended']): SubmitStatus {
+    const id = this.#lastId + 1;
+    const status = this.#call(handle, { method: 'watch' }, done);
+    if (!this.#pending.has(id)) return status;
+    const watch = { id, handle, tail, ended, isOpen: false };
+    this.#watchesByHandle.set(handle, watch);
+    this.#watchesById.set(id, watch);
+    return status;
+  }
+
+  unwatch(handle: number): void {
+    const watch = this.#watchesByHandle.get(handle);
+    if (watch !== undefined) this.#forgetWatch(watch);
+  }
+
+  onSpace(callback: () => void): void {
+    this.#waiting.push(callback);
+  }
+
+  #call<T>(handle: number, method: Method, done: Done<T>, size = 0, batches?: readonly Uint8Array[]): SubmitStatus {
+    const target = this.#targets.get(handle);
+    const connection = this.#connection;
+    if (target === undefined || connection === undefined) return reject(done, target === undefined ? moved : disconnected);
+    const call: PendingCall = { handle, method: method.method, size, done: done as Done<unknown> };
+    if (!this.#fits(call, connection.window)) return 'full';
+    const id = ++this.#lastId;
+    this.#pending.set(id, call);
+    this.#inFlightSize[poolOf(call)] += size;
+    connection.send({ kind: 'call', id, target, ...method }, batches);
+    return 'accepted';
+  }
+
+  /** Appends may take only half of the calls, so that writes that wait for a slow follower leave room for reads. */
+  #fits(call: PendingCall, { callsMax, appendSizeMax, readSizeMax }: Window): boolean {
+    const isAppend = call.method === 'append';
+    if (this.#pending.size >= (isAppend ? callsMax / 2 : callsMax)) return false;
+    const used = this.#inFlightSize[poolOf(call)];
+    return call.size === 0 || used === 0 || used + call.size <= (isAppend ? appendSizeMax : readSizeMax);
+  }
+
+  #onWatchResult(id: number, isOpen: boolean): void {
+    const watch = this.#watchesById.get(id);
+    if (watch !== undefined && isOpen) watch.isOpen = true;
+    else if (watch !== undefined) this.#forgetWatch(watch);
+    else if (isOpen) this.#connection?.send({ kind: 'unwatch', id });
+  }
+
+  #forgetWatch({ id, handle, isOpen }: Watch): void {
+    this.#watchesByHandle.delete(handle);
+    this.#watchesById.delete(id);
+    if (isOpen) this.#connection?.send({ kind: 'unwatch', id });
+  }
+
+  /** A watch that is not open yet reports the failure through its call instead. */
+  #endWatch(watch: Watch | undefined, failure: Failure): void {
+    if (watch === undefined || !this.#watchesById.has(watch.id)) return;
+    this.#forgetWatch(watch);
+    if (watch.isOpen) watch.ended?.(failure);
+  }
+
+  #wakeWaiting(): void {
+    if (this.#waiting.length === 0) return;
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    for (const callback of waiting) callback();
+  }
+}
+
+function poolOf({ method }: PendingCall): 'append' | 'read' {
+  return method === 'append' ? 'append' : 'read';
+}
+
+function complete(call: PendingCall, result: Result<unknown, Failure>): void {
+  const { done } = call;
+  call.done = undefined;
+  done?.(result);
+}
+
+function reject(done: Done<never>, failure: Failure): SubmitStatus {
+  queueMicrotask(() => done(failed(failure)));
+  return 'accepted';
+}
+
+function withBatches({ logStart, highWatermark, batches }: ReadHeader, bytes: Uint8Array): ReadResult {
+  if (batches === undefined) return { logStart, highWatermark };
+  const { base, next, leaderEpoch } = batches;
+  return { logStart, highWatermark, batches: { parts: [bytes], size: bytes.length, base, next, leaderEpoch } };
+}
+
+function tailOf(header: ReadHeader, bytes: Uint8Array): Tail {
+  const { logStart, highWatermark, batches } = withBatches(header, bytes);
+  return { logStart, highWatermark, batches, held: () => heldOf(batches) };
+}
+
+function heldOf(batches: ReadResult['batches']): HeldBatches | undefined {
+  if (batches === undefined) return undefined;
+  const { parts, size, base, next, leaderEpoch } = batches;
+  return { size, base, next, leaderEpoch, chunks: parts.map((part) => new BytesChunk(part)) };
+}

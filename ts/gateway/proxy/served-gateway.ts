@@ -1,0 +1,182 @@
+import type { Socket } from 'node:net';
+import type { Failure, ReadResult, ShardPort, SubmitStatus } from '../../model/ports.js';
+import { failed, type Result } from '../../model/result.js';
+import type { LeaderWaits } from '../leader-waits.js';
+import type { Produce } from '../operations/produce.js';
+import type { RoutedPartition, Routing } from '../routing.js';
+import type { Tails } from '../tails.js';
+import { Channel, type ChannelPorts } from './channel.js';
+import { type Call, type Header, headerSizeMax, isToLeader, type Target, type ToGateway, type Window } from './protocol.js';
+import { readHeaderOf, ServedWatches } from './served-watches.js';
+
+export interface ServedGatewayPorts extends ChannelPorts {
+  readonly routing: Routing;
+  readonly produce: Produce;
+  readonly tails: Tails;
+  /** Calls for a leader epoch that this node has not reached yet. */
+  readonly waits: LeaderWaits;
+  isDraining(): boolean;
+  onStarted(connection: ServedGateway): void;
+  onClosed(connection: ServedGateway): void;
+}
+
+/** How long a call waits for this node to learn that it leads the partition, and to open it. */
+export const roleWaitMs = 2000;
+/** The other gateway applies its client's timeout. This one only ends a write that is stuck. */
+const appendTimeoutMs = 60_000;
+
+const notLeader: Failure = { error: 'not-leader', message: 'the leader of the partition has changed' };
+const notLeaderYet: Failure = { error: 'leader-not-available', message: 'the leader has not opened the partition yet' };
+const stopping: Failure = { error: 'leader-not-available', message: 'the leader is shutting down' };
+const unread: Failure = { error: 'overloaded', message: 'the connection to the leader has too much unread data' };
+
+let connectionsCount = 0;
+
+/** The leader's end of one proxy connection. Starts each partition's calls in the order in which they arrive. */
+export class ServedGateway {
+  readonly nodeId: number;
+  /** The gateway's number on its node, once it has sent `start`. */
+  gateway: number | undefined;
+  readonly #number = ++connectionsCount;
+  readonly #window: Window;
+  readonly #ports: ServedGatewayPorts;
+  readonly #channel: Channel;
+  readonly #watches: ServedWatches;
+  #callsCount = 0;
+  /** Bytes of batches in the appends that have no response yet. */
+  #appendSize = 0;
+  #isClosed = false;
+
+  constructor(socket: Socket, nodeId: number, window: Window, ports: ServedGatewayPorts) {
+    this.nodeId = nodeId;
+    this.#window = window;
+    this.#ports = ports;
+    const frameSizeMax = window.batchSizeMax + headerSizeMax;
+    // Batches are held back well below this limit, so only a gateway that ignores its responses reaches it.
+    const unsentSizeMax = 4 * window.readSizeMax + frameSizeMax;
+    this.#channel = new Channel(socket, { frameSizeMax, unsentSizeMax }, ports, {
+      onMessage: (header, batch) => this.#onMessage(header, batch),
+      onDrain: () => this.#watches.sendPostponed(),
+      onClose: (reason) => this.#onClosed(reason),
+    });
+    this.#watches = new ServedWatches(ports.tails, this.#channel, window.readSizeMax);
+  }
+
+  get hasWrites(): boolean {
+    return this.#appendSize > 0;
+  }
+
+  close(reason: string): void {
+    this.#channel.close(reason);
+  }
+
+  #onMessage(header: Header, batch: Uint8Array): boolean {
+    if (!isToLeader(header) || (header.kind === 'start') !== (this.gateway === undefined)) return false;
+    // A busy connection may never drain completely.
+    this.#watches.sendPostponed();
+    if (header.kind === 'call') return this.#onCall(header, batch);
+    if (header.kind === 'unwatch') this.#watches.remove(header.id);
+    else {
+      this.gateway = header.gateway;
+      this.#ports.onStarted(this);
+      this.#send({ kind: 'window', window: this.#window });
+    }
+    return true;
+  }
+
+  #onCall(call: Call, batch: Uint8Array): boolean {
+    const { callsMax, appendSizeMax } = this.#window;
+    if (batch.length > 0 !== (call.method === 'append') || this.#callsCount >= callsMax) return false;
+    if (batch.length > 0 && this.#appendSize > 0 && this.#appendSize + batch.length > appendSizeMax) return false;
+    this.#callsCount += 1;
+    this.#appendSize += batch.length;
+    const { count, waits } = this.#ports;
+    count.request('served');
+    const mustQueue = !waits.isEmpty && waits.has(this.#keyOf(call.target));
+    if (mustQueue || !this.#tryStart(call, batch)) this.#wait(call, batch.slice());
+    return true;
+  }
+
+  #keyOf({ topicId, partition }: Target): string {
+    return `${this.#number}/${topicId}/${partition}`;
+  }
+
+  #wait(call: Call, batch: Uint8Array): void {
+    const onExpired = () => this.#respond(call, batch.length, failed(notLeaderYet));
+    const resume = () => this.#isClosed || this.#tryStart(call, batch);
+    this.#ports.waits.add(this.#keyOf(call.target), { resume, limit: { waitMs: roleWaitMs, size: batch.length, onExpired } });
+  }
+
+  /** Returns false if the other gateway knows of a change that this node has yet to apply. */
+  #tryStart(call: Call, batch: Uint8Array): boolean {
+    const { routing } = this.#ports;
+    const { topicId, partition, leaderEpoch } = call.target;
+    const topic = routing.view.topicById(topicId);
+    const route = topic?.partitions[partition];
+    if (topic === undefined || route === undefined || route.leaderEpoch < leaderEpoch) return false;
+    const isLeader = route.leaderEpoch === leaderEpoch && route.leader === routing.view.nodeId;
+    if (isLeader && route.handle < 0 && route.offlineReason === undefined) return false;
+    const found = isLeader ? routing.findInTopic(topic, partition) : failed(notLeader);
+    if (!found.ok) this.#respond(call, batch.length, found);
+    else if (call.method === 'append') this.#append(call, found.value, batch);
+    else this.#start(call, found.value);
+    return true;
+  }
+
+  #append(call: Call, { topic, route }: RoutedPartition, batch: Uint8Array): void {
+    const size = batch.length;
+    if (this.#ports.isDraining()) {
+      this.#respond(call, size, failed(stopping));
+      return;
+    }
+    const entries = [{ topic: topic.name, partition: route.partition, batch }];
+    const request = { acks: 'all', timeoutMs: appendTimeoutMs, minDurability: undefined, createsTopics: false, entries } as const;
+    this.#ports.produce.start(request, (results) => {
+      for (const result of results) this.#respond(call, size, result);
+    });
+  }
+
+  #start(call: Call, routed: RoutedPartition): void {
+    const { handle } = routed.route;
+    const respond = (result: Result<unknown, Failure>) => this.#respond(call, 0, result);
+    const forward = (start: (port: ShardPort, done: typeof respond) => SubmitStatus) => routed.calls.call(start, respond);
+    if (call.method === 'watch') this.#watches.add(call.id, routed, respond);
+    else if (call.method === 'find') forward((port, done) => port.find(handle, call.timestampMs, done));
+    else if (call.method === 'epochEnd') forward((port, done) => port.epochEnd(handle, call.epoch, done));
+    else if (call.method === 'describe') forward((port, done) => port.describe(handle, done));
+    else if (call.method === 'raiseLogStart') forward((port, done) => port.raiseLogStart(handle, call.to, done));
+    else if (call.method === 'producers') forward((port, done) => port.producers(handle, done));
+    else if (call.method === 'read') {
+      routed.calls.call<ReadResult>(
+        (port, done) => port.read(handle, call.offset, call.sizeMax, done),
+        (result) => this.#onRead(call, result),
+      );
+    }
+  }
+
+  #onRead(call: Call, result: Result<ReadResult, Failure>): void {
+    if (!result.ok) this.#respond(call, 0, result);
+    // The window does not bound this, because a read returns at least one batch, however small its `sizeMax`.
+    else if (this.#channel.unsentSize > 3 * this.#window.readSizeMax) this.#respond(call, 0, failed(unread));
+    else this.#respond(call, 0, { ok: true, value: readHeaderOf(result.value) }, result.value.batches?.parts);
+  }
+
+  #respond({ id }: Call, appendSize: number, result: Result<unknown, Failure>, batches?: readonly Uint8Array[]): void {
+    this.#callsCount -= 1;
+    this.#appendSize -= appendSize;
+    if (result.ok) this.#send({ kind: 'result', id, value: result.value }, batches);
+    // `shutting-down` would tell the client to leave the other gateway, which is not the one that is stopping.
+    else this.#send({ kind: 'failure', id, failure: result.error.error === 'shutting-down' ? stopping : result.error });
+  }
+
+  #send(message: ToGateway, batches?: readonly Uint8Array[]): void {
+    this.#channel.send(message, batches);
+  }
+
+  #onClosed(reason: string): void {
+    this.#isClosed = true;
+    this.#watches.close();
+    this.#ports.log.debug({ nodeId: this.nodeId, reason }, 'a proxy connection from another node has closed');
+    this.#ports.onClosed(this);
+  }
+}
