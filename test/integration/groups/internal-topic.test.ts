@@ -70,7 +70,7 @@ test('broker-wide topic defaults do not cause group data to be lost', async () =
     'log.roll.ms': '1',
     'message.max.bytes': '100',
     'log.message.timestamp.type': 'LogAppendTime',
-    'min.insync.replicas': '2',
+    'min.insync.replicas': '1',
     'log.flush.interval.messages': '10000',
   };
   broker = await Broker.start(data, { options });

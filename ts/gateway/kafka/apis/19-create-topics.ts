@@ -41,11 +41,12 @@ function descriptionOf(
   validateOnly: boolean,
 ) {
   const stored = checkTopicConfigs(configs);
+  const replicationFactor = partitions[0]?.replicas.length ?? 1;
   return {
     topicId: validateOnly ? noTopicId : topicId,
     numPartitions: partitions.length,
-    replicationFactor: partitions[0]?.replicas.length ?? -1,
-    configs: topicEntries(stored.ok ? stored.value : {}, routing.view.topicDefaults),
+    replicationFactor,
+    configs: topicEntries(stored.ok ? stored.value : {}, routing.view.topicDefaults, replicationFactor),
   };
 }
 

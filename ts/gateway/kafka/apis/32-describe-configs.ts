@@ -61,7 +61,9 @@ export const brokerLoggerMessage =
 
 function topicConfigs({ routing }: RequestContext['operations'], name: string, requested: readonly string[]): ConfigLookup {
   const configs = routing.view.configsOf(name);
-  if (configs !== undefined) return { ...succeeded, configs: topicEntries(configs, routing.view.topicDefaults, requested) };
+  const replicasCount = routing.topic(name)?.partitions[0]?.replicas.length ?? 1;
+  if (configs !== undefined)
+    return { ...succeeded, configs: topicEntries(configs, routing.view.topicDefaults, replicasCount, requested) };
   const fault = isInternalTopic(name) ? undefined : topicNameError(name);
   return { ...outcomeOf({ error: fault === undefined ? 'unknown-topic' : 'invalid-topic' }), configs: [] };
 }

@@ -46,6 +46,7 @@ export interface ConfigEntry {
 export function topicEntries(
   configs: TopicConfigs,
   defaults: TopicDefaults,
+  replicasCount: number,
   requested: readonly string[] = [],
 ): readonly ConfigEntry[] {
   return describeConfigs(configs, defaults)
@@ -59,9 +60,11 @@ export function topicEntries(
       const given = (defaults[key]?.given ?? []).map(synonymOf);
       const inheritedSynonyms =
         isStored && synonym !== undefined ? [...given, { name: synonym, value: fallback, source: source.default }] : [];
+      // `kafka-topics --under-min-isr-partitions` does not apply the cap itself, and would list every unreplicated partition.
+      const isCapped = name === 'min.insync.replicas' && from === 'default' && Number(value) > replicasCount;
       return {
         name,
-        value,
+        value: isCapped ? String(replicasCount) : value,
         readOnly: false,
         configSource: from === 'node' ? (given[0]?.source ?? source.node) : source[from],
         isSensitive: false,
