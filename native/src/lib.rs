@@ -18,6 +18,8 @@ pub mod latency_histogram;
 #[cfg(not(feature = "loom"))]
 pub mod net;
 pub mod protocol;
+#[cfg(not(feature = "loom"))]
+pub mod replication;
 pub mod ring;
 #[cfg(not(feature = "loom"))]
 pub mod storage;

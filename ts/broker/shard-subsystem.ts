@@ -10,6 +10,7 @@ import { RingViews, ringBytes } from '../ring/memory.js';
 import { RingReader } from '../ring/reader.js';
 import { ringWords } from '../ring/words.js';
 import { RingWriter } from '../ring/writer.js';
+import { Replication } from '../shard/replication.js';
 import { Shard } from '../shard/shard.js';
 import { systemRandom } from './clock.js';
 import { shardPort } from './threads/link-ports.js';
@@ -22,6 +23,7 @@ export interface ShardSubsystem {
   readonly shard: Shard;
   readonly store: LogStore;
   readonly groups: ShardGroups;
+  readonly replication: Replication;
   /** Drains, checkpoints and closes the log. Never throws, and returns an error message on failure. */
   close(): string | undefined;
 }
@@ -41,7 +43,7 @@ export interface ShardSubsystemOptions {
 }
 
 export function startShard(
-  { shard: number, links, metricsBuffer, groupsMetricsBuffer }: ShardWiring,
+  { shard: number, links, metricsBuffer, groupsMetricsBuffer, replicationSizeMax }: ShardWiring,
   options: ShardSubsystemOptions,
 ): ShardSubsystem {
   const { directory, clock, loop, onOffline, onNoSpace } = options;
@@ -69,14 +71,25 @@ export function startShard(
     debug: options.log,
   });
   for (const link of links) serveGroups(link.groups, groups);
+  const replication = new Replication({
+    shard: number,
+    store,
+    clock,
+    receiveSizeMax: replicationSizeMax,
+    metricsBuffer,
+    log: options.log,
+    wake: () => loop.wake(),
+  });
   const completions = store.watch(() => loop.wake());
   loop.add({ tick: () => shard.tick(), deadlineMs: () => shard.deadlineMs() }, [store, ...gateways]);
   return {
     shard,
     store,
     groups,
+    replication,
     close: () => {
       groups.close();
+      replication.close();
       completions.close();
       return store.close(shard)?.message;
     },

@@ -22,6 +22,7 @@ import type {
 import { loadAddon } from './load.js';
 import { deliverEvents, eventWords, headerWords, type LogEvents, type StoreFailure, storeFailureOf } from './log-events.js';
 import { Consensus } from './raft.js';
+import { NativeReplication } from './replication.js';
 import { decodeFileRegion, decodeSlice, type FileRegion, type HotSlice, logSliceWords } from './slices.js';
 import { type TailCallback, TailReader, type TailRequest } from './tails.js';
 import type { IoTrace } from './trace.js';
@@ -294,6 +295,11 @@ export class LogStore {
   /** Advances log start offsets past expired segments and returns the number of partitions affected. Call periodically. */
   applyRetention(): number {
     return this.#native.applyRetention();
+  }
+
+  /** Starts replication for this store's partitions. It must be closed before the store. */
+  openReplication(receiveSizeMax: number, onWake: () => void): NativeReplication {
+    return new NativeReplication(this.#native, receiveSizeMax, onWake);
   }
 
   /** Gives `Net.openFastPath` access to the native store. */

@@ -1,4 +1,5 @@
 import { counter, gauge, histogram, latencyBounds } from '../metrics/definitions.js';
+import { replicationMetrics } from './replication-metrics.js';
 
 /** A shard's metrics. The log counts most of them itself, and they are copied here periodically for /metrics. */
 export const shardMetrics = {
@@ -43,4 +44,5 @@ export const shardMetrics = {
     'none',
     '1 if the log directory is offline after a disk failure and acknowledges no more writes.',
   ),
+  ...replicationMetrics,
 } as const;

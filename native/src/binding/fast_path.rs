@@ -12,6 +12,7 @@ use super::clocks::Clocks;
 use super::event_abi::{exact, index_of, rejection, REJECTION_CODES};
 use super::guarded;
 use super::net::ThreadNet;
+use super::replication::ReplicationSlot;
 use super::shared_memory::SharedMemory;
 use super::wakeup::{mailbox_of, BindingWakeup};
 use crate::fast_path::feeds::Feed;
@@ -43,6 +44,7 @@ pub struct FastPathDriver {
     pub store: Rc<RefCell<Option<Store>>>,
     pub clocks: Rc<Cell<Clocks>>,
     pub fast_path: RefCell<FastPath>,
+    replication: ReplicationSlot,
     timer: Timer,
     /// When the timer fires, or `None` if it is not armed.
     fires_at_ms: Cell<Option<u64>>,
@@ -54,14 +56,25 @@ impl FastPathDriver {
         let clocks = self.clocks.get();
         let now = clocks.now();
         let (mut net, mut store) = (self.net.borrow_mut(), self.store.borrow_mut());
-        let (Some(net), Some(store)) = (&mut *net, &mut *store) else { return true };
+        let Some(store) = &mut *store else { return true };
+        let Some(net) = &mut *net else {
+            self.replication.run(store, now);
+            return true;
+        };
         let mut fast_path = self.fast_path.borrow_mut();
         let web_sockets = self.web_sockets.borrow();
         let mut web_sockets = web_sockets.borrow_mut();
-        if let Some(web_sockets) = &mut *web_sockets {
-            run_both(&mut fast_path, net, web_sockets, store, clocks);
-        } else {
-            fast_path.run(net, store, now, clocks.now_us());
+        // Appends go to the followers before clients are served, and the followers' reports release acknowledgements.
+        self.replication.run(store, now);
+        loop {
+            if let Some(web_sockets) = &mut *web_sockets {
+                run_both(&mut fast_path, net, web_sockets, store, clocks);
+            } else {
+                fast_path.run(net, store, now, clocks.now_us());
+            }
+            if !self.replication.run_again(store, now) {
+                break;
+            }
         }
         let nets = [Some(net), web_sockets.as_mut()];
         let net_due_ms = nets.iter().flatten().filter_map(|net| net.deadline_ms()).min();
@@ -326,11 +339,21 @@ impl FastPathDriver {
         net: Rc<RefCell<Option<ThreadNet>>>,
         store: Rc<RefCell<Option<Store>>>,
         clocks: Rc<Cell<Clocks>>,
+        replication: ReplicationSlot,
         fast_path: FastPath,
         timer: Timer,
     ) -> Self {
         let web_sockets = RefCell::default();
-        Self { net, web_sockets, store, clocks, fast_path: RefCell::new(fast_path), timer, fires_at_ms: Cell::new(None) }
+        Self {
+            net,
+            web_sockets,
+            store,
+            clocks,
+            fast_path: RefCell::new(fast_path),
+            replication,
+            timer,
+            fires_at_ms: Cell::new(None),
+        }
     }
 }
 

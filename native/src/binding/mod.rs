@@ -22,6 +22,7 @@ mod poll;
 pub mod process;
 mod read_abi;
 mod registry;
+pub mod replication;
 pub mod ring;
 pub mod shared_memory;
 pub mod store;

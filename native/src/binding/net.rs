@@ -399,7 +399,14 @@ impl BindingNet {
         guarded(|| {
             let net = Rc::clone(&self.net);
             let opened = BindingFastPath::open(&options, &rings, |fast_path, timer| {
-                FastPathDriver::new(net, Rc::clone(&store.store), Rc::clone(&store.clocks), fast_path, timer)
+                FastPathDriver::new(
+                    net,
+                    Rc::clone(&store.store),
+                    Rc::clone(&store.clocks),
+                    store.replication.clone(),
+                    fast_path,
+                    timer,
+                )
             });
             match opened {
                 Ok((fast_path, driver)) => {

@@ -15,6 +15,7 @@ use super::fast_path::DriverSlot;
 use super::guarded;
 use super::partition::{describe, new_partition, parse_operation, BindingEpochEnd, BindingNewPartition, BindingPartition};
 use super::read_abi::{encode_read, failed_read, put_tail};
+use super::replication::ReplicationSlot;
 use super::shared_memory::SharedMemory;
 use super::store_counters::BindingStoreCounters;
 use super::usage::{usage_by_topic, BindingTopicUsage};
@@ -44,6 +45,7 @@ pub struct BindingStore {
     pub(super) store: Rc<RefCell<Option<Store>>>,
     pub(super) clocks: Rc<Cell<Clocks>>,
     pub(super) driver: DriverSlot,
+    pub(super) replication: ReplicationSlot,
     directory: Option<Arc<Directory>>,
     shard: u32,
     events: VecDeque<Event>,
@@ -79,6 +81,7 @@ fn open(directory: u32, shard: u32, clocks: Clocks) -> Result<BindingStore, Bind
         store: Rc::new(RefCell::new(Some(store))),
         clocks: Rc::new(Cell::new(clocks)),
         driver: DriverSlot::default(),
+        replication: ReplicationSlot::default(),
         directory: Some(directory),
         shard,
         events: VecDeque::new(),
@@ -302,6 +305,9 @@ impl BindingStore {
             let now = self.sync_clocks(monotonic_ms, wall_ms);
             let has_more = self.enter().is_some_and(|mut store| store.tick(now));
             let driver = self.driver.borrow().clone();
+            if let (None, Some(store)) = (&driver, &mut *self.store.borrow_mut()) {
+                self.replication.run(store, now);
+            }
             let has_js_work = driver.is_some_and(|driver| driver.run_in_tick());
             self.encode_events(words.words(), has_more || has_js_work);
         });
@@ -337,6 +343,7 @@ impl BindingStore {
     fn encode_events(&mut self, words: &mut [f64], has_more: bool) {
         let mut deadline = -1.0;
         if let Some(store) = &mut *self.store.borrow_mut() {
+            self.replication.take_events(store, self.clocks.get().now());
             // Drop the events of fast-path requests. They only get here after the fast path has closed.
             self.events.extend(store.take_events().into_iter().filter(|event| !is_fast_path_event(event)));
             // The fast path has its own timer, so no deadline is reported while it is open.
@@ -484,12 +491,17 @@ impl BindingStore {
                 return Either::B("the store has no completion descriptor to watch".to_owned());
             };
             let (store, clocks, driver) = (Rc::downgrade(&self.store), Rc::clone(&self.clocks), Rc::clone(&self.driver));
+            let replication = self.replication.clone();
             let poll_io = move || {
                 let now = clocks.get().now();
                 let is_needed =
                     store.upgrade().is_some_and(|store| store.borrow_mut().as_mut().is_some_and(|store| store.poll_io(now)));
                 let driver = driver.borrow().clone();
-                driver.map_or(is_needed, |driver| driver.run())
+                let replicate = |store: &mut Store| replication.run_for_js(store, now);
+                match (driver, store.upgrade()) {
+                    (Some(driver), _) => driver.run(),
+                    (None, store) => store.is_some_and(|store| store.borrow_mut().as_mut().is_some_and(replicate)) || is_needed,
+                }
             };
             BindingWakeup::on_event(env, descriptor, callback, Box::new(poll_io))
         })

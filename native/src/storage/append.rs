@@ -71,7 +71,7 @@ pub struct Context<'a> {
 
 pub struct AppendPath {
     /// The largest batch that the journal accepts, whatever the topic's settings.
-    batch_size_max: u32,
+    pub batch_size_max: u32,
     /// Appends read from the rings and not yet offered to their partitions. The allocation is reused across ticks.
     group: Vec<(u32, PendingAppend)>,
     /// Partitions whose waiting appends can be retried.

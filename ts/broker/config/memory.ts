@@ -17,6 +17,9 @@ import { totalmem } from 'node:os';
 // 7/64   segment and index caches; journal, segment and read buffers; garbage that V8 has not yet collected
 // ```
 //
+// A node that follows partitions uses up to 1/16 on top of these for batches received from their leaders, and a leader up to
+// 3 MiB for each follower link that is catching up. Neither is allocated before it is needed.
+//
 // Ring capacities are rounded down to a power of two, so a ring may get as little as half of its share, but never more than
 // its share.
 
@@ -38,12 +41,15 @@ export interface MemoryPlan {
   readonly fetchSessionsSize: number;
   /** Size of the receive pool for WebSocket messages, and also the budget for oversize messages. */
   readonly messagesPoolSize: number;
+  /** Limit on batches received from leaders and not yet written to their segments, per shard. */
+  readonly replicationSizeMax: number;
 }
 
 const MiB = 1 << 20;
 
 const batchRing = { min: 2 * MiB, max: 64 * MiB };
 const replyRing = { min: MiB, max: 16 * MiB };
+const replication = { min: MiB, max: 64 * MiB };
 const requestRing = 256 << 10;
 
 export function planMemory(memory: number, gatewaysCount: number, shardsCount: number): MemoryPlan {
@@ -61,6 +67,7 @@ export function planMemory(memory: number, gatewaysCount: number, shardsCount: n
     kafkaRequestMemoryMax: Math.floor(memory / 16 / gatewaysCount),
     fetchSessionsSize: Math.floor(memory / 64 / gatewaysCount),
     messagesPoolSize: Math.floor(memory / 32 / gatewaysCount / 65536) * 65536,
+    replicationSizeMax: capacity(memory / 16 / shardsCount, replication),
   };
 }
 

@@ -119,6 +119,7 @@ export class DataThread {
         this.#assign(message);
         return;
       case 'roles':
+        this.#shards.get(message.update.shard)?.replication.applyRoles(message.update);
         return;
       case 'view':
         this.#applyView(message.change);
@@ -168,8 +169,9 @@ export class DataThread {
     if (this.#utilization !== undefined)
       this.#busy.set(performance.eventLoopUtilization(utilization, this.#utilization).utilization);
     this.#utilization = utilization;
-    for (const { shard, groups } of this.#shards.values()) {
+    for (const { shard, groups, replication } of this.#shards.values()) {
       shard.metricsSampler.sample(clock.monotonicMs());
+      replication.sampleMetrics();
       groups.updateMetrics();
     }
     const shards = [...this.#shards.values()];
@@ -191,7 +193,9 @@ export class DataThread {
 
   #adopt(connection: AcceptedConnection): void {
     const [gateway] = this.gateways;
+    const shard = this.#shards.get(connection.plane.shard);
     if (connection.plane.kind === 'proxy' && gateway !== undefined) gateway.acceptProxy(connection);
+    else if (connection.plane.kind === 'replication' && shard !== undefined) shard.replication.adopt(connection);
     else closeSync(connection.descriptor);
   }
 

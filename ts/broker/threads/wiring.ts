@@ -40,6 +40,7 @@ export interface ShardWiring {
   readonly metricsBuffer: MetricsBuffer;
   /** The metrics buffer of the shard's group coordinators. */
   readonly groupsMetricsBuffer: MetricsBuffer;
+  readonly replicationSizeMax: number;
   /** Indexed by gateway. */
   readonly links: readonly LinkEndWiring[];
 }
@@ -94,6 +95,7 @@ export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan): Wiring {
       shard,
       metricsBuffer: shardBuffers[shard] ?? createMetricsBuffer(shardMetrics),
       groupsMetricsBuffer: groupsBuffers[shard] ?? createMetricsBuffer(coordinatorMetrics),
+      replicationSizeMax: memory.replicationSizeMax,
       links: links.flatMap((row) => {
         const link = row[shard];
         if (link === undefined) return [];

@@ -77,6 +77,11 @@ export interface Addon {
   openDoorbell(id: number): BindingDoorbell | null
   /** Opens the socket layer. `pool` is all the memory that frames are received into, apart from oversize buffers. */
   openNet(options: BindingNetOptions, pool: SharedMemory, limiter: BindingConnectionLimiter): BindingNet | Failure
+  /**
+   * Starts replication for the store's partitions, or returns an error message. `receive_size_max` limits the memory of
+   * batches that are received from leaders and not yet written to their segments.
+   */
+  openReplication(store: BindingStore, receiveSizeMax: number): BindingReplication | string
   /** Takes over a shard of an open data directory. Call on the thread that will own the shard. */
   openStore(directory: number, shard: number, monotonicMs: number, wallMs: number): BindingStore | Failure
   /** Returns `None` if the bytes are not a complete HTTP/1.1 request head or have too many headers. */
@@ -421,6 +426,29 @@ export interface BindingRejection {
    * - 3 (timed out), log start, four zeros
    */
   readonly outcomes: ReadonlyArray<number>
+}
+
+/** Runs on its shard's thread. Close it before the store. */
+export interface BindingReplication {
+  /** Sets the registered nodes, including this one, and closes the links of their earlier runs. */
+  setNodes(nodeId: number, nodes: ReadonlyArray<ReplicationNode>): void
+  /** The shards that lead partitions of this one and must be dialled. */
+  missingLinks(): ReadonlyArray<PeerShard>
+  /**
+   * Takes over a connection, and closes its descriptor if that fails. `is_leader` is true if the other end dialled.
+   * Returns an error message on failure.
+   */
+  adopt(descriptor: number, isLeader: boolean, peer: PeerShard, brokerEpoch: number): string | null
+  takeNotices(): ReadonlyArray<ReplicationNotice>
+  /** Whether a partition has been found without a link since the last call of `missingLinks`. */
+  mayLackLinks(): boolean
+  counters(): ReplicationCounters | null
+  /** Serves the links from the event loop. Calls back when there are notices or missing links, or the thread needs a tick. */
+  watchLinks(callback: () => void): BindingWakeup | string
+  /** Like `watchLinks`, for heartbeats and delays. */
+  watchTimer(callback: () => void): BindingWakeup | string
+  /** Closes every link. The store keeps the memory of received batches until it has written them. */
+  close(): void
 }
 
 /** The consumer of a ring. The caller keeps the ring's memory alive. */
@@ -867,6 +895,11 @@ export interface PartitionState {
   readonly segmentsCount: number
 }
 
+export interface PeerShard {
+  readonly nodeId: number
+  readonly shard: number
+}
+
 export interface ProducePolicy {
   readonly batchSizeMax: number
   /** How far timestamps may be ahead of the broker's clock. Infinity disables the check. */
@@ -899,6 +932,41 @@ export interface RecoveryReport {
   readonly pageCache: 'direct' | 'dontcache' | 'buffered'
   /** The requested maximum batch size, reduced if a journal cannot hold a batch that large. */
   readonly batchSizeMax: number
+}
+
+/** Cumulative counters, followed by two gauges. */
+export interface ReplicationCounters {
+  readonly sentBatches: number
+  readonly sentSize: number
+  readonly receivedBatches: number
+  readonly receivedSize: number
+  readonly fileReads: number
+  readonly truncations: number
+  readonly resets: number
+  readonly failedSessions: number
+  readonly links: number
+  readonly receiveMemorySize: number
+}
+
+export interface ReplicationNode {
+  readonly nodeId: number
+  readonly brokerEpoch: number
+  readonly shardsCount: number
+}
+
+/** Something for the operator's log. */
+export interface ReplicationNotice {
+  /** A link that `link-ended` reports was closed in the normal course of a restart. */
+  readonly kind: 'link-ended' | 'link-failed' | 'truncated' | 'reset' | 'failed'
+  /** The other node. */
+  readonly nodeId: number
+  /** The topic id as 32 hexadecimal digits. Absent for links, as is the next field. */
+  readonly topicId?: string
+  readonly partition?: number
+  /** The log end before and after a truncation or reset. */
+  readonly oldEnd?: number
+  readonly newEnd?: number
+  readonly reason?: string
 }
 
 /** The request line and headers of an HTTP request. */

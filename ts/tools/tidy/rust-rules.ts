@@ -47,8 +47,9 @@ const mayUse: Readonly<Record<string, readonly string[]>> = {
   consensus: ['io', 'storage::journal', 'storage::types'],
   'storage::topics': ['consensus', 'io', 'storage'],
   fast_path: ['io', 'latency_histogram', 'net', 'protocol', 'ring', 'storage'],
-  binding: ['consensus', 'fast_path', 'fatal', 'io', 'latency_histogram', 'net', 'protocol', 'ring', 'storage'],
-  testing: ['consensus', 'fast_path', 'io', 'net', 'protocol', 'ring', 'storage'],
+  replication: ['io', 'protocol::records', 'storage'],
+  binding: ['consensus', 'fast_path', 'fatal', 'io', 'latency_histogram', 'net', 'protocol', 'replication', 'ring', 'storage'],
+  testing: ['consensus', 'fast_path', 'io', 'net', 'protocol', 'replication', 'ring', 'storage'],
 };
 
 const isWithin = (path: string, module: string) => path === module || path.startsWith(`${module}::`);

@@ -104,6 +104,14 @@ pub(super) fn accept(listener: SocketId, system_calls: &mut u64) -> IoResult<(So
     }
 }
 
+/// Every transfer passes MSG_DONTWAIT, so the socket's blocking mode does not matter.
+pub(super) fn adopt(descriptor: OwnedFd, system_calls: &mut u64) -> IoResult<SocketId> {
+    *system_calls += 2;
+    set(descriptor.as_raw_fd(), libc::IPPROTO_TCP, libc::TCP_NODELAY)?;
+    set(descriptor.as_raw_fd(), libc::SOL_SOCKET, libc::SO_KEEPALIVE)?;
+    Ok(SocketId(std::os::fd::IntoRawFd::into_raw_fd(descriptor)))
+}
+
 pub(super) fn shutdown_write(socket: SocketId) {
     // SAFETY: no memory is passed. Errors are ignored, because they mean that the peer is already gone.
     unsafe { libc::shutdown(socket.0, libc::SHUT_WR) };

@@ -73,6 +73,10 @@ impl Sockets for EpollSockets {
         calls::accept(listener, &mut self.system_calls)
     }
 
+    fn adopt(&mut self, descriptor: OwnedFd) -> IoResult<SocketId> {
+        calls::adopt(descriptor, &mut self.system_calls)
+    }
+
     fn watch(&mut self, socket: SocketId, number: SocketNumber) -> IoResult<()> {
         let interest = libc::EPOLLIN | libc::EPOLLOUT | libc::EPOLLRDHUP | libc::EPOLLET;
         let mut event = libc::epoll_event { events: interest as u32, u64: number };

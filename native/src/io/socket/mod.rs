@@ -106,6 +106,8 @@ pub trait Sockets {
     /// Accepts the next pending connection, or returns `WOULD_BLOCK` if there is none. The connection has TCP_NODELAY and
     /// keepalive enabled.
     fn accept(&mut self, listener: SocketId) -> IoResult<(SocketId, SocketAddr)>;
+    /// Takes over a connected TCP socket, and enables TCP_NODELAY and keepalive. Fails if the descriptor is anything else.
+    fn adopt(&mut self, descriptor: OwnedFd) -> IoResult<SocketId>;
     fn watch(&mut self, socket: SocketId, number: SocketNumber) -> IoResult<()>;
     /// Appends the available readiness events. Never blocks.
     fn poll(&mut self, ready: &mut Vec<Readiness>);
@@ -190,6 +192,10 @@ impl<T: Sockets + ?Sized> Sockets for Box<T> {
 
     fn accept(&mut self, listener: SocketId) -> IoResult<(SocketId, SocketAddr)> {
         (**self).accept(listener)
+    }
+
+    fn adopt(&mut self, descriptor: OwnedFd) -> IoResult<SocketId> {
+        (**self).adopt(descriptor)
     }
 
     fn watch(&mut self, socket: SocketId, number: SocketNumber) -> IoResult<()> {

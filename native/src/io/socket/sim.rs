@@ -171,6 +171,10 @@ impl Sockets for SimSockets {
         listener.waiting.pop_front().ok_or(IoError::WOULD_BLOCK)
     }
 
+    fn adopt(&mut self, _descriptor: OwnedFd) -> IoResult<SocketId> {
+        Err(IoError::INVALID)
+    }
+
     fn watch(&mut self, socket: SocketId, number: SocketNumber) -> IoResult<()> {
         let mut network = self.network.borrow_mut();
         let connection = network.connections.get_mut(&socket.0).ok_or(IoError::BAD_FILE)?;

@@ -233,6 +233,10 @@ impl Sockets for TlsSockets {
         Ok((socket, peer))
     }
 
+    fn adopt(&mut self, _descriptor: OwnedFd) -> IoResult<SocketId> {
+        Err(IoError::INVALID)
+    }
+
     fn watch(&mut self, socket: SocketId, number: SocketNumber) -> IoResult<()> {
         self.with(socket, |connection, _| connection.number = number);
         self.watched.insert(number, socket);

@@ -108,6 +108,10 @@ impl Sockets for UringSockets {
         self.polled.accept(listener)
     }
 
+    fn adopt(&mut self, descriptor: OwnedFd) -> IoResult<SocketId> {
+        self.polled.adopt(descriptor)
+    }
+
     fn watch(&mut self, socket: SocketId, number: SocketNumber) -> IoResult<()> {
         self.polled.watch(socket, number)
     }

@@ -36,6 +36,8 @@ pub enum BatchMemory {
     Ring { ring: u32, slot: u64 },
     /// A dedicated buffer (rule 19).
     Owned(Rc<AlignedBuffer>),
+    /// Part of a buffer that holds many batches. Its owner bounds the total size of such buffers, using `Store::flush`.
+    Pooled(Rc<AlignedBuffer>),
 }
 
 /// An appended batch that has not been written to its segment file yet.

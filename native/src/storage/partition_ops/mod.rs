@@ -132,15 +132,26 @@ impl PartitionOps {
 
     /// See `Store::partition_op`.
     pub fn start(&mut self, cx: &mut Context<'_>, partition: u32, request_id: RequestId, partition_op: PartitionOp) {
+        if let Err(error) = self.try_start(cx, partition, request_id, partition_op) {
+            cx.env.events.push(Event::OpFailed { partition, request_id, error });
+        }
+    }
+
+    pub fn try_start(
+        &mut self,
+        cx: &mut Context<'_>,
+        partition: u32,
+        request_id: RequestId,
+        partition_op: PartitionOp,
+    ) -> Result<(), StoreError> {
         let is_own = request_id == NO_REQUEST_ID;
         let role = cx.partitions.get(partition).filter(|_| cx.env.config.needs_roles && !is_own);
-        let allowed = role.map_or(Ok(()), |state| check_role(state, partition_op));
-        if let Err(error) = allowed.and_then(|()| self.check(cx.env, cx.partitions, partition, partition_op)) {
-            return cx.env.events.push(Event::OpFailed { partition, request_id, error });
-        }
+        role.map_or(Ok(()), |state| check_role(state, partition_op))?;
+        self.check(cx.env, cx.partitions, partition, partition_op)?;
         self.running.insert(partition, RunningOp { partition_op, request_id, step: OpStep::Draining, producers: None });
         if matches!(partition_op, PartitionOp::LogStart { .. }) {
-            return self.stage_op_entry(cx, partition);
+            self.stage_op_entry(cx, partition);
+            return Ok(());
         }
         let state = cx.partitions.live(partition);
         state.is_paused = true;
@@ -150,6 +161,7 @@ impl PartitionOps {
         }
         roles::on_log_changed(cx.env, state, partition);
         cx.writeback.make_due(cx.partitions, partition);
+        Ok(())
     }
 
     pub fn check(

@@ -1,9 +1,12 @@
 //! Reads for followers. They go up to the log end, so that a batch travels to the followers while the leader syncs it. They pin
 //! no memory: a follower that falls behind reads from the files.
 
+use super::hot::{hot, HotSlice};
 use crate::io::RawSlice;
 use crate::protocol::records::batch::BatchHeader;
 use crate::storage::log::partition::Partition;
+use crate::storage::partitions::Partitions;
+use crate::storage::rings::Rings;
 use crate::storage::types::{BatchOffsets, Offset};
 use crate::storage::ReadError;
 
@@ -26,8 +29,24 @@ pub enum FollowerRead {
     Failed(ReadError),
 }
 
+/// Consecutive batches from the one that contains `offset`, if that is still in memory.
+pub fn batches_in_memory(
+    partitions: &Partitions,
+    rings: &Rings,
+    partition: u32,
+    offset: Offset,
+    size_max: usize,
+) -> Vec<StoredBatch> {
+    let mut batches = partitions.get(partition).map_or_else(Vec::new, |state| unwritten_batches(state, offset, size_max));
+    if batches.is_empty() {
+        let hot = hot(partitions, rings, partition, offset, Offset::MAX, size_max);
+        batches.extend(hot.iter().map(|&HotSlice { slice, base, next, .. }| StoredBatch { slice, base, next }));
+    }
+    batches
+}
+
 /// The batches that are not in their segment yet, from the one that contains `offset`. This finds those that are in no ring.
-pub fn unwritten_batches(state: &Partition, offset: Offset, size_max: usize) -> Vec<StoredBatch> {
+fn unwritten_batches(state: &Partition, offset: Offset, size_max: usize) -> Vec<StoredBatch> {
     if offset < state.written.offset {
         return Vec::new();
     }

@@ -27,7 +27,7 @@ use crate::storage::log::read_ahead::ReadAheadId;
 use crate::storage::log::verified::{BatchStart, VerifiedRange, VerifiedRangeBuilder};
 use crate::storage::types::{BatchOffsets, Offset, RequestId};
 use file_read::{read_batches, FileRead, ReadTask, Reader};
-use follower::{unwritten_batches, FollowerRead, StoredBatch};
+use follower::{batches_in_memory, FollowerRead};
 use hot::{hot, HotSlice};
 use parked::{Parked, ParkedRequests};
 use read_ahead::{ReadAheadJobs, WaitingRead};
@@ -129,11 +129,7 @@ impl ReadPath {
             Ok(_) => return FollowerRead::Empty,
             Err(error) => return FollowerRead::Failed(error),
         };
-        let mut batches = unwritten_batches(cx.partitions.live(partition), offset, size_max);
-        if batches.is_empty() {
-            let hot = hot(cx.partitions, cx.rings, partition, offset, limit, size_max);
-            batches.extend(hot.iter().map(|&HotSlice { slice, base, next, .. }| StoredBatch { slice, base, next }));
-        }
+        let batches = batches_in_memory(cx.partitions, cx.rings, partition, offset, size_max);
         if batches.is_empty() {
             self.start_copying_read(cx, FileRead { limit, ..read });
             return FollowerRead::Pending;

@@ -168,6 +168,11 @@ impl Replica {
     }
 
     #[must_use]
+    pub fn unclean_epoch(&self) -> i32 {
+        self.unclean_epoch
+    }
+
+    #[must_use]
     pub fn high_watermark(&self) -> Offset {
         self.high_watermark
     }

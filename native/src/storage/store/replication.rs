@@ -4,9 +4,10 @@ use super::Store;
 use crate::io::AlignedBuffer;
 use crate::storage::log::partition::{AppendOrigin, BatchMemory, PendingAppend};
 use crate::storage::read::file_read::{FileRead, Reader};
+use crate::storage::read::follower::{batches_in_memory, StoredBatch};
 use crate::storage::replica::{IsrProposal, NodeId, ReplicaStatus, RoleAssignment};
 use crate::storage::types::{Acks, Offset, RequestId};
-use crate::storage::{roles, FollowerRead, Now, StoreError};
+use crate::storage::{roles, Event, FollowerRead, Now, PartitionOp, StoreError};
 use std::ops::Range;
 use std::rc::Rc;
 
@@ -87,6 +88,12 @@ impl Store {
         roles::advance(&mut self.env, state, partition);
     }
 
+    /// The batches that `read_for_follower` would find in memory, without starting a read if there are none.
+    #[must_use]
+    pub fn batches_in_memory(&self, partition: u32, offset: Offset, size_max: usize) -> Vec<StoredBatch> {
+        batches_in_memory(&self.partitions, &self.rings, partition, offset, size_max)
+    }
+
     /// On a leader: reads whole batches from the one that contains `offset` up to the log end, including those that are not
     /// durable here yet. As with `read`, an oversize first batch is returned from memory but only announced from a file.
     pub fn read_for_follower(&mut self, partition: u32, request_id: RequestId, offset: Offset, size_max: usize) -> FollowerRead {
@@ -109,12 +116,41 @@ impl Store {
         let append = PendingAppend {
             request_id,
             slice: buffer.io_slice(range.start, range.len()),
-            memory: BatchMemory::Owned(buffer),
+            memory: BatchMemory::Pooled(buffer),
             origin: AppendOrigin::Follower { leader_epoch, expected_end },
             acks: Acks::None,
             since_ms: self.env.now.monotonic_ms,
         };
         self.with_appends(|appends, cx| appends.offer(cx, partition, append));
+    }
+
+    /// Like `partition_op`, but a refusal is returned and produces no event.
+    ///
+    /// # Errors
+    /// Fails if the partition's role or state does not allow the operation now.
+    pub fn try_partition_op(
+        &mut self,
+        partition: u32,
+        request_id: RequestId,
+        partition_op: PartitionOp,
+    ) -> Result<(), StoreError> {
+        self.with_ops(|ops, cx| ops.try_start(cx, partition, request_id, partition_op))
+    }
+
+    /// The largest batch that this store accepts, whatever the topic's settings.
+    #[must_use]
+    pub fn batch_size_max(&self) -> usize {
+        self.appends.batch_size_max as usize
+    }
+
+    /// Makes the partition's unwritten batches due immediately, to free their memory.
+    pub fn flush(&mut self, partition: u32) {
+        self.writeback.make_due(&mut self.partitions, partition);
+    }
+
+    /// Takes the matching events and leaves the others in order.
+    pub fn take_events_where(&mut self, is_wanted: impl Fn(&Event) -> bool) -> Vec<Event> {
+        self.env.events.extract_if(.., |event| is_wanted(event)).collect()
     }
 
     /// On a follower whose log is known to be a prefix of the leader's: takes over the leader's high watermark and log start, as

@@ -1,0 +1,324 @@
+//! Drives a shard's replication between JavaScript ticks. JavaScript only dials, adopts connections and logs.
+//!
+//! ```text
+//!   link epoll, timer ─────────────────────────────┐
+//!   I/O completions, JavaScript tick, fast path ───┴─► Replicator::run ─► fast path ─► JavaScript, if it has work
+//! ```
+
+use super::clocks::Clocks;
+use super::event_abi::exact;
+use super::fast_path::DriverSlot;
+use super::guarded;
+use super::store::BindingStore;
+use super::wakeup::BindingWakeup;
+use crate::io::socket::{EpollSockets, Sockets};
+use crate::io::Timer;
+use crate::replication::{is_replication_event, LinkError, NodeInfo, Notice, Peer, ReplicationSettings, Replicator, Side};
+use crate::storage::{Now, Store};
+use napi::bindgen_prelude::{Either, Env, Function};
+use napi_derive::napi;
+use std::cell::{Cell, RefCell};
+use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::rc::Rc;
+use std::time::Duration;
+
+/// Shared slot through which the store and the fast path reach replication. Empty until a partition has other replicas.
+#[derive(Clone, Default)]
+pub struct ReplicationSlot(Rc<RefCell<Option<ReplicationDriver>>>);
+
+struct ReplicationDriver {
+    replicator: Replicator<EpollSockets>,
+    timer: Timer,
+    /// When the timer fires, or `None` if it is not armed.
+    fires_at_ms: Option<u64>,
+}
+
+impl ReplicationSlot {
+    /// Call this after using the store. Returns true if the store may have new events or an earlier deadline.
+    pub fn run(&self, store: &mut Store, now: Now) -> bool {
+        self.run_with(store, now, Replicator::run)
+    }
+
+    fn run_with(&self, store: &mut Store, now: Now, run: fn(&mut Replicator<EpollSockets>, &mut Store, Now) -> bool) -> bool {
+        let Some(driver) = &mut *self.0.borrow_mut() else { return false };
+        let has_informed_store = run(&mut driver.replicator, store, now);
+        // Only the timer's callback reaches the JavaScript that dials and logs.
+        let due_ms = if driver.replicator.needs_owner() { Some(0) } else { driver.replicator.deadline_ms() };
+        due_ms.into_iter().for_each(|due_ms| driver.arm_timer(due_ms, now));
+        has_informed_store
+    }
+
+    /// Like `run`, but only if the store has changed since. Sockets are not served twice, so a busy link cannot hold the thread.
+    pub fn run_again(&self, store: &mut Store, now: Now) -> bool {
+        (store.has_changed_replicas() || store.has_events()) && self.run_with(store, now, Replicator::run_without_receiving)
+    }
+
+    /// Takes replication's events out of the store, so that they do not reach JavaScript.
+    pub fn take_events(&self, store: &mut Store, now: Now) {
+        let events = store.take_events_where(is_replication_event);
+        if !events.is_empty() && self.0.borrow().is_some() {
+            store.put_back_events(events);
+            self.run_again(store, now);
+            self.with(|driver| driver.arm_timer(0, now));
+        }
+    }
+
+    /// Like `run`, for a thread without the fast path. Returns true if JavaScript must tick the store.
+    pub fn run_for_js(&self, store: &mut Store, now: Now) -> bool {
+        if self.0.borrow().is_none() {
+            return false;
+        }
+        let deadline_ms = store.deadline_ms().unwrap_or(u64::MAX);
+        self.run(store, now)
+            && (store.has_events() || store.has_isr_proposals() || store.deadline_ms().is_some_and(|due_ms| due_ms < deadline_ms))
+    }
+
+    fn with<T>(&self, call: impl FnOnce(&mut ReplicationDriver) -> T) -> Option<T> {
+        self.0.borrow_mut().as_mut().map(call)
+    }
+}
+
+impl ReplicationDriver {
+    /// Arms the timer unless it already fires earlier.
+    fn arm_timer(&mut self, due_ms: u64, now: Now) {
+        if self.fires_at_ms.is_none_or(|known| due_ms < known) {
+            self.fires_at_ms = Some(due_ms);
+            self.timer.set(Duration::from_millis(due_ms.saturating_sub(now.monotonic_ms)));
+        }
+    }
+}
+
+#[napi(object, js_name = "ReplicationNode")]
+pub struct BindingNode {
+    pub node_id: i32,
+    pub broker_epoch: f64,
+    pub shards_count: u32,
+}
+
+#[napi(object, js_name = "PeerShard")]
+pub struct BindingPeerShard {
+    pub node_id: i32,
+    pub shard: u32,
+}
+
+/// Something for the operator's log.
+#[napi(object, js_name = "ReplicationNotice")]
+pub struct BindingNotice {
+    /// A link that `link-ended` reports was closed in the normal course of a restart.
+    #[napi(ts_type = "'link-ended' | 'link-failed' | 'truncated' | 'reset' | 'failed'")]
+    pub kind: String,
+    /// The other node.
+    pub node_id: i32,
+    /// The topic id as 32 hexadecimal digits. Absent for links, as is the next field.
+    pub topic_id: Option<String>,
+    pub partition: Option<u32>,
+    /// The log end before and after a truncation or reset.
+    pub old_end: Option<f64>,
+    pub new_end: Option<f64>,
+    pub reason: Option<String>,
+}
+
+/// Cumulative counters, followed by two gauges.
+#[napi(object, js_name = "ReplicationCounters")]
+pub struct BindingReplicationCounters {
+    pub sent_batches: f64,
+    pub sent_size: f64,
+    pub received_batches: f64,
+    pub received_size: f64,
+    pub file_reads: f64,
+    pub truncations: f64,
+    pub resets: f64,
+    pub failed_sessions: f64,
+    pub links: f64,
+    pub receive_memory_size: f64,
+}
+
+/// Runs on its shard's thread. Close it before the store.
+#[napi]
+#[derive(Clone)]
+pub struct BindingReplication {
+    slot: ReplicationSlot,
+    store: Rc<RefCell<Option<Store>>>,
+    clocks: Rc<Cell<Clocks>>,
+    fast_path: DriverSlot,
+}
+
+/// Starts replication for the store's partitions, or returns an error message. `receive_size_max` limits the memory of
+/// batches that are received from leaders and not yet written to their segments.
+#[napi]
+pub fn open_replication(store: &BindingStore, receive_size_max: f64) -> Either<BindingReplication, String> {
+    guarded(|| {
+        let (sockets, timer) = match EpollSockets::new().and_then(|sockets| Ok((sockets, Timer::new()?))) {
+            Ok(opened) => opened,
+            Err(error) => return Either::B(error.to_string()),
+        };
+        let Some(batch_size_max) = store.store.borrow().as_ref().map(Store::batch_size_max) else {
+            return Either::B("the store has been released".to_owned());
+        };
+        let replicator = Replicator::new(sockets, ReplicationSettings::new(receive_size_max as usize, batch_size_max));
+        *store.replication.0.borrow_mut() = Some(ReplicationDriver { replicator, timer, fires_at_ms: None });
+        Either::A(BindingReplication {
+            slot: store.replication.clone(),
+            store: Rc::clone(&store.store),
+            clocks: Rc::clone(&store.clocks),
+            fast_path: Rc::clone(&store.driver),
+        })
+    })
+}
+
+impl BindingReplication {
+    /// Changes the replicator, and has it run from the event loop.
+    fn change<T>(&self, call: impl FnOnce(&mut Replicator<EpollSockets>, &mut Store, Now) -> T) -> Option<T> {
+        let (now, mut store) = (self.clocks.get().now(), self.store.borrow_mut());
+        let store = store.as_mut()?;
+        self.slot.with(|driver| {
+            driver.arm_timer(0, now);
+            call(&mut driver.replicator, store, now)
+        })
+    }
+
+    /// Handles a wake-up. Returns true if JavaScript has work to do.
+    fn on_wake(&self, prepare: impl FnOnce(&mut ReplicationDriver)) -> bool {
+        self.slot.with(prepare);
+        let fast_path = self.fast_path.borrow().clone();
+        let has_js_work = match fast_path {
+            Some(fast_path) => fast_path.run(),
+            None => self.store.borrow_mut().as_mut().is_some_and(|store| self.slot.run_for_js(store, self.clocks.get().now())),
+        };
+        has_js_work || self.slot.with(|driver| driver.replicator.needs_owner()) == Some(true)
+    }
+}
+
+#[napi]
+impl BindingReplication {
+    /// Sets the registered nodes, including this one, and closes the links of their earlier runs.
+    #[napi]
+    pub fn set_nodes(&self, node_id: i32, nodes: Vec<BindingNode>) {
+        guarded(|| {
+            let info_of = |node: &BindingNode| NodeInfo {
+                node: node.node_id,
+                broker_epoch: node.broker_epoch as u64,
+                shards_count: node.shards_count,
+            };
+            let nodes: Vec<NodeInfo> = nodes.iter().map(info_of).collect();
+            self.change(|replicator, store, now| replicator.set_nodes(store, now, node_id, &nodes));
+        });
+    }
+
+    /// The shards that lead partitions of this one and must be dialled.
+    #[napi]
+    pub fn missing_links(&self) -> Vec<BindingPeerShard> {
+        guarded(|| {
+            let missing = self.slot.with(|driver| driver.replicator.missing_links()).unwrap_or_default();
+            missing.into_iter().map(|(node_id, shard)| BindingPeerShard { node_id, shard }).collect()
+        })
+    }
+
+    /// Takes over a connection, and closes its descriptor if that fails. `is_leader` is true if the other end dialled.
+    /// Returns an error message on failure.
+    #[napi]
+    pub fn adopt(&self, descriptor: i32, is_leader: bool, peer: BindingPeerShard, broker_epoch: f64) -> Option<String> {
+        guarded(|| {
+            // SAFETY: the caller owns the open descriptor and does not use it again.
+            let descriptor = unsafe { OwnedFd::from_raw_fd(descriptor) };
+            let side = if is_leader { Side::Leader } else { Side::Follower };
+            let peer = Peer { node: peer.node_id, broker_epoch: broker_epoch as u64, shard: peer.shard };
+            let adopted = self.change(|replicator, store, now| {
+                let socket = replicator.sockets().adopt(descriptor)?;
+                replicator.add_link(store, now, side, socket, peer)
+            });
+            adopted?.err().map(|error| error.to_string())
+        })
+    }
+
+    #[napi]
+    pub fn take_notices(&self) -> Vec<BindingNotice> {
+        guarded(|| self.slot.with(|driver| driver.replicator.take_notices()).into_iter().flatten().map(binding_notice).collect())
+    }
+
+    /// Whether a partition has been found without a link since the last call of `missingLinks`.
+    #[napi]
+    pub fn may_lack_links(&self) -> bool {
+        guarded(|| self.slot.with(|driver| driver.replicator.may_lack_links()) == Some(true))
+    }
+
+    #[napi]
+    pub fn counters(&self) -> Option<BindingReplicationCounters> {
+        guarded(|| {
+            self.slot.with(|ReplicationDriver { replicator, .. }| {
+                let counters = replicator.counters();
+                BindingReplicationCounters {
+                    sent_batches: exact(counters.sent_batches),
+                    sent_size: exact(counters.sent_size),
+                    received_batches: exact(counters.received_batches),
+                    received_size: exact(counters.received_size),
+                    file_reads: exact(counters.file_reads),
+                    truncations: exact(counters.truncations),
+                    resets: exact(counters.resets),
+                    failed_sessions: exact(counters.failed_sessions),
+                    links: replicator.links_count() as f64,
+                    receive_memory_size: replicator.receive_memory_size() as f64,
+                }
+            })
+        })
+    }
+
+    /// Serves the links from the event loop. Calls back when there are notices or missing links, or the thread needs a tick.
+    #[napi]
+    pub fn watch_links(&self, env: Env, callback: Function<(), ()>) -> Either<BindingWakeup, String> {
+        guarded(|| {
+            let Some(descriptor) = self.slot.with(|driver| driver.replicator.sockets().wakeup_fd()).flatten() else {
+                return Either::B("replication has been closed".to_owned());
+            };
+            let this = self.clone();
+            BindingWakeup::on_epoll(
+                env,
+                descriptor,
+                callback,
+                Box::new(move || this.on_wake(|driver| driver.replicator.poll_sockets())),
+            )
+        })
+    }
+
+    /// Like `watchLinks`, for heartbeats and delays.
+    #[napi]
+    pub fn watch_timer(&self, env: Env, callback: Function<(), ()>) -> Either<BindingWakeup, String> {
+        guarded(|| {
+            let Some(descriptor) = self.slot.with(|driver| driver.timer.as_raw_fd()) else {
+                return Either::B("replication has been closed".to_owned());
+            };
+            let this = self.clone();
+            BindingWakeup::on_event(env, descriptor, callback, Box::new(move || this.on_wake(|driver| driver.fires_at_ms = None)))
+        })
+    }
+
+    /// Closes every link. The store keeps the memory of received batches until it has written them.
+    #[napi]
+    pub fn close(&self) {
+        guarded(|| {
+            self.change(|replicator, store, now| replicator.close(store, now));
+            *self.slot.0.borrow_mut() = None;
+        });
+    }
+}
+
+fn binding_notice(notice: Notice) -> BindingNotice {
+    let (kind, node_id, partition, ends, reason) = match notice {
+        Notice::LinkClosed { peer, error } => {
+            let is_normal = matches!(error, LinkError::Ended | LinkError::Superseded);
+            (if is_normal { "link-ended" } else { "link-failed" }, peer.node, None, None, Some(error.to_string()))
+        }
+        Notice::Truncated { partition, leader, old_end, to } => ("truncated", leader, Some(partition), Some((old_end, to)), None),
+        Notice::Reset { partition, leader, old_end, to } => ("reset", leader, Some(partition), Some((old_end, to)), None),
+        Notice::Failed { partition, node, reason } => ("failed", node, Some(partition), None, Some(reason)),
+    };
+    BindingNotice {
+        kind: kind.to_owned(),
+        node_id,
+        topic_id: partition.map(|id| id.topic.to_string()),
+        partition: partition.map(|id| id.index),
+        old_end: ends.map(|(old_end, _)| exact(old_end.0)),
+        new_end: ends.map(|(_, new_end)| exact(new_end.0)),
+        reason,
+    }
+}

@@ -1,0 +1,354 @@
+//! The follower's side of a shard: keeps a session open for every partition that another node leads.
+
+mod session;
+
+use super::frame::{BatchesHeader, Frame, Open, SessionId};
+use super::link::{Link, LinkError, LinkId, Peer, RECEIVES_MAX};
+use super::receive_memory::ReceiveMemory;
+use super::{Context, NodeInfo, Notice, ReplicationSettings, REQUEST_BIT};
+use crate::io::socket::{SocketId, Sockets};
+use crate::io::AlignedBuffer;
+use crate::storage::replica::{NodeId, Role};
+use crate::storage::types::RequestId;
+use crate::storage::{shard_of, PartitionOp};
+use rustc_hash::FxHashMap;
+use session::{Followed, Session, State};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
+use std::ops::Range;
+use std::rc::Rc;
+
+/// A link to one leader's shard.
+struct LeaderLink {
+    link: Link,
+    /// Batch bytes received on this link that have become durable or were dropped.
+    settled_size: u64,
+    /// The credit limit that the leader was last sent.
+    credit_limit: u64,
+}
+
+pub struct Follower {
+    links: BTreeMap<LinkId, LeaderLink>,
+    shards_counts: BTreeMap<NodeId, u32>,
+    /// By partition handle.
+    partitions: FxHashMap<u32, Followed>,
+    /// The partition of each open session.
+    sessions: FxHashMap<SessionId, u32>,
+    last_session: SessionId,
+    /// The partitions in the states `Unsettled` and `Delayed`, the latter by due time.
+    unsettled: BTreeSet<u32>,
+    delayed: BTreeSet<(u64, u32)>,
+    memory: ReceiveMemory,
+}
+
+impl Follower {
+    pub fn new(settings: &ReplicationSettings) -> Self {
+        Self {
+            links: BTreeMap::new(),
+            shards_counts: BTreeMap::new(),
+            partitions: FxHashMap::default(),
+            sessions: FxHashMap::default(),
+            last_session: SessionId(0),
+            unsettled: BTreeSet::new(),
+            delayed: BTreeSet::new(),
+            memory: ReceiveMemory::new(settings.chunk_size, settings.receive_size_max),
+        }
+    }
+
+    pub fn links_count(&self) -> usize {
+        self.links.len()
+    }
+
+    pub fn memory_size(&self) -> usize {
+        self.memory.size()
+    }
+
+    pub fn link(&mut self, id: LinkId) -> Option<&mut Link> {
+        self.links.get_mut(&id).map(|leader| &mut leader.link)
+    }
+
+    pub fn set_nodes<S>(&mut self, cx: &mut Context<'_, S>, nodes: &[NodeInfo]) {
+        self.shards_counts = nodes.iter().map(|info| (info.node, info.shards_count)).collect();
+        self.open_where(cx, |state| matches!(state, State::Unlinked));
+    }
+
+    /// The node and shard that lead the partition. `None` if it has no leader.
+    fn leader_shard(&self, followed: &Followed) -> Option<(NodeId, u32)> {
+        Some((followed.leader, shard_of(&followed.id, *self.shards_counts.get(&followed.leader)?)))
+    }
+
+    pub fn missing_links(&self) -> Vec<(NodeId, u32)> {
+        let unlinked = self.partitions.values().filter(|followed| matches!(followed.state, State::Unlinked));
+        let missing: BTreeSet<_> = unlinked.filter_map(|followed| self.leader_shard(followed)).collect();
+        missing.into_iter().collect()
+    }
+
+    pub fn add_link<S>(&mut self, cx: &mut Context<'_, S>, id: LinkId, socket: SocketId, peer: Peer) {
+        let link = Link::new(socket, peer, cx.settings.frame_size_max(), cx.settings, cx.now_ms);
+        self.links.insert(id, LeaderLink { link, settled_size: 0, credit_limit: 0 });
+        self.open_where(cx, |state| matches!(state, State::Unlinked));
+    }
+
+    pub fn close_links<S: Sockets>(&mut self, cx: &mut Context<'_, S>, is_closed: impl Fn(&Peer) -> bool) {
+        self.for_each_link(cx, |follower, _, id| match is_closed(&follower.links[&id].link.peer) {
+            true => Err(LinkError::Superseded),
+            false => Ok(()),
+        });
+    }
+
+    /// Does some work on every link, and closes those on which it fails.
+    fn for_each_link<S: Sockets>(
+        &mut self,
+        cx: &mut Context<'_, S>,
+        mut work: impl FnMut(&mut Self, &mut Context<'_, S>, LinkId) -> Result<(), LinkError>,
+    ) {
+        let mut from = 0;
+        while let Some(id) = self.links.range(from..).next().map(|(id, _)| *id) {
+            from = id + 1;
+            let Err(error) = work(self, cx, id) else { continue };
+            cx.close(&self.links.remove(&id).expect("the link was just found").link, error);
+            self.open_where(cx, |state| matches!(state, State::Open(session) if session.link == id));
+        }
+    }
+
+    /// Handles a change of the partition's role or offsets.
+    pub fn on_changed<S>(&mut self, cx: &mut Context<'_, S>, partition: u32) {
+        let status = cx.store.replica_status(partition);
+        let role = status.and_then(|status| match status.role {
+            Role::Follower { leader } => Some((leader, status.leader_epoch)),
+            Role::Leader | Role::None => None,
+        });
+        let known = self.partitions.get_mut(&partition);
+        if known.as_ref().map(|followed| (followed.leader, followed.leader_epoch)) != role {
+            return self.change_role(cx, partition, role);
+        }
+        let (Some(status), Some(Followed { state: State::Open(session), is_failing, .. })) = (status, known) else { return };
+        let durable_end = status.offsets.durable_end;
+        let Some(size) = session.acknowledge(durable_end) else { return };
+        *is_failing &= size == 0;
+        let leader = self.links.get_mut(&session.link).expect("a link outlives its sessions");
+        leader.settled_size += size as u64;
+        leader.link.outbox.push(&Frame::Ack { session: session.id, durable_end });
+    }
+
+    fn change_role<S>(&mut self, cx: &mut Context<'_, S>, partition: u32, role: Option<(NodeId, i32)>) {
+        self.set_state(partition, State::Unlinked);
+        self.partitions.remove(&partition);
+        if let (Some((leader, leader_epoch)), Some(state)) = (role, cx.store.partition(partition)) {
+            self.partitions
+                .insert(partition, Followed { id: state.id, leader, leader_epoch, is_failing: false, state: State::Unlinked });
+            self.open(cx, partition);
+        }
+    }
+
+    /// Every change of state passes through here, which ends any open session and keeps the indexes in step.
+    fn set_state(&mut self, partition: u32, state: State) {
+        let Some(followed) = self.partitions.get_mut(&partition) else { return };
+        match std::mem::replace(&mut followed.state, state) {
+            State::Unlinked => {}
+            State::Unsettled => drop(self.unsettled.remove(&partition)),
+            State::Delayed { until_ms } => drop(self.delayed.remove(&(until_ms, partition))),
+            State::Open(session) => {
+                self.sessions.remove(&session.id);
+                if let Some(leader) = self.links.get_mut(&session.link) {
+                    leader.settled_size += session.in_flight_size() as u64;
+                    leader.link.outbox.push(&Frame::Close { session: session.id });
+                }
+            }
+        }
+        match &followed.state {
+            State::Unlinked => {}
+            State::Unsettled => drop(self.unsettled.insert(partition)),
+            State::Delayed { until_ms } => drop(self.delayed.insert((*until_ms, partition))),
+            State::Open(session) => drop(self.sessions.insert(session.id, partition)),
+        }
+    }
+
+    fn open_where<S>(&mut self, cx: &mut Context<'_, S>, is_wanted: impl Fn(&State) -> bool) {
+        let wanted = self.partitions.iter().filter(|(_, followed)| is_wanted(&followed.state));
+        let partitions: BTreeSet<u32> = wanted.map(|(partition, _)| *partition).collect();
+        partitions.into_iter().for_each(|partition| self.open(cx, partition));
+    }
+
+    /// Opens a new session, or records what it has to wait for.
+    fn open<S>(&mut self, cx: &mut Context<'_, S>, partition: u32) {
+        let followed = &self.partitions[&partition];
+        let (shard, leader_epoch) = (self.leader_shard(followed), followed.leader_epoch);
+        let link = self.links.iter().find(|(_, LeaderLink { link, .. })| Some((link.peer.node, link.peer.shard)) == shard);
+        let Some(link) = link.map(|(id, _)| *id) else {
+            cx.report.may_lack_links |= shard.is_some();
+            return self.set_state(partition, State::Unlinked);
+        };
+        // The log must not change while the leader compares it with its own.
+        let (true, Some(state)) = (is_settled(cx, partition), cx.store.partition(partition)) else {
+            return self.set_state(partition, State::Unsettled);
+        };
+        self.last_session.0 += 1;
+        let (session, log_start, log_end) = (self.last_session, state.log_start, state.end);
+        self.set_state(partition, State::Open(Session::new(session, link, partition, leader_epoch, log_end)));
+        let open = Open { session, partition: state.id, leader_epoch, log_start, log_end, epochs: state.epochs.clone() };
+        self.leader(link).link.outbox.push(&Frame::Open(open));
+    }
+
+    fn leader(&mut self, id: LinkId) -> &mut LeaderLink {
+        self.links.get_mut(&id).expect("the link is open")
+    }
+
+    pub fn receive<S: Sockets>(&mut self, cx: &mut Context<'_, S>) {
+        self.for_each_link(cx, |follower, cx, id| {
+            for _ in 0..RECEIVES_MAX {
+                let link = &mut follower.links.get_mut(&id).expect("the link is open").link;
+                let Some(mut frames) = link.receive(cx.sockets, &mut follower.memory, cx.now_ms)? else { break };
+                while let Some((frame, end)) = frames.next_frame()? {
+                    follower.on_frame(cx, id, frame, &frames.buffer, end)?;
+                }
+            }
+            Ok(())
+        });
+        self.memory.flush_oldest(|partition, next| {
+            let is_unwritten = cx.store.partition(partition).is_some_and(|state| state.written.offset < next);
+            if is_unwritten {
+                cx.store.flush(partition);
+                cx.has_unsubmitted = true;
+            }
+            is_unwritten
+        });
+    }
+
+    /// The session, unless it has ended.
+    fn session(&mut self, id: SessionId) -> Option<&mut Session> {
+        match &mut self.partitions.get_mut(self.sessions.get(&id)?)?.state {
+            State::Open(session) => Some(session),
+            _ => unreachable!("only open sessions are listed"),
+        }
+    }
+
+    /// The session that a frame belongs to. Frames of sessions that have ended are dropped.
+    fn session_on(&mut self, link: LinkId, id: SessionId) -> Option<&mut Session> {
+        self.session(id).filter(|session| session.link == link)
+    }
+
+    fn on_frame<S>(
+        &mut self,
+        cx: &mut Context<'_, S>,
+        link: LinkId,
+        frame: Frame,
+        buffer: &Rc<AlignedBuffer>,
+        end: usize,
+    ) -> Result<(), LinkError> {
+        match frame {
+            Frame::Batches { header, size } => self.on_batches(cx, link, &header, buffer, end - size..end)?,
+            Frame::Truncate { session, to } => self.start_op(cx, link, session, PartitionOp::Truncate { to })?,
+            Frame::Close { session } => {
+                let Some(&mut Session { partition, .. }) = self.session_on(link, session) else { return Ok(()) };
+                self.set_state(partition, State::Delayed { until_ms: cx.now_ms + cx.settings.reopen_delay_ms });
+            }
+            Frame::Heartbeat => {}
+            Frame::Open(_) | Frame::Ack { .. } | Frame::Credit { .. } => {
+                return Err(LinkError::Protocol("sent a follower's frame as a leader"))
+            }
+        }
+        Ok(())
+    }
+
+    fn on_batches<S>(
+        &mut self,
+        cx: &mut Context<'_, S>,
+        link: LinkId,
+        header: &BatchesHeader,
+        buffer: &Rc<AlignedBuffer>,
+        range: Range<usize>,
+    ) -> Result<(), LinkError> {
+        let size = range.len() as u64;
+        cx.report.counters.received_size += size;
+        if header.is_reset {
+            self.start_op(cx, link, header.session, PartitionOp::Reset { to: header.base })?;
+        }
+        let Some(session) = self.session_on(link, header.session) else {
+            self.leader(link).settled_size += size;
+            return Ok(());
+        };
+        // Recorded even if the frame turns out to be malformed, because the store holds its earlier batches.
+        let result = session.append(cx, header, buffer, range);
+        let (partition, next) = (session.partition, session.next);
+        self.memory.record_batches(buffer, partition, next);
+        result
+    }
+
+    /// Starts a truncation or a reset, or ends the session if the store refuses.
+    fn start_op<S>(&mut self, cx: &mut Context<'_, S>, link: LinkId, id: SessionId, op: PartitionOp) -> Result<(), LinkError> {
+        let Some(session) = self.session_on(link, id) else { return Ok(()) };
+        session.check_is_opening()?;
+        let (handle, old_end, result) = (session.partition, session.next, session.start_op(cx, op));
+        let Followed { id: partition, leader, .. } = self.partitions[&handle];
+        match (result, op) {
+            (Err(error), _) => self.fail(cx, handle, &error),
+            (Ok(()), PartitionOp::Truncate { to }) => cx.report.notify(Notice::Truncated { partition, leader, old_end, to }),
+            (Ok(()), PartitionOp::Reset { to }) => cx.report.notify(Notice::Reset { partition, leader, old_end, to }),
+            (Ok(()), _) => unreachable!("a leader asks for no other operation"),
+        }
+        Ok(())
+    }
+
+    pub fn on_op_done<S>(&mut self, cx: &mut Context<'_, S>, request_id: RequestId) {
+        let Some(session) = self.session(session_of(request_id)) else { return };
+        let partition = session.partition;
+        if session.is_truncating() {
+            self.open(cx, partition);
+        } else {
+            session.on_reset_done(cx);
+            self.on_changed(cx, partition);
+        }
+    }
+
+    /// Handles a rejected append or a failed operation.
+    pub fn on_failure<S>(&mut self, cx: &mut Context<'_, S>, request_id: RequestId, error: &dyn Debug) {
+        if let Some(partition) = self.sessions.get(&session_of(request_id)).copied() {
+            self.fail(cx, partition, error);
+        }
+    }
+
+    fn fail<S>(&mut self, cx: &mut Context<'_, S>, partition: u32, error: &dyn Debug) {
+        let followed = self.partitions.get_mut(&partition).expect("the partition had an open session");
+        cx.report.counters.failed_sessions += 1;
+        if !std::mem::replace(&mut followed.is_failing, true) {
+            let reason = format!("storing the leader's log failed: {error:?}");
+            cx.report.notify(Notice::Failed { partition: followed.id, node: followed.leader, reason });
+        }
+        self.set_state(partition, State::Delayed { until_ms: cx.now_ms + cx.settings.reopen_delay_ms });
+    }
+
+    /// Opens the sessions that have waited long enough, and sends acknowledgements and credit.
+    pub fn send<S: Sockets>(&mut self, cx: &mut Context<'_, S>) {
+        let due = self.delayed.range(..=(cx.now_ms, u32::MAX)).map(|(_, partition)| partition);
+        let settled = self.unsettled.iter().filter(|partition| is_settled(cx, **partition));
+        let partitions: Vec<u32> = due.chain(settled).copied().collect();
+        partitions.into_iter().for_each(|partition| self.open(cx, partition));
+        self.for_each_link(cx, |follower, cx, id| {
+            let LeaderLink { link, settled_size, credit_limit } = follower.leader(id);
+            let limit = *settled_size + cx.settings.window_size;
+            if limit - *credit_limit > cx.settings.window_size / 4 {
+                *credit_limit = limit;
+                link.outbox.push(&Frame::Credit { limit });
+            }
+            link.flush(cx.sockets)
+        });
+    }
+
+    pub fn check_liveness<S: Sockets>(&mut self, cx: &mut Context<'_, S>) {
+        self.for_each_link(cx, |follower, cx, id| follower.leader(id).link.check_liveness(cx.settings, cx.now_ms));
+    }
+
+    pub fn deadline_ms(&self) -> Option<u64> {
+        let can_receive = self.links.values().any(|leader| leader.link.can_receive(&self.memory));
+        can_receive.then_some(0).or(self.delayed.first().map(|(until_ms, _)| *until_ms))
+    }
+}
+
+fn session_of(request_id: RequestId) -> SessionId {
+    SessionId(request_id.0 & !REQUEST_BIT)
+}
+
+fn is_settled<S>(cx: &Context<'_, S>, partition: u32) -> bool {
+    cx.store.replica_status(partition).is_some_and(|status| status.is_settled)
+}

@@ -1,0 +1,249 @@
+//! The frames that a leader and a follower exchange over a link. All integers are little-endian.
+//!
+//! ```text
+//!  every frame   0 size u32, of the whole frame │ 4 version u8 │ 5 kind u8 │ 6 flags u16 │ 8 body
+//!
+//!  kind          sender    body
+//!  1 Open        follower  session u64 │ topic id [16] │ partition u32 │ leader epoch i32 │ log start u64 │ log end u64 │
+//!                          up to 256 × (leader epoch i32 │ start offset u64), ascending
+//!  2 Ack         follower  session u64 │ durable end u64
+//!  3 Credit      follower  limit u64
+//!  4 Close       either    session u64
+//!  5 Truncate    leader    session u64 │ offset u64
+//!  6 Batches     leader    session u64 │ base u64 │ high watermark u64 │ log start u64 │ record batches as stored, or none
+//!  7 Heartbeat   either    empty
+//! ```
+//! The only flag is `RESET` on `Batches`. Frames have no checksum, because every record batch has its own.
+
+use crate::protocol::records::batch::OFFSET_MAX;
+use crate::storage::log::leader_epochs::LeaderEpochs;
+use crate::storage::types::fields::FieldReader;
+use crate::storage::types::{Offset, PartitionId, TopicId};
+use std::fmt;
+
+const VERSION: u8 = 1;
+const HEADER_SIZE: usize = 8;
+/// Size of a `Batches` frame without its record batches.
+pub const BATCHES_HEADER_SIZE: usize = HEADER_SIZE + 32;
+/// Every frame other than `Batches` fits in this size.
+pub const CONTROL_SIZE_MAX: usize = 4096;
+/// An `Open` carries the follower's latest epochs, up to this many.
+const EPOCHS_MAX: usize = 256;
+
+const OPEN: u8 = 1;
+const ACK: u8 = 2;
+const CREDIT: u8 = 3;
+const CLOSE: u8 = 4;
+const TRUNCATE: u8 = 5;
+const BATCHES: u8 = 6;
+const HEARTBEAT: u8 = 7;
+
+const RESET: u16 = 1;
+
+/// Identifies one attempt to follow one partition. The follower chooses it, and the ids on a link ascend.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct SessionId(pub u64);
+
+/// A follower's request to be sent a partition's batches, with a description of its own log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Open {
+    pub session: SessionId,
+    pub partition: PartitionId,
+    /// The epoch in which the follower expects the receiver to lead.
+    pub leader_epoch: i32,
+    pub log_start: Offset,
+    /// The follower's log is durable up to its end.
+    pub log_end: Offset,
+    pub epochs: LeaderEpochs,
+}
+
+/// The offsets that a leader passes on to its followers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LeaderOffsets {
+    pub high_watermark: Offset,
+    pub log_start: Offset,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BatchesHeader {
+    pub session: SessionId,
+    /// Where the follower's log must end before these batches.
+    pub base: Offset,
+    /// The follower must first discard its log and start an empty one at `base`.
+    pub is_reset: bool,
+    pub offsets: LeaderOffsets,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Frame {
+    Open(Open),
+    Ack {
+        session: SessionId,
+        durable_end: Offset,
+    },
+    /// The leader may start a `Batches` frame while the batch bytes it has sent on this link total less than `limit`.
+    Credit {
+        limit: u64,
+    },
+    Close {
+        session: SessionId,
+    },
+    /// The follower's log diverges from the leader's at `to`. This ends the session.
+    Truncate {
+        session: SessionId,
+        to: Offset,
+    },
+    /// `size` bytes of record batches follow the header. They are neither encoded nor decoded here.
+    Batches {
+        header: BatchesHeader,
+        size: usize,
+    },
+    Heartbeat,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FrameError {
+    Size { size: usize, max: usize },
+    Version(u8),
+    Malformed { kind: u8 },
+}
+
+impl fmt::Display for FrameError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Size { size, max } => write!(
+                f,
+                "a frame has {size} bytes, and {HEADER_SIZE} to {max} are allowed; check that all nodes have the same message-size-max"
+            ),
+            Self::Version(version) => write!(f, "a frame has version {version}, and only {VERSION} is supported"),
+            Self::Malformed { kind } => write!(f, "a frame of kind {kind} is malformed"),
+        }
+    }
+}
+
+/// The size of the frame that starts `bytes`, or `None` if its header is incomplete.
+///
+/// # Errors
+/// Fails if the version is unknown or the size is out of range.
+pub fn frame_size(bytes: &[u8], size_max: usize) -> Result<Option<usize>, FrameError> {
+    let Some(header) = bytes.first_chunk::<HEADER_SIZE>() else { return Ok(None) };
+    let size = u32::from_le_bytes([header[0], header[1], header[2], header[3]]) as usize;
+    if header[4] != VERSION {
+        return Err(FrameError::Version(header[4]));
+    }
+    if !(HEADER_SIZE..=size_max).contains(&size) {
+        return Err(FrameError::Size { size, max: size_max });
+    }
+    Ok(Some(size))
+}
+
+impl Frame {
+    /// Decodes the frame that starts `bytes`, and returns it with its size.
+    ///
+    /// # Errors
+    /// Fails on any input that `encode` could not have produced, including an incomplete frame.
+    pub fn decode(bytes: &[u8]) -> Result<(Self, usize), FrameError> {
+        let size = frame_size(bytes, bytes.len())?.ok_or(FrameError::Malformed { kind: 0 })?;
+        let (kind, flags) = (bytes[5], u16::from_le_bytes([bytes[6], bytes[7]]));
+        let mut body = FieldReader::new(&bytes[HEADER_SIZE..size]);
+        let has_known_flags = flags == 0 || (kind, flags) == (BATCHES, RESET);
+        match decode_body(kind, flags, &mut body) {
+            Some(frame) if has_known_flags && body.left() == 0 => Ok((frame, size)),
+            _ => Err(FrameError::Malformed { kind }),
+        }
+    }
+
+    /// Appends the frame to `out`. The caller appends the record batches of a `Batches` frame.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        let start = out.len();
+        out.extend_from_slice(&[0; HEADER_SIZE]);
+        let kind = self.encode_body(out);
+        let (flags, batches_size) = match self {
+            Self::Batches { header, size } => (if header.is_reset { RESET } else { 0 }, *size),
+            _ => (0, 0),
+        };
+        let size = (out.len() - start + batches_size) as u32;
+        out[start..start + 4].copy_from_slice(&size.to_le_bytes());
+        out[start + 4..start + 6].copy_from_slice(&[VERSION, kind]);
+        out[start + 6..start + 8].copy_from_slice(&flags.to_le_bytes());
+    }
+
+    /// Appends the body and returns the frame's kind.
+    fn encode_body(&self, out: &mut Vec<u8>) -> u8 {
+        let (kind, numbers): (u8, &[u64]) = match self {
+            Self::Open(open) => {
+                encode_open(open, out);
+                return OPEN;
+            }
+            Self::Ack { session, durable_end } => (ACK, &[session.0, durable_end.0]),
+            Self::Credit { limit } => (CREDIT, &[*limit]),
+            Self::Close { session } => (CLOSE, &[session.0]),
+            Self::Truncate { session, to } => (TRUNCATE, &[session.0, to.0]),
+            Self::Batches { header: BatchesHeader { session, base, offsets, .. }, .. } => {
+                (BATCHES, &[session.0, base.0, offsets.high_watermark.0, offsets.log_start.0])
+            }
+            Self::Heartbeat => (HEARTBEAT, &[]),
+        };
+        put(out, numbers);
+        kind
+    }
+}
+
+fn put(out: &mut Vec<u8>, numbers: &[u64]) {
+    numbers.iter().for_each(|number| out.extend_from_slice(&number.to_le_bytes()));
+}
+
+fn encode_open(open: &Open, out: &mut Vec<u8>) {
+    put(out, &[open.session.0]);
+    out.extend_from_slice(&open.partition.topic.0);
+    out.extend_from_slice(&open.partition.index.to_le_bytes());
+    out.extend_from_slice(&open.leader_epoch.to_le_bytes());
+    put(out, &[open.log_start.0, open.log_end.0]);
+    let entries = open.epochs.entries();
+    for entry in &entries[entries.len().saturating_sub(EPOCHS_MAX)..] {
+        out.extend_from_slice(&entry.leader_epoch.to_le_bytes());
+        out.extend_from_slice(&entry.start_offset.to_le_bytes());
+    }
+}
+
+fn decode_body(kind: u8, flags: u16, body: &mut FieldReader<'_>) -> Option<Frame> {
+    Some(match kind {
+        OPEN => Frame::Open(decode_open(body)?),
+        ACK => Frame::Ack { session: SessionId(body.u64()?), durable_end: offset(body)? },
+        CREDIT => Frame::Credit { limit: body.u64()? },
+        CLOSE => Frame::Close { session: SessionId(body.u64()?) },
+        TRUNCATE => Frame::Truncate { session: SessionId(body.u64()?), to: offset(body)? },
+        BATCHES => {
+            let (session, base) = (SessionId(body.u64()?), offset(body)?);
+            let offsets = LeaderOffsets { high_watermark: offset(body)?, log_start: offset(body)? };
+            let header = BatchesHeader { session, base, is_reset: flags == RESET, offsets };
+            Frame::Batches { header, size: body.raw(body.left())?.len() }
+        }
+        HEARTBEAT => Frame::Heartbeat,
+        _ => return None,
+    })
+}
+
+fn decode_open(body: &mut FieldReader<'_>) -> Option<Open> {
+    let session = SessionId(body.u64()?);
+    let partition = PartitionId { topic: TopicId(body.array()?), index: body.u32()? };
+    let (leader_epoch, log_start, log_end) = (epoch(body)?, offset(body)?, offset(body)?);
+    let mut epochs = LeaderEpochs::new();
+    while body.left() > 0 {
+        let (count, epoch, start) = (epochs.entries().len(), epoch(body)?, offset(body)?);
+        epochs.assign(epoch, start.signed()).ok()?;
+        // The history grows only if both the epoch and the offset ascend.
+        if epochs.entries().len() == count || count == EPOCHS_MAX || start > log_end {
+            return None;
+        }
+    }
+    (log_start <= log_end).then_some(Open { session, partition, leader_epoch, log_start, log_end, epochs })
+}
+
+fn offset(body: &mut FieldReader<'_>) -> Option<Offset> {
+    body.u64().filter(|offset| *offset <= OFFSET_MAX as u64).map(Offset)
+}
+
+fn epoch(body: &mut FieldReader<'_>) -> Option<i32> {
+    i32::try_from(body.u32()?).ok()
+}

@@ -1,0 +1,102 @@
+//! Cuts a link's incoming bytes into frames, without moving them where possible.
+
+use super::frame::{frame_size, Frame, FrameError, CONTROL_SIZE_MAX};
+use super::receive_memory::ReceiveMemory;
+use crate::io::{AlignedBuffer, RawSlice};
+use std::ops::Range;
+use std::rc::Rc;
+
+/// How far a receive may read beyond the frame in progress. It bounds the copy when a frame does not fit in its chunk.
+const READ_AHEAD_SIZE: usize = 256 << 10;
+
+/// Whole frames in receive memory.
+pub struct Frames {
+    pub buffer: Rc<AlignedBuffer>,
+    range: Range<usize>,
+}
+
+impl Frames {
+    /// Decodes the next frame, and returns it with the position of its end in the buffer.
+    pub fn next_frame(&mut self) -> Result<Option<(Frame, usize)>, FrameError> {
+        if self.range.is_empty() {
+            return Ok(None);
+        }
+        let (frame, size) = Frame::decode(self.buffer.io_slice(self.range.start, self.range.len()).bytes())?;
+        self.range.start += size;
+        Ok(Some((frame, self.range.start)))
+    }
+}
+
+/// The memory for one receive. It starts with the part of a frame that earlier receives left.
+pub struct Target {
+    buffer: Rc<AlignedBuffer>,
+    start: usize,
+    filled: usize,
+    end: usize,
+}
+
+impl Target {
+    pub fn unfilled(&self) -> RawSlice {
+        self.buffer.io_slice(self.filled, self.end - self.filled)
+    }
+}
+
+pub struct Inbox {
+    frame_size_max: usize,
+    /// An incomplete frame that stays where it is. Its memory is claimed up to its end.
+    in_place: Option<Target>,
+    /// An incomplete frame that is small, or too large for the rest of its chunk. It is copied in front of the next receive.
+    carried: Vec<u8>,
+}
+
+impl Inbox {
+    pub fn new(frame_size_max: usize) -> Self {
+        Self { frame_size_max, in_place: None, carried: Vec::new() }
+    }
+
+    /// Whether the next receive continues in memory that is already claimed.
+    pub fn has_memory(&self) -> bool {
+        self.in_place.is_some()
+    }
+
+    /// Finds memory for a receive, which must be followed by `finish`. Returns `None` if there is none.
+    pub fn begin(&mut self, memory: &mut ReceiveMemory) -> Option<Target> {
+        let mut target = self.in_place.take().or_else(|| self.place_carried(memory))?;
+        if memory.is_unclaimed(&target.buffer, target.end) {
+            target.end = target.buffer.size().min(target.end + READ_AHEAD_SIZE);
+        }
+        Some(target)
+    }
+
+    fn place_carried(&mut self, memory: &mut ReceiveMemory) -> Option<Target> {
+        let known_size = frame_size(&self.carried, self.frame_size_max).expect("the header was checked when it arrived");
+        let size = known_size.unwrap_or(0).max(CONTROL_SIZE_MAX);
+        let (buffer, start) = memory.space(size)?;
+        let carried = std::mem::take(&mut self.carried);
+        buffer.io_slice(start, carried.len()).write(0, &carried);
+        Some(Target { buffer, start, filled: start + carried.len(), end: start + size })
+    }
+
+    /// Returns the frames that `count` more bytes have completed.
+    pub fn finish(&mut self, memory: &mut ReceiveMemory, target: Target, count: usize) -> Result<Frames, FrameError> {
+        let Target { buffer, start, filled, .. } = target;
+        let filled = filled + count;
+        let mut whole = start;
+        let incomplete_size = loop {
+            match frame_size(buffer.io_slice(whole, filled - whole).bytes(), self.frame_size_max)? {
+                Some(size) if whole + size <= filled => whole += size,
+                size => break size.unwrap_or(0),
+            }
+        };
+        let end = whole + incomplete_size;
+        // A small frame never stays in place, because a journal write may cover a small gap between two batches.
+        if incomplete_size > CONTROL_SIZE_MAX && end <= buffer.size() {
+            memory.claim(&buffer, end);
+            self.in_place = Some(Target { buffer: Rc::clone(&buffer), start: whole, filled, end });
+        } else {
+            memory.claim(&buffer, whole);
+            self.carried.extend_from_slice(buffer.io_slice(whole, filled - whole).bytes());
+        }
+        Ok(Frames { buffer, range: start..whole })
+    }
+}

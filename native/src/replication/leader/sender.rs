@@ -1,0 +1,238 @@
+//! Decides what one link sends next. Sessions with unsent batches take turns, one frame each, while the link has credit.
+
+use super::stream::Stream;
+use crate::io::socket::Sockets;
+use crate::replication::frame::SessionId;
+use crate::replication::link::{Link, LinkError, LinkId, Peer};
+use crate::replication::{request_id, Context, Notice, REQUEST_BIT};
+use crate::storage::types::RequestId;
+use crate::storage::{FollowerRead, ReadBytes, ReadError};
+use rustc_hash::FxHashMap;
+use std::collections::VecDeque;
+
+/// File reads per link that are in flight or waiting to be sent. Each takes a buffer of one frame.
+const READS_MAX: usize = 4;
+/// A read's request id holds the link's id above this many bits of a counter.
+const LINK_SHIFT: u32 = 16;
+
+pub fn link_of(request_id: RequestId) -> LinkId {
+    (request_id.0 & !REQUEST_BIT) >> LINK_SHIFT
+}
+
+pub struct Sender {
+    link: LinkId,
+    streams: FxHashMap<SessionId, Stream>,
+    /// Sessions with batches to send. These queues may hold sessions that have ended.
+    ready: VecDeque<SessionId>,
+    /// Sessions that wait for their turn to read from a file.
+    awaiting_read: VecDeque<SessionId>,
+    /// Sessions whose high watermark or log start has changed, and when to send the offsets that no batch has carried.
+    changed_offsets: Vec<SessionId>,
+    offsets_due_ms: Option<u64>,
+    /// Each read with its session, unless that has ended.
+    reads_in_flight: Vec<(RequestId, Option<SessionId>)>,
+    /// Completed reads that have not been sent.
+    loaded_count: usize,
+    last_read: u16,
+    /// Batch bytes sent on this link, and the total that the follower allows.
+    sent_size: u64,
+    credit_limit: u64,
+    /// Memory that the outbox borrows until the next send.
+    borrowed: Vec<ReadBytes>,
+    /// Sessions that cannot continue.
+    ended: Vec<SessionId>,
+}
+
+impl Sender {
+    pub fn new(link: LinkId) -> Self {
+        Self {
+            link,
+            streams: FxHashMap::default(),
+            ready: VecDeque::new(),
+            awaiting_read: VecDeque::new(),
+            changed_offsets: Vec::new(),
+            offsets_due_ms: None,
+            reads_in_flight: Vec::new(),
+            loaded_count: 0,
+            last_read: 0,
+            sent_size: 0,
+            credit_limit: 0,
+            borrowed: Vec::new(),
+            ended: Vec::new(),
+        }
+    }
+
+    pub fn add(&mut self, session: SessionId, stream: Stream) {
+        self.streams.insert(session, stream);
+    }
+
+    pub fn stream(&self, session: SessionId) -> Option<&Stream> {
+        self.streams.get(&session)
+    }
+
+    pub fn remove(&mut self, session: SessionId) -> Option<Stream> {
+        let stream = self.streams.remove(&session)?;
+        self.loaded_count -= usize::from(stream.read.is_some());
+        // A follower that keeps reopening sessions on a blocked link must not grow the queues.
+        if self.ready.len() + self.awaiting_read.len() + self.changed_offsets.len() > 4 * self.streams.len() {
+            let is_open = |session: &SessionId| self.streams.contains_key(session);
+            self.ready.retain(is_open);
+            self.awaiting_read.retain(is_open);
+            self.changed_offsets.retain(is_open);
+        }
+        self.reads_in_flight.iter_mut().filter(|(_, reader)| *reader == Some(session)).for_each(|(_, reader)| *reader = None);
+        Some(stream)
+    }
+
+    pub fn grant(&mut self, limit: u64) {
+        self.credit_limit = self.credit_limit.max(limit);
+    }
+
+    /// Queues the session if it has something to send. Returns false if it must end.
+    pub fn schedule<S>(&mut self, cx: &Context<'_, S>, session: SessionId) -> bool {
+        let Some(stream) = self.streams.get_mut(&session) else { return true };
+        let Some(log) = stream.offsets(cx.store) else { return false };
+        if stream.next < log.log_end && !std::mem::replace(&mut stream.is_queued, true) {
+            self.ready.push_back(session);
+        }
+        if stream.needs_offsets(&log) && !std::mem::replace(&mut stream.is_offsets_queued, true) {
+            self.changed_offsets.push(session);
+            let due_ms = cx.now_ms + if stream.has_started() { cx.settings.offsets_delay_ms } else { 0 };
+            self.offsets_due_ms = Some(self.offsets_due_ms.map_or(due_ms, |known| known.min(due_ms)));
+        }
+        true
+    }
+
+    /// Sends until the socket is full, the credit is spent or nothing is left. Returns the sessions that must end.
+    pub fn send<S: Sockets>(&mut self, cx: &mut Context<'_, S>, link: &mut Link) -> Result<Vec<SessionId>, LinkError> {
+        loop {
+            if !link.is_blocked() {
+                self.fill(cx, link);
+            }
+            link.flush(cx.sockets)?;
+            self.borrowed.clear();
+            if link.is_blocked() || !self.can_send_batches() {
+                return Ok(std::mem::take(&mut self.ended));
+            }
+        }
+    }
+
+    fn can_read(&self) -> bool {
+        self.reads_in_flight.len() + self.loaded_count < READS_MAX
+    }
+
+    fn can_send_batches(&self) -> bool {
+        self.sent_size < self.credit_limit && (!self.ready.is_empty() || (!self.awaiting_read.is_empty() && self.can_read()))
+    }
+
+    /// Fills the outbox for one send. The size limit bounds what must be copied if the socket does not accept it.
+    fn fill<S>(&mut self, cx: &mut Context<'_, S>, link: &mut Link) {
+        while self.can_send_batches() && link.outbox.size() < 2 * cx.settings.frame_size {
+            let reader = if self.can_read() { self.awaiting_read.pop_front() } else { None };
+            let Some(session) = reader.or_else(|| self.ready.pop_front()) else { break };
+            self.take_turn(cx, link, session);
+        }
+        if self.offsets_due_ms.take_if(|due_ms| *due_ms <= cx.now_ms).is_some() {
+            self.push_offsets(cx, link);
+        }
+    }
+
+    /// Queues one frame of the session's batches, or starts to read them.
+    fn take_turn<S>(&mut self, cx: &mut Context<'_, S>, link: &mut Link, session: SessionId) {
+        let can_read = self.can_read();
+        let Some(stream) = self.streams.get_mut(&session) else { return };
+        let Some(log) = stream.offsets(cx.store) else { return self.ended.push(session) };
+        let (count, size) = if let Some(read) = stream.read.take() {
+            let (slice, next) = (read.buffer.io_slice(0, read.size), read.next);
+            self.loaded_count -= 1;
+            self.borrowed.push(read);
+            stream.push_frame(&mut link.outbox, session, &log, [slice].into_iter(), next)
+        } else {
+            let batches = cx.store.batches_in_memory(stream.partition, stream.next, cx.settings.frame_size);
+            match batches.last() {
+                Some(last) => {
+                    stream.push_frame(&mut link.outbox, session, &log, batches.iter().map(|batch| batch.slice), last.next)
+                }
+                None if can_read => return self.start_read(cx, link.peer, session),
+                None => return self.awaiting_read.push_back(session),
+            }
+        };
+        stream.is_queued = stream.next < log.log_end;
+        self.ready.extend(stream.is_queued.then_some(session));
+        self.sent_size += size as u64;
+        cx.report.counters.sent_batches += count as u64;
+        cx.report.counters.sent_size += size as u64;
+    }
+
+    fn start_read<S>(&mut self, cx: &mut Context<'_, S>, peer: Peer, session: SessionId) {
+        let request_id = loop {
+            self.last_read = self.last_read.wrapping_add(1);
+            let request_id = request_id(self.link << LINK_SHIFT | u64::from(self.last_read));
+            if self.reads_in_flight.iter().all(|(other, _)| *other != request_id) {
+                break request_id;
+            }
+        };
+        let stream = &self.streams[&session];
+        match cx.store.read_for_follower(stream.partition, request_id, stream.next, cx.settings.frame_size.max(stream.oversize)) {
+            FollowerRead::Pending => {
+                self.reads_in_flight.push((request_id, Some(session)));
+                cx.report.counters.file_reads += 1;
+                cx.has_unsubmitted = true;
+            }
+            FollowerRead::Failed(error) => {
+                report_failure(cx, peer, stream, &error);
+                self.ended.push(session);
+            }
+            FollowerRead::InMemory(_) | FollowerRead::Empty => unreachable!("the next batch exists and is not in memory"),
+        }
+    }
+
+    /// Handles a completed read. Returns its session if that must end.
+    pub fn on_read<S>(
+        &mut self,
+        cx: &mut Context<'_, S>,
+        peer: Peer,
+        request_id: RequestId,
+        result: Result<ReadBytes, ReadError>,
+    ) -> Option<SessionId> {
+        let index = self.reads_in_flight.iter().position(|(other, _)| *other == request_id).expect("the read was in flight");
+        let session = self.reads_in_flight.swap_remove(index).1?;
+        let stream = self.streams.get_mut(&session).expect("a session that ends gives up its read");
+        match result {
+            Ok(read) if read.size > 0 => {
+                stream.read = Some(read);
+                self.loaded_count += 1;
+            }
+            Ok(read) if read.required_size > 0 => stream.oversize = read.required_size,
+            Ok(_) => return Some(session),
+            Err(error) => {
+                report_failure(cx, peer, stream, &error);
+                return Some(session);
+            }
+        }
+        self.ready.push_back(session);
+        None
+    }
+
+    fn push_offsets<S>(&mut self, cx: &Context<'_, S>, link: &mut Link) {
+        for session in self.changed_offsets.drain(..) {
+            let Some(stream) = self.streams.get_mut(&session) else { continue };
+            stream.is_offsets_queued = false;
+            if let Some(log) = stream.offsets(cx.store).filter(|log| stream.needs_offsets(log)) {
+                stream.push_frame(&mut link.outbox, session, &log, [].into_iter(), stream.next);
+            }
+        }
+    }
+
+    pub fn deadline_ms(&self, link: &Link) -> Option<u64> {
+        self.offsets_due_ms.filter(|_| !link.is_blocked())
+    }
+}
+
+fn report_failure<S>(cx: &mut Context<'_, S>, peer: Peer, stream: &Stream, error: &ReadError) {
+    // A read also fails if its batches were deleted or this node resigned in the meantime, which needs no attention.
+    let Some(state) = cx.store.partition(stream.partition).filter(|_| stream.offsets(cx.store).is_some()) else { return };
+    let reason = format!("reading offset {} failed: {error:?}", stream.next);
+    cx.report.counters.failed_sessions += 1;
+    cx.report.notify(Notice::Failed { partition: state.id, node: peer.node, reason });
+}

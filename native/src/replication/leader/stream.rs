@@ -1,0 +1,89 @@
+//! The leader's end of an open session: how much of one partition has been sent to one follower.
+
+use crate::io::RawSlice;
+use crate::protocol::records::batch::{split_batches, BatchHeader};
+use crate::replication::frame::{BatchesHeader, Frame, LeaderOffsets, SessionId};
+use crate::replication::outbox::Outbox;
+use crate::storage::replica::{LogOffsets, Role};
+use crate::storage::types::Offset;
+use crate::storage::{ReadBytes, Store};
+
+pub struct Stream {
+    pub partition: u32,
+    pub leader_epoch: i32,
+    /// The offset after the last batch sent.
+    pub next: Offset,
+    /// The next frame must tell the follower to discard its log.
+    must_reset: bool,
+    /// The offsets in the last frame, or `None` before the first.
+    sent_offsets: Option<LeaderOffsets>,
+    /// The next batches, if they were no longer in memory and have been read from their segment.
+    pub read: Option<ReadBytes>,
+    /// The size of the next batch, if a read found it larger than a frame.
+    pub oversize: usize,
+    /// The session is waiting for its turn to send batches, or for a read.
+    pub is_queued: bool,
+    /// The session is listed among those with changed offsets.
+    pub is_offsets_queued: bool,
+}
+
+impl Stream {
+    pub fn new(partition: u32, leader_epoch: i32, next: Offset, must_reset: bool) -> Self {
+        Self {
+            partition,
+            leader_epoch,
+            next,
+            must_reset,
+            sent_offsets: None,
+            read: None,
+            oversize: 0,
+            is_queued: false,
+            is_offsets_queued: false,
+        }
+    }
+
+    /// The log's offsets. `None` if the session must end, because this node no longer leads in its epoch or has deleted the
+    /// next batch.
+    pub fn offsets(&self, store: &Store) -> Option<LogOffsets> {
+        let status = store.replica_status(self.partition)?;
+        let is_leading = status.role == Role::Leader && status.leader_epoch == self.leader_epoch;
+        (is_leading && self.next >= status.offsets.log_start).then_some(status.offsets)
+    }
+
+    /// Whether the follower has had its first frame. Until then it has nothing to acknowledge.
+    pub fn has_started(&self) -> bool {
+        self.sent_offsets.is_some()
+    }
+
+    /// Whether the follower needs a frame without batches. A reset has to wait for the first batch if there is one, because
+    /// that may start below the log start.
+    pub fn needs_offsets(&self, log: &LogOffsets) -> bool {
+        self.sent_offsets != Some(leader_offsets(log)) && (self.has_started() || self.next == log.log_end)
+    }
+
+    /// Queues a frame with consecutive batches that end at `next`, and returns their count and size. A slice may hold
+    /// several batches.
+    pub fn push_frame(
+        &mut self,
+        outbox: &mut Outbox,
+        session: SessionId,
+        log: &LogOffsets,
+        slices: impl Iterator<Item = RawSlice> + Clone,
+        next: Offset,
+    ) -> (usize, usize) {
+        let first = slices.clone().next().map(|slice| BatchHeader::parse(slice.bytes()).expect("stored batches are valid"));
+        let base = first.map_or(self.next, |first| self.next.min(Offset(first.base_offset as u64)));
+        // Batches are never split, so a follower whose empty log ends inside one has to start again at its base.
+        let is_reset = std::mem::take(&mut self.must_reset) || base < self.next;
+        let offsets = leader_offsets(log);
+        let size = slices.clone().map(RawSlice::size).sum();
+        outbox.push(&Frame::Batches { header: BatchesHeader { session, base, is_reset, offsets }, size });
+        slices.clone().for_each(|slice| outbox.push_batches(slice));
+        (self.next, self.sent_offsets, self.oversize) = (next, Some(offsets), 0);
+        (slices.map(|slice| split_batches(slice.bytes()).count()).sum(), size)
+    }
+}
+
+fn leader_offsets(log: &LogOffsets) -> LeaderOffsets {
+    LeaderOffsets { high_watermark: log.high_watermark, log_start: log.log_start }
+}

@@ -1,0 +1,166 @@
+//! One connection between a follower's shard and a leader's shard: its socket, its buffers and its liveness.
+
+use super::frame::{Frame, FrameError};
+use super::inbox::{Frames, Inbox};
+use super::outbox::Outbox;
+use super::receive_memory::ReceiveMemory;
+use super::ReplicationSettings;
+use crate::io::socket::{Readiness, Receive, SocketId, SocketNumber, Sockets};
+use crate::io::IoError;
+use crate::storage::replica::NodeId;
+use std::fmt;
+
+/// Limit on the responses that may pile up for a peer that sends requests and does not read.
+const UNSENT_RESPONSES_SIZE_MAX: usize = 32 << 20;
+/// Receives per link and run, so that no link starves the thread's other work.
+pub const RECEIVES_MAX: usize = 16;
+
+/// Identifies a link, and its socket in readiness events. Never reused.
+pub type LinkId = SocketNumber;
+
+/// The shard at the other end of a link, in one run of its node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Peer {
+    pub node: NodeId,
+    pub broker_epoch: u64,
+    pub shard: u32,
+}
+
+/// Why a link was closed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LinkError {
+    Ended,
+    Io(IoError),
+    Silent {
+        silence_ms: u64,
+    },
+    /// One of the two nodes has restarted, or the follower has dialled again.
+    Superseded,
+    Frame(FrameError),
+    /// The frames are well-formed but break the protocol.
+    Protocol(&'static str),
+}
+
+impl From<FrameError> for LinkError {
+    fn from(error: FrameError) -> Self {
+        Self::Frame(error)
+    }
+}
+
+impl fmt::Display for LinkError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Ended => write!(f, "the other node closed the connection"),
+            Self::Io(error) => write!(f, "{error}"),
+            Self::Silent { silence_ms } => write!(f, "the other node sent nothing for {silence_ms} ms"),
+            Self::Superseded => write!(f, "a node restarted or connected again"),
+            Self::Frame(error) => write!(f, "{error}"),
+            Self::Protocol(text) => write!(f, "the other node {text}"),
+        }
+    }
+}
+
+pub struct Link {
+    pub peer: Peer,
+    pub socket: SocketId,
+    pub outbox: Outbox,
+    inbox: Inbox,
+    unsent_size_max: usize,
+    is_readable: bool,
+    has_ended: bool,
+    /// The last send was short, and the socket has not been reported writable since.
+    is_blocked: bool,
+    /// Whether anything was sent since the last liveness check.
+    has_sent: bool,
+    /// When bytes last arrived, or else when the link was made.
+    heard_ms: u64,
+    has_heard: bool,
+}
+
+impl Link {
+    /// `frame_size_max` limits incoming frames.
+    pub fn new(socket: SocketId, peer: Peer, frame_size_max: usize, settings: &ReplicationSettings, now_ms: u64) -> Self {
+        Self {
+            peer,
+            socket,
+            outbox: Outbox::default(),
+            inbox: Inbox::new(frame_size_max),
+            unsent_size_max: UNSENT_RESPONSES_SIZE_MAX + settings.frame_size_max(),
+            is_readable: true,
+            has_ended: false,
+            is_blocked: false,
+            has_sent: false,
+            heard_ms: now_ms,
+            has_heard: false,
+        }
+    }
+
+    pub fn on_ready(&mut self, readiness: Readiness) {
+        self.is_readable |= readiness.is_readable;
+        self.has_ended |= readiness.has_ended;
+        self.is_blocked &= !readiness.is_writable;
+    }
+
+    pub fn is_blocked(&self) -> bool {
+        self.is_blocked
+    }
+
+    /// Whether a receive is worth trying.
+    pub fn can_receive(&self, memory: &ReceiveMemory) -> bool {
+        self.is_readable && (self.inbox.has_memory() || memory.has_space())
+    }
+
+    /// Receives once. Returns `None` if the socket is drained or there is no memory.
+    pub fn receive(
+        &mut self,
+        sockets: &mut impl Sockets,
+        memory: &mut ReceiveMemory,
+        now_ms: u64,
+    ) -> Result<Option<Frames>, LinkError> {
+        let Some(target) = self.is_readable.then(|| self.inbox.begin(memory)).flatten() else { return Ok(None) };
+        let mut receives = [Receive { socket: self.socket, target: target.unfilled(), result: Ok(0) }];
+        sockets.receive(&mut receives);
+        let count = match receives[0].result {
+            Ok(0) => return Err(LinkError::Ended),
+            Ok(count) => count,
+            Err(IoError::WOULD_BLOCK) => 0,
+            Err(error) => return Err(LinkError::Io(error)),
+        };
+        if count > 0 {
+            (self.heard_ms, self.has_heard) = (now_ms, true);
+        }
+        self.is_readable = count == target.unfilled().size() || (self.has_ended && count > 0);
+        Ok(Some(self.inbox.finish(memory, target, count)?))
+    }
+
+    /// Sends what the outbox holds, unless the socket is full.
+    pub fn flush(&mut self, sockets: &mut impl Sockets) -> Result<(), LinkError> {
+        if self.outbox.size() > 0 && !self.is_blocked {
+            self.outbox.send(sockets, self.socket).map_err(LinkError::Io)?;
+            self.is_blocked = self.outbox.size() > 0;
+            self.has_sent = true;
+        }
+        if self.outbox.size() > self.unsent_size_max {
+            return Err(LinkError::Protocol("does not read what it is sent"));
+        }
+        Ok(())
+    }
+
+    /// Queues a heartbeat if the link is idle, and fails if the peer has gone silent. Call it once per heartbeat interval,
+    /// after polling the sockets.
+    pub fn check_liveness(&mut self, settings: &ReplicationSettings, now_ms: u64) -> Result<(), LinkError> {
+        // Input that waits for memory is not the peer's fault.
+        if self.is_readable {
+            self.heard_ms = now_ms;
+        }
+        if now_ms >= self.heard_ms + settings.silence_ms {
+            return Err(LinkError::Silent { silence_ms: now_ms - self.heard_ms });
+        }
+        // The listener may not send before the dialer has, because the dialer may still be reading the handshake.
+        if !std::mem::take(&mut self.has_sent) && self.has_heard && self.outbox.size() == 0 {
+            self.outbox.shrink();
+            self.outbox.push(&Frame::Heartbeat);
+        }
+        Ok(())
+    }
+}

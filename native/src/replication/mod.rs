@@ -1,0 +1,296 @@
+//! Moves record batches from leaders to followers. docs/internals/replication.md describes the protocol.
+//!
+//! ```text
+//!   follower's shard                                   leader's shard
+//!     Open: leader epoch, epoch history, log end  ──►  compares the logs (divergence.rs)
+//!     truncates and opens again                   ◄──  Truncate
+//!     appends in place (inbox.rs)                 ◄──  Batches, as soon as they have offsets
+//!     Ack: durable end                            ──►  tells the store, which moves the high watermark
+//! ```
+//! This module owns only sessions and bytes. Roles, the high watermark and the in-sync replicas belong to the store.
+//!
+//! Runs on the shard's thread. The caller supplies the time and the connected sockets.
+
+mod divergence;
+mod follower;
+pub mod frame;
+mod inbox;
+mod leader;
+mod link;
+mod outbox;
+mod receive_memory;
+mod report;
+mod settings;
+
+pub use link::{LinkError, Peer};
+pub use report::{Notice, ReplicationCounters};
+pub use settings::ReplicationSettings;
+
+use crate::io::socket::{Readiness, SocketId, Sockets};
+use crate::io::IoResult;
+use crate::storage::replica::NodeId;
+use crate::storage::types::RequestId;
+use crate::storage::{Event, Now, Store};
+use follower::Follower;
+use leader::Leader;
+use link::{Link, LinkId};
+use report::Report;
+
+/// Marks the request ids of replication. The fast path uses bit 62, and JavaScript's ids never reach bit 53.
+const REQUEST_BIT: u64 = 1 << 61;
+
+/// A registered node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NodeInfo {
+    pub node: NodeId,
+    pub broker_epoch: u64,
+    pub shards_count: u32,
+}
+
+/// This shard's part on a link. The follower dials.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Side {
+    Leader,
+    Follower,
+}
+
+/// What the leader and follower sides share during one run.
+struct Context<'a, S> {
+    store: &'a mut Store,
+    sockets: &'a mut S,
+    settings: &'a ReplicationSettings,
+    report: &'a mut Report,
+    now_ms: u64,
+    /// The store was given appends, reads or operations that it has not submitted yet.
+    has_unsubmitted: bool,
+    /// The store was told something that may have produced events for clients.
+    has_informed_store: bool,
+}
+
+impl<S: Sockets> Context<'_, S> {
+    fn close(&mut self, link: &Link, error: LinkError) {
+        self.sockets.close(link.socket);
+        self.report.notify(Notice::LinkClosed { peer: link.peer, error });
+    }
+}
+
+/// One shard's replication: the links to the followers of the partitions it leads, and to the leaders of the others.
+pub struct Replicator<S> {
+    sockets: S,
+    settings: ReplicationSettings,
+    leader: Leader,
+    follower: Follower,
+    report: Report,
+    /// This node's broker epoch, once it is known.
+    broker_epoch: Option<u64>,
+    last_link: LinkId,
+    liveness_due_ms: u64,
+    /// Scratch space, reused across calls.
+    ready: Vec<Readiness>,
+}
+
+impl<S: Sockets> Replicator<S> {
+    pub fn new(sockets: S, settings: ReplicationSettings) -> Self {
+        Self {
+            sockets,
+            settings,
+            leader: Leader::new(),
+            follower: Follower::new(&settings),
+            report: Report::default(),
+            broker_epoch: None,
+            last_link: 0,
+            liveness_due_ms: 0,
+            ready: Vec::new(),
+        }
+    }
+
+    pub fn sockets(&mut self) -> &mut S {
+        &mut self.sockets
+    }
+
+    fn parts<'a>(&'a mut self, store: &'a mut Store, now: Now) -> (&'a mut Leader, &'a mut Follower, Context<'a, S>) {
+        store.set_time(now);
+        let Self { sockets, settings, leader, follower, report, .. } = self;
+        let now_ms = now.monotonic_ms;
+        (
+            leader,
+            follower,
+            Context { store, sockets, settings, report, now_ms, has_unsubmitted: false, has_informed_store: false },
+        )
+    }
+
+    /// Sets the registered nodes, and closes the links that belong to an earlier run of either end. Call `run` afterwards.
+    pub fn set_nodes(&mut self, store: &mut Store, now: Now, own_node: NodeId, nodes: &[NodeInfo]) {
+        let epoch_of = |node: NodeId| nodes.iter().find(|info| info.node == node).map(|info| info.broker_epoch);
+        let previous_epoch = std::mem::replace(&mut self.broker_epoch, epoch_of(own_node));
+        let has_registered_again = previous_epoch.is_some() && previous_epoch != self.broker_epoch;
+        // A follower may know of its registration before this node does.
+        let is_stale = |peer: &Peer| has_registered_again || epoch_of(peer.node).is_some_and(|epoch| epoch > peer.broker_epoch);
+        let (leader, follower, mut cx) = self.parts(store, now);
+        leader.close_links(&mut cx, is_stale);
+        follower.close_links(&mut cx, is_stale);
+        follower.set_nodes(&mut cx, nodes);
+    }
+
+    /// The nodes and shards that lead partitions of this shard and have no link yet, in ascending order. The owner dials them.
+    pub fn missing_links(&mut self) -> Vec<(NodeId, u32)> {
+        self.report.may_lack_links = false;
+        self.follower.missing_links()
+    }
+
+    /// Takes over a socket whose handshake is complete, replacing any earlier link to that shard. Call `run` afterwards.
+    ///
+    /// # Errors
+    /// Fails, and closes the socket, if it cannot be watched.
+    pub fn add_link(&mut self, store: &mut Store, now: Now, side: Side, socket: SocketId, peer: Peer) -> IoResult<()> {
+        self.last_link += 1;
+        let id = self.last_link;
+        self.sockets.watch(socket, id).inspect_err(|_| self.sockets.close(socket))?;
+        let is_replaced = |other: &Peer| (other.node, other.shard) == (peer.node, peer.shard);
+        let (leader, follower, mut cx) = self.parts(store, now);
+        match side {
+            Side::Leader => {
+                leader.close_links(&mut cx, is_replaced);
+                leader.add_link(&cx, id, socket, peer);
+            }
+            Side::Follower => {
+                follower.close_links(&mut cx, is_replaced);
+                follower.add_link(&mut cx, id, socket, peer);
+            }
+        }
+        Ok(())
+    }
+
+    /// Finds out which sockets are ready. Call it when their wake-up descriptor is readable, and then call `run`.
+    pub fn poll_sockets(&mut self) {
+        self.sockets.poll(&mut self.ready);
+        for readiness in self.ready.drain(..) {
+            let link = self.leader.link(readiness.number).or_else(|| self.follower.link(readiness.number));
+            link.into_iter().for_each(|link| link.on_ready(readiness));
+        }
+    }
+
+    /// Receives, follows the store's changes and sends. Call it after anything else has used the store. It takes the events
+    /// of its own requests out of the store. Returns true if it may have added events for others.
+    pub fn run(&mut self, store: &mut Store, now: Now) -> bool {
+        let checks_liveness = self.links_count() > 0 && now.monotonic_ms >= self.liveness_due_ms;
+        if checks_liveness {
+            self.liveness_due_ms = now.monotonic_ms + self.settings.heartbeat_ms;
+            // After a stall of this thread, the sockets may hold heartbeats that it has not seen.
+            self.poll_sockets();
+        }
+        let (leader, follower, mut cx) = self.parts(store, now);
+        // Role changes come first, so that no frame is handled in a session that they have ended.
+        follow_store(leader, follower, &mut cx);
+        leader.receive(&mut cx);
+        follower.receive(&mut cx);
+        if checks_liveness {
+            leader.check_liveness(&mut cx);
+            follower.check_liveness(&mut cx);
+        }
+        send(leader, follower, cx, now)
+    }
+
+    /// The part of `run` that follows the store's changes and sends.
+    pub fn run_without_receiving(&mut self, store: &mut Store, now: Now) -> bool {
+        let (leader, follower, cx) = self.parts(store, now);
+        send(leader, follower, cx, now)
+    }
+
+    /// The time at which `run` must be called even if nothing happens.
+    #[must_use]
+    pub fn deadline_ms(&self) -> Option<u64> {
+        let liveness = (self.links_count() > 0).then_some(self.liveness_due_ms);
+        [liveness, self.leader.deadline_ms(), self.follower.deadline_ms()].into_iter().flatten().min()
+    }
+
+    /// Whether a partition has been found without a link since the last call of `missing_links`.
+    #[must_use]
+    pub fn may_lack_links(&self) -> bool {
+        self.report.may_lack_links
+    }
+
+    /// Whether the owner should call `take_notices` and `missing_links`.
+    #[must_use]
+    pub fn needs_owner(&self) -> bool {
+        self.report.may_lack_links || !self.report.notices.is_empty()
+    }
+
+    pub fn take_notices(&mut self) -> Vec<Notice> {
+        std::mem::take(&mut self.report.notices)
+    }
+
+    #[must_use]
+    pub fn counters(&self) -> ReplicationCounters {
+        self.report.counters
+    }
+
+    #[must_use]
+    pub fn links_count(&self) -> usize {
+        self.leader.links_count() + self.follower.links_count()
+    }
+
+    /// Bytes allocated for received batches.
+    #[must_use]
+    pub fn receive_memory_size(&self) -> usize {
+        self.follower.memory_size()
+    }
+
+    /// Closes every link.
+    pub fn close(&mut self, store: &mut Store, now: Now) {
+        let (leader, follower, mut cx) = self.parts(store, now);
+        leader.close_links(&mut cx, |_| true);
+        follower.close_links(&mut cx, |_| true);
+    }
+}
+
+/// Sends and submits until neither leads to more of the other. Returns true if the store may have new events.
+fn send<S: Sockets>(leader: &mut Leader, follower: &mut Follower, mut cx: Context<'_, S>, now: Now) -> bool {
+    loop {
+        if std::mem::take(&mut cx.has_unsubmitted) {
+            cx.has_informed_store = true;
+            cx.store.poll_io(now);
+        }
+        follow_store(leader, follower, &mut cx);
+        leader.send(&mut cx);
+        follower.send(&mut cx);
+        if !cx.has_unsubmitted {
+            return cx.has_informed_store;
+        }
+    }
+}
+
+/// Passes the store's events and changed partitions to the two sides.
+fn follow_store<S: Sockets>(leader: &mut Leader, follower: &mut Follower, cx: &mut Context<'_, S>) {
+    let mut changed = Vec::new();
+    cx.store.take_changed_replicas(&mut changed);
+    for partition in changed {
+        leader.on_changed(cx, partition);
+        follower.on_changed(cx, partition);
+    }
+    for event in cx.store.take_events_where(is_replication_event) {
+        match event {
+            Event::Read { request_id, result, .. } => leader.on_read(cx, request_id, result),
+            Event::Done { request_id, .. } => follower.on_op_done(cx, request_id),
+            Event::OpFailed { request_id, error, .. } => follower.on_failure(cx, request_id, &error),
+            Event::Rejected { request_id, error, .. } => follower.on_failure(cx, request_id, &error),
+            _ => unreachable!("replication makes no other requests"),
+        }
+    }
+}
+
+/// Whether the event answers a request of the replicator.
+#[must_use]
+pub fn is_replication_event(event: &Event) -> bool {
+    match event {
+        Event::Read { request_id, .. }
+        | Event::Done { request_id, .. }
+        | Event::OpFailed { request_id, .. }
+        | Event::Rejected { request_id, .. } => request_id.0 / REQUEST_BIT == 1,
+        _ => false,
+    }
+}
+
+fn request_id(number: u64) -> RequestId {
+    RequestId(REQUEST_BIT | number)
+}

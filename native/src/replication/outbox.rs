@@ -1,0 +1,134 @@
+//! A link's outgoing bytes. Batches are sent from where the store holds them. What the socket does not accept is copied, so
+//! that a slow follower never pins the store's memory.
+
+use super::frame::Frame;
+use crate::io::socket::{Send, SocketId, Sockets};
+use crate::io::{AlignedBuffer, IoResult, RawSlice, IOV_MAX};
+
+/// Smaller batches are copied, which costs less than a slice of their own in the vectored send.
+const BORROWED_SIZE_MIN: usize = 512;
+/// Each borrowed batch may follow a slice of copied bytes, and one more such slice may come last.
+const BORROWED_COUNT_MAX: usize = IOV_MAX / 2 - 1;
+
+#[derive(Default)]
+pub struct Outbox {
+    /// Encoded frames and copied batches.
+    copied: ByteQueue,
+    /// Batches in the store's memory, each with the number of copied bytes that precede it. Empty between calls to the
+    /// replicator.
+    borrowed: Vec<(usize, RawSlice)>,
+    borrowed_size: usize,
+    /// Scratch space, reused across calls.
+    encoded: Vec<u8>,
+    slices: Vec<RawSlice>,
+}
+
+impl Outbox {
+    pub fn size(&self) -> usize {
+        self.copied.size() + self.borrowed_size
+    }
+
+    pub fn push(&mut self, frame: &Frame) {
+        self.encoded.clear();
+        frame.encode(&mut self.encoded);
+        self.copied.push(&self.encoded);
+    }
+
+    /// Adds record batches to the last frame. Their memory must stay valid until `send`.
+    pub fn push_batches(&mut self, batches: RawSlice) {
+        if batches.size() < BORROWED_SIZE_MIN || self.borrowed.len() == BORROWED_COUNT_MAX {
+            return self.copied.push(batches.bytes());
+        }
+        self.borrowed.push((self.copied.size(), batches));
+        self.borrowed_size += batches.size();
+    }
+
+    /// Offers everything to the socket in one vectored send.
+    pub fn send(&mut self, sockets: &mut impl Sockets, socket: SocketId) -> IoResult<()> {
+        self.gather();
+        let mut sends = [Send { socket, slices: 0..self.slices.len(), has_more: false, result: Ok(0) }];
+        sockets.send(&self.slices, &mut sends);
+        let [Send { result, .. }] = sends;
+        let count = result?;
+        if self.borrowed.is_empty() || count == self.size() {
+            self.copied.pop(count - self.borrowed_size);
+        } else {
+            self.copied = copy_of(&self.slices, count, self.size() - count);
+        }
+        self.borrowed.clear();
+        self.borrowed_size = 0;
+        Ok(())
+    }
+
+    fn gather(&mut self) {
+        self.slices.clear();
+        let copied = self.copied.slice();
+        let mut from = 0;
+        for (until, batches) in &self.borrowed {
+            self.slices.extend([copied.sub_slice(from, until - from), *batches]);
+            from = *until;
+        }
+        self.slices.push(copied.sub_slice(from, copied.size() - from));
+        self.slices.retain(|slice| !slice.is_empty());
+    }
+
+    /// Frees the memory of an empty outbox.
+    pub fn shrink(&mut self) {
+        if self.size() == 0 {
+            self.copied = ByteQueue::default();
+        }
+    }
+}
+
+/// Copies the `size` bytes that follow the first `skipped` bytes of the slices.
+fn copy_of(slices: &[RawSlice], mut skipped: usize, size: usize) -> ByteQueue {
+    let mut queue = ByteQueue::default();
+    queue.reserve(size);
+    for slice in slices {
+        let from = skipped.min(slice.size());
+        queue.push(&slice.bytes()[from..]);
+        skipped -= from;
+    }
+    queue
+}
+
+/// A growable queue of bytes in contiguous memory that a socket can send from.
+#[derive(Default)]
+struct ByteQueue {
+    buffer: Option<AlignedBuffer>,
+    start: usize,
+    end: usize,
+}
+
+impl ByteQueue {
+    fn size(&self) -> usize {
+        self.end - self.start
+    }
+
+    fn slice(&self) -> RawSlice {
+        self.buffer.as_ref().map_or(RawSlice::EMPTY, |buffer| buffer.io_slice(self.start, self.size()))
+    }
+
+    /// Returns a buffer with space for `size` more bytes at `end`.
+    fn reserve(&mut self, size: usize) -> &AlignedBuffer {
+        if self.buffer.as_ref().is_none_or(|buffer| buffer.size() - self.end < size) {
+            let larger = AlignedBuffer::new(2 * self.size() + size);
+            larger.io_slice(0, self.size()).write(0, self.slice().bytes());
+            *self = Self { buffer: Some(larger), start: 0, end: self.size() };
+        }
+        self.buffer.as_ref().expect("the buffer was just allocated")
+    }
+
+    fn push(&mut self, bytes: &[u8]) {
+        let buffer = self.reserve(bytes.len());
+        buffer.io_slice(0, buffer.size()).write(self.end, bytes);
+        self.end += bytes.len();
+    }
+
+    fn pop(&mut self, size: usize) {
+        self.start += size;
+        if self.start == self.end {
+            (self.start, self.end) = (0, 0);
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! What replication tells its owner: counters for metrics, and notices for the operator's log.
+
+use super::link::{LinkError, Peer};
+use crate::storage::replica::NodeId;
+use crate::storage::types::{Offset, PartitionId};
+
+/// Further notices are dropped until the owner has taken these.
+const NOTICES_MAX: usize = 256;
+
+/// Cumulative counters. Sizes count record batches only.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReplicationCounters {
+    pub sent_batches: u64,
+    pub sent_size: u64,
+    pub received_batches: u64,
+    pub received_size: u64,
+    /// Reads from segment files, for followers that are too far behind to be served from memory.
+    pub file_reads: u64,
+    pub truncations: u64,
+    pub resets: u64,
+    /// Sessions that ended because an append, a read or a partition operation failed.
+    pub failed_sessions: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Notice {
+    LinkClosed {
+        peer: Peer,
+        error: LinkError,
+    },
+    /// This replica drops its records from `to` on, because the leader does not have them.
+    Truncated {
+        partition: PartitionId,
+        leader: NodeId,
+        old_end: Offset,
+        to: Offset,
+    },
+    /// This replica drops its whole log and continues at `to`.
+    Reset {
+        partition: PartitionId,
+        leader: NodeId,
+        old_end: Offset,
+        to: Offset,
+    },
+    /// The partition cannot be copied to or from the other node for now. The follower keeps trying.
+    Failed {
+        partition: PartitionId,
+        node: NodeId,
+        reason: String,
+    },
+}
+
+#[derive(Default)]
+pub struct Report {
+    pub counters: ReplicationCounters,
+    pub notices: Vec<Notice>,
+    /// A partition was found to have no link to its leader.
+    pub may_lack_links: bool,
+}
+
+impl Report {
+    pub fn notify(&mut self, notice: Notice) {
+        self.counters.truncations += u64::from(matches!(notice, Notice::Truncated { .. }));
+        self.counters.resets += u64::from(matches!(notice, Notice::Reset { .. }));
+        if self.notices.len() < NOTICES_MAX {
+            self.notices.push(notice);
+        }
+    }
+}

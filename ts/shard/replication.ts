@@ -1,0 +1,117 @@
+import { closeSync } from 'node:fs';
+import type { MetricsBuffer } from '../metrics/buffer.js';
+import type { Clock, DebugLog } from '../model/ports.js';
+import type { RoleUpdate } from '../model/replication.js';
+import { detachSocket } from '../native/detach-socket.js';
+import type { LogStore } from '../native/log.js';
+import type { NativeReplication, ReplicationNotice } from '../native/replication.js';
+import { dialPeer } from '../peer/dial.js';
+import type { AcceptedConnection } from '../peer/hello.js';
+import { LeaderDialer } from './leader-dialer.js';
+import { ReplicationMetrics } from './replication-metrics.js';
+
+export interface ReplicationPorts {
+  readonly shard: number;
+  readonly store: LogStore;
+  readonly clock: Clock;
+  /** Limit on the memory of batches that are received from leaders and not yet written to their segments. */
+  readonly receiveSizeMax: number;
+  readonly metricsBuffer: MetricsBuffer;
+  readonly log: DebugLog;
+  /** Runs the thread's tick loop. Called from the event loop. */
+  readonly wake: () => void;
+}
+
+const noticeTexts: Readonly<Record<ReplicationNotice['kind'], string>> = {
+  'link-ended': 'a replication link was closed',
+  'link-failed': 'a replication link failed; the follower will connect again',
+  truncated: 'truncating a replica, because the leader does not have its last records',
+  reset: "discarding a replica's log, because the leader's log does not continue it; it will be copied again",
+  failed: 'a partition could not be replicated; the follower keeps trying',
+};
+
+/**
+ * Connects a shard's native replication (native/src/replication) to other nodes: dials leaders, adopts the connections of
+ * followers, and logs. No batch or acknowledgement passes through here.
+ *
+ * Runs on the shard's thread. The native side is opened when it is first needed, so a single node pays nothing.
+ */
+export class Replication {
+  readonly #ports: ReplicationPorts;
+  readonly #metrics: ReplicationMetrics;
+  readonly #dialer: LeaderDialer;
+  #native: NativeReplication | undefined;
+  #update: RoleUpdate | undefined;
+  #isClosed = false;
+
+  constructor(ports: ReplicationPorts) {
+    this.#ports = ports;
+    this.#metrics = new ReplicationMetrics(ports.metricsBuffer);
+    this.#dialer = new LeaderDialer({
+      ...ports,
+      dial: dialPeer,
+      missingLinks: () => this.#native?.missingLinks() ?? [],
+      adopt: (socket, leader, brokerEpoch) => {
+        const descriptor = detachSocket(socket);
+        return descriptor === undefined ? 'the connection was lost' : this.#open().adopt(descriptor, false, leader, brokerEpoch);
+      },
+    });
+  }
+
+  /** Call this with every update that the shard is given. */
+  applyRoles(update: RoleUpdate): void {
+    if (this.#isClosed) return;
+    const haveNodesChanged = !haveSameRuns(this.#update?.nodes ?? [], update.nodes);
+    this.#update = { ...update, roles: [] };
+    if (haveNodesChanged) this.#native?.setNodes(update.nodeId, update.nodes);
+    if (update.roles.some(({ replicas }) => replicas.length > 1)) this.#open();
+    this.#dialer.setCluster(this.#update);
+  }
+
+  /** Takes over the connection of a follower, or closes it. */
+  adopt({ descriptor, from, plane }: AcceptedConnection): void {
+    if (this.#isClosed || plane.kind !== 'replication') {
+      closeSync(descriptor);
+      return;
+    }
+    const reason = this.#open().adopt(descriptor, true, { nodeId: from.nodeId, shard: plane.fromShard }, from.brokerEpoch);
+    if (reason !== undefined) this.#log({ kind: 'link-failed', nodeId: from.nodeId, reason });
+  }
+
+  sampleMetrics(): void {
+    const counters = this.#native?.counters();
+    if (counters !== undefined) this.#metrics.sample(counters);
+  }
+
+  /** Closes every link. Call it before the store is closed. */
+  close(): void {
+    this.#isClosed = true;
+    this.#dialer.close();
+    this.#native?.close();
+  }
+
+  #open(): NativeReplication {
+    if (this.#native !== undefined) return this.#native;
+    const native = this.#ports.store.openReplication(this.#ports.receiveSizeMax, () => {
+      for (const notice of native.takeNotices()) this.#log(notice);
+      if (native.mayLackLinks()) this.#dialer.dialMissing();
+      this.#ports.wake();
+    });
+    this.#native = native;
+    if (this.#update !== undefined) native.setNodes(this.#update.nodeId, this.#update.nodes);
+    return native;
+  }
+
+  #log({ kind, nodeId, ...details }: ReplicationNotice): void {
+    const { log, shard } = this.#ports;
+    const fields = { shard, otherNode: nodeId, ...details };
+    if (kind === 'link-ended') log.debug(fields, noticeTexts[kind]);
+    else if (kind === 'truncated' || kind === 'reset') log.info(fields, noticeTexts[kind]);
+    // A failure repeats with every retry, and only its numbers vary.
+    else log.info(fields, noticeTexts[kind], `replication ${nodeId} ${details.topicId} ${details.reason?.replace(/\d+/g, '')}`);
+  }
+}
+
+function haveSameRuns(before: RoleUpdate['nodes'], after: RoleUpdate['nodes']): boolean {
+  return before.length === after.length && before.every(({ brokerEpoch }, index) => brokerEpoch === after[index]?.brokerEpoch);
+}
