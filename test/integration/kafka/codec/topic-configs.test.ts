@@ -21,8 +21,8 @@ const kafkaConfigs = JSON.parse(golden) as readonly KafkaConfig[];
 const definitions: Readonly<Record<string, TopicConfigRow>> = topicConfigs;
 const typeNames = { int: 'INT', long: 'LONG', double: 'DOUBLE', boolean: 'BOOLEAN', list: 'LIST', choice: 'STRING' } as const;
 
-/** Deliberate differences from Kafka: Millrace syncs by default and accepts smaller segments. */
-const otherDefaults: Readonly<Record<string, string>> = { 'flush.messages': '1' };
+/** Deliberate differences from Kafka: Millrace syncs by default, wants two in-sync replicas and accepts smaller segments. */
+const otherDefaults: Readonly<Record<string, string>> = { 'flush.messages': '1', 'min.insync.replicas': '2' };
 const otherMinima: Readonly<Record<string, string>> = { 'segment.bytes': '14' };
 
 test('defines the same topic configs as Kafka, plus record.validation', () => {

@@ -98,7 +98,8 @@ function boundaryResponse(
   result: Result<PartitionDescription, Failure>,
 ): PartitionResponse {
   if (!result.ok) return errorResponse(partitionIndex, lookupCodeOf(result.error));
-  const { logStart, highWatermark, leaderEpoch } = result.value;
+  const { logStart, highWatermark, leaderEpoch, isHighWatermarkKnown } = result.value;
+  if (timestamp === latest && !isHighWatermarkKnown) return errorResponse(partitionIndex, kafkaErrors.OFFSET_NOT_AVAILABLE.code);
   return { partitionIndex, errorCode: 0, offset: timestamp === latest ? highWatermark : logStart, leaderEpoch };
 }
 

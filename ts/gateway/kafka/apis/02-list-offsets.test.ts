@@ -1,0 +1,39 @@
+import { expect, test } from 'vitest';
+import { failed, ok } from '../../../model/result.js';
+import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
+import { listOffsetsHandler } from './02-list-offsets.js';
+import type { RequestContext } from './handler.js';
+
+/** Asks a new leader whose high watermark has not reached the start of its epoch. */
+function askNewLeader(timestamp: number, version: number): unknown {
+  const route = { leader: 1, leaderEpoch: 4, handle: 0, replicas: [1, 2] };
+  const port = {
+    describe: (_handle: number, done: (result: unknown) => void) =>
+      done(ok({ logStart: 3, highWatermark: 5, leaderEpoch: 4, isHighWatermarkKnown: false })),
+    find: (_handle: number, _timestampMs: number, done: (result: unknown) => void) =>
+      done(failed({ error: 'offset-not-available' })),
+  };
+  const calls = { call: (start: (shard: unknown, done: unknown) => void, done: unknown) => start(port, done) };
+  const routing = { view: { nodeId: 1, topic: () => ({ partitions: [route] }) }, find: () => ok({ route, calls }) };
+  const request = { topics: [{ name: 't', partitions: [{ partitionIndex: 0, currentLeaderEpoch: -1, timestamp }] }] };
+  let response: unknown;
+  const context = { operations: { routing } } as unknown as RequestContext;
+  listOffsetsHandler.handle(
+    context,
+    request,
+    (given) => {
+      response = given;
+    },
+    version,
+  );
+  return response;
+}
+
+test.each([
+  ['the latest offset', -1, 5, { errorCode: kafkaErrors.OFFSET_NOT_AVAILABLE.code }],
+  ['the latest offset', -1, 4, { errorCode: kafkaErrors.LEADER_NOT_AVAILABLE.code }],
+  ['a time after its high watermark', 1000, 5, { errorCode: kafkaErrors.OFFSET_NOT_AVAILABLE.code }],
+  ['the earliest offset', -2, 5, { errorCode: 0, offset: 3 }],
+])('KIP-207: a new leader is asked for %s (%i) in version %i and responds with %o', (_, timestamp, version, expected) => {
+  expect(askNewLeader(timestamp, version)).toMatchObject({ topics: [{ partitions: [expected] }] });
+});
