@@ -5,7 +5,7 @@ import { type ExitReason, exitCodes } from '../model/exit-codes.js';
 import { fatal, notifySupervisor } from '../native/process.js';
 import { systemClock } from './clock.js';
 import type { NodeExit } from './log-directory.js';
-import { Node } from './node.js';
+import { Node, type NodeAddresses } from './node.js';
 import { writeNodeFile } from './node-file.js';
 
 export interface NodeTerminal {
@@ -32,17 +32,14 @@ export async function runUntilSignal(
   // Install the signal handlers first, so that a node signalled during startup stops as soon as it is ready.
   const stopping = waitForSignal(terminal);
   const onFatal = ({ reason, message }: NodeExit) => fatal(reason, message);
-  const started = await Node.start(config, workers, systemClock(), log, onFatal);
+  const started = await Node.start(config, workers, { clock: systemClock(), log, stopping, onFatal });
   if (!started.ok) {
     log.fatal({ exitCode: exitCodes[started.error.reason].code }, started.error.message);
     return started.error.reason;
   }
   const node = started.value;
-  const ready = { ready: true, pid: process.pid, ...node.addresses };
-  writeNodeFile(config.data, ready, log);
-  terminal.out(`${JSON.stringify(ready)}\n`);
-  log.info({ ...ready, clusterId: node.clusterId }, 'ready');
-  notifySupervisor('READY=1');
+  const { addresses, clusterId } = node;
+  if (addresses !== undefined) announce({ addresses, clusterId }, config, terminal, log);
   await stopping;
   log.info('stopping');
   notifySupervisor('STOPPING=1');
@@ -52,6 +49,19 @@ export async function runUntilSignal(
     log.error({ problem }, 'a shard did not close cleanly; its journal will be replayed on the next start');
   log.info('stopped');
   return problems.length === 0 ? 'done' : 'failed';
+}
+
+function announce(
+  node: { readonly addresses: NodeAddresses; readonly clusterId: string },
+  config: BrokerConfig,
+  terminal: NodeTerminal,
+  log: Logger,
+): void {
+  const ready = { ready: true, pid: process.pid, ...node.addresses };
+  writeNodeFile(config.data, ready, log);
+  terminal.out(`${JSON.stringify(ready)}\n`);
+  log.info({ ...ready, clusterId: node.clusterId }, 'ready');
+  notifySupervisor('READY=1');
 }
 
 function openLog(config: BrokerConfig): Logger {

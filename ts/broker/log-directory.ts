@@ -60,7 +60,7 @@ export function exitForPortError(data: string, problem: string): NodeExit {
 }
 
 function logRecoveryReport({ report }: DataDirectory, config: BrokerConfig, log: Logger): void {
-  if (report.isFresh) logNewDirectory(resolve(config.data), log);
+  if (report.isFresh) logNewDirectory(config, log);
   log.info({ recovery: report, profile: config.profile }, 'data directory opened');
   const { batchSizeMax } = report;
   if (batchSizeMax < config['message-size-max']) {
@@ -70,9 +70,11 @@ function logRecoveryReport({ report }: DataDirectory, config: BrokerConfig, log:
   }
 }
 
-function logNewDirectory(data: string, log: Logger): void {
+function logNewDirectory(config: BrokerConfig, log: Logger): void {
+  const data = resolve(config.data);
   const mountPoint = unmountedDisk(data);
-  const text = 'created a new data directory and a new cluster';
+  const isAlone = config.join === undefined && (config.quorum?.length ?? 1) === 1;
+  const text = `created a new data directory${isAlone ? ' and a new cluster' : ''}`;
   if (mountPoint === undefined) log.info({ data }, text);
   else log.warn({ data, mountPoint }, `${text}, but the disk that /etc/fstab lists for ${mountPoint} is not mounted`);
 }

@@ -1,26 +1,28 @@
 import { resolve } from 'node:path';
 import type { Worker } from 'node:worker_threads';
 import type { Logger } from 'pino';
-import { Controller } from '../cluster/controller/controller.js';
+import { ControlPlane } from '../cluster/control-plane.js';
 import { defaultSettings } from '../gateway/settings.js';
 import { selectBusiest } from '../gateway/traffic.js';
 import { assert } from '../model/assert.js';
-import type { HostResult } from '../model/assignment.js';
+import type { HostResult, PartitionName } from '../model/assignment.js';
 import type { BrokerConfig } from '../model/broker-config.js';
 import { offsetsTopic } from '../model/internal-topics.js';
 import type { LogLevel } from '../model/log-level.js';
 import { nodeSettings } from '../model/node-settings.js';
 import type { Clock, ConnectionUsage, Failure } from '../model/ports.js';
-import { formatAddress } from '../model/quantities.js';
+import { type Address, formatAddress } from '../model/quantities.js';
+import type { ReplicaLogEnd } from '../model/replication.js';
 import { failed, ok, type Result } from '../model/result.js';
-import { topicDefaultsOf } from '../model/topic-defaults.js';
 import { createConnectionLimiter } from '../native/connection-limiter.js';
 import { diskSpace } from '../native/disk-space.js';
 import type { DataDirectory } from '../native/log.js';
+import type { PeerListener } from '../peer/listener.js';
 import { systemRandom } from './clock.js';
 import { boundConfig } from './config/bound-config.js';
+import { controlPlaneOptions } from './config/control-plane-options.js';
 import { gatewaySettings } from './config/gateway-settings.js';
-import { coordinatorSettings, offsetsTopicSettings } from './config/group-settings.js';
+import { coordinatorSettings } from './config/group-settings.js';
 import { planMemory } from './config/memory.js';
 import { DiskWatch } from './health/disk-watch.js';
 import { GroupLags } from './health/group-lags.js';
@@ -32,6 +34,7 @@ import { StallDetector } from './health/stall-detector.js';
 import { UncompactedTopicWarner } from './health/uncompacted.js';
 import { exitForPortError, type NodeExit, openLogDirectory } from './log-directory.js';
 import { removeNodeFile } from './node-file.js';
+import { createPeerListener } from './peer-network.js';
 import { claimPorts, type PortClaim, releasePorts } from './port-claim.js';
 import { RecordPool } from './record-pool.js';
 import type { DataThreadStart } from './threads/data-thread.js';
@@ -44,6 +47,15 @@ import { wire } from './threads/wiring.js';
 export interface NodeAddresses {
   readonly kafka: readonly string[];
   readonly gateway: string;
+  readonly peer?: string;
+}
+
+export interface NodeEnvironment {
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** Resolves when a signal asks the node to stop. */
+  readonly stopping: Promise<void>;
+  onFatal(exit: NodeExit): void;
 }
 
 const reconnectAfterMs = 500;
@@ -69,14 +81,15 @@ const keepAlive: unknown[] = [];
 const loggedOnceKeysMax = 256;
 
 /**
- * A broker node: one process with its data directory, controller and data threads. Runs on the cluster thread, which is the
+ * A broker node: one process with its data directory, control plane and data threads. Runs on the cluster thread, which is the
  * process's main thread.
  */
 export class Node {
   readonly #log: Logger;
   readonly #data: string;
   readonly #directory: DataDirectory;
-  readonly #controller: Controller;
+  readonly #controlPlane: ControlPlane;
+  readonly #peerListener: PeerListener;
   readonly #threads: readonly DataThreadHost[];
   readonly #disk: DiskWatch;
   readonly #machine: MachineWatch;
@@ -87,6 +100,7 @@ export class Node {
   readonly #shardFailures: ShardFailures;
   /** Deduplicates log messages about failing requests that clients keep retrying. */
   readonly #logDedup: LogDeduplicator;
+  readonly #offlineShards = new Set<number>();
   #onReady: (() => void) | undefined;
 
   private constructor(
@@ -113,13 +127,13 @@ export class Node {
     const { threads, machineMetricsBuffer, doorbells } = wire(plan, memory);
     const { cores = [] } = config;
     keepAlive.push(connectionLimiter, ...doorbells);
-    const viewApplied = new FanIn(threads.length, (version) => this.#controller.viewApplied(version));
+    const viewApplied = new FanIn(threads.length, (version) => this.#controlPlane.viewApplied(version));
     const loggedOnce = new LogDeduplicator(clock, loggedOnceKeysMax);
     const events: ThreadEvents = {
       command: (call) => this.#command(call),
       assigned: (number, shard, results) => this.#assigned(number, shard, results),
       viewApplied: (version) => viewApplied.onResponse(version),
-      offline: (shard, reason) => this.#health.onOffline(shard, reason),
+      offline: (shard, reason) => this.#onOffline(shard, reason),
       noSpace: () => this.#disk.noSpace(),
       groupsProblem: (shard, problem) => log.error({ shard }, problem),
       log: ({ level, fields, text, onceKey }) => {
@@ -127,7 +141,6 @@ export class Node {
       },
       usage: (thread, usage) => this.#health.setUsage(thread, usage),
     };
-    const topicDefaults = topicDefaultsOf(config);
     const uncompacted = new UncompactedTopicWarner((topics) => {
       const text =
         'these topics have cleanup.policy=compact, but compaction is not implemented yet; they keep all records and grow without limit';
@@ -138,29 +151,11 @@ export class Node {
     const nodeId = config['node-id'];
     this.#logDedup = new LogDeduplicator(clock);
     this.#shardFailures = new ShardFailures(clock, log, (topicId) => {
-      const { topics, deleted } = this.#controller.image;
+      const { topics, deleted } = this.#controlPlane.image;
       return topics.get(topicId)?.name ?? deleted.get(topicId);
     });
-    const [gatewayName = config.gateway] = config['gateway-advertised'] ?? [];
-    this.#controller = new Controller(
-      {
-        log: consensus.value,
-        clock,
-        random: systemRandom,
-        shardsCount,
-        addresses: {
-          gateway: formatAddress(gatewayName),
-          kafka: (config['kafka-advertised'] ?? config.kafka).map(formatAddress),
-        },
-        offsetsTopic: offsetsTopicSettings(config),
-        defaults: {
-          nodeId,
-          partitions: config['num.partitions'],
-          replicationFactor: config['default.replication.factor'],
-          partitionsMax: config['partitions-max'],
-          topicDefaults,
-        },
-      },
+    this.#controlPlane = new ControlPlane(
+      { ...controlPlaneOptions(config, directory, shardsCount), log: consensus.value, clock, random: systemRandom },
       {
         onAssignment: (number, assignment) => this.#hostOf(assignment.shard).assign(number, assignment),
         onRoles: (update) => this.#hostOf(update.shard).roles(update),
@@ -169,10 +164,20 @@ export class Node {
           for (const thread of this.#threads) thread.view(change);
         },
         onReady: () => this.#ready(),
-        onOutgoing: () => assert(false, 'a single-node quorum must not send messages to peers'),
+        logEnds: (names, done) => void this.#logEnds(names).then(done),
+        onIsolated: (isIsolated) => this.#health.setIsolated(isIsolated),
+        onLog: ({ level, fields, text }) => log[level](fields, text),
         onFatal: (reason, message) => onFatal({ reason, message }),
       },
     );
+    const rejectedPeers = new LogDeduplicator(clock);
+    this.#peerListener = createPeerListener({
+      controlPlane: this.#controlPlane,
+      adopt: (connection) => this.#hostOf(connection.plane.shard).adopt(connection),
+      onRejected: (host, reason) => {
+        if (rejectedPeers.isNew(host, reason)) log.warn({ host }, `closed a connection to the peer port: ${reason}`);
+      },
+    });
     const facts = { nodeId, autoCreateTopics: config['auto.create.topics.enable'] };
     const { batchSizeMax } = directory.report;
     const gateway = gatewaySettings(config, memory, plan.length, batchSizeMax);
@@ -187,31 +192,32 @@ export class Node {
       return new DataThreadHost(worker, start, events);
     });
     this.#machine = new MachineWatch(clock, machineMetricsBuffer);
-    this.#stallDetector = new StallDetector(clock, threads[0]?.metricsBuffers ?? [], log);
+    this.#stallDetector = new StallDetector(clock, threads[0]?.metricsBuffers ?? [], log, () => this.#reportFailedShards());
     const space = () => diskSpace(config.data);
     this.#disk = new DiskWatch(clock, space, config['disk-full-percent'], {
       onSpace: (space) => this.#health.setSpace(space),
       onFull: (rejection) => {
         this.#health.setFullDisk(rejection);
-        if (rejection === undefined) this.#controller.onDiskSpaceAvailable();
+        if (rejection === undefined) this.#controlPlane.onDiskSpaceAvailable();
       },
     });
-    const groupLags = new GroupLags((topic) => this.#controller.image.byName.get(topic)?.topicId);
+    const groupLags = new GroupLags((topic) => this.#controlPlane.image.byName.get(topic)?.topicId);
     const broadcast = (health: NodeHealth) => {
       for (const thread of this.#threads) thread.setHealth(health);
     };
     this.#health = new HealthMonitor({ log, threadsCount: workers.length, groupLags, broadcast }, config['log-level']);
   }
 
-  /** Recovers the data directory and starts all subsystems. Resolves when the node is ready for clients. */
+  /**
+   * Recovers the data directory and starts all subsystems. Resolves when the node is ready for clients. A node that waits
+   * for other nodes may never be, so it also resolves, without addresses, when `stopping` does.
+   */
   static async start(
     config: BrokerConfig,
     workers: readonly Worker[],
-    clock: Clock,
-    log: Logger,
-    onFatal: (exit: NodeExit) => void,
+    { clock, log, stopping, onFatal }: NodeEnvironment,
   ): Promise<Result<Node, NodeExit>> {
-    const claimed = await claimPorts([config.gateway, ...config.kafka]);
+    const claimed = await claimPorts([config.gateway, ...config.kafka, ...(config.peer === undefined ? [] : [config.peer])]);
     if (!claimed.ok) return failed(exitForPortError(config.data, claimed.error));
     const claims = claimed.value;
     const opened = openLogDirectory(config, workers.length, clock, log);
@@ -220,28 +226,39 @@ export class Node {
       return opened;
     }
     const directory = opened.value;
-    const node = new Node(boundConfig(config, claims), directory, workers, clock, log, onFatal);
-    const running = await node.#start(directory.report.incarnation, claims);
+    const bound = boundConfig(config, claims);
+    const node = new Node(bound, directory, workers, clock, log, onFatal);
+    const running = await node.#start(bound.peer, claims, stopping);
     // The data threads are already running and would keep the process alive.
     if (!running.ok) onFatal(running.error);
-    else node.#checkReplicationFactor(config['default.replication.factor'] ?? 1);
+    else if (node.addresses !== undefined) node.#checkReplicationFactor(config['default.replication.factor'] ?? 1);
     return running.ok ? ok(node) : running;
   }
 
-  async #start(startCount: number, claims: readonly PortClaim[]): Promise<Result<void, NodeExit>> {
-    const isReady = new Promise<void>((resolve) => {
-      this.#onReady = resolve;
+  async #start(
+    peer: Address | undefined,
+    claims: readonly PortClaim[],
+    stopping: Promise<void>,
+  ): Promise<Result<void, NodeExit>> {
+    const ready = new Promise<true>((resolve) => {
+      this.#onReady = () => resolve(true);
     });
     await Promise.all(this.#threads.map((thread) => thread.opened()));
-    this.#controller.start(startCount);
-    await isReady;
-    await releasePorts(claims);
+    this.#controlPlane.start();
+    if (peer !== undefined) {
+      await releasePorts(claims.slice(-1));
+      const listening = await this.#peerListener.listen(peer);
+      if (!listening.ok) return failed({ reason: 'failed', message: listening.error });
+    }
+    const isReady = await (peer === undefined ? ready : Promise.race([ready, stopping]));
+    await releasePorts(peer === undefined ? claims : claims.slice(0, -1));
+    if (isReady !== true) return ok(undefined);
     const gateways = (await Promise.all(this.#threads.map((thread) => thread.listen()))).flat();
     const problem = gateways.find((gateway) => !gateway.ok);
     if (problem?.ok === false) return failed({ reason: 'failed', message: problem.error });
     const [gateway] = gateways;
     assert(gateway?.ok === true, 'a node must have at least one gateway');
-    this.#addresses = { kafka: gateway.value.kafka, gateway: gateway.value.gateway };
+    this.#addresses = { kafka: gateway.value.kafka, gateway: gateway.value.gateway, ...(peer && { peer: formatAddress(peer) }) };
     this.#disk.start();
     this.#stallDetector.start();
     this.#health.broadcast();
@@ -249,20 +266,20 @@ export class Node {
   }
 
   #checkReplicationFactor(replicationFactor: number): void {
-    const nodesCount = this.#controller.image.nodes.size;
+    const nodesCount = this.#controlPlane.image.nodes.size;
     if (replicationFactor <= nodesCount) return;
     const text =
       'default.replication.factor exceeds the number of nodes; topics created without an explicit replication factor will be rejected';
     this.#log.warn({ replicationFactor, nodesCount }, text);
   }
 
-  get addresses(): NodeAddresses {
-    assert(this.#addresses !== undefined, 'addresses were read before the node was ready');
+  /** `undefined` if the node was told to stop before it was ready. */
+  get addresses(): NodeAddresses | undefined {
     return this.#addresses;
   }
 
   get clusterId(): string {
-    return this.#controller.image.clusterId ?? '';
+    return this.#controlPlane.image.clusterId ?? '';
   }
 
   #ready(): void {
@@ -277,7 +294,21 @@ export class Node {
 
   #assigned(number: number, shard: number, results: readonly HostResult[]): void {
     this.#shardFailures.report(shard, results);
-    this.#controller.assigned(number, shard, results);
+    this.#controlPlane.assigned(number, shard, results);
+  }
+
+  #onOffline(shard: number, reason: string): void {
+    this.#health.onOffline(shard, reason);
+    this.#offlineShards.add(shard);
+    this.#reportFailedShards();
+  }
+
+  #reportFailedShards(): void {
+    this.#controlPlane.setFailedShards(new Set([...this.#offlineShards, ...this.#stallDetector.stalledShards]));
+  }
+
+  async #logEnds(names: readonly PartitionName[]): Promise<readonly ReplicaLogEnd[]> {
+    return names.flatMap(() => []);
   }
 
   async #command(call: CommandCall): Promise<Result<unknown, Failure>> {
@@ -317,15 +348,13 @@ export class Node {
     );
     const rejection = commandsThatCreateFiles.has(name) ? this.#health.rejection : undefined;
     if (rejection !== undefined) return Promise.resolve(failed(rejection));
-    // The name and arguments come from RemoteCommands, which has the same method types as the controller.
-    const command = (this.#controller[name] as (...args: readonly unknown[]) => Promise<Result<unknown, Failure>>).bind(
-      this.#controller,
-    );
-    return command(...args);
+    const { commands } = this.#controlPlane;
+    // The name and arguments come from RemoteCommands, which has the same method types.
+    return (commands[name] as (...args: readonly unknown[]) => Promise<Result<unknown, Failure>>).apply(commands, [...args]);
   }
 
   /**
-   * Shuts down gracefully: completes requests in flight, tells clients when to reconnect, writes a checkpoint and releases
+   * Shuts down gracefully: hands over leaderships, completes requests in flight, tells clients when to reconnect, writes a checkpoint and releases
    * the data directory.
    */
   async stop(reason: string): Promise<readonly string[]> {
@@ -333,8 +362,10 @@ export class Node {
     this.#machine.stop();
     this.#stallDetector.stop();
     this.#health.drain();
+    await this.#controlPlane.handOver();
     await Promise.all(this.#threads.map((thread) => thread.drain(reason, reconnectAfterMs)));
-    this.#controller.close();
+    this.#peerListener.close();
+    this.#controlPlane.close();
     const problems = await Promise.all(this.#threads.map((thread) => thread.close()));
     await this.#records.close();
     // Remove the file before releasing the lock, after which it could belong to another node.

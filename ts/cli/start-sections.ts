@@ -14,9 +14,10 @@ const otherTopicDefaults = (Object.keys(topicDefaultSettings) as Name[]).filter(
 export const startSections: readonly HelpSection[] = [
   common('Node', ['data', 'config', 'node-id', 'shards', 'memory', 'log-level']),
   common('Network', ['kafka', 'kafka-advertised', 'gateway', 'gateway-advertised', 'origins', 'insecure']),
+  common('Cluster', ['peer', 'quorum', 'join', 'rack']),
   common('Topics', ['num.partitions', 'auto.create.topics.enable', ...commonTopicDefaults]),
   advanced('Data directory', ['data-must-exist', 'disk-full-percent', 'quarantine-corrupt']),
-  advanced('Cluster', ['peer', 'quorum', 'default.replication.factor']),
+  advanced('Replication', ['peer-advertised', 'default.replication.factor']),
   advanced('Limits', [
     'partitions-max',
     'connections-max',

@@ -4,7 +4,10 @@ import type { ClusterView, TopicRoute } from '../model/ports.js';
 import type { TopicConfigs, TopicDefaults } from '../model/topic-config.js';
 
 /** The part of the view that does not belong to a topic. */
-export type ViewedCluster = Pick<ClusterView, 'clusterId' | 'nodes' | 'controllerId' | 'metadataVersion' | 'topicDefaults'>;
+export type ViewedCluster = Pick<
+  ClusterView,
+  'clusterId' | 'nodes' | 'controllerId' | 'deadNodes' | 'metadataVersion' | 'topicDefaults'
+>;
 
 export interface ViewedTopic {
   readonly route: TopicRoute;
@@ -33,6 +36,7 @@ export class View implements ClusterView {
   clusterId = '';
   nodes: readonly ClusterNode[] = [];
   controllerId = noNode;
+  deadNodes: readonly number[] = [];
   metadataVersion = 0;
   topicDefaults: TopicDefaults = {};
   readonly #byId = new Map<TopicId, ViewedTopic>();

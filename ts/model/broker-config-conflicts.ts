@@ -6,19 +6,40 @@ import { topicDefaultsConflict } from './topic-defaults.js';
 
 /** Returns an error message if settings contradict each other, or `undefined` if they are consistent. */
 export function settingsConflict(config: BrokerConfig): string | undefined {
-  const { quorum, peer, insecure } = config;
-  const nodeId = config['node-id'];
-  if (quorum !== undefined && !quorum.some((voter) => voter.nodeId === nodeId)) {
-    return `quorum must include this node (${nodeId}), but it lists only ${quorum.map((voter) => voter.nodeId).join(', ')}`;
-  }
-  if (quorum !== undefined && quorum.length > 1 && peer === undefined)
-    return 'a quorum with more than one voter requires the peer setting';
+  const { peer, insecure } = config;
+  const clusterProblem = clusterConflict(config);
+  if (clusterProblem !== undefined) return clusterProblem;
   if (config['group.min.session.timeout.ms'] > config['group.max.session.timeout.ms'])
     return 'group.min.session.timeout.ms must not exceed group.max.session.timeout.ms';
   const exposed = [...config.kafka, config.gateway, peer].find((address) => address !== undefined && !isLoopback(address.host));
   if (exposed !== undefined && !insecure)
     return `${formatAddress(exposed)} is not a loopback address and no security is configured: bind to 127.0.0.1, or pass --insecure`;
   return advertisedConflict(config) ?? topicDefaultsConflict(config, config['message-size-max']);
+}
+
+function clusterConflict(config: BrokerConfig): string | undefined {
+  const { quorum, peer, join, 'node-id': nodeId, 'peer-advertised': advertised } = config;
+  if (quorum !== undefined && !quorum.some((voter) => voter.nodeId === nodeId)) {
+    return `quorum must include this node (${nodeId}), but it lists only ${quorum.map((voter) => voter.nodeId).join(', ')}; use join for a node that does not vote`;
+  }
+  if (quorum !== undefined && quorum.length > 1 && peer === undefined)
+    return 'a quorum with more than one voter requires the peer setting';
+  if (quorum !== undefined && ![1, 3, 5].includes(quorum.length))
+    return `quorum must list 1, 3 or 5 nodes, not ${quorum.length}; start further nodes with join`;
+  if (quorum !== undefined && new Set(quorum.map(({ address }) => formatAddress(address))).size < quorum.length)
+    return 'quorum lists the same address for two nodes';
+  if (join !== undefined && quorum !== undefined)
+    return 'join and quorum exclude each other: voters use quorum, and other nodes join';
+  if (join !== undefined && peer === undefined) return 'join requires the peer setting';
+  if (peer !== undefined && isWildcard(peer) && advertised === undefined && quorum === undefined)
+    return `peer is bound to a wildcard address (${formatAddress(peer)}): set peer-advertised to the address that other nodes should connect to`;
+  return (
+    wildcardConflict('peer-advertised', advertised && [advertised]) ??
+    wildcardConflict(
+      'quorum',
+      quorum?.map(({ address }) => address),
+    )
+  );
 }
 
 /** Checks that advertised addresses are usable. Clients connect to the advertised address, so it cannot be a wildcard. */

@@ -66,11 +66,24 @@ export const brokerSettings = {
   },
   peer: {
     kind: 'address',
-    help: 'Address to listen on for other nodes. It has no effect, because this version supports only single-node clusters.',
+    help: 'Address to listen on for other nodes. Without it, the node is a cluster of one that no other can join.',
+  },
+  'peer-advertised': {
+    kind: 'address',
+    help: "Address that other nodes use to reach this one. Port 0 means the bound port. Defaults to this node's address in --quorum, or else the bound address.",
   },
   quorum: {
     kind: 'voters',
-    help: 'Voters of the metadata quorum. This version supports only single-node clusters, so list this node alone.',
+    help: 'The 1, 3 or 5 nodes that found the cluster and vote on its metadata, with their peer addresses. Give each of them the same list, at every start.',
+  },
+  join: {
+    kind: 'address',
+    help: 'Peer address of any node of the cluster to join. The node stores and serves partitions like the others, but does not vote.',
+  },
+  rack: {
+    kind: 'text',
+    value: 'NAME',
+    help: "Rack or availability zone of this node. A partition's replicas are placed in different racks where possible.",
   },
   profile: {
     kind: 'text',

@@ -399,6 +399,8 @@ export interface ClusterView {
   readonly nodes: readonly ClusterNode[];
   /** `noNode` during an election, and while this node cannot reach the quorum. */
   readonly controllerId: number;
+  /** Nodes whose process this node knows to have ended, although the controller has not fenced them yet. */
+  readonly deadNodes: readonly number[];
   /** The version of the metadata records that the cluster writes. Every registered node can read it. */
   readonly metadataVersion: number;
   readonly autoCreateTopics: boolean;

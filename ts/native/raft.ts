@@ -1,9 +1,24 @@
 import { assert } from '../model/assert.js';
 import type { Result } from '../model/result.js';
 import { type Failure, resultOf } from './failure.js';
-import type { BindingConsensus, ConsensusReady, ConsensusState, LogEntry, LogPosition } from './generated/addon.js';
+import type {
+  BindingConsensus,
+  ConsensusMember,
+  ConsensusReady,
+  ConsensusState,
+  LogEntry,
+  LogPosition,
+  MemberChangeKind,
+} from './generated/addon.js';
 
-export type { ConsensusReady, ConsensusState, LogEntry, LogPosition } from './generated/addon.js';
+export type {
+  ConsensusMember,
+  ConsensusReady,
+  ConsensusState,
+  LogEntry,
+  LogPosition,
+  MemberChangeKind,
+} from './generated/addon.js';
 
 /**
  * The metadata log: Raft on top of the metadata journal. Every call blocks until its result is durable. After a disk
@@ -42,9 +57,31 @@ export class Consensus {
     return resultOf(this.#native.propose(content));
   }
 
-  /** Processes a message from another node. */
-  step(message: Uint8Array): Failure | undefined {
-    return this.#native.step(message) ?? undefined;
+  /** Like `propose`, for a change to the members. It fails with `busy` while another is in flight. */
+  proposeChange(kind: MemberChangeKind, member: number): Result<LogPosition, Failure> {
+    return resultOf(this.#native.proposeChange(kind, member));
+  }
+
+  members(): readonly ConsensusMember[] {
+    return this.#native.members();
+  }
+
+  /** Durably takes on the member ID that the controller has issued to this node. */
+  join(member: number): Failure | undefined {
+    return this.#native.join(member) ?? undefined;
+  }
+
+  forgetLeader(): void {
+    this.#native.forgetLeader();
+  }
+
+  transferLeadership(member: number): void {
+    this.#native.transferLeadership(member);
+  }
+
+  /** Processes a message from another member. */
+  step(from: number, message: Uint8Array): Failure | undefined {
+    return this.#native.step(from, message) ?? undefined;
   }
 
   tick(): Failure | undefined {

@@ -20,3 +20,22 @@ export function isCount(value: unknown): value is number {
 export function isText(value: unknown): value is string {
   return typeof value === 'string';
 }
+
+export type Check = (value: unknown) => boolean;
+
+/** An object with these fields. It may have others, which a later release added. */
+export function shape(fields: Readonly<Record<string, Check>>): Check {
+  return (value) => isRecord(value) && Object.entries(fields).every(([name, check]) => check(value[name]));
+}
+
+export function listOf(check: Check): Check {
+  return (value) => Array.isArray(value) && value.every(check);
+}
+
+export function recordOf(check: Check): Check {
+  return (value) => isRecord(value) && Object.values(value).every(check);
+}
+
+export function optional(check: Check): Check {
+  return (value) => value === undefined || check(value);
+}

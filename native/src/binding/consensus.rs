@@ -6,7 +6,7 @@ use super::data_directory::Directory;
 use super::event_abi::exact;
 use super::failure::BindingFailure;
 use super::guarded;
-use crate::consensus::{Consensus, ConsensusError, LogEntry, ReadyOutput};
+use crate::consensus::{Consensus, ConsensusError, LogEntry, MemberChange, MemberChangeKind, ReadyOutput};
 use crate::io::Io;
 use napi::bindgen_prelude::{Either, Uint8Array};
 use napi_derive::napi;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 pub struct BindingLogEntry {
     pub index: f64,
     pub quorum_epoch: f64,
-    /// Encoded metadata records. Empty for the first entry of a new leader.
+    /// Encoded metadata records. Empty for the first entry of a new leader, and for a member change.
     pub content: Uint8Array,
 }
 
@@ -45,8 +45,9 @@ pub struct BindingReady {
 
 #[napi(object, js_name = "ConsensusState")]
 pub struct BindingConsensusState {
-    pub node: f64,
-    /// The leader's node id, or 0 if no leader is known.
+    /// This node's member id.
+    pub member: f64,
+    /// The leader's member id, or 0 if no leader is known.
     pub leader: f64,
     pub is_leader: bool,
     pub quorum_epoch: f64,
@@ -55,6 +56,24 @@ pub struct BindingConsensusState {
     pub snapshot_index: f64,
     pub snapshot_size: f64,
     pub journal_size: f64,
+    /// The members have changed since the snapshot. A new member can only start from a snapshot that lists it.
+    pub has_outdated_snapshot: bool,
+}
+
+/// One member of the quorum, as of the last delivered entry.
+#[napi(object, js_name = "ConsensusMember")]
+pub struct BindingMember {
+    pub member: f64,
+    pub is_voter: bool,
+    /// On the leader, the index of the last entry that the member is known to have stored.
+    pub log_end: f64,
+}
+
+#[napi(string_enum = "kebab-case", js_name = "MemberChangeKind")]
+pub enum BindingMemberChangeKind {
+    AddLearner,
+    Promote,
+    Remove,
 }
 
 #[napi]
@@ -91,7 +110,7 @@ impl BindingConsensus {
         guarded(|| {
             let state = self.open.as_ref()?.0.state();
             Some(BindingConsensusState {
-                node: exact(state.node),
+                member: exact(state.member),
                 leader: exact(state.leader),
                 is_leader: state.is_leader,
                 quorum_epoch: exact(state.term),
@@ -100,6 +119,7 @@ impl BindingConsensus {
                 snapshot_index: exact(state.snapshot_index),
                 snapshot_size: exact(state.snapshot_size),
                 journal_size: exact(state.journal_size),
+                has_outdated_snapshot: state.has_outdated_snapshot,
             })
         })
     }
@@ -122,13 +142,55 @@ impl BindingConsensus {
     pub fn propose(&mut self, content: Uint8Array) -> Either<BindingLogPosition, BindingFailure> {
         guarded(|| {
             let proposed = self.run(|consensus, _| consensus.propose(content.to_vec()));
-            either(proposed, |(index, term)| BindingLogPosition { index: exact(index), quorum_epoch: exact(term) })
+            either(proposed, position_of)
         })
     }
 
     #[napi]
-    pub fn step(&mut self, message: Uint8Array) -> Option<BindingFailure> {
-        guarded(|| self.run(|consensus, _| consensus.step(&message)).err())
+    pub fn propose_change(&mut self, kind: BindingMemberChangeKind, member: f64) -> Either<BindingLogPosition, BindingFailure> {
+        guarded(|| {
+            let kind = match kind {
+                BindingMemberChangeKind::AddLearner => MemberChangeKind::AddLearner,
+                BindingMemberChangeKind::Promote => MemberChangeKind::Promote,
+                BindingMemberChangeKind::Remove => MemberChangeKind::Remove,
+            };
+            either(self.run(|consensus, _| consensus.propose_change(MemberChange { kind, member: member as u64 })), position_of)
+        })
+    }
+
+    /// The voters and then the learners, each in order of their member ids.
+    #[napi]
+    pub fn members(&self) -> Vec<BindingMember> {
+        guarded(|| {
+            let Some((consensus, _)) = &self.open else { return Vec::new() };
+            let members = consensus.members();
+            let describe = |member: &u64| BindingMember {
+                member: exact(*member),
+                is_voter: members.voters.contains(member),
+                log_end: exact(consensus.log_end_of(*member)),
+            };
+            members.voters.iter().chain(&members.learners).map(describe).collect()
+        })
+    }
+
+    #[napi]
+    pub fn join(&mut self, member: f64) -> Option<BindingFailure> {
+        guarded(|| self.run(|consensus, io| consensus.join(io, member as u64)).err())
+    }
+
+    #[napi]
+    pub fn forget_leader(&mut self) {
+        guarded(|| self.open.iter_mut().for_each(|(consensus, _)| consensus.forget_leader()));
+    }
+
+    #[napi]
+    pub fn transfer_leadership(&mut self, member: f64) {
+        guarded(|| self.open.iter_mut().for_each(|(consensus, _)| consensus.transfer_leadership(member as u64)));
+    }
+
+    #[napi]
+    pub fn step(&mut self, from: f64, message: Uint8Array) -> Option<BindingFailure> {
+        guarded(|| self.run(|consensus, _| consensus.step(from as u64, &message)).err())
     }
 
     #[napi]
@@ -166,6 +228,10 @@ impl BindingConsensus {
             failure
         })
     }
+}
+
+fn position_of((index, term): (u64, u64)) -> BindingLogPosition {
+    BindingLogPosition { index: exact(index), quorum_epoch: exact(term) }
 }
 
 fn entry_of(index: u64, term: u64, content: Vec<u8>) -> BindingLogEntry {

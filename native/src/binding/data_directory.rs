@@ -100,6 +100,8 @@ pub struct BindingRecoveryReport {
     pub damaged: Vec<String>,
     /// Number of times the directory has been opened. Used as the leader epoch of appends made without a broker.
     pub incarnation: f64,
+    /// The random id that the directory got when it was created, as 32 hexadecimal digits.
+    pub directory_id: String,
     #[napi(ts_type = "'uring' | 'fallback'")]
     pub io: String,
     /// Why "auto" did not choose io_uring, or empty.
@@ -185,6 +187,7 @@ pub struct BindingDataDirectory {
     topics: Topics,
     report: RecoveryReport,
     incarnation: u64,
+    directory_id: [u8; 16],
     batch_size_max: u32,
     io_name: &'static str,
     page_cache: PageCache,
@@ -217,6 +220,7 @@ fn open(options: &BindingOpenOptions, trace: Option<Trace>) -> Result<BindingDat
     let (topics, recovered) = recover_directory(io.as_mut(), &core, node)?;
     let page_cache = page_cache_of(&options.page_cache, &core.data)?;
     let Recovered { shards, incarnation, report } = recovered;
+    let directory_id = shards[0].superblock.directory;
     let io_name = io.name();
     let batch_size_max = shards.iter().map(|shard| shard.batch_size_max).min().unwrap_or(0);
     let directory = Arc::new(Directory {
@@ -235,6 +239,7 @@ fn open(options: &BindingOpenOptions, trace: Option<Trace>) -> Result<BindingDat
         topics,
         report,
         incarnation: incarnation.number,
+        directory_id,
         batch_size_max,
         io_name,
         page_cache,
@@ -417,6 +422,7 @@ impl BindingDataDirectory {
             quarantined: self.report.quarantined.clone(),
             damaged: self.report.damaged.clone(),
             incarnation: exact(self.incarnation),
+            directory_id: format!("{:032x}", u128::from_be_bytes(self.directory_id)),
             io: self.io_name.to_owned(),
             why_not_uring: self.why_not_uring.clone(),
             page_cache: page_cache_name(self.page_cache),

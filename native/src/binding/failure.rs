@@ -29,6 +29,7 @@ pub enum FailureCode {
     Offline,
     Busy,
     NotLeader,
+    LogWentBack,
     OutOfRange,
     LeaderEpochUsed,
     Closed,
@@ -116,6 +117,7 @@ impl From<ConsensusError> for BindingFailure {
             ConsensusError::NotLeader => Self::new(FailureCode::NotLeader, "this node is not the leader of the metadata quorum"),
             ConsensusError::Busy => Self::new(FailureCode::Busy, "too many metadata proposals are waiting to be committed"),
             ConsensusError::Malformed => Self::new(FailureCode::WrongSetting, "the message is not a valid Raft message"),
+            ConsensusError::LogWentBack => Self::new(FailureCode::LogWentBack, "the metadata log lacks entries that it once had"),
         }
     }
 }

@@ -1,32 +1,37 @@
-//! The replicated metadata log. Wraps the raft crate's `RawNode` in a small API (`propose`, `step`, `tick`, `turn`) and
-//! stores the Raft log in the metadata journal. The consensus algorithm is entirely the crate's.
+//! The replicated metadata log. Wraps the raft crate's `RawNode` in a small API (`propose`, `step`, `tick`,
+//! `process_ready`) and stores the Raft log in the metadata journal. The consensus algorithm is entirely the crate's.
 //!
 //! ```text
 //!   propose, step, tick ─► RawNode ─► Ready: hard state + entries ─► one durable journal append ─► committed entries, messages
 //!   compact (snapshot from the caller) ─► journal is rewritten: snapshot, hard state, later entries
 //! ```
 //! No entry is delivered and no message is sent until the state it depends on is durable (durability.md rule 12). With a
-//! single voter, a proposal commits in the next call to `turn`. After a restart, all entries after the snapshot are
+//! single voter, a proposal commits in the next call to `process_ready`. After a restart, all entries after the snapshot are
 //! delivered again in the same order.
 
+mod election;
+mod members;
 mod record;
 mod storage;
 mod stored;
 #[cfg(test)]
 mod tests;
 
+pub use members::{MemberChange, MemberChangeKind, Members};
 pub use record::{EngineRecord, HardState, LogEntry, Snapshot};
 pub use stored::{StoredLog, UNCLAIMED};
 
 use crate::io::disk::task::{block_on, Files};
 use crate::io::{Io, IoError, IoResult};
 use crate::storage::journal::metadata::{self, decode_records, MetadataError, MetadataJournal, Record};
+use election::{ELECTION_TICKS, HEARTBEAT_TICKS};
+use members::node_of;
 use protobuf::Message as _;
-use raft::eraftpb::{EntryType, Message};
-use raft::{RawNode, StateRole};
+use raft::eraftpb::{Message, MessageType};
+use raft::{RawNode, SnapshotStatus, StateRole, INVALID_ID};
 use std::future::Future;
 use std::path::Path;
-use storage::{from_hard_state, from_raft_entry, from_raft_snapshot, LogStorage};
+use storage::{from_hard_state, from_raft_entry, from_raft_snapshot, try_from_raft_entry, LogStorage};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConsensusError {
@@ -37,10 +42,12 @@ pub enum ConsensusError {
     Rejected(String),
     /// This node is not the leader. Nothing was proposed.
     NotLeader,
-    /// The limit on uncommitted data has been reached. Nothing was proposed.
+    /// The limit on uncommitted data has been reached, or a member change is not possible now. Nothing was proposed.
     Busy,
     /// The bytes are not a supported Raft message.
     Malformed,
+    /// The leader knows that this member stored entries which its log does not have: the directory is an older copy.
+    LogWentBack,
 }
 
 impl From<MetadataError> for ConsensusError {
@@ -71,8 +78,9 @@ pub struct ReadyOutput {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConsensusState {
-    pub node: u64,
-    /// 0 if no leader is known.
+    /// This node's member id.
+    pub member: u64,
+    /// The leader's member id, or 0 if no leader is known.
     pub leader: u64,
     pub is_leader: bool,
     pub term: u64,
@@ -81,9 +89,10 @@ pub struct ConsensusState {
     pub snapshot_index: u64,
     pub snapshot_size: u64,
     pub journal_size: u64,
+    /// The members have changed since the snapshot. A new member can only start from a snapshot that lists it.
+    pub has_outdated_snapshot: bool,
 }
 
-const ELECTION_TICKS: usize = 10;
 /// Size limits for one message from the leader and for all uncommitted proposals.
 const MESSAGE_SIZE_MAX: u64 = 1 << 20;
 const UNCOMMITTED_SIZE_MAX: u64 = 64 << 20;
@@ -93,6 +102,8 @@ const MESSAGES_IN_FLIGHT_MAX: usize = 256;
 /// runs on that thread.
 pub struct Consensus {
     node: RawNode<LogStorage>,
+    /// The members as of the last delivered entry.
+    members: Members,
     /// `None` while an operation on the journal is running.
     journal: Option<MetadataJournal>,
     /// Raft's current hard state. `persisted_hard_state` is the last one persisted in the journal.
@@ -120,7 +131,7 @@ impl Consensus {
         let stored = changed.unwrap_or(found);
         let mut consensus = Self::from_stored(stored, journal, owner)?;
         if is_changed {
-            consensus.rewrite(io)?;
+            consensus.rewrite_journal(io, &consensus.stored().clone())?;
         }
         consensus.close(io)?;
         Ok(consensus)
@@ -140,23 +151,32 @@ impl Consensus {
     }
 
     fn from_stored(stored: StoredLog, journal: MetadataJournal, owner: Option<u64>) -> Result<Self, ConsensusError> {
-        let config = raft::Config {
-            id: owner.unwrap_or(stored.snapshot.voters[0]),
-            election_tick: ELECTION_TICKS,
-            heartbeat_tick: 1,
-            applied: stored.snapshot.index,
-            max_size_per_msg: MESSAGE_SIZE_MAX,
-            max_inflight_msgs: MESSAGES_IN_FLIGHT_MAX,
-            max_uncommitted_size: UNCOMMITTED_SIZE_MAX,
-            check_quorum: true,
-            pre_vote: true,
-            ..raft::Config::default()
-        };
-        let hard_state = stored.hard_state;
-        let logger = slog::Logger::root(slog::Discard, slog::o!());
-        let node = RawNode::new(&config, LogStorage { stored }, &logger)
-            .map_err(|error| ConsensusError::Corrupt(format!("cannot start Raft from the metadata log: {error}")))?;
-        Ok(Self { node, journal: Some(journal), hard_state, persisted_hard_state: hard_state, failed: None })
+        let member = stored.own_member.or(owner).unwrap_or_else(|| stored.snapshot.voters[0]);
+        let (hard_state, members) = (stored.hard_state, stored.members_at(stored.snapshot.index));
+        let node = start_raft(member, stored, 0)?;
+        Ok(Self { node, members, journal: Some(journal), hard_state, persisted_hard_state: hard_state, failed: None })
+    }
+
+    /// Takes on the member id that the controller has issued to this node. A log without any record is emptied, so that
+    /// the leader sends a snapshot. Any other log must be a copy of the same cluster's, and is kept.
+    ///
+    /// # Errors
+    /// Same as `process_ready`. Also fails if the member id belongs to another node.
+    pub fn join(&mut self, io: &mut dyn Io, member: u64) -> Result<(), ConsensusError> {
+        self.ensure_not_failed()?;
+        let (mut stored, mut applied) = (self.stored().clone(), self.node.raft.raft_log.applied);
+        stored.hard_state = self.hard_state;
+        if stored.records().is_ok_and(|records| records.is_empty()) {
+            (stored, applied) = (StoredLog::from_snapshot(Snapshot::default()), 0);
+        }
+        stored.own_member = Some(member);
+        if node_of(member) != node_of(self.node.raft.id) || stored.check().is_err() {
+            return Err(ConsensusError::Malformed);
+        }
+        self.rewrite_journal(io, &stored)?;
+        (self.hard_state, self.members) = (stored.hard_state, stored.members_at(applied));
+        self.node = start_raft(member, stored, applied)?;
+        Ok(())
     }
 
     /// The log as persisted in the journal.
@@ -170,7 +190,7 @@ impl Consensus {
         let raft = &self.node.raft;
         let stored = self.stored();
         ConsensusState {
-            node: raft.id,
+            member: raft.id,
             leader: raft.leader_id,
             is_leader: raft.state == StateRole::Leader,
             term: raft.term,
@@ -179,15 +199,31 @@ impl Consensus {
             snapshot_index: stored.snapshot.index,
             snapshot_size: stored.snapshot.content.len() as u64,
             journal_size: self.journal.as_ref().map_or(0, MetadataJournal::size),
+            has_outdated_snapshot: self.members != stored.members_at(stored.snapshot.index),
         }
     }
 
-    /// Starts an election without waiting for the election timeout. A single voter becomes leader immediately.
+    #[must_use]
+    pub fn members(&self) -> &Members {
+        &self.members
+    }
+
+    /// On the leader, the index of the last entry that the member is known to have stored.
+    #[must_use]
+    pub fn log_end_of(&self, member: u64) -> u64 {
+        self.node.raft.prs().get(member).map_or(0, |progress| progress.matched)
+    }
+
+    /// Starts an election without waiting for the election timeout. A single voter becomes leader immediately, and a learner
+    /// does nothing.
     ///
     /// # Errors
     /// An earlier journal operation failed.
     pub fn campaign(&mut self) -> Result<(), ConsensusError> {
         self.ensure_not_failed()?;
+        if !self.node.raft.promotable() {
+            return Ok(());
+        }
         match self.node.campaign() {
             Ok(()) => Ok(()),
             Err(error) => unreachable!("starting an election cannot fail: {error}"),
@@ -211,22 +247,60 @@ impl Consensus {
         }
     }
 
-    /// Handles a Raft message from another node.
+    /// Like `propose`, for a change to the members. It takes effect on each node when its entry is delivered.
     ///
     /// # Errors
-    /// The message is malformed or contains a membership change (not supported), or an earlier journal operation failed.
-    pub fn step(&mut self, message: &[u8]) -> Result<(), ConsensusError> {
+    /// On any error, nothing was proposed.
+    pub fn propose_change(&mut self, change: MemberChange) -> Result<(u64, u64), ConsensusError> {
+        self.ensure_not_failed()?;
+        if self.node.raft.state != StateRole::Leader {
+            return Err(ConsensusError::NotLeader);
+        }
+        if self.node.raft.has_pending_conf() || !self.members.allows(change) {
+            return Err(ConsensusError::Busy);
+        }
+        self.node.propose_conf_change(Vec::new(), change.to_raft()).map_err(|_| ConsensusError::Busy)?;
+        Ok((self.node.raft.raft_log.last_index(), self.node.raft.term))
+    }
+
+    /// Forgets a leader whose process is known to be dead. Until a voter does, it ignores vote requests for a whole
+    /// election timeout.
+    pub fn forget_leader(&mut self) {
+        if self.node.raft.state == StateRole::Follower {
+            self.node.raft.become_follower(self.node.raft.term, INVALID_ID);
+        }
+    }
+
+    /// Asks another voter to take over as leader. No proposal is accepted until it has, or the attempt has timed out.
+    pub fn transfer_leadership(&mut self, member: u64) {
+        if self.node.raft.state == StateRole::Leader {
+            self.node.transfer_leader(member);
+        }
+    }
+
+    /// Handles a Raft message from the member `from`.
+    ///
+    /// # Errors
+    /// The message was not applied, or an earlier journal operation failed.
+    pub fn step(&mut self, from: u64, message: &[u8]) -> Result<(), ConsensusError> {
         self.ensure_not_failed()?;
         let message = Message::parse_from_bytes(message).map_err(|_| ConsensusError::Malformed)?;
-        if message.get_entries().iter().any(|entry| entry.get_entry_type() != EntryType::EntryNormal) {
+        let raft = &mut self.node.raft;
+        if (message.from, message.to) != (from, raft.id) || !is_storable(&message) {
             return Err(ConsensusError::Malformed);
         }
-        // Raft rejects messages from nodes that are no longer voters. Ignore them.
+        // A heartbeat commits only what the member has acknowledged, and Raft panics if the log does not have it.
+        if message.get_msg_type() == MessageType::MsgHeartbeat && message.commit > raft.raft_log.last_index() {
+            return Err(ConsensusError::LogWentBack);
+        }
+        election::yield_to_better_candidate(raft, &message);
+        // Raft rejects responses from former members. Ignore them.
         let _ = self.node.step(message);
         Ok(())
     }
 
     pub fn tick(&mut self) {
+        election::set_timeout_by_rank(&mut self.node.raft, &self.members.voters);
         self.node.tick();
     }
 
@@ -250,8 +324,7 @@ impl Consensus {
         }
         if !handle_ready.snapshot().is_empty() {
             let snapshot = from_raft_snapshot(handle_ready.snapshot());
-            self.node.mut_store().stored = StoredLog::from_snapshot(snapshot.clone());
-            self.rewrite(io)?;
+            self.install_snapshot(io, &snapshot)?;
             output.committed.clear();
             output.snapshot = Some(snapshot);
         }
@@ -262,16 +335,48 @@ impl Consensus {
         for entry in entries {
             self.node.mut_store().stored.put(entry).expect("Raft only appends entries that follow the stored log");
         }
-        output.outgoing.extend(handle_ready.take_messages().iter().chain(&handle_ready.take_persisted_messages()).map(outgoing));
-        output.committed.extend(handle_ready.take_committed_entries().iter().map(from_raft_entry));
-        let mut light = self.node.advance(handle_ready);
+        let mut messages = [handle_ready.take_messages(), handle_ready.take_persisted_messages()].concat();
+        let mut committed = handle_ready.take_committed_entries();
+        let mut light = self.node.advance_append(handle_ready);
         if let Some(commit) = light.commit_index() {
             self.hard_state.commit = commit;
         }
-        output.outgoing.extend(light.take_messages().iter().map(outgoing));
-        output.committed.extend(light.take_committed_entries().iter().map(from_raft_entry));
-        self.node.advance_apply();
+        messages.extend(light.take_messages());
+        committed.extend(light.take_committed_entries());
+        committed.iter().for_each(|entry| self.deliver(from_raft_entry(entry), output));
+        self.node.advance_apply_to(self.stored().snapshot.index.max(self.node.raft.raft_log.applied));
+        messages.iter().for_each(|message| self.send(message, output));
         Ok(())
+    }
+
+    /// The journal gets the snapshot's own commit index. Raft's may be higher, but the entries up to it are not stored yet,
+    /// and a crash would leave a journal that commits entries which it does not have.
+    fn install_snapshot(&mut self, io: &mut dyn Io, snapshot: &Snapshot) -> Result<(), ConsensusError> {
+        let hard_state = HardState { commit: snapshot.index, ..self.hard_state };
+        let stored = StoredLog { hard_state, own_member: self.stored().own_member, ..StoredLog::from_snapshot(snapshot.clone()) };
+        self.rewrite_journal(io, &stored)?;
+        self.members = stored.members_at(snapshot.index);
+        self.node.mut_store().stored = stored;
+        Ok(())
+    }
+
+    fn deliver(&mut self, entry: LogEntry, output: &mut ReadyOutput) {
+        if let Some(change) = entry.change {
+            self.node.apply_conf_change(&change.to_raft()).expect("the leader checked the change against the same members");
+            self.members.apply(change);
+        }
+        self.node.advance_apply_to(entry.index);
+        output.committed.push(entry);
+    }
+
+    fn send(&mut self, message: &Message, output: &mut ReadyOutput) {
+        let bytes = message.write_to_bytes().expect("a Raft message can always be serialized");
+        output.outgoing.push(Outgoing { to: message.to, message: bytes });
+        // Raft sends nothing more to the member until it is told the outcome. If the snapshot is lost, the member rejects
+        // the next append and gets the snapshot again.
+        if message.get_msg_type() == MessageType::MsgSnapshot {
+            self.node.report_snapshot(message.to, SnapshotStatus::Finish);
+        }
     }
 
     /// Appends the entries and, if it changed, the hard state. A new commit index alone never triggers a write: it is
@@ -297,7 +402,7 @@ impl Consensus {
     /// covers `index` or if the disk is full.
     ///
     /// # Errors
-    /// Same as `turn`.
+    /// Same as `process_ready`.
     pub fn compact(&mut self, io: &mut dyn Io, index: u64, content: Vec<u8>) -> Result<(), ConsensusError> {
         self.ensure_not_failed()?;
         assert!(index <= self.node.raft.raft_log.applied, "cannot snapshot entries that have not been applied");
@@ -306,22 +411,17 @@ impl Consensus {
             return Ok(());
         }
         let term = stored.term_of(index).expect("applied entries are in the stored log");
-        let snapshot = Snapshot { index, term, content, ..stored.snapshot.clone() };
+        let Members { voters, learners } = stored.members_at(index);
+        let snapshot = Snapshot { index, term, voters, learners, content };
         let entries = stored.entries[(index - stored.snapshot.index) as usize..].to_vec();
-        let compacted = StoredLog { snapshot, hard_state: self.hard_state, entries, is_legacy: false };
+        let compacted =
+            StoredLog { snapshot, hard_state: self.hard_state, entries, is_legacy: false, own_member: stored.own_member };
         match self.rewrite_journal(io, &compacted) {
             Ok(()) => self.node.mut_store().stored = compacted,
             Err(ConsensusError::Io(error)) if error.is_transient() && self.failed.is_none() => {}
             Err(error) => return Err(error),
         }
         Ok(())
-    }
-
-    fn rewrite(&mut self, io: &mut dyn Io) -> Result<(), ConsensusError> {
-        self.hard_state.commit = self.hard_state.commit.max(self.stored().snapshot.index);
-        self.node.mut_store().stored.hard_state = self.hard_state;
-        let stored = self.stored().clone();
-        self.rewrite_journal(io, &stored)
     }
 
     fn rewrite_journal(&mut self, io: &mut dyn Io, stored: &StoredLog) -> Result<(), ConsensusError> {
@@ -339,9 +439,9 @@ impl Consensus {
     /// broker.
     ///
     /// # Errors
-    /// Same as `turn`. Also fails if the cluster has more than one voter.
+    /// Same as `process_ready`. Also fails if the cluster has other members.
     pub fn commit_offline(&mut self, io: &mut dyn Io, content: Vec<u8>) -> Result<(), ConsensusError> {
-        if self.stored().snapshot.voters.len() != 1 {
+        if !self.stored().is_standalone() {
             return Err(ConsensusError::Rejected(
                 "its metadata is replicated across several nodes and cannot be changed offline; start the broker instead".into(),
             ));
@@ -362,7 +462,7 @@ impl Consensus {
     /// may have run out of file descriptors by the time the next command arrives.
     ///
     /// # Errors
-    /// Same as `turn`. Entries that were already delivered remain durable.
+    /// Same as `process_ready`. Entries that were already delivered remain durable.
     pub fn write_commit_marker(&mut self, io: &mut dyn Io) -> Result<(), ConsensusError> {
         self.ensure_not_failed()?;
         self.with_journal(io, |mut journal, files| async move {
@@ -400,21 +500,59 @@ impl Consensus {
     }
 }
 
-fn outgoing(message: &Message) -> Outgoing {
-    Outgoing { to: message.to, message: message.write_to_bytes().expect("a Raft message can always be serialized") }
+/// Starts Raft on a stored log whose entries up to `applied` have already been delivered.
+fn start_raft(member: u64, stored: StoredLog, applied: u64) -> Result<RawNode<LogStorage>, ConsensusError> {
+    let applied = applied.max(stored.snapshot.index);
+    let changes: Vec<MemberChange> =
+        stored.entries.iter().take_while(|entry| entry.index <= applied).filter_map(|entry| entry.change).collect();
+    let config = raft::Config {
+        id: member,
+        election_tick: ELECTION_TICKS,
+        heartbeat_tick: HEARTBEAT_TICKS,
+        applied,
+        max_size_per_msg: MESSAGE_SIZE_MAX,
+        max_inflight_msgs: MESSAGES_IN_FLIGHT_MAX,
+        max_uncommitted_size: UNCOMMITTED_SIZE_MAX,
+        check_quorum: true,
+        pre_vote: true,
+        ..raft::Config::default()
+    };
+    let corrupt = |error| ConsensusError::Corrupt(format!("cannot start Raft from the metadata log: {error}"));
+    let logger = slog::Logger::root(slog::Discard, slog::o!());
+    let mut node = RawNode::new(&config, LogStorage { stored }, &logger).map_err(corrupt)?;
+    for change in changes {
+        node.apply_conf_change(&change.to_raft()).map_err(corrupt)?;
+    }
+    Ok(node)
+}
+
+/// Whether the journal could be opened again after storing what the message carries. Proposals are never forwarded.
+fn is_storable(message: &Message) -> bool {
+    let is_readable = |entry| try_from_raft_entry(entry).is_some_and(|entry| decode_records(&entry.content).is_some());
+    let has_valid_snapshot = || {
+        let stored = StoredLog::from_snapshot(from_raft_snapshot(message.get_snapshot()));
+        stored.check().is_ok() && stored.records().is_ok()
+    };
+    match message.get_msg_type() {
+        MessageType::MsgPropose => false,
+        MessageType::MsgSnapshot => has_valid_snapshot(),
+        _ => message.get_entries().iter().all(is_readable),
+    }
 }
 
 /// Returns the log rewritten for this owner, or `None` if it needs no change.
 fn claim_for_owner(found: &StoredLog, owner: Option<u64>) -> Result<Option<StoredLog>, ConsensusError> {
     let Snapshot { voters, learners, .. } = &found.snapshot;
+    let belongs_to = |node, owner| ConsensusError::Rejected(format!("it belongs to node {node}, not to node {owner}"));
+    if let Some(node) = found.own_member.map(node_of) {
+        return owner.filter(|owner| *owner != node).map_or(Ok(None), |owner| Err(belongs_to(node, owner)));
+    }
     let voter = match (owner, &voters[..]) {
         (None, _) if found.is_legacy => UNCLAIMED,
         (None, _) => return Ok(None),
         (Some(owner), [UNCLAIMED]) => owner,
         (Some(owner), _) if voters.contains(&owner) || learners.contains(&owner) => return Ok(None),
-        (Some(owner), _) => {
-            return Err(ConsensusError::Rejected(format!("it belongs to node {}, not to node {owner}", voters[0])));
-        }
+        (Some(owner), _) => return Err(belongs_to(node_of(voters[0]), owner)),
     };
     found.with_voter(voter).map(Some).map_err(ConsensusError::Corrupt)
 }

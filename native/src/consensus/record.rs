@@ -5,16 +5,21 @@
 //! 256 snapshot    index u64 · term u64 · voters u32, u64 each · learners u32, u64 each · content u32 + bytes
 //! 257 hard state  term u64 · vote u64 · commit u64
 //! 258 entry       index u64 · term u64 · content u32 + bytes
+//! 259 member change  index u64 · term u64 · kind u32 · member u64
+//! 260 own member id  member u64
 //! ```
 //! Kinds below 256 are cluster metadata records, which are opaque to the engine. They normally appear inside `content`. They
 //! appear directly in the journal if `log append` wrote it before the Raft engine existed.
 
+use super::members::{MemberChange, MemberChangeKind};
 use crate::storage::journal::metadata::Record;
 use crate::storage::types::fields::{FieldReader, FieldWriter};
 
 const SNAPSHOT: u16 = 256;
 const HARD_STATE: u16 = 257;
 const ENTRY: u16 = 258;
+const MEMBER_CHANGE: u16 = 259;
+const OWN_MEMBER: u16 = 260;
 
 /// The first record kind that belongs to the Raft engine.
 pub(super) const FIRST_ENGINE_KIND: u16 = 256;
@@ -36,12 +41,13 @@ pub struct HardState {
     pub commit: u64,
 }
 
-/// One Raft log entry. The first entry of a new leader has empty content.
+/// One Raft log entry. The first entry of a new leader and a member change have empty content.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogEntry {
     pub index: u64,
     pub term: u64,
     pub content: Vec<u8>,
+    pub change: Option<MemberChange>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +55,8 @@ pub enum EngineRecord {
     Snapshot(Snapshot),
     HardState(HardState),
     Entry(LogEntry),
+    /// The member id under which this node joined. The founder's journal has none.
+    OwnMember(u64),
 }
 
 impl EngineRecord {
@@ -68,7 +76,18 @@ impl EngineRecord {
                 [*term, *vote, *commit].iter().for_each(|value| fields.u64(*value));
                 HARD_STATE
             }
-            Self::Entry(LogEntry { index, term, content }) => {
+            Self::Entry(LogEntry { index, term, change: Some(change), .. }) => {
+                fields.u64(*index);
+                fields.u64(*term);
+                fields.u32(change.kind as u32);
+                fields.u64(change.member);
+                MEMBER_CHANGE
+            }
+            Self::OwnMember(member) => {
+                fields.u64(*member);
+                OWN_MEMBER
+            }
+            Self::Entry(LogEntry { index, term, content, change: None }) => {
                 fields.u64(*index);
                 fields.u64(*term);
                 fields.sized(content);
@@ -91,7 +110,19 @@ impl EngineRecord {
                 content: fields.sized()?.to_vec(),
             }),
             HARD_STATE => Self::HardState(HardState { term: fields.u64()?, vote: fields.u64()?, commit: fields.u64()? }),
-            ENTRY => Self::Entry(LogEntry { index: fields.u64()?, term: fields.u64()?, content: fields.sized()?.to_vec() }),
+            ENTRY => Self::Entry(LogEntry {
+                index: fields.u64()?,
+                term: fields.u64()?,
+                content: fields.sized()?.to_vec(),
+                change: None,
+            }),
+            MEMBER_CHANGE => Self::Entry(LogEntry {
+                index: fields.u64()?,
+                term: fields.u64()?,
+                content: Vec::new(),
+                change: Some(MemberChange { kind: MemberChangeKind::from_code(fields.u32()?)?, member: fields.u64()? }),
+            }),
+            OWN_MEMBER => Self::OwnMember(fields.u64()?),
             _ => return None,
         };
         (fields.left() == 0).then_some(decoded)

@@ -1,8 +1,10 @@
 //! Implements the raft crate's `Storage` trait over the in-memory log. Everything in it is already persisted in the journal.
 
+use super::members::{MemberChange, Members};
 use super::record::{HardState, LogEntry, Snapshot};
 use super::stored::StoredLog;
-use raft::eraftpb;
+use protobuf::Message as _;
+use raft::eraftpb::{self, EntryType};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
 pub struct LogStorage {
@@ -69,26 +71,38 @@ fn to_conf_state(snapshot: &Snapshot) -> eraftpb::ConfState {
 }
 
 fn to_raft_entry(entry: &LogEntry) -> eraftpb::Entry {
-    let data = entry.content.clone().into();
-    eraftpb::Entry { index: entry.index, term: entry.term, data, ..Default::default() }
+    let (entry_type, data) = match entry.change {
+        Some(change) => {
+            (EntryType::EntryConfChange, change.to_raft().write_to_bytes().expect("a change can always be serialized"))
+        }
+        None => (EntryType::EntryNormal, entry.content.clone()),
+    };
+    eraftpb::Entry { entry_type, index: entry.index, term: entry.term, data: data.into(), ..Default::default() }
 }
 
 pub fn from_hard_state(state: &eraftpb::HardState) -> HardState {
     HardState { term: state.term, vote: state.vote, commit: state.commit }
 }
 
+/// Returns `None` for an entry that this log cannot store.
+pub fn try_from_raft_entry(entry: &eraftpb::Entry) -> Option<LogEntry> {
+    let (content, change) = match entry.entry_type {
+        EntryType::EntryNormal => (entry.data.to_vec(), None),
+        EntryType::EntryConfChange => {
+            (Vec::new(), Some(MemberChange::from_raft(&eraftpb::ConfChange::parse_from_bytes(&entry.data).ok()?)))
+        }
+        EntryType::EntryConfChangeV2 => return None,
+    };
+    Some(LogEntry { index: entry.index, term: entry.term, content, change })
+}
+
 pub fn from_raft_entry(entry: &eraftpb::Entry) -> LogEntry {
-    LogEntry { index: entry.index, term: entry.term, content: entry.data.to_vec() }
+    try_from_raft_entry(entry).expect("entries are checked before Raft sees them")
 }
 
 pub fn from_raft_snapshot(snapshot: &eraftpb::Snapshot) -> Snapshot {
     let metadata = snapshot.get_metadata();
     let configuration = metadata.get_conf_state();
-    Snapshot {
-        index: metadata.index,
-        term: metadata.term,
-        voters: configuration.get_voters().to_vec(),
-        learners: configuration.get_learners().to_vec(),
-        content: snapshot.data.to_vec(),
-    }
+    let Members { voters, learners } = Members::new(configuration.get_voters(), configuration.get_learners());
+    Snapshot { index: metadata.index, term: metadata.term, voters, learners, content: snapshot.data.to_vec() }
 }

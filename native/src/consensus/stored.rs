@@ -1,5 +1,6 @@
 //! Reconstructs the Raft log from the journal's records at startup. Performs no I/O.
 
+use super::members::{node_of, Members};
 use super::record::{EngineRecord, HardState, LogEntry, Snapshot, FIRST_ENGINE_KIND};
 use crate::storage::journal::metadata::{decode_records, encode_records, Record};
 
@@ -18,6 +19,8 @@ pub struct StoredLog {
     pub entries: Vec<LogEntry>,
     /// The journal holds metadata records directly, because `log append` wrote it before the Raft log existed.
     pub is_legacy: bool,
+    /// The member id under which this node joined a cluster. `None` on the founder, whose member id is its node id.
+    pub own_member: Option<u64>,
 }
 
 impl StoredLog {
@@ -35,6 +38,7 @@ impl StoredLog {
                 (EngineRecord::Snapshot(snapshot), None) => stored = Some(Self::from_snapshot(snapshot)),
                 (EngineRecord::HardState(hard_state), Some(stored)) => stored.hard_state = hard_state,
                 (EngineRecord::Entry(entry), Some(stored)) => stored.put(entry)?,
+                (EngineRecord::OwnMember(member), Some(stored)) => stored.own_member = Some(member),
                 _ => return Err("the metadata journal must contain exactly one snapshot, as its first record".into()),
             }
         }
@@ -51,7 +55,7 @@ impl StoredLog {
 
     pub(super) fn from_snapshot(snapshot: Snapshot) -> Self {
         let hard_state = HardState { term: snapshot.term, vote: 0, commit: snapshot.index };
-        Self { snapshot, hard_state, entries: Vec::new(), is_legacy: false }
+        Self { snapshot, hard_state, entries: Vec::new(), is_legacy: false, own_member: None }
     }
 
     /// Stores an entry, discarding any entries at or after its index. This is how a newer leader overwrites uncommitted entries.
@@ -65,8 +69,15 @@ impl StoredLog {
     }
 
     /// Checks the invariants that the raft crate assumes and would otherwise panic on.
-    fn check(&self) -> Result<(), String> {
-        let Self { snapshot, hard_state, entries, .. } = self;
+    pub(super) fn check(&self) -> Result<(), String> {
+        let Self { snapshot, hard_state, entries, own_member, .. } = self;
+        if own_member.is_some_and(|member| node_of(member) == 0 || member >= NUMBER_MAX) {
+            return Err("the metadata log has an invalid member id".into());
+        }
+        // A node that has joined has an empty log until the leader sends it a snapshot.
+        if own_member.is_some() && *snapshot == Snapshot::default() && entries.is_empty() && hard_state.commit == 0 {
+            return if hard_state.term < NUMBER_MAX { Ok(()) } else { Err("the metadata log has an invalid term".into()) };
+        }
         let mut term = snapshot.term;
         let terms_ascend = entries.iter().all(|entry| std::mem::replace(&mut term, entry.term) <= entry.term);
         let is_consistent = terms_ascend
@@ -84,7 +95,32 @@ impl StoredLog {
         if snapshot.voters.is_empty() || !are_ids_valid {
             return Err("the metadata log has no voters, or has duplicate or invalid node ids".into());
         }
+        let mut members = self.members_at(snapshot.index);
+        for change in entries.iter().filter_map(|entry| entry.change) {
+            if !members.allows(change) {
+                return Err(format!("the metadata log has an impossible member change: {change:?}"));
+            }
+            members.apply(change);
+        }
         Ok(())
+    }
+
+    /// The members once the entries up to `index` are applied.
+    #[must_use]
+    pub fn members_at(&self, index: u64) -> Members {
+        let mut members = Members::new(&self.snapshot.voters, &self.snapshot.learners);
+        let applied = self.entries.iter().take_while(|entry| entry.index <= index);
+        applied.filter_map(|entry| entry.change).for_each(|change| members.apply(change));
+        members
+    }
+
+    /// Whether this is the only copy of the log: no other node has joined, or is about to.
+    #[must_use]
+    pub fn is_standalone(&self) -> bool {
+        self.own_member.is_none()
+            && self.snapshot.voters.len() == 1
+            && self.snapshot.learners.is_empty()
+            && self.entries.iter().all(|entry| entry.change.is_none())
     }
 
     #[must_use]
@@ -100,13 +136,14 @@ impl StoredLog {
         }
     }
 
-    /// The highest index that can no longer be overwritten. With a single voter this is the last index, and otherwise the
+    /// The highest index that can no longer be overwritten. In a standalone log this is the last index, and otherwise the
     /// persisted commit index.
     #[must_use]
     pub fn known_committed_index(&self) -> u64 {
-        match self.snapshot.voters[..] {
-            [_] => self.last_index(),
-            _ => self.hard_state.commit,
+        if self.is_standalone() {
+            self.last_index()
+        } else {
+            self.hard_state.commit
         }
     }
 
@@ -145,6 +182,11 @@ impl StoredLog {
     pub fn encode(&self) -> Vec<Record> {
         let first = [EngineRecord::Snapshot(self.snapshot.clone()), EngineRecord::HardState(self.hard_state)];
         let entries = self.entries.iter().map(|entry| EngineRecord::Entry(entry.clone()));
-        first.into_iter().chain(entries).map(|record| record.encode()).collect()
+        first
+            .into_iter()
+            .chain(self.own_member.map(EngineRecord::OwnMember))
+            .chain(entries)
+            .map(|record| record.encode())
+            .collect()
     }
 }

@@ -49,12 +49,13 @@ test('rejects produce requests to the offsets topic', async () => {
 });
 
 test('rejects creating, deleting or growing the offsets topic, and unsafe config changes', async () => {
-  const { controller } = await started();
+  const { controlPlane } = await started();
   const rejected = { ok: false, error: { error: 'invalid-topic' } };
-  expect(await controller.createTopic({ name: '__consumer.offsets', configs: {} }, false)).toMatchObject(rejected);
-  expect(await controller.deleteTopic(name)).toMatchObject(rejected);
-  expect(await controller.addPartitions(name, 8, false)).toMatchObject(rejected);
-  const alter = (set: Record<string, string>, reset: string[] = []) => controller.alterTopic(name, { set, reset }, false);
+  expect(await controlPlane.commands.createTopic({ name: '__consumer.offsets', configs: {} }, false)).toMatchObject(rejected);
+  expect(await controlPlane.commands.deleteTopic(name)).toMatchObject(rejected);
+  expect(await controlPlane.commands.addPartitions(name, 8, false)).toMatchObject(rejected);
+  const alter = (set: Record<string, string>, reset: string[] = []) =>
+    controlPlane.commands.alterTopic(name, { set, reset }, false);
   const fixed = { ok: false, error: { error: 'invalid-config' } };
   expect(await alter({ 'cleanup.policy': 'delete' })).toMatchObject(fixed);
   expect(await alter({}, ['max.message.bytes'])).toMatchObject(fixed);
@@ -74,7 +75,7 @@ test('broker-wide topic defaults do not cause group data to be lost', async () =
     'log.flush.interval.messages': '10000',
   };
   broker = await Broker.start(data, { options });
-  await broker.controller.createTopic({ name: 'orders', partitions: 1, configs: {} }, false);
+  await broker.controlPlane.commands.createTopic({ name: 'orders', partitions: 1, configs: {} }, false);
   const commit = async (on: Broker, committedOffset: number) => {
     const partitions = [{ partitionIndex: 0, committedOffset, committedMetadata: 'x'.repeat(200) }];
     const request = { groupId: 'g', generationIdOrMemberEpoch: -1, memberId: '', topics: [{ name: 'orders', partitions }] };

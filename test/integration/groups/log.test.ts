@@ -64,7 +64,7 @@ async function commitMany(broker: Broker, requests: number, concurrency: number)
 test('after many commits the log stays close to the live data, and a restart reads no more than that', async () => {
   const data = await newDirectory();
   broker = await Broker.start(data, options);
-  await broker.controller.createTopic({ name: 'orders', partitions, configs: {} }, false);
+  await broker.controlPlane.commands.createTopic({ name: 'orders', partitions, configs: {} }, false);
   await new Consumer(broker, 'g-0', newest).fetch('orders', [0]);
   await commitMany(broker, requests, concurrency);
   const { logStart, highWatermark, size } = await usageOf(broker);

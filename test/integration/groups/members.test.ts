@@ -20,7 +20,7 @@ afterEach(async () => {
 async function started(options: BrokerOptions = {}): Promise<Broker> {
   const broker = await Broker.start(await newDirectory(), options);
   brokers.add(broker);
-  await broker.controller.createTopic({ name: 'orders', partitions: 3, configs: {} }, false);
+  await broker.controlPlane.commands.createTopic({ name: 'orders', partitions: 3, configs: {} }, false);
   return broker;
 }
 

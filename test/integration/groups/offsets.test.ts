@@ -24,7 +24,7 @@ async function started(data: string, options: BrokerOptions = {}): Promise<Broke
 
 async function fresh(options: BrokerOptions = {}): Promise<Broker> {
   const broker = await started(await newDirectory(), options);
-  await broker.controller.createTopic({ name: 'orders', partitions: 3, configs: {} }, false);
+  await broker.controlPlane.commands.createTopic({ name: 'orders', partitions: 3, configs: {} }, false);
   return broker;
 }
 
@@ -154,12 +154,12 @@ test.each([
 ])('deleting a topic removes its offsets, so a new topic with the same name has none: %s', async (_, restarts) => {
   const data = await newDirectory();
   let broker = await started(data);
-  const create = () => broker.controller.createTopic({ name: 'orders', partitions: 1, configs: {} }, false);
+  const create = () => broker.controlPlane.commands.createTopic({ name: 'orders', partitions: 1, configs: {} }, false);
   await create();
   // Use topic names, as older clients do. The stored offsets still get topic IDs.
   const versions = { ...newest, commit: 9, fetch: 9 };
   expect(await new Consumer(broker, 'g', versions).commit('orders', [5])).toEqual([0]);
-  await broker.controller.deleteTopic('orders');
+  await broker.controlPlane.commands.deleteTopic('orders');
   await create();
   if (restarts) {
     await broker.close();
@@ -173,7 +173,7 @@ test.each([
 test('a restart restores offsets, members and the generation without a rebalance', async () => {
   const data = await newDirectory();
   const before = await started(data);
-  await before.controller.createTopic({ name: 'orders', partitions: 1, configs: {} }, false);
+  await before.controlPlane.commands.createTopic({ name: 'orders', partitions: 1, configs: {} }, false);
   const consumer = new Consumer(before, 'g', newest);
   await consumer.join();
   await consumer.sync([[consumer, 'all']]);

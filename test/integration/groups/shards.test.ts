@@ -23,15 +23,15 @@ function shardOf(broker: Broker, groupId: string): number {
 
 test('with several shards, every gateway reaches and lists every group', async () => {
   broker = await Broker.start(await newDirectory(), { shards: 2 });
-  const { controller } = broker;
-  await controller.createTopic({ name: 'orders', partitions: 1, configs: {} }, false);
+  const { controlPlane } = broker;
+  await controlPlane.commands.createTopic({ name: 'orders', partitions: 1, configs: {} }, false);
   for (const [index, groupId] of names.entries()) {
     const writer = new Consumer(broker, groupId, newest, { thread: index % 2 });
     expect(await writer.commit('orders', [index])).toEqual([0]);
     const reader = new Consumer(broker, groupId, newest, { thread: 1 - (index % 2) });
     expect(await reader.fetch('orders', [0])).toEqual([[0, index, 1, 'm', 0]]);
   }
-  expect(new Set(names.map((groupId) => shardOf(controller && (broker as Broker), groupId)))).toEqual(new Set([0, 1]));
+  expect(new Set(names.map((groupId) => shardOf(broker as Broker, groupId)))).toEqual(new Set([0, 1]));
   for (const thread of [0, 1]) {
     const listed = await sendRequest(broker, listGroups, 5, {}, { thread });
     expect(listed.groups.map(({ groupId }) => groupId).sort()).toEqual([...names].sort());
@@ -41,8 +41,8 @@ test('with several shards, every gateway reaches and lists every group', async (
   expect(await member.join()).toMatchObject({ errorCode: 0, generationId: 1 });
   expect(text((await member.sync([[member, 'through the port']])).assignment)).toBe('through the port');
 
-  await controller.deleteTopic('orders');
-  await controller.createTopic({ name: 'orders', partitions: 1, configs: {} }, false);
+  await controlPlane.commands.deleteTopic('orders');
+  await controlPlane.commands.createTopic({ name: 'orders', partitions: 1, configs: {} }, false);
   for (const groupId of names) {
     const reader = new Consumer(broker, groupId, newest);
     expect(await reader.fetch('orders', [0])).toEqual([[0, -1, -1, '', 0]]);
@@ -52,7 +52,7 @@ test('with several shards, every gateway reaches and lists every group', async (
 test('never returns a partial group list while a shard is loading', async () => {
   const data = await newDirectory();
   broker = await Broker.start(data, { shards: 2 });
-  await broker.controller.createTopic({ name: 'orders', partitions: 1, configs: {} }, false);
+  await broker.controlPlane.commands.createTopic({ name: 'orders', partitions: 1, configs: {} }, false);
   for (const groupId of names) await new Consumer(broker, groupId, newest).commit('orders', [1]);
   await broker.close();
   broker = await Broker.start(data, { shards: 2 });

@@ -46,6 +46,7 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
         },
       ],
       controllerId: 1,
+      deadNodes: [],
       metadataVersion: 1,
       autoCreateTopics: this.autoCreateTopics,
       topicDefaults: {},

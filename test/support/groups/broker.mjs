@@ -2,9 +2,10 @@
 // coordinators and gateways all run on the caller's thread. Tests pass in Kafka request frames and get response frames back.
 
 const dist = new URL('../../../dist/', import.meta.url).href;
-const { Controller } = await import(`${dist}cluster/controller/controller.js`);
+const { ControlPlane } = await import(`${dist}cluster/control-plane.js`);
+const { singleNodeEvents, singleNodeOptions } = await import(`${dist}cluster/single-node.fixture.js`);
 const { DataThread } = await import(`${dist}broker/threads/data-thread.js`);
-const { systemClock, systemRandom } = await import(`${dist}broker/clock.js`);
+const { systemClock } = await import(`${dist}broker/clock.js`);
 const { coordinatorSettings, offsetsTopicSettings } = await import(`${dist}broker/config/group-settings.js`);
 const { FanIn } = await import(`${dist}broker/threads/fan-in.js`);
 const { gatewaySettings } = await import(`${dist}broker/config/gateway-settings.js`);
@@ -36,7 +37,7 @@ export class Broker {
    */
   problems = [];
   /** @type {any} */
-  controller;
+  controlPlane;
   #directory;
   /** @type {any[]} */
   #threads = [];
@@ -81,22 +82,16 @@ export class Broker {
     this.#ready = new Promise((resolve) => {
       onReady = resolve;
     });
-    this.controller = new Controller(
-      {
+    this.controlPlane = new ControlPlane(
+      singleNodeOptions({
         log: this.#directory.takeConsensus().value,
         clock,
-        random: systemRandom,
+        startCount: this.#directory.report.incarnation,
         shardsCount: shards,
-        addresses: { gateway: '127.0.0.1:9080', kafka: [] },
+        partitions: 1,
+        topicDefaults,
         offsetsTopic: offsetsTopicSettings(config),
-        defaults: {
-          nodeId: 1,
-          partitions: 1,
-          replicationFactor: 1,
-          partitionsMax: 1000,
-          topicDefaults,
-        },
-      },
+      }),
       {
         onAssignment: (/** @type {number} */ number, /** @type {any} */ assignment) =>
           this.#post(assignment.shard, { kind: 'assign', number, assignment }),
@@ -105,13 +100,13 @@ export class Broker {
           for (const shard of this.#threads.keys()) this.#post(shard, { kind: 'view', change });
         },
         onReady,
-        onOutgoing: () => undefined,
+        ...singleNodeEvents,
         onFatal: (/** @type {string} */ reason, /** @type {string} */ message) => {
           throw new Error(`${reason}: ${message}`);
         },
       },
     );
-    const viewApplied = new FanIn(shards, (/** @type {number} */ version) => this.controller.viewApplied(version));
+    const viewApplied = new FanIn(shards, (/** @type {number} */ version) => this.controlPlane.viewApplied(version));
     const settings = coordinatorSettings(config);
     const coordinators = { ...settings, deadRecordsMax: deadRecordsMax ?? settings.deadRecordsMax };
     const facts = { nodeId: 1, autoCreateTopics: true };
@@ -132,7 +127,7 @@ export class Broker {
         setImmediate(() => this.#onMessage(wiring, message, viewApplied)),
       );
     });
-    this.controller.start(this.#directory.report.incarnation);
+    this.controlPlane.start();
   }
 
   /** @param {number} thread @param {any} message */
@@ -143,12 +138,12 @@ export class Broker {
   /** @param {any} wiring @param {any} message @param {any} viewApplied */
   async #onMessage(wiring, message, viewApplied) {
     const thread = wiring.shards[0].shard;
-    if (message.kind === 'assigned') this.controller.assigned(message.number, message.shard, message.results);
+    if (message.kind === 'assigned') this.controlPlane.assigned(message.number, message.shard, message.results);
     else if (message.kind === 'view-applied') viewApplied.onResponse(message.version);
     else if (message.kind === 'groups-problem') this.problems.push(message.problem);
     else if (message.kind === 'closed') this.#closing.shift()?.();
     else if (message.kind === 'command') {
-      const result = await this.controller[message.call.name](...message.call.args);
+      const result = await this.controlPlane.commands[message.call.name](...message.call.args);
       this.#post(thread, { kind: 'command-result', id: message.id, result });
     }
   }
@@ -201,7 +196,7 @@ export class Broker {
 
   async close() {
     const closed = this.#threads.map(() => new Promise((resolve) => this.#closing.push(() => resolve(undefined))));
-    this.controller.close();
+    this.controlPlane.close();
     for (const shard of this.#threads.keys()) this.#post(shard, { kind: 'close' });
     await Promise.all(closed);
     this.#directory.close();

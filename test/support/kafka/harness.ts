@@ -5,7 +5,8 @@ import { type ShardSubsystem, startShard } from '../../../ts/broker/shard-subsys
 import { openGatewayLinks } from '../../../ts/broker/threads/gateway-links.js';
 import { TickLoop } from '../../../ts/broker/threads/tick-loop.js';
 import { type GatewayWiring, wire } from '../../../ts/broker/threads/wiring.js';
-import { Controller } from '../../../ts/cluster/controller/controller.js';
+import { ControlPlane } from '../../../ts/cluster/control-plane.js';
+import { singleNodeEvents, singleNodeOptions } from '../../../ts/cluster/single-node.fixture.js';
 import { coordinatorDefaults } from '../../../ts/coordinator/settings.js';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import { handlers } from '../../../ts/gateway/kafka/apis/index.js';
@@ -103,45 +104,34 @@ export class KafkaHarness implements Peer {
     });
     const watch = new ViewWatch({ nodeId: 1, autoCreateTopics: true });
     Object.defineProperty(watch.view, 'autoCreateTopics', { get: () => this.autoCreateTopics });
-    const controller: Controller = new Controller(
-      {
-        log: consensus,
-        clock,
-        random: { bytes: (size: number) => crypto.getRandomValues(new Uint8Array(size)) },
-        defaults: {
-          nodeId: 1,
-          partitions: 2,
-          replicationFactor: 1,
-          partitionsMax: 1000,
-          topicDefaults,
-        },
-        shardsCount,
-        offsetsTopic: { configs: {} },
-      },
+    const startCount = directory.report.incarnation;
+    const controlPlane: ControlPlane = new ControlPlane(
+      singleNodeOptions({ log: consensus, clock, startCount, shardsCount, partitions: 2, topicDefaults }),
       {
         onAssignment: (number, assignment) => {
           shardSubsystems[assignment.shard]?.shard.assignments.assign(assignment, (results) => {
-            setImmediate(() => controller.assigned(number, assignment.shard, results));
+            setImmediate(() => controlPlane.assigned(number, assignment.shard, results));
           });
           duty.wakeSoon();
         },
         onRoles: () => undefined,
         onView: (change) => {
           watch.apply(change);
-          setImmediate(() => controller.viewApplied(change.version));
+          setImmediate(() => controlPlane.viewApplied(change.version));
         },
         onReady,
-        onOutgoing: () => undefined,
+        ...singleNodeEvents,
         onFatal: fatal,
       },
     );
+    const { commands } = controlPlane;
     this.thread = { config: config.value, memory, clock, duty, watch, gateway, shardSubsystems };
     const limits = { ...defaultSettings.limits, batchSizeMax };
     const routing = new Routing(
       watch,
       links.map((link) => new ShardCalls(link, { sizeMax: 8 << 20, countMax: 1000 })),
     );
-    const [deadlines, tails, missing] = [new Deadlines(clock), new Tails(), new MissingTopics(routing, controller, 1 << 20)];
+    const [deadlines, tails, missing] = [new Deadlines(clock), new Tails(), new MissingTopics(routing, commands, 1 << 20)];
     const node = {
       version: '0',
       uptimeMs: () => 1,
@@ -158,11 +148,11 @@ export class KafkaHarness implements Peer {
     this.operations = {
       routing,
       leaders: localLeaders(routing, deadlines, clock),
-      commands: controller,
+      commands,
       nodeCommands: { setLogLevel: async () => ok(undefined), listConnections: async () => ok([]) },
       missing,
       produce: newProduce({ routing, missing, node, deadlines, clock }, batchSizeMax),
-      groups: new Groups({ routing, commands: controller, coordinators: [] }),
+      groups: new Groups({ routing, commands, coordinators: [] }),
       fetch: new Fetch({
         tails,
         deadlines,
@@ -178,7 +168,7 @@ export class KafkaHarness implements Peer {
     };
     this.#closing.push(() => {
       deadlines.close();
-      controller.close();
+      controlPlane.close();
       for (const link of links) link.close();
       duty.stop();
       bell.close();
@@ -186,7 +176,7 @@ export class KafkaHarness implements Peer {
       directory.close();
       for (const { port } of [...thread.shards, ...thread.gateways].flatMap((end) => end.links)) port.close();
     });
-    controller.start(directory.report.incarnation);
+    controlPlane.start();
   }
 
   /** `options` are those of `millrace start`, without the leading dashes. */

@@ -13,6 +13,8 @@ export interface HealthMonitorPorts {
   readonly broadcast: (health: NodeHealth) => void;
 }
 
+const isolatedReason = "this node cannot reach a majority of the cluster's voters";
+
 /** Tracks the node's health: why writes are rejected, thread and disk usage, and the log level. Runs on the cluster thread. */
 export class HealthMonitor {
   readonly #ports: HealthMonitorPorts;
@@ -20,6 +22,7 @@ export class HealthMonitor {
   readonly #offlineReasons: string[] = [];
   #fullDisk: Failure | undefined;
   #isDraining = false;
+  #isIsolated = false;
   #space: DiskHeadroom = { freeSize: 0, totalSize: 0, headroomSize: 0 };
   /** The latest usage report of each thread. */
   readonly #usage = new Map<object, ThreadUsage>();
@@ -50,6 +53,13 @@ export class HealthMonitor {
     this.#fullDisk = rejection;
     if (rejection === undefined) this.#ports.log.info('disk space is available again; accepting produce requests');
     else this.#ports.log.warn({ reason: rejection.message }, 'rejecting produce requests');
+    this.broadcast();
+  }
+
+  setIsolated(isIsolated: boolean): void {
+    this.#isIsolated = isIsolated;
+    if (isIsolated) this.#ports.log.warn(`${isolatedReason}; leaders and topics cannot change until it can`);
+    else this.#ports.log.info('this node can reach the controller again');
     this.broadcast();
   }
 
@@ -89,9 +99,14 @@ export class HealthMonitor {
 
   broadcast(): void {
     const { rejection } = this;
-    const reasons = [this.#storageFailure?.message, this.#fullDisk?.message, this.#isDraining ? 'shutting down' : undefined];
+    const reasons = [
+      this.#storageFailure?.message,
+      this.#fullDisk?.message,
+      this.#isIsolated ? isolatedReason : undefined,
+      this.#isDraining ? 'shutting down' : undefined,
+    ];
     this.#ports.broadcast({
-      isReady: rejection === undefined && !this.#isDraining,
+      isReady: rejection === undefined && !this.#isIsolated && !this.#isDraining,
       reasons: reasons.filter((reason) => reason !== undefined),
       usage: [...this.#usage.values()].flatMap(({ topics }) => topics),
       groups: this.#groups,

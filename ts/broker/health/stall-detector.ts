@@ -28,12 +28,19 @@ export class StallDetector {
   readonly #clock: Clock;
   readonly #metricsBuffers: readonly MetricsBuffer[];
   readonly #log: Pick<Logger, 'error'>;
+  readonly #onChange: () => void;
   #threads: readonly Sample[] = [];
   #journalWrites: readonly Sample[] = [];
   #cancel: (() => void) | undefined;
 
-  /** `metricsBuffers` are the metrics buffers of all threads. */
-  constructor(clock: Clock, metricsBuffers: readonly MetricsBuffer[], log: Pick<Logger, 'error'>) {
+  /** `metricsBuffers` are the metrics buffers of all threads. `onChange` is called when `stalledShards` changes. */
+  constructor(
+    clock: Clock,
+    metricsBuffers: readonly MetricsBuffer[],
+    log: Pick<Logger, 'error'>,
+    onChange: () => void = () => undefined,
+  ) {
+    this.#onChange = onChange;
     this.#clock = clock;
     this.#metricsBuffers = metricsBuffers;
     this.#log = log;
@@ -48,7 +55,14 @@ export class StallDetector {
     this.#cancel?.();
   }
 
+  /** The shards whose thread or journal is stalled. Each thread hosts the shard with its own number. */
+  get stalledShards(): readonly number[] {
+    const isStalled = (sample: Sample | undefined) => (sample?.unchangedCount ?? 0) >= unchangedPollsMax;
+    return this.#threads.flatMap((sample, shard) => (isStalled(sample) || isStalled(this.#journalWrites[shard]) ? [shard] : []));
+  }
+
   #poll(): void {
+    const before = this.stalledShards.join();
     this.#cancel = this.#clock.after(intervalMs, () => this.#poll());
     this.#threads = updateSamples(this.#threads, valuesIn(this.#metricsBuffers, threadMetrics, 'wakes'));
     for (const thread of newlyStalled(this.#threads))
@@ -61,6 +75,7 @@ export class StallDetector {
     );
     for (const shard of newlyStalled(this.#journalWrites))
       this.#log.error({ shard }, 'journal write stalled; the disk is not responding and producers are blocked');
+    if (this.stalledShards.join() !== before) this.#onChange();
   }
 }
 

@@ -34,7 +34,7 @@ test.each([
   [['--io', 'mmap'], /must be one of auto, uring, fallback/],
   [['--profile', 'laptp'], /unknown hardware profile "laptp"; did you mean laptop\? \(use one of laptop, /],
   [['--profile', './none.json'], /none.json cannot be read/],
-  [['--peer', '127.0.0.1:1', '--quorum', '1@127.0.0.1:1,2@127.0.0.1:2'], /single nodes only/],
+  [['--peer', '127.0.0.1:1', '--quorum', '1@127.0.0.1:1,2@127.0.0.1:2'], /quorum must list 1, 3 or 5 nodes, not 2/],
   [['--config', '/does/not/exist.json'], /cannot read/],
 ])('rejects %s before starting anything', async (args, expectedMessage) => {
   expect(await run(...args)).toMatch(expectedMessage);

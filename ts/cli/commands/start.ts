@@ -54,7 +54,7 @@ function configOf({ config: path, ...given }: Readonly<Record<string, unknown>>,
   const entries = Object.entries(given).filter(([, value]) => value !== undefined);
   const flagValues = Object.fromEntries(entries.map(([name, value]) => [name, String(value)]));
   const config = withProfile({ ...settingSources(typeof path === 'string' ? path : undefined), options: flagValues }, terminal);
-  const conflict = settingsConflict(config) ?? findUnsupportedSetting(config) ?? insufficientMemoryError(config);
+  const conflict = settingsConflict(config) ?? insufficientMemoryError(config);
   if (conflict !== undefined) throw new UsageError(conflict);
   return config;
 }
@@ -73,11 +73,4 @@ function withProfile(sources: SettingSources, terminal: Terminal): BrokerConfig 
       `millrace: ${file} was measured on a different machine (${change}); run millrace tune to create a profile for this one\n`,
     );
   return { ...readSettings({ ...sources, profile: { name: file, settings: profile.settings } }), profile: file };
-}
-
-/** Detects settings that are valid but that this version would silently ignore. */
-function findUnsupportedSetting({ quorum }: BrokerConfig): string | undefined {
-  if (quorum !== undefined && quorum.length > 1)
-    return 'a quorum of several nodes is not supported: this version runs single nodes only';
-  return undefined;
 }

@@ -10,7 +10,7 @@ import type { ViewChange } from '../view.js';
 import { OfflinePartitionRetrier } from './offline-retrier.js';
 import { Outbox } from './outbox.js';
 import { PendingChanges } from './pending-changes.js';
-import { ViewPublisher } from './view-publisher.js';
+import { type QuorumStatus, ViewPublisher } from './view-publisher.js';
 
 export interface PublisherOptions extends NodeLayout {
   readonly clock: Clock;
@@ -82,9 +82,11 @@ export class MetadataPublisher {
     this.#pending.wait(number, topicId, done);
   }
 
-  /** Tells the gateways which node is the controller, or `noNode`. May be called before `start`. */
-  setController(nodeId: number): void {
-    this.#view.controllerId = nodeId;
+  /** Tells the gateways what this node knows from its own links. May be called before `start`. */
+  setQuorumStatus(status: QuorumStatus): void {
+    const { controllerId, deadNodes } = this.#view.quorumStatus;
+    if (status.controllerId === controllerId && status.deadNodes.join() === deadNodes.join()) return;
+    this.#view.quorumStatus = status;
     if (this.#isRunning) this.#view.publish(this.#image, []);
   }
 

@@ -13,9 +13,11 @@ import type { ViewChange, ViewedCluster, ViewedTopic } from '../view.js';
 /** The handle of a partition that this node does not lead, or that its shard has not opened. */
 const noHandle = -1;
 
+export type QuorumStatus = Pick<ViewedCluster, 'controllerId' | 'deadNodes'>;
+
 /** Builds and publishes view changes from the image, the shards' results and what the gateways have already been sent. */
 export class ViewPublisher {
-  controllerId = noNode;
+  quorumStatus: QuorumStatus = { controllerId: noNode, deadNodes: [] };
   readonly #layout: NodeLayout;
   readonly #onView: (change: ViewChange) => void;
   /** The shards' latest result for each partition. */
@@ -24,7 +26,7 @@ export class ViewPublisher {
   readonly #held = new Map<TopicId, Map<number, CompleteSettings>>();
   /** The names of the topics that the gateways know. */
   readonly #names = new Map<TopicId, string>();
-  #sent = { image: emptyImage, controllerId: noNode };
+  #sent = { image: emptyImage, quorumStatus: this.quorumStatus };
   #version = 0;
 
   constructor(layout: NodeLayout, onView: (change: ViewChange) => void) {
@@ -104,13 +106,13 @@ export class ViewPublisher {
   }
 
   #changedCluster(image: Image): ViewedCluster | undefined {
-    const { controllerId } = this;
+    const { quorumStatus } = this;
     const sent = this.#sent;
-    this.#sent = { image, controllerId };
+    this.#sent = { image, quorumStatus };
     const isSame = (['nodes', 'metadataVersion', 'topicDefaults'] as const).every((key) => image[key] === sent.image[key]);
-    if (isSame && controllerId === sent.controllerId) return undefined;
+    if (isSame && quorumStatus === sent.quorumStatus) return undefined;
     const { clusterId = '', metadataVersion, topicDefaults } = image;
-    return { clusterId, nodes: clusterNodesOf(image), controllerId, metadataVersion, topicDefaults };
+    return { clusterId, nodes: clusterNodesOf(image), ...quorumStatus, metadataVersion, topicDefaults };
   }
 
   /**

@@ -1,14 +1,26 @@
 import type { Result } from '../../model/result.js';
 import type { Failure } from '../../native/failure.js';
-import type { ConsensusReady, ConsensusState, LogEntry, LogPosition } from '../../native/raft.js';
+import type {
+  ConsensusMember,
+  ConsensusReady,
+  ConsensusState,
+  LogEntry,
+  LogPosition,
+  MemberChangeKind,
+} from '../../native/raft.js';
 
 /** The metadata log, as implemented by ts/native/raft.ts. Every call blocks until its result is durable. */
 export interface MetadataLog {
   state(): ConsensusState;
+  members(): readonly ConsensusMember[];
   snapshot(): LogEntry;
+  join(member: number): Failure | undefined;
   campaign(): Failure | undefined;
+  forgetLeader(): void;
+  transferLeadership(member: number): void;
   propose(content: Uint8Array): Result<LogPosition, Failure>;
-  step(message: Uint8Array): Failure | undefined;
+  proposeChange(kind: MemberChangeKind, member: number): Result<LogPosition, Failure>;
+  step(from: number, message: Uint8Array): Failure | undefined;
   tick(): Failure | undefined;
   processReady(): Result<ConsensusReady, Failure>;
   compact(index: number, content: Uint8Array): Failure | undefined;
@@ -21,21 +33,22 @@ export interface RaftEvents {
   replace(content: Uint8Array): void;
   /** Applies the next committed entry, in log order. */
   apply(content: Uint8Array): void;
-  /** Sends a Raft message to another node. */
+  /** Returns a snapshot of everything applied. */
+  takeSnapshot(): Uint8Array;
+  /** Sends a Raft message to another member. */
   send(to: number, message: Uint8Array): void;
+  /** Entries were applied, or the leader has changed. Unlike the other events, it may call back into the host. */
+  onProgress(): void;
   /** The journal has failed or the log is invalid, and the node must exit. */
   fail(failure: Failure): void;
 }
 
-/**
- * The outcome of a proposal. `lost`: another leader's entry took its index. `unknown`: the journal failed, and the outcome
- * is known only after a restart.
- */
-export type ProposalOutcome = 'committed' | 'lost' | 'unknown';
+/** The outcome of a proposal. `unknown`: this node stopped leading or its journal failed, and the entry may still commit. */
+export type ProposalOutcome = 'committed' | 'unknown';
 
 interface Proposal {
   readonly position: LogPosition;
-  readonly onOutcome: (onOutcome: ProposalOutcome) => void;
+  readonly onOutcome: (outcome: ProposalOutcome) => void;
 }
 
 /**
@@ -46,101 +59,108 @@ const journalGrowthMax = 2 ** 20;
 
 /**
  * Drives the Raft consensus engine. This is the only part of the control plane that touches the disk. Runs on the cluster
- * thread and is owned by the Controller. Not reentrant: its callbacks must not call back into it.
+ * thread. Every method that changes Raft's state also persists it, sends the resulting messages and applies what has
+ * been committed, before it returns.
  */
 export class RaftHost {
   readonly #log: MetadataLog;
   readonly #events: RaftEvents;
   readonly #proposals: Proposal[] = [];
-  #applied = 0;
-  #hasFailed = false;
+  #state: ConsensusState;
+  #members: readonly ConsensusMember[];
+  #applied: LogPosition = { index: 0, quorumEpoch: 0 };
+  #isProcessing = false;
+  #hasMoreToProcess = false;
+  #isStopped = false;
   #hasCommitMarker = true;
 
   constructor(log: MetadataLog, events: RaftEvents) {
     this.#log = log;
     this.#events = events;
+    this.#state = log.state();
+    this.#members = log.members();
   }
 
-  /** Delivers the snapshot and then all entries known to be committed. In a single-node quorum, this node becomes leader. */
-  start(isSingleNode: boolean): void {
-    const { index, content } = this.#log.snapshot();
-    this.#applied = index;
-    this.#events.replace(content);
-    if (isSingleNode) this.#check(this.#log.campaign());
-    this.processReady();
+  /** Delivers the snapshot, and then all entries known to be committed. */
+  start(): void {
+    this.#restore(this.#log.snapshot());
+    this.#process();
   }
 
-  get isLeader(): boolean {
-    return !this.#hasFailed && this.#log.state().isLeader;
+  get state(): ConsensusState {
+    return this.#state;
+  }
+
+  /** The members as of the last applied entry. Their log ends are current only in the result of `progress`. */
+  get members(): readonly ConsensusMember[] {
+    return this.#members;
+  }
+
+  progress(): readonly ConsensusMember[] {
+    return this.#log.members();
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped;
+  }
+
+  get appliedIndex(): number {
+    return this.#applied.index;
   }
 
   /**
-   * Proposes an entry. The next `ready` makes it durable, and a `ready` reports the outcome to the callback. If a failure
-   * is returned, nothing was proposed.
+   * Whether this node may decide commands. A new leader may not until it has applied an entry of its own term: entries of
+   * its predecessor can still commit before that one, and a decision made without them could contradict them.
    */
-  propose(content: Uint8Array, onOutcome: (onOutcome: ProposalOutcome) => void): Failure | undefined {
-    const placed = this.#log.propose(content);
-    if (!placed.ok) return placed.error;
-    this.#proposals.push({ position: placed.value, onOutcome });
-    return undefined;
+  get isActiveLeader(): boolean {
+    return !this.#isStopped && this.#state.isLeader && this.#applied.quorumEpoch === this.#state.quorumEpoch;
   }
 
-  /** Handles a Raft message from another node. */
-  step(message: Uint8Array): void {
-    if (this.#hasFailed) return;
-    // Ignore a malformed message. Only I/O errors are fatal.
-    const failure = this.#log.step(message);
-    if (failure?.code === 'io') this.#check(failure);
-    this.processReady();
+  /** Whether the log has never held a record, so that this node can found a cluster or join any. */
+  get isBlank(): boolean {
+    return this.#state.lastIndex <= 1 && this.#state.snapshotSize === 0;
+  }
+
+  /** Takes on the member ID that the controller has issued. */
+  join(member: number): void {
+    if (this.isBlank) this.#applied = { index: 0, quorumEpoch: 0 };
+    this.#run(() => this.#log.join(member));
+    this.#members = this.#log.members();
+  }
+
+  campaign(): void {
+    this.#run(() => this.#log.campaign());
+  }
+
+  forgetLeader(): void {
+    this.#run(() => void this.#log.forgetLeader());
+  }
+
+  transferLeadership(member: number): void {
+    this.#run(() => void this.#log.transferLeadership(member));
   }
 
   /** Advances Raft's logical clock by one tick. */
   tick(): void {
-    if (this.#hasFailed) return;
-    this.#check(this.#log.tick());
-    this.processReady();
+    this.#run(() => this.#log.tick());
   }
 
-  processReady(): void {
-    if (this.#hasFailed) return;
-    const ready = this.#log.processReady();
-    if (!ready.ok) {
-      this.#fail(ready.error);
-      return;
-    }
-    const { snapshot, committed, outgoing } = ready.value;
-    if (committed.length > 0 || snapshot !== undefined) this.#hasCommitMarker = false;
-    for (const { to, message } of outgoing) this.#events.send(to, message);
-    if (snapshot !== undefined) {
-      this.#applied = snapshot.index;
-      this.#events.replace(snapshot.content);
-      // The snapshot may or may not include the pending proposals, and there is no way to tell.
-      for (const { onOutcome } of this.#proposals.splice(0)) onOutcome('unknown');
-    }
-    for (const entry of committed) this.#commit(entry);
+  /** Proposes an entry. If a failure is returned, nothing was proposed and `onOutcome` is not called. */
+  propose(content: Uint8Array, onOutcome: Proposal['onOutcome']): Failure | undefined {
+    return this.#track(this.#log.propose(content), onOutcome);
   }
 
-  #commit({ index, quorumEpoch, content }: LogEntry): void {
-    this.#applied = index;
-    if (content.length > 0) this.#events.apply(content);
-    while ((this.#proposals[0]?.position.index ?? Number.POSITIVE_INFINITY) <= index) {
-      const proposal = this.#proposals.shift();
-      proposal?.onOutcome(
-        proposal.position.index === index && proposal.position.quorumEpoch === quorumEpoch ? 'committed' : 'lost',
-      );
-    }
+  /** Like `propose`, for a change to the members. */
+  proposeChange(kind: MemberChangeKind, member: number, onOutcome: Proposal['onOutcome']): Failure | undefined {
+    return this.#track(this.#log.proposeChange(kind, member), onOutcome);
   }
 
-  /** Whether the journal has grown enough to be compacted. */
-  get needsCompaction(): boolean {
-    if (this.#hasFailed) return false;
-    const { journalSize, snapshotSize, snapshotIndex } = this.#log.state();
-    return this.#applied > snapshotIndex && journalSize > journalGrowthMax + 4 * snapshotSize;
-  }
-
-  /** Compacts the journal. `content` is a snapshot of the current image. */
-  compact(content: Uint8Array): void {
-    if (!this.#hasFailed) this.#check(this.#log.compact(this.#applied, content));
+  /** Handles a Raft message from another member. Returns why it was not accepted, if it was not. */
+  step(from: number, message: Uint8Array): Failure | undefined {
+    if (this.#isStopped) return undefined;
+    const failure = this.#log.step(from, message);
+    this.#process();
+    return failure;
   }
 
   get hasCommitMarker(): boolean {
@@ -149,25 +169,94 @@ export class RaftHost {
 
   /** Writes the journal's commit marker. Called once each time commands pause. */
   writeCommitMarker(): void {
-    if (this.#hasFailed || this.#hasCommitMarker) return;
+    if (this.#isStopped || this.#hasCommitMarker) return;
     this.#hasCommitMarker = true;
     this.#check(this.#log.writeCommitMarker());
   }
 
   close(): void {
-    for (const { onOutcome } of this.#proposals.splice(0)) onOutcome('unknown');
+    const wasStopped = this.#isStopped;
+    this.stop();
     const failure = this.#log.close();
-    if (!this.#hasFailed) this.#check(failure);
+    if (failure !== undefined && !wasStopped) this.#events.fail(failure);
+  }
+
+  #run(action: () => Failure | undefined): void {
+    if (this.#isStopped) return;
+    this.#check(action());
+    this.#process();
+  }
+
+  #track(placed: Result<LogPosition, Failure>, onOutcome: Proposal['onOutcome']): Failure | undefined {
+    if (!placed.ok) return placed.error;
+    this.#proposals.push({ position: placed.value, onOutcome });
+    this.#process();
+    return undefined;
+  }
+
+  /** A call from inside an event is deferred until the current round ends, so that entries are applied in order. */
+  #process(): void {
+    this.#hasMoreToProcess = true;
+    if (this.#isProcessing) return;
+    this.#isProcessing = true;
+    while (this.#hasMoreToProcess && !this.#isStopped) {
+      this.#hasMoreToProcess = false;
+      const ready = this.#log.processReady();
+      if (ready.ok) this.#handle(ready.value);
+      else this.#check(ready.error);
+    }
+    this.#isProcessing = false;
+  }
+
+  #handle({ snapshot, committed, outgoing }: ConsensusReady): void {
+    const before = this.#state;
+    const hasEntries = committed.length > 0 || snapshot !== undefined;
+    this.#state = this.#log.state();
+    if (hasEntries) this.#members = this.#log.members();
+    if (hasEntries || this.#state.lastIndex !== before.lastIndex) this.#hasCommitMarker = false;
+    for (const { to, message } of outgoing) this.#events.send(to, message);
+    if (snapshot !== undefined) this.#restore(snapshot);
+    for (const entry of committed) this.#commit(entry);
+    const { isLeader, leader, quorumEpoch } = this.#state;
+    if (!isLeader || quorumEpoch !== before.quorumEpoch) this.#abandonProposals();
+    if (hasEntries) this.#compactIfDue();
+    if (!this.#isStopped && (hasEntries || leader !== before.leader)) this.#events.onProgress();
+  }
+
+  #restore({ index, quorumEpoch, content }: LogEntry): void {
+    this.#applied = { index, quorumEpoch };
+    this.#events.replace(content);
+  }
+
+  #commit({ index, quorumEpoch, content }: LogEntry): void {
+    if (this.#isStopped) return;
+    this.#applied = { index, quorumEpoch };
+    if (content.length > 0) this.#events.apply(content);
+    const [first] = this.#proposals;
+    if (first?.position.index === index && first.position.quorumEpoch === quorumEpoch)
+      this.#proposals.shift()?.onOutcome('committed');
+  }
+
+  #abandonProposals(): void {
+    for (const { onOutcome } of this.#proposals.splice(0)) onOutcome('unknown');
+  }
+
+  #compactIfDue(): void {
+    const { journalSize, snapshotSize, snapshotIndex, hasOutdatedSnapshot } = this.#state;
+    const isDue = hasOutdatedSnapshot || journalSize > journalGrowthMax + 4 * snapshotSize;
+    if (!isDue || this.#isStopped || this.#applied.index <= snapshotIndex) return;
+    this.#check(this.#log.compact(this.#applied.index, this.#events.takeSnapshot()));
+  }
+
+  /** Stops applying and proposing, for good. The log stays open until `close`. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#abandonProposals();
   }
 
   #check(failure: Failure | undefined): void {
-    if (failure !== undefined) this.#fail(failure);
-  }
-
-  #fail(failure: Failure): void {
-    if (this.#hasFailed) return;
-    this.#hasFailed = true;
-    for (const { onOutcome } of this.#proposals.splice(0)) onOutcome('unknown');
+    if (failure === undefined || this.#isStopped) return;
+    this.stop();
     this.#events.fail(failure);
   }
 }

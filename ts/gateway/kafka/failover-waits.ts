@@ -67,8 +67,8 @@ function membershipOf(view: ClusterView): string {
   return `${view.controllerId} ${[...deadNodesIn(view)]}`;
 }
 
-function deadNodesIn({ nodes }: ClusterView): ReadonlySet<number> {
-  return new Set(nodes.filter(({ state }) => state === 'fenced').map(({ nodeId }) => nodeId));
+function deadNodesIn({ nodes, deadNodes }: ClusterView): ReadonlySet<number> {
+  return new Set([...deadNodes, ...nodes.filter(({ state }) => state === 'fenced').map(({ nodeId }) => nodeId)]);
 }
 
 function isSettled(view: ClusterView, routesIn: Wait['routesIn']): boolean {

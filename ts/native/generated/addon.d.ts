@@ -128,7 +128,13 @@ export interface BindingConsensus {
   snapshot(): LogEntry | null
   campaign(): Failure | null
   propose(content: Uint8Array): LogPosition | Failure
-  step(message: Uint8Array): Failure | null
+  proposeChange(kind: MemberChangeKind, member: number): LogPosition | Failure
+  /** The voters and then the learners, each in order of their member ids. */
+  members(): ReadonlyArray<ConsensusMember>
+  join(member: number): Failure | null
+  forgetLeader(): void
+  transferLeadership(member: number): void
+  step(from: number, message: Uint8Array): Failure | null
   tick(): Failure | null
   processReady(): ConsensusReady | Failure
   compact(index: number, content: Uint8Array): Failure | null
@@ -679,6 +685,14 @@ export interface ConnectionTraffic {
   readonly blockedMs: number
 }
 
+/** One member of the quorum, as of the last delivered entry. */
+export interface ConsensusMember {
+  readonly member: number
+  readonly isVoter: boolean
+  /** On the leader, the index of the last entry that the member is known to have stored. */
+  readonly logEnd: number
+}
+
 export interface ConsensusReady {
   /** If present, replaces all state delivered so far and must be applied before `committed`. */
   readonly snapshot?: LogEntry
@@ -687,8 +701,9 @@ export interface ConsensusReady {
 }
 
 export interface ConsensusState {
-  readonly node: number
-  /** The leader's node id, or 0 if no leader is known. */
+  /** This node's member id. */
+  readonly member: number
+  /** The leader's member id, or 0 if no leader is known. */
   readonly leader: number
   readonly isLeader: boolean
   readonly quorumEpoch: number
@@ -697,6 +712,8 @@ export interface ConsensusState {
   readonly snapshotIndex: number
   readonly snapshotSize: number
   readonly journalSize: number
+  /** The members have changed since the snapshot. A new member can only start from a snapshot that lists it. */
+  readonly hasOutdatedSnapshot: boolean
 }
 
 /** A partition whose new batches the fast path is to push to subscribers. */
@@ -746,6 +763,7 @@ export type FailureCode =
   | 'offline'
   | 'busy'
   | 'not-leader'
+  | 'log-went-back'
   | 'out-of-range'
   | 'leader-epoch-used'
   | 'closed'
@@ -795,7 +813,7 @@ export interface Listener {
 export interface LogEntry {
   readonly index: number
   readonly quorumEpoch: number
-  /** Encoded metadata records. Empty for the first entry of a new leader. */
+  /** Encoded metadata records. Empty for the first entry of a new leader, and for a member change. */
   readonly content: Uint8Array
 }
 
@@ -821,6 +839,11 @@ export interface LogTuning {
   /** Time after which a shard with new data starts a checkpoint, unless the amount of data has triggered one sooner. */
   readonly checkpointIntervalMs?: number
 }
+
+export type MemberChangeKind =
+  | 'add-learner'
+  | 'promote'
+  | 'remove';
 
 /** Per-connection limits for WebSocket clients. */
 export interface MessageLimits {
@@ -925,6 +948,8 @@ export interface RecoveryReport {
   readonly damaged: ReadonlyArray<string>
   /** Number of times the directory has been opened. Used as the leader epoch of appends made without a broker. */
   readonly incarnation: number
+  /** The random id that the directory got when it was created, as 32 hexadecimal digits. */
+  readonly directoryId: string
   readonly io: 'uring' | 'fallback'
   /** Why "auto" did not choose io_uring, or empty. */
   readonly whyNotUring: string

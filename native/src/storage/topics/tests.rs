@@ -191,7 +191,7 @@ fn a_directory_can_only_be_opened_by_the_node_that_claimed_it() {
     reopened.ensure(&mut io, "b", 1, &buffered(), [2; 16]).expect("created");
     let mut own = open_as(Some(7)).expect("opens for the owning node");
     assert_eq!(listed(&own), listed(&reopened));
-    assert_eq!(own.take_consensus().map(|consensus| consensus.state().node), Some(7));
+    assert_eq!(own.take_consensus().map(|consensus| consensus.state().member), Some(7));
     assert!(
         matches!(own.ensure(&mut io, "c", 1, &buffered(), [3; 16]), Err(OpenError::Rejected(_))),
         "the log was handed to the broker"
@@ -311,8 +311,8 @@ fn in_a_multi_node_cluster_a_deletion_applies_only_once_it_is_committed() {
     let catalog_at = |commit: u64| {
         let log = [
             EngineRecord::Snapshot(Snapshot { index: 1, term: 1, voters: vec![1, 2, 3], learners: vec![], content: vec![] }),
-            EngineRecord::Entry(LogEntry { index: 2, term: 1, content: content(&created) }),
-            EngineRecord::Entry(LogEntry { index: 3, term: 1, content: content(&TopicRecord::Deleted { id }) }),
+            EngineRecord::Entry(LogEntry { index: 2, term: 1, content: content(&created), change: None }),
+            EngineRecord::Entry(LogEntry { index: 3, term: 1, content: content(&TopicRecord::Deleted { id }), change: None }),
             EngineRecord::HardState(HardState { term: 1, vote: 0, commit }),
         ];
         let stored = StoredLog::from_records(&log.map(|record| record.encode())).expect("sound");

@@ -2,7 +2,7 @@
 //! log is opened and appended to.
 
 use super::{seed, Seed};
-use crate::consensus::{Consensus, EngineRecord, HardState, LogEntry, Snapshot, StoredLog};
+use crate::consensus::{Consensus, EngineRecord, HardState, LogEntry, MemberChange, MemberChangeKind, Snapshot, StoredLog};
 use crate::io::disk::sim::{SimDisk, SimIo};
 use crate::io::disk::task::block_on;
 use crate::storage::journal::metadata::{decode_records, encode_records, MetadataJournal, Record};
@@ -50,7 +50,7 @@ fn check_log(records: &[Record]) {
     consensus.campaign().expect("heard");
     let term = consensus.state().term;
     consensus.process_ready(&mut io).expect("durable");
-    if consensus.state().is_leader {
+    if consensus.state().is_leader && consensus.stored().is_standalone() {
         let content = encode_records(&[Record { kind: 99, bytes: vec![1] }]);
         let proposed_at = consensus.propose(content).expect("the node is the leader");
         let output = consensus.process_ready(&mut io).expect("durable");
@@ -86,12 +86,15 @@ pub fn seeds() -> Vec<Seed> {
             content: content(std::slice::from_ref(&created)),
         })
     };
-    let entry = |index, term, content| EngineRecord::Entry(LogEntry { index, term, content });
+    let entry = |index, term, content| EngineRecord::Entry(LogEntry { index, term, content, change: None });
+    let promotion = Some(MemberChange { kind: MemberChangeKind::Promote, member: 9 });
+    let promote = EngineRecord::Entry(LogEntry { index: 8, term: 2, content: Vec::new(), change: promotion });
     let hard = |term, commit| EngineRecord::HardState(HardState { term, vote: 1, commit });
     let log = |records: &[EngineRecord]| encode_records(&records.iter().map(EngineRecord::encode).collect::<Vec<Record>>());
     vec![
         seed("bare", content(&[created.clone(), changes[0].clone()])),
         seed("snapshot", log(&[snapshot(&[1]), hard(2, 7)])),
+        seed("members", log(&[snapshot(&[1]), hard(2, 7), EngineRecord::OwnMember(9), promote])),
         seed("entries", log(&[snapshot(&[1]), hard(3, 7), entry(8, 3, Vec::new()), entry(9, 3, content(&changes))])),
         seed(
             "overwritten",

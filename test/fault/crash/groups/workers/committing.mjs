@@ -14,7 +14,7 @@ const { Reader } = await import(`${dist}wire/kafka/reader.js`);
 const [data = '', first = '0', deadRecordsMax = '1'] = process.argv.slice(2);
 const options = { 'offsets.topic.num.partitions': '2', 'offsets.topic.segment.bytes': '1MiB', journal: '2MiB' };
 const broker = await Broker.start(data, { options, deadRecordsMax: Number(deadRecordsMax) });
-await broker.controller.createTopic({ name: 'orders', partitions: 4, configs: {} }, false);
+await broker.controlPlane.commands.createTopic({ name: 'orders', partitions: 4, configs: {} }, false);
 
 /** @param {string} groupId @param {number} partition @param {number} offset @returns {Promise<number>} */
 async function commit(groupId, partition, offset) {

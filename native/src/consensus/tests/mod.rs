@@ -1,8 +1,9 @@
+mod membership;
+
 use super::*;
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimDisk, SimIo};
 use crate::storage::journal::metadata::encode_records;
 use proptest::prelude::*;
-use raft::eraftpb::MessageType;
 
 const OWNER: Option<u64> = Some(3);
 
@@ -53,7 +54,7 @@ fn single_voter_commits_a_proposal_immediately() {
     let first = consensus.propose(content(1)).expect("the node is the leader");
     let second = consensus.propose(content(2)).expect("the node is the leader");
     let output = consensus.process_ready(&mut io).expect("durable");
-    let entry_at = |(index, term), number| LogEntry { index, term, content: content(number) };
+    let entry_at = |(index, term), number| LogEntry { index, term, content: content(number), change: None };
     assert_eq!(output.committed[1..], [entry_at(first, 1), entry_at(second, 2)]);
     assert_eq!(output.committed[0].content, Vec::<u8>::new());
     assert_eq!((output.snapshot, output.outgoing), (None, vec![]));
@@ -155,7 +156,11 @@ fn hard(term: u64, commit: u64) -> EngineRecord {
 }
 
 fn entry(index: u64, term: u64) -> EngineRecord {
-    EngineRecord::Entry(LogEntry { index, term, content: content(9) })
+    EngineRecord::Entry(LogEntry { index, term, content: content(9), change: None })
+}
+
+fn change(index: u64, kind: MemberChangeKind, member: u64) -> EngineRecord {
+    EngineRecord::Entry(LogEntry { index, term: 2, content: Vec::new(), change: Some(MemberChange { kind, member }) })
 }
 
 #[test]
@@ -174,6 +179,10 @@ fn rejects_an_inconsistent_log() {
         vec![snapshot(&[3]), hard(2, 3)],
         vec![snapshot(&[3]), hard(2, 5)],
         vec![snapshot(&[3]), hard(1 << 60, 4)],
+        vec![snapshot(&[3]), change(5, MemberChangeKind::Remove, 3)],
+        vec![snapshot(&[3]), change(5, MemberChangeKind::Promote, 4)],
+        vec![snapshot(&[3]), EngineRecord::OwnMember(1 << 32)],
+        vec![EngineRecord::Snapshot(Snapshot::default())],
     ];
     let stored =
         |records: &[EngineRecord]| StoredLog::from_records(&records.iter().map(EngineRecord::encode).collect::<Vec<Record>>());
@@ -181,7 +190,7 @@ fn rejects_an_inconsistent_log() {
     for records in wrong {
         assert!(stored(&records).is_err(), "{records:?}");
     }
-    for (kind, size) in [(256, 3), (259, 0), (1, 20)] {
+    for (kind, size) in [(256, 3), (259, 0), (261, 0), (1, 20)] {
         let mut records: Vec<Record> = baseline.iter().map(EngineRecord::encode).collect();
         records.push(Record { kind, bytes: vec![0; size] });
         assert!(StoredLog::from_records(&records).is_err(), "{kind}");
@@ -229,7 +238,7 @@ fn three_nodes_agree_and_a_lagging_node_receives_a_snapshot() {
     disks[2].restart(7);
     let reopened = Consensus::open(&mut SimIo::new(&disks[2]), directory(), false, Some(3)).expect("whole");
     assert_eq!(reopened.stored().snapshot.content, seen[0]);
-    assert_eq!(nodes[1].step(b"\xff\xff"), Err(ConsensusError::Malformed));
+    assert_eq!(nodes[1].step(1, b"\xff\xff"), Err(ConsensusError::Malformed));
 }
 
 fn member(disk: &SimDisk, id: u64) -> Consensus {
@@ -257,7 +266,7 @@ fn deliver_messages(nodes: &mut [Consensus], ios: &mut [SimIo], disks: &[SimDisk
             }
             for Outgoing { to, message } in output.outgoing {
                 if let Some(target) = reachable.iter().find(|target| **target as u64 + 1 == to) {
-                    nodes[*target].step(&message).expect("a message");
+                    nodes[*target].step(at as u64 + 1, &message).expect("a message");
                     is_quiet = false;
                 }
             }
@@ -357,7 +366,9 @@ fn engine_records_match_the_golden_bytes() {
     let records = [
         EngineRecord::Snapshot(Snapshot { index: 7, term: 2, voters: vec![1, 2], learners: vec![9], content: content(1) }),
         EngineRecord::HardState(HardState { term: 3, vote: 1, commit: 7 }),
-        EngineRecord::Entry(LogEntry { index: 8, term: 3, content: content(2) }),
+        EngineRecord::Entry(LogEntry { index: 8, term: 3, content: content(2), change: None }),
+        change(9, MemberChangeKind::Promote, 9),
+        EngineRecord::OwnMember(9),
     ];
     let lines = records.map(|record| {
         let bytes = encode_records(&[record.encode()]);

@@ -1,14 +1,15 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { HostedPartition, ShardAssignment } from '../../model/assignment.js';
-import type { ExitReason } from '../../model/exit-codes.js';
-import type { Clock } from '../../model/ports.js';
-import { failed, ok } from '../../model/result.js';
-import type { LogEntry } from '../../native/raft.js';
-import { encodeRecords } from '../metadata/records/record.js';
-import type { MetadataLog } from '../raft/host.js';
-import { View, type ViewChange } from '../view.js';
-import { Controller, type ControllerEvents, type ControllerOptions } from './controller.js';
+import type { HostedPartition, ShardAssignment } from '../model/assignment.js';
+import type { ExitReason } from '../model/exit-codes.js';
+import type { Clock } from '../model/ports.js';
+import { failed, ok } from '../model/result.js';
+import type { LogEntry } from '../native/raft.js';
+import { ControlPlane, type ControlPlaneEvents, type ControlPlaneOptions } from './control-plane.js';
+import { encodeRecords } from './metadata/records/record.js';
+import type { MetadataLog } from './raft/host.js';
+import { singleNodeEvents, singleNodeOptions } from './single-node.fixture.js';
+import { View, type ViewChange } from './view.js';
 
 /** A clock that the test advances manually. */
 class TestClock implements Clock {
@@ -55,6 +56,10 @@ class TestDisk {
   rewrites = 0;
 }
 
+function notAlone(): never {
+  throw new Error('a node that runs alone has no other members');
+}
+
 /** A fake single-node consensus engine. Like the real one, it makes a proposal durable in the same tick. */
 class TestLog implements MetadataLog {
   readonly #disk: TestDisk;
@@ -80,7 +85,15 @@ class TestLog implements MetadataLog {
       snapshotIndex: snapshot.index,
       snapshotSize: snapshot.content.length,
     };
-    return { ...log, node: 1, leader: 1, isLeader: this.#isLeader, quorumEpoch, journalSize: size };
+    return {
+      ...log,
+      member: 1,
+      leader: this.#isLeader ? 1 : 0,
+      hasOutdatedSnapshot: false,
+      isLeader: this.#isLeader,
+      quorumEpoch,
+      journalSize: size,
+    };
   }
 
   snapshot() {
@@ -99,6 +112,15 @@ class TestLog implements MetadataLog {
     this.#proposed.push(content);
     return ok({ index: this.#last + this.#proposed.length, quorumEpoch: this.#disk.quorumEpoch });
   }
+
+  members() {
+    return [{ member: 1, isVoter: true, logEnd: this.#last }];
+  }
+
+  join = notAlone;
+  forgetLeader = notAlone;
+  transferLeadership = notAlone;
+  proposeChange = notAlone;
 
   step() {
     return undefined;
@@ -154,33 +176,23 @@ class Node {
   readonly clock = new TestClock();
   readonly recorded: RecordedEvents = { assignments: [], views: [], fatal: [], ready: 0 };
   readonly view = new View({ nodeId: 1, autoCreateTopics: true });
-  readonly controller: Controller;
+  readonly controlPlane: ControlPlane;
   readonly hosted = new Map<string, HostedPartition>();
   #handle = 0;
 
-  constructor(disk: TestDisk, options: Partial<ControllerOptions> = {}) {
-    const events: ControllerEvents = {
+  constructor(disk: TestDisk, startCount: number, options: Partial<ControlPlaneOptions> = {}) {
+    const events: ControlPlaneEvents = {
       onAssignment: (number, assignment) => this.recorded.assignments.push({ number, assignment }),
       onRoles: () => undefined,
       onView: (change) => this.recorded.views.push(change),
       onReady: () => {
         this.recorded.ready += 1;
       },
-      onOutgoing: () => undefined,
+      ...singleNodeEvents,
       onFatal: (reason, message) => this.recorded.fatal.push([reason, message]),
     };
-    const defaults = {
-      nodeId: 1,
-      partitions: 3,
-      replicationFactor: 1,
-      partitionsMax: 1000,
-      topicDefaults: {},
-    };
-    const random = { bytes: (size: number) => crypto.getRandomValues(new Uint8Array(size)) };
-    this.controller = new Controller(
-      { log: new TestLog(disk), clock: this.clock, random, defaults, shardsCount, offsetsTopic: { configs: {} }, ...options },
-      events,
-    );
+    const node = { log: new TestLog(disk), clock: this.clock, startCount, shardsCount, partitions: 3 };
+    this.controlPlane = new ControlPlane({ ...singleNodeOptions(node), ...options }, events);
   }
 
   /** Makes the shards and gateways apply and acknowledge everything sent to them. */
@@ -192,18 +204,18 @@ class Node {
       for (const partition of assignment.host) this.hosted.set(`${partition.topicId}/${partition.partition}`, partition);
       for (const { topicId, partition } of assignment.remove) this.hosted.delete(`${topicId}/${partition}`);
       const results = assignment.host.map(({ topicId, partition }) => ({ topicId, partition, handle: this.#handle++ }));
-      this.controller.assigned(number, assignment.shard, results);
+      this.controlPlane.assigned(number, assignment.shard, results);
     }
     for (const change of this.recorded.views.splice(0)) {
       this.view.apply(change);
-      this.controller.viewApplied(change.version);
+      this.controlPlane.viewApplied(change.version);
     }
   }
 }
 
-function started(disk: TestDisk, startCount: number, options: Partial<ControllerOptions> = {}): Node {
-  const node = new Node(disk, options);
-  node.controller.start(startCount);
+function started(disk: TestDisk, startCount: number, options: Partial<ControlPlaneOptions> = {}): Node {
+  const node = new Node(disk, startCount, options);
+  node.controlPlane.start();
   node.settle();
   return node;
 }
@@ -219,7 +231,7 @@ test('createTopic resolves only after the shards host the topic and the gateways
   const node = started(new TestDisk(), 5);
   expect(node.recorded.ready).toBe(1);
   let isResolved = false;
-  const pending = node.controller.createTopic(topic('a'), false).then((result) => {
+  const pending = node.controlPlane.commands.createTopic(topic('a'), false).then((result) => {
     isResolved = true;
     return result;
   });
@@ -230,7 +242,7 @@ test('createTopic resolves only after the shards host the topic and the gateways
     await Promise.resolve();
     expect(node.recorded.views).toHaveLength(0);
     const hosted = assignment.host.map(({ topicId, partition }) => ({ topicId, partition, handle: 10 + partition }));
-    node.controller.assigned(number, assignment.shard, hosted);
+    node.controlPlane.assigned(number, assignment.shard, hosted);
   }
   expect(node.recorded.views).toHaveLength(1);
   await Promise.resolve();
@@ -252,11 +264,11 @@ test('concurrent commands share one log entry, and each sees the effects of thos
   const node = started(disk, 1);
   const before = disk.entries.length;
   const results = Promise.all([
-    node.controller.createTopic(topic('a'), false),
-    node.controller.createTopic(topic('a'), false),
-    node.controller.addPartitions('a', 5, false),
-    node.controller.alterTopic('a', { set: { durability: 'buffered' }, reset: [] }, false),
-    node.controller.deleteTopic('b'),
+    node.controlPlane.commands.createTopic(topic('a'), false),
+    node.controlPlane.commands.createTopic(topic('a'), false),
+    node.controlPlane.commands.addPartitions('a', 5, false),
+    node.controlPlane.commands.alterTopic('a', { set: { durability: 'buffered' }, reset: [] }, false),
+    node.controlPlane.commands.deleteTopic('b'),
   ]);
   const [created, again, grown, altered, deleted] = await settleAndAwait(node, results);
   expect(disk.entries.length).toBe(before + 1);
@@ -269,25 +281,25 @@ test('concurrent commands share one log entry, and each sees the effects of thos
 
 test('a deleted topic leaves the view before shards remove it, and the delete resolves after they have', async () => {
   const node = started(new TestDisk(), 1);
-  const created = await settleAndAwait(node, node.controller.createTopic(topic('a'), false));
-  const pending = node.controller.deleteTopic('a');
+  const created = await settleAndAwait(node, node.controlPlane.commands.createTopic(topic('a'), false));
+  const pending = node.controlPlane.commands.deleteTopic('a');
   node.clock.advance(1);
   expect(node.recorded.views.map(({ removed }) => removed.map(({ name }) => name))).toEqual([['a']]);
   expect(node.recorded.assignments.flatMap(({ assignment }) => assignment.remove)).toHaveLength(3);
   expect(await settleAndAwait(node, pending)).toEqual({ ok: true, value: created.ok && created.value.topicId });
   expect([node.view.topic('a'), node.hosted.size]).toEqual([undefined, 0]);
-  const again = await settleAndAwait(node, node.controller.createTopic(topic('a'), false));
+  const again = await settleAndAwait(node, node.controlPlane.commands.createTopic(topic('a'), false));
   expect(again.ok && again.value.topicId).not.toBe(created.ok && created.value.topicId);
   expect(node.view.topic('a')?.topicId).toBe(again.ok && again.value.topicId);
 });
 
 test('sends each shard one assignment at a time, in log order', async () => {
   const node = started(new TestDisk(), 1);
-  const first = node.controller.createTopic({ ...topic('a'), partitions: 8 }, false);
+  const first = node.controlPlane.commands.createTopic({ ...topic('a'), partitions: 8 }, false);
   node.clock.advance(1);
-  const second = node.controller.alterTopic('a', { set: { durability: 'buffered' }, reset: [] }, false);
+  const second = node.controlPlane.commands.alterTopic('a', { set: { durability: 'buffered' }, reset: [] }, false);
   node.clock.advance(1);
-  const third = node.controller.deleteTopic('a');
+  const third = node.controlPlane.commands.deleteTopic('a');
   node.clock.advance(1);
   expect(node.recorded.assignments.map(({ assignment }) => assignment.shard)).toEqual([0, 1]);
   expect(node.recorded.assignments.every(({ assignment }) => assignment.host[0]?.settings.durability === 'fsync')).toBe(true);
@@ -301,24 +313,30 @@ test('validateOnly changes nothing and fails like the real request', async () =>
   const disk = new TestDisk();
   const node = started(disk, 1);
   const before = disk.entries.length;
-  expect(await node.controller.createTopic(topic('a'), true)).toMatchObject({ ok: true, value: { partitions: { length: 3 } } });
-  expect(await node.controller.createTopic(topic('..'), true)).toMatchObject({ error: { error: 'invalid-topic' } });
-  expect(await node.controller.addPartitions('a', 9, true)).toMatchObject({ error: { error: 'unknown-topic' } });
-  expect([disk.entries.length, node.controller.image.topics.size]).toEqual([before, 0]);
+  expect(await node.controlPlane.commands.createTopic(topic('a'), true)).toMatchObject({
+    ok: true,
+    value: { partitions: { length: 3 } },
+  });
+  expect(await node.controlPlane.commands.createTopic(topic('..'), true)).toMatchObject({ error: { error: 'invalid-topic' } });
+  expect(await node.controlPlane.commands.addPartitions('a', 9, true)).toMatchObject({ error: { error: 'unknown-topic' } });
+  expect([disk.entries.length, node.controlPlane.image.topics.size]).toEqual([before, 0]);
 });
 
 test('a partition that cannot be hosted fails only the command for its own topic', async () => {
   const node = started(new TestDisk(), 1);
-  const results = Promise.all([node.controller.createTopic(topic('a'), false), node.controller.createTopic(topic('b'), false)]);
+  const results = Promise.all([
+    node.controlPlane.commands.createTopic(topic('a'), false),
+    node.controlPlane.commands.createTopic(topic('b'), false),
+  ]);
   node.clock.advance(1);
-  const bad = node.controller.image.byName.get('a')?.topicId;
+  const bad = node.controlPlane.image.byName.get('a')?.topicId;
   for (const { number, assignment } of node.recorded.assignments.splice(0)) {
     const hosted = assignment.host.map(({ topicId, partition }) =>
       topicId === bad && partition === 1
         ? { topicId, partition, failure: { error: 'disk-full' } as const }
         : { topicId, partition, handle: 1 },
     );
-    node.controller.assigned(number, assignment.shard, hosted);
+    node.controlPlane.assigned(number, assignment.shard, hosted);
   }
   const [a, b] = await settleAndAwait(node, results);
   expect(a).toEqual({ ok: false, error: { error: 'disk-full' } });
@@ -328,17 +346,17 @@ test('a partition that cannot be hosted fails only the command for its own topic
 
 test('a partition whose change failed stays readable and rejects appends until a change succeeds', async () => {
   const node = started(new TestDisk(), 1);
-  await settleAndAwait(node, node.controller.createTopic({ ...topic('a'), partitions: 1 }, false));
+  await settleAndAwait(node, node.controlPlane.commands.createTopic({ ...topic('a'), partitions: 1 }, false));
   const failure = { error: 'storage-failed', message: 'the journal failed' } as const;
-  const altered = node.controller.alterTopic('a', { set: { durability: 'buffered' }, reset: [] }, false);
+  const altered = node.controlPlane.commands.alterTopic('a', { set: { durability: 'buffered' }, reset: [] }, false);
   node.clock.advance(1);
   for (const { number, assignment } of node.recorded.assignments.splice(0)) {
     const results = assignment.host.map(({ topicId, partition }) => ({ topicId, partition, handle: 7, failure }));
-    node.controller.assigned(number, assignment.shard, results);
+    node.controlPlane.assigned(number, assignment.shard, results);
   }
   expect(await settleAndAwait(node, altered)).toEqual({ ok: false, error: failure });
   expect(node.view.topic('a')?.partitions).toMatchObject([{ handle: 7, produceRejection: failure }]);
-  await settleAndAwait(node, node.controller.alterTopic('a', { set: {}, reset: ['durability'] }, false));
+  await settleAndAwait(node, node.controlPlane.commands.alterTopic('a', { set: {}, reset: ['durability'] }, false));
   expect(node.view.topic('a')?.partitions[0]?.produceRejection).toBeUndefined();
 });
 
@@ -351,12 +369,12 @@ test('a change succeeds despite partitions that had already failed, but reports 
       const results = assignment.host.map(({ topicId, partition }) =>
         failing.includes(partition) ? { topicId, partition, failure } : { topicId, partition, handle: partition },
       );
-      node.controller.assigned(number, assignment.shard, results);
+      node.controlPlane.assigned(number, assignment.shard, results);
     }
     node.settle();
   };
-  const alter = (ms: string) => node.controller.alterTopic('a', { set: { 'retention.ms': ms }, reset: [] }, false);
-  const created = node.controller.createTopic(topic('a'), false);
+  const alter = (ms: string) => node.controlPlane.commands.alterTopic('a', { set: { 'retention.ms': ms }, reset: [] }, false);
+  const created = node.controlPlane.commands.createTopic(topic('a'), false);
   respondWith([1]);
   expect(await created).toEqual({ ok: false, error: failure });
   const shortened = alter('1000');
@@ -369,8 +387,8 @@ test('a change succeeds despite partitions that had already failed, but reports 
 
 test('allocates a producer ID without waiting for a topic command in the same entry', async () => {
   const node = started(new TestDisk(), 1);
-  const created = node.controller.createTopic(topic('a'), false);
-  const producer = node.controller.allocateProducer();
+  const created = node.controlPlane.commands.createTopic(topic('a'), false);
+  const producer = node.controlPlane.commands.allocateProducer();
   node.clock.advance(1);
   expect(await producer).toMatchObject({ ok: true });
   expect(node.recorded.assignments.length).toBeGreaterThan(0);
@@ -379,13 +397,16 @@ test('allocates a producer ID without waiting for a topic command in the same en
 
 test('rejects commands when the queue is full or the controller is closed', async () => {
   const node = started(new TestDisk(), 1, { capacity: 2 });
-  const results = ['a', 'b', 'c'].map((name) => node.controller.createTopic(topic(name), false));
+  const results = ['a', 'b', 'c'].map((name) => node.controlPlane.commands.createTopic(topic(name), false));
   expect(await results[2]).toEqual({ ok: false, error: { error: 'overloaded' } });
   node.clock.advance(1);
-  node.controller.close();
+  node.controlPlane.close();
   expect(await Promise.all(results.slice(0, 2))).toEqual([0, 1].map(() => ({ ok: false, error: { error: 'shutting-down' } })));
-  expect(await node.controller.createTopic(topic('d'), false)).toEqual({ ok: false, error: { error: 'shutting-down' } });
-  expect(await node.controller.allocateProducer()).toEqual({ ok: false, error: { error: 'shutting-down' } });
+  expect(await node.controlPlane.commands.createTopic(topic('d'), false)).toEqual({
+    ok: false,
+    error: { error: 'shutting-down' },
+  });
+  expect(await node.controlPlane.commands.allocateProducer()).toEqual({ ok: false, error: { error: 'shutting-down' } });
   expect(node.recorded.fatal).toEqual([]);
 });
 
@@ -393,10 +414,10 @@ test('a journal failure stops the node, and no command reports success', async (
   const disk = new TestDisk();
   const node = started(disk, 1);
   disk.writesLeft = 0;
-  const pending = node.controller.createTopic(topic('a'), false);
+  const pending = node.controlPlane.commands.createTopic(topic('a'), false);
   expect(await settleAndAwait(node, pending)).toEqual({ ok: false, error: { error: 'timed-out' } });
   expect(node.recorded.fatal).toEqual([['diskOffline', 'the disk is gone']]);
-  expect(await node.controller.createTopic(topic('b'), false)).toMatchObject({ error: { error: 'shutting-down' } });
+  expect(await node.controlPlane.commands.createTopic(topic('b'), false)).toMatchObject({ error: { error: 'shutting-down' } });
 });
 
 test.each<[ExitReason, Uint8Array]>([
@@ -406,8 +427,8 @@ test.each<[ExitReason, Uint8Array]>([
 ])('an unreadable log stops the node: %s', (reason, content) => {
   const disk = new TestDisk();
   disk.entries.push({ index: 2, quorumEpoch: 1, content });
-  const node = new Node(disk);
-  node.controller.start(1);
+  const node = new Node(disk, 1);
+  node.controlPlane.start();
   expect(node.recorded.fatal).toMatchObject([[reason, expect.any(String)]]);
   expect(node.recorded.assignments).toEqual([]);
 });
@@ -416,7 +437,7 @@ test('writes a commit marker when commands pause, and compacts a long journal', 
   const disk = new TestDisk();
   const node = started(disk, 1);
   for (let number = 0; number < 200; number++)
-    await settleAndAwait(node, node.controller.createTopic(topic(`t${number}`), false));
+    await settleAndAwait(node, node.controlPlane.commands.createTopic(topic(`t${number}`), false));
   expect(disk.rewrites).toBeGreaterThan(0);
   expect(disk.entries.length).toBeLessThan(200);
   node.clock.advance(100);
@@ -425,7 +446,7 @@ test('writes a commit marker when commands pause, and compacts a long journal', 
   node.clock.advance(1000);
   expect(disk.commitMarkers).toBe(commitMarkers);
   const again = started(disk, 2);
-  expect([...again.controller.image.byName.keys()].sort()).toEqual([...node.controller.image.byName.keys()].sort());
+  expect([...again.controlPlane.image.byName.keys()].sort()).toEqual([...node.controlPlane.image.byName.keys()].sort());
   expect(again.hosted.size).toBe(600);
 });
 
@@ -456,27 +477,27 @@ test('across random crashes, IDs are never reused, acknowledged changes survive 
           if (step === 'producer') {
             // Allocate enough IDs to exhaust blocks.
             for (let count = 0; count < 400; count++) {
-              const allocated = node.controller.allocateProducer();
+              const allocated = node.controlPlane.commands.allocateProducer();
               if (count % 100 === 0) node.settle();
               const result = await settleAndAwait(node, allocated);
               if (!result.ok) break;
               producers.push(result.value.producerId);
             }
           } else if (step === 'create') {
-            const result = await settleAndAwait(node, node.controller.createTopic(topic(name), false));
+            const result = await settleAndAwait(node, node.controlPlane.commands.createTopic(topic(name), false));
             if (result.ok) topicIds.push(result.value.topicId);
             if (result.ok) names.set(name, true);
             else if (result.error.error === 'timed-out') names.delete(name);
           } else if (step === 'delete') {
-            const result = await settleAndAwait(node, node.controller.deleteTopic(name));
+            const result = await settleAndAwait(node, node.controlPlane.commands.deleteTopic(name));
             if (result.ok) names.set(name, false);
             else if (result.error.error === 'timed-out') names.delete(name);
           } else if (step === 'grow') {
-            await settleAndAwait(node, node.controller.addPartitions(name, 3 + at, false));
+            await settleAndAwait(node, node.controlPlane.commands.addPartitions(name, 3 + at, false));
           } else {
             await settleAndAwait(
               node,
-              node.controller.alterTopic(name, { set: { 'retention.ms': String(at) }, reset: [] }, false),
+              node.controlPlane.commands.alterTopic(name, { set: { 'retention.ms': String(at) }, reset: [] }, false),
             );
           }
         }

@@ -1,7 +1,8 @@
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { shardOf } from '../../../ts/cluster/assignments/shard-of.js';
-import { Controller } from '../../../ts/cluster/controller/controller.js';
+import { ControlPlane } from '../../../ts/cluster/control-plane.js';
+import { singleNodeEvents, singleNodeOptions } from '../../../ts/cluster/single-node.fixture.js';
 import { View, type ViewChange } from '../../../ts/cluster/view.js';
 import type { ShardAssignment } from '../../../ts/model/assignment.js';
 import { isTopicId, type TopicId } from '../../../ts/model/ids.js';
@@ -41,7 +42,7 @@ afterEach(() => {
 class BrokerRun {
   readonly directory: DataDirectory;
   readonly log: Consensus;
-  readonly controller: Controller;
+  readonly controlPlane: ControlPlane;
   readonly view = new View({ nodeId: 1, autoCreateTopics: true });
   readonly ready: Promise<void>;
   readonly stores: readonly LogStore[];
@@ -60,28 +61,21 @@ class BrokerRun {
     this.ready = new Promise((resolve) => {
       onReady = resolve;
     });
-    const random = { bytes: (size: number) => crypto.getRandomValues(new Uint8Array(size)) };
-    const defaults = {
-      nodeId: 1,
-      partitions: 2,
-      replicationFactor: 1,
-      partitionsMax: 1000,
-      topicDefaults: {},
-    };
-    this.controller = new Controller(
-      { log: this.log, clock, random, defaults, shardsCount: shards, offsetsTopic: { configs: {} } },
+    const startCount = this.directory.report.incarnation;
+    this.controlPlane = new ControlPlane(
+      singleNodeOptions({ log: this.log, clock, startCount, shardsCount: shards, partitions: 2 }),
       {
         onAssignment: (number, assignment) => setImmediate(() => this.#applyAssignment(number, assignment)),
         onRoles: () => undefined,
         onView: (change) => setImmediate(() => this.#applyView(change)),
         onReady,
-        onOutgoing: () => undefined,
+        ...singleNodeEvents,
         onFatal: (reason, message) => {
           throw new Error(`${reason}: ${message}`);
         },
       },
     );
-    this.controller.start(this.directory.report.incarnation);
+    this.controlPlane.start();
   }
 
   #applyAssignment(number: number, { shard, host, remove }: ShardAssignment): void {
@@ -100,7 +94,7 @@ class BrokerRun {
       expect(store.startOperation(handle, this.#lastRequestId, 'delete')).toBeUndefined();
     }
     tickUntil(store, this.events, () => store.isIdle());
-    this.controller.assigned(number, shard, results);
+    this.controlPlane.assigned(number, shard, results);
   }
 
   #create(store: LogStore, topic: string, index: number, leaderEpoch: number, config: object): number {
@@ -111,20 +105,20 @@ class BrokerRun {
 
   #applyView(change: ViewChange): void {
     this.view.apply(change);
-    if (runs.has(this)) this.controller.viewApplied(change.version);
+    if (runs.has(this)) this.controlPlane.viewApplied(change.version);
   }
 
   /** Stops abruptly, like a kill, but within this process. */
   kill(): void {
     runs.delete(this);
     for (const store of this.stores) store.release();
-    this.controller.close();
+    this.controlPlane.close();
     this.directory.close();
   }
 }
 
 async function created(run: BrokerRun, name: string, configs: Record<string, string> = {}): Promise<TopicId> {
-  return accepted(await run.controller.createTopic({ name, configs }, false)).topicId;
+  return accepted(await run.controlPlane.commands.createTopic({ name, configs }, false)).topicId;
 }
 
 test('topics, configs and partitions survive a restart, and leader epochs follow the start count', async () => {
@@ -133,9 +127,9 @@ test('topics, configs and partitions survive a restart, and leader epochs follow
   await first.ready;
   const id = await created(first, 'clicks', { durability: 'buffered', 'retention.ms': '5000' });
   await created(first, 'gone');
-  accepted(await first.controller.addPartitions('clicks', 4, false));
-  accepted(await first.controller.deleteTopic('gone'));
-  const producer = accepted(await first.controller.allocateProducer());
+  accepted(await first.controlPlane.commands.addPartitions('clicks', 4, false));
+  accepted(await first.controlPlane.commands.deleteTopic('gone'));
+  const producer = accepted(await first.controlPlane.commands.allocateProducer());
   const { clusterId } = first.view;
   expect(clusterId).toMatch(/^[\w-]{22}$/);
   first.kill();
@@ -152,7 +146,7 @@ test('topics, configs and partitions survive a restart, and leader epochs follow
   });
   expect(second.view.configsOf('clicks')).toEqual({ 'flush.messages': '9223372036854775807', 'retention.ms': '5000' });
   expect([second.view.topic('gone'), second.view.clusterId]).toEqual([undefined, clusterId]);
-  expect(accepted(await second.controller.allocateProducer()).producerId).toBe(producer.producerId + 1000);
+  expect(accepted(await second.controlPlane.commands.allocateProducer()).producerId).toBe(producer.producerId + 1000);
   second.kill();
   expect(millrace(['log', 'verify', data])).toMatchObject({ status: 0, stderr: '' });
 });
@@ -200,14 +194,14 @@ test('a directory with two colliding topic names opens and keeps both, but rejec
   const run = new BrokerRun(data);
   await run.ready;
   expect([...run.view.topics()].map(({ name }) => name).sort()).toEqual(['a.b', 'a_b']);
-  const rejected = await run.controller.createTopic({ name: 'a.b', configs: {} }, false);
+  const rejected = await run.controlPlane.commands.createTopic({ name: 'a.b', configs: {} }, false);
   expect(rejected).toMatchObject({ ok: false, error: { error: 'topic-exists' } });
-  accepted(await run.controller.deleteTopic('a.b'));
-  expect(await run.controller.createTopic({ name: 'a.b', configs: {} }, false)).toMatchObject({
+  accepted(await run.controlPlane.commands.deleteTopic('a.b'));
+  expect(await run.controlPlane.commands.createTopic({ name: 'a.b', configs: {} }, false)).toMatchObject({
     ok: false,
     error: { error: 'invalid-topic', message: expect.stringContaining('collides with existing topic: a_b') },
   });
-  accepted(await run.controller.deleteTopic('a_b'));
+  accepted(await run.controlPlane.commands.deleteTopic('a_b'));
   await created(run, 'a.b');
   run.kill();
 });

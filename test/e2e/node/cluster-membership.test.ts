@@ -1,0 +1,145 @@
+import { once } from 'node:events';
+import { cpSync, renameSync } from 'node:fs';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { parseAddress } from '../../../ts/model/quantities.js';
+import { dialPeer } from '../../../ts/peer/dial.js';
+import { ProcessCluster } from '../../support/cluster-process.mjs';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { killAll, startFailingNode, startNode } from '../../support/node-process.mjs';
+
+// Founding, joining and rejoining, with real processes. The tests share one cluster, and each leaves it healthy.
+
+removeDirectoriesAfterwards();
+afterAll(killAll);
+
+interface ClusterStatus {
+  readonly clusterId: string;
+  readonly controllerId: number;
+  readonly nodes: readonly { readonly nodeId: number; readonly state: string; readonly rack?: string }[];
+  readonly quorum?: {
+    readonly epoch: number;
+    readonly members: readonly { readonly nodeId: number; readonly isVoter: boolean }[];
+  };
+}
+
+let cluster: ProcessCluster;
+let directory: string;
+
+const patience = { timeout: 30_000, interval: 100 };
+const api = (nodeId: number, path: string, init?: RequestInit) => fetch(`${cluster.node(nodeId).url}/api/v1/${path}`, init);
+const statusOf = async (nodeId: number) => (await (await api(nodeId, 'cluster')).json()) as ClusterStatus;
+const createTopic = (nodeId: number, body: object) =>
+  api(nodeId, 'topics', { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
+
+async function expectHealthy(): Promise<void> {
+  const summary = async () => {
+    const { nodes, quorum } = await statusOf(1);
+    return {
+      states: nodes.map(({ state }) => state),
+      voters: quorum?.members.filter(({ isVoter }) => isVoter).map(({ nodeId }) => nodeId),
+    };
+  };
+  await expect.poll(summary, patience).toEqual({ states: cluster.nodeIds.map(() => 'active'), voters: [1, 2, 3] });
+}
+
+/** The options of node `nodeId`, but with ports that no node of the cluster uses. */
+function onOtherPorts(nodeId: number): readonly string[] {
+  const options = cluster.optionsOf(nodeId);
+  const isAddress = (index: number) => ['--kafka', '--gateway', '--peer'].includes(options[index - 1] ?? '');
+  return options.map((option, index) => (isAddress(index) ? option.replace(/\d+$/, '0') : option));
+}
+
+beforeAll(async () => {
+  directory = await newDirectory();
+  cluster = await ProcessCluster.start(directory, {
+    size: 4,
+    votersCount: 3,
+    options: ['--shards', '1'],
+    optionsOf: (nodeId) => ['--rack', `rack-${nodeId % 2}`],
+  });
+});
+
+test('three founders become voters, and a node that joins becomes a learner of the same cluster', async () => {
+  await expectHealthy();
+  const statuses = await Promise.all(cluster.nodeIds.map(statusOf));
+  expect(new Set(statuses.map(({ clusterId, controllerId }) => `${clusterId} ${controllerId}`)).size).toBe(1);
+  expect(statuses[3]?.nodes.map(({ rack }) => rack)).toEqual(['rack-1', 'rack-0', 'rack-1', 'rack-0']);
+  expect(statuses[3]?.quorum?.members.at(-1)).toMatchObject({ nodeId: 4, isVoter: false });
+});
+
+test('a topic created through any node is known to every node when the request returns', async () => {
+  expect((await createTopic(4, { name: 'everywhere', partitions: 2 })).status).toBe(201);
+  for (const nodeId of cluster.nodeIds) expect(await (await api(nodeId, 'topics')).text()).toContain('everywhere');
+  const tooMany = await createTopic(2, { name: 'too-many', replicationFactor: 5 });
+  expect(await tooMany.text()).toMatch(/replication factor of 5 cannot be reached because only 4/);
+});
+
+test('garbage, a foreign cluster and a duplicate node ID get clear errors and disturb no node', async () => {
+  const before = await statusOf(1);
+  const { peer } = cluster.addressesOf(1);
+  const socket = connect(parseAddress(peer) ?? { port: 0 }).on('error', () => undefined);
+  socket.resume().write('GET / HTTP/1.1\r\n\r\n');
+  await once(socket, 'close');
+  const stranger = { clusterId: 'other', nodeId: 9, brokerEpoch: 1 };
+  const dialed = await dialPeer(peer, { from: stranger, to: 1, plane: { kind: 'replication', shard: 0, fromShard: 0 } });
+  expect(dialed).toMatchObject({ ok: false, error: { code: 'not-serving' } });
+
+  const foreignData = join(directory, 'foreign');
+  await (await startNode(foreignData, ['--node-id', '3', '--shards', '1'])).kill('SIGTERM');
+  const [foreign, duplicate] = await Promise.all([
+    startFailingNode(foreignData, onOtherPorts(3)),
+    startFailingNode(join(directory, 'duplicate'), onOtherPorts(2)),
+  ]);
+  expect(foreign).toEqual({
+    code: 2,
+    log: expect.stringMatching(/node 3 belongs to cluster \S+, but node \d belongs to cluster/),
+  });
+  expect(duplicate).toEqual({ code: 2, log: expect.stringContaining('another running node already has the ID 2') });
+  expect(cluster.node(1).log.join('\n')).toContain("does not speak Millrace's peer protocol");
+  const after = await statusOf(1);
+  expect([after.nodes, after.quorum?.epoch]).toEqual([before.nodes, before.quorum?.epoch]);
+});
+
+test('when the controller is killed and its disk wiped, another takes over and the node rejoins as a voter', async () => {
+  const { controllerId, clusterId } = await statusOf(4);
+  await cluster.node(controllerId).kill('SIGKILL');
+  expect((await createTopic(4, { name: 'during-failover' })).status).toBe(201);
+  expect((await statusOf(4)).nodes.find(({ nodeId }) => nodeId === controllerId)?.state).toBe('fenced');
+  cluster.wipe(controllerId);
+  await cluster.start(controllerId);
+  expect((await statusOf(controllerId)).clusterId).toBe(clusterId);
+  expect(await (await api(controllerId, 'topics')).text()).toContain('during-failover');
+  await expectHealthy();
+});
+
+test('a clean stop hands over the controller, and a node restored from an older copy rejoins as a new member', async () => {
+  const { controllerId } = await statusOf(4);
+  const [data, copy] = [cluster.dataOf(controllerId), join(directory, 'copy')];
+  expect(await cluster.node(controllerId).kill('SIGTERM')).toBe(0);
+  expect(
+    cluster
+      .node(controllerId)
+      .log.filter((line) => line.includes('controller elected'))
+      .at(-1),
+  ).not.toContain(`"controllerId":${controllerId}`);
+  const alone = await startFailingNode(data, ['--node-id', String(controllerId), '--shards', '1']);
+  expect(alone).toEqual({ code: 2, log: expect.stringContaining('start this node with --peer') });
+  cpSync(data, copy, { recursive: true });
+  await (await cluster.start(controllerId)).kill('SIGKILL');
+  cluster.wipe(controllerId);
+  renameSync(copy, data);
+  await cluster.start(controllerId);
+  await expectHealthy();
+});
+
+test('a node without a quorum says so, and commands fail with a clear error until it is back', async () => {
+  await Promise.all([2, 3].map((nodeId) => cluster.node(nodeId).kill('SIGKILL')));
+  const readiness = async () => (await fetch(`${cluster.node(1).url}/readyz`)).text();
+  await expect.poll(readiness, patience).toContain("cannot reach a majority of the cluster's voters");
+  expect(await (await createTopic(1, { name: 'without-quorum' })).text()).toContain('the cluster has no controller');
+  await Promise.all([2, 3].map((nodeId) => cluster.start(nodeId)));
+  await expectHealthy();
+  expect((await createTopic(1, { name: 'without-quorum' })).status).toBe(201);
+});

@@ -1,0 +1,44 @@
+import type { ControlPlaneOptions } from '../../cluster/control-plane.js';
+import type { BrokerConfig } from '../../model/broker-config.js';
+import { metadataVersions } from '../../model/cluster.js';
+import { formatAddress } from '../../model/quantities.js';
+import { topicDefaultsOf } from '../../model/topic-defaults.js';
+import type { DataDirectory } from '../../native/log.js';
+import { tcpControlNetwork } from '../peer-network.js';
+import { version } from '../version.js';
+import { offsetsTopicSettings } from './group-settings.js';
+
+/** The control plane's options that follow from the settings and the data directory. `config` has the bound addresses. */
+export function controlPlaneOptions(
+  config: BrokerConfig,
+  { report }: DataDirectory,
+  shardsCount: number,
+): Omit<ControlPlaneOptions, 'log' | 'clock' | 'random'> {
+  const [gateway = config.gateway] = config['gateway-advertised'] ?? [];
+  const peer = config.peer && (config['peer-advertised'] ?? config.peer);
+  return {
+    identity: { nodeId: config['node-id'], directoryId: report.directoryId, startCount: report.incarnation, metadataVersions },
+    description: {
+      shardsCount,
+      version,
+      rack: config.rack,
+      peer: peer && formatAddress(peer),
+      gateway: formatAddress(gateway),
+      kafka: (config['kafka-advertised'] ?? config.kafka).map(formatAddress),
+      topicDefaults: topicDefaultsOf(config),
+    },
+    settings: {
+      offsetsTopic: offsetsTopicSettings(config),
+      defaults: {
+        partitions: config['num.partitions'],
+        replicationFactor: config['default.replication.factor'],
+        partitionsMax: config['partitions-max'],
+      },
+    },
+    peers: peer && {
+      network: tcpControlNetwork,
+      quorum: (config.quorum ?? []).map(({ nodeId, address }) => ({ nodeId, address: formatAddress(address) })),
+      join: config.join && formatAddress(config.join),
+    },
+  };
+}

@@ -1,0 +1,46 @@
+import type { Socket } from 'node:net';
+import type { ControlPlane } from '../cluster/control-plane.js';
+import type { ControlNetwork, OpenChannel } from '../cluster/quorum/network.js';
+import { ok } from '../model/result.js';
+import { detachSocket } from '../native/detach-socket.js';
+import { dialPeer } from '../peer/dial.js';
+import { FrameStream } from '../peer/frame-stream.js';
+import type { AcceptedConnection } from '../peer/hello.js';
+import { PeerListener } from '../peer/listener.js';
+
+/** The largest frame is a snapshot of the metadata, which takes about 100 bytes per partition. */
+const controlLimits = { frameSizeMax: 64 << 20, unsentSizeMax: 128 << 20 };
+
+function channelOf(socket: Socket): OpenChannel {
+  return (events) => new FrameStream(socket, controlLimits, events);
+}
+
+/** The control plane's network, over TCP. */
+export const tcpControlNetwork: ControlNetwork = {
+  dial(address, hello, done) {
+    void dialPeer(address, hello).then((dialed) =>
+      done(dialed.ok ? ok({ open: channelOf(dialed.value.socket), welcome: dialed.value.welcome }) : dialed),
+    );
+  },
+};
+
+export interface PeerRouting {
+  readonly controlPlane: ControlPlane;
+  /** Passes a connection to the data thread of its shard. */
+  adopt(connection: AcceptedConnection): void;
+  onRejected(host: string, reason: string): void;
+}
+
+/** Creates the listener for the peer port. Control connections stay on this thread, and all others go to a data thread. */
+export function createPeerListener({ controlPlane, adopt, onRejected }: PeerRouting): PeerListener {
+  return new PeerListener({
+    greet: (hello) => controlPlane.greet(hello),
+    accept: (socket, hello, version) => {
+      const { from, plane } = hello;
+      if (plane.kind === 'control') return controlPlane.accept(hello, channelOf(socket));
+      const descriptor = detachSocket(socket);
+      if (descriptor !== undefined) adopt({ descriptor, from, plane, version });
+    },
+    onRejected,
+  });
+}

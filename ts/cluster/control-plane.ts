@@ -1,0 +1,340 @@
+import type { HostResult, PartitionName, ShardAssignment } from '../model/assignment.js';
+import { noNode } from '../model/cluster.js';
+import type { ExitReason } from '../model/exit-codes.js';
+import type { Clock, ClusterCommands, Random } from '../model/ports.js';
+import type { IsrProposal, ReplicaLogEnd, RoleUpdate } from '../model/replication.js';
+import type { Hello, Rejection, Welcome } from '../peer/hello.js';
+import { ControllerClient } from './controller/client.js';
+import { Controller } from './controller/controller.js';
+import { LongestLogElections } from './controller/longest-log-elections.js';
+import type { ControllerSettings } from './controller/requests.js';
+import type { Image } from './metadata/image.js';
+import type { Delta } from './metadata/reducer.js';
+import { AdminCommands } from './node/admin-commands.js';
+import { ClusterLog, type ClusterLogLine } from './node/cluster-log.js';
+import { requestLogEnds, serveRequest } from './node/node-requests.js';
+import { Publications } from './node/publications.js';
+import { type NodeDescription, Registration } from './node/registration.js';
+import { MetadataPublisher } from './publisher/publisher.js';
+import { Bootstrap, type BootstrapSettings } from './quorum/bootstrap.js';
+import { Campaigner } from './quorum/campaigner.js';
+import type { Link } from './quorum/link.js';
+import { ControlLinks } from './quorum/links.js';
+import { nodeOf } from './quorum/members.js';
+import { type ControlNetwork, type OpenChannel, tickMs } from './quorum/network.js';
+import type { RunIdentity } from './quorum/run-identity.js';
+import type { MetadataLog } from './raft/host.js';
+import { MetadataReplica } from './raft/metadata-replica.js';
+import type { ViewChange } from './view.js';
+
+export interface ControlPlaneOptions {
+  readonly log: MetadataLog;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly identity: Pick<RunIdentity, 'nodeId' | 'directoryId' | 'startCount' | 'metadataVersions'>;
+  readonly description: NodeDescription;
+  readonly settings: ControllerSettings;
+  /** Absent on a node without a peer address, which is a cluster of one and needs no ticks. */
+  readonly peers?: (BootstrapSettings & { readonly network: ControlNetwork }) | undefined;
+  /** Limit on commands in progress. Beyond it, commands fail with `overloaded`. */
+  readonly capacity?: number;
+}
+
+export interface ControlPlaneEvents {
+  /** Sends an assignment to a shard. The shard acknowledges it through `assigned`, and only then gets its next one. */
+  onAssignment(number: number, assignment: ShardAssignment): void;
+  onRoles(update: RoleUpdate): void;
+  /** Sends a view change to the gateways. Once all of them route by it, the caller calls `viewApplied` with its version. */
+  onView(change: ViewChange): void;
+  /** Asks the shards where their replicas of these partitions end. */
+  logEnds(names: readonly PartitionName[], done: (ends: readonly ReplicaLogEnd[]) => void): void;
+  /** Called once, when this node is registered, hosts its partitions and has given every gateway the initial view. */
+  onReady(): void;
+  /** This node has lost the controller for longer than an election takes, or has found it again. */
+  onIsolated(isIsolated: boolean): void;
+  onLog(line: ClusterLogLine): void;
+  /** The node must exit for this reason. */
+  onFatal(reason: ExitReason, message: string): void;
+}
+
+const capacityDefault = 1024;
+
+/**
+ * The control plane of one node. It connects these parts, and gives each of them ticks and news of changes:
+ *
+ * ```text
+ *   commands ─► ControllerClient ─► ControlLinks ─► Controller (on the quorum's leader) ─► Raft
+ *                    ▲                                                                      │ every node
+ *   Bootstrap, Registration ◄───────────────── image ◄── MetadataReplica ◄──────────────────┘
+ *                                                └─► MetadataPublisher ─► shards and gateways
+ * ```
+ * Runs on the cluster thread. Clock, randomness, network and disk are injected.
+ */
+export class ControlPlane {
+  readonly commands: ClusterCommands;
+  readonly #options: ControlPlaneOptions;
+  readonly #events: ControlPlaneEvents;
+  readonly #replica: MetadataReplica;
+  readonly #links: ControlLinks;
+  readonly #bootstrap: Bootstrap;
+  readonly #campaigner: Campaigner;
+  readonly #controller: Controller;
+  readonly #elections: LongestLogElections;
+  readonly #client: ControllerClient;
+  readonly #registration: Registration;
+  readonly #publisher: MetadataPublisher;
+  readonly #publications: Publications;
+  readonly #log: ClusterLog;
+  /** `publishing`: this run is registered, and the shards are opening its partitions. */
+  #phase: 'replaying' | 'joining' | 'publishing' | 'published' | 'ready' | 'stopped' = 'replaying';
+  #isReviewing = false;
+  #needsReview = false;
+  #cancelTick: (() => void) | undefined;
+
+  constructor(options: ControlPlaneOptions, events: ControlPlaneEvents) {
+    const { clock, random, settings, description, peers, capacity = capacityDefault } = options;
+    const { nodeId } = options.identity;
+    this.#options = options;
+    this.#events = events;
+    const onFatal = (reason: ExitReason, message: string) => this.#fatal(reason, message);
+    const own = () => this.#bootstrap.own;
+    const replica = new MetadataReplica(options.log, clock, {
+      onDelta: (delta) => this.#onDelta(delta),
+      onProgress: () => this.#onProgress(),
+      send: (to, message) => links.toMember(to)?.sendRaftMessage(message),
+      onFatal,
+    });
+    const { raft } = replica;
+    const links: ControlLinks = new ControlLinks(peers?.network, clock, {
+      knowledge: () => ({ own: own(), image: replica.image, members: raft.members }),
+      onRaftMessage: (link, message) => this.#step(link, message),
+      onRequest: (...request) => serveRequest({ links, controller, client, publications, logEnds: events.logEnds }, ...request),
+      onChange: () => this.#review(),
+    });
+    const controller = new Controller({ replica, links, clock, settings, capacity: 2 * capacity, own });
+    const client = new ControllerClient(raft, links, controller, 2 * capacity);
+    const publisher = new MetadataPublisher({ nodeId, shardsCount: description.shardsCount, clock }, events);
+    const publications = new Publications(raft, publisher);
+    this.#bootstrap = new Bootstrap({
+      replica,
+      links,
+      settings: peers ?? { quorum: [], join: undefined },
+      identity: { ...options.identity, runId: base64url(random.bytes(16)) },
+      isRegistered: () => this.#phase !== 'joining',
+      onFatal,
+    });
+    const freshClusterId = base64url(random.bytes(16));
+    const onRejected = (message: string) =>
+      peers === undefined ? onFatal('corruption', message) : onFatal('wrongUsage', message);
+    this.#registration = new Registration({ replica, client, links, clock, description, freshClusterId, own, onRejected });
+    this.#elections = new LongestLogElections(replica, controller, (candidate, names, done) =>
+      candidate === nodeId ? events.logEnds(names, done) : requestLogEnds(links.toNode(candidate), names, done),
+    );
+    const isServing = () => this.#phase === 'published' || this.#phase === 'ready';
+    this.commands = new AdminCommands({
+      nodeId,
+      replica,
+      client,
+      links,
+      publisher,
+      publications,
+      settings,
+      clock,
+      random,
+      capacity,
+      isServing,
+    });
+    this.#campaigner = new Campaigner(raft, clock);
+    this.#log = new ClusterLog(events);
+    this.#replica = replica;
+    this.#links = links;
+    this.#controller = controller;
+    this.#client = client;
+    this.#publisher = publisher;
+    this.#publications = publications;
+  }
+
+  get image(): Image {
+    return this.#replica.image;
+  }
+
+  /** Replays the metadata log and sets out to register this node. `onReady` or `onFatal` follows, perhaps much later. */
+  start(): void {
+    const { raft } = this.#replica;
+    const { peers, identity } = this.#options;
+    const others = raft.members.map(({ member }) => nodeOf(member)).filter((nodeId) => nodeId !== identity.nodeId);
+    if (peers === undefined && (others.length > 0 || raft.state.member !== identity.nodeId)) {
+      this.#fatal('wrongUsage', 'the data directory belongs to a cluster of several nodes: start this node with --peer');
+      return;
+    }
+    raft.start();
+    if (this.#bootstrap.isMember && raft.members.filter(({ isVoter }) => isVoter).length === 1) raft.campaign();
+    if (this.#phase === 'stopped') return;
+    this.#phase = 'joining';
+    this.#onProgress();
+    if (peers !== undefined) this.#tickLater();
+  }
+
+  /** Decides whether to accept a connection from another node, for any plane. */
+  greet(hello: Hello): Omit<Welcome, 'version'> | Rejection {
+    const { clusterId, nodeId } = this.#bootstrap.own;
+    const { from, to, plane } = hello;
+    if (to !== noNode && to !== nodeId)
+      return { rejected: 'wrong-node', message: `node ${from.nodeId} expected node ${to} at the address of node ${nodeId}` };
+    if (plane.kind === 'control') return this.#links.greet(hello);
+    const { node } = this.#registration;
+    if (node === undefined || this.#phase === 'stopped' || from.clusterId !== clusterId || plane.shard >= node.shardsCount)
+      return {
+        rejected: 'not-serving',
+        message: `node ${nodeId} does not serve shard ${plane.shard} of cluster ${from.clusterId}`,
+      };
+    return { from: { clusterId, nodeId, brokerEpoch: node.brokerEpoch } };
+  }
+
+  /** Takes over a control connection that `greet` has just welcomed. */
+  accept(hello: Hello, open: OpenChannel): void {
+    this.#links.accept(hello, open);
+  }
+
+  /** Called when a shard has applied the assignment with this number. */
+  assigned(number: number, shard: number, results: readonly HostResult[]): void {
+    this.#publisher.assigned(number, shard, results);
+    if (this.#registration.failedReplicas.record(results)) this.#review();
+  }
+
+  /** Called when every gateway routes by this view version, and therefore by all earlier ones. */
+  viewApplied(version: number): void {
+    this.#publisher.viewApplied(version);
+  }
+
+  /** Called when disk space is available again, to retry partitions that failed for lack of it. */
+  onDiskSpaceAvailable(): void {
+    this.#publisher.onDiskSpaceAvailable();
+  }
+
+  /** Reports the shards that are offline or stalled, so that other replicas take over their partitions. */
+  setFailedShards(shards: ReadonlySet<number>): void {
+    this.#registration.failedReplicas.setShards(shards);
+    this.#review();
+  }
+
+  proposeIsrs(proposals: readonly IsrProposal[]): void {
+    this.#registration.proposeIsrs(proposals);
+  }
+
+  /** The first step of a clean stop: hands this node's leaderships to other nodes, as far as it can within a few seconds. */
+  handOver(): Promise<void> {
+    return new Promise((resolve) => this.#registration.handOver(resolve));
+  }
+
+  /** Stops accepting commands, fails those that are pending, and closes the log. Call it before closing the data directory. */
+  close(): void {
+    this.#stop();
+    this.#replica.close();
+  }
+
+  #tickLater(): void {
+    this.#cancelTick = this.#options.clock.after(tickMs, () => {
+      this.#tickLater();
+      this.#tick();
+    });
+  }
+
+  #tick(): void {
+    this.#links.tick();
+    if (this.#bootstrap.isMember) {
+      this.#replica.raft.tick();
+      this.#campaigner.tick();
+    }
+    this.#bootstrap.tick(this.#phase === 'ready');
+    this.#client.tick();
+    this.#publications.tick();
+    this.#elections.tick();
+    this.#review();
+    const obstacle = this.#phase === 'joining' || this.#phase === 'published' ? () => this.#bootstrap.obstacle : undefined;
+    this.#log.tick(this.#client.controller !== 0, obstacle, this.#links.failures);
+  }
+
+  #step(link: Link, message: Uint8Array): void {
+    const failure = this.#links.members.includes(link) ? this.#replica.raft.step(link.peer.memberId, message) : undefined;
+    if (failure?.code === 'log-went-back') this.#bootstrap.onReplaced(failure.message);
+    else if (failure !== undefined) link.close(failure.message);
+  }
+
+  #onDelta(delta: Delta): void {
+    if (this.#phase === 'replaying' || this.#phase === 'stopped') return;
+    if (this.#phase !== 'joining') {
+      this.#log.onDelta(delta);
+      // A later run of this node ID has registered. Its roles are not this run's.
+      if (this.#registration.node === undefined) this.#bootstrap.onReplaced('another process has registered with this node ID');
+      else this.#publications.publish(delta);
+    } else if (this.#registration.node !== undefined) {
+      this.#phase = 'publishing';
+      this.#publisher.start(delta.after, () => {
+        if (this.#phase === 'publishing') this.#phase = 'published';
+        this.#review();
+      });
+    }
+  }
+
+  #onProgress(): void {
+    if (this.#phase === 'replaying' || this.#phase === 'stopped') return;
+    this.#links.setTargets(this.#bootstrap.targets);
+    this.#links.closeRejected();
+    this.#review();
+  }
+
+  /** Lets every part act on the current state. A part's action may change that state, which leads to another round. */
+  #review(): void {
+    this.#needsReview = true;
+    if (this.#isReviewing) return;
+    this.#isReviewing = true;
+    while (this.#needsReview && this.#phase !== 'replaying' && this.#phase !== 'stopped') {
+      this.#needsReview = false;
+      this.#reviewOnce();
+    }
+    this.#isReviewing = false;
+  }
+
+  #reviewOnce(): void {
+    const { raft, image } = this.#replica;
+    this.#bootstrap.review();
+    const deadNodes = [...image.nodes.values()].filter((node) => node.state !== 'fenced' && this.#links.hasEnded(node));
+    const isLeaderDead = raft.state.leader !== 0 && deadNodes.some(({ memberId }) => memberId === raft.state.leader);
+    if (isLeaderDead && this.#client.controller === 0) this.#campaigner.onLeaderDead();
+    this.#controller.review();
+    this.#elections.review();
+    this.#client.review();
+    if (this.#bootstrap.isMember) this.#registration.review();
+    this.#publications.review();
+    const controllerId = nodeOf(this.#client.controller);
+    this.#publisher.setQuorumStatus({ controllerId, deadNodes: deadNodes.map(({ nodeId }) => nodeId) });
+    if (this.#options.peers !== undefined) this.#log.onController(controllerId, raft.state.quorumEpoch);
+    if (this.#phase === 'published' && this.#bootstrap.isComplete) {
+      this.#phase = 'ready';
+      this.#events.onReady();
+    }
+  }
+
+  #stop(): void {
+    this.#phase = 'stopped';
+    this.#cancelTick?.();
+    this.#client.stop();
+    this.#controller.stop();
+    this.#publications.stop();
+    this.#publisher.stop();
+    this.#links.close();
+  }
+
+  #fatal(reason: ExitReason, message: string): void {
+    if (this.#phase === 'stopped') return;
+    this.#replica.raft.stop();
+    this.#stop();
+    this.#events.onFatal(reason, message);
+  }
+}
+
+/** Encodes an ID as Kafka encodes cluster IDs, in 22 characters. */
+function base64url(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString('base64url');
+}

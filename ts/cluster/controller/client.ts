@@ -1,0 +1,120 @@
+import { errors, type Failure } from '../../model/errors.js';
+import { failed } from '../../model/result.js';
+import { isCount, isRecord, isText, optional, shape } from '../../peer/json.js';
+import type { ControlLinks } from '../quorum/links.js';
+import type { RaftHost } from '../raft/host.js';
+import type { Controller, ControllerResponse } from './controller.js';
+import { type BodyOf, type ControllerRequest, isRepeatable, type RequestName, type ResultOf } from './requests.js';
+
+/** A request waits 5 s for a controller, which outlasts any election, and 15 s for its response. */
+const waitTicksMax = 50;
+const totalTicksMax = 150;
+
+interface Call {
+  readonly request: ControllerRequest;
+  readonly done: (response: ControllerResponse) => void;
+  /** The attempt in flight. A response to any other is ignored. */
+  attempt: { readonly controller: number } | undefined;
+  /** An earlier attempt got no response, and may have taken effect. */
+  isMaybeApplied: boolean;
+  ticks: number;
+}
+
+const isFailure = shape({ error: (name) => isText(name) && Object.hasOwn(errors, name), message: optional(isText) });
+const isResult = (value: unknown) => isRecord(value) && (value['ok'] === true || isFailure(value['error']));
+const isResponse = shape({ result: isResult, index: isCount });
+
+/** Returns the response that arrived over a link, or `undefined` if it is missing or malformed. */
+export function responseOf<A>(body: unknown): ControllerResponse<A> | undefined {
+  return isResponse(body) ? (body as ControllerResponse<A>) : undefined;
+}
+
+/**
+ * Sends this node's requests to the controller, whether that is this node or another. Requests wait during an election. One
+ * whose outcome is unknown is sent again only if a second copy would do no harm.
+ */
+export class ControllerClient {
+  readonly #raft: RaftHost;
+  readonly #links: ControlLinks;
+  readonly #local: Controller;
+  readonly #capacity: number;
+  readonly #calls = new Set<Call>();
+  #isStopped = false;
+
+  constructor(raft: RaftHost, links: ControlLinks, local: Controller, capacity: number) {
+    this.#raft = raft;
+    this.#links = links;
+    this.#local = local;
+    this.#capacity = capacity;
+  }
+
+  /** The controller's member ID, or 0 if this node knows none or has no link to it. */
+  get controller(): number {
+    const { leader, isLeader } = this.#raft.state;
+    return isLeader || this.#links.toMember(leader) !== undefined ? leader : 0;
+  }
+
+  call<N extends RequestName>(name: N, body: BodyOf<N>, done: (response: ControllerResponse<ResultOf<N>>) => void): void {
+    const request = { name, body } as ControllerRequest;
+    const call: Call = { request, done: done as Call['done'], attempt: undefined, isMaybeApplied: false, ticks: 0 };
+    const isFull = this.#calls.size >= this.#capacity;
+    this.#calls.add(call);
+    if (this.#isStopped || isFull) this.#fail(call, { error: isFull ? 'overloaded' : 'shutting-down' });
+    else this.#send(call);
+  }
+
+  /** Sends the waiting requests, and gives up on those in flight to a node that is no longer the controller. */
+  review(): void {
+    for (const call of [...this.#calls]) {
+      const { leader, member } = this.#raft.state;
+      // A request to this node's own controller always gets a response.
+      if (call.attempt !== undefined && ![leader, member].includes(call.attempt.controller)) this.#onOutcomeUnknown(call);
+      this.#send(call);
+    }
+  }
+
+  tick(): void {
+    for (const call of [...this.#calls]) {
+      call.ticks += 1;
+      const isUnsent = call.attempt === undefined && !call.isMaybeApplied;
+      if (call.ticks >= (isUnsent ? waitTicksMax : totalTicksMax))
+        this.#fail(call, { error: isUnsent ? 'no-controller' : 'timed-out' });
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const call of [...this.#calls]) this.#fail(call, { error: 'shutting-down' });
+  }
+
+  #send(call: Call): void {
+    const { controller } = this;
+    if (call.attempt !== undefined || controller === 0 || !this.#calls.has(call)) return;
+    const attempt = { controller };
+    const onResponse = (response: ControllerResponse | undefined) => {
+      if (call.attempt === attempt) this.#onResponse(call, response);
+    };
+    call.attempt = attempt;
+    const { name, body } = call.request;
+    if (this.#raft.state.isLeader) this.#local.handle(call.request, onResponse);
+    else if (this.#links.toMember(controller)?.request(name, body, (response) => onResponse(responseOf(response))) !== true)
+      call.attempt = undefined;
+  }
+
+  #onResponse(call: Call, response: ControllerResponse | undefined): void {
+    const error = response?.result.ok === false ? response.result.error.error : undefined;
+    if (response === undefined || error === 'timed-out') this.#onOutcomeUnknown(call);
+    else if (error === 'no-controller') call.attempt = undefined;
+    else if (this.#calls.delete(call)) call.done(response);
+  }
+
+  #onOutcomeUnknown(call: Call): void {
+    call.attempt = undefined;
+    call.isMaybeApplied = true;
+    if (!isRepeatable(call.request.name) || this.#raft.isStopped) this.#fail(call, { error: 'timed-out' });
+  }
+
+  #fail(call: Call, failure: Failure): void {
+    if (this.#calls.delete(call)) call.done({ result: failed(failure), index: 0 });
+  }
+}

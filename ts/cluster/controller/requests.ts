@@ -1,0 +1,184 @@
+// The requests that a node sends to the controller. They cross the network as JSON, so each has a check for its shape. The
+// values are validated where the request is decided.
+
+import type { QuorumDescription } from '../../model/cluster.js';
+import { isTopicId, type TopicId } from '../../model/ids.js';
+import { offsetsTopic } from '../../model/internal-topics.js';
+import type { NewTopic } from '../../model/ports.js';
+import { ok } from '../../model/result.js';
+import { isVersionRange } from '../../peer/hello.js';
+import { type Check, isCount, isRecord, isText, listOf, optional, recordOf, shape } from '../../peer/json.js';
+import { addPartitions } from '../commands/add-partitions.js';
+import { allocateProducerIds } from '../commands/allocate-producer-ids.js';
+import { alterIsr } from '../commands/alter-isr.js';
+import { alterTopic } from '../commands/alter-topic.js';
+import { type CreateTopic, createInternalTopic, createTopic } from '../commands/create-topic.js';
+import type { ClusterDefaults, Decision } from '../commands/decision.js';
+import { deleteTopic } from '../commands/delete-topic.js';
+import { electLeaders } from '../commands/elect-leaders.js';
+import { failReplicas } from '../commands/fail-replicas.js';
+import { stopNode, unfenceNode } from '../commands/node-state.js';
+import { registerNode } from '../commands/register-node.js';
+import { alterTopicDefaults } from '../commands/topic-defaults.js';
+import type { Image } from '../metadata/image.js';
+import type { RunIdentity } from '../quorum/run-identity.js';
+
+/** The settings that a node applies while it is the controller. */
+export interface ControllerSettings {
+  readonly defaults: ClusterDefaults;
+  /** Settings for creating `__consumer_offsets`. */
+  readonly offsetsTopic: Omit<NewTopic, 'name'>;
+}
+
+/** A node that asks for a member ID. */
+export type Joiner = Pick<RunIdentity, 'nodeId' | 'runId'>;
+
+export interface Admission {
+  readonly clusterId: string;
+  readonly memberId: number;
+  /** Where the new member finds the others, until it has the metadata. */
+  readonly peers: readonly { readonly nodeId: number; readonly address: string }[];
+}
+
+export const isAdmission = shape({
+  clusterId: isText,
+  memberId: isCount,
+  peers: listOf(shape({ nodeId: isCount, address: isText })),
+});
+
+const isNumber: Check = (value) => typeof value === 'number';
+const isBoolean: Check = (value) => typeof value === 'boolean';
+const isUint32: Check = (value) => isCount(value) && value < 2 ** 32;
+const isId: Check = (value) => isText(value) && isTopicId(value);
+const isAssignments = optional(listOf(listOf(isNumber)));
+const isListChange = optional(recordOf(listOf(isText)));
+const configChange = { set: recordOf(isText), reset: listOf(isText), append: isListChange, subtract: isListChange };
+const nodeRun = { nodeId: isCount, brokerEpoch: isCount };
+const partitionName = { topicId: isId, partition: isCount };
+
+export const isPartitionNames = listOf(shape(partitionName));
+
+interface DecisionRow<B, A> {
+  readonly check: Check;
+  /** Whether a second copy of the request does no harm, so that it can be sent again when its outcome is unknown. */
+  readonly isRepeatable: boolean;
+  decide(image: Image, body: B, settings: ControllerSettings): Decision<A>;
+}
+
+function repeatable<B, A>(fields: Readonly<Record<string, Check>>, decide: DecisionRow<B, A>['decide']): DecisionRow<B, A> {
+  return { check: shape(fields), isRepeatable: true, decide };
+}
+
+function once<B, A>(fields: Readonly<Record<string, Check>>, decide: DecisionRow<B, A>['decide']): DecisionRow<B, A> {
+  return { ...repeatable(fields, decide), isRepeatable: false };
+}
+
+/** The sender chooses the topic ID, so a repeated creation recognizes its own first copy. */
+function alreadyCreated(image: Image, topicId: TopicId): Decision<{ readonly topicId: TopicId }> | undefined {
+  return image.topics.has(topicId) || image.deleted.has(topicId) ? ok({ records: [], response: { topicId } }) : undefined;
+}
+
+const decisions = {
+  createTopic: repeatable(
+    {
+      name: isText,
+      topicId: isId,
+      partitions: optional(isNumber),
+      replicationFactor: optional(isNumber),
+      assignments: isAssignments,
+      configs: recordOf(isText),
+    },
+    (image, body: CreateTopic, { defaults }) => alreadyCreated(image, body.topicId) ?? createTopic(image, body, defaults),
+  ),
+  createOffsetsTopic: repeatable(
+    { topicId: isId },
+    (image, { topicId }: { readonly topicId: TopicId }, settings) =>
+      alreadyCreated(image, topicId) ??
+      createInternalTopic(image, { ...settings.offsetsTopic, name: offsetsTopic, topicId }, settings.defaults),
+  ),
+  addPartitions: once(
+    { name: isText, partitions: isNumber, assignments: isAssignments },
+    (image, body: Parameters<typeof addPartitions>[1], { defaults }) => addPartitions(image, body, defaults),
+  ),
+  alterTopic: once({ name: isText, ...configChange }, alterTopic),
+  deleteTopic: once({ name: isText, topicId: optional(isId) }, deleteTopic),
+  alterTopicDefaults: once(configChange, alterTopicDefaults),
+  electLeaders: once(
+    {
+      kind: (kind) => kind === 'preferred' || kind === 'unclean',
+      partitions: optional(listOf(shape({ topic: isText, partition: isNumber }))),
+    },
+    electLeaders,
+  ),
+  allocateProducerIds: repeatable({ nodeId: isUint32 }, (image, { nodeId }: { readonly nodeId: number }) =>
+    allocateProducerIds(image, nodeId),
+  ),
+  registerNode: repeatable(
+    {
+      nodeId: isCount,
+      memberId: isCount,
+      runId: isText,
+      directoryId: isText,
+      startCount: isCount,
+      freshClusterId: isText,
+      rack: optional(isText),
+      shardsCount: isCount,
+      version: isText,
+      metadataVersions: isVersionRange,
+      peer: optional(isText),
+      gateway: isText,
+      kafka: listOf(isText),
+      topicDefaults: recordOf(shape({ given: listOf(shape({ name: isText, value: isText })) })),
+    },
+    registerNode,
+  ),
+  unfenceNode: repeatable(nodeRun, unfenceNode),
+  stopNode: repeatable(nodeRun, stopNode),
+  failReplicas: repeatable({ ...nodeRun, partitions: isPartitionNames, isDataLost: isBoolean }, failReplicas),
+  // The leader repeats its proposals itself.
+  alterIsr: once(
+    {
+      ...nodeRun,
+      proposals: listOf(shape({ ...partitionName, leaderEpoch: isCount, partitionEpoch: isCount, isr: listOf(shape(nodeRun)) })),
+    },
+    alterIsr,
+  ),
+};
+
+type Decisions = typeof decisions;
+
+type Requests = {
+  readonly [N in keyof Decisions]: Decisions[N] extends DecisionRow<infer B, infer A> ? { body: B; result: A } : never;
+} & {
+  readonly admit: { body: Joiner; result: Admission };
+  readonly describeQuorum: { body: Record<string, never>; result: QuorumDescription };
+};
+
+export type RequestName = keyof Requests;
+export type DecisionName = keyof Decisions;
+export type BodyOf<N extends RequestName> = Requests[N]['body'];
+export type ResultOf<N extends RequestName> = Requests[N]['result'];
+export type ControllerRequest = { [N in RequestName]: { readonly name: N; readonly body: BodyOf<N> } }[RequestName];
+
+const rows: Readonly<Record<RequestName, Omit<DecisionRow<never, unknown>, 'decide'>>> = {
+  ...decisions,
+  admit: { check: shape({ nodeId: (nodeId) => isUint32(nodeId) && nodeId !== 0, runId: isText }), isRepeatable: false },
+  describeQuorum: { check: isRecord, isRepeatable: true },
+};
+
+/** Returns `undefined` if the name is unknown or the body is malformed. */
+export function controllerRequestOf(name: string, body: unknown): ControllerRequest | undefined {
+  return Object.hasOwn(rows, name) && rows[name as RequestName].check(body) ? ({ name, body } as ControllerRequest) : undefined;
+}
+
+export function isRepeatable(name: RequestName): boolean {
+  return rows[name].isRepeatable;
+}
+
+export function decide<N extends DecisionName>(
+  image: Image,
+  { name, body }: { readonly name: N; readonly body: BodyOf<N> },
+  settings: ControllerSettings,
+): Decision<ResultOf<N>> {
+  return (decisions[name] as unknown as DecisionRow<BodyOf<N>, ResultOf<N>>).decide(image, body, settings);
+}

@@ -1,0 +1,160 @@
+import { assert } from '../../model/assert.js';
+import type { LeaderElectionRequest, LeaderElectionResult, QuorumDescription } from '../../model/cluster.js';
+import type { Failure } from '../../model/errors.js';
+import { type TopicId, topicIdOf } from '../../model/ids.js';
+import type { Assignments, Clock, ClusterCommands, ConfigChange, NewTopic, Random, TopicRoute } from '../../model/ports.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import type { ControllerClient } from '../controller/client.js';
+import { type NewProducer, ProducerIdBlock } from '../controller/producer-ids.js';
+import { type BodyOf, type ControllerSettings, type DecisionName, decide, type ResultOf } from '../controller/requests.js';
+import type { Image } from '../metadata/image.js';
+import { reduce } from '../metadata/reducer.js';
+import type { MetadataPublisher } from '../publisher/publisher.js';
+import type { ControlLinks } from '../quorum/links.js';
+import type { MetadataReplica } from '../raft/metadata-replica.js';
+import { awaitOtherNodes } from './node-requests.js';
+import type { Publications } from './publications.js';
+
+export interface AdminCommandsPorts {
+  readonly nodeId: number;
+  readonly replica: MetadataReplica;
+  readonly client: ControllerClient;
+  readonly links: ControlLinks;
+  readonly publisher: MetadataPublisher;
+  readonly publications: Publications;
+  readonly settings: ControllerSettings;
+  readonly clock: Clock;
+  readonly random: Random;
+  /** Limit on commands that have not completed. Beyond it, commands fail with `overloaded`. */
+  readonly capacity: number;
+  isServing(): boolean;
+}
+
+type TopicRequestName = 'createTopic' | 'createOffsetsTopic' | 'addPartitions' | 'alterTopic';
+
+const shuttingDown: Failure = { error: 'shutting-down' };
+
+/** The commands of this node's clients. Each goes to the controller, and resolves once the nodes have published its result. */
+export class AdminCommands implements ClusterCommands {
+  readonly #ports: AdminCommandsPorts;
+  readonly #producerIds: ProducerIdBlock;
+  #runningCount = 0;
+
+  constructor(ports: AdminCommandsPorts) {
+    this.#ports = ports;
+    this.#producerIds = new ProducerIdBlock(ports.capacity, (done) =>
+      ports.client.call('allocateProducerIds', { nodeId: ports.nodeId }, ({ result }) => done(result)),
+    );
+  }
+
+  createTopic(topic: NewTopic, validateOnly: boolean): Promise<Result<TopicRoute, Failure>> {
+    return this.#changeTopic('createTopic', { ...topic, topicId: this.#freshTopicId() }, validateOnly);
+  }
+
+  createOffsetsTopic(): Promise<Result<TopicRoute, Failure>> {
+    return this.#changeTopic('createOffsetsTopic', { topicId: this.#freshTopicId() }, false);
+  }
+
+  addPartitions(
+    name: string,
+    partitions: number,
+    validateOnly: boolean,
+    assignments?: Assignments,
+  ): Promise<Result<TopicRoute, Failure>> {
+    return this.#changeTopic('addPartitions', { name, partitions, assignments }, validateOnly);
+  }
+
+  async alterTopic(name: string, change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>> {
+    const changed = await this.#changeTopic('alterTopic', { name, ...change }, validateOnly);
+    return changed.ok ? ok(undefined) : changed;
+  }
+
+  async deleteTopic(name: string, topicId?: TopicId): Promise<Result<TopicId, Failure>> {
+    const deleted = await this.#run('deleteTopic', { name, topicId }, (result) => result.topicId);
+    return deleted.ok ? ok(deleted.value.topicId) : deleted;
+  }
+
+  async alterTopicDefaults(change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>> {
+    const result = validateOnly ? this.#validate('alterTopicDefaults', change) : await this.#run('alterTopicDefaults', change);
+    return result.ok ? ok(undefined) : result;
+  }
+
+  electLeaders(request: LeaderElectionRequest): Promise<Result<readonly LeaderElectionResult[], Failure>> {
+    return this.#run('electLeaders', request);
+  }
+
+  describeQuorum(): Promise<Result<QuorumDescription, Failure>> {
+    return new Promise((resolve) => this.#ports.client.call('describeQuorum', {}, ({ result }) => resolve(result)));
+  }
+
+  allocateProducer(): Promise<Result<NewProducer, Failure>> {
+    if (!this.#ports.isServing()) return Promise.resolve(failed(shuttingDown));
+    return new Promise((resolve) => this.#producerIds.allocate(resolve));
+  }
+
+  #freshTopicId(): TopicId {
+    const topicId = topicIdOf(this.#ports.random.bytes(16));
+    assert(topicId !== undefined, 'the random source must return the requested number of bytes');
+    return topicId;
+  }
+
+  async #changeTopic<N extends TopicRequestName>(
+    name: N,
+    body: BodyOf<N>,
+    validateOnly: boolean,
+  ): Promise<Result<TopicRoute, Failure>> {
+    const topicIdOf = (result: unknown) => (result as ResultOf<TopicRequestName>).topicId;
+    if (validateOnly) {
+      const validated = this.#validate(name, body);
+      return validated.ok ? this.#routeIn(validated.value.image, topicIdOf(validated.value.result)) : validated;
+    }
+    const changed = await this.#run(name, body, topicIdOf);
+    return changed.ok ? this.#routeIn(this.#ports.replica.image, topicIdOf(changed.value)) : changed;
+  }
+
+  /** Decides a request on this node's own image, without committing it. */
+  #validate<N extends DecisionName>(
+    name: N,
+    body: BodyOf<N>,
+  ): Result<{ readonly image: Image; readonly result: ResultOf<N> }, Failure> {
+    const { replica, settings, isServing } = this.#ports;
+    if (!isServing()) return failed(shuttingDown);
+    const decision = decide(replica.image, { name, body }, settings);
+    if (!decision.ok) return decision;
+    const reduced = reduce(replica.image, decision.value.records);
+    assert(reduced.ok, 'a command produced records that the reducer rejects');
+    return ok({ image: reduced.value.after, result: decision.value.response });
+  }
+
+  #routeIn(image: Image, topicId: TopicId): Result<TopicRoute, Failure> {
+    const topic = image.topics.get(topicId);
+    if (topic === undefined)
+      return failed({ error: 'unknown-topic', message: 'the topic was deleted while the request was in progress' });
+    return ok(this.#ports.publisher.routeOf(topic));
+  }
+
+  /** `topicIdOf` names the topic whose failure on one of this node's shards fails the command. */
+  #run<N extends DecisionName>(
+    name: N,
+    body: BodyOf<N>,
+    topicIdOf: (result: ResultOf<N>) => TopicId | undefined = () => undefined,
+  ): Promise<Result<ResultOf<N>, Failure>> {
+    const { client, publications, links, clock, capacity, isServing } = this.#ports;
+    if (!isServing()) return Promise.resolve(failed(shuttingDown));
+    if (this.#runningCount >= capacity) return Promise.resolve(failed({ error: 'overloaded' }));
+    this.#runningCount += 1;
+    return new Promise((resolve) => {
+      const finish = (result: Result<ResultOf<N>, Failure>) => {
+        this.#runningCount -= 1;
+        resolve(result);
+      };
+      client.call(name, body, ({ result, index }) => {
+        if (!result.ok) return finish(result);
+        publications.wait(index, topicIdOf(result.value), (failure) => {
+          if (failure === undefined) awaitOtherNodes(links, clock, index, () => finish(result));
+          else finish(failed(failure));
+        });
+      });
+    });
+  }
+}

@@ -1,0 +1,79 @@
+import { noNode } from '../../model/cluster.js';
+import type { Delta } from '../metadata/reducer.js';
+import type { ControlLinks } from '../quorum/links.js';
+
+export interface ClusterLogLine {
+  readonly level: 'info' | 'warn';
+  readonly fields: Readonly<Record<string, unknown>>;
+  readonly text: string;
+}
+
+export interface ClusterLogEvents {
+  onLog(line: ClusterLogLine): void;
+  onIsolated(isIsolated: boolean): void;
+}
+
+/** An election takes at most about 2 s, so a node without a controller for 3 s is cut off or the quorum is lost. */
+const isolatedTicks = 30;
+/** A node that is not ready says why after 3 s, and then every 10 s. */
+const firstReminderTicks = 30;
+const reminderTicks = 100;
+
+/** Tells the operator what happens in the cluster, once for each change. */
+export class ClusterLog {
+  readonly #events: ClusterLogEvents;
+  /** The last failure that was logged for each address. */
+  #failureCodes: ReadonlyMap<string, string> = new Map();
+  #quorumEpoch = 0;
+  #ticks = 0;
+  #ticksWithoutController = 0;
+
+  constructor(events: ClusterLogEvents) {
+    this.#events = events;
+  }
+
+  onController(controllerId: number, quorumEpoch: number): void {
+    if (controllerId === noNode || quorumEpoch === this.#quorumEpoch) return;
+    this.#quorumEpoch = quorumEpoch;
+    this.#events.onLog({ level: 'info', fields: { controllerId, quorumEpoch }, text: 'controller elected' });
+  }
+
+  onDelta({ before, after }: Delta): void {
+    if (before.nodes === after.nodes) return;
+    for (const { nodeId, brokerEpoch, state } of after.nodes.values()) {
+      const previous = before.nodes.get(nodeId);
+      const fields = { nodeId, brokerEpoch };
+      if (previous?.brokerEpoch !== brokerEpoch) this.#events.onLog({ level: 'info', fields, text: 'node registered' });
+      else if (previous.state !== state) this.#events.onLog({ ...stateChange(previous.state, state), fields });
+    }
+  }
+
+  /** `obstacle` is given while the node is waiting for other nodes. */
+  tick(hasController: boolean, obstacle: (() => string) | undefined, failures: ControlLinks['failures']): void {
+    this.#ticks += 1;
+    if (obstacle !== undefined && this.#ticks % reminderTicks === firstReminderTicks) {
+      const unreachable = failures.map(({ address, message }) => `${address}: ${message}`);
+      this.#events.onLog({ level: 'warn', fields: { unreachable }, text: `waiting for the cluster: ${obstacle()}` });
+    }
+    this.#logRejections(failures);
+    const wasIsolated = this.#ticksWithoutController >= isolatedTicks;
+    this.#ticksWithoutController = hasController || obstacle !== undefined ? 0 : this.#ticksWithoutController + 1;
+    if (wasIsolated !== this.#ticksWithoutController >= isolatedTicks) this.#events.onIsolated(!wasIsolated);
+  }
+
+  /** A node that is down needs no line here, because the controller fences it. One that answers and disagrees does. */
+  #logRejections(failures: ControlLinks['failures']): void {
+    for (const { address, code, message } of failures) {
+      if (code !== 'refused' && code !== 'unreachable' && this.#failureCodes.get(address) !== code)
+        this.#events.onLog({ level: 'warn', fields: { address }, text: `cannot connect to another node: ${message}` });
+    }
+    this.#failureCodes = new Map(failures.map(({ address, code }) => [address, code]));
+  }
+}
+
+function stateChange(from: string, to: string): Omit<ClusterLogLine, 'fields'> {
+  if (to === 'active') return { level: 'info', text: 'node unfenced' };
+  if (to === 'stopping') return { level: 'info', text: 'node is stopping and has handed over its partitions' };
+  if (from === 'stopping') return { level: 'info', text: 'node stopped' };
+  return { level: 'warn', text: 'node fenced: it has died or cannot be reached, and other replicas take over its partitions' };
+}

@@ -1,0 +1,61 @@
+import type { HostResult, PartitionName } from '../../model/assignment.js';
+import { retryOf } from '../../model/errors.js';
+import { shardsOfTopic } from '../assignments/shard-of.js';
+import type { Image, NodeImage } from '../metadata/image.js';
+
+export interface FailureReport {
+  readonly partitions: readonly PartitionName[];
+  readonly isDataLost: boolean;
+}
+
+const keyOf = ({ topicId, partition }: PartitionName) => `${topicId}/${partition}`;
+
+/** The replicas that this node cannot serve although it is running: those on a failed shard, and those it could not open. */
+export class FailedReplicas {
+  #shards: ReadonlySet<number> = new Set();
+  /** For each partition that could not be opened, whether its records are lost. */
+  readonly #partitions = new Map<string, boolean>();
+  /** The image for which everything has been reported. A scan visits every partition, so it is not repeated. */
+  #reportedImage: Image | undefined;
+
+  setShards(shards: ReadonlySet<number>): void {
+    this.#shards = shards;
+    this.#reportedImage = undefined;
+  }
+
+  /** Takes note of a shard's results. Returns true if one of them is a failure. */
+  record(results: readonly HostResult[]): boolean {
+    const failures = results.flatMap((result) => ('handle' in result || result.isRemoval === true ? [] : [result]));
+    if (this.#partitions.size > 0) for (const result of results) this.#partitions.delete(keyOf(result));
+    // A failure that is retried is one to create the partition, which then never had a record.
+    for (const result of failures) this.#partitions.set(keyOf(result), retryOf(result.failure) !== 'later');
+    if (failures.length > 0) this.#reportedImage = undefined;
+    return failures.length > 0;
+  }
+
+  /** What the controller does not know yet. Call `forgetReport` if it does not arrive. */
+  takeReports(image: Image, { nodeId, shardsCount }: NodeImage): readonly FailureReport[] {
+    if (image === this.#reportedImage || this.#shards.size + this.#partitions.size === 0) return [];
+    this.#reportedImage = image;
+    const [lost, intact]: [PartitionName[], PartitionName[]] = [[], []];
+    for (const { topicId, partitions } of image.topics.values()) {
+      const shardOf = shardsOfTopic(topicId);
+      for (const [partition, { replicas, failed, emptied }] of partitions.entries()) {
+        if (replicas.length === 1 || !replicas.includes(nodeId)) continue;
+        const isDataLost = this.#partitions.get(keyOf({ topicId, partition }));
+        const hasFailed = isDataLost !== undefined || this.#shards.has(shardOf(partition, shardsCount));
+        if (isDataLost === true && !emptied.includes(nodeId)) lost.push({ topicId, partition });
+        else if (hasFailed && !failed.includes(nodeId)) intact.push({ topicId, partition });
+      }
+    }
+    const reports = [
+      { partitions: lost, isDataLost: true },
+      { partitions: intact, isDataLost: false },
+    ];
+    return reports.filter(({ partitions }) => partitions.length > 0);
+  }
+
+  forgetReport(): void {
+    this.#reportedImage = undefined;
+  }
+}

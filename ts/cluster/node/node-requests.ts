@@ -1,0 +1,91 @@
+// The requests that any node answers, as opposed to those for the controller.
+
+import type { PartitionName } from '../../model/assignment.js';
+import { isTopicId } from '../../model/ids.js';
+import type { Clock } from '../../model/ports.js';
+import type { ReplicaLogEnd } from '../../model/replication.js';
+import { failed } from '../../model/result.js';
+import { isCount, isText, listOf, shape } from '../../peer/json.js';
+import type { ControllerClient } from '../controller/client.js';
+import type { Controller, ControllerResponse } from '../controller/controller.js';
+import { controllerRequestOf, isPartitionNames } from '../controller/requests.js';
+import type { Link } from '../quorum/link.js';
+import type { ControlLinks } from '../quorum/links.js';
+import type { Publications } from './publications.js';
+
+export interface RequestServerPorts {
+  readonly links: ControlLinks;
+  readonly controller: Controller;
+  readonly client: ControllerClient;
+  readonly publications: Publications;
+  logEnds(names: readonly PartitionName[], done: (ends: readonly ReplicaLogEnd[]) => void): void;
+}
+
+/** How long a command waits for the other nodes. One that is slower will not be fenced for another two seconds. */
+const publishWaitMs = 1000;
+
+const isPublishedRequest = shape({ index: isCount });
+const isLogEnds = listOf(
+  shape({ topicId: (id) => isText(id) && isTopicId(id), partition: isCount, leaderEpoch: Number.isSafeInteger, end: isCount }),
+);
+
+/** Handles a request from another node. */
+export function serveRequest(
+  ports: RequestServerPorts,
+  link: Link,
+  name: string,
+  body: unknown,
+  respond: (body: unknown) => void,
+): void {
+  const { nodeId, runId } = link.peer;
+  if (name === 'join') {
+    // The joiner may know only this node's address, so this node asks the controller on its behalf.
+    ports.client.call('admit', { nodeId, runId }, respond);
+  } else if (!ports.links.members.includes(link)) {
+    link.close('it sent a request before it was a member');
+  } else if (name === 'published' && isPublishedRequest(body)) {
+    ports.publications.wait((body as { index: number }).index, undefined, () => respond({}));
+  } else if (name === 'logEnds' && isPartitionNames(body)) {
+    ports.logEnds(body as readonly PartitionName[], respond);
+  } else {
+    const request = controllerRequestOf(name, body);
+    if (request === undefined) respond(malformed(name));
+    else ports.controller.handle(request, respond);
+  }
+}
+
+function malformed(name: string): ControllerResponse {
+  const message = `the controller cannot read the request ${JSON.stringify(name.slice(0, 64))}; it may run an older release`;
+  return { result: failed({ error: 'malformed', message }), index: 0 };
+}
+
+/**
+ * Calls back once every connected member has published the entry at `index`, or after a second. A client that has created
+ * a topic through one node can then use it through any other.
+ */
+export function awaitOtherNodes(links: ControlLinks, clock: Clock, index: number, done: () => void): void {
+  const waiting = new Set(links.members);
+  const finish = () => {
+    cancel();
+    waiting.clear();
+    done();
+  };
+  const cancel = waiting.size === 0 ? () => undefined : clock.after(publishWaitMs, finish);
+  if (waiting.size === 0) finish();
+  for (const link of [...waiting]) {
+    const onResponse = () => waiting.delete(link) && waiting.size === 0 && finish();
+    if (!link.request('published', { index }, onResponse)) onResponse();
+  }
+}
+
+/** Asks another node where its replicas of these partitions end. The result is `undefined` if it does not say. */
+export function requestLogEnds(
+  link: Link | undefined,
+  names: readonly PartitionName[],
+  done: (ends: readonly ReplicaLogEnd[] | undefined) => void,
+): void {
+  const isSent = link?.request('logEnds', names, (body) =>
+    done(isLogEnds(body) ? (body as readonly ReplicaLogEnd[]) : undefined),
+  );
+  if (isSent !== true) done(undefined);
+}

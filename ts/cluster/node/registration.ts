@@ -1,0 +1,145 @@
+import type { Clock } from '../../model/ports.js';
+import type { IsrProposal } from '../../model/replication.js';
+import type { NodeRegistration } from '../commands/register-node.js';
+import type { ControllerClient } from '../controller/client.js';
+import type { NodeImage } from '../metadata/image.js';
+import type { ControlLinks } from '../quorum/links.js';
+import { nodeOf } from '../quorum/members.js';
+import type { RunIdentity } from '../quorum/run-identity.js';
+import type { MetadataReplica } from '../raft/metadata-replica.js';
+import { FailedReplicas } from './failed-replicas.js';
+import { awaitOtherNodes } from './node-requests.js';
+
+/** What a node registers apart from its identity. */
+export type NodeDescription = Omit<NodeRegistration, keyof RunIdentity | 'freshClusterId'>;
+
+export interface RegistrationPorts {
+  readonly replica: MetadataReplica;
+  readonly client: ControllerClient;
+  readonly links: ControlLinks;
+  readonly clock: Clock;
+  readonly description: NodeDescription;
+  readonly freshClusterId: string;
+  own(): RunIdentity;
+  /** The controller will never accept this run. */
+  onRejected(message: string): void;
+}
+
+/** A clean stop waits this long for each of its two steps. Without them, the other nodes fail over as after a crash. */
+const handoverWaitMs = 3000;
+const transferWaitMs = 1000;
+
+/**
+ * Keeps this node's entry in the metadata true. It compares the image with what the node knows about itself, and sends the
+ * controller one request at a time to close the difference, so a lost request or response needs no special care.
+ */
+export class Registration {
+  readonly failedReplicas = new FailedReplicas();
+  readonly #ports: RegistrationPorts;
+  #isRequesting = false;
+  #isStopping = false;
+  #onTransferred: (() => void) | undefined;
+
+  constructor(ports: RegistrationPorts) {
+    this.#ports = ports;
+  }
+
+  /** This run's entry, once the node has applied it. The image then contains everything that was committed before the run. */
+  get node(): NodeImage | undefined {
+    const { nodeId, runId } = this.#ports.own();
+    const node = this.#ports.replica.image.nodes.get(nodeId);
+    return node?.runId === runId ? node : undefined;
+  }
+
+  /** Called on every tick, and when the metadata or the controller has changed. */
+  review(): void {
+    const { client, replica } = this.#ports;
+    if (client.controller !== 0 && !replica.raft.state.isLeader) this.#onTransferred?.();
+    if (this.#isRequesting || this.#isStopping || client.controller === 0) return;
+    const { node } = this;
+    if (node === undefined) this.#register();
+    else if (node.state === 'fenced') client.call('unfenceNode', runOf(node), this.#beginRequest());
+    else this.#reportFailedReplicas(node);
+  }
+
+  proposeIsrs(proposals: readonly IsrProposal[]): void {
+    const { node } = this;
+    const { client } = this.#ports;
+    if (node !== undefined && client.controller !== 0) client.call('alterIsr', { ...runOf(node), proposals }, () => undefined);
+  }
+
+  /** Hands this node's partition leaderships to other nodes, and then its leadership of the quorum. */
+  handOver(done: () => void): void {
+    const { client, links, clock } = this.#ports;
+    const { node } = this;
+    this.#isStopping = true;
+    if (node === undefined || links.members.length === 0) {
+      done();
+      return;
+    }
+    const next = withDeadline(clock, handoverWaitMs, () => this.#transferLeadership(withDeadline(clock, transferWaitMs, done)));
+    client.call('stopNode', runOf(node), ({ result, index }) =>
+      result.ok ? awaitOtherNodes(links, clock, index, next) : next(),
+    );
+  }
+
+  #transferLeadership(done: () => void): void {
+    const { replica, links } = this.#ports;
+    const { raft, image } = replica;
+    const isAvailable = (member: number) =>
+      links.toMember(member) !== undefined && image.nodes.get(nodeOf(member))?.state === 'active';
+    const voters = raft.isActiveLeader ? raft.progress().filter(({ member, isVoter }) => isVoter && isAvailable(member)) : [];
+    const [successor] = voters.sort((a, b) => b.logEnd - a.logEnd);
+    if (successor === undefined) {
+      done();
+      return;
+    }
+    this.#onTransferred = done;
+    raft.transferLeadership(successor.member);
+  }
+
+  #register(): void {
+    const { client, own, description, freshClusterId, onRejected } = this.#ports;
+    const { clusterId: _, quorum: __, ...run } = own();
+    const endRequest = this.#beginRequest();
+    client.call('registerNode', { ...description, ...run, freshClusterId }, ({ result }) => {
+      endRequest();
+      const isFinal = !result.ok && !['no-controller', 'timed-out', 'overloaded', 'shutting-down'].includes(result.error.error);
+      if (isFinal) onRejected(result.error.message ?? result.error.error);
+    });
+  }
+
+  #reportFailedReplicas(node: NodeImage): void {
+    for (const report of this.failedReplicas.takeReports(this.#ports.replica.image, node)) {
+      const endRequest = this.#beginRequest();
+      this.#ports.client.call('failReplicas', { ...runOf(node), ...report }, ({ result }) => {
+        if (!result.ok) this.failedReplicas.forgetReport();
+        endRequest();
+      });
+    }
+  }
+
+  /** Returns the function that ends the request. */
+  #beginRequest(): () => void {
+    this.#isRequesting = true;
+    return () => {
+      this.#isRequesting = false;
+    };
+  }
+}
+
+const runOf = ({ nodeId, brokerEpoch }: NodeImage) => ({ nodeId, brokerEpoch });
+
+/** Returns a function that calls `done` at most once. It is also called when the delay has passed. */
+function withDeadline(clock: Clock, delayMs: number, done: () => void): () => void {
+  let isDone = false;
+  const finish = () => {
+    cancel();
+    if (!isDone) {
+      isDone = true;
+      done();
+    }
+  };
+  const cancel = clock.after(delayMs, finish);
+  return finish;
+}

@@ -1,0 +1,205 @@
+import { noNode } from '../../model/cluster.js';
+import type { ExitReason } from '../../model/exit-codes.js';
+import { responseOf } from '../controller/client.js';
+import { type Admission, isAdmission } from '../controller/requests.js';
+import type { RaftHost } from '../raft/host.js';
+import type { MetadataReplica } from '../raft/metadata-replica.js';
+import type { ControlLinks } from './links.js';
+import { nodeOf, noMember } from './members.js';
+import type { RunIdentity } from './run-identity.js';
+
+/** How a node finds its cluster. With neither setting, a blank node founds a cluster of its own. */
+export interface BootstrapSettings {
+  /** The voters, including this node, each with its peer address. */
+  readonly quorum: readonly { readonly nodeId: number; readonly address: string }[];
+  /** The peer address of any member. */
+  readonly join: string | undefined;
+}
+
+export interface BootstrapPorts {
+  readonly replica: MetadataReplica;
+  readonly links: ControlLinks;
+  readonly settings: BootstrapSettings;
+  readonly identity: Omit<RunIdentity, 'clusterId' | 'memberId' | 'quorum'>;
+  isRegistered(): boolean;
+  onFatal(reason: ExitReason, message: string): void;
+}
+
+/** The previous run of a node looks alive for up to 3 s after its host lost power, so a duplicate ID must persist for 5 s. */
+const duplicateTicksMax = 50;
+
+/**
+ * Makes this node a member of a cluster, and knows who it is.
+ *
+ * A node whose metadata log is blank asks any member to admit it. Only the lowest node in `--quorum` may found a cluster
+ * instead, and only when all the others have said that they are blank too. A founder whose disk was wiped therefore joins
+ * like any other node, however long the rest of the cluster takes to start.
+ */
+export class Bootstrap {
+  readonly #ports: BootstrapPorts;
+  readonly #raft: RaftHost;
+  readonly #quorum: readonly number[];
+  #needsAdmission = false;
+  #isAsking = false;
+  #admission: Admission | undefined;
+  /** The cluster ID under which the current links were opened. */
+  #linkedClusterId = '';
+  #isRejectedAsDuplicate = false;
+  #duplicateTicks = 0;
+  #lastAdmissionFailure: string | undefined;
+
+  constructor(ports: BootstrapPorts) {
+    this.#ports = ports;
+    this.#raft = ports.replica.raft;
+    this.#quorum = ports.settings.quorum.map(({ nodeId }) => nodeId).sort((a, b) => a - b);
+    this.#needsAdmission = this.#raft.isBlank;
+  }
+
+  get own(): RunIdentity {
+    const clusterId = this.#ports.replica.image.clusterId ?? this.#admission?.clusterId ?? '';
+    const memberId = this.#needsAdmission ? noMember : this.#raft.state.member;
+    return { ...this.#ports.identity, clusterId, memberId, quorum: this.#quorum };
+  }
+
+  get isMember(): boolean {
+    return !this.#needsAdmission;
+  }
+
+  /** Whether every node in `--quorum` has become a voter and registered, and `--join` has led to other nodes. */
+  get isComplete(): boolean {
+    const { replica, settings } = this.#ports;
+    return this.#missingVoters().length === 0 && (settings.join === undefined || replica.image.nodes.size > 1);
+  }
+
+  /** The addresses to keep links to, each with the node that is expected there. */
+  get targets(): ReadonlyMap<string, number> {
+    const { replica, settings, identity } = this.#ports;
+    const { nodes } = replica.image;
+    const registered = [...nodes.values()].flatMap(({ nodeId, peer }) => (peer === undefined ? [] : [{ nodeId, address: peer }]));
+    const isJoining = settings.join !== undefined && !(this.isComplete && this.#ports.isRegistered());
+    const hints = this.#ports.isRegistered() ? [] : (this.#admission?.peers ?? []);
+    const all = [...(isJoining ? [{ nodeId: noNode, address: settings.join }] : []), ...hints, ...settings.quorum, ...registered];
+    return new Map(all.filter(({ nodeId }) => nodeId !== identity.nodeId).map(({ nodeId, address }) => [address, nodeId]));
+  }
+
+  /** What this node is still waiting for, for the operator. */
+  get obstacle(): string {
+    const { replica, links } = this.#ports;
+    if (this.#needsAdmission) {
+      const other = links.all.find(({ peer }) => peer.memberId === noMember && !this.#hasSameQuorum(peer));
+      if (other !== undefined)
+        return `node ${other.peer.nodeId} has another --quorum (${other.peer.quorum.join(', ') || 'none'}); give all founding nodes the same`;
+      if (this.#clusterIdsSeen().size > 1)
+        return `the other nodes belong to different clusters: ${[...this.#clusterIdsSeen()].join(', ')}`;
+      return (
+        this.#lastAdmissionFailure ?? 'this node needs a running member to join, or all nodes in --quorum to found a new cluster'
+      );
+    }
+    const voters = replica.raft.members.filter(({ isVoter }) => isVoter).map(({ member }) => nodeOf(member));
+    if (!this.#ports.isRegistered()) return `a majority of the voters (nodes ${voters.join(', ')}) must be running and reachable`;
+    const missing = this.#missingVoters();
+    return missing.length > 0
+      ? `these nodes in --quorum have not joined yet: ${missing.join(', ')}`
+      : 'this data directory already holds a cluster of its own, so --join needs an empty one';
+  }
+
+  /** Takes the next step. Called on every tick, and when the links or the metadata have changed. */
+  review(): void {
+    if (this.#needsAdmission) this.#joinOrFound();
+    const { clusterId } = this.own;
+    if (clusterId === this.#linkedClusterId) return;
+    this.#linkedClusterId = clusterId;
+    this.#ports.links.reconnect();
+  }
+
+  /** Stops the node if the other nodes keep rejecting it. A node that serves clients is stopped only if it was replaced. */
+  tick(isReady: boolean): void {
+    const { links, settings, onFatal } = this.#ports;
+    const { failures } = links;
+    const replaced = failures.find(({ code }) => code === 'replaced');
+    if (replaced !== undefined) this.onReplaced(replaced.message);
+    if (isReady) return;
+    const duplicate = failures.find(({ code }) => code === 'duplicate-node-id')?.message;
+    const message = duplicate ?? (this.#isRejectedAsDuplicate ? this.#lastAdmissionFailure : undefined);
+    this.#duplicateTicks = message === undefined ? 0 : this.#duplicateTicks + 1;
+    if (message !== undefined && this.#duplicateTicks >= duplicateTicksMax) onFatal('wrongUsage', message);
+    // One node that disagrees may be the one that is wrong.
+    const refusals = failures.filter(({ code }) => code === 'wrong-cluster' || code === 'unsupported-version');
+    const voterCount = refusals.filter(({ nodeId }) => this.#quorum.includes(nodeId)).length;
+    const decisive = refusals.find(({ address }) => address === settings.join || voterCount > this.#quorum.length / 2);
+    if (decisive !== undefined) onFatal('wrongUsage', `cannot join the cluster at ${decisive.address}: ${decisive.message}`);
+  }
+
+  /**
+   * This node's copy of the metadata log is not the one that the cluster knows under its member ID. It must not vote or
+   * acknowledge in that name, so it joins again, and the controller treats its partitions as those of a wiped disk.
+   */
+  onReplaced(reason: string): void {
+    if (this.#needsAdmission) return;
+    // A sole voter has led its own log, which may since have forked from the cluster's.
+    if (this.#ports.isRegistered() || this.#raft.members.length === 1) {
+      this.#ports.onFatal(
+        'wrongUsage',
+        `${reason}: if this node should be in the cluster, start it with an empty data directory`,
+      );
+      return;
+    }
+    this.#needsAdmission = true;
+    this.#ports.links.reconnect();
+  }
+
+  #missingVoters(): readonly number[] {
+    const isVoter = (nodeId: number) => this.#raft.members.some(({ member, isVoter }) => isVoter && nodeOf(member) === nodeId);
+    return this.#quorum.filter((nodeId) => !isVoter(nodeId) || !this.#ports.replica.image.nodes.has(nodeId));
+  }
+
+  #hasSameQuorum({ quorum }: RunIdentity): boolean {
+    return quorum.join() === this.#quorum.join();
+  }
+
+  #clusterIdsSeen(): ReadonlySet<string> {
+    return new Set(this.#ports.links.all.map(({ peer }) => peer.clusterId).filter((clusterId) => clusterId !== ''));
+  }
+
+  #joinOrFound(): void {
+    if (this.#isAsking) return;
+    if (this.#mayFound()) {
+      this.#needsAdmission = false;
+      this.#raft.campaign();
+    } else if (this.#clusterIdsSeen().size === 1) {
+      this.#askForAdmission();
+    }
+  }
+
+  #mayFound(): boolean {
+    const { links, settings, identity } = this.#ports;
+    const [lowest = identity.nodeId, ...others] = this.#quorum;
+    const isBlank = (run: RunIdentity) => run.memberId === noMember && run.clusterId === '';
+    const hasAgreed = (nodeId: number) => links.all.some(({ peer }) => peer.nodeId === nodeId && this.#hasSameQuorum(peer));
+    const isEligible = settings.join === undefined && lowest === identity.nodeId && this.#raft.state.member === identity.nodeId;
+    return isEligible && this.#raft.isBlank && others.every(hasAgreed) && links.all.every(({ peer }) => isBlank(peer));
+  }
+
+  #askForAdmission(): void {
+    const members = this.#ports.links.all.filter(({ peer }) => peer.clusterId !== '' && peer.memberId !== noMember);
+    // Take turns, because one member may be cut off from the controller.
+    const link = members[this.#ports.links.ticks % members.length];
+    this.#isAsking = link?.request('join', {}, (body) => this.#onAdmissionResponse(body)) === true;
+  }
+
+  #onAdmissionResponse(body: unknown): void {
+    const result = responseOf<Admission>(body)?.result;
+    if (result?.ok === true && isAdmission(result.value) && nodeOf(result.value.memberId) === this.#ports.identity.nodeId) {
+      this.#admission = result.value;
+      this.#raft.join(result.value.memberId);
+      this.#needsAdmission = false;
+      this.#linkedClusterId = this.own.clusterId;
+      this.#ports.links.setTargets(this.targets);
+      this.#ports.links.reconnect();
+    }
+    const failure = result?.ok === false ? result.error : undefined;
+    this.#isRejectedAsDuplicate = failure?.error === 'invalid-request';
+    this.#lastAdmissionFailure = failure && (failure.message ?? 'the cluster has no controller that could admit this node');
+    this.#isAsking = false;
+  }
+}

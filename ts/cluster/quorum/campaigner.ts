@@ -1,0 +1,53 @@
+import type { Clock } from '../../model/ports.js';
+import type { RaftHost } from '../raft/host.js';
+
+/** The delay between the first attempts of two voters, which lets the first usually win unopposed. */
+const rankDelayMs = 30;
+/** Ticks to wait once an election has reached the real vote, which needs a sync on each voter. It doubles with each. */
+const votingTicksMin = 3;
+const votingTicksMax = 12;
+
+/**
+ * Starts elections sooner than Raft's timeout would, whenever this node knows no leader. That is harmless if there is one,
+ * because the other voters then ignore the pre-vote.
+ */
+export class Campaigner {
+  readonly #raft: RaftHost;
+  readonly #clock: Clock;
+  #quorumEpoch: number | undefined;
+  #ticksLeft = 0;
+  #votingTicks = votingTicksMin;
+
+  constructor(raft: RaftHost, clock: Clock) {
+    this.#raft = raft;
+    this.#clock = clock;
+  }
+
+  /** Called when the leader's process is known to be dead. */
+  onLeaderDead(): void {
+    const { member, leader, quorumEpoch } = this.#raft.state;
+    const survivors = this.#raft.members.filter((other) => other.isVoter && other.member !== leader);
+    const rank = survivors.findIndex((other) => other.member === member);
+    this.#raft.forgetLeader();
+    this.#clock.after(Math.max(0, rank) * rankDelayMs, () => {
+      if (this.#raft.state.leader === 0 && this.#raft.state.quorumEpoch === quorumEpoch) this.#raft.campaign();
+    });
+  }
+
+  tick(): void {
+    const { leader, quorumEpoch } = this.#raft.state;
+    const hasVoted = quorumEpoch !== (this.#quorumEpoch ?? quorumEpoch);
+    this.#quorumEpoch = quorumEpoch;
+    if (leader !== 0) {
+      this.#ticksLeft = 0;
+      this.#votingTicks = votingTicksMin;
+    } else if (hasVoted) {
+      this.#ticksLeft = this.#votingTicks;
+      this.#votingTicks = Math.min(2 * this.#votingTicks, votingTicksMax);
+    } else if (this.#ticksLeft > 0) {
+      this.#ticksLeft -= 1;
+    } else {
+      this.#raft.campaign();
+    }
+  }
+}

@@ -1,0 +1,111 @@
+// One control connection between two nodes. Either end may send any frame, whichever of them dialled:
+//
+//   ping       0
+//   Raft       1 · the raft crate's protobuf message
+//   request    2 · JSON { id, name, body }
+//   response   3 · JSON { id, body }
+
+import { isCount, isRecord, isText, parseJson } from '../../peer/json.js';
+import { type Channel, type OpenChannel, silentTicksMax } from './network.js';
+import type { RunIdentity } from './run-identity.js';
+
+const frameKinds = { ping: 0, raft: 1, request: 2, response: 3 } as const;
+
+/** A link that has sent nothing for a second sends a ping. */
+const idleTicksMax = 10;
+/** Limit on unanswered requests in each direction. */
+const requestsMax = 4096;
+
+export interface LinkEvents {
+  onRaftMessage(link: Link, message: Uint8Array): void;
+  /** `respond` must be called exactly once, unless the link is closed. */
+  onRequest(link: Link, name: string, body: unknown, respond: (body: unknown) => void): void;
+  onClose(link: Link, reason: string): void;
+}
+
+export class Link {
+  readonly peer: RunIdentity;
+  readonly #channel: Channel;
+  readonly #events: LinkEvents;
+  readonly #requests = new Map<number, (body: unknown) => void>();
+  #lastRequestId = 0;
+  #unansweredCount = 0;
+  #idleTicks = 0;
+  #silentTicks = 0;
+  #isClosed = false;
+
+  constructor(peer: RunIdentity, open: OpenChannel, events: LinkEvents) {
+    this.peer = peer;
+    this.#events = events;
+    this.#channel = open({ onFrame: (frame) => this.#receive(frame), onClose: (reason) => this.close(reason) });
+  }
+
+  /** Ticks since the last frame arrived. */
+  get silentTicks(): number {
+    return this.#silentTicks;
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  sendRaftMessage(message: Uint8Array): void {
+    this.#send(frameKinds.raft, message);
+  }
+
+  /** Calls `done` with the response, or with `undefined` if the link closes first. Returns false if nothing was sent. */
+  request(name: string, body: unknown, done: (body: unknown) => void): boolean {
+    if (this.#isClosed || this.#requests.size >= requestsMax) return false;
+    const id = ++this.#lastRequestId;
+    this.#requests.set(id, done);
+    this.#send(frameKinds.request, Buffer.from(JSON.stringify({ id, name, body })));
+    return true;
+  }
+
+  tick(): void {
+    if (++this.#silentTicks >= silentTicksMax) this.close('it has been silent for 3 s');
+    else if (++this.#idleTicks >= idleTicksMax) this.#send(frameKinds.ping);
+  }
+
+  close(reason: string): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#channel.close(reason);
+    this.#events.onClose(this, reason);
+    const requests = [...this.#requests.values()];
+    this.#requests.clear();
+    for (const done of requests) done(undefined);
+  }
+
+  #send(kind: number, ...parts: readonly Uint8Array[]): void {
+    this.#idleTicks = 0;
+    if (!this.#isClosed) this.#channel.send(Uint8Array.of(kind), ...parts);
+  }
+
+  #receive(frame: Uint8Array): void {
+    if (this.#isClosed) return;
+    this.#silentTicks = 0;
+    const [kind, rest] = [frame[0], frame.subarray(1)];
+    if (kind === frameKinds.raft) this.#events.onRaftMessage(this, rest);
+    else if (kind !== frameKinds.ping && !this.#receiveJson(kind, parseJson(rest))) this.close('it sent a malformed frame');
+  }
+
+  #receiveJson(kind: number | undefined, message: unknown): boolean {
+    if (!isRecord(message)) return false;
+    const { id, name, body } = message;
+    if (!isCount(id)) return false;
+    if (kind === frameKinds.request && isText(name) && this.#unansweredCount < requestsMax) {
+      this.#unansweredCount += 1;
+      this.#events.onRequest(this, name, body, (response) => {
+        this.#unansweredCount -= 1;
+        this.#send(frameKinds.response, Buffer.from(JSON.stringify({ id, body: response })));
+      });
+      return true;
+    }
+    const done = this.#requests.get(id);
+    if (kind !== frameKinds.response || done === undefined) return false;
+    this.#requests.delete(id);
+    done(body);
+    return true;
+  }
+}

@@ -1,0 +1,245 @@
+import { noNode } from '../../model/cluster.js';
+import type { Clock } from '../../model/ports.js';
+import type { HandshakeFailure } from '../../peer/handshake.js';
+import type { Hello, Rejection, Welcome } from '../../peer/hello.js';
+import { Link, type LinkEvents } from './link.js';
+import type { ControlNetwork, OpenChannel } from './network.js';
+import {
+  areFellowMembers,
+  type ClusterKnowledge,
+  duplicateNodeId,
+  introduce,
+  type RunIdentity,
+  rejectionOf,
+  runOf,
+} from './run-identity.js';
+
+/** The first retry is quick, because a dying process may still accept the connection that follows its last one. */
+const retryMinMs = 10;
+const retryMaxMs = 250;
+/** A link that has delivered a frame within 1.5 s proves that its run is alive. An idle one pings every second. */
+const aliveTicksMax = 15;
+const linksMax = 1024;
+
+export interface LinksEvents extends Omit<LinkEvents, 'onClose'> {
+  knowledge(): ClusterKnowledge;
+  /** A link has opened or closed, or an address has started or stopped refusing connections. */
+  onChange(): void;
+}
+
+/** An address that this node keeps a link to. */
+interface Target {
+  readonly address: string;
+  /** `noNode` for the `--join` address. */
+  nodeId: number;
+  /** The link that was dialled. */
+  link?: Link | undefined;
+  /** Set while a dial or the delay before one is running. */
+  isBusy: boolean;
+  retryMs: number;
+  /** Why the last dial failed. Cleared when a link to the node opens. */
+  failure?: HandshakeFailure | undefined;
+}
+
+/**
+ * This node's control links. It dials every target that has no link, accepts links from other nodes, and knows which nodes
+ * are alive, silent or dead. Two nodes that dial each other at the same time keep both links.
+ */
+export class ControlLinks {
+  readonly #network: ControlNetwork | undefined;
+  readonly #clock: Clock;
+  readonly #events: LinksEvents;
+  readonly #targets = new Map<string, Target>();
+  readonly #links = new Set<Link>();
+  /** For each node that had a link as a member, the tick of its last frame on a link that is now closed. */
+  readonly #lastHeardTicks = new Map<number, number>();
+  #ticks = 0;
+  #isClosed = false;
+
+  constructor(network: ControlNetwork | undefined, clock: Clock, events: LinksEvents) {
+    this.#network = network;
+    this.#clock = clock;
+    this.#events = events;
+  }
+
+  get all(): readonly Link[] {
+    return [...this.#links];
+  }
+
+  /** The links to other members of this node's cluster. */
+  get members(): readonly Link[] {
+    const { own } = this.#events.knowledge();
+    return this.all.filter(({ peer }) => areFellowMembers(own, peer));
+  }
+
+  toMember(memberId: number): Link | undefined {
+    return this.members.find(({ peer }) => peer.memberId === memberId);
+  }
+
+  toNode(nodeId: number): Link | undefined {
+    return this.members.find(({ peer }) => peer.nodeId === nodeId);
+  }
+
+  /** Ticks since the node's last frame, or `undefined` if it has never had a link as a member. */
+  silentTicksOf(nodeId: number): number | undefined {
+    const lastHeardTick = this.#lastHeardTicks.get(nodeId);
+    const open = this.members.filter(({ peer }) => peer.nodeId === nodeId).map((link) => link.silentTicks);
+    const all = lastHeardTick === undefined ? open : [...open, this.#ticks - lastHeardTick];
+    return all.length === 0 ? undefined : Math.min(...all);
+  }
+
+  get ticks(): number {
+    return this.#ticks;
+  }
+
+  /**
+   * Whether a run has certainly ended: its address refuses connections, or a later run of the node has taken its place.
+   * Load cannot imitate either, because the kernel accepts connections for a stalled process.
+   */
+  hasEnded({
+    nodeId,
+    runId,
+    peer,
+  }: {
+    readonly nodeId: number;
+    readonly runId: string;
+    readonly peer: string | undefined;
+  }): boolean {
+    const target = this.#targets.get(peer ?? '');
+    if (this.all.some((link) => link.peer.runId === runId)) return false;
+    return target?.failure?.code === 'refused' || target?.link !== undefined || this.toNode(nodeId) !== undefined;
+  }
+
+  /** The targets without a link, each with the reason. */
+  get failures(): readonly (HandshakeFailure & { readonly address: string; readonly nodeId: number })[] {
+    return [...this.#targets.values()].flatMap(({ address, nodeId, failure }) =>
+      failure ? [{ address, nodeId, ...failure }] : [],
+    );
+  }
+
+  /** Sets the addresses to keep links to, each with the node that is expected there. */
+  setTargets(wanted: ReadonlyMap<string, number>): void {
+    for (const address of this.#targets.keys()) if (!wanted.has(address)) this.#targets.delete(address);
+    for (const [address, nodeId] of wanted) {
+      const target = this.#targets.get(address) ?? { address, nodeId, isBusy: false, retryMs: retryMinMs };
+      target.nodeId = nodeId;
+      this.#targets.set(address, target);
+    }
+    this.#dialAll();
+  }
+
+  greet(hello: Hello): Omit<Welcome, 'version'> | Rejection {
+    const { own } = this.#events.knowledge();
+    const run = runOf(hello);
+    if (run === undefined) return { rejected: 'malformed', message: 'the handshake is malformed' };
+    if (this.#links.size >= linksMax || this.#isClosed)
+      return { rejected: 'busy', message: `node ${own.nodeId} accepts no more links` };
+    return this.#rejectionOf(run) ?? introduce(own);
+  }
+
+  /** Takes over a connection that `greet` has just welcomed. */
+  accept(hello: Hello, open: OpenChannel): void {
+    const run = runOf(hello);
+    if (run !== undefined) this.#add(run, open);
+  }
+
+  /** Whether another run with this run's node ID is alive and a member. */
+  isDuplicate({ nodeId, runId }: Pick<RunIdentity, 'nodeId' | 'runId'>): boolean {
+    const isOtherRun = ({ peer }: Link) => peer.nodeId === nodeId && peer.runId !== runId;
+    return this.members.some((link) => isOtherRun(link) && link.silentTicks < aliveTicksMax);
+  }
+
+  /** Closes the links of runs that the metadata now rules out. They learn why when they dial again. */
+  closeRejected(): void {
+    for (const link of this.all) {
+      const rejection = rejectionOf(link.peer, this.#events.knowledge());
+      if (rejection !== undefined) link.close(rejection.message);
+    }
+  }
+
+  /** Closes all links, so that new ones introduce this node under its new cluster ID or member ID. */
+  reconnect(): void {
+    for (const link of this.all) link.close('this node has joined a cluster');
+  }
+
+  tick(): void {
+    this.#ticks += 1;
+    for (const link of this.all) link.tick();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const link of this.all) link.close('this node is shutting down');
+  }
+
+  #rejectionOf(run: RunIdentity): Rejection | undefined {
+    return rejectionOf(run, this.#events.knowledge()) ?? (this.isDuplicate(run) ? duplicateNodeId(run.nodeId) : undefined);
+  }
+
+  #add(run: RunIdentity, open: OpenChannel, target?: Target): void {
+    const { onRaftMessage, onRequest } = this.#events;
+    const link = new Link(run, open, { onRaftMessage, onRequest, onClose: () => this.#remove(link) });
+    this.#links.add(link);
+    if (target !== undefined) target.link = link;
+    for (const each of this.#targets.values()) if (each === target || each.nodeId === run.nodeId) each.failure = undefined;
+    this.#events.onChange();
+  }
+
+  #remove(link: Link): void {
+    const { nodeId } = link.peer;
+    if (this.members.includes(link))
+      this.#lastHeardTicks.set(nodeId, Math.max(this.#lastHeardTicks.get(nodeId) ?? 0, this.#ticks - link.silentTicks));
+    this.#links.delete(link);
+    for (const target of this.#targets.values()) if (target.link === link) target.link = undefined;
+    if (this.#isClosed) return;
+    this.#dialAll();
+    this.#events.onChange();
+  }
+
+  #dialAll(): void {
+    for (const target of this.#targets.values()) this.#dial(target);
+  }
+
+  #dial(target: Target): void {
+    const { address, nodeId } = target;
+    const hasLink = target.link !== undefined || (nodeId !== noNode && this.toNode(nodeId) !== undefined);
+    if (hasLink) target.retryMs = retryMinMs;
+    if (hasLink || target.isBusy || this.#isClosed || this.#targets.get(address) !== target) return;
+    target.isBusy = true;
+    const { own } = this.#events.knowledge();
+    this.#network?.dial(address, { ...introduce(own), to: nodeId, plane: { kind: 'control' } }, (result) => {
+      // Every dial is followed by a delay, so that a link which closes at once is not dialled in a tight loop.
+      this.#clock.after(target.retryMs, () => {
+        target.isBusy = false;
+        this.#dial(target);
+      });
+      target.retryMs = Math.min(2 * target.retryMs, retryMaxMs);
+      if (result.ok) this.#onDialed(target, own, result.value.open, result.value.welcome);
+      else this.#onDialFailed(target, own, result.error);
+    });
+  }
+
+  #onDialed(target: Target, dialedAs: RunIdentity, open: OpenChannel, welcome: Welcome): void {
+    const run = runOf(welcome);
+    const rejection = run === undefined ? { message: 'its handshake is malformed' } : this.#rejectionOf(run);
+    if (run !== undefined && rejection === undefined && this.#isCurrent(dialedAs)) {
+      this.#add(run, open, target);
+      return;
+    }
+    open({ onFrame: () => undefined, onClose: () => undefined }).close('the link is not wanted');
+    if (rejection !== undefined) this.#onDialFailed(target, dialedAs, { code: 'unacceptable', message: rejection.message });
+  }
+
+  #onDialFailed(target: Target, dialedAs: RunIdentity, failure: HandshakeFailure): void {
+    if (!this.#isCurrent(dialedAs) || this.toNode(target.nodeId) !== undefined) return;
+    const isNew = target.failure?.code !== failure.code;
+    target.failure = failure;
+    if (isNew) this.#events.onChange();
+  }
+
+  /** Whether this node is still what it said it was when it dialled. */
+  #isCurrent({ clusterId, memberId }: RunIdentity): boolean {
+    const { own } = this.#events.knowledge();
+    return !this.#isClosed && own.clusterId === clusterId && own.memberId === memberId;
+  }
+}

@@ -1,0 +1,56 @@
+// The rules for who is in the metadata quorum. A member ID is Raft's ID for one copy of the metadata log;
+// native/src/consensus/members.rs defines its layout.
+
+import type { ConsensusMember, MemberChangeKind } from '../../native/raft.js';
+
+/** The member ID of a node whose metadata log is blank. */
+export const noMember = 0;
+
+const generationStep = 2 ** 32;
+/** More voters would slow every commit without making the quorum noticeably safer. */
+export const votersMax = 5;
+
+export function nodeOf(memberId: number): number {
+  return memberId % generationStep;
+}
+
+/** The highest member ID that the node has, or `noMember`. Any lower one belongs to a disk that it has lost. */
+export function newestMemberOf(members: readonly ConsensusMember[], nodeId: number): number {
+  return Math.max(noMember, ...members.filter(({ member }) => nodeOf(member) === nodeId).map(({ member }) => member));
+}
+
+/** The member ID for a node that joins. A member is removed only after its successor was added, so no ID is issued twice. */
+export function nextMemberOf(members: readonly ConsensusMember[], nodeId: number): number {
+  return Math.max(nodeId, newestMemberOf(members, nodeId)) + generationStep;
+}
+
+export interface MemberChange {
+  readonly kind: MemberChangeKind;
+  readonly member: number;
+}
+
+/**
+ * The next step towards the wanted voters, or `undefined` if there is none. A node with a new disk replaces its former
+ * voter in two steps, promotion and then removal. Each follows from the members alone, so a new controller resumes them.
+ *
+ * `quorumOf` returns the node IDs in a connected member's `--quorum` setting, or `undefined` if it is not connected.
+ */
+export function nextMemberChange(
+  members: readonly ConsensusMember[],
+  commitIndex: number,
+  quorumOf: (member: number) => readonly number[] | undefined,
+): MemberChange | undefined {
+  const hasSuccessor = ({ member, isVoter }: ConsensusMember) =>
+    members.some((other) => nodeOf(other.member) === nodeOf(member) && other.member > member && (other.isVoter || !isVoter));
+  const replaced = members.find(hasSuccessor);
+  if (replaced !== undefined) return { kind: 'remove', member: replaced.member };
+  const voters = members.filter(({ isVoter }) => isVoter).map(({ member }) => nodeOf(member));
+  const promoted = members.find(({ member, isVoter, logEnd }) => {
+    const quorum = quorumOf(member);
+    if (isVoter || quorum === undefined || logEnd < commitIndex) return false;
+    if (voters.includes(nodeOf(member))) return true;
+    // A node whose setting names other voters than the cluster has was started with a wrong setting.
+    return voters.length < votersMax && [nodeOf(member), ...voters].every((nodeId) => quorum.includes(nodeId));
+  });
+  return promoted && { kind: 'promote', member: promoted.member };
+}

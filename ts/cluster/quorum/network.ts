@@ -1,0 +1,32 @@
+// The network as the control plane sees it. ts/broker supplies TCP, and simulations supply their own.
+
+import type { Result } from '../../model/result.js';
+import type { FrameStreamEvents } from '../../peer/frame-stream.js';
+import type { HandshakeFailure } from '../../peer/handshake.js';
+import type { Hello, Welcome } from '../../peer/hello.js';
+
+/** An ordered stream of frames to one other node. */
+export interface Channel {
+  /** Sends the parts as one frame. */
+  send(...parts: readonly Uint8Array[]): void;
+  close(reason: string): void;
+}
+
+/** Starts delivering a connection's events. Its receiver must call it exactly once, at once. */
+export type OpenChannel = (events: FrameStreamEvents) => Channel;
+
+export interface ControlNetwork {
+  dial(
+    address: string,
+    hello: Omit<Hello, 'versions'>,
+    done: (result: Result<{ readonly open: OpenChannel; readonly welcome: Welcome }, HandshakeFailure>) => void,
+  ): void;
+}
+
+/**
+ * The control plane's unit of time. Failure detection counts ticks and never replays missed ones, so a node that was
+ * itself paused or blocked in a sync does not conclude that the others have failed.
+ */
+export const tickMs = 100;
+/** A node that has been silent for 3 s is fenced, and its link is closed and dialled again. */
+export const silentTicksMax = 30;

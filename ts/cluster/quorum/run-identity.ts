@@ -1,0 +1,95 @@
+// What a node says about itself when it opens a control link, and the rules for accepting it.
+
+import type { ConsensusMember } from '../../native/raft.js';
+import { isVersionRange, type PeerIdentity, type Rejection, type VersionRange } from '../../peer/hello.js';
+import { isCount, isText, listOf, shape } from '../../peer/json.js';
+import type { Image } from '../metadata/image.js';
+import { newestMemberOf, nodeOf, noMember } from './members.js';
+
+/** One run of a node, from its start to its exit. */
+export interface RunIdentity {
+  /** Empty until the node has founded or joined a cluster. */
+  readonly clusterId: string;
+  readonly nodeId: number;
+  /** `noMember` while the node's metadata log is blank, or while the node waits for a new member ID. */
+  readonly memberId: number;
+  /** Random, and different in each run. */
+  readonly runId: string;
+  readonly directoryId: string;
+  /** How often the data directory has been opened. */
+  readonly startCount: number;
+  /** The node IDs in the node's `--quorum` setting, in ascending order. */
+  readonly quorum: readonly number[];
+  readonly metadataVersions: VersionRange;
+}
+
+const isRunDetails = shape({
+  memberId: isCount,
+  runId: isText,
+  directoryId: isText,
+  startCount: isCount,
+  quorum: listOf(isCount),
+  metadataVersions: isVersionRange,
+});
+
+/** The fields of a hello or a welcome that describe this run. */
+export function introduce({ clusterId, nodeId, ...details }: RunIdentity): {
+  readonly from: PeerIdentity;
+  readonly details: unknown;
+} {
+  return { from: { clusterId, nodeId, brokerEpoch: 0 }, details };
+}
+
+/** The inverse of `introduce`. Returns `undefined` if the details are malformed. */
+export function runOf({ from, details }: { readonly from: PeerIdentity; readonly details?: unknown }): RunIdentity | undefined {
+  if (!isRunDetails(details)) return undefined;
+  const run = { ...(details as Omit<RunIdentity, 'clusterId' | 'nodeId'>), clusterId: from.clusterId, nodeId: from.nodeId };
+  return run.memberId === noMember || nodeOf(run.memberId) === run.nodeId ? run : undefined;
+}
+
+/** Whether both runs hold copies of the same metadata log. Only then do they exchange Raft messages and commands. */
+export function areFellowMembers(one: RunIdentity, other: RunIdentity): boolean {
+  return one.clusterId !== '' && one.clusterId === other.clusterId && one.memberId !== noMember && other.memberId !== noMember;
+}
+
+/** What a node knows when it judges another. Its image may be old, which can only make it more lenient. */
+export interface ClusterKnowledge {
+  readonly own: RunIdentity;
+  readonly image: Image;
+  readonly members: readonly ConsensusMember[];
+}
+
+/** Returns why a run may not have a control link to this node, or `undefined` if it may. */
+export function rejectionOf(run: RunIdentity, { own, image, members }: ClusterKnowledge): Rejection | undefined {
+  const { nodeId, clusterId, memberId, metadataVersions } = run;
+  if (clusterId !== '' && own.clusterId !== '' && clusterId !== own.clusterId) return wrongCluster(run, own);
+  if (nodeId === own.nodeId) return duplicateNodeId(nodeId);
+  if (image.metadataVersion > metadataVersions.max) {
+    const message = `node ${nodeId} reads metadata up to version ${metadataVersions.max}, but the cluster uses version ${image.metadataVersion}: upgrade the node`;
+    return { rejected: 'unsupported-version', message };
+  }
+  if (memberId === noMember) return undefined;
+  if (memberId < newestMemberOf(members, nodeId))
+    return { rejected: 'replaced', message: `node ${nodeId} has since joined the cluster with another data directory` };
+  const registered = image.nodes.get(nodeId);
+  if (registered?.memberId !== memberId || registered.runId === run.runId) return undefined;
+  return run.directoryId !== registered.directoryId || run.startCount <= registered.startCount
+    ? { rejected: 'replaced', message: `the data directory of node ${nodeId} is an older copy of the one that it last ran with` }
+    : undefined;
+}
+
+export function wrongCluster(other: Pick<RunIdentity, 'nodeId' | 'clusterId'>, own: RunIdentity): Rejection {
+  return {
+    rejected: 'wrong-cluster',
+    message:
+      `node ${other.nodeId} belongs to cluster ${other.clusterId}, but node ${own.nodeId} belongs to cluster ${own.clusterId}: ` +
+      'check --data, --quorum and --join, or give the node that should join an empty data directory',
+  };
+}
+
+export function duplicateNodeId(nodeId: number): Rejection {
+  return {
+    rejected: 'duplicate-node-id',
+    message: `another running node already has the ID ${nodeId}: give each node its own --node-id`,
+  };
+}

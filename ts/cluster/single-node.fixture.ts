@@ -1,0 +1,45 @@
+import { metadataVersions } from '../model/cluster.js';
+import type { Clock } from '../model/ports.js';
+import type { TopicDefaults } from '../model/topic-config.js';
+import type { ControlPlaneEvents, ControlPlaneOptions } from './control-plane.js';
+import type { ControllerSettings } from './controller/requests.js';
+import type { MetadataLog } from './raft/host.js';
+
+export interface SingleNode {
+  readonly log: MetadataLog;
+  readonly clock: Clock;
+  readonly startCount: number;
+  readonly shardsCount: number;
+  /** The default number of partitions. */
+  readonly partitions: number;
+  readonly topicDefaults?: TopicDefaults;
+  readonly offsetsTopic?: ControllerSettings['offsetsTopic'];
+}
+
+/** The options of a control plane that runs alone as node 1, for tests. */
+export function singleNodeOptions(node: SingleNode): ControlPlaneOptions {
+  const { log, clock, startCount, shardsCount, partitions, topicDefaults = {}, offsetsTopic = { configs: {} } } = node;
+  return {
+    log,
+    clock,
+    random: { bytes: (size) => crypto.getRandomValues(new Uint8Array(size)) },
+    identity: { nodeId: 1, directoryId: 'directory', startCount, metadataVersions },
+    description: {
+      shardsCount,
+      rack: undefined,
+      version: '0',
+      peer: undefined,
+      gateway: '127.0.0.1:9080',
+      kafka: [],
+      topicDefaults,
+    },
+    settings: { defaults: { partitions, replicationFactor: 1, partitionsMax: 1000 }, offsetsTopic },
+  };
+}
+
+/** The events that concern only clusters of several nodes. */
+export const singleNodeEvents: Pick<ControlPlaneEvents, 'logEnds' | 'onIsolated' | 'onLog'> = {
+  logEnds: (_, done) => done([]),
+  onIsolated: () => undefined,
+  onLog: () => undefined,
+};

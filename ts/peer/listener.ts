@@ -1,0 +1,89 @@
+import { createServer, type Server, type Socket } from 'node:net';
+import { type Address, formatAddress } from '../model/quantities.js';
+import { failed, ok, type Result } from '../model/result.js';
+import { readHandshake } from './handshake.js';
+import { commonVersion, encodeHandshake, type Hello, isHello, peerVersions, type Rejection, type Welcome } from './hello.js';
+
+export interface PeerListenerEvents {
+  /** Decides whether to accept a connection. */
+  greet(hello: Hello): Omit<Welcome, 'version'> | Rejection;
+  /** Takes over a paused socket to which the welcome has been written. */
+  accept(socket: Socket, hello: Hello, version: number): void;
+  /** Reports a connection that was closed because it is not from a node, or that was rejected. */
+  onRejected(host: string, reason: string): void;
+}
+
+const handshakeTimeoutMs = 5000;
+/** Beyond this many unfinished handshakes the oldest is dropped, so that idle connections cannot lock nodes out. */
+const handshakesMax = 256;
+
+/** Accepts connections from other nodes and performs the listener's side of the handshake. Runs on the cluster thread. */
+export class PeerListener {
+  readonly #server: Server = createServer({ noDelay: true, keepAlive: true, keepAliveInitialDelay: 5000 });
+  readonly #handshakes = new Set<Socket>();
+  readonly #events: PeerListenerEvents;
+
+  constructor(events: PeerListenerEvents) {
+    this.#events = events;
+    this.#server.on('connection', (socket) => this.#onConnection(socket));
+  }
+
+  /** Returns an error message on failure. */
+  listen(address: Address): Promise<Result<void, string>> {
+    return new Promise((resolve) => {
+      // Later errors are failures to accept one connection, which the other node repeats.
+      this.#server.on('error', ({ message }) => resolve(failed(`cannot listen on ${formatAddress(address)}: ${message}`)));
+      this.#server.listen({ ...address, exclusive: true }, () => resolve(ok(undefined)));
+    });
+  }
+
+  close(): void {
+    this.#server.close();
+    for (const socket of this.#handshakes) socket.destroy();
+  }
+
+  #onConnection(socket: Socket): void {
+    const host = socket.remoteAddress ?? 'unknown';
+    const [oldest] = this.#handshakes;
+    if (oldest !== undefined && this.#handshakes.size >= handshakesMax) {
+      this.#handshakes.delete(oldest);
+      oldest.destroy();
+    }
+    this.#handshakes.add(socket);
+    readHandshake(socket, handshakeTimeoutMs, (result) => {
+      this.#handshakes.delete(socket);
+      if (result.ok) this.#respond(socket, host, result.value);
+      // Port scans and health checks connect and leave without sending anything.
+      else if (result.error.code === 'malformed') this.#events.onRejected(host, result.error.message);
+    });
+  }
+
+  #respond(socket: Socket, host: string, hello: unknown): void {
+    const reject = (rejection: Rejection) => {
+      socket.write(encodeHandshake(rejection));
+      socket.destroySoon();
+      this.#events.onRejected(host, rejection.message);
+    };
+    if (!isHello(hello)) {
+      reject({ rejected: 'malformed', message: 'the handshake is malformed' });
+      return;
+    }
+    const version = commonVersion(hello.versions, peerVersions);
+    const response = version === undefined ? versionRejection(hello) : this.#events.greet(hello);
+    if ('rejected' in response) {
+      reject(response);
+    } else if (version !== undefined) {
+      socket.write(encodeHandshake({ ...response, version }));
+      this.#events.accept(socket, hello, version);
+    }
+  }
+}
+
+function versionRejection({ from, versions }: Hello): Rejection {
+  return {
+    rejected: 'unsupported-version',
+    message:
+      `node ${from.nodeId} speaks versions ${versions.min} to ${versions.max} of the peer protocol, and the node that it ` +
+      `dialled speaks ${peerVersions.min} to ${peerVersions.max}: upgrade the older of the two`,
+  };
+}
