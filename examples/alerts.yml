@@ -34,6 +34,31 @@ groups:
         for: 2m
         labels: { severity: page }
         annotations: { summary: "Some partitions or consumer groups are offline." }
+      - alert: MillraceNoController
+        expr: millrace_controller_known == 0
+        for: 1m
+        labels: { severity: page }
+        annotations: { summary: "The node cannot reach a majority of the voters. Leaders cannot fail over until it can." }
+      - alert: MillraceLeaderlessPartitions
+        expr: max by (job) (millrace_cluster_offline_partitions) > 0
+        for: 1m
+        labels: { severity: page }
+        annotations: { summary: "Some partitions have no leader and serve no reads or writes. See millrace cluster status." }
+      - alert: MillraceUnderMinIsr
+        expr: sum by (job) (millrace_under_min_isr_partitions) > 0
+        for: 1m
+        labels: { severity: page }
+        annotations: { summary: "Some partitions have too few in-sync replicas and reject writes. See millrace cluster status." }
+      - alert: MillraceUnderReplicated
+        expr: sum by (job) (millrace_under_replicated_partitions) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations: { summary: "Some replicas are not in sync. A node is down or cannot keep up." }
+      - alert: MillraceNodeFenced
+        expr: max by (job) (millrace_cluster_nodes{state="fenced"}) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations: { summary: "A node has stopped, or the controller cannot reach it. See millrace cluster status." }
       - alert: MillraceSlowProduce
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(millrace_gateway_produce_duration_seconds_bucket[5m]))) > 0.5
         for: 10m

@@ -120,7 +120,7 @@ export class ProcessCluster {
  * the same. The cluster's ports can then be fixed, and they lie below the range that the kernel gives to outgoing connections.
  * @returns {Promise<string>}
  */
-async function reserveHost() {
+export async function reserveHost() {
   const octet = () => 1 + Math.floor(Math.random() * 254);
   const host = `127.${octet()}.${octet()}.${octet()}`;
   const server = createServer().listen({ host, port: 19000, exclusive: true }).unref();

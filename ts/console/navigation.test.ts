@@ -7,6 +7,7 @@ test('parses URL hashes into routes', () => {
   expect(routeOf('')).toEqual({ view: 'topics' });
   expect(routeOf('#/')).toEqual({ view: 'topics' });
   expect(routeOf('#/topics')).toEqual({ view: 'topics' });
+  expect(routeOf(hashOf({ view: 'cluster' }))).toEqual({ view: 'cluster' });
   expect(routeOf('#/node')).toEqual({ view: 'node' });
   expect(routeOf('#/topics/a%2Fb')).toEqual({ view: 'topic', topic: 'a/b', tab: 'records' });
   for (const wrong of ['#/x', '#/topics/a/b', '#/topics/a/records/x', '#/topics/%zz', '#/node/x']) {

@@ -70,6 +70,13 @@ test('the topic list moves back a page when its last page becomes empty', async 
   await Promise.all(names.slice(1).map((name) => client.admin.deleteTopic(name)));
 });
 
+test('the cluster page shows a single node as its own healthy controller', async () => {
+  await page.keyboard.press('l');
+  await page.getByRole('status', { name: 'Cluster health' }).filter({ hasText: 'Healthy' }).waitFor();
+  const rows = await page.getByRole('table', { name: 'Nodes' }).getByRole('row').allInnerTexts();
+  expect(rows.slice(1)).toEqual([expect.stringMatching(new RegExp(`this node\\s+Active\\s+Controller\\s.*${node.kafka}`, 's'))]);
+});
+
 test('creates a topic, lists it with its usage, and deletes it', async () => {
   await createTopic(page, 'listed', 3);
   await produce(page, 'one');

@@ -1,47 +1,11 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { readFileSync, readlinkSync, symlinkSync, writeFileSync } from 'node:fs';
+import { readlinkSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { freePort, installCommandWrapper, root } from '../../support/cli/command-wrapper.js';
+import { blocksOf, runInShell } from '../../support/cli/readme.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 
 removeDirectoriesAfterwards();
-
-/** Extracts the shell code blocks from a section of the README. */
-function blocksOf(heading: string): readonly string[] {
-  const [, section = ''] = readFileSync(join(root, 'README.md'), 'utf8').split(`## ${heading}\n`);
-  const [body = ''] = section.split('\n## ');
-  return [...body.matchAll(/```sh\n([\s\S]*?)```/g)].map(([, block = '']) => block);
-}
-
-/** Runs lines in a shell, as a reader of the README would, and returns the output. */
-async function runInShell(directory: string, lines: readonly string[]) {
-  const script = ['shopt -s expand_aliases', ...lines].join('\n');
-  // Use a separate process group so that leftover children can be killed with it.
-  const shell = spawn('bash', ['-c', script], { cwd: directory, detached: true });
-  let stdout = '';
-  let stderr = '';
-  shell.stdout.setEncoding('utf8').on('data', (text: string) => {
-    stdout += text;
-  });
-  shell.stderr.setEncoding('utf8').on('data', (text: string) => {
-    stderr += text;
-  });
-  const killGroup = () => {
-    try {
-      process.kill(-(shell.pid ?? 0), 'SIGKILL');
-    } catch {
-      // No processes were left.
-    }
-  };
-  // If a line hangs, the test fails with the output so far.
-  const limit = setTimeout(killGroup, 120_000);
-  const [code] = await once(shell, 'exit');
-  clearTimeout(limit);
-  killGroup();
-  return { code: code as number | null, stdout, stderr };
-}
 
 test('every command in the README quick start works as described', { timeout: 150_000 }, async () => {
   const directory = await newDirectory();

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { parseRecordForm } from './new-record.js';
 import { parseTopicForm } from './new-topic.js';
 
-const topic = { name: 'orders', partitions: '3', durability: 'fsync', settings: '' } as const;
+const topic = { name: 'orders', partitions: '3', replicationFactor: '', durability: 'fsync', settings: '' } as const;
 const record = { key: '', value: 'hello', encoding: 'text', hasNoValue: false, partition: '', headers: [] } as const;
 const bytes = (text: string) => new TextEncoder().encode(text);
 
@@ -11,6 +11,7 @@ test('parses a valid topic form', () => {
     isValid: true,
     request: { name: 'orders', partitions: 3, configs: {} },
   });
+  expect(parseTopicForm({ ...topic, replicationFactor: ' 2' })).toMatchObject({ request: { replicationFactor: 2 } });
   expect(parseTopicForm({ ...topic, durability: 'buffered', settings: 'retention.ms = 1000\n\na=b=c' })).toMatchObject({
     request: { configs: { durability: 'buffered', 'retention.ms': '1000', a: 'b=c' } },
   });
@@ -23,6 +24,7 @@ test.each([
   [{ name: 'x'.repeat(250) }, 'name'],
   [{ partitions: '0' }, 'partitions'],
   [{ partitions: '1.5' }, 'partitions'],
+  [{ replicationFactor: '0' }, 'replicationFactor'],
   [{ settings: 'nonsense' }, 'settings'],
   [{ settings: '=5' }, 'settings'],
 ])('rejects topic form %j with an error on %s', (change, field) => {

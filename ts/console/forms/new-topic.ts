@@ -2,6 +2,8 @@
 export interface TopicForm {
   readonly name: string;
   readonly partitions: string;
+  /** Empty for the cluster's default. */
+  readonly replicationFactor: string;
   readonly durability: 'fsync' | 'buffered';
   /** One name=value config per line. */
   readonly settings: string;
@@ -10,6 +12,7 @@ export interface TopicForm {
 export interface TopicRequest {
   readonly name: string;
   readonly partitions: number;
+  readonly replicationFactor?: number;
   readonly configs: Readonly<Record<string, string>>;
 }
 
@@ -26,13 +29,16 @@ export type TopicResult =
 const invalid = (field: keyof TopicForm, why: string): TopicResult => ({ isValid: false, problem: { field, why } });
 
 /** Validates what can be checked without the server, which reports any other errors. */
-export function parseTopicForm({ name, partitions, durability, settings }: TopicForm): TopicResult {
+export function parseTopicForm({ name, partitions, replicationFactor, durability, settings }: TopicForm): TopicResult {
   const topicName = name.trim();
   if (!/^[\w.-]{1,249}$/.test(topicName) || topicName === '.' || topicName === '..') {
     return invalid('name', 'A name must be 1 to 249 letters, digits, dots, dashes or underscores.');
   }
   const number = Number(partitions.trim());
   if (!/^\d+$/.test(partitions.trim()) || number < 1) return invalid('partitions', 'A topic needs at least 1 partition.');
+  const replicas = replicationFactor.trim();
+  if (!/^([1-9]\d{0,3})?$/.test(replicas))
+    return invalid('replicationFactor', 'Enter a number of replicas, or nothing for the default.');
   const configs: Record<string, string> = {};
   for (const line of settings.split('\n').map((each) => each.trim())) {
     if (line === '') continue;
@@ -42,5 +48,6 @@ export function parseTopicForm({ name, partitions, durability, settings }: Topic
   }
   // Omit the default, so that the node reports it as a default rather than an override.
   if (durability === 'buffered') configs['durability'] = durability;
-  return { isValid: true, request: { name: topicName, partitions: number, configs } };
+  const replication = replicas === '' ? {} : { replicationFactor: Number(replicas) };
+  return { isValid: true, request: { name: topicName, partitions: number, ...replication, configs } };
 }

@@ -1,6 +1,7 @@
 import { computed, type ReadonlySignal, signal } from '@preact/signals';
 import { hashOf, type Route, routeOf } from '../route.js';
 import type { Action } from '../shortcuts.js';
+import { ClusterMonitor } from './cluster-monitor.js';
 import { GatewayConnection } from './gateway-connection.js';
 import { NodeMonitor } from './node-monitor.js';
 import { ThemePreference } from './theme.js';
@@ -11,6 +12,7 @@ export type DialogName = 'create' | 'delete' | 'produce' | 'shortcuts';
 export class Console {
   readonly link = new GatewayConnection();
   readonly node = new NodeMonitor();
+  readonly cluster = new ClusterMonitor();
   readonly theme = new ThemePreference();
   readonly #hash = signal(location.hash);
   readonly #dialog = signal<DialogName | undefined>(undefined);
@@ -33,6 +35,7 @@ export class Console {
       this.#dialog.value = undefined;
     });
     this.node.start();
+    this.cluster.start();
     this.link.open().catch((error: unknown) => this.notify(String(error)));
   }
 
@@ -69,10 +72,9 @@ export class Console {
   #performGlobalAction(action: Action): boolean {
     switch (action) {
       case 'topics':
-        this.navigate({ view: 'topics' });
-        return true;
+      case 'cluster':
       case 'node':
-        this.navigate({ view: 'node' });
+        this.navigate({ view: action });
         return true;
       case 'theme':
         this.theme.next();

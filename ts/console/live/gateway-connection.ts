@@ -17,6 +17,7 @@ export class GatewayConnection {
   readonly #client = signal<Client | undefined>(undefined);
   readonly #state = signal<ConnectionState>('connecting');
   readonly #lastError = signal('');
+  readonly #nodeId = signal<number | undefined>(undefined);
 
   get client(): ReadonlySignal<Client | undefined> {
     return this.#client;
@@ -24,6 +25,11 @@ export class GatewayConnection {
 
   get state(): ReadonlySignal<ConnectionState> {
     return this.#state;
+  }
+
+  /** The id of the node. It is kept while the connection is down. */
+  get nodeId(): ReadonlySignal<number | undefined> {
+    return this.#nodeId;
   }
 
   /** The error message of the last failed attempt. */
@@ -57,6 +63,7 @@ export class GatewayConnection {
       if (client.isConnected) {
         this.#state.value = 'connected';
         this.#lastError.value = '';
+        this.#nodeId.value = client.nodeId;
         await sleep(pollIntervalMs);
       } else {
         this.#state.value = 'reconnecting';

@@ -24,7 +24,7 @@ export interface Usage {
   readonly records: number;
   readonly size: number;
   readonly recordRate: number | undefined;
-  /** Growth in bytes per second. Undefined for the first sample, and when retention has just shrunk the topic. */
+  /** Growth in bytes per second. Undefined for the first sample, and when retention or a change of partitions hides it. */
   readonly sizeRate: number | undefined;
 }
 
@@ -37,7 +37,8 @@ export function usageOf(before: Usage | undefined, topicId: string, partitions: 
     return { partition, logStartOffset, highWatermark, size, segments, records: highWatermark - logStartOffset, recordRate };
   });
   const size = sum(rows.map((row) => row.size));
-  const isSmaller = previous !== undefined && size < previous.size;
+  // A partition is missing from a snapshot while it has no leader.
+  const isComparable = previous !== undefined && size >= previous.size && rows.length === previous.partitions.length;
   return {
     topicId,
     atMs,
@@ -45,7 +46,7 @@ export function usageOf(before: Usage | undefined, topicId: string, partitions: 
     records: sum(rows.map((row) => row.records)),
     size,
     recordRate: previous === undefined ? undefined : sum(rows.map((row) => row.recordRate ?? 0)),
-    sizeRate: isSmaller ? undefined : rateBetween(sampleOf(previous, previous?.size), { atMs, value: size }),
+    sizeRate: isComparable ? rateBetween(sampleOf(previous, previous.size), { atMs, value: size }) : undefined,
   };
 }
 

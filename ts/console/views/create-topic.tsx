@@ -7,8 +7,9 @@ import { useConsole } from './context.js';
 
 export function CreateTopic() {
   const app = useConsole();
-  const form = useSignal<TopicForm>({ name: '', partitions: '1', durability: 'fsync', settings: '' });
+  const form = useSignal<TopicForm>({ name: '', partitions: '1', replicationFactor: '', durability: 'fsync', settings: '' });
   const problem = useSignal<{ readonly field: keyof TopicForm | 'all'; readonly why: string } | undefined>(undefined);
+  const nodesCount = app.cluster.nodesCount.value;
   const isBusy = useSignal(false);
   const set = (change: Partial<TopicForm>) => {
     form.value = { ...form.value, ...change };
@@ -28,9 +29,9 @@ export function CreateTopic() {
       return;
     }
     isBusy.value = true;
-    const { name, partitions, configs } = result.request;
+    const { name, ...options } = result.request;
     try {
-      await client.admin.createTopic(name, { partitions, configs });
+      await client.admin.createTopic(name, options);
       app.close();
       app.notify(`Topic ${name} was created.`);
       app.navigate({ view: 'topic', topic: name, tab: 'records' });
@@ -64,6 +65,23 @@ export function CreateTopic() {
             inputMode="numeric"
             value={form.value.partitions}
             onInput={(event) => set({ partitions: event.currentTarget.value })}
+          />
+        </Field>
+        <Field
+          label="Replication factor"
+          problem={errorFor('replicationFactor')}
+          hint={
+            nodesCount === 1
+              ? 'A single node holds one copy.'
+              : `Copies of each partition, on different nodes: at most ${nodesCount}.`
+          }
+        >
+          <input
+            type="text"
+            inputMode="numeric"
+            placeholder="Cluster default"
+            value={form.value.replicationFactor}
+            onInput={(event) => set({ replicationFactor: event.currentTarget.value })}
           />
         </Field>
         <Field

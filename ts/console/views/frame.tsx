@@ -1,5 +1,6 @@
 import { useEffect } from 'preact/hooks';
 import { actionOf } from '../shortcuts.js';
+import { ClusterView, ConsoleLink } from './cluster-view.js';
 import { useConsole } from './context.js';
 import { CreateTopic } from './create-topic.js';
 import { Header } from './header.js';
@@ -50,6 +51,8 @@ function View() {
       return <TopicsView />;
     case 'topic':
       return <TopicView key={route.topic} topic={route.topic} tab={route.tab} />;
+    case 'cluster':
+      return <ClusterView />;
     case 'node':
       return <NodeView />;
     case 'not-found':
@@ -76,6 +79,23 @@ function Unreachable() {
       {isFirst
         ? 'Check that it is running and that this address is its gateway. Retrying automatically.'
         : 'Reconnecting automatically, then resuming where you left off. If this persists, check that the node is running.'}
+      <OtherConsoles />
     </div>
+  );
+}
+
+function OtherConsoles() {
+  const { cluster, link } = useConsole();
+  const status = cluster.status.value;
+  const nodes = status.is === 'ready' ? status.value.nodes : [];
+  const others = nodes.filter(({ nodeId, state }) => state === 'active' && nodeId !== link.nodeId.value);
+  if (others.length === 0) return null;
+  return (
+    <p class="links">
+      Other nodes have the same console:
+      {others.map(({ nodeId, gateway }) => (
+        <ConsoleLink key={nodeId} gateway={gateway} />
+      ))}
+    </p>
   );
 }

@@ -1,3 +1,4 @@
+import { clusterProblem } from '../format/cluster-problem.js';
 import type { ConnectionState } from '../live/gateway-connection.js';
 import { type Theme, themes } from '../live/theme.js';
 import { useConsole } from './context.js';
@@ -25,11 +26,15 @@ export function Header() {
         <a href="#/topics" aria-current={ariaCurrent(view === 'topics' || view === 'topic')}>
           Topics
         </a>
+        <a href="#/cluster" aria-current={ariaCurrent(view === 'cluster')}>
+          Cluster
+        </a>
         <a href="#/node" aria-current={ariaCurrent(view === 'node')}>
           Node
         </a>
       </nav>
       <span class="grow" />
+      <ClusterHealth />
       <Health />
       <span class={`state ${app.link.state.value}`} role="status" aria-label="Connection">
         {linkTexts[app.link.state.value]}
@@ -67,6 +72,19 @@ function focusMain(): void {
   const main = document.getElementById('main');
   main?.setAttribute('tabindex', '-1');
   main?.focus();
+}
+
+/** Shows a warning only while the cluster has a problem. The cluster view shows it itself. */
+function ClusterHealth() {
+  const { cluster, route } = useConsole();
+  const status = cluster.status.value;
+  const problem = status.is === 'ready' && route.value.view !== 'cluster' ? clusterProblem(status.value) : undefined;
+  if (problem === undefined) return null;
+  return (
+    <a class={`state ${problem.severity}`} href="#/cluster">
+      {problem.text}
+    </a>
+  );
 }
 
 /** Shows a warning only while the node is not ready. */

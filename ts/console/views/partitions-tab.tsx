@@ -1,15 +1,19 @@
+import type { PartitionDescription, PartitionUsage } from '../../sdk/browser/index.js';
 import { count, recordRate, size } from '../format/numbers.js';
 import type { TopicMonitor } from '../live/topic-monitor.js';
 import type { UsageRow } from '../metrics/usage.js';
 import { Chart } from '../parts/chart.js';
 import { Empty, Loading } from '../parts/empty.js';
+import { Fact } from '../parts/fact.js';
+import { Headings } from '../parts/headings.js';
+import { ReplicationCells, replicationHeadings } from '../parts/replication.js';
 import { useConsole } from './context.js';
 
 const lines = [{ label: 'Records', colour: '--accent' }] as const;
 const shownMax = 1_000;
 
 export function PartitionsTab({ watch }: { readonly watch: TopicMonitor }) {
-  const { theme } = useConsole();
+  const { theme, cluster } = useConsole();
   const details = watch.details.value;
   const usage = watch.usage.value;
   if (details.is === 'failed') {
@@ -21,67 +25,82 @@ export function PartitionsTab({ watch }: { readonly watch: TopicMonitor }) {
     );
   }
   if (details.is === 'loading' || usage === undefined) return <Loading what="partitions" />;
-  const leaders = new Map(details.value.partitions.map((each) => [each.partition, each.leaderEpoch]));
+  const { partitions, replicationFactor, minInSyncReplicas, durability, topicId, health } = details.value;
+  const showsReplication = cluster.nodesCount.value > 1 || health !== 'healthy';
+  const rows = new Map(usage.partitions.map((row) => [row.partition, row]));
+  const followers = new Map(details.value.usage.map((row) => [row.partition, row.followers]));
   return (
     <>
       <dl class="facts">
         <Fact name="Records" value={count(usage.records)} />
         <Fact name="Size" value={size(usage.size)} />
-        <Fact name="Durability" value={details.value.durability} />
-        <Fact name="Topic ID" value={details.value.topicId} />
+        <Fact name="Durability" value={durability} />
+        <Fact name="Replication factor" value={replicationFactor} />
+        {replicationFactor > 1 && <Fact name="Minimum ISR" value={Math.min(minInSyncReplicas, replicationFactor)} />}
+        <Fact name="Topic ID" value={topicId} />
       </dl>
       <Chart title="Appended" lines={lines} history={watch.growth.value} format={recordRate} theme={theme.renderVersion.value} />
       <div class="scroll">
         <table aria-label="Partitions">
           <thead>
             <tr>
-              {['Partition', 'Log start', 'High watermark', 'Records', 'Records/s', 'Size', 'Segments', 'Leader epoch'].map(
-                (name) => (
-                  <th key={name} scope="col" class="number">
-                    {name}
-                  </th>
-                ),
-              )}
+              <Headings names={['Partition']} isNumber />
+              {showsReplication && <Headings names={[...replicationHeadings, 'Follower lag']} />}
+              <Headings
+                names={['Log start', 'High watermark', 'Records', 'Records/s', 'Size', 'Segments', 'Leader epoch']}
+                isNumber
+              />
             </tr>
           </thead>
           <tbody>
-            {usage.partitions.slice(0, shownMax).map((row) => (
-              <PartitionRow key={row.partition} row={row} leaderEpoch={leaders.get(row.partition)} />
+            {partitions.slice(0, shownMax).map((status) => (
+              <tr key={status.partition}>
+                <th scope="row" class="number">
+                  {status.partition}
+                </th>
+                {showsReplication && (
+                  <>
+                    <ReplicationCells status={status} />
+                    <td>{lagText(status, followers.get(status.partition))}</td>
+                  </>
+                )}
+                <UsageCells row={rows.get(status.partition)} />
+                <td class="number">{count(status.leaderEpoch)}</td>
+              </tr>
             ))}
           </tbody>
         </table>
       </div>
-      {usage.partitions.length > shownMax && (
+      {partitions.length > shownMax && (
         <p>
-          Showing the first {count(shownMax)} of {count(usage.partitions.length)} partitions.
+          Showing the first {count(shownMax)} of {count(partitions.length)} partitions.
         </p>
       )}
     </>
   );
 }
 
-function PartitionRow({ row, leaderEpoch }: { readonly row: UsageRow; readonly leaderEpoch: number | undefined }) {
-  return (
-    <tr>
-      <th scope="row" class="number">
-        {row.partition}
-      </th>
-      <td class="number">{count(row.logStartOffset)}</td>
-      <td class="number">{count(row.highWatermark)}</td>
-      <td class="number">{count(row.records)}</td>
-      <td class="number">{recordRate(row.recordRate)}</td>
-      <td class="number">{size(row.size)}</td>
-      <td class="number">{count(row.segments)}</td>
-      <td class="number">{count(leaderEpoch ?? Number.NaN)}</td>
-    </tr>
-  );
+/** Names the followers that are behind the leader, or that have not reported to it. */
+function lagText({ leaderId, replicas }: PartitionDescription, followers: PartitionUsage['followers'] | undefined): string {
+  if (followers === undefined || replicas.length === 1) return '–';
+  const behind = replicas.flatMap((nodeId) => {
+    const lag = followers.find((follower) => follower.nodeId === nodeId)?.lag;
+    return nodeId === leaderId || lag === 0 ? [] : `node ${nodeId}: ${lag === undefined ? 'unknown' : count(lag)}`;
+  });
+  return behind.join('; ') || '0';
 }
 
-function Fact({ name, value }: { readonly name: string; readonly value: string }) {
+/** `row` is undefined while the partition has no leader that responds. */
+function UsageCells({ row }: { readonly row: UsageRow | undefined }) {
+  const unknown = Number.NaN;
   return (
-    <div>
-      <dt>{name}</dt>
-      <dd>{value}</dd>
-    </div>
+    <>
+      <td class="number">{count(row?.logStartOffset ?? unknown)}</td>
+      <td class="number">{count(row?.highWatermark ?? unknown)}</td>
+      <td class="number">{count(row?.records ?? unknown)}</td>
+      <td class="number">{recordRate(row?.recordRate)}</td>
+      <td class="number">{size(row?.size ?? unknown)}</td>
+      <td class="number">{count(row?.segments ?? unknown)}</td>
+    </>
   );
 }

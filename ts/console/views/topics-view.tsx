@@ -6,6 +6,8 @@ import { count, recordRate, size, sizeRate } from '../format/numbers.js';
 import { TopicsMonitor } from '../live/topics-monitor.js';
 import type { Usage } from '../metrics/usage.js';
 import { Empty, Loading } from '../parts/empty.js';
+import { Headings } from '../parts/headings.js';
+import { HealthState } from '../parts/replication.js';
 import { hashOf } from '../route.js';
 import { useActions, useConsole } from './context.js';
 
@@ -106,6 +108,7 @@ function Table({
   readonly topics: readonly TopicDescription[];
   readonly usages: ReadonlyMap<string, Usage>;
 }) {
+  const isCluster = useConsole().cluster.nodesCount.value > 1;
   return (
     <div class="scroll">
       <table aria-label="Topics">
@@ -128,11 +131,17 @@ function Table({
               Growth
             </th>
             <th scope="col">Durability</th>
+            {isCluster && (
+              <>
+                <Headings names={['Replicas']} isNumber />
+                <Headings names={['Health']} />
+              </>
+            )}
           </tr>
         </thead>
         <tbody>
           {topics.map((topic) => (
-            <TopicRow key={topic.topicId} topic={topic} usage={usages.get(topic.name)} />
+            <TopicRow key={topic.topicId} topic={topic} usage={usages.get(topic.name)} isCluster={isCluster} />
           ))}
         </tbody>
       </table>
@@ -140,7 +149,13 @@ function Table({
   );
 }
 
-function TopicRow({ topic, usage }: { readonly topic: TopicDescription; readonly usage: Usage | undefined }) {
+interface TopicRowProps {
+  readonly topic: TopicDescription;
+  readonly usage: Usage | undefined;
+  readonly isCluster: boolean;
+}
+
+function TopicRow({ topic, usage, isCluster }: TopicRowProps) {
   return (
     <tr>
       <th scope="row">
@@ -153,6 +168,14 @@ function TopicRow({ topic, usage }: { readonly topic: TopicDescription; readonly
       <td class="number">{size(usage?.size ?? Number.NaN)}</td>
       <td class="number">{sizeRate(usage?.sizeRate)}</td>
       <td>{topic.durability}</td>
+      {isCluster && (
+        <>
+          <td class="number">{topic.replicationFactor}</td>
+          <td>
+            <HealthState health={topic.health} />
+          </td>
+        </>
+      )}
     </tr>
   );
 }

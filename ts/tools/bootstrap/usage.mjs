@@ -9,6 +9,15 @@ const campaign = `  --seed S         random seed (default: a new one each time, 
 
 /** @type {Readonly<Record<string, { readonly text: string, readonly example: string }>>} */
 export const usages = {
+  cluster: {
+    text: `Runs a cluster of three nodes on this machine until Ctrl-C: Kafka on ports 9092 to 9094, gateways on 9080 to 9082.\n
+  restart          start the nodes of the running cluster that are down
+  --data DIR       folder for the nodes' data, logs and pid files (default: cluster-data)
+  --host ADDRESS   loopback address to listen on (default: 127.0.0.1)
+
+Other options go to millrace start. Each node has one shard unless --shards is given.`,
+    example: 'npm run cluster -- --shards 2',
+  },
   build: { text: 'Installs dependencies and builds whatever is out of date.', example: 'npm run build' },
   check: {
     text: `Runs the static checks: formatting, types, import rules, unused exports, repository rules and clippy.\n\n${stages}`,

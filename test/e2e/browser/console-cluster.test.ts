@@ -1,0 +1,62 @@
+import type { Browser, Locator } from 'playwright-core';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { ProcessCluster } from '../../support/cluster-process.mjs';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { killAll } from '../../support/node-process.mjs';
+import { launch } from './chromium.js';
+import { connected, openConsole } from './console-page.js';
+
+removeDirectoriesAfterwards();
+
+let browser: Browser;
+let cluster: ProcessCluster;
+const patience = { timeout: 20_000 };
+
+beforeAll(async () => {
+  const directory = await newDirectory();
+  [browser, cluster] = await Promise.all([launch(), ProcessCluster.start(directory, { options: ['--shards', '1'] })]);
+}, 60_000);
+
+afterAll(async () => {
+  await browser?.close();
+  killAll();
+});
+
+/** The text of one column of a table, without the heading. */
+async function column(table: Locator, heading: string): Promise<readonly string[]> {
+  const index = (await table.getByRole('columnheader').allInnerTexts()).indexOf(heading);
+  return table.locator(`tbody tr > :nth-child(${index + 1})`).allInnerTexts();
+}
+
+test("shows a topic's replicas, points to the other nodes when its own dies, and shows the damage there", async () => {
+  const { page, problems } = await openConsole(browser, cluster.node(1).url);
+  await page.getByRole('button', { name: 'Create topic' }).first().click();
+  const dialog = page.getByRole('dialog', { name: 'Create topic' });
+  await dialog.getByLabel('Name').fill('pairs');
+  await dialog.getByLabel('Partitions').fill('3');
+  await dialog.getByLabel('Replication factor').fill('2');
+  await dialog.getByRole('button', { name: 'Create' }).click();
+  await page.getByRole('link', { name: 'Partitions', exact: true }).click();
+  const partitions = page.getByRole('table', { name: 'Partitions' });
+  await expect.poll(() => column(partitions, 'Follower lag'), patience).toEqual(['0', '0', '0']);
+  expect(await column(partitions, 'In sync')).toEqual([0, 1, 2].map(() => expect.stringMatching(/^\d, \d$/)));
+
+  await page.getByRole('link', { name: 'Cluster', exact: true }).click();
+  const health = page.getByRole('status', { name: 'Cluster health' });
+  const nodes = page.getByRole('table', { name: 'Nodes' });
+  await expect.poll(() => column(nodes, 'Replicas'), patience).toEqual(['2', '2', '2']);
+  expect([...(await column(nodes, 'Quorum'))].sort()).toEqual(['Controller', 'Voter', 'Voter']);
+  expect(await health.textContent()).toBe('Healthy');
+
+  await cluster.node(1).kill('SIGKILL');
+  await page
+    .getByRole('alert')
+    .getByRole('link', { name: cluster.node(2).gateway })
+    .click();
+  await connected(page).waitFor();
+  await expect.poll(() => health.textContent(), patience).toBe('2 partitions rejecting writes');
+  expect(await column(nodes, 'State')).toEqual([expect.stringMatching(/^Down/), 'Active', 'Active']);
+  const unhealthy = page.getByRole('table', { name: 'Unhealthy partitions' });
+  expect(await column(unhealthy, 'Health')).toEqual(['Below minimum ISR', 'Below minimum ISR']);
+  expect(problems).toEqual([]);
+});

@@ -1,0 +1,21 @@
+import type { ClusterStatus } from '../../model/cluster-status.js';
+import { count } from './numbers.js';
+
+export interface ClusterProblem {
+  readonly text: string;
+  /** `bad` if some requests fail, and `warning` if the cluster has only lost redundancy. */
+  readonly severity: 'bad' | 'warning';
+}
+
+const counted = (number: number, noun: string) => `${count(number)} ${noun}${number === 1 ? '' : 's'}`;
+
+/** The cluster's most serious problem in a few words, or undefined if it is healthy. */
+export function clusterProblem({ controllerId, nodes, counts }: ClusterStatus): ClusterProblem | undefined {
+  const down = nodes.filter(({ state }) => state === 'fenced').length;
+  if (controllerId === 0) return { text: 'No controller', severity: 'bad' };
+  if (counts.offline > 0) return { text: `${counted(counts.offline, 'partition')} offline`, severity: 'bad' };
+  if (counts.underMinIsr > 0) return { text: `${counted(counts.underMinIsr, 'partition')} rejecting writes`, severity: 'bad' };
+  if (down > 0) return { text: `${counted(down, 'node')} down`, severity: 'warning' };
+  if (counts.underReplicated === 0) return undefined;
+  return { text: `${counted(counts.underReplicated, 'partition')} under-replicated`, severity: 'warning' };
+}
