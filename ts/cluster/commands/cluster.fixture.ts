@@ -68,6 +68,10 @@ export class TestCluster {
     this.commit(registerNode(this.image, { ...nextStart(this.image, nodeId), ...overrides }));
   }
 
+  startWith(nodeId: number, settings: SettingValues): void {
+    this.start(nodeId, nextStart(this.image, nodeId, settings));
+  }
+
   wipe(nodeId: number): void {
     this.start(nodeId, { directoryId: `directory after ${this.run(nodeId).brokerEpoch}`, startCount: 1 });
   }

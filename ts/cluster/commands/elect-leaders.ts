@@ -38,7 +38,9 @@ function elect(
   const state = changes.stateOf({ topicId, partition });
   if (state === undefined) return { error: 'unknown-partition' };
   const isPreferred = kind === 'preferred';
-  if (isPreferred ? state.leader === state.replicas[0] : state.leader !== noNode) return { error: 'election-not-needed' };
+  const { leader, replicas, failed } = state;
+  if (isPreferred ? leader === replicas[0] : leader !== noNode && !failed.includes(leader))
+    return { error: 'election-not-needed' };
   let isElected = false;
   changes.change({ topicId, partition }, (draft) => {
     isElected = isPreferred ? draft.electPreferred() : draft.electUnclean();

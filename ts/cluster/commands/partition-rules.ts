@@ -10,6 +10,9 @@
 //   2. the ELR;
 //   3. the last known ELR, once the ELR is empty and all members are back. The longest log wins;
 //   4. any replica, if the topic or an operator allows an unclean election.
+//
+// A replica that has reported a failure but kept its data leads only while no other candidate is available. That costs
+// nothing if the failure is permanent, and brings the partition back without a restart if it was a stall.
 
 import { type NodeState, noNode } from '../../model/cluster.js';
 import type { PartitionImage } from '../metadata/image.js';
@@ -94,9 +97,12 @@ export class PartitionDraft {
   setIsr(isr: readonly number[]): void {
     const next = this.#next;
     for (const nodeId of next.isr) if (!isr.includes(nodeId)) this.leaveIsr(nodeId);
-    for (const nodeId of isr) if (!next.isr.includes(nodeId)) this.#joinIsr(nodeId);
-    // A leader that can bring a follower in sync has recovered.
-    if (isr.some((nodeId) => !this.#before.isr.includes(nodeId))) this.#remove('failed', next.leader);
+    for (const nodeId of isr) {
+      if (next.isr.includes(nodeId)) continue;
+      this.#joinIsr(nodeId);
+      // Replication has just worked between these two.
+      for (const recovered of [nodeId, next.leader]) this.#remove('failed', recovered);
+    }
   }
 
   /** Moves the leadership to the preferred replica. Returns false if that replica is not in sync. */
@@ -120,6 +126,7 @@ export class PartitionDraft {
     const candidates = [next.lastKnownElr, intact, next.replicas].map((nodes) => this.#electable(nodes));
     const best = candidates.find((nodes) => nodes.length > 0);
     if (best === undefined) return false;
+    this.leaveIsr(next.leader);
     // The new leader's log now defines what is committed, and the former candidates may disagree with it.
     next.elr = [];
     next.lastKnownElr = [];
@@ -147,6 +154,7 @@ export class PartitionDraft {
     const hasFailed = failed.includes(leader);
     if (!hasFailed && this.#context.stateOf(leader) !== 'stopping') return;
     if (this.#electable(hasFailed ? [...isr, ...elr] : isr).length > 0) this.leaveIsr(leader);
+    else if (hasFailed && this.#context.allowsUncleanElection) this.electUnclean();
   }
 
   #fillVacancy(): void {
@@ -156,10 +164,12 @@ export class PartitionDraft {
       this.#elect(leader);
       return;
     }
-    for (const nodeId of next.isr) this.leaveIsr(nodeId);
-    const restarted = logEndCandidates(next, this.#context.stateOf);
+    const { stateOf, allowsUncleanElection, choose } = this.#context;
+    const restarted = logEndCandidates(next, stateOf);
     if (restarted.length === 1) this.electLongest(restarted);
-    else if (restarted.length === 0 && this.#context.allowsUncleanElection) this.electUnclean();
+    if (restarted.length > 0 || (allowsUncleanElection && this.electUnclean())) return;
+    const failed = next.elr.filter((nodeId) => stateOf(nodeId) === 'active');
+    if (failed.length > 0) this.#elect(choose(failed));
   }
 
   #loseData(nodeId: number): void {
@@ -175,7 +185,7 @@ export class PartitionDraft {
   }
 
   #joinIsr(nodeId: number): void {
-    for (const list of ['elr', 'lastKnownElr', 'failed', 'emptied'] as const) this.#remove(list, nodeId);
+    for (const list of ['elr', 'lastKnownElr', 'emptied'] as const) this.#remove(list, nodeId);
     this.#add('isr', nodeId);
   }
 
@@ -191,7 +201,7 @@ export class PartitionDraft {
   }
 
   #electable(nodes: readonly number[]): readonly number[] {
-    return nodes.filter((nodeId) => isElectable(this.#next, nodeId, this.#context.stateOf));
+    return nodes.filter((nodeId) => this.#context.stateOf(nodeId) === 'active' && !this.#next.failed.includes(nodeId));
   }
 
   /** Every list is kept in the order of the replicas. */
@@ -211,10 +221,6 @@ export class PartitionDraft {
 
 type NodeList = 'isr' | 'elr' | 'lastKnownElr' | 'failed' | 'emptied';
 
-function isElectable({ failed }: PartitionImage, nodeId: number, stateOf: PartitionContext['stateOf']): boolean {
-  return stateOf(nodeId) === 'active' && !failed.includes(nodeId);
-}
-
 /**
  * The replicas whose logs must be compared to elect a leader. Empty unless every candidate has restarted and is available,
  * because the one that is missing may be the only one that lost nothing.
@@ -222,5 +228,5 @@ function isElectable({ failed }: PartitionImage, nodeId: number, stateOf: Partit
 export function logEndCandidates(partition: PartitionImage, stateOf: PartitionContext['stateOf']): readonly number[] {
   const { leader, elr, lastKnownElr } = partition;
   const isAwaiting = leader === noNode && elr.length === 0;
-  return isAwaiting && lastKnownElr.every((nodeId) => isElectable(partition, nodeId, stateOf)) ? lastKnownElr : [];
+  return isAwaiting && lastKnownElr.every((nodeId) => stateOf(nodeId) === 'active') ? lastKnownElr : [];
 }

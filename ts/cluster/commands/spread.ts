@@ -45,7 +45,8 @@ export function spreadReplicas(
   for (const { partition, chosen } of byShard) {
     const followers = pairs.get(chosen[0] as NodeImage) ?? new Map<NodeImage, number>();
     const rackCost = ({ rack }: NodeImage) => (rack === undefined ? 0 : chosen.filter((other) => other.rack === rack).length);
-    const costs = [stateCost, rackCost, ...replicas.costs(partition), (node: NodeImage) => followers.get(node) ?? 0];
+    const pairCost = (node: NodeImage) => followers.get(node) ?? 0;
+    const costs = [stateCost, rackCost, ...replicas.costs(partition), pairCost, shuffleCost(shardOf(partition, 2 ** 32))];
     while (chosen.length < replicationFactor) {
       const follower = cheapest(
         nodes.filter((node) => !chosen.includes(node)),
@@ -61,6 +62,11 @@ export function spreadReplicas(
 
 function stateCost({ state }: NodeImage): number {
   return stateCosts[state];
+}
+
+/** Orders the nodes differently for each seed. Without it, small topics would always pair the same nodes. */
+function shuffleCost(seed: number): (node: NodeImage) => number {
+  return ({ nodeId }) => Math.imul(seed ^ Math.imul(nodeId, 0x9e3779b1), 0x85ebca6b);
 }
 
 /** The distribution of either leaders or replicas, within one topic and across the cluster. */

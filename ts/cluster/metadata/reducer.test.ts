@@ -11,7 +11,7 @@ import { createTopic } from '../commands/create-topic.js';
 import type { ClusterDefaults, Decision } from '../commands/decision.js';
 import { deleteTopic } from '../commands/delete-topic.js';
 import { registerNode } from '../commands/register-node.js';
-import { emptyImage, type Image } from './image.js';
+import { emptyImage, type Image, type PartitionImage, unplaced } from './image.js';
 import { decodeRecords, encodeRecords, type MetadataRecord } from './records/record.js';
 import { type Delta, reduce } from './reducer.js';
 import { snapshotRecords } from './snapshot.js';
@@ -193,7 +193,41 @@ const created: MetadataRecord = {
   settings: { ...logDefaults, durability: 'buffered' },
 };
 
+function changed(state: Partial<PartitionImage>): MetadataRecord {
+  const led = { ...unplaced, replicas: [1, 2], isr: [1, 2], leader: 1, partitionEpoch: 1 };
+  return { type: 'partitions-changed', topicId, changes: [{ partition: 0, state: { ...led, ...state } }] };
+}
+
+const registration = startNode(emptyImage, 1, 1);
+const registered = registration.ok ? registration.value.records.filter(({ type }) => type === 'node-registered') : [];
+
 test.each<[string, readonly MetadataRecord[]]>([
+  ['leader epoch 0 has two leaders', [created, changed({}), changed({ leader: 2, partitionEpoch: 2 })]],
+  ['partition epoch 1 follows 1', [created, changed({}), changed({ isr: [1] })]],
+  ['the replicas change', [created, changed({}), changed({ replicas: [1, 2, 3], partitionEpoch: 2 })]],
+  ['does not match the ISR', [created, changed({ isr: [2] })]],
+  ['is not a replica', [created, changed({ elr: [3] })]],
+  ['listed twice', [created, changed({ elr: [2] })]],
+  ['registers with broker epoch 1 after 1', [...registered, ...registered]],
+  [
+    'not registered with broker epoch 2',
+    [...registered, { type: 'node-state-changed', nodeId: 1, brokerEpoch: 2, state: 'fenced' }],
+  ],
+  ['invalid value', [{ type: 'topic-defaults-set', staticSettings: { 'log.retention.hours': 'x' }, dynamicSettings: {} }]],
+  [
+    'version decreases',
+    [
+      { type: 'metadata-version-set', version: 2 },
+      { type: 'metadata-version-set', version: 1 },
+    ],
+  ],
+  [
+    'overlaps an earlier one',
+    [
+      { type: 'producer-ids-taken', nodeId: 1, end: 1000 },
+      { type: 'producer-ids-taken', nodeId: 2, end: 1000 },
+    ],
+  ],
   ['used twice', [created, { ...created, name: 'b' }]],
   ['created twice', [created, { ...created, topicId: '2'.repeat(32) as TopicId }]],
   ['used twice', [created, { type: 'topic-deleted', topicId }, created]],
@@ -269,4 +303,24 @@ test('a change by log append becomes a topic config, but broker defaults do not'
   expect(settings.retentionMs).toBe(5);
   const changed = reduced(image, [{ type: 'topic-configured', topicId, settings: { ...settings, durability: 'buffered' } }]);
   expect(changed.after.topics.get(topicId)?.configs).toEqual({ 'flush.messages': '9223372036854775807' });
+});
+
+test('a log from a release without registration survives a snapshot, and its node keeps its partitions', () => {
+  const placements = [4, 4].map((leaderEpoch) => ({ leader: 1, leaderEpoch }));
+  const old = reduced(emptyImage, [
+    created,
+    { type: 'partitions-placed', topicId, first: 0, placements },
+    { type: 'node-known', nodeId: 1, startCount: 4 },
+    { type: 'node-started', nodeId: 1, startCount: 5 },
+    // `log append` has added a partition since.
+    { type: 'topic-grown', topicId, partitions: 3 },
+  ]).after;
+  expect(reduced(emptyImage, snapshotRecords(old)).after).toEqual(old);
+  expect(startNode(old, 1, 5)).toMatchObject({ ok: false });
+  const started = registerNode(old, { ...nextStart(old, 1), directoryId: 'directory', startCount: 9, shardsCount: 3 });
+  const after = reduced(old, started.ok ? started.value.records : []).after;
+  expect(after.topics.get(topicId)?.partitions).toMatchObject(
+    Array(3).fill({ isr: [1], leader: 1, leaderEpoch: 9, emptied: [] }),
+  );
+  expect(after.loads.get(1)).toEqual({ replicas: [1, 1, 1], leaders: [1, 1, 1] });
 });

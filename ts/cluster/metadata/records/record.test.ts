@@ -2,7 +2,8 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { TopicId } from '../../../model/ids.js';
 import { logDefaults } from '../../../model/topic-settings.js';
-import { FieldReader } from './fields.js';
+import { unplaced } from '../image.js';
+import { FieldReader, FieldWriter } from './fields.js';
 import { decodeRecords, encodeRecords, type MetadataRecord } from './record.js';
 
 const topicId = '000102030405060708090a0b0c0d0e0f' as TopicId;
@@ -44,6 +45,56 @@ const examples: Readonly<Record<string, MetadataRecord>> = {
   'node-known': { type: 'node-known', nodeId: 2, startCount: 13 },
   'producer-ids-taken': { type: 'producer-ids-taken', nodeId: 1, end: 3000 },
   'cluster-named': { type: 'cluster-named', clusterId: 'AAECAwQFBgcICQoLDA0ODw' },
+  'node-registered': {
+    type: 'node-registered',
+    node: {
+      nodeId: 2,
+      brokerEpoch: 7,
+      state: 'active',
+      directoryId: 'directory',
+      memberId: 2 ** 40,
+      runId: 'run',
+      startCount: 3,
+      shardsCount: 4,
+      metadataVersions: { min: 1, max: 2 },
+      version: '1.2.3',
+      rack: undefined,
+      peer: 'b:9093',
+      gateway: 'b:9080',
+      kafka: ['b:9092', 'c:9092'],
+      settings: { 'log.retention.hours': '5' },
+    },
+  },
+  'node-state-changed': { type: 'node-state-changed', nodeId: 2, brokerEpoch: 7, state: 'fenced' },
+  'partitions-changed': {
+    type: 'partitions-changed',
+    topicId,
+    changes: [
+      {
+        partition: 128,
+        state: {
+          replicas: [1, 2, 3, 4, 2 ** 31 - 1],
+          isr: [1],
+          elr: [2],
+          lastKnownElr: [3],
+          failed: [4],
+          emptied: [2 ** 31 - 1],
+          leader: 1,
+          leaderEpoch: 127,
+          partitionEpoch: 16_384,
+          uncleanEpoch: 5,
+        },
+      },
+      { partition: 0, state: unplaced },
+    ],
+  },
+  'topic-defaults-set': {
+    type: 'topic-defaults-set',
+    staticSettings: { 'log.retention.hours': '5' },
+    dynamicSettings: { 'min.insync.replicas': '3' },
+  },
+  'metadata-version-set': { type: 'metadata-version-set', version: 1 },
+  'topic-was-buffered': { type: 'topic-was-buffered', topicId, brokerEpoch: 7 },
 };
 
 function hex(bytes: Uint8Array): string {
@@ -84,6 +135,12 @@ test('reports an unknown kind as a newer version, and a wrong record length as c
 test('rejects a list count that exceeds the remaining bytes without allocating', () => {
   const fields = new FieldReader(Uint8Array.from([255, 255, 255, 255, 1]));
   expect(() => fields.list(() => fields.u8())).toThrow('4294967295 items cannot fit in 1 bytes');
+});
+
+test('varints round-trip, and one beyond the safe integer range is rejected', () => {
+  const roundTrips = (value: number) => new FieldReader(new FieldWriter().varint(value).bytes).varint() === value;
+  fc.assert(fc.property(fc.maxSafeNat(), roundTrips));
+  expect(() => new FieldReader(Uint8Array.from([...Array(7).fill(0x80), 0x10, 0])).varint()).toThrow('safe integer');
 });
 
 test('arbitrary bytes decode to records or an error, and never throw', () => {

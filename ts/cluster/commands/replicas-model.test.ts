@@ -1,0 +1,338 @@
+// Checks the controller's decisions against a model of one partition's replicas. The nodes learn the metadata late, their
+// requests are delayed and repeated, and they crash, lose unsynced records and lose their disks.
+
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { noNode } from '../../model/cluster.js';
+import { minInSyncReplicasOf } from '../../model/topic-config.js';
+import { emptyImage, type Image, type PartitionImage, unplaced } from '../metadata/image.js';
+import { snapshotRecords } from '../metadata/snapshot.js';
+import { type AlterIsr, alterIsr } from './alter-isr.js';
+import { alterTopic } from './alter-topic.js';
+import { deltaOf, TestCluster } from './cluster.fixture.js';
+import { electLeaders } from './elect-leaders.js';
+import { electLongestLogs, type LogEndReport, partitionsAwaitingLogEnds } from './elect-longest-logs.js';
+import { failReplicas } from './fail-replicas.js';
+import { stopNode, unfenceNode } from './node-state.js';
+
+type Log = readonly { readonly leaderEpoch: number }[];
+
+/** Records are compared by identity. */
+function commonPrefix(a: Log, b: Log): number {
+  const index = a.findIndex((record, offset) => record !== b[offset]);
+  return index < 0 ? a.length : index;
+}
+
+const stateIn = (image: Image): PartitionImage => image.byName.get('t')?.partitions[0] ?? unplaced;
+
+class Replica {
+  log: Log = [];
+  synced = 0;
+  /** The index of the image that the node has applied. `undefined` while the node is down. */
+  applied: number | undefined = 0;
+  isWiped = false;
+  /** Whether the log has lost records that the controller does not know about yet. */
+  hasLostRecords = false;
+  /** A leader's knowledge of its followers, in the current leader epoch. */
+  followers = new Map<number, { readonly end: number; readonly brokerEpoch: number }>();
+  epochStart = 0;
+  highWatermark = 0;
+  proposed: AlterIsr | undefined;
+}
+
+class Model {
+  readonly cluster: TestCluster;
+  readonly #replicas = new Map<number, Replica>();
+  readonly #images: Image[];
+  readonly #name;
+  /** The committed records, by the leader epoch in which they were last known to be. */
+  readonly #committed = new Map<number, Log>();
+  readonly #leaders = new Map<number, string>();
+  readonly #requests: AlterIsr[] = [];
+  readonly #reports: LogEndReport[] = [];
+  readonly #seen: Set<string>;
+
+  constructor(nodesCount: number, configs: Record<string, string>, seen: Set<string>) {
+    this.#seen = seen;
+    this.cluster = new TestCluster(nodesCount);
+    this.#name = { topicId: this.cluster.create('t', { replicationFactor: nodesCount, configs }), partition: 0 };
+    for (const nodeId of this.cluster.image.nodes.keys()) this.#replicas.set(nodeId, new Replica());
+    this.#images = [this.cluster.image];
+    this.cluster.onDelta = ({ before, after }) => {
+      if (before.nodes !== after.nodes || before.topics !== after.topics) this.#images.push(after);
+      this.#checkElection(stateIn(before), stateIn(after));
+    };
+  }
+
+  get nodes(): readonly number[] {
+    return [...this.#replicas.keys()];
+  }
+
+  #replica(nodeId: number): Replica {
+    return this.#replicas.get(nodeId) ?? new Replica();
+  }
+
+  #viewOf(nodeId: number): Image {
+    return this.#images[this.#replica(nodeId).applied ?? -1] ?? emptyImage;
+  }
+
+  learn(nodeId: number, count: number): void {
+    const replica = this.#replica(nodeId);
+    if (replica.applied === undefined) return;
+    const before = stateIn(this.#viewOf(nodeId));
+    replica.applied = Math.min(replica.applied + count, this.#images.length - 1);
+    const after = stateIn(this.#viewOf(nodeId));
+    if (after.partitionEpoch !== before.partitionEpoch) replica.proposed = undefined;
+    if (after.leaderEpoch !== before.leaderEpoch) this.#beginEpoch(replica);
+    this.#advance(nodeId);
+  }
+
+  #beginEpoch(replica: Replica): void {
+    replica.followers.clear();
+    replica.epochStart = replica.log.length;
+    replica.highWatermark = 0;
+  }
+
+  #write(nodeId: number, log: Log): void {
+    const replica = this.#replica(nodeId);
+    const isFsync = this.#viewOf(nodeId).byName.get('t')?.settings.durability === 'fsync';
+    replica.synced = isFsync ? log.length : Math.min(replica.synced, commonPrefix(replica.log, log));
+    replica.log = log;
+  }
+
+  /** Appends a record on every node that believes that it leads. */
+  produce(): void {
+    for (const [nodeId, { log }] of this.#replicas) {
+      const { leader, leaderEpoch } = stateIn(this.#viewOf(nodeId));
+      if (leader !== nodeId) continue;
+      this.#write(nodeId, [...log, { leaderEpoch }]);
+      this.#advance(nodeId);
+    }
+  }
+
+  replicate(nodeId: number): void {
+    const { leader, leaderEpoch } = stateIn(this.#viewOf(nodeId));
+    if (leader === noNode || leader === nodeId) return;
+    const claimed = stateIn(this.#viewOf(leader));
+    if (claimed.leader !== leader || claimed.leaderEpoch !== leaderEpoch) return;
+    const { log, followers } = this.#replica(leader);
+    this.#write(nodeId, log);
+    followers.set(nodeId, { end: log.length, brokerEpoch: this.cluster.run(nodeId).brokerEpoch });
+    this.#advance(leader);
+  }
+
+  /** The high watermark covers the committed ISR and proposed additions, and stops below the minimum ISR. */
+  #advance(nodeId: number): void {
+    const view = this.#viewOf(nodeId);
+    const { leader, leaderEpoch, isr, replicas } = stateIn(view);
+    const min = minInSyncReplicasOf(view.byName.get('t')?.configs ?? {}, view.topicDefaults);
+    if (leader !== nodeId || isr.length < Math.min(min, replicas.length)) return;
+    const replica = this.#replica(nodeId);
+    const members = [...isr, ...(replica.proposed?.proposals[0]?.isr.map((member) => member.nodeId) ?? [])];
+    const ends = members.map((member) => (member === nodeId ? replica.log.length : (replica.followers.get(member)?.end ?? 0)));
+    replica.highWatermark = Math.max(replica.highWatermark, Math.min(...ends));
+    this.#committed.set(leaderEpoch, replica.log.slice(0, replica.highWatermark));
+  }
+
+  /** Every leader proposes to remove this follower, or to add it if it has caught up. */
+  propose(follower: number): void {
+    for (const [nodeId, replica] of this.#replicas) {
+      const { leader, leaderEpoch, partitionEpoch, isr } = stateIn(this.#viewOf(nodeId));
+      if (leader !== nodeId || follower === nodeId || replica.proposed !== undefined) continue;
+      const members = isr.filter((member) => member !== follower).map((member) => ({ nodeId: member, brokerEpoch: 0 }));
+      if (!isr.includes(follower)) {
+        const progress = replica.followers.get(follower);
+        if (progress === undefined || progress.end < Math.max(replica.highWatermark, replica.epochStart)) continue;
+        members.push({ nodeId: follower, brokerEpoch: progress.brokerEpoch });
+      }
+      replica.proposed = {
+        ...this.cluster.run(nodeId),
+        proposals: [{ ...this.#name, leaderEpoch, partitionEpoch, isr: members }],
+      };
+      this.#requests.unshift(replica.proposed);
+    }
+  }
+
+  /** Delivers a recent proposal, which may have been delivered before. */
+  deliver(age: number): void {
+    const request = this.#requests[age];
+    if (request !== undefined) this.cluster.commit(alterIsr(this.cluster.image, request));
+  }
+
+  crash(nodeId: number, loss: 'none' | 'unsynced' | 'disk'): void {
+    const replica = this.#replica(nodeId);
+    replica.applied = undefined;
+    replica.proposed = undefined;
+    replica.isWiped ||= loss === 'disk';
+    const kept = { none: replica.log.length, unsynced: replica.synced, disk: 0 }[loss];
+    replica.hasLostRecords ||= kept < replica.log.length;
+    replica.log = replica.log.slice(0, kept);
+    replica.synced = Math.min(replica.synced, kept);
+  }
+
+  /** Starts the node if it is down, and otherwise unfences it. */
+  revive(nodeId: number): void {
+    const { cluster } = this;
+    const replica = this.#replica(nodeId);
+    if (replica.applied !== undefined) {
+      cluster.commit(unfenceNode(cluster.image, cluster.run(nodeId)));
+      return;
+    }
+    replica.hasLostRecords = false;
+    if (replica.isWiped) cluster.wipe(nodeId);
+    else cluster.start(nodeId);
+    replica.isWiped = false;
+    replica.synced = replica.log.length;
+    replica.applied = this.#images.length - 1;
+    this.#beginEpoch(replica);
+  }
+
+  fail(nodeId: number, isDataLost: boolean): void {
+    const { cluster } = this;
+    const replica = this.#replica(nodeId);
+    const { failed } = stateIn(cluster.image);
+    // A replica that has failed stays that way until it is back in the ISR, so it cannot lose its data a second time.
+    if (replica.applied === undefined || (isDataLost && failed.includes(nodeId))) return;
+    if (isDataLost) this.#write(nodeId, []);
+    cluster.commit(failReplicas(cluster.image, { ...cluster.run(nodeId), partitions: [this.#name], isDataLost }));
+    if (isDataLost) this.learn(nodeId, this.#images.length);
+  }
+
+  askForLogEnds(): void {
+    for (const { candidates, partitionEpoch } of partitionsAwaitingLogEnds(this.cluster.image)) {
+      for (const nodeId of candidates) {
+        const { applied, log } = this.#replica(nodeId);
+        const end = { leaderEpoch: log.at(-1)?.leaderEpoch ?? -1, end: log.length };
+        if (applied !== undefined) this.#reports.push({ ...this.#name, nodeId, partitionEpoch, ...end });
+      }
+    }
+  }
+
+  /** Lets the running nodes do all that they can without a fault. */
+  settle(): void {
+    this.askForLogEnds();
+    this.electLongest();
+    const learnAll = () => {
+      for (const nodeId of this.nodes) this.learn(nodeId, this.#images.length);
+    };
+    learnAll();
+    for (const { proposed } of this.#replicas.values())
+      if (proposed !== undefined) this.cluster.commit(alterIsr(this.cluster.image, proposed));
+    for (const nodeId of this.nodes) {
+      learnAll();
+      this.replicate(nodeId);
+      if (stateIn(this.cluster.image).isr.includes(nodeId)) continue;
+      this.propose(nodeId);
+      this.deliver(0);
+    }
+    learnAll();
+  }
+
+  /** Whether the replica has every record that was committed since the last election that could lose some. */
+  #isComplete(nodeId: number, { uncleanEpoch }: PartitionImage): boolean {
+    const { log } = this.#replica(nodeId);
+    return [...this.#committed].every(
+      ([epoch, records]) => epoch < uncleanEpoch || commonPrefix(records, log) === records.length,
+    );
+  }
+
+  #checkElection(before: PartitionImage, after: PartitionImage): void {
+    const { leader, leaderEpoch, uncleanEpoch } = after;
+    const holder = `${leader} in run ${this.cluster.run(leader).brokerEpoch}`;
+    expect(this.#leaders.get(leaderEpoch) ?? holder, `the leader of epoch ${leaderEpoch}`).toBe(holder);
+    this.#leaders.set(leaderEpoch, holder);
+    if (leader === noNode || leader === before.leader) return;
+    const wasRestarted = before.lastKnownElr.includes(leader);
+    const kind =
+      uncleanEpoch < leaderEpoch ? (before.isr.includes(leader) ? 'ISR' : 'ELR') : wasRestarted ? 'restarted' : 'unclean';
+    if ([...this.#committed.values()].some((records) => records.length > 0)) this.#seen.add(kind);
+  }
+
+  /** Elects the longest log, which must be complete if any candidate's is. */
+  electLongest(): void {
+    const before = stateIn(this.cluster.image);
+    this.cluster.commit(electLongestLogs(this.cluster.image, this.#reports));
+    const { leader } = stateIn(this.cluster.image);
+    if (leader === before.leader || this.#replica(leader).hasLostRecords) return;
+    if (before.lastKnownElr.some((nodeId) => this.#isComplete(nodeId, before)))
+      expect(this.#isComplete(leader, before)).toBe(true);
+  }
+
+  /** Every replica that could be elected cleanly is complete, unless its node has yet to report a restart. */
+  check(): void {
+    const state = stateIn(this.cluster.image);
+    const incomplete = [...state.isr, ...state.elr].filter(
+      (nodeId) => !this.#replica(nodeId).hasLostRecords && !this.#isComplete(nodeId, state),
+    );
+    if (incomplete.length > 0) throw new Error(`replicas ${incomplete} lack committed records in ${JSON.stringify(state)}`);
+  }
+}
+
+const alter = ({ cluster }: Model, set: Record<string, string>) =>
+  cluster.commit(alterTopic(cluster.image, { name: 't', set, reset: [] }));
+
+/** Each step with its weight. `number` is between 0 and 11. */
+const steps: Record<string, readonly [number, (model: Model, nodeId: number, number: number) => unknown]> = {
+  produce: [8, (model) => model.produce()],
+  replicate: [10, (model, nodeId) => model.replicate(nodeId)],
+  learn: [10, (model, nodeId, number) => model.learn(nodeId, 1 + number)],
+  propose: [5, (model, nodeId) => model.propose(nodeId)],
+  deliver: [4, (model, _, number) => model.deliver(number < 9 ? 0 : number - 8)],
+  settle: [5, (model) => model.settle()],
+  crash: [5, (model, nodeId, number) => model.crash(nodeId, number < 3 ? 'none' : number < 10 ? 'unsynced' : 'disk')],
+  revive: [10, (model, nodeId) => model.revive(nodeId)],
+  fence: [3, (model, nodeId) => model.cluster.fence(nodeId)],
+  stop: [1, ({ cluster }, nodeId) => cluster.commit(stopNode(cluster.image, cluster.run(nodeId)))],
+  fail: [1, (model, nodeId, number) => model.fail(nodeId, number < 4)],
+  askForLogEnds: [2, (model) => model.askForLogEnds()],
+  electLongest: [2, (model) => model.electLongest()],
+  elect: [
+    1,
+    ({ cluster }, _, number) => cluster.commit(electLeaders(cluster.image, { kind: number < 9 ? 'preferred' : 'unclean' })),
+  ],
+  setMinimum: [2, (model, _, number) => alter(model, { 'min.insync.replicas': String(1 + (number % 3)) })],
+  setDurability: [1, (model, _, number) => alter(model, { durability: number < 6 ? 'fsync' : 'buffered' })],
+};
+
+const step = fc.tuple(
+  fc.constantFrom(...Object.entries(steps).flatMap(([name, [weight]]) => Array<string>(weight).fill(name))),
+  fc.nat(11),
+  fc.nat(11),
+);
+const configs = fc.record({
+  durability: fc.constantFrom('fsync', 'buffered'),
+  'unclean.leader.election.enable': fc.constantFrom('false', 'false', 'false', 'true'),
+});
+
+test('random faults never leave an incomplete replica eligible or reuse a leader epoch, and healing restores the ISR', () => {
+  const seen = new Set<string>();
+  fc.assert(
+    fc.property(
+      fc.integer({ min: 2, max: 4 }),
+      configs,
+      fc.array(step, { maxLength: 300, size: 'max' }),
+      (count, given, plan) => {
+        const model = new Model(count, { ...given }, seen);
+        const { cluster } = model;
+        for (const [name, node, number] of plan) {
+          steps[name]?.[1](model, 1 + (node % count), number);
+          model.check();
+        }
+        const snapshot = { ok: true, value: { records: snapshotRecords(cluster.image), response: undefined } } as const;
+        expect(deltaOf(emptyImage, snapshot).after).toEqual(cluster.image);
+
+        for (const nodeId of model.nodes) {
+          if (cluster.image.nodes.get(nodeId)?.state === 'stopping') model.crash(nodeId, 'none');
+          model.revive(nodeId);
+        }
+        model.settle();
+        model.check();
+        const { leader, isr, elr, lastKnownElr } = stateIn(cluster.image);
+        // A partition stays offline only if every candidate has lost its disk.
+        expect(leader === noNode ? [...elr, ...lastKnownElr] : isr).toHaveLength(leader === noNode ? 0 : count);
+      },
+    ),
+    { numRuns: 400 },
+  );
+  expect([...seen].sort()).toEqual(['ELR', 'ISR', 'restarted', 'unclean']);
+});
