@@ -1,6 +1,7 @@
 import { resolve } from 'node:path';
 import type { Worker } from 'node:worker_threads';
 import type { Logger } from 'pino';
+import { shardOf } from '../cluster/assignments/shard-of.js';
 import { ControlPlane } from '../cluster/control-plane.js';
 import { defaultSettings } from '../gateway/settings.js';
 import { selectBusiest } from '../gateway/traffic.js';
@@ -134,6 +135,7 @@ export class Node {
       assigned: (number, shard, results) => this.#assigned(number, shard, results),
       viewApplied: (version) => viewApplied.onResponse(version),
       offline: (shard, reason) => this.#onOffline(shard, reason),
+      isrProposals: (proposals) => this.#controlPlane.proposeIsrs(proposals),
       noSpace: () => this.#disk.noSpace(),
       groupsProblem: (shard, problem) => log.error({ shard }, problem),
       log: ({ level, fields, text, onceKey }) => {
@@ -308,7 +310,10 @@ export class Node {
   }
 
   async #logEnds(names: readonly PartitionName[]): Promise<readonly ReplicaLogEnd[]> {
-    return names.flatMap(() => []);
+    const namesOn = (shard: number) =>
+      names.filter(({ topicId, partition }) => shardOf(topicId, partition, this.#threads.length) === shard);
+    const ends = await Promise.all(this.#threads.map((thread, shard) => thread.logEnds(shard, namesOn(shard))));
+    return ends.flat();
   }
 
   async #command(call: CommandCall): Promise<Result<unknown, Failure>> {

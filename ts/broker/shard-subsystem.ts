@@ -1,7 +1,9 @@
 import type { CoordinatorSettings } from '../coordinator/settings.js';
 import { ShardGroups } from '../coordinator/shard-groups.js';
 import { assert } from '../model/assert.js';
+import type { PartitionName } from '../model/assignment.js';
 import type { Clock, DebugLog } from '../model/ports.js';
+import type { IsrProposal, RoleUpdate } from '../model/replication.js';
 import { LogStore } from '../native/log.js';
 import { fatal } from '../native/process.js';
 import { openDoorbell } from '../native/wakeup.js';
@@ -24,6 +26,7 @@ export interface ShardSubsystem {
   readonly store: LogStore;
   readonly groups: ShardGroups;
   readonly replication: Replication;
+  applyRoles(update: RoleUpdate): void;
   /** Drains, checkpoints and closes the log. Never throws, and returns an error message on failure. */
   close(): string | undefined;
 }
@@ -36,6 +39,8 @@ export interface ShardSubsystemOptions {
   readonly doorbell: number;
   readonly onOffline: (reason: string) => void;
   readonly onNoSpace: () => void;
+  /** Receives the changes that this shard proposes for the partitions it leads. A single node has none. */
+  readonly onIsrProposals?: (proposals: readonly IsrProposal[]) => void;
   readonly coordinators: CoordinatorSettings;
   /** Receives a message for the operator that says why some groups are currently unavailable. */
   readonly onGroupsProblem: (problem: string) => void;
@@ -46,8 +51,8 @@ export function startShard(
   { shard: number, links, metricsBuffer, groupsMetricsBuffer, replicationSizeMax }: ShardWiring,
   options: ShardSubsystemOptions,
 ): ShardSubsystem {
-  const { directory, clock, loop, onOffline, onNoSpace } = options;
-  const opened = LogStore.open(directory, number, clock);
+  const { directory, clock, loop, onOffline, onNoSpace, onIsrProposals = () => undefined } = options;
+  const opened = LogStore.open(directory, number, clock, { needsRoles: true });
   if (!opened.ok) {
     const { code, message } = opened.error;
     fatal(code === 'disk-failed' ? 'diskOffline' : 'failed', `could not open shard ${number}: ${message}`);
@@ -60,9 +65,12 @@ export function startShard(
   });
   const rings = links.map(({ memory }) => new RingViews(memory.batches).data);
   const wake = () => loop.wakeSoon();
-  const shard = new Shard({ store, clock, gateways, rings, metricsBuffer, onOffline, onNoSpace, wake });
+  const onRoleRejected = (name: PartitionName, reason: string) =>
+    options.log.info({ ...name, reason }, 'cannot lead a partition; it rejects requests until its next election');
+  const events = { onOffline, onNoSpace, onIsrProposals, onRoleRejected };
+  const shard = new Shard({ store, clock, gateways, rings, metricsBuffer, wake, ...events });
   const groups = new ShardGroups({
-    openLog: (handle) => shard.internalLogs.open(handle),
+    openLog: (handle, leaderEpoch) => shard.internalLogs.open(handle, leaderEpoch),
     clock,
     random: systemRandom,
     settings: options.coordinators,
@@ -87,6 +95,11 @@ export function startShard(
     store,
     groups,
     replication,
+    applyRoles: (update) => {
+      shard.roles.apply(update);
+      replication.applyRoles(update);
+      wake();
+    },
     close: () => {
       groups.close();
       replication.close();

@@ -178,12 +178,15 @@ class Node {
   readonly view = new View({ nodeId: 1, autoCreateTopics: true });
   readonly controlPlane: ControlPlane;
   readonly hosted = new Map<string, HostedPartition>();
+  readonly leaderEpochs = new Map<string, number>();
   #handle = 0;
 
   constructor(disk: TestDisk, startCount: number, options: Partial<ControlPlaneOptions> = {}) {
     const events: ControlPlaneEvents = {
       onAssignment: (number, assignment) => this.recorded.assignments.push({ number, assignment }),
-      onRoles: () => undefined,
+      onRoles: ({ roles }) => {
+        for (const role of roles) this.leaderEpochs.set(`${role.topicId}-${role.partition}`, role.leaderEpoch);
+      },
       onView: (change) => this.recorded.views.push(change),
       onReady: () => {
         this.recorded.ready += 1;
@@ -466,7 +469,8 @@ test('across random crashes, IDs are never reused, acknowledged changes survive 
       for (const [number, { writes, steps }] of runs.entries()) {
         disk.writesLeft = writes;
         const node = started(disk, number * 2 + 1);
-        for (const { leaderEpoch } of node.hosted.values()) expect(leaderEpoch).toBe(number * 2 + 1);
+        for (const { topicId, partition } of node.hosted.values())
+          expect(node.leaderEpochs.get(`${topicId}-${partition}`)).toBe(number * 2 + 1);
         if (node.hosted.size > 0) expect(number * 2 + 1).toBeGreaterThan(lastEpoch);
         lastEpoch = number * 2 + 1;
         for (const [name, exists] of names) {

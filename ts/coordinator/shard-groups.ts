@@ -98,7 +98,7 @@ export class ShardGroups implements GroupCoordinator {
       if (epochs.get(partition) === leaderEpoch) continue;
       this.#terms.delete(partition);
       runtime.close();
-      log.close?.();
+      log.close();
     }
   }
 

@@ -12,7 +12,6 @@ export interface PartitionName {
  * changes.
  */
 export interface HostedPartition extends PartitionName {
-  readonly leaderEpoch: number;
   readonly settings: CompleteSettings;
 }
 

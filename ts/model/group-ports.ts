@@ -47,5 +47,5 @@ export interface CoordinatorLog {
   /** Advances the log start offset. Records below it will not be read again. */
   trim(to: Offset, done: (result: Result<void, Failure>) => void): void;
   /** Ends the use of the log, so that the partition can be opened again in a later leader epoch. */
-  close?(): void;
+  close(): void;
 }

@@ -137,6 +137,10 @@ export interface LogEvents {
   fileRegion?(partition: number, requestId: number, slice: FileRegion): void;
   /** The store needs the leased file, so the lease must be released. Only for callers of zero-copy reads. */
   recalled?(partition: number, lease: number): void;
+  /** The high watermark of a watched partition has moved. */
+  advanced?(partition: number): void;
+  /** There are ISR proposals to take. Only in a store with roles. */
+  isrProposed?(): void;
   offline(by: 'journal' | 'segment' | 'checkpoint', reason: string): void;
 }
 
@@ -153,6 +157,8 @@ const deliveries: readonly (Deliver | undefined)[] = [
   deliverOffline,
   (words, at, events) => events.recalled?.(word(words, at + 1), word(words, at + 2)),
   (words, at, events) => events.fileRegion?.(word(words, at + 1), word(words, at + 2), decodeFileRegion(words, at + 3)),
+  (words, at, events) => events.advanced?.(word(words, at + 1)),
+  (_words, _at, events) => events.isrProposed?.(),
 ];
 
 /** Decodes the events in `words` and calls the matching handler for each. */

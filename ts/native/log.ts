@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { assert } from '../model/assert.js';
+import type { Acks } from '../model/ports.js';
 import { failed, ok, type Result } from '../model/result.js';
 import type { TopicSettings } from '../model/topic-settings.js';
 import { type Failure, resultOf } from './failure.js';
@@ -13,8 +14,11 @@ import type {
   EpochEnd,
   LogTuning,
   NewPartition,
+  NodeEpoch,
   PartitionState,
+  ProposedIsr,
   RecoveryReport,
+  Role,
   StoreCounters,
   Topic,
   TopicUsage,
@@ -157,8 +161,8 @@ export class DataDirectory {
 export type ReadOutcome = 'pending' | 'empty' | readonly HotSlice[];
 
 export interface ReadResult<Outcome> {
-  /** Included because retention advances it without an event. */
   readonly logStart: number;
+  readonly highWatermark: number;
   readonly found: Outcome;
 }
 
@@ -168,7 +172,13 @@ export interface Extent {
   readonly size: number;
   readonly segmentsCount: number;
   /** Readers may be served below this offset. */
-  readonly end: number;
+  readonly highWatermark: number;
+  /** False on a follower, and on a new leader until its high watermark has reached the start of its epoch. */
+  readonly isHighWatermarkKnown: boolean;
+  /** The highest position that a consumer can have reached. With a single replica, this is the high watermark. */
+  readonly logEnd: number;
+  /** Alternating node IDs and durable ends of the followers that have reported. Undefined with a single replica. */
+  readonly followers: readonly number[] | undefined;
 }
 
 /** What a native read (native/src/binding/read_abi.rs) returns when the result is a zero-copy file region. */
@@ -176,6 +186,8 @@ const fileRegionResult = -100;
 
 /** Numbers per producer: id, epoch, last sequence and timestamp. */
 const producerWords = 4;
+/** Numbers that precede the result of a read: log start offset and high watermark. */
+const readHeadWords = 2;
 const eventsPerCall = 512;
 const slicesMax = 256;
 
@@ -189,11 +201,9 @@ export class LogStore {
   readonly #native: BindingStore;
   readonly #clock: LogClock;
   readonly #words = new Float64Array(headerWords + eventsPerCall * eventWords);
-  readonly #readWords = new Float64Array(1 + slicesMax * logSliceWords);
+  readonly #readWords = new Float64Array(readHeadWords + slicesMax * logSliceWords);
   readonly #tails: TailReader;
   #isDelivering = false;
-  /** Set if the fast path is open, which serves requests that JavaScript never sees. */
-  #fastPath: BindingFastPath | undefined;
   /** Keeps the memory of attached rings alive, because native code uses it until `release`. */
   readonly #memory: Uint8Array[] = [];
   /** When `tick` must be called again even if no I/O completes. Undefined if there is no deadline. */
@@ -206,9 +216,12 @@ export class LogStore {
     open.add(this);
   }
 
-  /** `directory` is the id of an open data directory. Each shard is opened once. */
-  static open(directory: number, shard: number, clock: LogClock): Result<LogStore, Failure> {
-    const opened = resultOf(loadAddon().openStore(directory, shard, clock.monotonicMs(), clock.wallMs()));
+  /**
+   * `directory` is the id of an open data directory. Each shard is opened once. With `needsRoles`, a partition does nothing
+   * until `setRole` is called. Without it, as in offline tools, the store leads every partition alone.
+   */
+  static open(directory: number, shard: number, clock: LogClock, { needsRoles = false } = {}): Result<LogStore, Failure> {
+    const opened = resultOf(loadAddon().openStore(directory, shard, clock.monotonicMs(), clock.wallMs(), needsRoles));
     return opened.ok ? ok(new LogStore(opened.value, clock)) : opened;
   }
 
@@ -235,7 +248,16 @@ export class LogStore {
   extent(handle: number): Extent | undefined {
     const words = this.#readWords;
     if (!this.#native.extent(handle, words)) return undefined;
-    return { logStart: words[0] ?? 0, size: words[1] ?? 0, segmentsCount: words[2] ?? 0, end: words[3] ?? 0 };
+    const followersCount = words[6] ?? -1;
+    return {
+      logStart: words[0] ?? 0,
+      size: words[1] ?? 0,
+      segmentsCount: words[2] ?? 0,
+      highWatermark: words[3] ?? 0,
+      isHighWatermarkKnown: words[4] === 1,
+      logEnd: words[5] ?? 0,
+      followers: followersCount < 0 ? undefined : Array.from(words.subarray(7, 7 + 2 * followersCount)),
+    };
   }
 
   /**
@@ -247,13 +269,13 @@ export class LogStore {
   }
 
   /** Appends a batch that is too large for a ring. The bytes are copied, so the caller may reuse them on return. */
-  appendLarge(partition: number, requestId: number, batch: Uint8Array): Failure | undefined {
-    return this.#native.append(partition, exact(requestId), 0, batch) ?? undefined;
+  appendLarge(partition: number, requestId: number, batch: Uint8Array, acks: Acks = 'all'): Failure | undefined {
+    return this.#native.append(partition, exact(requestId), false, acks === 'all', batch) ?? undefined;
   }
 
   /** Like `appendLarge`, for a coordinator on this shard, which may write batches that clients may not. */
   appendInternal(partition: number, requestId: number, batch: Uint8Array): Failure | undefined {
-    return this.#native.append(partition, exact(requestId), 1, batch) ?? undefined;
+    return this.#native.append(partition, exact(requestId), true, true, batch) ?? undefined;
   }
 
   /**
@@ -270,9 +292,26 @@ export class LogStore {
   }
 
   /**
-   * Makes this node the partition's leader under `leaderEpoch`. Fails unless the epoch is greater than every epoch that may
-   * have written to the partition. A recovered partition expects this call: batches appended before it are stamped with the
-   * directory's incarnation number.
+   * Applies the partition's committed state. `nodeId` is this node. Fails if it is to lead in an epoch that may already have
+   * written to the partition, which then has no role.
+   */
+  setRole(partition: number, nodeId: number, role: Role): Failure | undefined {
+    return this.#native.setRole(partition, nodeId, role) ?? undefined;
+  }
+
+  /** Sets the nodes that may join in-sync replica sets. */
+  setActiveNodes(nodes: readonly NodeEpoch[]): void {
+    this.#native.setActiveNodes(nodes);
+  }
+
+  /** Call after an `isrProposed` event. */
+  takeIsrProposals(): readonly ProposedIsr[] {
+    return this.#native.takeIsrProposals();
+  }
+
+  /**
+   * In a store without roles: leads the partition under `leaderEpoch`. Fails unless the epoch is greater than every epoch that
+   * may have written to the partition. Until then, batches are stamped with the directory's incarnation number.
    */
   becomeLeader(partition: number, leaderEpoch: number): Failure | undefined {
     return this.#native.becomeLeader(partition, leaderEpoch) ?? undefined;
@@ -306,24 +345,12 @@ export class LogStore {
   withFastPath(open: (native: BindingStore) => BindingFastPath | string): BindingFastPath {
     const opened = open(this.#native);
     assert(typeof opened !== 'string', () => `failed to open the fast path: ${opened}`);
-    this.#fastPath = opened;
     return opened;
   }
 
-  /** Reports the partitions whose end offset the fast path has advanced. Call before responding from cached end offsets. */
-  takeAdvances(onAdvance: (partition: number, end: number) => void): void {
-    if (this.#fastPath === undefined) return;
-    const words = this.#readWords;
-    let count: number;
-    do {
-      count = this.#native.takeAdvances(words);
-      for (let at = 0; at < count * 2; at += 2) onAdvance(words[at] ?? 0, words[at + 1] ?? 0);
-    } while (count * 2 + 2 > words.length);
-  }
-
-  /** Sets the number of watchers for which this thread is woken when the fast path advances the partition. */
+  /** Sets the number of the partition's watchers. Only a watched partition produces `advanced` events. */
   watchPartition(partition: number, watchersCount: number): void {
-    this.#fastPath?.watchPartition(partition, watchersCount);
+    this.#native.watchPartition(partition, watchersCount);
   }
 
   /** Runs one tick. Returns true if more work is ready immediately. */
@@ -365,7 +392,8 @@ export class LogStore {
   }
 
   /**
-   * Reads whole batches, starting with the one that contains `offset` and ending below `limit`. Returns at most `sizeMax`
+   * Reads whole batches, starting with the one that contains `offset` and ending below `limit` and the high watermark.
+   * Returns at most `sizeMax`
    * bytes, but at least one batch.
    */
   read(
@@ -394,7 +422,7 @@ export class LogStore {
     const words = this.#readWords;
     const result = this.#native.read(partition, exact(requestId), exact(offset), exact(limit), sizeMax, true, words);
     if (result !== fileRegionResult) return this.#decodeRead(result);
-    return ok({ logStart: words[0] ?? 0, found: decodeFileRegion(words, 1) });
+    return ok({ logStart: words[0] ?? 0, highWatermark: words[1] ?? 0, found: decodeFileRegion(words, readHeadWords) });
   }
 
   /** Releases the lease on a file region that is no longer being sent. */
@@ -404,8 +432,8 @@ export class LogStore {
 
   #decodeRead(result: number): Result<ReadResult<ReadOutcome>, StoreFailure> {
     const words = this.#readWords;
-    if (result < -1) return failed(storeFailureOf(-1 - result, words[1] ?? 0, words[2] ?? 0, words[3] ?? 0));
-    return ok({ logStart: words[0] ?? 0, found: this.#found(result) });
+    if (result < -1) return failed(storeFailureOf(-1 - result, words[2] ?? 0, words[3] ?? 0, words[4] ?? 0));
+    return ok({ logStart: words[0] ?? 0, highWatermark: words[1] ?? 0, found: this.#found(result) });
   }
 
   #found(result: number): ReadOutcome {
@@ -416,11 +444,11 @@ export class LogStore {
   #slices(count: number): readonly HotSlice[] {
     assert(count <= slicesMax, 'the read returned more slices than fit in the buffer');
     const slices: HotSlice[] = [];
-    for (let index = 0; index < count; index++) slices.push(decodeSlice(this.#readWords, 1 + index * logSliceWords));
+    for (let index = 0; index < count; index++) slices.push(decodeSlice(this.#readWords, readHeadWords + index * logSliceWords));
     return slices;
   }
 
-  /** Reads the newly durable batches of many partitions from ring memory, in one N-API call per tick. */
+  /** Reads the newly committed batches of many partitions from ring memory, in one N-API call per tick. */
   readTails(wanted: readonly TailRequest[], onTail: TailCallback): void {
     this.#tails.read(wanted, onTail);
   }

@@ -13,11 +13,11 @@ export interface TailRequest {
 
 export interface Tail {
   readonly logStart: number;
-  readonly localDurableOffset: number;
+  readonly highWatermark: number;
   /**
-   * Whole batches below the durable offset, starting with the one that contains `from`. If this is empty although the
-   * durable offset is above `from`, the batches are not in ring memory and must be read by offset. If they end before the
-   * durable offset, request again from there.
+   * Whole batches below the high watermark, starting with the one that contains `from`. If this is empty although the
+   * high watermark is above `from`, the batches are not in ring memory and must be read by offset. If they end before the
+   * high watermark, request again from there.
    */
   readonly slices: readonly HotSlice[];
 }
@@ -75,12 +75,12 @@ export class TailReader {
     let at = 0;
     for (const one of group) {
       const logStart = words[at] ?? -1;
-      const localDurableOffset = words[at + 1] ?? -1;
+      const highWatermark = words[at + 1] ?? -1;
       const count = words[at + 2] ?? 0;
       at += tailWords;
       const slices: HotSlice[] = [];
       for (; slices.length < count; at += logSliceWords) slices.push(decodeSlice(words, at));
-      onTail(one, logStart < 0 ? undefined : { logStart, localDurableOffset, slices });
+      onTail(one, logStart < 0 ? undefined : { logStart, highWatermark, slices });
     }
   }
 }

@@ -11,7 +11,7 @@ import { RequestIds } from './request-ids.js';
 const topicId = '0'.repeat(32) as TopicId;
 const name = { topicId, partition: 0 };
 const hosted = (settings: Partial<HostedPartition['settings']> = {}): HostedPartition => {
-  return { ...name, leaderEpoch: 1, settings: { ...logDefaults, ...settings } };
+  return { ...name, settings: { ...logDefaults, ...settings } };
 };
 
 /** Sets up a fake store that holds the partitions in `handles`, creates more on demand, and records request ids. */
@@ -20,7 +20,16 @@ function setUp(...handles: readonly number[]) {
   const created = [...handles];
   const stateOf = (handle: number) => {
     const counts = { logStart: 0, end: 0, localDurableOffset: 0, size: 0, segmentsCount: 0 };
-    return { handle, topic: topicId, index: 0, leaderEpoch: 1, durability: 'fsync', isDamaged: false, ...counts } as const;
+    return {
+      handle,
+      topic: topicId,
+      index: 0,
+      leaderEpoch: 1,
+      lastBatchEpoch: 1,
+      durability: 'fsync',
+      isDamaged: false,
+      ...counts,
+    } as const;
   };
   const store = {
     partitions: (): readonly PartitionState[] => handles.map(stateOf),
@@ -39,6 +48,7 @@ function setUp(...handles: readonly number[]) {
     partitions: new Map(),
     requestIds: idSequence,
     operations: new Operations(store, idSequence, clock),
+    roles: { added: () => undefined, dropped: () => undefined, deleted: () => undefined },
     removals: new Removals(store, idSequence, clock, () => undefined),
   });
   const responses: (readonly HostResult[])[] = [];

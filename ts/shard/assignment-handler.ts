@@ -5,11 +5,10 @@ import type { TopicId } from '../model/ids.js';
 import type { LogStore, PartitionState, StoreFailure } from '../native/log.js';
 import { failureOfStore } from './failures.js';
 import type { Operations } from './operations.js';
-import { Partition } from './partition.js';
+import { keyOf, Partition } from './partition.js';
 import type { Removals } from './removals.js';
 import type { RequestIds } from './request-ids.js';
-
-const keyOf = (topicId: TopicId, partition: number) => `${topicId}-${partition}`;
+import type { Roles } from './roles.js';
 
 const damaged = (partition: number): Failure => ({
   error: 'storage-failed',
@@ -54,11 +53,11 @@ export interface AssignmentHandlerPorts {
   readonly requestIds: RequestIds;
   readonly operations: Operations;
   readonly removals: Removals;
+  readonly roles: Pick<Roles, 'added' | 'dropped' | 'deleted'>;
 }
 
 /**
- * Applies partition assignments from the metadata log to a shard: creates, reconfigures and removes partitions. It is the
- * only way for the control plane to change a shard.
+ * Applies partition assignments from the metadata log to a shard: creates, reconfigures and removes partitions.
  */
 export class AssignmentHandler {
   readonly #store: LogStore;
@@ -68,22 +67,23 @@ export class AssignmentHandler {
   readonly #creations = new Map<number, Creation>();
   readonly #operations: Operations;
   readonly #removals: Removals;
+  readonly #roles: AssignmentHandlerPorts['roles'];
 
-  constructor({ store, partitions, requestIds, operations, removals }: AssignmentHandlerPorts) {
+  constructor({ store, partitions, requestIds, operations, removals, roles }: AssignmentHandlerPorts) {
     this.#store = store;
     this.#requestIds = requestIds;
     this.#operations = operations;
     this.#removals = removals;
+    this.#roles = roles;
     this.#byHandle = partitions;
     for (const state of store.partitions()) this.#add(state);
   }
 
-  #add(state: PartitionState): void {
-    const { handle, index, leaderEpoch, logStart, localDurableOffset } = state;
-    const topicId = state.topic as TopicId;
-    const partition = new Partition({ handle, topicId, index, leaderEpoch, logStart, highWatermark: localDurableOffset });
+  #add({ handle, topic, index }: PartitionState): void {
+    const partition = new Partition(this.#store, handle, { topicId: topic as TopicId, partition: index });
     this.#byHandle.set(handle, partition);
-    this.#byName.set(keyOf(topicId, index), partition);
+    this.#byName.set(keyOf(partition.name), partition);
+    this.#roles.added(partition);
   }
 
   /**
@@ -94,7 +94,7 @@ export class AssignmentHandler {
     const pending = new PendingAssignment(() => {
       done([...host.map((name) => this.#resultFor(name, pending)), ...pending.unremoved]);
     });
-    const isNew = ({ topicId, partition }: PartitionName) => !this.#byName.has(keyOf(topicId, partition));
+    const isNew = (name: PartitionName) => !this.#byName.has(keyOf(name));
     const fresh = host.filter(isNew);
     const known = host.filter((hosted) => !isNew(hosted));
     for (const hosted of known) this.#change(hosted, pending);
@@ -110,9 +110,9 @@ export class AssignmentHandler {
   }
 
   #resultFor({ topicId, partition: index }: PartitionName, { failures }: PendingAssignment): HostResult {
-    const partition = this.#byName.get(keyOf(topicId, index));
+    const partition = this.#byName.get(keyOf({ topicId, partition: index }));
     const name = { topicId, partition: index };
-    const failure = failures.get(keyOf(topicId, index));
+    const failure = failures.get(keyOf({ topicId, partition: index }));
     if (partition === undefined) return { ...name, failure: failure ?? { error: 'storage-failed' } };
     const { handle } = partition;
     // A damaged partition would read as empty, and consumers at a later offset would start over.
@@ -126,9 +126,7 @@ export class AssignmentHandler {
     this.#creations.set(requestId, { pending, remaining: hosted.length });
     const created = this.#store.createPartitions(
       requestId,
-      hosted.map(({ topicId, partition, leaderEpoch, settings }) => {
-        return { topic: topicId, index: partition, leaderEpoch, config: settings };
-      }),
+      hosted.map(({ topicId, partition, settings }) => ({ topic: topicId, index: partition, config: settings })),
     );
     if (!created.ok) {
       for (const _ of hosted) this.#ended(requestId);
@@ -141,27 +139,26 @@ export class AssignmentHandler {
     }
   }
 
-  #change({ topicId, partition: index, leaderEpoch, settings }: HostedPartition, pending: PendingAssignment): void {
-    const partition = this.#byName.get(keyOf(topicId, index));
+  #change({ topicId, partition: index, settings }: HostedPartition, pending: PendingAssignment): void {
+    const partition = this.#byName.get(keyOf({ topicId, partition: index }));
     assert(partition !== undefined, 'the partition is known');
     const { handle } = partition;
-    const leadFailure = leaderEpoch > partition.leaderEpoch ? this.#store.becomeLeader(handle, leaderEpoch) : undefined;
-    const failure = leadFailure ?? this.#store.configure(handle, settings);
+    const failure = this.#store.configure(handle, settings);
     if (failure !== undefined) {
-      pending.failures.set(keyOf(topicId, index), { error: 'storage-failed', message: failure.message });
+      pending.failures.set(keyOf({ topicId, partition: index }), { error: 'storage-failed', message: failure.message });
       return;
     }
-    partition.leaderEpoch = Math.max(leaderEpoch, partition.leaderEpoch);
     if (this.#store.partition(handle)?.durability !== settings.durability) {
       this.#operate(partition, settings.durability, pending);
     }
   }
 
   #remove({ topicId, partition: index }: PartitionName, pending: PendingAssignment): void {
-    const partition = this.#byName.get(keyOf(topicId, index));
+    const partition = this.#byName.get(keyOf({ topicId, partition: index }));
+    this.#roles.deleted({ topicId, partition: index });
     // Recovery has already applied the deletion.
     if (partition === undefined) return;
-    this.#byName.delete(keyOf(topicId, index));
+    this.#byName.delete(keyOf({ topicId, partition: index }));
     this.#byHandle.delete(partition.handle);
     pending.expect(1);
     this.#removals.start(partition, (failure) => {
@@ -173,7 +170,7 @@ export class AssignmentHandler {
   #operate({ handle, topicId, index }: Partition, operation: 'fsync' | 'buffered', pending: PendingAssignment): void {
     pending.expect(1);
     this.#operations.start(handle, operation, 0, (failure) => {
-      if (failure !== undefined) pending.failures.set(keyOf(topicId, index), failureOfStore(failure));
+      if (failure !== undefined) pending.failures.set(keyOf({ topicId, partition: index }), failureOfStore(failure));
       pending.end();
     });
   }
@@ -187,7 +184,7 @@ export class AssignmentHandler {
     const partition = this.#byHandle.get(handle);
     if (partition !== undefined) {
       const reported = this.#onCreateFailed(partition, failureOfStore(failure));
-      this.#creations.get(requestId)?.pending.failures.set(keyOf(partition.topicId, partition.index), reported);
+      this.#creations.get(requestId)?.pending.failures.set(keyOf(partition.name), reported);
     }
     this.#ended(requestId);
   }
@@ -197,8 +194,9 @@ export class AssignmentHandler {
    * Producers to other partitions are unaffected until one of their own appends runs out of space.
    */
   #onCreateFailed({ topicId, index, handle }: Partition, failure: Failure): Failure {
-    this.#byName.delete(keyOf(topicId, index));
+    this.#byName.delete(keyOf({ topicId, partition: index }));
     this.#byHandle.delete(handle);
+    this.#roles.dropped({ topicId, partition: index });
     const isFull = failure.error === 'disk-full';
     const what = isFull ? 'has no disk space for its files' : 'could not be created';
     const advice = isFull

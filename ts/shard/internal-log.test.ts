@@ -20,19 +20,17 @@ const record = (text: string, size = 0): LogRecord => ({
 
 /** One partition on a fake store whose operations the test completes by hand. */
 class Harness {
-  readonly partition = new Partition({
-    handle,
-    topicId: '1'.repeat(32) as TopicId,
-    index: 0,
-    leaderEpoch: 1,
-    logStart: 0,
-    highWatermark: 0,
-  });
+  readonly partition = Object.assign(
+    new Partition({ watchPartition: () => undefined }, handle, { topicId: '1'.repeat(32) as TopicId, partition: 0 }),
+    { isLeader: true, leaderEpoch: 1 },
+  );
   readonly appends: { readonly requestId: number; readonly records: number; readonly batch: Uint8Array }[] = [];
   readonly reads: { readonly requestId: number; readonly from: number; readonly limit: number; readonly sizeMax: number }[] = [];
   readonly trims: { readonly requestId: number; readonly to: number }[] = [];
   readonly results: (readonly [string, Result<Offset, Failure>])[] = [];
   logStart = 0;
+  highWatermark = 0;
+  logEnd = 0;
   stored = new Uint8Array(0);
   readonly #store: InternalStore = {
     appendInternal: (_handle, requestId, batch) => {
@@ -43,7 +41,7 @@ class Harness {
     },
     read: (_handle, requestId, from, limit, sizeMax) => {
       this.reads.push({ requestId, from, limit, sizeMax });
-      return ok({ logStart: this.logStart, found: 'pending' as const });
+      return ok({ logStart: this.logStart, highWatermark: this.highWatermark, found: 'pending' as const });
     },
     takeRead: (_handle, _requestId, target) => {
       target.set(this.stored);
@@ -53,14 +51,22 @@ class Harness {
       this.trims.push({ requestId, to });
       return undefined;
     },
-    extent: () => ({ logStart: this.logStart, size: 0, segmentsCount: 1, end: 0 }),
+    extent: () => {
+      const { logStart, highWatermark, logEnd } = this;
+      return { logStart, highWatermark, logEnd, isHighWatermarkKnown: true, size: 0, segmentsCount: 1, followers: undefined };
+    },
   };
   readonly logs = new InternalLogs(this.#store, new Map([[handle, this.partition]]), new RequestIds(), () => undefined);
-  readonly log = this.logs.open(handle);
+  readonly log = this.logs.open(handle, 1);
 
   append(...records: readonly LogRecord[]): void {
     const name = new TextDecoder().decode(records[0]?.key);
     this.log.append(records, (result) => this.results.push([name, result]));
+  }
+
+  advance(highWatermark: number): void {
+    this.highWatermark = highWatermark;
+    this.partition.changed();
   }
 
   requestId(at: number): number {
@@ -116,7 +122,7 @@ test('fails all later appends after one fails, until the log is reloaded', async
   // In-flight appends may still be stored, so the load waits for them and reads them too.
   expect(harness.reads).toEqual([]);
   harness.stored = Uint8Array.from(harness.appends[2]?.batch ?? []);
-  harness.partition.advance(1);
+  harness.advance(1);
   harness.logs.appended(harness.requestId(2), 0);
   expect(harness.reads).toMatchObject([{ from: 0, limit: 1 }]);
   harness.logs.read(harness.reads[0]?.requestId ?? -1, ok({ size: harness.stored.length, next: 1, requiredSize: 0 }));
@@ -133,7 +139,7 @@ test('loads from the log start offset, retries with a larger size for a large ba
   harness.append(record('a'), record('b'), record('c'));
   harness.logs.flush();
   harness.logs.appended(harness.requestId(0), 0);
-  harness.partition.advance(3);
+  harness.advance(3);
   harness.logStart = 1;
   harness.stored = Uint8Array.from(harness.appends[0]?.batch ?? []);
   const names: string[] = [];
@@ -154,7 +160,7 @@ test('loads from the log start offset, retries with a larger size for a large ba
 
 test('reports failed reads and failed trims', async () => {
   const harness = new Harness();
-  harness.partition.advance(9);
+  harness.advance(9);
   const ends: unknown[] = [];
   const load = async () => {
     harness.log.load(
@@ -175,6 +181,59 @@ test('reports failed reads and failed trims', async () => {
     { ok: false, error: { error: 'corrupt-log' } },
     { ok: false, error: { error: 'overloaded' } },
   ]);
+});
+
+test('a new leader loads only once its high watermark has reached the end of its log', async () => {
+  const harness = new Harness();
+  [harness.highWatermark, harness.logEnd] = [3, 9];
+  harness.log.load(
+    () => undefined,
+    () => undefined,
+  );
+  await undefined;
+  harness.advance(8);
+  expect(harness.reads).toEqual([]);
+  harness.advance(9);
+  expect(harness.reads).toMatchObject([{ from: 0, limit: 9 }]);
+});
+
+test('a log neither appends, trims nor loads in a later leader epoch than its own', async () => {
+  const harness = new Harness();
+  harness.logEnd = 9;
+  const ends: unknown[] = [];
+  harness.log.load(
+    () => undefined,
+    (end) => ends.push(end),
+  );
+  await undefined;
+  harness.append(record('a'));
+  harness.partition.leaderEpoch = 3;
+  harness.advance(9);
+  harness.logs.flush();
+  harness.log.trim(offset(5), (end) => ends.push(end));
+  await undefined;
+  const notLeader = { ok: false, error: { error: 'not-leader' } };
+  expect([...ends, harness.results[0]?.[1]]).toMatchObject([notLeader, notLeader, notLeader]);
+  expect([harness.appends, harness.trims, harness.reads]).toEqual([[], [], []]);
+});
+
+test('a reopened log fails the appends of the closed one, and waits for their outcome before it loads', async () => {
+  const harness = new Harness();
+  harness.append(record('a'));
+  harness.logs.flush();
+  harness.log.close();
+  harness.partition.leaderEpoch = 2;
+  harness.logs.open(handle, 2).load(
+    () => undefined,
+    () => undefined,
+  );
+  await undefined;
+  expect(harness.results).toMatchObject([['a', { ok: false, error: { error: 'not-leader' } }]]);
+  harness.advance(1);
+  expect(harness.reads).toEqual([]);
+  harness.logs.appended(harness.requestId(0), 0);
+  expect(harness.reads).toMatchObject([{ from: 0, limit: 1 }]);
+  expect(harness.results.length).toBe(1);
 });
 
 test('ignores events with unknown request ids', () => {

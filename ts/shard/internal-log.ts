@@ -12,6 +12,8 @@ import type { Partition } from './partition.js';
 /** Size of one read during a load, unless a batch is larger. */
 const readSizeMax = 1 << 20;
 
+const leadershipEnded: Failure = { error: 'not-leader', message: 'the coordinator’s leader epoch has ended' };
+
 interface Load {
   readonly from: Offset;
   readonly to: number;
@@ -34,14 +36,15 @@ export interface InternalLogPorts {
 }
 
 /**
- * A coordinator's view of one partition of an internal topic. The appends of a tick are combined into one batch, which the
- * shard writes directly, so that client traffic in the rings cannot delay it.
+ * A coordinator's view of one partition of an internal topic, during one leader epoch. The appends of a tick are combined
+ * into one batch, which the shard writes directly, so that client traffic in the rings cannot delay it.
  *
  * Runs on the shard's thread and is owned by `InternalLogs`. Its memory is bounded by the coordinator, which keeps few
  * requests pending.
  */
 export class InternalLog implements CoordinatorLog {
   readonly #partition: Partition;
+  readonly #leaderEpoch: number;
   readonly #ports: InternalLogPorts;
   /** Batches not yet passed to the store. */
   #open: OpenBatch[] = [];
@@ -51,14 +54,37 @@ export class InternalLog implements CoordinatorLog {
   readonly #abandoned = new Set<number>();
   #failure: { readonly ok: false; readonly error: Failure } | undefined;
   #load: Load | undefined;
+  #isClosed = false;
 
-  constructor(partition: Partition, ports: InternalLogPorts) {
+  constructor(partition: Partition, leaderEpoch: number, ports: InternalLogPorts) {
     this.#partition = partition;
+    this.#leaderEpoch = leaderEpoch;
     this.#ports = ports;
   }
 
+  /**
+   * Whether the coordinator may still use the partition. The role changes before the coordinator hears of it, and in a later
+   * epoch its state may be outdated.
+   */
+  get #isLeading(): boolean {
+    return !this.#isClosed && this.#partition.isLeader && this.#partition.leaderEpoch === this.#leaderEpoch;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    queueMicrotask(() => {
+      this.#fail(leadershipEnded);
+      this.#startReading();
+    });
+  }
+
+  /** Makes the next load wait for an append of an earlier coordinator of this partition. */
+  awaitAppend(requestId: number): void {
+    this.#abandoned.add(requestId);
+  }
+
   append(records: readonly LogRecord[], done: (result: Result<Offset, Failure>) => void): void {
-    const failure = this.#failure;
+    const failure = this.#isClosed ? failed(leadershipEnded) : this.#failure;
     if (failure !== undefined) {
       queueMicrotask(() => done(failure));
       return;
@@ -74,6 +100,8 @@ export class InternalLog implements CoordinatorLog {
 
   /** Passes the open batches to the store. Called once per tick. */
   flush(): void {
+    if (this.#open.length === 0) return;
+    if (!this.#isLeading) this.#fail(leadershipEnded);
     const { store, appendRequestId } = this.#ports;
     for (const batch of this.#open.splice(0)) {
       if (this.#failure !== undefined) {
@@ -125,10 +153,21 @@ export class InternalLog implements CoordinatorLog {
 
   #startReading(): void {
     const load = this.#load;
-    if (load === undefined || load.next >= 0 || this.#abandoned.size > 0) return;
-    const { handle, highWatermark } = this.#partition;
-    const logStart = offset(this.#ports.store.extent(handle)?.logStart ?? 0);
-    this.#load = { ...load, from: logStart, to: highWatermark, next: logStart };
+    if (load === undefined || load.next >= 0) return;
+    const extent = this.#isLeading ? this.#ports.store.extent(this.#partition.handle) : undefined;
+    if (extent === undefined) {
+      this.#endLoad(failed(leadershipEnded));
+      return;
+    }
+    if (this.#abandoned.size > 0) return;
+    const { logStart, highWatermark, logEnd } = extent;
+    // Whatever is in the log will be committed in this epoch: the records of earlier leaders, which may already have been
+    // acknowledged, and appends that timed out.
+    if (highWatermark < logEnd) {
+      this.#partition.awaitChange(() => this.#startReading());
+      return;
+    }
+    this.#load = { ...load, from: offset(logStart), to: highWatermark, next: logStart };
     this.#read(readSizeMax);
   }
 
@@ -136,8 +175,8 @@ export class InternalLog implements CoordinatorLog {
     const load = this.#load;
     assert(load !== undefined, 'a load is in progress');
     const { store, requestId: newRequestId, wake } = this.#ports;
-    if (load.next >= load.to) {
-      this.#endLoad(ok(load.from));
+    if (load.next >= load.to || !this.#isLeading) {
+      this.#endLoad(this.#isLeading ? ok(load.from) : failed(leadershipEnded));
       return;
     }
     const requestId = newRequestId(this);
@@ -172,7 +211,7 @@ export class InternalLog implements CoordinatorLog {
       this.#endLoad(records);
       return;
     }
-    load.onRecords(records.value);
+    if (this.#isLeading) load.onRecords(records.value);
     // A read that makes no progress means that compaction removed everything up to the limit.
     load.next = next > load.next ? next : load.to;
     this.#read(readSizeMax);
@@ -185,6 +224,10 @@ export class InternalLog implements CoordinatorLog {
   }
 
   trim(to: Offset, done: (result: Result<void, Failure>) => void): void {
+    if (!this.#isLeading) {
+      queueMicrotask(() => done(failed(leadershipEnded)));
+      return;
+    }
     const { store, requestId: newRequestId, wake } = this.#ports;
     const requestId = newRequestId(this);
     this.#trims.set(requestId, done);

@@ -1,6 +1,5 @@
 import { assert } from '../model/assert.js';
 import type { Failure } from '../model/errors.js';
-import type { CoordinatorLog } from '../model/group-ports.js';
 import type { Result } from '../model/result.js';
 import type { FileRead, StoreFailure } from '../native/log.js';
 import { internalRequestId } from '../ring/link/layout.js';
@@ -28,19 +27,25 @@ export class InternalLogs {
     this.#wake = wake;
   }
 
-  /** Opens the log of a partition that this shard leads. Each can be opened only once. */
-  open(handle: number): CoordinatorLog {
+  /**
+   * Opens the log of a partition for the leader epoch in which this shard leads it. An earlier log of the partition is closed.
+   */
+  open(handle: number, leaderEpoch: number): InternalLog {
     const partition = this.#partitions.get(handle);
-    assert(
-      partition !== undefined && !this.#logs.has(handle),
-      () => `partition ${handle} does not exist or already has a coordinator`,
-    );
-    const log = new InternalLog(partition, {
+    assert(partition !== undefined, () => `partition ${handle} does not exist`);
+    const log = new InternalLog(partition, leaderEpoch, {
       store: this.#store,
       wake: this.#wake,
       appendRequestId: (log) => remember(this.#appends, internalRequestId(this.#requestIds.next()), log),
       requestId: (log) => remember(this.#others, this.#requestIds.next(), log),
     });
+    const earlier = this.#logs.get(handle);
+    earlier?.close();
+    for (const [requestId, owner] of this.#appends) {
+      if (owner !== earlier) continue;
+      this.#appends.set(requestId, log);
+      log.awaitAppend(requestId);
+    }
     this.#logs.set(handle, log);
     return log;
   }

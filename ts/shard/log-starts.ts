@@ -16,7 +16,7 @@ export class LogStarts {
 
   /** Advances the log start offset to `requested`, or to the high watermark if that is negative. */
   raise(gateway: ShardEnd, partition: Partition, requestId: number, requested: number): void {
-    const to = requested < 0 ? partition.highWatermark : requested;
+    const to = requested < 0 ? (this.#store.extent(partition.handle)?.highWatermark ?? 0) : requested;
     const respond = () => gateway.respond(partition.handle, requestId, [partition.logStart]);
     if (this.#hasPassed(partition, to)) {
       respond();

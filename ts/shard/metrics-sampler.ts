@@ -19,10 +19,14 @@ const counted = [
   'systemCalls',
   'nativeCalls',
   'readCopiedSize',
+  'isrShrinks',
+  'isrExpands',
 ] as const satisfies readonly (keyof typeof shardMetrics)[];
 
 const gauges = [
   'partitions',
+  'heldAcks',
+  'followerLagMax',
   'journalBusy',
   'journalUsed',
   'dataSize',
@@ -72,6 +76,8 @@ export class MetricsSampler {
     this.#gauges.journalUsed.set(counters.journalUsed);
     this.#usage = this.#store.topics();
     this.#gauges.partitions.set(sumOf(this.#usage, ({ partitionsCount }) => partitionsCount));
+    this.#gauges.heldAcks.set(counters.heldAcks);
+    this.#gauges.followerLagMax.set(this.#usage.reduce((most, { followerLagMax }) => Math.max(most, followerLagMax), 0));
     this.#gauges.dataSize.set(sumOf(this.#usage, ({ size }) => size));
     this.#gauges.segments.set(sumOf(this.#usage, ({ segmentsCount }) => segmentsCount));
   }

@@ -1,74 +1,80 @@
+import type { PartitionName } from '../model/assignment.js';
 import type { TopicId } from '../model/ids.js';
+import type { LogStore } from '../native/log.js';
 import type { ShardEnd } from '../ring/link/shard-end.js';
 
-export interface PartitionStart {
-  readonly handle: number;
-  readonly topicId: TopicId;
-  readonly index: number;
-  readonly leaderEpoch: number;
-  readonly logStart: number;
-  readonly highWatermark: number;
-}
+export const keyOf = ({ topicId, partition }: PartitionName) => `${topicId}-${partition}`;
 
-/** One partition that this shard leads. Used only on the shard's thread. */
+/**
+ * A partition that has a replica on this shard, and what waits for its high watermark. The store owns the partition's offsets.
+ * Used only on the shard's thread.
+ */
 export class Partition {
   readonly handle: number;
   readonly topicId: TopicId;
   readonly index: number;
-  leaderEpoch: number;
-  logStart: number;
-  /** This node is the only replica, so the high watermark equals the local durable offset. */
-  #highWatermark: number;
+  /** The role that the store last accepted. */
+  isLeader = false;
+  leaderEpoch = -1;
+  /** The log start offset as the store last reported it, for acknowledgements. */
+  logStart = 0;
+  readonly #store: Pick<LogStore, 'watchPartition'>;
   /** The watching gateways, each with the offset it was last notified of. */
   readonly #watchers = new Map<ShardEnd, number>();
+  #onChange: (() => void) | undefined;
 
-  constructor({ handle, topicId, index, leaderEpoch, logStart, highWatermark }: PartitionStart) {
+  constructor(store: Pick<LogStore, 'watchPartition'>, handle: number, { topicId, partition }: PartitionName) {
+    this.#store = store;
     this.handle = handle;
     this.topicId = topicId;
-    this.index = index;
-    this.leaderEpoch = leaderEpoch;
-    this.logStart = logStart;
-    this.#highWatermark = highWatermark;
+    this.index = partition;
   }
 
-  get highWatermark(): number {
-    return this.#highWatermark;
+  get name(): PartitionName {
+    return { topicId: this.topicId, partition: this.index };
   }
 
-  /**
-   * Advances the high watermark. Returns true if it moved and has watchers. The acknowledgement of a duplicate reports an
-   * older end offset, which is ignored.
-   */
-  advance(end: number): boolean {
-    if (end <= this.#highWatermark) return false;
-    this.#highWatermark = end;
-    return this.#watchers.size > 0;
-  }
-
-  get watchersCount(): number {
-    return this.#watchers.size;
+  get watchers(): ReadonlyMap<ShardEnd, number> {
+    return this.#watchers;
   }
 
   /** Adds a watcher. It may already be one, if its unwatch request found the ring full and was then no longer wanted. */
-  watch(gateway: ShardEnd): void {
-    this.#watchers.set(gateway, this.#highWatermark);
+  watch(gateway: ShardEnd, highWatermark: number): void {
+    this.#watchers.set(gateway, highWatermark);
+    this.#countWatchers();
   }
 
   unwatch(gateway: ShardEnd): void {
     this.#watchers.delete(gateway);
+    this.#countWatchers();
   }
 
-  /** Drops all watchers, because the partition is no longer served here. */
+  /** Drops all watchers, because the partition is no longer led here. */
   clearWatchers(): void {
     this.#watchers.clear();
+    this.#countWatchers();
   }
 
-  /** The watchers not yet notified of the high watermark, each with the offset it was last notified of. */
-  *laggingWatchers(): Generator<readonly [gateway: ShardEnd, from: number], void> {
-    for (const [gateway, from] of this.#watchers) if (from < this.#highWatermark) yield [gateway, from];
+  markNotified(gateway: ShardEnd, highWatermark: number): void {
+    this.#watchers.set(gateway, highWatermark);
   }
 
-  markNotified(gateway: ShardEnd): void {
-    this.#watchers.set(gateway, this.#highWatermark);
+  /** Calls back once, when the high watermark or the role changes. It replaces an earlier callback. */
+  awaitChange(callback: () => void): void {
+    this.#onChange = callback;
+    this.#countWatchers();
+  }
+
+  /** Called when the high watermark or the role has changed. */
+  changed(): void {
+    const callback = this.#onChange;
+    if (callback === undefined) return;
+    this.#onChange = undefined;
+    this.#countWatchers();
+    callback();
+  }
+
+  #countWatchers(): void {
+    this.#store.watchPartition(this.handle, this.#watchers.size + (this.#onChange === undefined ? 0 : 1));
   }
 }

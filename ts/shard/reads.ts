@@ -1,6 +1,6 @@
 import { assert } from '../model/assert.js';
 import type { Result } from '../model/result.js';
-import type { FileRead, FileRegion, HotSlice, LogStore, StoreFailure, TimestampMatch } from '../native/log.js';
+import type { Extent, FileRead, FileRegion, HotSlice, LogStore, StoreFailure, TimestampMatch } from '../native/log.js';
 import { slicesMax } from '../ring/link/layout.js';
 import type { ShardEnd } from '../ring/link/shard-end.js';
 import { endsOfBatches } from './batch-walk.js';
@@ -17,6 +17,8 @@ interface PendingRead {
   readonly reservedSize: number;
   readonly allowPooledBuffer: boolean;
 }
+
+type Offsets = Pick<Extent, 'logStart' | 'highWatermark'>;
 
 interface Search {
   readonly gateway: ShardEnd;
@@ -38,6 +40,9 @@ export interface Range {
 
 /** Maximum concurrent timestamp searches. Each holds a batch in memory, so further ones wait. */
 const searchesMax = 4;
+
+/** The store itself ends every read at the high watermark. */
+const noLimit = Number.MAX_SAFE_INTEGER;
 
 const noSlices: readonly HotSlice[] = [];
 
@@ -66,11 +71,11 @@ export class Reads {
     requestId: number,
     { from, sizeMax, reservedSize, allowPooledBuffer, allowFileRegion }: Range,
   ): void {
-    const { handle, highWatermark } = partition;
+    const { handle } = partition;
     const storeRequestId = this.#requestIds.next();
     const read = allowFileRegion
-      ? this.#store.readInPlace(handle, storeRequestId, from, highWatermark, sizeMax)
-      : this.#store.read(handle, storeRequestId, from, highWatermark, sizeMax);
+      ? this.#store.readInPlace(handle, storeRequestId, from, noLimit, sizeMax)
+      : this.#store.read(handle, storeRequestId, from, noLimit, sizeMax);
     if (!read.ok) {
       gateway.failed(handle, requestId, failureOfStore(read.error));
       return;
@@ -82,16 +87,16 @@ export class Reads {
       return;
     }
     if (typeof found === 'object' && 'lease' in found) {
-      this.#replyWithFileRegion(gateway, partition, requestId, found);
+      this.#replyWithFileRegion(gateway, handle, requestId, read.value, found);
       return;
     }
     const slices = found === 'empty' ? noSlices : found;
     const limited = slices.length > slicesMax ? slices.slice(0, slicesMax) : slices;
-    gateway.slices(handle, requestId, headOf(partition, limited, this.#rings), limited);
+    gateway.slices(handle, requestId, headOf(read.value, partition.leaderEpoch, limited, this.#rings), limited);
   }
 
-  #replyWithFileRegion(gateway: ShardEnd, partition: Partition, requestId: number, slice: FileRegion): void {
-    const { handle, logStart, highWatermark } = partition;
+  #replyWithFileRegion(gateway: ShardEnd, handle: number, requestId: number, offsets: Offsets, slice: FileRegion): void {
+    const { logStart, highWatermark } = offsets;
     this.#leaseHolders.set(slice.lease, gateway);
     const { base, next, leaderEpoch } = slice;
     gateway.fileRegion(handle, requestId, { logStart, highWatermark, base, next, leaderEpoch }, slice);
@@ -100,7 +105,12 @@ export class Reads {
   /** Completes a pending read with a zero-copy file region. */
   onFileRegion(storeRequestId: number, slice: FileRegion): void {
     const { gateway, partition, requestId } = this.#take(storeRequestId);
-    this.#replyWithFileRegion(gateway, partition, requestId, slice);
+    this.#replyWithFileRegion(gateway, partition.handle, requestId, this.#offsetsAfter(partition, slice.next), slice);
+  }
+
+  /** The partition's current offsets, once a read has returned the batches up to `next`. It may have been deleted since. */
+  #offsetsAfter({ handle, logStart }: Partition, next: number): Offsets {
+    return this.#store.extent(handle) ?? { logStart, highWatermark: next };
   }
 
   /** Releases a lease that the gateway has finished with, even if its partition no longer exists. */
@@ -135,7 +145,7 @@ export class Reads {
     }
     gateway.bytes(handle, requestId, { size, reservedSize, allowPooledBuffer }, (target) => {
       assert(this.#store.takeRead(handle, storeRequestId, target), 'the bytes of a completed read can be taken once');
-      const { logStart, highWatermark } = partition;
+      const { logStart, highWatermark } = this.#offsetsAfter(partition, next);
       return { logStart, highWatermark, next, ...endsOfBatches(target) };
     });
   }
@@ -178,8 +188,8 @@ export class Reads {
    * seen it knows of records that no longer exist.
    */
   epochEnd(gateway: ShardEnd, partition: Partition, requestId: number, requestedEpoch: number): void {
-    const { handle, leaderEpoch, highWatermark } = partition;
-    const found = this.#store.epochEnd(handle, requestedEpoch) ?? { leaderEpoch, end: highWatermark };
+    const { handle, leaderEpoch } = partition;
+    const found = this.#store.epochEnd(handle, requestedEpoch) ?? { leaderEpoch, end: this.#store.extent(handle)?.logEnd ?? 0 };
     gateway.respond(handle, requestId, [found.leaderEpoch, found.end]);
   }
 
@@ -193,7 +203,8 @@ export class Reads {
 
 /** Builds the header of a reply with slices. The leader epoch is read from the last batch itself. */
 export function headOf(
-  { logStart, highWatermark, leaderEpoch }: Partition,
+  { logStart, highWatermark }: Offsets,
+  leaderEpoch: number,
   slices: readonly HotSlice[],
   rings: readonly Uint8Array[],
 ) {

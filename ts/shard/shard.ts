@@ -1,7 +1,9 @@
 import type { MetricsBuffer } from '../metrics/buffer.js';
 import { assert } from '../model/assert.js';
+import type { PartitionName } from '../model/assignment.js';
 import type { TopicId } from '../model/ids.js';
 import type { Clock, Failure } from '../model/ports.js';
+import type { IsrProposal } from '../model/replication.js';
 import type { Result } from '../model/result.js';
 import type {
   Ack,
@@ -14,7 +16,16 @@ import type {
   StoreFailure,
   TimestampMatch,
 } from '../native/log.js';
-import { appendedFlag, gatewayOf, isInternal, replyForms, requestKind } from '../ring/link/layout.js';
+import type { LargeAppend } from '../ring/link/large-batches.js';
+import {
+  appendedFlag,
+  describedFollowersMax,
+  descriptionFlag,
+  gatewayOf,
+  isInternal,
+  replyForms,
+  requestKind,
+} from '../ring/link/layout.js';
 import type { ShardEnd } from '../ring/link/shard-end.js';
 import type { RingSlot } from '../ring/reader.js';
 import { AssignmentHandler } from './assignment-handler.js';
@@ -27,6 +38,7 @@ import type { Partition } from './partition.js';
 import { Reads } from './reads.js';
 import { Removals } from './removals.js';
 import { RequestIds } from './request-ids.js';
+import { Roles } from './roles.js';
 import { Tails } from './tails.js';
 import { type TopicEnds, topicEnds } from './topic-ends.js';
 
@@ -49,6 +61,8 @@ export interface ShardPorts {
   readonly onOffline: (reason: string) => void;
   /** Called when an append finds the disk full, at most once per second. */
   readonly onNoSpace: () => void;
+  readonly onIsrProposals: (proposals: readonly IsrProposal[]) => void;
+  readonly onRoleRejected: (name: PartitionName, reason: string) => void;
   /** Schedules a tick for work that no doorbell signals. */
   readonly wake: () => void;
 }
@@ -61,6 +75,7 @@ export interface ShardPorts {
  */
 export class Shard implements LogEvents {
   readonly assignments: AssignmentHandler;
+  readonly roles: Roles;
   readonly internalLogs: InternalLogs;
   readonly metricsSampler: MetricsSampler;
   readonly #ports: ShardPorts;
@@ -83,25 +98,26 @@ export class Shard implements LogEvents {
     this.#removals = new Removals(ports.store, requestIds, ports.clock, (count) => this.metricsSampler.setUnremovedCount(count));
     this.#operations = new Operations(ports.store, requestIds, ports.clock);
     this.#logStarts = new LogStarts(ports.store, this.#operations);
+    this.roles = new Roles({ store: ports.store, partitions: this.#partitions, onRoleRejected: ports.onRoleRejected });
     this.assignments = new AssignmentHandler({
       store: ports.store,
       partitions: this.#partitions,
       requestIds,
       operations: this.#operations,
       removals: this.#removals,
+      roles: this.roles,
     });
     this.internalLogs = new InternalLogs(ports.store, this.#partitions, requestIds, ports.wake);
     this.#reads = new Reads(ports.store, ports.rings, requestIds);
     this.#tails = new Tails(ports.store, ports.rings);
     for (const gateway of ports.gateways) {
-      gateway.onLargeAppend(({ handle, requestId, batch }) => this.#appendLarge(gateway, handle, requestId, batch));
+      gateway.onLargeAppend((append) => this.#appendLarge(gateway, append));
     }
   }
 
   /** Runs one tick. Returns true if more work is ready immediately. */
   tick(): boolean {
     let isBusy = false;
-    this.#ports.store.takeAdvances((handle, end) => this.#advance(handle, end));
     for (const gateway of this.#ports.gateways) isBusy = this.#serve(gateway) || isBusy;
     this.internalLogs.flush();
     // Start these before the log's tick, which is what advances them.
@@ -155,6 +171,10 @@ export class Shard implements LogEvents {
       if (kind !== requestKind.unwatch) gateway.failed(handle, requestId, { error: 'unknown-partition' });
       return;
     }
+    if (!partition.isLeader && kind !== requestKind.describe && kind !== requestKind.unwatch) {
+      gateway.failed(handle, requestId, { error: 'not-leader' });
+      return;
+    }
     const first = gateway.word(slot, 0);
     switch (kind) {
       case requestKind.read:
@@ -182,7 +202,6 @@ export class Shard implements LogEvents {
         return;
       case requestKind.unwatch:
         partition.unwatch(gateway);
-        this.#ports.store.watchPartition(handle, partition.watchersCount);
         return;
       default:
         assert(false, `unknown request kind ${kind}`);
@@ -209,44 +228,50 @@ export class Shard implements LogEvents {
       gateway.failed(partition.handle, requestId, { error: 'unknown-partition' });
       return;
     }
-    partition.logStart = extent.logStart;
-    const { logStart, highWatermark, leaderEpoch } = partition;
-    gateway.respond(partition.handle, requestId, [logStart, highWatermark, leaderEpoch, extent.size, extent.segmentsCount]);
+    const { logStart, highWatermark, size, segmentsCount, logEnd, followers } = extent;
+    partition.logStart = logStart;
+    const known = extent.isHighWatermarkKnown ? descriptionFlag.highWatermarkKnown : 0;
+    const flags = known | (followers === undefined ? 0 : descriptionFlag.replicated);
+    const words = [logStart, highWatermark, partition.leaderEpoch, size, segmentsCount, logEnd, flags];
+    if (followers !== undefined) words.push(...followers.slice(0, 2 * describedFollowersMax));
+    gateway.respond(partition.handle, requestId, words);
   }
 
   #watch(gateway: ShardEnd, partition: Partition, requestId: number): void {
-    partition.watch(gateway);
-    this.#ports.store.watchPartition(partition.handle, partition.watchersCount);
-    // Refresh the log start offset, because retention advances it without an event.
-    partition.logStart = this.#ports.store.extent(partition.handle)?.logStart ?? partition.logStart;
-    const { logStart, highWatermark } = partition;
+    const { logStart = 0, highWatermark = 0 } = this.#ports.store.extent(partition.handle) ?? {};
+    partition.logStart = logStart;
+    partition.watch(gateway, highWatermark);
     gateway.respond(partition.handle, requestId, [logStart, highWatermark]);
   }
 
-  #appendLarge(gateway: ShardEnd, handle: number, requestId: number, batch: Uint8Array): void {
-    const failure = this.#ports.store.appendLarge(handle, requestId, batch);
+  #appendLarge(gateway: ShardEnd, { handle, requestId, batch, acks }: LargeAppend): void {
+    const failure = this.#ports.store.appendLarge(handle, requestId, batch, acks);
     if (failure !== undefined) gateway.failed(handle, requestId, { error: 'internal', message: failure.message });
   }
 
   appended({ partition: handle, requestId, base, next, timestamp, isBuffered, isDuplicate, leaderEpoch }: Ack): void {
-    const partition = this.#advance(handle, next);
     if (isInternal(requestId)) {
       this.internalLogs.appended(requestId, base);
       return;
     }
     const flags = (isBuffered ? appendedFlag.buffered : 0) | (isDuplicate ? appendedFlag.duplicate : 0);
-    const logStart = partition?.logStart ?? 0;
+    const logStart = this.#partitions.get(handle)?.logStart ?? 0;
     this.#gatewayOf(requestId).appended({ requestId, base, next, timestampMs: timestamp, leaderEpoch, logStart, flags });
   }
 
-  /** Advances the high watermark. The append is acknowledged even if the partition has been deleted in the meantime. */
-  #advance(handle: number, end: number): Partition | undefined {
+  advanced(handle: number): void {
     const partition = this.#partitions.get(handle);
-    if (partition?.advance(end)) this.#tails.markAdvanced(partition);
-    return partition;
+    if (partition === undefined) return;
+    this.#tails.markAdvanced(partition);
+    partition.changed();
   }
 
-  /** The end offsets of these topics' partitions that this shard leads. */
+  isrProposed(): void {
+    const proposals = this.roles.takeIsrProposals();
+    if (proposals.length > 0) this.#ports.onIsrProposals(proposals);
+  }
+
+  /** The end offsets of these topics' partitions that have a replica on this shard. */
   endsOf(topicIds: ReadonlySet<TopicId>): readonly TopicEnds[] {
     return topicEnds(this.#ports.store, this.#partitions.values(), topicIds);
   }

@@ -8,7 +8,7 @@ import { headOf } from './reads.js';
 const noticeSizeMax = 4 << 20;
 
 /** The gateways watching one partition that were all last notified of the same offset. */
-interface LaggingGroup extends TailRequest {
+interface WatcherGroup extends TailRequest {
   readonly partition: Partition;
   readonly gateways: ShardEnd[];
 }
@@ -33,34 +33,35 @@ export class Tails {
 
   notify(): void {
     if (this.#advanced.size === 0) return;
-    const wanted: LaggingGroup[] = [];
+    const wanted: WatcherGroup[] = [];
     for (const partition of this.#advanced) addGroups(wanted, partition);
-    this.#store.readTails(wanted, (one, tail) => this.#notify(one as LaggingGroup, tail));
-    for (const partition of this.#advanced) {
-      // A gateway whose ring was full is notified in a later tick. Its ring wakes this thread when there is space.
-      if (partition.laggingWatchers().next().done === true) this.#advanced.delete(partition);
-    }
+    this.#advanced.clear();
+    this.#store.readTails(wanted, (one, tail) => this.#notify(one as WatcherGroup, tail));
   }
 
-  #notify({ partition, gateways }: LaggingGroup, tail: Tail | undefined): void {
+  #notify({ partition, gateways, from }: WatcherGroup, tail: Tail | undefined): void {
     if (tail === undefined) {
       partition.clearWatchers();
       return;
     }
-    partition.logStart = tail.logStart;
-    const isComplete = tail.slices.length <= slicesMax && tail.slices.at(-1)?.next === partition.highWatermark;
+    const { logStart, highWatermark } = tail;
+    if (highWatermark <= from) return;
+    partition.logStart = logStart;
+    const isComplete = tail.slices.length <= slicesMax && tail.slices.at(-1)?.next === highWatermark;
     const slices = isComplete ? tail.slices : [];
-    const head = headOf(partition, slices, this.#rings);
+    const head = headOf(tail, partition.leaderEpoch, slices, this.#rings);
     for (const gateway of gateways) {
-      if (gateway.tail(partition.handle, head, slices)) partition.markNotified(gateway);
+      if (gateway.tail(partition.handle, head, slices)) partition.markNotified(gateway, highWatermark);
+      // A gateway whose ring is full is notified in a later tick. Its ring wakes this thread when there is space.
+      else this.#advanced.add(partition);
     }
   }
 }
 
-/** Groups a partition's lagging watchers by the offset they were last notified of. There is nearly always one group. */
-function addGroups(groups: LaggingGroup[], partition: Partition): void {
+/** Groups a partition's watchers by the offset they were last notified of. There is nearly always one group. */
+function addGroups(groups: WatcherGroup[], partition: Partition): void {
   const firstIndex = groups.length;
-  for (const [gateway, from] of partition.laggingWatchers()) {
+  for (const [gateway, from] of partition.watchers) {
     let index = firstIndex;
     while (index < groups.length && groups[index]?.from !== from) index++;
     if (index < groups.length) groups[index]?.gateways.push(gateway);

@@ -17,7 +17,7 @@ export function topicEnds(
   if (topicIds.size === 0) return [];
   const ends = new Map<TopicId, number[]>();
   for (const { topicId, index, handle } of partitions) {
-    const end = topicIds.has(topicId) ? store.extent(handle)?.end : undefined;
+    const end = topicIds.has(topicId) ? store.extent(handle)?.highWatermark : undefined;
     if (end === undefined) continue;
     const known = ends.get(topicId);
     if (known === undefined) ends.set(topicId, [index, end]);

@@ -18,6 +18,8 @@
 //!     7 offline        failed file (0 journal, 1 segment, 2 checkpoint), errno
 //!     8 recalled       the request id field holds a lease that must be released
 //!     9 file region    lease, file, position, size, base offset, next offset, leader epoch (completes a pending zero-copy read)
+//!    10 advanced       the high watermark of a watched partition has moved
+//!    11 ISR proposed   there are proposals to take
 //! ```
 //! ts/native/log-events.ts is the decoder.
 
@@ -164,7 +166,8 @@ pub(super) fn encode(event: Event, words: &mut [f64], keep: &mut impl FnMut(u32,
         }
         Event::FileRegion { partition, request_id, slice } => put(words, 9, partition, request_id.0, &encode_file_region(&slice)),
         Event::HighWatermark { partition } => put(words, 10, partition, 0, &[]),
-        Event::LeadershipEnded { partition } => put(words, 11, partition, 0, &[]),
+        Event::IsrProposed => put(words, 11, 0, 0, &[]),
+        Event::LeadershipEnded { .. } => unreachable!("JavaScript sets the roles, so it is not told about them"),
         Event::Recalled { partition, lease } => put(words, 8, partition, lease, &[]),
         Event::Offline { error, cause } => {
             let by = match cause {

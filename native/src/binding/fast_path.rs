@@ -184,7 +184,8 @@ pub struct BindingFastPathOptions {
     pub request_size_max: f64,
     /// Lower bound on the timeout of a Kafka Produce request.
     pub produce_timeout_ms_min: f64,
-    /// Kafka error codes for an unknown partition, an offset out of range, a corrupt batch and a failed disk, in that order.
+    /// Kafka error codes for an unknown partition, an offset out of range, a corrupt batch, a failed disk and a partition that
+    /// is not led here, in that order.
     pub read_error_codes: Vec<i32>,
     /// Upper bounds of the latency histogram's buckets, in seconds.
     pub bounds: Vec<f64>,
@@ -411,12 +412,6 @@ impl BindingFastPath {
     #[napi]
     pub fn force_slow_path(&mut self, connection: f64) {
         guarded(|| self.driver.fast_path.borrow_mut().force_slow_path(connection as u64));
-    }
-
-    /// Sets the number of watchers for which JavaScript is woken when the partition's end offset advances.
-    #[napi]
-    pub fn watch_partition(&mut self, partition: u32, watchers_count: u32) {
-        guarded(|| self.driver.fast_path.borrow_mut().advances.watch(partition, watchers_count));
     }
 
     #[napi]

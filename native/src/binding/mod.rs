@@ -22,6 +22,7 @@ mod poll;
 pub mod process;
 mod read_abi;
 mod registry;
+pub mod replica;
 pub mod replication;
 pub mod ring;
 pub mod shared_memory;

@@ -13,7 +13,8 @@ pub struct BindingNewPartition {
     /// The topic id as 32 hexadecimal digits.
     pub topic: String,
     pub index: u32,
-    pub leader_epoch: i32,
+    /// Only for a store without roles, which leads the partition in this epoch.
+    pub leader_epoch: Option<i32>,
     pub config: BindingTopicConfig,
 }
 
@@ -25,9 +26,11 @@ pub struct BindingPartition {
     /// The epoch under which this node leads the partition. Before `becomeLeader`, the largest epoch that may have written to it, or
     /// -1 if none.
     pub leader_epoch: i32,
+    /// The leader epoch of the last batch, or -1 if there is none.
+    pub last_batch_epoch: i32,
     pub log_start: f64,
     pub end: f64,
-    /// Readers may be served below this offset.
+    /// Everything below this offset meets the topic's durability on this node.
     pub local_durable_offset: f64,
     #[napi(ts_type = "'fsync' | 'buffered'")]
     pub durability: String,
@@ -51,6 +54,7 @@ pub fn describe(store: &Store, handle: u32) -> Option<BindingPartition> {
         topic: partition.id.topic.to_string(),
         index: partition.id.index,
         leader_epoch: if partition.has_assigned_epoch { partition.leader_epoch() } else { partition.leader_epoch_used() },
+        last_batch_epoch: partition.epochs.latest().map_or(-1, |latest| latest.leader_epoch),
         log_start: exact(partition.log_start.0),
         end: exact(partition.end.0),
         local_durable_offset: exact(partition.local_durable_offset().0),
@@ -62,7 +66,11 @@ pub fn describe(store: &Store, handle: u32) -> Option<BindingPartition> {
 }
 
 pub fn new_partition(wanted: &BindingNewPartition) -> Result<(PartitionId, LogConfig, i32), BindingFailure> {
-    Ok((partition_id(&wanted.topic, wanted.index)?, log_config(&wanted.config, LogConfig::default())?, wanted.leader_epoch))
+    Ok((
+        partition_id(&wanted.topic, wanted.index)?,
+        log_config(&wanted.config, LogConfig::default())?,
+        wanted.leader_epoch.unwrap_or(0),
+    ))
 }
 
 pub fn parse_operation(name: &str, to: Offset) -> Result<PartitionOp, BindingFailure> {

@@ -2,6 +2,8 @@
 //! ts/native/slices.ts and ts/native/tails.ts are the decoders.
 
 use super::event_abi::{encode_file_region, exact, index_of, read_failure, FILE_REGION_WORDS, STORE_CODES};
+use crate::storage::log::partition::Partition;
+use crate::storage::replica::LogOffsets;
 use crate::storage::{HotSlice, ReadOutcome, Store, Tail};
 
 /// Numbers per batch that a read finds in ring memory: ring, high and low half of the slot position (which can exceed a
@@ -13,9 +15,9 @@ const FILE_REGION_RESULT: i32 = -100;
 const TAIL_WORDS: usize = 3;
 
 /// Fills `words` and returns the result of `BindingStore::read`, which describes both.
-pub fn encode_read(store: &Store, log_start: u64, outcome: ReadOutcome, words: &mut [f64]) -> i32 {
-    let (head, rest) = words.split_at_mut(1);
-    head[0] = exact(log_start);
+pub fn encode_read(store: &Store, offsets: LogOffsets, outcome: ReadOutcome, words: &mut [f64]) -> i32 {
+    let (head, rest) = words.split_at_mut(2);
+    head.copy_from_slice(&[exact(offsets.log_start.0), exact(offsets.high_watermark.0)]);
     match outcome {
         ReadOutcome::FileRegion(slice) => {
             rest[..FILE_REGION_WORDS].copy_from_slice(&encode_file_region(&slice));
@@ -38,6 +40,23 @@ pub fn encode_read(store: &Store, log_start: u64, outcome: ReadOutcome, words: &
 /// The result of a read that failed with one of `STORE_CODES`.
 pub fn failed_read(code: &'static str) -> i32 {
     -1 - index_of(&STORE_CODES, code) as i32
+}
+
+/// Encodes the log start, size, segment count, high watermark, 1 if that is known, the highest position of a consumer, and the
+/// number of followers that have reported (-1 if there are no other replicas), followed by the node id and end of each.
+pub fn put_extent(state: &Partition, words: &mut [f64]) {
+    let (head, rest) = words.split_at_mut(7);
+    let reported = state.replica.followers().filter_map(|(node, end)| Some([f64::from(node), exact(end?.0)]));
+    let count = reported.zip(rest.as_chunks_mut::<2>().0).map(|(follower, target)| *target = follower).count();
+    head.copy_from_slice(&[
+        exact(state.log_start.0),
+        exact(state.size()),
+        state.segments.len() as f64,
+        exact(state.high_watermark().0),
+        f64::from(state.replica.is_leader() && state.replica.is_high_watermark_known()),
+        exact(state.position_max().0),
+        if state.replica.is_replicated() { count as f64 } else { -1.0 },
+    ]);
 }
 
 /// Encodes one tail and returns the number of words used, or `None` if it does not fit. The first tail is truncated to fit.

@@ -14,7 +14,8 @@ use super::failure::{BindingFailure, FailureCode};
 use super::fast_path::DriverSlot;
 use super::guarded;
 use super::partition::{describe, new_partition, parse_operation, BindingEpochEnd, BindingNewPartition, BindingPartition};
-use super::read_abi::{encode_read, failed_read, put_tail};
+use super::read_abi::{encode_read, failed_read, put_extent, put_tail};
+use super::replica::{BindingIsrProposal, BindingNodeEpoch, BindingRole};
 use super::replication::ReplicationSlot;
 use super::shared_memory::SharedMemory;
 use super::store_counters::BindingStoreCounters;
@@ -25,7 +26,8 @@ use crate::io::{descriptors_max, AlignedBuffer, RawSlice};
 use crate::latency_histogram::LatencyHistogram;
 use crate::ring::RingReader;
 use crate::storage::log::partition::AppendOrigin;
-use crate::storage::types::{Offset, RequestId};
+use crate::storage::replica::LogOffsets;
+use crate::storage::types::{Acks, Offset, RequestId};
 use crate::storage::{shard_of, Event, Now, ReadBytes, Store, StoreConfig, StoreError};
 use napi::bindgen_prelude::{Either, Env, Function};
 use napi_derive::napi;
@@ -56,16 +58,23 @@ pub struct BindingStore {
     native_calls: u64,
 }
 
-/// Takes over a shard of an open data directory. Call on the thread that will own the shard.
+/// Takes over a shard of an open data directory. Call on the thread that will own the shard. Without `needs_roles`, the
+/// store leads every partition alone.
 #[napi]
-pub fn open_store(directory: u32, shard: u32, monotonic_ms: f64, wall_ms: f64) -> Either<BindingStore, BindingFailure> {
-    guarded(|| match open(directory, shard, Clocks::synced(monotonic_ms, wall_ms)) {
+pub fn open_store(
+    directory: u32,
+    shard: u32,
+    monotonic_ms: f64,
+    wall_ms: f64,
+    needs_roles: bool,
+) -> Either<BindingStore, BindingFailure> {
+    guarded(|| match open(directory, shard, Clocks::synced(monotonic_ms, wall_ms), needs_roles) {
         Ok(store) => Either::A(store),
         Err(failure) => Either::B(failure),
     })
 }
 
-fn open(directory: u32, shard: u32, clocks: Clocks) -> Result<BindingStore, BindingFailure> {
+fn open(directory: u32, shard: u32, clocks: Clocks, needs_roles: bool) -> Result<BindingStore, BindingFailure> {
     let (directory, recovered) = take_shard(directory, shard)?;
     let (io, _) = open_traced(directory.choice, directory.page_cache, directory.trace.as_ref())?;
     // Three quarters of the file descriptors go to clients (`connection_limiter.rs`). The shards share the rest, less a small reserve. A
@@ -73,7 +82,7 @@ fn open(directory: u32, shard: u32, clocks: Clocks) -> Result<BindingStore, Bind
     // closed to open another.
     let share = descriptors_max().saturating_sub(256) / 9 / directory.shards_count as usize;
     let open_files_max = directory.store.open_files_max.min(share.max(16));
-    let config = StoreConfig { open_files_max, ..directory.store };
+    let config = StoreConfig { open_files_max, needs_roles, ..directory.store };
     let journal = recovered.journal_path.clone();
     let store = Store::open(io, config, recovered, clocks.now())
         .map_err(|error| BindingFailure::opening("open the journal", Some(&journal), error))?;
@@ -191,22 +200,25 @@ impl BindingStore {
     }
 
     /// Appends a batch that is too large for a ring, copying it into its own aligned buffer (durability.md rule 19).
-    /// `origin` is 0 for a leader, 1 for a coordinator and 2 for a follower.
+    /// `is_coordinator` allows the batches that only a coordinator may write.
     #[napi]
-    pub fn append(&mut self, partition: u32, request_id: f64, origin: u32, batch: &[u8]) -> Option<BindingFailure> {
+    pub fn append(
+        &mut self,
+        partition: u32,
+        request_id: f64,
+        is_coordinator: bool,
+        waits_for_all: bool,
+        batch: &[u8],
+    ) -> Option<BindingFailure> {
         guarded(|| {
             let Some(mut store) = self.enter() else { return Some(BindingFailure::closed()) };
-            let origin = match origin {
-                0 => AppendOrigin::Leader,
-                1 => AppendOrigin::Coordinator,
-                2 => AppendOrigin::Verbatim,
-                other => return Some(BindingFailure::new(FailureCode::WrongSetting, format!("unknown append origin {other}"))),
-            };
+            let origin = if is_coordinator { AppendOrigin::Coordinator } else { AppendOrigin::Leader };
+            let acks = if waits_for_all { Acks::All } else { Acks::Leader };
             let mut buffer = AlignedBuffer::new(batch.len());
             buffer.bytes_mut()[..batch.len()].copy_from_slice(batch);
             // Batches that the sender put into a ring earlier must come first, and its JavaScript may not know about them.
             store.read_all_rings();
-            store.append(partition, RequestId(request_id as u64), Rc::new(buffer), batch.len(), origin);
+            store.append_with_acks(partition, RequestId(request_id as u64), Rc::new(buffer), batch.len(), origin, acks);
             None
         })
     }
@@ -242,7 +254,36 @@ impl BindingStore {
         })
     }
 
-    /// Makes this node the partition's leader under `leader_epoch`.
+    /// Applies a partition's committed state. `node_id` is this node.
+    #[napi]
+    pub fn set_role(&mut self, partition: u32, node_id: i32, role: BindingRole) -> Option<BindingFailure> {
+        guarded(|| {
+            let now = self.clocks.get().now();
+            let Some(mut store) = self.enter() else { return Some(BindingFailure::closed()) };
+            store.set_time(now);
+            store.set_role(partition, node_id, &role.into()).err().map(BindingFailure::from)
+        })
+    }
+
+    /// Sets the nodes that may join in-sync replica sets.
+    #[napi]
+    pub fn set_active_nodes(&mut self, nodes: Vec<BindingNodeEpoch>) {
+        guarded(|| {
+            let nodes: Vec<(i32, u64)> = nodes.iter().map(|node| (node.node_id, node.broker_epoch as u64)).collect();
+            if let Some(mut store) = self.enter() {
+                store.set_active_nodes(&nodes);
+            }
+        });
+    }
+
+    #[napi]
+    pub fn take_isr_proposals(&mut self) -> Vec<BindingIsrProposal> {
+        guarded(|| {
+            self.enter().map_or_else(Vec::new, |mut store| store.take_isr_proposals().into_iter().map(Into::into).collect())
+        })
+    }
+
+    /// In a store without roles: leads the partition under `leader_epoch`.
     #[napi]
     pub fn become_leader(&mut self, partition: u32, leader_epoch: i32) -> Option<BindingFailure> {
         guarded(|| match self.enter() {
@@ -284,18 +325,14 @@ impl BindingStore {
         guarded(|| self.enter().map_or(0, |mut store| store.apply_retention() as u32))
     }
 
-    /// Fills `words` with the handle and end offset of partitions advanced by the fast path, as many as fit. Returns their
-    /// count.
+    /// Sets the number of watchers for which the partition's high watermark produces events.
     #[napi]
-    pub fn take_advances(&mut self, mut words: BorrowedArray) -> u32 {
+    pub fn watch_partition(&mut self, partition: u32, watchers_count: u32) {
         guarded(|| {
-            self.native_calls += 1;
-            let Some(driver) = self.driver.borrow().clone() else { return 0 };
-            let targets = words.words().as_chunks_mut::<2>().0;
-            let advances = driver.fast_path.borrow_mut().advances.take(targets.len());
-            advances.iter().zip(targets).for_each(|((handle, end), target)| *target = [f64::from(*handle), exact(*end)]);
-            advances.len() as u32
-        })
+            if let Some(mut store) = self.enter() {
+                store.set_watchers_count(partition, watchers_count);
+            }
+        });
     }
 
     /// Runs one tick and fills `words` with events in the layout described in `event_abi.rs`.
@@ -308,7 +345,12 @@ impl BindingStore {
             if let (None, Some(store)) = (&driver, &mut *self.store.borrow_mut()) {
                 self.replication.run(store, now);
             }
-            let has_js_work = driver.is_some_and(|driver| driver.run_in_tick());
+            let has_js_work = driver.is_some_and(|driver| {
+                let has_js_work = driver.run_in_tick();
+                let mut fast_path = driver.fast_path.borrow_mut();
+                self.events.extend(fast_path.quiet_advances.drain().map(|partition| Event::HighWatermark { partition }));
+                has_js_work
+            });
             self.encode_events(words.words(), has_more || has_js_work);
         });
     }
@@ -344,8 +386,8 @@ impl BindingStore {
         let mut deadline = -1.0;
         if let Some(store) = &mut *self.store.borrow_mut() {
             self.replication.take_events(store, self.clocks.get().now());
-            // Drop the events of fast-path requests. They only get here after the fast path has closed.
-            self.events.extend(store.take_events().into_iter().filter(|event| !is_fast_path_event(event)));
+            let events = store.take_events();
+            self.events.extend(events.into_iter().filter(|event| is_for_javascript(store, event)));
             // The fast path has its own timer, so no deadline is reported while it is open.
             deadline = store.deadline_ms().filter(|_| self.driver.borrow().is_none()).map_or(-1.0, exact);
         }
@@ -363,8 +405,8 @@ impl BindingStore {
         header[3] = f64::from(u8::from(!self.events.is_empty()));
     }
 
-    /// Reads batches from `offset` up to `limit`. `words` receives the log start offset, followed by the result. The return
-    /// value is:
+    /// Reads batches from `offset` up to `limit`. `words` receives the log start offset and the high watermark, followed by
+    /// the result. The return value is:
     ///
     /// - positive: the number of batches found in ring memory, encoded as in `read_abi.rs`
     /// - 0: no records yet
@@ -385,36 +427,26 @@ impl BindingStore {
     ) -> i32 {
         guarded(|| {
             let Some(mut store) = self.enter() else { return failed_read("unknown-partition") };
-            let log_start = store.partition(partition).map_or(0, |partition| partition.log_start.0);
+            let offsets = store.partition(partition).map_or_else(LogOffsets::default, |state| state.offsets());
             let read = if allow_file_region { Store::read_zero_copy } else { Store::read };
             let (from, limit) = (Offset(offset as u64), Offset(limit as u64));
             let outcome = read(&mut store, partition, RequestId(request_id as u64), from, limit, size_max as usize);
-            encode_read(&store, log_start, outcome, words.words())
+            encode_read(&store, offsets, outcome, words.words())
         })
     }
 
-    /// Writes the log start offset, size, segment count and durable offset into `words`. Much cheaper than `partition`.
-    /// Returns false if this store does not serve the partition.
+    /// Writes the partition's offsets and size into `words`, as `put_extent` describes. Much cheaper than `partition`. Returns
+    /// false if this store does not have the partition.
     #[napi]
     pub fn extent(&mut self, partition: u32, mut words: BorrowedArray) -> bool {
         guarded(|| {
-            let Some(store) = self.enter() else { return false };
-            let Some(partition) = store.partition(partition) else { return false };
-            let segments_count = partition.segments.len() as f64;
-            let values = [
-                exact(partition.log_start.0),
-                exact(partition.size()),
-                segments_count,
-                exact(partition.local_durable_offset().0),
-            ];
-            words.words()[..values.len()].copy_from_slice(&values);
-            true
+            self.enter().is_some_and(|store| store.partition(partition).map(|state| put_extent(state, words.words())).is_some())
         })
     }
 
-    /// Reads the newly durable batches of watched partitions in a single N-API call. `wanted` has three words per partition:
+    /// Reads the newly committed batches of watched partitions in a single N-API call. `wanted` has three words per partition:
     /// handle, start offset and maximum bytes. For each, `words` receives the log start offset (-1 if not served here), the
-    /// durable offset and the number of batches in ring memory, followed by the batches.
+    /// high watermark and the number of batches in ring memory, followed by the batches.
     ///
     /// Returns how many partitions fitted. The caller requests the rest again. At least one fits if `words` has space for
     /// one batch.
@@ -561,11 +593,13 @@ impl BindingStore {
     }
 }
 
-fn is_fast_path_event(event: &Event) -> bool {
+/// The events of fast-path requests only get here after the fast path has closed.
+fn is_for_javascript(store: &Store, event: &Event) -> bool {
     match event {
-        Event::Appended { ack, .. } => is_fast_path(ack.request_id.0),
-        Event::Rejected { request_id, .. } | Event::Read { request_id, .. } => is_fast_path(request_id.0),
-        Event::HighWatermark { .. } | Event::LeadershipEnded { .. } => true,
-        _ => false,
+        Event::Appended { ack, .. } => !is_fast_path(ack.request_id.0),
+        Event::Rejected { request_id, .. } | Event::Read { request_id, .. } => !is_fast_path(request_id.0),
+        Event::HighWatermark { partition } => store.watchers_count(*partition) > 0,
+        Event::LeadershipEnded { .. } => false,
+        _ => true,
     }
 }

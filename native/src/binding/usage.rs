@@ -17,6 +17,8 @@ pub struct BindingTopicUsage {
     pub segments_count: u32,
     /// Bytes appended since the store was opened.
     pub appended_size: f64,
+    /// The most offsets by which a connected follower of a partition led here is behind the log end.
+    pub follower_lag_max: f64,
 }
 
 pub fn usage_by_topic(store: &Store) -> Vec<BindingTopicUsage> {
@@ -28,6 +30,8 @@ pub fn usage_by_topic(store: &Store) -> Vec<BindingTopicUsage> {
         usage.partitions_count += 1;
         usage.size += exact(partition.size());
         usage.segments_count += partition.segments.len() as u32;
+        let slowest = partition.replica.followers().filter_map(|(_, end)| end).min();
+        usage.follower_lag_max = usage.follower_lag_max.max(slowest.map_or(0.0, |end| exact(partition.end - end)));
         usage.appended_size += exact(partition.appended_size);
     }
     topics.into_values().collect()

@@ -6,8 +6,8 @@
 //! TypeScript unchanged. Rejected batches also go to TypeScript, which builds the error response.
 //!
 //! ```text
-//!   sockets ─► frames ─► dispatch ─┬─► produce.rs ─► ring ─► store ─► durable ─┐
-//!                 ▲                ├─► fetch.rs ◄─── durable batches ◄─────────┤
+//!   sockets ─► frames ─► dispatch ─┬─► produce.rs ─► ring ─► store ─► commit ──┐
+//!                 ▲                ├─► fetch.rs ◄─── committed batches ◄───────┤
 //!                 │                └─► JavaScript                              ▼
 //!   sockets ◄─────┴── sending.rs ◄── response.rs: encoded bytes, plus records left in place
 //! ```
@@ -19,7 +19,6 @@
 //! lease is held between calls: records that a socket does not accept are looked up again by offset, so a slow consumer
 //! costs only a stored offset.
 
-mod advances;
 mod budget;
 mod client;
 mod deadlines;
@@ -52,7 +51,6 @@ use crate::latency_histogram::LatencyHistogram;
 use crate::net::{ConnectionNumber, Net, NetEvent};
 use crate::protocol::kafka::{FetchRequest, ProduceRequest};
 use crate::storage::{Event, Now, ReadError, Store};
-use advances::Advances;
 use budget::Budget;
 use client::Client;
 use deadlines::Deadlines;
@@ -60,7 +58,7 @@ use mailbox::AppendResult;
 use pending_ops::{origin_shard_of, PendingOps};
 use read_memory::ReadMemory;
 use routing::RoutingTable;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use sending::SendRound;
 use std::collections::{HashMap, HashSet, VecDeque};
 
@@ -148,7 +146,8 @@ pub struct FastPath {
     // Output for JavaScript.
     js_events: VecDeque<NetEvent>,
     rejections: VecDeque<Rejection>,
-    pub advances: Advances,
+    /// Partitions that advanced while a delegated feed was their only watcher. JavaScript is told without being woken.
+    pub quiet_advances: FxHashSet<u32>,
     pub times: LatencyHistogram,
     pub counters: FastPathCounters,
 }
@@ -182,7 +181,7 @@ impl FastPath {
             fetch: FetchRequest::default(),
             js_events: VecDeque::new(),
             rejections: VecDeque::new(),
-            advances: Advances::default(),
+            quiet_advances: FxHashSet::default(),
             times,
             counters: FastPathCounters::default(),
         }
@@ -256,14 +255,14 @@ impl FastPath {
             }
             Event::HighWatermark { partition } => {
                 self.on_partition_advanced(partition);
-                let end = store.partition(partition).map_or(0, |state| state.high_watermark().0);
-                self.advances.record(partition, end, self.messages.feeds.covers(partition));
+                match store.watchers_count(partition) {
+                    0 => {}
+                    1 if self.messages.feeds.covers(partition) => drop(self.quiet_advances.insert(partition)),
+                    _ => return Some(event),
+                }
             }
             // The waiting fetches fail when they read again, and a feed goes back to JavaScript.
-            Event::LeadershipEnded { partition } => {
-                self.on_partition_advanced(partition);
-                return Some(event);
-            }
+            Event::LeadershipEnded { partition } => self.on_partition_advanced(partition),
             Event::Rejected { partition, request_id, error } if is_fast_path(request_id.0) => {
                 self.deliver_result(store, partition, request_id.0, Outcome::Rejected(error));
             }
@@ -313,10 +312,7 @@ impl FastPath {
 
     #[must_use]
     pub fn has_js_events(&self) -> bool {
-        !self.js_events.is_empty()
-            || !self.rejections.is_empty()
-            || self.advances.is_wakeup_due()
-            || self.messages.has_js_events()
+        !self.js_events.is_empty() || !self.rejections.is_empty() || self.messages.has_js_events()
     }
 
     /// Whether any frames are held until JavaScript has responded to earlier requests.

@@ -23,6 +23,8 @@ pub enum Event {
     LeadershipEnded {
         partition: u32,
     },
+    /// `Store::take_isr_proposals` has something new.
+    IsrProposed,
     /// The append was rejected. Nothing was written, unless the error's description says otherwise.
     Rejected {
         partition: u32,

@@ -137,6 +137,10 @@ pub fn on_durable(env: &mut Environment, state: &mut Partition, handle: u32, ack
 
 /// Call this after a partition operation has ended.
 pub fn on_operation_ended(env: &mut Environment, state: &mut Partition, handle: u32) {
+    // A reader may be waiting for the high watermark to reach a log end that has just moved back.
+    if state.replica.is_truncating() && state.replica.is_leader() {
+        env.replicas.advanced.insert(handle);
+    }
     state.replica.end_truncation(state.end, env.now.monotonic_ms);
     on_log_changed(env, state, handle);
 }
@@ -209,6 +213,9 @@ fn propose(env: &mut Environment, state: &mut Partition, handle: u32, may_remove
         return;
     }
     if let Some(proposal) = state.replica.propose(handle, &env.replicas.active_nodes, may_remove, env.now.monotonic_ms) {
+        if env.replicas.proposals.is_empty() {
+            env.events.push(Event::IsrProposed);
+        }
         env.replicas.proposals.insert(handle, proposal);
     }
     start_timer(env, state, handle);

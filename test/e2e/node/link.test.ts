@@ -25,7 +25,8 @@ import type {
   SubmitStatus,
   Tail,
 } from '../../../ts/model/ports.js';
-import type { Result } from '../../../ts/model/result.js';
+import type { PartitionRole } from '../../../ts/model/replication.js';
+import { ok, type Result } from '../../../ts/model/result.js';
 import { copierOf } from '../../../ts/native/copy.js';
 import { watchDoorbell } from '../../../ts/native/wakeup.js';
 import { ShardEnd } from '../../../ts/ring/link/shard-end.js';
@@ -102,16 +103,29 @@ async function startLink(memory = 64 << 20) {
   });
   const assignment: ShardAssignment = {
     shard: 0,
-    host: [0, 1].map((partition) => ({ topicId: topic.id as TopicId, partition, leaderEpoch: 1, settings })),
+    host: [0, 1].map((partition) => ({ topicId: topic.id as TopicId, partition, settings })),
     remove: [],
   };
+  /** Gives partition 0 and 1 this role. By default this node is their only replica. */
+  const setRole = (change: Partial<PartitionRole> = {}) => {
+    const alone = { leader: 1, leaderShard: 0, leaderEpoch: 1, partitionEpoch: 0, replicas: [1], isr: [1], minInSyncReplicas: 1 };
+    const roles = assignment.host.map(({ topicId, partition }) => ({
+      topicId,
+      partition,
+      ...alone,
+      uncleanEpoch: -1,
+      ...change,
+    }));
+    subsystem.applyRoles({ shard: 0, clusterId: 'c', nodeId: 1, nodes: [], roles });
+  };
+  setRole();
   const handles = await new Promise<readonly number[]>((resolve) => {
     subsystem.shard.assignments.assign(assignment, (results) => {
       resolve(results.map((entry) => ('handle' in entry ? entry.handle : -1)));
     });
     duty.wakeSoon();
   });
-  return { port, subsystem, duty, data, handles: handles as [number, number], topicId: topic.id as TopicId };
+  return { port, setRole, subsystem, duty, data, handles: handles as [number, number], topicId: topic.id as TopicId };
 }
 
 function request<T>(begin: (done: (result: Result<T, Failure>) => void) => AppendSubmitStatus): Promise<Result<T, Failure>> {
@@ -434,10 +448,76 @@ test('deleting a busy partition is retried until its files are gone', async () =
     return new Promise((resolve) => subsystem.shard.assignments.assign({ shard: 0, ...change }, resolve));
   };
   // In the same tick, so the deletion arrives while the directory is still being created.
-  const created = assigned({ host: [{ ...name, leaderEpoch: 1, settings }], remove: [] });
+  const created = assigned({ host: [{ ...name, settings }], remove: [] });
   const removed = assigned({ host: [], remove: [name] });
   duty.wakeSoon();
   await created;
   expect(await removed).toEqual([]);
   expect(existsSync(directory)).toBe(false);
+});
+
+const replicated = { leaderEpoch: 2, partitionEpoch: 1, replicas: [1, 2], isr: [1, 2], minInSyncReplicas: 2 };
+const errorOf = async (result: Promise<Result<unknown, Failure>>) => {
+  const settled = await result;
+  return settled.ok ? 'none' : settled.error.error;
+};
+
+test('a replica that is not led here only describes itself', async () => {
+  const { port, setRole, subsystem, topicId, handles } = await startLink();
+  const [handle] = handles;
+  await append(port, handle, batchOf(['one']));
+  setRole({ ...replicated, leader: 2 });
+  const calls: Promise<Result<unknown, Failure>>[] = [
+    append(port, handle, batchOf(['two'])),
+    request((done) => port.read(handle, offset(0), 1000, done)),
+    request((done) => port.find(handle, 0, done)),
+    request((done) => port.epochEnd(handle, 1, done)),
+    request((done) => port.raiseLogStart(handle, undefined, done)),
+    request((done) => port.producers(handle, done)),
+    request((done) => port.watch(handle, () => undefined, done)),
+  ];
+  expect(await Promise.all(calls.map(errorOf))).toEqual(calls.map(() => 'not-leader'));
+  const description = await request((done) => port.describe(handle, done));
+  expect(description).toMatchObject({ value: { highWatermark: 1, isHighWatermarkKnown: false, segmentsCount: 1 } });
+  expect(subsystem.shard.roles.logEnds([0, 9].map((partition) => ({ topicId, partition })))).toEqual([
+    { topicId, partition: 0, leaderEpoch: 1, end: 1 },
+    { topicId, partition: 9, leaderEpoch: -1, end: 0 },
+  ]);
+});
+
+test.each([1, 7 << 20])('a batch of %i bytes is delivered only once it is committed, whatever its acks', async (size) => {
+  const { port, setRole, handles } = await startLink();
+  const [handle] = handles;
+  setRole(replicated);
+  const tails: number[] = [];
+  await request((done) => port.watch(handle, ({ highWatermark }) => tails.push(highWatermark), done));
+  expect(await errorOf(request((done) => port.append(handle, batchOf(['x'.repeat(size)]), done, 'leader')))).toBe('none');
+  const held = append(port, handle, batchOf(['all']));
+  const describe = () => request((done) => port.describe(handle, done));
+  await expect.poll(describe).toMatchObject({ value: { highWatermark: 0, replication: { logEnd: 2, followers: [] } } });
+  for (const from of [0, 2]) expect((await read(port, handle, from)).result).toEqual(ok({ logStart: 0, highWatermark: 0 }));
+  expect(tails).toEqual([]);
+  setRole({ ...replicated, partitionEpoch: 2, isr: [1], minInSyncReplicas: 1 });
+  expect(await held).toMatchObject({ ok: true, value: { base: 1 } });
+  await expect.poll(() => tails.at(-1)).toBe(2);
+});
+
+test('an append that waits for followers fails as possibly stored when the ISR or the leader changes', async () => {
+  const { port, setRole, subsystem, handles } = await startLink();
+  const [handle] = handles;
+  const failAfter = async (change: Partial<PartitionRole>) => {
+    const held = errorOf(append(port, handle, batchOf(['held'])));
+    await expect.poll(() => subsystem.store.counters().heldAcks).toBe(1);
+    setRole({ ...replicated, ...change });
+    return held;
+  };
+  setRole(replicated);
+  expect(await failAfter({ partitionEpoch: 2, isr: [1] })).toBe('not-enough-replicas-after-append');
+  expect(await errorOf(append(port, handle, batchOf(['rejected'])))).toBe('not-enough-replicas');
+  setRole({ ...replicated, partitionEpoch: 3 });
+  expect(await failAfter({ partitionEpoch: 4, leaderEpoch: 3 })).toBe('leader-changed');
+  const description = await request((done) => port.describe(handle, done));
+  expect(description).toMatchObject({ value: { highWatermark: 0, logEnd: 2, isHighWatermarkKnown: false } });
+  expect(await errorOf(request((done) => port.find(handle, 0, done)))).toBe('offset-not-available');
+  expect(await request((done) => port.epochEnd(handle, 2, done))).toEqual(ok({ leaderEpoch: 2, end: 2 }));
 });

@@ -47,6 +47,7 @@ class BrokerRun {
   readonly ready: Promise<void>;
   readonly stores: readonly LogStore[];
   readonly events = new EventRecorder();
+  readonly #leaderEpochs = new Map<string, number>();
   #lastRequestId = 0;
 
   constructor(data: string, options: Partial<DataDirectoryOptions> = {}) {
@@ -66,7 +67,9 @@ class BrokerRun {
       singleNodeOptions({ log: this.log, clock, startCount, shardsCount: shards, partitions: 2 }),
       {
         onAssignment: (number, assignment) => setImmediate(() => this.#applyAssignment(number, assignment)),
-        onRoles: () => undefined,
+        onRoles: ({ roles }) => {
+          for (const { topicId, partition, leaderEpoch } of roles) this.#leaderEpochs.set(`${topicId}/${partition}`, leaderEpoch);
+        },
         onView: (change) => setImmediate(() => this.#applyView(change)),
         onReady,
         ...singleNodeEvents,
@@ -82,7 +85,8 @@ class BrokerRun {
     const store = this.stores[shard];
     if (!runs.has(this) || store === undefined) return;
     const known = new Map(store.partitions().map((state) => [`${state.topic}/${state.index}`, state]));
-    const results = host.map(({ topicId, partition, leaderEpoch, settings }) => {
+    const results = host.map(({ topicId, partition, settings }) => {
+      const leaderEpoch = this.#leaderEpochs.get(`${topicId}/${partition}`) ?? -1;
       const found = known.get(`${topicId}/${partition}`);
       if (found !== undefined) expect(found.leaderEpoch).toBeLessThanOrEqual(leaderEpoch);
       const handle = found?.handle ?? this.#create(store, topicId, partition, leaderEpoch, settings);

@@ -26,6 +26,7 @@ function createHarness() {
     },
     load: unused,
     trim: unused,
+    close: unused,
   };
   const responses: GroupResponse[] = [];
   const serving = new Serving(

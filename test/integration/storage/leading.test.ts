@@ -128,7 +128,7 @@ test('the tails of many partitions are read from ring memory in one native call'
     [[0, 1]],
     undefined,
   ]);
-  expect(tails[0]).toMatchObject({ logStart: 0, localDurableOffset: 2 });
+  expect(tails[0]).toMatchObject({ logStart: 0, highWatermark: 2 });
   const slice = tails[0]?.slices[0];
   const stored = writer.data.slice(slice?.offset, (slice?.offset ?? 0) + batch.length);
   expect(stored.subarray(21)).toEqual(batch.subarray(21));

@@ -114,7 +114,7 @@ export class KafkaHarness implements Peer {
           });
           duty.wakeSoon();
         },
-        onRoles: () => undefined,
+        onRoles: (update) => shardSubsystems[update.shard]?.applyRoles(update),
         onView: (change) => {
           watch.apply(change);
           setImmediate(() => controlPlane.viewApplied(change.version));

@@ -96,6 +96,7 @@ export class DataThread {
       coordinators,
       log: this.#log,
       onOffline: (reason) => this.#send({ kind: 'offline', shard, reason }),
+      onIsrProposals: (proposals) => this.#send({ kind: 'isr-proposals', proposals }),
       onNoSpace: () => this.#send({ kind: 'no-space' }),
       onGroupsProblem: (problem) => this.#send({ kind: 'groups-problem', shard, problem }),
     });
@@ -118,8 +119,13 @@ export class DataThread {
       case 'assign':
         this.#assign(message);
         return;
+      case 'log-ends': {
+        const { id, shard, names } = message;
+        this.#send({ kind: 'log-ends', id, ends: this.#shards.get(shard)?.shard.roles.logEnds(names) ?? [] });
+        return;
+      }
       case 'roles':
-        this.#shards.get(message.update.shard)?.replication.applyRoles(message.update);
+        this.#shards.get(message.update.shard)?.applyRoles(message.update);
         return;
       case 'view':
         this.#applyView(message.change);

@@ -1,8 +1,8 @@
 import type { ViewChange } from '../../cluster/view.js';
-import type { HostResult, ShardAssignment } from '../../model/assignment.js';
+import type { HostResult, PartitionName, ShardAssignment } from '../../model/assignment.js';
 import type { LogLevel } from '../../model/log-level.js';
 import type { ClusterCommands, ConnectionUsage, Failure, NodeCommands } from '../../model/ports.js';
-import type { RoleUpdate } from '../../model/replication.js';
+import type { IsrProposal, ReplicaLogEnd, RoleUpdate } from '../../model/replication.js';
 import type { Result } from '../../model/result.js';
 import type { TopicUsage } from '../../native/log.js';
 import type { AcceptedConnection } from '../../peer/hello.js';
@@ -51,6 +51,7 @@ export type ToDataThread =
   | { readonly kind: 'roles'; readonly update: RoleUpdate }
   | { readonly kind: 'view'; readonly change: ViewChange }
   | { readonly kind: 'peer-connection'; readonly connection: AcceptedConnection }
+  | { readonly kind: 'log-ends'; readonly id: number; readonly shard: number; readonly names: readonly PartitionName[] }
   | { readonly kind: 'listen' }
   | { readonly kind: 'command-result'; readonly id: number; readonly result: Result<unknown, Failure> }
   | { readonly kind: 'health'; readonly health: NodeHealth }
@@ -67,6 +68,8 @@ export type FromDataThread =
   | { readonly kind: 'connections'; readonly id: number; readonly connections: readonly ConnectionUsage[] }
   | { readonly kind: 'command'; readonly id: number; readonly call: CommandCall }
   | { readonly kind: 'offline'; readonly shard: number; readonly reason: string }
+  | { readonly kind: 'isr-proposals'; readonly proposals: readonly IsrProposal[] }
+  | { readonly kind: 'log-ends'; readonly id: number; readonly ends: readonly ReplicaLogEnd[] }
   | { readonly kind: 'no-space' }
   | { readonly kind: 'groups-problem'; readonly shard: number; readonly problem: string }
   | { readonly kind: 'log'; readonly line: LogLine }

@@ -2,9 +2,9 @@ import { setFlagsFromString } from 'node:v8';
 import { type MessagePort, Worker } from 'node:worker_threads';
 import type { ViewChange } from '../../cluster/view.js';
 import { assert } from '../../model/assert.js';
-import type { HostResult, ShardAssignment } from '../../model/assignment.js';
+import type { HostResult, PartitionName, ShardAssignment } from '../../model/assignment.js';
 import type { ConnectionUsage, Failure } from '../../model/ports.js';
-import type { RoleUpdate } from '../../model/replication.js';
+import type { IsrProposal, ReplicaLogEnd, RoleUpdate } from '../../model/replication.js';
 import type { Result } from '../../model/result.js';
 import type { AcceptedConnection } from '../../peer/hello.js';
 import { exitOnFailure } from '../fault.js';
@@ -20,6 +20,7 @@ export interface ThreadEvents {
   assigned(number: number, shard: number, results: readonly HostResult[]): void;
   viewApplied(version: number): void;
   offline(shard: number, reason: string): void;
+  isrProposals(proposals: readonly IsrProposal[]): void;
   noSpace(): void;
   groupsProblem(shard: number, problem: string): void;
   log(line: LogLine): void;
@@ -28,7 +29,17 @@ export interface ThreadEvents {
 
 type LifecycleStep = Exclude<
   FromDataThread['kind'],
-  'assigned' | 'view-applied' | 'command' | 'offline' | 'no-space' | 'groups-problem' | 'log' | 'usage' | 'connections'
+  | 'assigned'
+  | 'view-applied'
+  | 'command'
+  | 'offline'
+  | 'isr-proposals'
+  | 'log-ends'
+  | 'no-space'
+  | 'groups-problem'
+  | 'log'
+  | 'usage'
+  | 'connections'
 >;
 
 /**
@@ -61,6 +72,7 @@ export class DataThreadHost {
   readonly #steps = new Map<LifecycleStep, (message: FromDataThread) => void>();
   readonly #events: ThreadEvents;
   readonly #connectionRequests = new PendingRequests<readonly ConnectionUsage[]>();
+  readonly #logEndRequests = new PendingRequests<readonly ReplicaLogEnd[]>();
   #isClosing = false;
 
   constructor(worker: Worker, start: DataThreadStart, events: ThreadEvents) {
@@ -91,6 +103,12 @@ export class DataThreadHost {
         return void this.#command(message.id, message.call);
       case 'offline':
         this.#events.offline(message.shard, message.reason);
+        return;
+      case 'isr-proposals':
+        this.#events.isrProposals(message.proposals);
+        return;
+      case 'log-ends':
+        this.#logEndRequests.complete(message.id, message.ends);
         return;
       case 'no-space':
         this.#events.noSpace();
@@ -140,6 +158,11 @@ export class DataThreadHost {
 
   roles(update: RoleUpdate): void {
     this.#send({ kind: 'roles', update });
+  }
+
+  /** Returns the log ends of partitions that belong to one of this thread's shards. */
+  logEnds(shard: number, names: readonly PartitionName[]): Promise<readonly ReplicaLogEnd[]> {
+    return this.#logEndRequests.start((id) => this.#send({ kind: 'log-ends', id, shard, names }));
   }
 
   view(change: ViewChange): void {

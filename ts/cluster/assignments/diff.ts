@@ -43,7 +43,7 @@ export function reassign(image: Image, names: Iterable<PartitionName>, shardsCou
     if (topic === undefined || placement === undefined) continue;
     const shard = shardOf(topicId, partition, shardsCount);
     const host = shards.get(shard) ?? [];
-    host.push({ topicId, partition, leaderEpoch: placement.leaderEpoch, settings: topic.settings });
+    host.push({ topicId, partition, settings: topic.settings });
     shards.set(shard, host);
   }
   return [...shards].map(([shard, host]) => ({ shard, host, remove: [] }));
@@ -74,8 +74,7 @@ class AssignmentBuilder {
       const current = this.#ifHostedHere(after?.partitions[partition]);
       if (after !== undefined && current !== undefined) {
         if (isReconfigured || previous === undefined) {
-          const { leaderEpoch } = current;
-          this.#changesFor(topicId, partition).host.push({ topicId, partition, leaderEpoch, settings: after.settings });
+          this.#changesFor(topicId, partition).host.push({ topicId, partition, settings: after.settings });
         }
       } else if (previous !== undefined) {
         this.#changesFor(topicId, partition).remove.push({ topicId, partition });

@@ -82,8 +82,11 @@ export interface Addon {
    * batches that are received from leaders and not yet written to their segments.
    */
   openReplication(store: BindingStore, receiveSizeMax: number): BindingReplication | string
-  /** Takes over a shard of an open data directory. Call on the thread that will own the shard. */
-  openStore(directory: number, shard: number, monotonicMs: number, wallMs: number): BindingStore | Failure
+  /**
+   * Takes over a shard of an open data directory. Call on the thread that will own the shard. Without `needs_roles`, the
+   * store leads every partition alone.
+   */
+  openStore(directory: number, shard: number, monotonicMs: number, wallMs: number, needsRoles: boolean): BindingStore | Failure
   /** Returns `None` if the bytes are not a complete HTTP/1.1 request head or have too many headers. */
   parseRequestHead(bytes: Uint8Array): RequestHead | null
   /** Pins the calling thread to one core. Returns an error message on failure. */
@@ -230,8 +233,6 @@ export interface BindingFastPath {
   admit(connection: number): void
   /** Sends the connection's Produce requests to JavaScript until it is admitted again. */
   forceSlowPath(connection: number): void
-  /** Sets the number of watchers for which JavaScript is woken when the partition's end offset advances. */
-  watchPartition(partition: number, watchersCount: number): void
   takeMessageRejection(): BindingMessageRejection | null
   /**
    * The connection's messages in flight on the fast path: their count, their total size, and 1 if one of them has
@@ -275,7 +276,10 @@ export interface BindingFastPathOptions {
   readonly requestSizeMax: number
   /** Lower bound on the timeout of a Kafka Produce request. */
   readonly produceTimeoutMsMin: number
-  /** Kafka error codes for an unknown partition, an offset out of range, a corrupt batch and a failed disk, in that order. */
+  /**
+   * Kafka error codes for an unknown partition, an offset out of range, a corrupt batch, a failed disk and a partition that
+   * is not led here, in that order.
+   */
   readonly readErrorCodes: ReadonlyArray<number>
   /** Upper bounds of the latency histogram's buckets, in seconds. */
   readonly bounds: ReadonlyArray<number>
@@ -536,9 +540,9 @@ export interface BindingStore {
   createPartitions(requestId: number, partitions: ReadonlyArray<NewPartition>): ReadonlyArray<number> | Failure
   /**
    * Appends a batch that is too large for a ring, copying it into its own aligned buffer (durability.md rule 19).
-   * `origin` is 0 for a leader, 1 for a coordinator and 2 for a follower.
+   * `is_coordinator` allows the batches that only a coordinator may write.
    */
-  append(partition: number, requestId: number, origin: number, batch: Uint8Array): Failure | null
+  append(partition: number, requestId: number, isCoordinator: boolean, waitsForAll: boolean, batch: Uint8Array): Failure | null
   /**
    * Starts a partition operation: a truncation, log start change or reset to the offset `to`, a change of durability, or
    * the deletion.
@@ -546,7 +550,12 @@ export interface BindingStore {
   startOperation(partition: number, requestId: number, operation: 'truncate' | 'log-start' | 'reset' | 'delete' | 'fsync' | 'buffered', to: number): Failure | null
   /** Applies new topic settings. Absent fields and the durability stay unchanged. */
   configure(partition: number, config: BindingTopicConfig): Failure | null
-  /** Makes this node the partition's leader under `leader_epoch`. */
+  /** Applies a partition's committed state. `node_id` is this node. */
+  setRole(partition: number, nodeId: number, role: Role): Failure | null
+  /** Sets the nodes that may join in-sync replica sets. */
+  setActiveNodes(nodes: ReadonlyArray<NodeEpoch>): void
+  takeIsrProposals(): ReadonlyArray<ProposedIsr>
+  /** In a store without roles: leads the partition under `leader_epoch`. */
   becomeLeader(partition: number, leaderEpoch: number): Failure | null
   /**
    * The end offset of an epoch, for OffsetForLeaderEpoch. Null if the epoch is newer than any known or the partition does
@@ -563,11 +572,8 @@ export interface BindingStore {
    * partition, so call it only periodically.
    */
   applyRetention(): number
-  /**
-   * Fills `words` with the handle and end offset of partitions advanced by the fast path, as many as fit. Returns their
-   * count.
-   */
-  takeAdvances(words: BorrowedArray): number
+  /** Sets the number of watchers for which the partition's high watermark produces events. */
+  watchPartition(partition: number, watchersCount: number): void
   /** Runs one tick and fills `words` with events in the layout described in `event_abi.rs`. */
   tick(monotonicMs: number, wallMs: number, words: BorrowedArray): void
   /** Like `tick`, but if any I/O is in flight, blocks until some completes. */
@@ -575,8 +581,8 @@ export interface BindingStore {
   /** Returns the events that did not fit in the last call, or that `close` produced. */
   takeEvents(words: BorrowedArray): void
   /**
-   * Reads batches from `offset` up to `limit`. `words` receives the log start offset, followed by the result. The return
-   * value is:
+   * Reads batches from `offset` up to `limit`. `words` receives the log start offset and the high watermark, followed by
+   * the result. The return value is:
    *
    * - positive: the number of batches found in ring memory, encoded as in `read_abi.rs`
    * - 0: no records yet
@@ -586,14 +592,14 @@ export interface BindingStore {
    */
   read(partition: number, requestId: number, offset: number, limit: number, sizeMax: number, allowFileRegion: boolean, words: BorrowedArray): number
   /**
-   * Writes the log start offset, size, segment count and durable offset into `words`. Much cheaper than `partition`.
-   * Returns false if this store does not serve the partition.
+   * Writes the partition's offsets and size into `words`, as `put_extent` describes. Much cheaper than `partition`. Returns
+   * false if this store does not have the partition.
    */
   extent(partition: number, words: BorrowedArray): boolean
   /**
-   * Reads the newly durable batches of watched partitions in a single N-API call. `wanted` has three words per partition:
+   * Reads the newly committed batches of watched partitions in a single N-API call. `wanted` has three words per partition:
    * handle, start offset and maximum bytes. For each, `words` receives the log start offset (-1 if not served here), the
-   * durable offset and the number of batches in ring memory, followed by the batches.
+   * high watermark and the number of batches in ring memory, followed by the batches.
    *
    * Returns how many partitions fitted. The caller requests the rest again. At least one fits if `words` has space for
    * one batch.
@@ -894,8 +900,15 @@ export interface NewPartition {
   /** The topic id as 32 hexadecimal digits. */
   readonly topic: string
   readonly index: number
-  readonly leaderEpoch: number
+  /** Only for a store without roles, which leads the partition in this epoch. */
+  readonly leaderEpoch?: number
   readonly config: BindingTopicConfig
+}
+
+/** One run of a node. */
+export interface NodeEpoch {
+  readonly nodeId: number
+  readonly brokerEpoch: number
 }
 
 export interface PartitionState {
@@ -907,9 +920,11 @@ export interface PartitionState {
    * -1 if none.
    */
   readonly leaderEpoch: number
+  /** The leader epoch of the last batch, or -1 if there is none. */
+  readonly lastBatchEpoch: number
   readonly logStart: number
   readonly end: number
-  /** Readers may be served below this offset. */
+  /** Everything below this offset meets the topic's durability on this node. */
   readonly localDurableOffset: number
   readonly durability: 'fsync' | 'buffered'
   readonly isDamaged: boolean
@@ -931,6 +946,13 @@ export interface ProducePolicy {
   readonly isReplicated: boolean
   /** The id of the compression codec that batches must use. Absent if any is allowed. */
   readonly compression?: number
+}
+
+export interface ProposedIsr {
+  readonly handle: number
+  readonly leaderEpoch: number
+  readonly partitionEpoch: number
+  readonly isr: ReadonlyArray<NodeEpoch>
 }
 
 export interface RecoveryReport {
@@ -1002,6 +1024,16 @@ export interface RequestHead {
   readonly headers: ReadonlyArray<string>
 }
 
+export interface Role {
+  readonly leader: number
+  readonly leaderEpoch: number
+  readonly partitionEpoch: number
+  readonly replicas: ReadonlyArray<number>
+  readonly isr: ReadonlyArray<number>
+  readonly minInSyncReplicas: number
+  readonly uncleanEpoch: number
+}
+
 /** Cumulative counters since the store was opened. */
 export interface StoreCounters {
   /** Number of N-API calls into this store. */
@@ -1027,6 +1059,10 @@ export interface StoreCounters {
   readonly journalUsed: number
   /** Bytes read from files and copied out to JavaScript for sending. */
   readonly readCopiedSize: number
+  readonly isrShrinks: number
+  readonly isrExpands: number
+  /** Acknowledgements that currently wait for followers. */
+  readonly heldAcks: number
 }
 
 export interface Topic {
@@ -1061,4 +1097,6 @@ export interface TopicUsage {
   readonly segmentsCount: number
   /** Bytes appended since the store was opened. */
   readonly appendedSize: number
+  /** The most offsets by which a connected follower of a partition led here is behind the log end. */
+  readonly followerLagMax: number
 }

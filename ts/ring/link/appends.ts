@@ -1,10 +1,10 @@
 import { assert } from '../../model/assert.js';
 import { offset as offsetOf } from '../../model/offset.js';
-import type { Appended, AppendSubmitStatus, CopyInto, Failure } from '../../model/ports.js';
+import type { Acks, Appended, AppendSubmitStatus, CopyInto, Failure } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { claimError, type RingWriter } from '../writer.js';
 import type { LargeBatches } from './large-batches.js';
-import { appendedFlag, appendedWords, wordSize } from './layout.js';
+import { acksLeaderFlag, appendedFlag, appendedWords, wordSize } from './layout.js';
 import type { ReplySlot } from './read-reply.js';
 
 type Done = (result: Result<Appended, Failure>) => void;
@@ -37,23 +37,23 @@ export class Appends {
     this.#nextRequestId = nextRequestId;
   }
 
-  append(handle: number, batch: Uint8Array, done: Done): AppendSubmitStatus {
+  append(handle: number, batch: Uint8Array, done: Done, acks: Acks): AppendSubmitStatus {
     const { ring, copy, large } = this.#channels;
     if (large.isInFlight(handle)) return 'blocked';
     if (this.#waiting.size + this.#deliveredCount >= this.#countMax) return 'full';
     const claim = ring.claim(batch.length);
-    if (claim === claimError.tooLarge) return this.#appendLarge(handle, batch, done);
+    if (claim === claimError.tooLarge) return this.#appendLarge(handle, batch, done, acks);
     if (claim < 0) return claim === claimError.closed ? 'closed' : 'full';
     copy(ring.data, claim, batch);
-    ring.publish(claim, handle, 0, this.#expect(handle, done));
+    ring.publish(claim, handle, acks === 'leader' ? acksLeaderFlag : 0, this.#expect(handle, done));
     return 'accepted';
   }
 
   /** An oversize batch goes by message port, where it could overtake earlier batches, so it waits for those. */
-  #appendLarge(handle: number, batch: Uint8Array, done: Done): AppendSubmitStatus {
+  #appendLarge(handle: number, batch: Uint8Array, done: Done, acks: Acks): AppendSubmitStatus {
     const { large } = this.#channels;
     if ((this.#counts.get(handle) ?? 0) > 0 || !large.hasCapacity(batch.length)) return 'blocked';
-    large.send(handle, this.#expect(handle, done), batch);
+    large.send(handle, this.#expect(handle, done), batch, acks);
     return 'unordered';
   }
 

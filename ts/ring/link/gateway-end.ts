@@ -2,6 +2,7 @@ import { assert } from '../../model/assert.js';
 import type { Offset } from '../../model/offset.js';
 import { offset as offsetOf } from '../../model/offset.js';
 import type {
+  Acks,
   Appended,
   AppendSubmitStatus,
   CopyInto,
@@ -29,6 +30,8 @@ import type { HotMemory, Slice } from './hot-memory.js';
 import type { LargeBatches, LargeRead } from './large-batches.js';
 import {
   bytesMax,
+  descriptionFlag,
+  descriptionWords,
   linkLimits,
   linkRequestId,
   producersMax,
@@ -125,8 +128,8 @@ export class GatewayEnd implements ShardPort, Sleeper {
     large.batches.onRead((read) => this.#deliverLargeRead(read));
   }
 
-  append(handle: number, batch: Uint8Array, done: Done<Appended>): AppendSubmitStatus {
-    return this.#isClosed ? 'closed' : this.#appends.append(handle, batch, done);
+  append(handle: number, batch: Uint8Array, done: Done<Appended>, acks: Acks = 'all'): AppendSubmitStatus {
+    return this.#isClosed ? 'closed' : this.#appends.append(handle, batch, done, acks);
   }
 
   #nextRequestId(): number {
@@ -259,22 +262,7 @@ export class GatewayEnd implements ShardPort, Sleeper {
   }
 
   describe(handle: number, done: Done<PartitionDescription>): SubmitStatus {
-    const reply = (slot: ReplySlot, words: Float64Array) => {
-      // Avoid an object spread here. A fetch may describe thousands of partitions, and a spread would be a third of its
-      // total cost.
-      const word = (index: number) => words[slot.word + index] ?? 0;
-      done(
-        ok({
-          logStart: offsetOf(word(0)),
-          highWatermark: offsetOf(word(1)),
-          isHighWatermarkKnown: true,
-          logEnd: offsetOf(word(1)),
-          leaderEpoch: word(2),
-          size: word(3),
-          segmentsCount: word(4),
-        }),
-      );
-    };
+    const reply = (slot: ReplySlot, words: Float64Array) => done(ok(decodeDescription(slot, words)));
     return this.#request(requestKind.describe, handle, [], { done, reply, size: 0 });
   }
 
@@ -456,6 +444,25 @@ export class GatewayEnd implements ShardPort, Sleeper {
     this.#rings.requests.end();
     this.#wakeWaiting();
   }
+}
+
+function decodeDescription(slot: ReplySlot, words: Float64Array): PartitionDescription {
+  const word = (index: number) => words[slot.word + index] ?? 0;
+  const description = {
+    logStart: offsetOf(word(0)),
+    highWatermark: offsetOf(word(1)),
+    leaderEpoch: word(2),
+    size: word(3),
+    segmentsCount: word(4),
+    logEnd: offsetOf(word(5)),
+    isHighWatermarkKnown: (word(6) & descriptionFlag.highWatermarkKnown) !== 0,
+  };
+  if ((word(6) & descriptionFlag.replicated) === 0) return description;
+  const followers = [];
+  for (let at = descriptionWords; at < slot.size / wordSize; at += 2)
+    followers.push({ nodeId: word(at), end: offsetOf(word(at + 1)) });
+  // Avoid an object spread here. A fetch may describe thousands of partitions, and a spread would be a third of its total cost.
+  return Object.assign(description, { replication: { logEnd: description.logEnd, followers } });
 }
 
 function decodeProducers(words: Float64Array): readonly KnownProducer[] {

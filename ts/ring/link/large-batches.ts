@@ -1,3 +1,5 @@
+import type { Acks } from '../../model/ports.js';
+
 /** The part of a message channel that the link needs: Node's `MessagePort`, or two queues in a test. */
 export interface LinkPort<Out, In> {
   send(message: Out, transfer: readonly ArrayBuffer[]): void;
@@ -12,6 +14,7 @@ export interface LargeAppend {
   readonly handle: number;
   readonly requestId: number;
   readonly batch: Uint8Array;
+  readonly acks: Acks;
 }
 
 /** A read result sent by message port, because it is too large for the reply ring. */
@@ -55,12 +58,12 @@ export class LargeBatches {
   }
 
   /** Sends a copy of the batch, so the caller may reuse its memory. */
-  send(handle: number, requestId: number, batch: Uint8Array): void {
+  send(handle: number, requestId: number, batch: Uint8Array, acks: Acks = 'all'): void {
     const copy = new Uint8Array(batch);
     if (this.#sizes.size === 0) this.#setPaused(true);
     this.#sizes.set(handle, copy.length);
     this.#size += copy.length;
-    this.#port.send({ handle, requestId, batch: copy }, [copy.buffer]);
+    this.#port.send({ handle, requestId, batch: copy, acks }, [copy.buffer]);
   }
 
   completed(handle: number): void {

@@ -5,7 +5,7 @@
 //   slot      target     flags   request id                  payload
 //   request   handle     kind    sequence * 64 + gateway     words
 //   reply     handle     kind    the request's; 0 for tail   words, then bytes
-//   batch     handle     0       sequence * 64 + gateway     the batch; read by native code, which echoes the request id
+//   batch     handle     acks    sequence * 64 + gateway     the batch; read by native code, which echoes the request id
 // ```
 //
 // Words are 64-bit floats, which represent every offset exactly. A payload starts at a multiple of 32 bytes.
@@ -58,6 +58,18 @@ export const replyKind = {
 export const replyForms = { inReplyBuffer: 1, inFiles: 2 } as const;
 
 export const wordSize = 8;
+
+/** The slot flag of a batch that is acknowledged once the leader has stored it. See native/src/storage/append.rs. */
+export const acksLeaderFlag = 4;
+
+/**
+ * A description: log start offset, high watermark, leader epoch, size, segment count, log end, and flags. The node ID and end of
+ * each follower come after it.
+ */
+export const descriptionWords = 7;
+export const descriptionFlag = { highWatermarkKnown: 1, replicated: 2 } as const;
+/** Maximum followers in a description, so that it fits the space reserved for any reply. */
+export const describedFollowersMax = 10;
 
 /** Request id, base offset, next offset, timestamp, leader epoch, log start offset, flags. */
 export const appendedWords = 7;

@@ -92,7 +92,7 @@ impl WebSocketFixture {
         self.net.subscribe(client.number, CHANNEL);
         let handle = self.fixture.handles[0];
         let feed = Feed { channel: CHANNEL, topic: TOPIC, partition: 0, handle, next, credit, credit_min: 1000 };
-        self.fixture.fast_path.advances.watch(handle, 1);
+        self.fixture.store().set_watchers_count(handle, 1);
         assert!(self.fixture.delegate(feed));
     }
 }

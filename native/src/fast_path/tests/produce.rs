@@ -181,17 +181,14 @@ fn only_watched_partitions_wake_javascript_on_advance() {
     let mut fixture = Fixture::standard(7);
     let mut client = fixture.connect();
     let (first, second) = (fixture.handles[0], fixture.handles[1]);
-    fixture.fast_path.advances.watch(second, 1);
+    fixture.store().set_watchers_count(second, 1);
     client.send(&produce(1, -1, "t", &[(0, batch_of(1, 100))]));
     fixture.await_produce_response(&mut client);
-    assert!(!fixture.fast_path.has_js_events());
+    assert!(!fixture.fast_path.has_js_events() && fixture.store_events.is_empty());
+    assert_eq!(fixture.store().partition(first).map(|state| state.high_watermark().0), Some(1));
     client.send(&produce(2, -1, "t", &[(1, batch_of(1, 100))]));
     fixture.await_produce_response(&mut client);
-    assert!(fixture.fast_path.has_js_events());
-    let mut advances = fixture.fast_path.advances.take(10);
-    advances.sort_unstable();
-    assert_eq!(advances, [(first, 1), (second, 1)]);
-    assert!(!fixture.fast_path.has_js_events() && fixture.fast_path.advances.take(10).is_empty());
+    assert!(matches!(fixture.store_events[..], [crate::storage::Event::HighWatermark { partition }] if partition == second));
 }
 
 #[test]

@@ -101,8 +101,8 @@ fn request_spanning_both_threads_is_stored_on_both() {
     assert_eq!(pair.contents(3), (100..120).collect::<Vec<_>>());
     assert_eq!(pair.0[0].fast_path.counters.requests, 20);
     assert!(pair.0.iter().all(|fixture| fixture.js_frames.is_empty() && fixture.fast_path.request_memory_size() == 0));
-    // The owning shard's JavaScript learns the new end offsets, whichever thread wrote the batches.
-    assert_eq!(pair.0[1].fast_path.advances.take(10), [(pair.0[1].handles[1], 20)]);
+    let handle = pair.0[1].handles[1];
+    assert_eq!(pair.0[1].store().partition(handle).map(|state| state.high_watermark().0), Some(20));
     // A fetch from another thread's partition takes the slow path.
     client.send(&fetch(2, DEFAULT_FETCH, "t", &[(3, 0)]));
     pair.run_until(|pair| pair.0[0].js_frames.len() == 1);

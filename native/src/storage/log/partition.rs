@@ -189,6 +189,8 @@ pub struct Partition {
     pub is_write_due: bool,
     /// A read or search is parked until a segment write or a partition operation finishes, so the next write is awaited.
     pub has_parked_requests: bool,
+    /// Number of readers outside the fast path that wait for the high watermark.
+    pub watchers_count: u32,
     pub hot: VecDeque<HotBatch>,
     /// When `hot` grows beyond this length, it is worth scanning for stale entries stuck after those of other rings.
     hot_count_max: usize,
@@ -252,6 +254,7 @@ impl Partition {
             is_write_queued: false,
             is_write_due: false,
             has_parked_requests: false,
+            watchers_count: 0,
             hot: VecDeque::new(),
             hot_count_max: HOT_COUNT_MIN,
             waiting: VecDeque::new(),

@@ -100,6 +100,10 @@ impl Store {
         for mut partition in partitions {
             // Recovery reports these times relative to the start of this run.
             partition.segments.iter_mut().for_each(|segment| segment.created_ms += now.monotonic_ms as i64);
+            if config.needs_roles {
+                // Recovery also reads settings that were never committed. Nothing expires until `configure` confirms them.
+                (partition.config.retention_ms, partition.config.retention_size) = (None, None);
+            }
             roles::initialize(&store.env, &mut partition);
             store.partitions.add(partition, now.monotonic_ms);
         }
@@ -241,6 +245,18 @@ impl Store {
     /// Fails if the partition does not exist.
     pub fn configure(&mut self, partition: u32, config: LogConfig) -> Result<(), StoreError> {
         self.partitions.configure(partition, config)
+    }
+
+    /// Sets the number of readers outside the fast path that need `Event::HighWatermark` for this partition.
+    pub fn set_watchers_count(&mut self, partition: u32, count: u32) {
+        if let Some(state) = self.partitions.get_mut(partition) {
+            state.watchers_count = count;
+        }
+    }
+
+    #[must_use]
+    pub fn watchers_count(&self, partition: u32) -> u32 {
+        self.partitions.get(partition).map_or(0, |state| state.watchers_count)
     }
 
     /// The batches from `from` on that are committed and still in ring memory. It never reads a file and produces no event.

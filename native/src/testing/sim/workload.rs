@@ -502,6 +502,7 @@ impl Workload {
                 | Event::FileRegion { .. }
                 | Event::HighWatermark { .. }
                 | Event::LeadershipEnded { .. }
+                | Event::IsrProposed
                 | Event::Recalled { .. }
                 | Event::TimestampFound { .. }
                 | Event::Offline { .. } => {}

@@ -15,7 +15,7 @@ const { allocateRing, ringBytes } = await import(new URL('ring/memory.js', dist)
 const clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
 const directory = DataDirectory.open({ data, shards: 1, journalSize: 1 << 20, batchSizeMax: 1 << 16, clock });
 if (!directory.ok) throw new Error(directory.error.message);
-const store = loadAddon().openStore(directory.value.id, 0, 0, 0);
+const store = loadAddon().openStore(directory.value.id, 0, 0, 0, false);
 if (!('attachRing' in store)) throw new Error(store.message);
 (() => store.attachRing(ringBytes(allocateRing(initialiseRing, { capacity: 1 << 16 }))))();
 for (let round = 0; round < 10; round++) {

@@ -1,0 +1,45 @@
+//! Roles and ISR proposals as JavaScript sees them. ts/model/replication.ts describes their fields.
+
+use crate::storage::replica::{IsrProposal, RoleAssignment};
+use napi_derive::napi;
+
+#[napi(object, js_name = "Role")]
+pub struct BindingRole {
+    pub leader: i32,
+    pub leader_epoch: i32,
+    pub partition_epoch: i32,
+    pub replicas: Vec<i32>,
+    pub isr: Vec<i32>,
+    pub min_in_sync_replicas: u32,
+    pub unclean_epoch: i32,
+}
+
+/// One run of a node.
+#[napi(object, js_name = "NodeEpoch")]
+pub struct BindingNodeEpoch {
+    pub node_id: i32,
+    pub broker_epoch: f64,
+}
+
+#[napi(object, js_name = "ProposedIsr")]
+pub struct BindingIsrProposal {
+    pub handle: u32,
+    pub leader_epoch: i32,
+    pub partition_epoch: i32,
+    pub isr: Vec<BindingNodeEpoch>,
+}
+
+impl From<BindingRole> for RoleAssignment {
+    fn from(role: BindingRole) -> Self {
+        let BindingRole { leader, leader_epoch, partition_epoch, replicas, isr, min_in_sync_replicas, unclean_epoch } = role;
+        let min_in_sync_replicas = min_in_sync_replicas as usize;
+        Self { leader, leader_epoch, partition_epoch, replicas, isr, min_in_sync_replicas, unclean_epoch }
+    }
+}
+
+impl From<IsrProposal> for BindingIsrProposal {
+    fn from(IsrProposal { partition, leader_epoch, partition_epoch, isr }: IsrProposal) -> Self {
+        let isr = isr.into_iter().map(|(node_id, broker_epoch)| BindingNodeEpoch { node_id, broker_epoch: broker_epoch as f64 });
+        Self { handle: partition, leader_epoch, partition_epoch, isr: isr.collect() }
+    }
+}

@@ -1,0 +1,85 @@
+import type { PartitionName } from '../model/assignment.js';
+import type { IsrProposal, PartitionRole, ReplicaLogEnd, RoleUpdate } from '../model/replication.js';
+import type { LogStore } from '../native/log.js';
+import { keyOf, type Partition } from './partition.js';
+
+export interface RolesPorts {
+  readonly store: Pick<LogStore, 'setRole' | 'setActiveNodes' | 'takeIsrProposals' | 'partition' | 'extent'>;
+  readonly partitions: ReadonlyMap<number, Partition>;
+  /** Called when the store refuses to lead a partition. The partition then has no role until its next leader epoch. */
+  readonly onRoleRejected: (name: PartitionName, reason: string) => void;
+}
+
+/**
+ * Passes the controller's roles to the store, which applies the rules (native/src/storage/replica), and the store's ISR
+ * proposals back. Roles do not wait for disk work, so one may arrive before its partition exists.
+ */
+export class Roles {
+  readonly #ports: RolesPorts;
+  /** The latest role of each partition. It is kept after it was applied, because a creation can fail and be repeated. */
+  readonly #roles = new Map<string, PartitionRole>();
+  readonly #byName = new Map<string, Partition>();
+  #nodeId = -1;
+
+  constructor(ports: RolesPorts) {
+    this.#ports = ports;
+  }
+
+  apply({ nodeId, nodes, roles }: RoleUpdate): void {
+    this.#nodeId = nodeId;
+    // The nodes go first, so that a follower that was just fenced is not proposed again when its removal is applied.
+    this.#ports.store.setActiveNodes(nodes.filter(({ state }) => state === 'active'));
+    for (const role of roles) {
+      this.#roles.set(keyOf(role), role);
+      const partition = this.#byName.get(keyOf(role));
+      if (partition !== undefined) this.#assign(partition, role);
+    }
+  }
+
+  /** Called when the store has a new partition. */
+  added(partition: Partition): void {
+    const key = keyOf(partition.name);
+    this.#byName.set(key, partition);
+    const role = this.#roles.get(key);
+    if (role !== undefined) this.#assign(partition, role);
+  }
+
+  /** Called when a partition could not be created. */
+  dropped(name: PartitionName): void {
+    this.#byName.delete(keyOf(name));
+  }
+
+  /** Called when a partition is deleted, whether or not it was ever created here. */
+  deleted(name: PartitionName): void {
+    this.dropped(name);
+    this.#roles.delete(keyOf(name));
+  }
+
+  #assign(partition: Partition, role: PartitionRole): void {
+    const { store, onRoleRejected } = this.#ports;
+    const failure = store.setRole(partition.handle, this.#nodeId, role);
+    if (failure !== undefined) onRoleRejected(partition.name, failure.message);
+    partition.isLeader = failure === undefined && role.leader === this.#nodeId;
+    partition.leaderEpoch = role.leaderEpoch;
+    if (partition.isLeader) partition.logStart = store.extent(partition.handle)?.logStart ?? 0;
+    // The gateways learn of it from the view change that follows.
+    else partition.clearWatchers();
+    partition.changed();
+  }
+
+  takeIsrProposals(): readonly IsrProposal[] {
+    return this.#ports.store.takeIsrProposals().flatMap(({ handle, ...proposal }) => {
+      const partition = this.#ports.partitions.get(handle);
+      return partition === undefined ? [] : [{ ...partition.name, ...proposal }];
+    });
+  }
+
+  /** The ends of these replicas. One that is missing or damaged is reported as empty, so that any other is preferred. */
+  logEnds(names: readonly PartitionName[]): readonly ReplicaLogEnd[] {
+    return names.map(({ topicId, partition }) => {
+      const handle = this.#byName.get(keyOf({ topicId, partition }))?.handle;
+      const state = handle === undefined ? undefined : this.#ports.store.partition(handle);
+      return { topicId, partition, leaderEpoch: state?.lastBatchEpoch ?? -1, end: state?.end ?? 0 };
+    });
+  }
+}
