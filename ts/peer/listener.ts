@@ -1,4 +1,4 @@
-import { createServer, type Server, type Socket } from 'node:net';
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { type Address, formatAddress } from '../model/quantities.js';
 import { failed, ok, type Result } from '../model/result.js';
 import { readHandshake } from './handshake.js';
@@ -28,12 +28,12 @@ export class PeerListener {
     this.#server.on('connection', (socket) => this.#onConnection(socket));
   }
 
-  /** Returns an error message on failure. */
-  listen(address: Address): Promise<Result<void, string>> {
+  /** Returns the bound port, or an error message. */
+  listen(address: Address): Promise<Result<number, string>> {
     return new Promise((resolve) => {
       // Later errors are failures to accept one connection, which the other node repeats.
       this.#server.on('error', ({ message }) => resolve(failed(`cannot listen on ${formatAddress(address)}: ${message}`)));
-      this.#server.listen({ ...address, exclusive: true }, () => resolve(ok(undefined)));
+      this.#server.listen({ ...address, exclusive: true }, () => resolve(ok((this.#server.address() as AddressInfo).port)));
     });
   }
 
