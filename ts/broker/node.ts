@@ -203,7 +203,7 @@ export class Node {
         if (rejection === undefined) this.#controlPlane.onDiskSpaceAvailable();
       },
     });
-    const groupLags = new GroupLags((topic) => this.#controlPlane.image.byName.get(topic)?.topicId);
+    const groupLags = new GroupLags(config['node-id'], (topic) => this.#controlPlane.image.byName.get(topic));
     const broadcast = (health: NodeHealth) => {
       for (const thread of this.#threads) thread.setHealth(health);
     };

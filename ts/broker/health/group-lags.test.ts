@@ -8,12 +8,18 @@ const ids = new Map([
   ['bills', bills],
 ]);
 
+/** Node 1 is in sync for all partitions but the last. */
+function topicOf(name: string) {
+  const topicId = ids.get(name);
+  return topicId && { topicId, partitions: [{ isr: [1] }, { isr: [2, 1] }, { isr: [2] }] };
+}
+
 const committed = (group: string, topic: string, ...offsets: readonly number[]) => {
   return { group, topic, topicId: ids.get(topic), isIdle: false, offsets: Float64Array.from(offsets) };
 };
 
 test('computes lag from the commits of one thread and the end offsets that other threads report', () => {
-  const lags = new GroupLags((topic) => ids.get(topic));
+  const lags = new GroupLags(1, topicOf);
   const commits = [
     committed('late', 'orders', 0, 10, 1, 3),
     committed('ahead', 'orders', 0, 101),
@@ -31,12 +37,13 @@ test('computes lag from the commits of one thread and the end offsets that other
 });
 
 test('omits a series if this node does not know the end of one of its partitions, or the offsets belong to a deleted topic', () => {
-  const lags = new GroupLags((topic) => ids.get(topic));
+  const lags = new GroupLags(1, topicOf);
   const commits = [
     committed('partly-elsewhere', 'orders', 0, 10, 1, 3),
+    committed('out-of-sync', 'orders', 0, 10, 2, 3),
     committed('here', 'orders', 0, 10),
     { ...committed('outdated', 'orders', 0, 10), topicId: bills },
   ];
-  const ends = [{ topicId: orders, ends: [0, 100] }];
+  const ends = [{ topicId: orders, ends: [0, 100, 2, 4] }];
   expect(lags.compute([{ commits, ends }]).lags).toEqual([{ group: 'here', topic: 'orders', lag: 90 }]);
 });

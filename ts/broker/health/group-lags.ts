@@ -7,7 +7,7 @@ import type { TopicEnds } from '../../shard/topic-ends.js';
 export interface GroupLagInput {
   /** Committed offsets of the groups that it coordinates. */
   readonly commits: readonly GroupCommits[];
-  /** End offsets of its in-sync replicas, for topics with committed offsets. */
+  /** End offsets of its replicas, for topics with committed offsets. */
   readonly ends: readonly TopicEnds[];
 }
 
@@ -22,17 +22,25 @@ export interface GroupLagReport {
   readonly committed: readonly TopicId[];
 }
 
+/** A topic's current metadata. */
+interface LagTopic {
+  readonly topicId: TopicId;
+  readonly partitions: readonly { readonly isr: readonly number[] }[];
+}
+
 /**
  * Computes consumer group lag by joining committed offsets with partition end offsets, which different threads report
  * independently. A group is reported by the node that coordinates it, and only for topics of which that node has an in-sync
  * replica of every committed partition.
  */
 export class GroupLags {
-  readonly #idOf: (topic: string) => TopicId | undefined;
+  readonly #nodeId: number;
+  readonly #topicOf: (name: string) => LagTopic | undefined;
   readonly #series = new SeriesSelector(groupCommitsMax);
 
-  constructor(idOf: (topic: string) => TopicId | undefined) {
-    this.#idOf = idOf;
+  constructor(nodeId: number, topicOf: (name: string) => LagTopic | undefined) {
+    this.#nodeId = nodeId;
+    this.#topicOf = topicOf;
   }
 
   compute(usages: readonly GroupLagInput[]): GroupLagReport {
@@ -42,11 +50,13 @@ export class GroupLags {
     for (const { group, topic, topicId: committedFor, offsets } of this.#series.choose(
       usages.flatMap(({ commits }) => commits),
     )) {
-      const topicId = this.#idOf(topic);
+      const { topicId, partitions = [] } = this.#topicOf(topic) ?? {};
       if (topicId === undefined || (committedFor ?? topicId) !== topicId) continue;
       committed.add(topicId);
       // The end offsets of a new topic are missing until the threads have been asked for them.
-      const lag = lagOf(offsets, ends.get(topicId));
+      const known = ends.get(topicId);
+      const isInSync = (partition: number) => partitions[partition]?.isr.includes(this.#nodeId) === true;
+      const lag = lagOf(offsets, (partition) => (isInSync(partition) ? known?.get(partition) : undefined));
       if (lag !== undefined) lags.push({ group, topic, lag });
     }
     return { lags, committed: [...committed] };
@@ -64,10 +74,10 @@ function endsIn(usages: readonly GroupLagInput[]): ReadonlyMap<TopicId, Readonly
 }
 
 /** Returns `undefined` if an end offset is unknown, because a sum over only some partitions would hide lag. */
-function lagOf(offsets: Float64Array, ends: ReadonlyMap<number, number> | undefined): number | undefined {
+function lagOf(offsets: Float64Array, endOf: (partition: number) => number | undefined): number | undefined {
   let lag = 0;
   for (let at = 0; at < offsets.length; at += 2) {
-    const end = ends?.get(offsets[at] ?? 0);
+    const end = endOf(offsets[at] ?? 0);
     if (end === undefined) return undefined;
     // The offset may have been committed after the end offset was sampled.
     lag += Math.max(0, end - (offsets[at + 1] ?? 0));

@@ -12,7 +12,7 @@ function createMonitor(threadsCount: number) {
   const ports = {
     log,
     threadsCount,
-    groupLags: new GroupLags(() => undefined),
+    groupLags: new GroupLags(1, () => undefined),
     broadcast: (one: NodeHealth) => void broadcasts.push(one),
   };
   return { monitor: new HealthMonitor(ports, 'info'), broadcasts };

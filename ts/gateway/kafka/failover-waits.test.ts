@@ -56,7 +56,7 @@ test('holds a response while the controller is unknown, until the view that name
 
 test('holds only the responses about a dead leader, until that partition has a new one', () => {
   const { nodesWith, change, request } = harness();
-  change({ nodes: nodesWith(2) });
+  change({ deadNodes: [2] });
   const route = { leader: 2 };
   const [affected, unaffected] = [request(route), request({ leader: 3 })];
   expect([affected.count, unaffected.count]).toEqual([0, 1]);
