@@ -1,0 +1,21 @@
+import { afterAll, expect, test } from 'vitest';
+import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { killAll } from '../../support/node-process.mjs';
+import { ProxiedLoad, poll, startCluster } from './proxied-load.js';
+
+removeDirectoriesAfterwards();
+afterAll(killAll);
+
+test('clients of the other nodes see no gap, repeat or error when a leader freezes and later continues', async () => {
+  const cluster = await startCluster();
+  const load = await ProxiedLoad.start(cluster, 'load');
+  await load.untilProgress();
+  expect((await load.describe()).map(({ leaderId }) => leaderId)).toContain(3);
+  process.kill(cluster.node(3).pid, 'SIGSTOP');
+  await load.untilProgress();
+  process.kill(cluster.node(3).pid, 'SIGCONT');
+  await poll(async () => (await load.describe()).every(({ inSyncReplicas }) => inSyncReplicas.length === 3)).toBe(true);
+  await load.clients[0]?.admin.electLeaders();
+  await load.untilProgress();
+  await load.stopAndCheck();
+}, 120_000);

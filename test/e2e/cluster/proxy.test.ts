@@ -1,0 +1,72 @@
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { connect, text } from '../../../ts/sdk/node/index.js';
+import type { ProcessCluster } from '../../support/cluster-process.mjs';
+import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { killAll } from '../../support/node-process.mjs';
+import { ProxiedLoad, partitions, poll, startCluster } from './proxied-load.js';
+
+removeDirectoriesAfterwards();
+afterAll(killAll);
+
+let cluster: ProcessCluster;
+beforeAll(async () => {
+  cluster = await startCluster();
+});
+
+const api = (nodeId: number, path: string) => `http://${cluster.addressesOf(nodeId).gateway}/api/v1/topics${path}`;
+
+async function post(url: string, body: object): Promise<unknown> {
+  return (
+    await fetch(url, { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) })
+  ).json();
+}
+
+test.each([1, 3])('every node writes, reads and describes every partition over REST, with %i replicas', async (replicas) => {
+  const name = `rest-${replicas}`;
+  await post(api(1, ''), { name, partitions: partitions.length, replicationFactor: replicas });
+  for (const [offset, nodeId] of cluster.nodeIds.entries()) {
+    const records = partitions.map((partition) => ({ partition, value: `from ${nodeId}` }));
+    const results = partitions.map((partition) => ({ partition, offset }));
+    expect(await post(api(nodeId, `/${name}/records`), { records })).toMatchObject({ results });
+  }
+  for (const nodeId of cluster.nodeIds) {
+    const get = async (path: string) => (await fetch(api(nodeId, `/${name}${path}`))).json();
+    const records = cluster.nodeIds.map((from) => ({ value: { text: `from ${from}` } }));
+    for (const partition of partitions) expect(await get(`/partitions/${partition}/records`)).toMatchObject({ records });
+    expect(await get('')).toMatchObject({ partitions: partitions.map((partition) => ({ partition, highWatermark: 3 })) });
+  }
+});
+
+test('a resume token from one node continues on the next, also with batches larger than a read', async () => {
+  const clients = await Promise.all(cluster.gateways.map((gateway) => connect(gateway)));
+  await clients[0]?.admin.createTopic('resumed', { configs: { 'max.message.bytes': '4000000' } });
+  const [values, received] = [['a', 'b'.repeat(3 << 20), 'c'.repeat(3 << 20), 'd'.repeat(3 << 20)], [] as unknown[]];
+  let resume = {};
+  for (const [index, value] of values.entries()) {
+    const client = clients[index % clients.length] ?? expect.unreachable();
+    await client.producer().send({ topic: 'resumed', partition: 0, value });
+    const consumer = client.consumer({ topics: ['resumed'], from: 'beginning', valueDeserializer: text.deserialize, ...resume });
+    received.push((await consumer[Symbol.asyncIterator]().next()).value?.value);
+    resume = { resumeToken: consumer.resumeToken() };
+    await consumer.close();
+  }
+  expect(received.map((value, index) => value === values[index])).toEqual(values.map(() => true));
+  await Promise.all(clients.map((client) => client.close()));
+});
+
+test('clients of the other nodes see no gap, repeat or error when a leader is killed, returns and is stopped', async () => {
+  const load = await ProxiedLoad.start(cluster, 'load');
+  const leaders = async () => (await load.describe()).map(({ leaderId }) => leaderId);
+  await load.untilProgress();
+  expect(await leaders()).toContain(3);
+  await cluster.node(3).kill('SIGKILL');
+  await load.untilProgress();
+  await cluster.start(3);
+  await poll(async () => (await load.describe()).every(({ inSyncReplicas }) => inSyncReplicas.length === 3)).toBe(true);
+  await load.clients[0]?.admin.electLeaders();
+  await load.untilProgress();
+  expect(await leaders()).toContain(3);
+  expect(await cluster.node(3).kill('SIGTERM')).toBe(0);
+  await load.untilProgress();
+  await load.stopAndCheck();
+});
