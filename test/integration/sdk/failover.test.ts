@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { type Client, text } from '../../../ts/sdk/node/index.js';
 import { ModelNodes } from './model-nodes.js';
+import { wireError } from './model-session.js';
 
 // A client with the addresses of three nodes. All times are simulated.
 
@@ -59,12 +60,25 @@ describe('choosing a node', () => {
     model.server.administer = () => {
       model.server.administer = administer;
       nodes[0].sayGoodbye(5000);
-      return { error: { code: 6, retry: 2 } };
+      return { error: wireError('shutting-down') };
     };
     const created = client.admin.createTopic('new');
     await model.run(50);
     expect([client.nodeId, model.losses]).toEqual([2, ['the node is shutting down']]);
     expect(await created).toMatchObject({ name: 'new' });
+  });
+
+  test('repeats an offset lookup that a node cut short because it is shutting down', async () => {
+    const { model, client, nodes } = await connected();
+    const administer = model.server.administer.bind(model.server);
+    model.server.administer = () => {
+      model.server.administer = administer;
+      nodes[0].sayGoodbye(5000);
+      return { listOffsets: { offsets: [{ error: wireError('leader-not-available') }] } };
+    };
+    const offsets = client.admin.listOffsets('t', 'end');
+    await model.run(50);
+    expect(await offsets).toMatchObject([{ offset: 0, error: undefined }]);
   });
 
   test('a new client passes over a frozen node and an isolated node', async () => {

@@ -27,7 +27,7 @@ import {
   topicDetailsOf,
   topicOf,
 } from './descriptions.js';
-import { fromWireError, MillraceError } from './errors.js';
+import { connectionLost, fromWireError, MillraceError } from './errors.js';
 
 export interface ListedOffset {
   readonly partition: number;
@@ -210,7 +210,14 @@ export class Admin {
     checkTopicName('listOffsets', topic);
     checkArgument('listOffsets', 'partitions', partitions, partitionNumbers);
     const body = { listOffsets: { topic, partitions, at: startAt(from) } };
-    const { offsets } = await this.#queryTopic(topic, (ms) => this.#context.connection.call(body, 'listOffsets', ms));
+    const { connection } = this.#context;
+    const { offsets } = await this.#queryTopic(topic, async (ms) => {
+      const reply = await connection.call(body, 'listOffsets', ms);
+      // A node that is shutting down does not wait for leaders. The next one will.
+      if (connection.welcome === undefined && reply.offsets.some(({ error }) => error))
+        throw connectionLost(connection.lastFailure);
+      return reply;
+    });
     return offsets.map(({ partition, offset, timestampMs, error }) => ({
       partition,
       offset,
