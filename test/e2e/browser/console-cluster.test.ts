@@ -55,7 +55,7 @@ test("shows a topic's replicas, points to the other nodes when its own dies, and
     .click();
   await connected(page).waitFor();
   await expect.poll(() => health.textContent(), patience).toBe('2 partitions rejecting writes');
-  expect(await column(nodes, 'State')).toEqual([expect.stringMatching(/^Down/), 'Active', 'Active']);
+  expect(await column(nodes, 'State')).toEqual([expect.stringMatching(/^Fenced/), 'Active', 'Active']);
   const unhealthy = page.getByRole('table', { name: 'Unhealthy partitions' });
   expect(await column(unhealthy, 'Health')).toEqual(['Below minimum ISR', 'Below minimum ISR']);
   expect(problems).toEqual([]);

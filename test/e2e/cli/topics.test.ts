@@ -74,7 +74,7 @@ test('--tsv prints tab-separated rows without a header, with sizes in bytes', as
     expect.any(String),
     '0',
     expect.stringMatching(/^\d+$/),
-    ...['active', expect.stringMatching(/^[0-]$/), '2', '2', '', ''],
+    ...['active', '0', '2', '2', '', ''],
   ]);
   expect(await cli.run(['topic', 'list', '--tsv', '--json'])).toMatchObject({ status: 2, stdout: '' });
   await cli.out(['topic', 'delete', 'plain']);

@@ -17,7 +17,7 @@ interface StatusProps {
 const nodeStates: Readonly<Record<NodeState, readonly [text: string, kind: string]>> = {
   active: ['Active', 'connected'],
   stopping: ['Stopping', 'warning'],
-  fenced: ['Down', 'bad'],
+  fenced: ['Fenced', 'bad'],
 };
 
 export function ClusterView() {
@@ -129,7 +129,7 @@ function NodeRow({ status, node, hasRacks }: StatusProps & { readonly node: Node
       </th>
       <td>
         <span class={`state ${kind}`}>{text}</span>
-        {node.state === 'fenced' && member?.silentMs !== undefined && <small> silent for {duration(member.silentMs)}</small>}
+        {node.state === 'fenced' && member?.silentMs !== undefined && <small> (silent for {duration(member.silentMs)})</small>}
       </td>
       <td>{node.nodeId === status.controllerId ? 'Controller' : role}</td>
       <td class="number">{count(member?.lag ?? Number.NaN)}</td>
