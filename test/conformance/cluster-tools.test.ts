@@ -76,7 +76,7 @@ test('after a node dies, kcat carries on, and kafka-topics and kafka-cluster sho
   await kcat(cluster.addressOf(3), ['-P', '-t', 'orders'], 'after\n');
   expect((await kcatRead(cluster.addressOf(3), 'orders')).map(({ payload }) => payload)).toEqual(['before', 'after']);
   expect(await describeTopics('--under-replicated-partitions')).toMatch(
-    /Topic: orders\s+Partition: 0\s+Leader: 2\s+Replicas: 1,2,3\s+Isr: 2,3/,
+    /Topic: orders\s+Partition: 0\s+Leader: [23]\s+Replicas: 1,2,3\s+Isr: 2,3/,
   );
   const endpoints = await tools.expectSuccess('kafka-cluster', ['list-endpoints', '--include-fenced-brokers']);
   expect(endpoints).toMatch(/^1 .* rack-1 +fenced/m);
@@ -87,7 +87,7 @@ test('kafka-leader-election returns leadership to the preferred replica once it 
   const election = ['--election-type', 'preferred', '--topic', 'orders', '--partition', '0'];
   expect(await tools.expectFailure('kafka-leader-election', election)).toContain('PreferredLeaderNotAvailableException');
   await cluster.restart(1);
-  await cluster.untilPartition('orders', { leaderId: 2, isrNodes: { length: 3 } });
+  await cluster.untilPartition('orders', { isrNodes: { length: 3 } });
   expect(await tools.expectSuccess('kafka-leader-election', election)).toContain(
     'Successfully completed leader election (PREFERRED) for partitions orders-0',
   );

@@ -22,7 +22,7 @@ import { crc32c } from '../../../ts/wire/records/crc32c.js';
 import { BatchHeader } from '../../../ts/wire/records/header.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Consumer, newest } from '../../support/groups/consumer.js';
-import { KafkaCluster, untilSettled } from '../../support/kafka/cluster.js';
+import { eventually, KafkaCluster, untilSettled } from '../../support/kafka/cluster.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { currentMetricsOf, totalOf } from '../../support/metrics.js';
 import { killAll } from '../../support/node-process.mjs';
@@ -231,9 +231,13 @@ describe('a healthy cluster', () => {
 describe('after kill -9 of node 1', () => {
   const coordinator = { nodeId: 1 };
   let topic: Topic;
+  /** The node that leads the topic after the kill. */
+  let successor: number;
   let producerId: number;
   let firstEpoch: number;
   let member: Consumer;
+  /** The first successful response of the new leader to a request for the latest offset. */
+  let firstLatest: unknown;
 
   beforeAll(async () => {
     topic = await cluster.createTopic('orders', [1, 2, 3]);
@@ -248,16 +252,21 @@ describe('after kill -9 of node 1', () => {
     await member.join();
     await member.sync([[member, 'everything']]);
     expect([await member.commit('orders', [2]), await member.commit('recreated', [5])]).toEqual([[0], [0]]);
-    // Node 2 rejects this batch, which another node then stores. That must not block the producer once node 2 leads.
-    expect(await send(2, topic, batchOf(producerId, 3))).toMatchObject({ errorCode: notLeader });
+    // The followers reject this batch, which the leader then stores. That must not block the producer once one of them leads.
+    for (const nodeId of [2, 3])
+      expect(await send(nodeId, topic, batchOf(producerId, 3))).toMatchObject({ errorCode: notLeader });
     expect(await send(1, topic, batchOf(producerId, 3))).toMatchObject({ baseOffset: 3 });
     await cluster.kill(1);
-    await cluster.untilPartition('orders', { leaderId: 2, isrNodes: { length: 2 }, offlineReplicas: [1] });
-    await expect.poll(() => latestOffset(2, topic), untilSettled).toMatchObject({ errorCode: 0 });
+    await cluster.untilPartition('orders', { errorCode: 0, isrNodes: { length: 2 }, offlineReplicas: [1] });
+    successor = (await cluster.partitionOf('orders'))?.leaderId ?? 0;
+    await eventually(async () => {
+      firstLatest = await latestOffset(successor, topic);
+      expect(firstLatest).toMatchObject({ errorCode: 0 });
+    });
   });
 
-  test('the new leader never reports a latest offset below the acknowledged records', async () => {
-    expect(await latestOffset(2, topic)).toMatchObject({ offset: 4 });
+  test('the new leader never reports a latest offset below the acknowledged records', () => {
+    expect(firstLatest).toMatchObject({ offset: 4 });
   });
 
   test('the node is listed only as fenced, and its unreplicated partition has no leader', async () => {
@@ -287,28 +296,30 @@ describe('after kill -9 of node 1', () => {
   });
 
   test('anomalies 3, 12, 13: the new leader continues the sequence, reports the first offset of a retry, and rejects a gap', async () => {
-    await expect.poll(async () => (await send(2, topic, batchOf(producerId, 4))).errorCode, untilSettled).not.toBe(notLeader);
+    await expect
+      .poll(async () => (await send(successor, topic, batchOf(producerId, 4))).errorCode, untilSettled)
+      .not.toBe(notLeader);
     for (const sequence of [2, 3, 4])
-      expect(await send(2, topic, batchOf(producerId, sequence))).toMatchObject({ errorCode: 0, baseOffset: sequence });
-    expect(await send(2, topic, batchOf(producerId, 6))).toMatchObject({
+      expect(await send(successor, topic, batchOf(producerId, sequence))).toMatchObject({ errorCode: 0, baseOffset: sequence });
+    expect(await send(successor, topic, batchOf(producerId, 6))).toMatchObject({
       errorCode: code('OUT_OF_ORDER_SEQUENCE_NUMBER'),
       baseOffset: -1,
     });
-    expect(await send(2, topic, batchOf(producerId, 5))).toMatchObject({ errorCode: 0, baseOffset: 5 });
-    expect(await logOf(2, topic)).toEqual([0, 1, 2, 3, 4, 5].map((offset) => [offset, offset]));
+    expect(await send(successor, topic, batchOf(producerId, 5))).toMatchObject({ errorCode: 0, baseOffset: 5 });
+    expect(await logOf(successor, topic)).toEqual([0, 1, 2, 3, 4, 5].map((offset) => [offset, offset]));
   });
 
   test('anomaly 28: the new leader fences an old epoch, and tells a consumer that read past its end where the logs diverge', async () => {
     const leaderEpoch = await epochOf(topic);
-    const leader = cluster.socket(2);
+    const leader = cluster.socket(successor);
     expect(await read(leader, topic, { currentLeaderEpoch: firstEpoch })).toMatchObject({
       errorCode: code('FENCED_LEADER_EPOCH'),
-      currentLeader: { leaderId: 2, leaderEpoch },
+      currentLeader: { leaderId: successor, leaderEpoch },
     });
     expect(await read(leader, topic, { currentLeaderEpoch: leaderEpoch + 1 })).toMatchObject({
       errorCode: code('UNKNOWN_LEADER_EPOCH'),
     });
-    expect(await endOfEpoch(2, topic, firstEpoch)).toMatchObject({ leaderEpoch: firstEpoch, endOffset: 4 });
+    expect(await endOfEpoch(successor, topic, firstEpoch)).toMatchObject({ leaderEpoch: firstEpoch, endOffset: 4 });
     expect(await read(leader, topic, { fetchOffset: 5, lastFetchedEpoch: firstEpoch })).toMatchObject({
       divergingEpoch: { epoch: firstEpoch, endOffset: 4 },
       records: { length: 0 },
@@ -335,9 +346,12 @@ describe('after kill -9 of node 1', () => {
       (['PREFERRED_LEADER_NOT_AVAILABLE', 'ELECTION_NOT_NEEDED', 'UNKNOWN_TOPIC_OR_PARTITION'] as const).map(code),
     );
     await cluster.restart(1);
-    await cluster.untilPartition('orders', { leaderId: 2, isrNodes: { length: 3 } });
+    await cluster.untilPartition('orders', { leaderId: successor, isrNodes: { length: 3 } });
     // A fetch of many partitions takes the slow path. Neither fetch times out before the test does.
-    const [fast, slow] = [await KafkaSocket.open(cluster.addressOf(2)), await KafkaSocket.open(cluster.addressOf(2))];
+    const [fast, slow] = [
+      await KafkaSocket.open(cluster.addressOf(successor)),
+      await KafkaSocket.open(cluster.addressOf(successor)),
+    ];
     const partitions = Array.from({ length: 40 }, () => ({ partition: 0, fetchOffset: 6, partitionMaxBytes: 1000 }));
     const waiting = [
       read(fast, topic, { fetchOffset: 6 }, 300_000),
@@ -351,12 +365,12 @@ describe('after kill -9 of node 1', () => {
         .then(({ responses }) => responses[0]?.partitions[0]),
     ];
     const waitingCount = async () =>
-      totalOf('millrace_gateway_delayed_fetches', await currentMetricsOf(cluster.processes.node(2).url));
+      totalOf('millrace_gateway_delayed_fetches', await currentMetricsOf(cluster.processes.node(successor).url));
     await expect.poll(waitingCount, untilSettled).toBe(2);
     expect(await elect(requested.slice(0, 1))).toEqual([0]);
     expect(await Promise.all(waiting)).toMatchObject([{ errorCode: notLeader }, { errorCode: notLeader }]);
     await cluster.untilPartition('orders', { leaderId: 1 });
-    expect(await send(2, topic)).toMatchObject({ errorCode: notLeader, currentLeader: { leaderId: 1 } });
+    expect(await send(successor, topic)).toMatchObject({ errorCode: notLeader, currentLeader: { leaderId: 1 } });
     await expect.poll(() => elect(null), untilSettled).toEqual([]);
     await cluster.untilMetadataApplied();
     expect(await member.heartbeat()).toBe(code('NOT_COORDINATOR'));

@@ -1,4 +1,4 @@
-import { expect } from 'vitest';
+import { expect, vi } from 'vitest';
 import type { Api } from '../../../ts/wire/kafka/api.js';
 import type { Decoded, Encodable, Fields } from '../../../ts/wire/kafka/field.js';
 import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
@@ -9,6 +9,9 @@ import { newDirectory } from '../directory.js';
 import { KafkaSocket } from './socket.js';
 
 export const untilSettled = { timeout: 40_000, interval: 20 };
+
+/** Retries a check until it passes. Unlike `expect.poll`, it also works in hooks. */
+export const eventually = (check: () => Promise<void>) => vi.waitFor(check, untilSettled);
 
 /** Three real nodes, each in its own rack, that a test inspects and changes with raw Kafka requests. */
 export class KafkaCluster {
@@ -38,7 +41,7 @@ export class KafkaCluster {
 
   async #untilAllListed(): Promise<void> {
     for (const nodeId of this.running)
-      await expect.poll(async () => (await this.metadataOf(nodeId, [])).brokers.length, untilSettled).toBe(this.running.length);
+      await eventually(async () => expect((await this.metadataOf(nodeId, [])).brokers).toHaveLength(this.running.length));
   }
 
   get running(): readonly number[] {
@@ -80,7 +83,7 @@ export class KafkaCluster {
   /** Waits until every running node reports these fields for partition 0 of the topic. */
   async untilPartition(topic: string, expected: object): Promise<void> {
     for (const nodeId of this.running)
-      await expect.poll(() => this.partitionOf(topic, nodeId), untilSettled).toMatchObject(expected);
+      await eventually(async () => expect(await this.partitionOf(topic, nodeId)).toMatchObject(expected));
   }
 
   /** Creates a topic with one partition, led by the first replica, and waits until every running node knows it. */
@@ -116,7 +119,7 @@ export class KafkaCluster {
       const { coordinators } = await this.request(nodeId, findCoordinator, { coordinatorKeys });
       return coordinators.find((each) => each.nodeId === nodeId)?.key ?? '';
     };
-    await expect.poll(find, untilSettled).not.toBe('');
+    await eventually(async () => expect(await find()).not.toBe(''));
     await this.untilMetadataApplied();
     return find();
   }
