@@ -172,12 +172,13 @@ export class Node {
         onFatal: (reason, message) => onFatal({ reason, message }),
       },
     );
-    const rejectedPeers = new LogDeduplicator(clock);
+    const rejectedPeers = new LogDeduplicator(clock, loggedOnceKeysMax);
     this.#peerListener = createPeerListener({
       controlPlane: this.#controlPlane,
       adopt: (connection) => this.#hostOf(connection.plane.shard).adopt(connection),
       onRejected: (host, reason) => {
-        if (rejectedPeers.isNew(host, reason)) log.warn({ host }, `closed a connection to the peer port: ${reason}`);
+        if (rejectedPeers.isNew(`${host} ${reason.replace(/\d+/g, '')}`, ''))
+          log.warn({ host }, `closed a connection to the peer port: ${reason}`);
       },
     });
     const facts = { nodeId, autoCreateTopics: config['auto.create.topics.enable'] };
@@ -306,7 +307,9 @@ export class Node {
   }
 
   #reportFailedShards(): void {
-    this.#controlPlane.setFailedShards(new Set([...this.#offlineShards, ...this.#stallDetector.stalledShards]));
+    const shards = new Set([...this.#offlineShards, ...this.#stallDetector.stalledShards]);
+    for (const [shard, thread] of this.#threads.entries()) thread.pauseReplication(shards.has(shard));
+    this.#controlPlane.setFailedShards(shards);
   }
 
   async #logEnds(names: readonly PartitionName[]): Promise<readonly ReplicaLogEnd[]> {

@@ -58,6 +58,9 @@ export interface ControlPlaneEvents {
 }
 
 const capacityDefault = 1024;
+/** Committed changes cannot be refused, so a node that has not applied this many gives up. */
+const pendingChangesMax = 65_536;
+const stalledMessage = `a data thread has not applied the last ${pendingChangesMax} metadata changes; check the disk and restart the node`;
 
 /**
  * The control plane of one node. It connects these parts, and gives each of them ticks and news of changes:
@@ -108,7 +111,8 @@ export class ControlPlane {
     const links: ControlLinks = new ControlLinks(peers?.network, clock, {
       knowledge: () => ({ own: own(), image: replica.image, members: raft.members }),
       onRaftMessage: (link, message) => this.#step(link, message),
-      onRequest: (...request) => serveRequest({ links, controller, client, publications, logEnds: events.logEnds }, ...request),
+      onRequest: (...request) =>
+        serveRequest({ links, clock, controller, client, publications, logEnds: events.logEnds }, ...request),
       onChange: () => this.#review(),
     });
     const controller = new Controller({ replica, links, clock, settings, capacity: 2 * capacity, own });
@@ -267,6 +271,7 @@ export class ControlPlane {
       this.#log.onDelta(delta);
       // A later run of this node ID has registered. Its roles are not this run's.
       if (this.#registration.node === undefined) this.#bootstrap.onReplaced('another process has registered with this node ID');
+      else if (this.#publisher.pendingCount >= pendingChangesMax) this.#fatal('failed', stalledMessage);
       else this.#publications.publish(delta);
     } else if (this.#registration.node !== undefined) {
       this.#phase = 'publishing';

@@ -5,7 +5,7 @@ import { type HandshakeFailure, readHandshake } from './handshake.js';
 import { encodeHandshake, type Hello, isRejection, isWelcome, peerVersions, type Welcome } from './hello.js';
 
 export interface DialedConnection {
-  /** Paused, with nothing read after the handshake. */
+  /** Paused, at the first byte after the handshake. */
   readonly socket: Socket;
   readonly welcome: Welcome;
 }

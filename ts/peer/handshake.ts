@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { failed, ok, type Result } from '../model/result.js';
-import { decodeHandshake } from './hello.js';
+import { afterHandshake, decodeHandshake } from './hello.js';
 
 export interface HandshakeFailure {
   /**
@@ -23,7 +23,7 @@ export function readHandshake(
     socket.off('data', onData).off('close', onClose).off('error', onError);
     // An error without a listener would end the process. The owner learns of errors from the close event.
     socket.on('error', () => undefined);
-    if (result.ok) socket.pause();
+    if (result.ok) socket.pause().unshift(afterHandshake(received));
     else socket.destroy();
     done(result);
   };

@@ -4,8 +4,9 @@
 //     "MRPP" · size u32 · Hello (JSON)  ──►
 //                                       ◄──  "MRPP" · size u32 · Welcome or Rejection (JSON)
 //
-// The dialer sends nothing more until it has the response, and the listener nothing more until the dialer has sent again.
-// Neither end can therefore read past the handshake, and each may hand its socket to another thread or to native code.
+// On a replication or proxy connection, the dialer sends nothing more until it has the response, and the listener nothing
+// more until the dialer has sent again. Neither end can then have read past the handshake, so each may hand its socket to
+// another thread or to native code.
 // Unknown JSON fields are ignored, so a later release can add some without a new version.
 
 import { failed, ok, type Result } from '../model/result.js';
@@ -86,9 +87,13 @@ export function decodeHandshake(bytes: Buffer): Result<Readonly<Record<string, u
   const size = bytes.readUInt32BE(magic.length);
   if (size > bodySizeMax) return failed(`its handshake has ${size} bytes, and at most ${bodySizeMax} are allowed`);
   if (bytes.length < headerSize + size) return ok(undefined);
-  if (bytes.length > headerSize + size) return failed('it sent data before the handshake was complete');
-  const message = parseJson(bytes.subarray(headerSize));
+  const message = parseJson(bytes.subarray(headerSize, headerSize + size));
   return isRecord(message) ? ok(message) : failed('its handshake is not a JSON object');
+}
+
+/** The bytes that follow a complete handshake message. */
+export function afterHandshake(bytes: Buffer): Buffer {
+  return bytes.subarray(headerSize + bytes.readUInt32BE(magic.length));
 }
 
 /** The highest version in both ranges, or `undefined` if they have none in common. */

@@ -126,6 +126,17 @@ test('frames of any size arrive whole and in order', async () => {
   expect(received.map((frame, index) => frame.equals(sent[index] ?? Buffer.of(9)))).toEqual(sent.map(() => true));
 });
 
+test('a frame that arrives together with the welcome is not lost', async () => {
+  const welcome = encodeHandshake({ version: 1, from: identity(1) });
+  const server = createServer((socket) => socket.resume().end(Buffer.concat([welcome, Buffer.of(0, 0, 0, 1, 7)])));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  cleanUps.push(() => server.close());
+  const dialed = await dialPeer(`127.0.0.1:${(server.address() as { port: number }).port}`, hello);
+  if (!dialed.ok) throw new Error(dialed.error.message);
+  const frame = await new Promise((onFrame) => new FrameStream(dialed.value.socket, limits, { onFrame, onClose: onFrame }));
+  expect(frame).toEqual(Buffer.of(7));
+});
+
 test('an oversize frame closes the stream before it is buffered', async () => {
   const [near, far] = await connectedPair();
   near.write(Buffer.from([0xff, 0, 0, 0]));

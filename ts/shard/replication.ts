@@ -42,6 +42,7 @@ export class Replication {
   readonly #dialer: LeaderDialer;
   #native: NativeReplication | undefined;
   #update: RoleUpdate | undefined;
+  #isPaused = false;
   #isClosed = false;
 
   constructor(ports: ReplicationPorts) {
@@ -63,9 +64,20 @@ export class Replication {
     if (this.#isClosed) return;
     const haveNodesChanged = !haveSameRuns(this.#update?.nodes ?? [], update.nodes);
     this.#update = { ...update, roles: [] };
-    if (haveNodesChanged) this.#native?.setNodes(update.nodeId, update.nodes);
+    if (haveNodesChanged) this.#setNodes();
     if (update.roles.some(({ replicas }) => replicas.length > 1)) this.#open();
     this.#dialer.setCluster(this.#update);
+  }
+
+  /**
+   * Stops or resumes following, for a shard whose disk has stalled. On an idle partition such a follower would stay at the
+   * log end, and its leader would put it back in the ISR each time the controller takes it out.
+   */
+  setPaused(isPaused: boolean): void {
+    if (this.#isClosed || isPaused === this.#isPaused) return;
+    this.#isPaused = isPaused;
+    this.#setNodes();
+    this.#dialer.dialMissing();
   }
 
   /** Takes over the connection of a follower, or closes it. */
@@ -90,6 +102,11 @@ export class Replication {
     this.#native?.close();
   }
 
+  /** Without any known node, native code closes all links and asks for no new ones. */
+  #setNodes(): void {
+    if (this.#update !== undefined) this.#native?.setNodes(this.#update.nodeId, this.#isPaused ? [] : this.#update.nodes);
+  }
+
   #open(): NativeReplication {
     if (this.#native !== undefined) return this.#native;
     const native = this.#ports.store.openReplication(this.#ports.receiveSizeMax, () => {
@@ -98,7 +115,7 @@ export class Replication {
       this.#ports.wake();
     });
     this.#native = native;
-    if (this.#update !== undefined) native.setNodes(this.#update.nodeId, this.#update.nodes);
+    this.#setNodes();
     return native;
   }
 

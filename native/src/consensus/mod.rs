@@ -11,6 +11,7 @@
 
 mod election;
 mod members;
+mod message_check;
 mod record;
 mod storage;
 mod stored;
@@ -31,7 +32,7 @@ use raft::eraftpb::{Message, MessageType};
 use raft::{RawNode, SnapshotStatus, StateRole, INVALID_ID};
 use std::future::Future;
 use std::path::Path;
-use storage::{from_hard_state, from_raft_entry, from_raft_snapshot, try_from_raft_entry, LogStorage};
+use storage::{from_hard_state, from_raft_entry, from_raft_snapshot, LogStorage};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConsensusError {
@@ -286,12 +287,13 @@ impl Consensus {
         self.ensure_not_failed()?;
         let message = Message::parse_from_bytes(message).map_err(|_| ConsensusError::Malformed)?;
         let raft = &mut self.node.raft;
-        if (message.from, message.to) != (from, raft.id) || !is_storable(&message) {
+        if (message.from, message.to) != (from, raft.id) || !message_check::is_valid(&message) {
             return Err(ConsensusError::Malformed);
         }
         // A heartbeat commits only what the member has acknowledged, and Raft panics if the log does not have it.
         if message.get_msg_type() == MessageType::MsgHeartbeat && message.commit > raft.raft_log.last_index() {
-            return Err(ConsensusError::LogWentBack);
+            let is_from_leader = message.term >= raft.term && self.members.contains(from);
+            return Err(if is_from_leader { ConsensusError::LogWentBack } else { ConsensusError::Malformed });
         }
         election::yield_to_better_candidate(raft, &message);
         // Raft rejects responses from former members. Ignore them.
@@ -524,20 +526,6 @@ fn start_raft(member: u64, stored: StoredLog, applied: u64) -> Result<RawNode<Lo
         node.apply_conf_change(&change.to_raft()).map_err(corrupt)?;
     }
     Ok(node)
-}
-
-/// Whether the journal could be opened again after storing what the message carries. Proposals are never forwarded.
-fn is_storable(message: &Message) -> bool {
-    let is_readable = |entry| try_from_raft_entry(entry).is_some_and(|entry| decode_records(&entry.content).is_some());
-    let has_valid_snapshot = || {
-        let stored = StoredLog::from_snapshot(from_raft_snapshot(message.get_snapshot()));
-        stored.check().is_ok() && stored.records().is_ok()
-    };
-    match message.get_msg_type() {
-        MessageType::MsgPropose => false,
-        MessageType::MsgSnapshot => has_valid_snapshot(),
-        _ => message.get_entries().iter().all(is_readable),
-    }
 }
 
 /// Returns the log rewritten for this owner, or `None` if it needs no change.

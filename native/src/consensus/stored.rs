@@ -9,7 +9,7 @@ pub const UNCLAIMED: u64 = 1 << 32;
 
 /// Upper bound on terms and indexes. They are passed to JavaScript as numbers, and Raft needs headroom to keep incrementing
 /// them.
-const NUMBER_MAX: u64 = 1 << 52;
+pub(super) const NUMBER_MAX: u64 = 1 << 52;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredLog {

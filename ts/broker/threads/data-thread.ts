@@ -134,6 +134,10 @@ export class DataThread {
       case 'peer-connection':
         this.#adopt(message.connection);
         return;
+      case 'pause-replication':
+        for (const { replication } of this.#shards.values()) replication.setPaused(message.isPaused);
+        this.#loop.wakeSoon();
+        return;
       case 'listen':
         return void this.#listen();
       case 'command-result':

@@ -52,6 +52,7 @@ export type ToDataThread =
   | { readonly kind: 'view'; readonly change: ViewChange }
   | { readonly kind: 'peer-connection'; readonly connection: AcceptedConnection }
   | { readonly kind: 'log-ends'; readonly id: number; readonly shard: number; readonly names: readonly PartitionName[] }
+  | { readonly kind: 'pause-replication'; readonly isPaused: boolean }
   | { readonly kind: 'listen' }
   | { readonly kind: 'command-result'; readonly id: number; readonly result: Result<unknown, Failure> }
   | { readonly kind: 'health'; readonly health: NodeHealth }

@@ -174,6 +174,10 @@ export class DataThreadHost {
     this.#send({ kind: 'peer-connection', connection });
   }
 
+  pauseReplication(isPaused: boolean): void {
+    this.#send({ kind: 'pause-replication', isPaused });
+  }
+
   /** Starts listening. Returns the addresses of each of the thread's gateways, or an error message. */
   async listen(): Promise<readonly Result<GatewayAddresses, string>[]> {
     this.#send({ kind: 'listen' });

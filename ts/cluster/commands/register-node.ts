@@ -28,7 +28,7 @@ export interface NodeRegistration
 export function registerNode(image: Image, registration: NodeRegistration): Decision<{ readonly brokerEpoch: number }> {
   const node = nodeImageOf(registration, lastBrokerEpoch(image) + 1);
   const previous = image.nodes.get(node.nodeId);
-  if (previous?.runId === node.runId && previous.brokerEpoch > 0)
+  if (previous?.runId === node.runId && previous.memberId === node.memberId && previous.brokerEpoch > 0)
     return ok({ records: [], response: { brokerEpoch: previous.brokerEpoch } });
   const rejection = invalidField(node) ?? rejectionOf(image, previous, node);
   if (rejection !== undefined) return failed(rejection);

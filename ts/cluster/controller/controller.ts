@@ -3,7 +3,7 @@ import type { Failure } from '../../model/errors.js';
 import type { Clock } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Failure as LogFailure } from '../../native/failure.js';
-import type { Decision } from '../commands/decision.js';
+import type { Decision, NodeRun } from '../commands/decision.js';
 import { fenceNodes } from '../commands/node-state.js';
 import type { Image } from '../metadata/image.js';
 import type { ControlLinks } from '../quorum/links.js';
@@ -35,6 +35,8 @@ type Respond<A> = (response: ControllerResponse<A>) => void;
 /** The request was not applied, and its sender may pass it to the next controller. */
 const notController: Failure = { error: 'no-controller' };
 const outcomeUnknown: Failure = { error: 'timed-out' };
+/** A new controller may have been cut off itself, so it gives the other nodes 1.5 s to reconnect before it calls them silent. */
+const reconnectTicks = 15;
 
 /**
  * The duties of the node that leads the metadata quorum: it decides requests in order and commits their records, fences
@@ -48,6 +50,7 @@ export class Controller {
   /** One entry is in flight at a time, so that each is decided on an image that contains all earlier ones. */
   #isInFlight = false;
   #isFencing = false;
+  #activeSince = { quorumEpoch: 0, ticks: 0 };
   #cancelDrain: (() => void) | undefined;
 
   constructor(ports: ControllerPorts) {
@@ -77,8 +80,10 @@ export class Controller {
   /** Acts on the current state of the links and the quorum. Called on every tick, and when either has changed. */
   review(): void {
     if (!this.#raft.isActiveLeader) return;
-    this.#fenceLostNodes();
     const { links } = this.#ports;
+    const { quorumEpoch } = this.#raft.state;
+    if (quorumEpoch !== this.#activeSince.quorumEpoch) this.#activeSince = { quorumEpoch, ticks: links.ticks };
+    this.#fenceLostNodes();
     const change = nextMemberChange(
       this.#raft.progress(),
       this.#raft.state.commitIndex,
@@ -141,19 +146,24 @@ export class Controller {
   #fenceLostNodes(): void {
     if (this.#isFencing || this.#lostNodes(this.#ports.replica.image).length === 0) return;
     this.#isFencing = true;
-    this.submit(
-      (image) => fenceNodes(image, this.#lostNodes(image)),
-      () => {
-        this.#isFencing = false;
-      },
-    );
+    const done = () => {
+      this.#isFencing = false;
+    };
+    this.#queue.addFirst({ decide: (image) => fenceNodes(image, this.#lostNodes(image)), accept: done, reject: done });
+    this.#drainSoon();
   }
 
-  #lostNodes({ nodes }: Image): readonly { readonly nodeId: number; readonly brokerEpoch: number }[] {
+  /**
+   * This node's own previous run is among them. Left in an ISR while the others are fenced, it would count as a replica
+   * that can commit, and the others would stop being eligible. A node that runs alone has no others.
+   */
+  #lostNodes({ nodes }: Image): readonly NodeRun[] {
     const { links, own } = this.#ports;
+    const mayJudgeSilence = links.ticks >= this.#activeSince.ticks + reconnectTicks;
     return [...nodes.values()].filter((node) => {
-      if (node.state === 'fenced' || node.nodeId === own().nodeId) return false;
-      return links.hasEnded(node) || (links.silentTicksOf(node.nodeId) ?? links.ticks) >= silentTicksMax;
+      if (node.state === 'fenced') return false;
+      if (node.nodeId === own().nodeId) return node.runId !== own().runId && nodes.size > 1;
+      return links.hasEnded(node) || (mayJudgeSilence && (links.silentTicksOf(node.nodeId) ?? links.ticks) >= silentTicksMax);
     });
   }
 
@@ -162,6 +172,11 @@ export class Controller {
     const { clusterId, nodes } = replica.image;
     if (joiner.nodeId === own().nodeId || links.isDuplicate(joiner)) {
       this.#respond(respond, failed({ error: 'invalid-request', message: duplicateNodeId(joiner.nodeId).message }));
+      return;
+    }
+    // This request was delayed, and the run has been admitted since. A new member ID would evict it.
+    if (links.toNode(joiner.nodeId)?.peer.runId === joiner.runId) {
+      this.#respond(respond, failed({ error: 'overloaded', message: 'this node still appears to be a member' }));
       return;
     }
     const memberId = nextMemberOf(this.#raft.members, joiner.nodeId);

@@ -47,6 +47,11 @@ export class CommandQueue {
     return true;
   }
 
+  /** Adds a command that must not wait for others, even to a full queue. The caller limits how many it adds. */
+  addFirst<A>(command: Command<A>): void {
+    this.#waiting.unshift(command as Command<unknown>);
+  }
+
   /**
    * Decides as many commands as fit in one entry. A failing command is rejected immediately, even if the cause is an
    * uncommitted command in the same entry. A client that retries will see that command's final outcome.

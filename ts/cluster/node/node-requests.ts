@@ -12,9 +12,11 @@ import { controllerRequestOf, isPartitionNames } from '../controller/requests.js
 import type { Link } from '../quorum/link.js';
 import type { ControlLinks } from '../quorum/links.js';
 import type { Publications } from './publications.js';
+import { withDeadline } from './with-deadline.js';
 
 export interface RequestServerPorts {
   readonly links: ControlLinks;
+  readonly clock: Clock;
   readonly controller: Controller;
   readonly client: ControllerClient;
   readonly publications: Publications;
@@ -44,7 +46,8 @@ export function serveRequest(
   } else if (!ports.links.members.includes(link)) {
     link.close('it sent a request before it was a member');
   } else if (name === 'published' && isPublishedRequest(body)) {
-    ports.publications.wait((body as { index: number }).index, undefined, () => respond({}));
+    const done = withDeadline(ports.clock, publishWaitMs, () => respond({}));
+    ports.publications.wait((body as { index: number }).index, undefined, done);
   } else if (name === 'logEnds' && isPartitionNames(body)) {
     ports.logEnds(body as readonly PartitionName[], respond);
   } else {
@@ -65,13 +68,11 @@ function malformed(name: string): ControllerResponse {
  */
 export function awaitOtherNodes(links: ControlLinks, clock: Clock, index: number, done: () => void): void {
   const waiting = new Set(links.members);
-  const finish = () => {
-    cancel();
-    waiting.clear();
+  if (waiting.size === 0) {
     done();
-  };
-  const cancel = waiting.size === 0 ? () => undefined : clock.after(publishWaitMs, finish);
-  if (waiting.size === 0) finish();
+    return;
+  }
+  const finish = withDeadline(clock, publishWaitMs, done);
   for (const link of [...waiting]) {
     const onResponse = () => waiting.delete(link) && waiting.size === 0 && finish();
     if (!link.request('published', { index }, onResponse)) onResponse();

@@ -9,6 +9,7 @@ import type { RunIdentity } from '../quorum/run-identity.js';
 import type { MetadataReplica } from '../raft/metadata-replica.js';
 import { FailedReplicas } from './failed-replicas.js';
 import { awaitOtherNodes } from './node-requests.js';
+import { withDeadline } from './with-deadline.js';
 
 /** What a node registers apart from its identity. */
 export type NodeDescription = Omit<NodeRegistration, keyof RunIdentity | 'freshClusterId'>;
@@ -46,9 +47,9 @@ export class Registration {
 
   /** This run's entry, once the node has applied it. The image then contains everything that was committed before the run. */
   get node(): NodeImage | undefined {
-    const { nodeId, runId } = this.#ports.own();
+    const { nodeId, runId, memberId } = this.#ports.own();
     const node = this.#ports.replica.image.nodes.get(nodeId);
-    return node?.runId === runId ? node : undefined;
+    return node?.runId === runId && node.memberId === memberId ? node : undefined;
   }
 
   /** Called on every tick, and when the metadata or the controller has changed. */
@@ -105,7 +106,7 @@ export class Registration {
     client.call('registerNode', { ...description, ...run, freshClusterId }, ({ result }) => {
       endRequest();
       const isFinal = !result.ok && !['no-controller', 'timed-out', 'overloaded', 'shutting-down'].includes(result.error.error);
-      if (isFinal) onRejected(result.error.message ?? result.error.error);
+      if (isFinal && own().memberId === run.memberId) onRejected(result.error.message ?? result.error.error);
     });
   }
 
@@ -129,17 +130,3 @@ export class Registration {
 }
 
 const runOf = ({ nodeId, brokerEpoch }: NodeImage) => ({ nodeId, brokerEpoch });
-
-/** Returns a function that calls `done` at most once. It is also called when the delay has passed. */
-function withDeadline(clock: Clock, delayMs: number, done: () => void): () => void {
-  let isDone = false;
-  const finish = () => {
-    cancel();
-    if (!isDone) {
-      isDone = true;
-      done();
-    }
-  };
-  const cancel = clock.after(delayMs, finish);
-  return finish;
-}

@@ -65,10 +65,14 @@ export class Bootstrap {
     return !this.#needsAdmission;
   }
 
-  /** Whether every node in `--quorum` has become a voter and registered, and `--join` has led to other nodes. */
+  /**
+   * Whether the cluster that the settings describe exists. A new cluster waits for all nodes in `--quorum`, because the
+   * default replication factor depends on their number. One that already has topics must not keep their replicas waiting.
+   */
   get isComplete(): boolean {
-    const { replica, settings } = this.#ports;
-    return this.#missingVoters().length === 0 && (settings.join === undefined || replica.image.nodes.size > 1);
+    const { nodes, topics } = this.#ports.replica.image;
+    if (nodes.size > 1 && topics.size > 0) return true;
+    return this.#missingVoters().length === 0 && (this.#ports.settings.join === undefined || nodes.size > 1);
   }
 
   /** The addresses to keep links to, each with the node that is expected there. */

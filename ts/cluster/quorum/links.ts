@@ -159,6 +159,7 @@ export class ControlLinks {
 
   /** Closes all links, so that new ones introduce this node under its new cluster ID or member ID. */
   reconnect(): void {
+    for (const target of this.#targets.values()) target.failure = undefined;
     for (const link of this.all) link.close('this node has joined a cluster');
   }
 

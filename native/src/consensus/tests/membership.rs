@@ -248,15 +248,30 @@ fn a_snapshot_and_later_entries_in_one_step_survive_a_crash_at_every_io_boundary
 }
 
 #[test]
-fn rejects_messages_that_would_make_the_journal_unreadable() {
+fn rejects_messages_that_would_crash_raft_or_make_the_journal_unreadable() {
     let mut quorum = Quorum::of(2);
     let mut step = |from, change: &dyn Fn(&mut Message)| {
-        let mut message = Message { msg_type: MessageType::MsgAppend, from: 1, to: member_id(2, 1), ..Default::default() };
+        let mut message =
+            Message { msg_type: MessageType::MsgAppend, from: 1, to: member_id(2, 1), term: 1, ..Default::default() };
         change(&mut message);
         quorum.0[1].consensus.step(from, &message.write_to_bytes().expect("serialized"))
     };
-    let garbage = raft::eraftpb::Entry { data: vec![1].into(), ..Default::default() };
-    assert_eq!(step(1, &|message| message.term = 1), Ok(()));
+    let entry = |index, term| raft::eraftpb::Entry { index, term, ..Default::default() };
+    let heartbeat_of_a_stranger = |message: &mut Message| {
+        (message.msg_type, message.from, message.term, message.commit) = (MessageType::MsgHeartbeat, 99, 50, 1000);
+    };
+    assert_eq!(step(99, &heartbeat_of_a_stranger), Err(ConsensusError::Malformed));
+    for term in [0, 1 << 52] {
+        assert_eq!(step(1, &|message| message.term = term), Err(ConsensusError::Malformed));
+    }
+    for wrong in [entry(2, 1), entry(1, 2)] {
+        assert_eq!(step(1, &|message| message.entries.push(wrong.clone())), Err(ConsensusError::Malformed));
+    }
+    for kind in [MessageType::MsgReadIndex, MessageType::MsgTransferLeader] {
+        assert_eq!(step(1, &|message| message.msg_type = kind), Err(ConsensusError::Malformed));
+    }
+    let garbage = raft::eraftpb::Entry { data: vec![1].into(), ..entry(1, 1) };
+    assert_eq!(step(1, &|message| message.entries.push(entry(1, 1))), Ok(()));
     assert_eq!(step(7, &|_| ()), Err(ConsensusError::Malformed));
     assert_eq!(step(1, &|message| message.entries.push(garbage.clone())), Err(ConsensusError::Malformed));
     assert_eq!(step(1, &|message| message.msg_type = MessageType::MsgSnapshot), Err(ConsensusError::Malformed));
