@@ -17,7 +17,7 @@ export async function startCluster(): Promise<ProcessCluster> {
   return ProcessCluster.start(await newDirectory(), { optionsOf });
 }
 
-/** One producer and one subscriber of a topic on each of nodes 1 and 2, which are never stopped. */
+/** One producer and one subscriber of a topic on each of nodes 1 and 2, which are never stopped, and REST writes to node 1. */
 export class ProxiedLoad {
   readonly clients: readonly Client[];
   readonly #topic: string;
@@ -35,6 +35,8 @@ export class ProxiedLoad {
     await poll(async () => (await clients[1]?.admin.listTopics([topic]))?.length).toBe(1);
     for (const client of clients) await load.#subscribe(client);
     for (const [index, client] of clients.entries()) load.#producing.push(load.#produce(client, index));
+    const url = `http://${cluster.addressesOf(1).gateway}/api/v1/topics/${topic}/records`;
+    load.#producing.push(load.#post(url, clients.length).catch((error) => void load.#problems.push(error)));
     return load;
   }
 
@@ -65,7 +67,7 @@ export class ProxiedLoad {
     expect(this.#problems).toEqual([]);
     for (const logs of this.#received) expect(logs).toEqual(this.#acknowledged);
     for (const log of this.#acknowledged) {
-      for (const producer of this.clients.keys()) {
+      for (const producer of this.#producing.keys()) {
         const numbers = log.filter((value) => value.startsWith(`${producer} `)).map((value) => Number(value.slice(2)));
         expect(numbers).toEqual(numbers.map((_, index) => index));
       }
@@ -98,5 +100,20 @@ export class ProxiedLoad {
       await setTimeout(10);
     }
     await Promise.all(sends);
+  }
+
+  /** Posts without a pause, so that a request is nearly always in flight when a leader changes. */
+  async #post(url: string, number: number): Promise<void> {
+    for (let round = 0; this.#isRunning && round < roundsMax; round++) {
+      const value = `${number} ${round}`;
+      const body = JSON.stringify({ records: partitions.map((partition) => ({ partition, value })) });
+      const response = await fetch(url, { method: 'POST', headers: { 'content-type': 'application/json' }, body });
+      const { results } = (await response.json()) as { results: readonly { offset?: number }[] };
+      for (const [partition, log] of this.#acknowledged.entries()) {
+        const offset = results[partition]?.offset;
+        if (offset === undefined) this.#problems.push(results[partition]);
+        else log[offset] = value;
+      }
+    }
   }
 }

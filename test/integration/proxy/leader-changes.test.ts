@@ -1,8 +1,10 @@
+import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, test } from 'vitest';
 import { leaderWaitMs } from '../../../ts/gateway/leader-waits.js';
 import { formerLeaderWaitMs } from '../../../ts/gateway/proxy/remote-shard.js';
 import { noNode } from '../../../ts/model/cluster.js';
 import { topicIdBytes } from '../../../ts/model/ids.js';
+import { BatchHeader } from '../../../ts/wire/records/header.js';
 import type { Client } from '../../support/gateway/client.js';
 import { MemoryNodes } from '../../support/gateway/memory-nodes.js';
 import { webSocketTransports } from '../../support/gateway/transports.js';
@@ -240,6 +242,27 @@ test.each<[string, () => void]>([
   expect(await write(client, 'c')).toBe(0);
   expect(nodes.node(2).shard.pending).toHaveLength(1);
 });
+
+test.each([
+  [3, { results: [{ offset: 0, leaderEpoch: 2 }] }],
+  [noNode, { error: { name: 'leader-changed' } }],
+])(
+  'REST resends a write that may have been stored as the same idempotent batch, if the next leader is %i',
+  async (next, body) => {
+    await start([2]);
+    nodes.node(2).test.isShardResponding = false;
+    const request = { method: 'POST', headers: { 'content-type': 'application/octet-stream' }, body: 'a' };
+    const posted = fetch(`${nodes.node(1).test.url}/api/v1/topics/t/records`, request);
+    await pendingOn(2).toEqual(['append']);
+    nodes.elect(0, next, { behind: [2] });
+    nodes.fence(2);
+    await setImmediate();
+    if (next === noNode) advance(leaderWaitMs + 100);
+    expect(await (await posted).json()).toMatchObject(body);
+    const producer = { value: { producerId: 1n, producerEpoch: 0, baseSequence: 0 } };
+    expect(nodes.logOf(0).map(({ bytes }) => BatchHeader.parse(bytes))).toMatchObject(next === noNode ? [] : [producer]);
+  },
+);
 
 test('only the disk of the leader can reject a write', async () => {
   const client = await start([2]);

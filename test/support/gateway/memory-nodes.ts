@@ -25,7 +25,7 @@ class NodeCluster extends MemoryCluster {
   }
 }
 
-export class MemoryNode {
+class MemoryNode {
   readonly nodeId: number;
   readonly cluster = new NodeCluster();
   readonly shard = new ReplicaShard();

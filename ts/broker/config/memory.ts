@@ -22,6 +22,9 @@ import { totalmem } from 'node:os';
 //
 // Ring capacities are rounded down to a power of two, so a ring may get as little as half of its share, but never more than
 // its share.
+//
+// In a cluster, the queues and windows of proxy connections are sized from the first two shares and come on top of them. They
+// fill only while another node stalls (ts/gateway/proxy/budgets.ts).
 
 export interface MemoryPlan {
   readonly batchRingCapacity: number;

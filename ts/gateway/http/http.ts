@@ -11,6 +11,7 @@ import type { HttpRequest, HttpResponse } from './message.js';
 import { healthz, metrics, node, readyz } from './node.js';
 import { openapiDocument, openapiRoute } from './openapi.js';
 import type { RecordViews, StaticFiles } from './ports.js';
+import { RestProducer } from './producer.js';
 import { produceRecords, readRecords } from './records.js';
 import { securityHeaders, text } from './responses.js';
 import type { Route, RouteContext } from './route.js';
@@ -48,6 +49,7 @@ export class HttpHandler {
     this.routes = [...nodeRoutes, getCluster, electLeaders, ...topics, produceRecords, readRecords];
     this.#context = {
       operations,
+      producer: new RestProducer(operations),
       records: ports.records,
       recordsMax: settings.restRecordsMax,
       sizeMax: settings.bodySizeMax,

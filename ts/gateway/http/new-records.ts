@@ -1,7 +1,7 @@
 import { decodeBase64 } from '../../model/base64.js';
 import { exactJson } from '../../model/exact-json.js';
 import { failed, ok, type Result } from '../../model/result.js';
-import { BatchPlan, type NewRecord } from '../../wire/records/build.js';
+import { type BatchOptions, BatchPlan, type NewRecord } from '../../wire/records/build.js';
 import { crc32c } from '../../wire/records/crc32c.js';
 import type { RecordHeader } from '../../wire/records/iterate.js';
 import { partitionOfKey } from '../../wire/records/murmur2.js';
@@ -80,9 +80,9 @@ export function assignPartitions(
   return byPartition;
 }
 
-export function batchOf(records: readonly NewRecord[]): Uint8Array {
+export function batchOf(records: readonly NewRecord[], options?: BatchOptions): Uint8Array {
   const plan = new BatchPlan(records);
   const batch = new Uint8Array(plan.size);
-  plan.write(batch, crc32c);
+  plan.write(batch, crc32c, options);
   return batch;
 }

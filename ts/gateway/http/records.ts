@@ -2,22 +2,19 @@ import type { Offset } from '../../model/offset.js';
 import type { Failure } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { concatBytes } from '../../wire/concat.js';
-import { leaderWaitMs } from '../leader-waits.js';
-import { mustWait } from '../leaders.js';
 import type { ListedOffsets } from '../operations/list-offsets.js';
 import { listOffsets } from '../operations/list-offsets.js';
 import { fetchPartition } from '../operations/partition-fetch.js';
-import type { ProduceEntry, ProduceResult, StoredBatch } from '../operations/produce.js';
+import type { ProduceResult } from '../operations/produce.js';
 import type { Start } from '../operations/start.js';
 import { isNonNegativeInteger, jsonBody, unknownField } from './body.js';
 import type { HttpRequest, HttpResponse } from './message.js';
-import { assignPartitions, batchOf, type ParsedRecord, parseRecord } from './new-records.js';
+import { assignPartitions, type ParsedRecord, parseRecord } from './new-records.js';
 import { decompressedSizeMax, recordSizeMax, truncatedLimits } from './record-views.js';
 import { badRequest, encodedJson, failure, json } from './responses.js';
 import { type Route, type RouteContext, topicParameter } from './route.js';
 
 const acksNames = ['all', 'leader', 'none'] as const;
-const timeoutMs = 30_000;
 
 const recordSchema = {
   type: 'object',
@@ -124,8 +121,8 @@ interface StoreRequest {
 
 async function store(context: RouteContext, { topic, acks, records, partitions }: StoreRequest): Promise<HttpResponse> {
   const byPartition = [...assignPartitions(records, partitions, context.rotation())];
-  const entries = byPartition.map(([partition, { records: group }]) => ({ topic, partition, batch: batchOf(group) }));
-  const results = await produceAll(context, acks, entries);
+  const batches = byPartition.map(([partition, { records: group }]) => ({ partition, records: group }));
+  const results = await context.producer.produce({ topic, acks, batches });
   const recordResults = new Array<object>(records.length);
   for (const [at, [partition, { indexes }]] of byPartition.entries()) {
     for (const [delta, index] of indexes.entries())
@@ -135,29 +132,6 @@ async function store(context: RouteContext, { topic, acks, records, partitions }
   // If the request had only one batch and it failed, report that failure in the HTTP status.
   const isOneFailure = first !== undefined && !first.ok && results.length === 1;
   return isOneFailure ? failure(first.error) : json(200, { results: recordResults });
-}
-
-/**
- * Sends a batch again if a leader that had just resigned rejected it. That is safe here: the batch was not stored, and a
- * request has only one batch for each partition.
- */
-async function produceAll(
-  { operations: { produce, leaders, clock } }: RouteContext,
-  acks: StoreRequest['acks'],
-  entries: readonly ProduceEntry[],
-): Promise<readonly ProduceResult[]> {
-  const request = { acks, timeoutMs, minDurability: undefined, createsTopics: true, forwards: true };
-  const endMs = clock.monotonicMs() + leaderWaitMs;
-  const results = await new Promise<readonly ProduceResult[]>((resolve) => produce.start({ ...request, entries }, resolve));
-  const resend = (entry: ProduceEntry) =>
-    new Promise<ProduceResult>((resolve) =>
-      leaders.withLeader<StoredBatch | undefined>(
-        { topic: entry.topic, partition: entry.partition, waitMs: endMs - clock.monotonicMs() },
-        (_, done) => produce.start({ ...request, entries: [entry] }, ([result]) => done(result as ProduceResult)),
-        resolve,
-      ),
-    );
-  return Promise.all(results.map((result, index) => (mustWait(result) ? resend(entries[index] as ProduceEntry) : result)));
 }
 
 function resultOf(partition: number, delta: number, result: ProduceResult): object {

@@ -1,12 +1,14 @@
 import type { Operations } from '../operations/operations.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import type { RecordViews } from './ports.js';
+import type { RestProducer } from './producer.js';
 
 export type Method = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
 
 /** The dependencies passed to every route handler. */
 export interface RouteContext {
   readonly operations: Operations;
+  readonly producer: RestProducer;
   readonly records: RecordViews;
   readonly recordsMax: number;
   /** Maximum bytes of a batch built from a request, and of the records in one response. */
