@@ -86,3 +86,11 @@ test('a gap from an earlier leader epoch never causes a sequence error, because 
   clock.nowMs += 1000;
   expect([errorFor(100), errorFor(100, 0, 't 0', 3)]).toEqual(['out-of-order-sequence', undefined]);
 });
+
+test('batches after one that lacked in-sync replicas get the same error, so that librdkafka keeps its producer epoch', () => {
+  const { batch, errorFor } = harness();
+  const [first, queued] = [batch(0), batch(100)];
+  first.onRejected({ error: 'not-enough-replicas' });
+  expect(errorFor(110)).toBe('not-enough-replicas');
+  expect([errorFor(0), queued.rejection()?.error, errorFor(100)]).toEqual([undefined, 'not-enough-replicas', undefined]);
+});

@@ -22,8 +22,8 @@ interface SequencedBatch {
 
 interface Gap extends SequencedBatch {
   readonly sinceMs: number;
-  /** Set if the batch was rejected because this node was not the leader, so that the client retries it on another node. */
-  readonly isRedirected: boolean;
+  /** Why the batch was rejected. After `not-leader`, the client retries it on another node. */
+  readonly error: ErrorName;
   /** The arrival number of the newest batch at the time of the rejection. */
   readonly lastArrival: number;
 }
@@ -41,6 +41,10 @@ const outOfOrder: Failure = {
   message: 'an earlier batch was rejected with a retriable error and must be stored first',
 };
 const redirected: Failure = { error: 'not-leader', message: 'an earlier batch was rejected while the leader changed' };
+const lacksReplicas: Failure = {
+  error: 'not-enough-replicas',
+  message: 'an earlier batch was rejected for lack of in-sync replicas and must be stored first',
+};
 
 /**
  * Errors after which the batch is not stored and Kafka clients send it again, splitting it if it was too large. Other
@@ -107,13 +111,13 @@ export class ProducerSequenceGuard {
   #rejection(partition: string, batch: SequencedBatch): Failure | undefined {
     const retried = this.#retried.get(partition);
     if (retried !== undefined && batch.arrival <= retried.lastArrival && isBefore(retried, batch))
-      return mayBeFilledElsewhere(retried, batch) ? redirected : outOfOrder;
+      return mayBeFilledElsewhere(retried, batch) ? redirected : rejectionAfter(retried);
     if (this.#gaps.size === 0) return undefined;
     this.#expireGaps();
     const gap = this.#gaps.get(partition);
     if (gap === undefined || isBefore(batch, gap)) return undefined;
     if (isBefore(gap, batch)) {
-      if (!mayBeFilledElsewhere(gap, batch)) return outOfOrder;
+      if (!mayBeFilledElsewhere(gap, batch)) return rejectionAfter(gap);
       // The batch may well be in order, and clients treat a sequence error for their oldest batch as data loss.
       if (this.#clock.monotonicMs() - gap.sinceMs < redirectedGapExpiryMs) return redirected;
       this.#forget(partition);
@@ -132,15 +136,15 @@ export class ProducerSequenceGuard {
     if (gap !== undefined && isBefore(gap, batch)) return;
     if (this.#gaps.size === 0) this.#onGapChange(true);
     const sinceMs = this.#clock.monotonicMs();
-    putLast(this.#gaps, partition, { ...batch, sinceMs, isRedirected: error === 'not-leader', lastArrival: this.#arrivalCount });
+    putLast(this.#gaps, partition, { ...batch, sinceMs, error, lastArrival: this.#arrivalCount });
   }
 
   #expireGaps(): void {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs < this.#nextExpiryMs) return;
     this.#nextExpiryMs = nowMs + redirectedGapExpiryMs;
-    for (const [partition, { sinceMs, isRedirected }] of this.#gaps) {
-      if (nowMs - sinceMs >= (isRedirected ? redirectedGapExpiryMs : gapExpiryMs)) this.#forget(partition);
+    for (const [partition, { sinceMs, error }] of this.#gaps) {
+      if (nowMs - sinceMs >= (error === 'not-leader' ? redirectedGapExpiryMs : gapExpiryMs)) this.#forget(partition);
     }
   }
 
@@ -150,9 +154,17 @@ export class ProducerSequenceGuard {
   }
 }
 
+/**
+ * The error for the batches behind a gap. On a sequence error librdkafka starts a new producer epoch, in which it stores the
+ * unacknowledged batches of all its partitions a second time. Too few replicas is a routine state, so it must not cause one.
+ */
+function rejectionAfter({ error }: Gap): Failure {
+  return error === 'not-enough-replicas' ? lacksReplicas : outOfOrder;
+}
+
 /** Whether another node may have led the partition, and stored the missing batch, before `batch` arrived. */
 function mayBeFilledElsewhere(gap: Gap, batch: SequencedBatch): boolean {
-  return gap.isRedirected || (gap.leaderEpoch !== undefined && gap.leaderEpoch !== batch.leaderEpoch);
+  return gap.error === 'not-leader' || (gap.leaderEpoch !== undefined && gap.leaderEpoch !== batch.leaderEpoch);
 }
 
 /** Inserts an entry as the newest, evicting the oldest if the map is full. */
