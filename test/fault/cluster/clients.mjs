@@ -30,6 +30,8 @@ const configs = {
       'topic.metadata.refresh.interval.ms': '5000',
       'reconnect.backoff.max.ms': '1000',
       'compression.type': 'lz4',
+      // Logs why the producer starts a new epoch.
+      debug: 'eos',
     },
     consumerConfig: {
       ...groupConfig,

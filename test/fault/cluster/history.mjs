@@ -21,6 +21,8 @@
 /** @typedef {import('../../../bench/load/cluster/events.js').Commit} Commit */
 /** @typedef {(kind: string, description: string) => void} OnViolation */
 
+/** @typedef {(value: string, first: number, second: number) => boolean} IsRepeatExcused */
+
 /** The history of all partitions. */
 export class History {
   /** @type {Map<string, PartitionHistory>} */
@@ -78,9 +80,13 @@ export class History {
     return undefined;
   }
 
-  /** @param {string} partition @param {readonly string[]} log The partition's final values, by offset. */
-  checkAgainst(partition, log) {
-    this.#of(partition).checkAgainst(log);
+  /**
+   * @param {string} partition
+   * @param {readonly string[]} log The partition's final values, by offset.
+   * @param {IsRepeatExcused} [isRepeatExcused] Whether the client itself is the reason that a value is at two offsets.
+   */
+  checkAgainst(partition, log, isRepeatExcused = () => false) {
+    this.#of(partition).checkAgainst(log, isRepeatExcused);
   }
 
   /** @param {string} name */
@@ -153,9 +159,9 @@ class PartitionHistory {
       this.#report('inconsistent-offsets', `${client} read ${value} at ${offset}, where ${this.#read[offset]} was read before`);
   }
 
-  /** @param {readonly string[]} log */
-  checkAgainst(log) {
-    this.#checkAcks(log, this.#checkOrder(log));
+  /** @param {readonly string[]} log @param {IsRepeatExcused} isRepeatExcused */
+  checkAgainst(log, isRepeatExcused) {
+    this.#checkAcks(log, this.#checkOrder(log, isRepeatExcused));
     this.#read.forEach((value, offset) => {
       if (log[offset] !== value)
         this.#report('read-then-lost', `${value} was read at ${offset}, where the log has ${log[offset] ?? 'ended'}`);
@@ -163,8 +169,8 @@ class PartitionHistory {
     this.#checkGroup();
   }
 
-  /** Returns the offset of each value. @param {readonly string[]} log */
-  #checkOrder(log) {
+  /** Returns the offset of each value. @param {readonly string[]} log @param {IsRepeatExcused} isRepeatExcused */
+  #checkOrder(log, isRepeatExcused) {
     /** @type {Map<string, number>} */
     const offsets = new Map();
     /** @type {Map<string, number>} */
@@ -172,8 +178,10 @@ class PartitionHistory {
     for (const [offset, value] of log.entries()) {
       const [producer = '', sequence] = value.split(':');
       const previous = sequences.get(producer) ?? -1;
-      if (offsets.has(value)) {
-        this.#report('duplicate', `${value} is at ${offsets.get(value)} and at ${offset}`);
+      const earlier = offsets.get(value);
+      if (earlier !== undefined) {
+        if (!isRepeatExcused(value, earlier, offset)) this.#report('duplicate', `${value} is at ${earlier} and at ${offset}`);
+        offsets.set(value, offset);
         continue;
       }
       if (!(Number(sequence) > previous))

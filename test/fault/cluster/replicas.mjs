@@ -6,11 +6,12 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { millrace } from './nodes.mjs';
 
-/** @typedef {{ base: number, end: number, digest: string }} StoredBatch */
+/** @typedef {{ base: number, end: number, producerEpoch: number, digest: string }} StoredBatch */
 /** @typedef {{ nodeId: number, batches: readonly StoredBatch[] }} Replica */
 
 /** A batch starts with its base offset and the size of the rest. */
 const batchPrefix = { sizeAt: 8, size: 12 };
+const producerEpochAt = 51;
 
 /**
  * Returns the batches of each partition in a data directory. Rejects if any is corrupt.
@@ -28,10 +29,21 @@ export async function readBatches(data) {
     const size = batchPrefix.size + segment.bytes.readInt32BE(position + batchPrefix.sizeAt);
     const digest = createHash('sha256').update(segment.bytes.subarray(position, position + size));
     const batches = partitions.get(`${topic}-${partition}`) ?? [];
-    batches.push({ base, end: last + 1, digest: digest.digest('base64') });
+    const producerEpoch = segment.bytes.readInt16BE(position + producerEpochAt);
+    batches.push({ base, end: last + 1, producerEpoch, digest: digest.digest('base64') });
     partitions.set(`${topic}-${partition}`, batches);
   }
   return partitions;
+}
+
+/**
+ * Whether librdkafka sent a record again under a new producer epoch, which no broker can recognize. It does so for all its
+ * partitions when any of them reports a sequence error after a failed request, also with Apache Kafka (librdkafka #4953).
+ * @param {readonly StoredBatch[]} batches @param {string} value @param {number} first @param {number} second
+ */
+export function isResentByLibrdkafka(batches, value, first, second) {
+  const [before = 0, after = 0] = [first, second].map((offset) => batches.find(({ end }) => end > offset)?.producerEpoch);
+  return value.startsWith('librdkafka:') && after > before;
 }
 
 /**

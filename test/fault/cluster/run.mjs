@@ -10,7 +10,7 @@ import { Clients } from './clients.mjs';
 import { runFaults } from './faults.mjs';
 import { addressOf, Network } from './network.mjs';
 import { Nodes } from './nodes.mjs';
-import { findDifference, readBatches } from './replicas.mjs';
+import { findDifference, isResentByLibrdkafka, readBatches } from './replicas.mjs';
 import { Report, secondsOf } from './report.mjs';
 import { planEpisodes } from './schedule.mjs';
 
@@ -139,26 +139,18 @@ export class Run {
     await this.#await(() => clients.findLaggingConsumer(clients.history.ends()));
     await clients.end();
     report.print('reading all partitions');
-    const ends = await this.#checkLogs();
-    if (!(await this.#await(() => this.#findUnhealthy()))) return;
+    const logs = await this.#readLogs();
+    await this.#await(() => this.#findUnhealthy());
     const partitions = await admin.partitionStatesAt(addressOf(1, 'kafka'));
     await this.#nodes.endAll('SIGTERM');
-    const stored = [];
-    for (const nodeId of this.#nodes.ids) stored.push(await readBatches(this.#nodes.dataOf(nodeId)));
-    for (const { name, replicas } of partitions) {
-      const logs = [];
-      for (const nodeId of replicas) logs.push({ nodeId, batches: stored[nodeId - 1]?.get(name) ?? [] });
-      const difference = replicas.length === replicationFactor ? findDifference(logs, ends.get(name)) : 'too few replicas';
-      if (difference !== undefined) report.onViolation('replicas-differ', `${name}: ${difference}`);
-    }
-    report.print(`compared the replicas of ${partitions.length} partitions`);
+    await this.#checkStored(partitions, logs);
   }
 
-  /** Reads every partition with a new client, checks the history against it, and returns the end offsets. */
-  async #checkLogs() {
+  /** Reads every partition with a new client. */
+  async #readLogs() {
     const client = await this.#connect();
-    /** @type {Map<string, number>} */
-    const ends = new Map();
+    /** @type {Map<string, string[]>} */
+    const logs = new Map();
     for (const { topic, partition } of this.#partitions) {
       const name = `${topic}-${partition}`;
       /** @type {string[]} */
@@ -167,11 +159,38 @@ export class Run {
         if (offset !== log.length) throw new Error(`the final read of ${name} returned offset ${offset} after ${log.length - 1}`);
         log.push(Buffer.from(value?.subarray(0, value.indexOf(0x20)) ?? []).toString());
       }
-      this.#clients.history.checkAgainst(name, log);
-      ends.set(name, log.length);
+      logs.set(name, log);
     }
     await client.close();
-    return ends;
+    return logs;
+  }
+
+  /**
+   * Checks the history against the final read, and the replicas on the stopped nodes against each other.
+   * @param {Awaited<ReturnType<typeof admin.partitionStatesAt>>} partitions @param {ReadonlyMap<string, readonly string[]>} logs
+   */
+  async #checkStored(partitions, logs) {
+    const report = this.#report;
+    const isInSync = report.isClean;
+    const stored = await Promise.all(this.#nodes.ids.map((nodeId) => readBatches(this.#nodes.dataOf(nodeId))));
+    const replicasOf = (/** @type {string} */ name) =>
+      (partitions.find((one) => one.name === name)?.replicas ?? []).map((nodeId) => {
+        return { nodeId, batches: stored[nodeId - 1]?.get(name) ?? [] };
+      });
+    let resentCount = 0;
+    for (const [name, log] of logs) {
+      const batches = replicasOf(name)[0]?.batches ?? [];
+      this.#clients.history.checkAgainst(name, log, (...repeat) => isResentByLibrdkafka(batches, ...repeat) && ++resentCount > 0);
+    }
+    if (resentCount > 0) report.print(`librdkafka stored ${resentCount} records again under a new producer epoch`);
+    if (!isInSync) return;
+    for (const { name } of partitions) {
+      const replicas = replicasOf(name);
+      const difference =
+        replicas.length === replicationFactor ? findDifference(replicas, logs.get(name)?.length) : 'too few replicas';
+      if (difference !== undefined) report.onViolation('replicas-differ', `${name}: ${difference}`);
+    }
+    report.print(`compared the replicas of ${partitions.length} partitions`);
   }
 
   /** The progress watchdog: all replicas are in sync, every producer is served everywhere, and consumers get that far. */
