@@ -13,8 +13,9 @@ let cluster: ProcessCluster;
 const patience = { timeout: 20_000 };
 
 beforeAll(async () => {
-  const directory = await newDirectory();
-  [browser, cluster] = await Promise.all([launch(), ProcessCluster.start(directory, { options: ['--shards', '1'] })]);
+  const optionsOf = () => ['--shards', '1', '--origins', `http://${cluster.addressesOf(3).gateway}`];
+  cluster = await ProcessCluster.plan(await newDirectory(), { optionsOf });
+  [browser] = await Promise.all([launch(), ...cluster.nodeIds.map((nodeId) => cluster.start(nodeId))]);
 }, 60_000);
 
 afterAll(async () => {
@@ -28,7 +29,30 @@ async function column(table: Locator, heading: string): Promise<readonly string[
   return table.locator(`tbody tr > :nth-child(${index + 1})`).allInnerTexts();
 }
 
-test("shows a topic's replicas, points to the other nodes when its own dies, and shows the damage there", async () => {
+test("a page's client moves to the next address when its node stops, and reads each record once", async () => {
+  const page = await browser.newPage();
+  await page.goto(`${cluster.node(3).url}/healthz`);
+  await page.evaluate(`(async () => {
+    const { connect, text } = await import('/sdk.js');
+    const client = await connect(${JSON.stringify(cluster.gateways)});
+    await client.admin.createTopic('page', { partitions: 1 });
+    const producer = client.producer();
+    const consumer = client.consumer({ topics: ['page'], from: 'beginning', valueDeserializer: text.deserialize });
+    const records = consumer[Symbol.asyncIterator]();
+    globalThis.echo = async (value) => {
+      await producer.send({ topic: 'page', value });
+      return [(await records.next()).value.value, client.nodeId];
+    };
+    globalThis.finish = () => client.admin.deleteTopic('page').then(() => client.close());
+  })()`);
+  expect(await page.evaluate("echo('before')")).toEqual(['before', 1]);
+  await cluster.node(1).kill('SIGTERM');
+  expect(await page.evaluate("echo('after')")).toEqual(['after', 2]);
+  await page.evaluate('finish()');
+  await cluster.start(1);
+});
+
+test("the console shows a topic's replicas, points to the other nodes when its own dies, and shows the damage there", async () => {
   const { page, problems } = await openConsole(browser, cluster.node(1).url);
   await page.getByRole('button', { name: 'Create topic' }).first().click();
   const dialog = page.getByRole('dialog', { name: 'Create topic' });

@@ -99,10 +99,11 @@ test('a topic is described with follower lag, although some of its leaders are m
   const replication = { logEnd: offset(10), followers: [{ nodeId: 2, end: offset(6) }] };
   server.shard.describe = (handle, done) =>
     describe(handle, (result) => done(result.ok ? ok({ ...result.value, replication }) : result));
+  const overRest = get('/topics/t');
   const { usage, partitions } = await client.admin.describeTopic('t');
   expect(partitions.map(({ leaderId }) => leaderId)).toEqual([1, 1, 1, 0, 2]);
   expect(usage).toMatchObject([0, 1, 2].map((partition) => ({ partition, followers: [{ nodeId: 2, lag: 4 }] })));
-  const rest = (await get('/topics/t')) as { readonly partitions: readonly object[] };
+  const rest = (await overRest) as { readonly partitions: readonly object[] };
   expect(rest.partitions[1]).toMatchObject({ inSyncReplicas: [1, 2], highWatermark: 0, followers: [{ nodeId: 2, lag: 4 }] });
   expect(rest.partitions[3]).toEqual(partitions[3]);
 });
