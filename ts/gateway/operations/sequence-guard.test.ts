@@ -81,7 +81,7 @@ test('after a redirect, batches in flight are redirected too, and the gap is soo
 
 test('a gap from an earlier leader epoch never causes a sequence error, because another leader may have filled it', () => {
   const { clock, batch, errorFor } = harness();
-  batch(0).onRejected({ error: 'not-enough-replicas' });
+  batch(0).onRejected(overloaded);
   expect(errorFor(100, 0, 't 0', 3)).toBe('not-leader');
   clock.nowMs += 1000;
   expect([errorFor(100), errorFor(100, 0, 't 0', 3)]).toEqual(['out-of-order-sequence', undefined]);
