@@ -2,7 +2,7 @@ import { type TopicId, topicIdOf } from '../../../model/ids.js';
 import type { Push, SubscribeResponse, SubscriptionEvent, Error as WireError } from '../../../wire/proto/generated/messages.js';
 import { backoffMs } from '../backoff.js';
 import { type Context, retryDelayMs, sleep } from '../context.js';
-import { fromWireError, type MillraceError, toMillraceError, UnavailableError } from '../errors.js';
+import { fromWireError, type MillraceError, toMillraceError } from '../errors.js';
 import type { ConsumerEvent } from './events.js';
 import type { Inbox } from './inbox.js';
 import type { Selection } from './options.js';
@@ -11,10 +11,7 @@ import { PausedPartitions } from './pauses.js';
 import { type Position, wirePosition } from './positions.js';
 import { type StartPosition, startAt } from './start.js';
 
-/**
- * How long retriable subscribe errors (such as an unknown topic) are retried before the application sees them. A missing leader is
- * waited for without limit, like a lost connection.
- */
+/** How long retriable subscribe errors (such as an unknown topic) are retried before the application sees them. */
 const retryTimeoutMs = 15_000;
 
 /**
@@ -312,7 +309,7 @@ export class TopicReader {
       return;
     }
     const now = clock.monotonicMs();
-    if (this.#failingSince === undefined || failure instanceof UnavailableError) this.#failingSince = now;
+    this.#failingSince ??= now;
     if (!failure.retriable || now - this.#failingSince > retryTimeoutMs) {
       this.#queueError(failure, () => true);
       this.#failingSince = undefined;
