@@ -269,6 +269,9 @@ fn recover_with(io: &mut dyn Io, options: &OpenOptions, node: Option<u64>) -> Re
     }
     let fresh = is_fresh(io, &options.data)?;
     let topics = Topics::open_as(io, &options.data, fresh, node)?;
+    if node.is_none() && topics.is_replicated() {
+        return Err(OpenError::Rejected("it belongs to a node of a cluster; produce through the running cluster instead".into()));
+    }
     let recovered = recover(io, options, &topics.catalog())?;
     Ok((topics, recovered))
 }

@@ -115,6 +115,10 @@ pub struct Checkpointer {
     /// Tombstones of deleted partitions, each with the journal write after which the journal has no more entries for the
     /// partition.
     tombstones: Vec<(PartitionId, u64)>,
+    /// Tombstones made while the current record is being written, which may still list their partitions.
+    recent_tombstones: Vec<(PartitionId, u64)>,
+    /// Tombstones that are being deleted.
+    removing: Vec<PartitionId>,
 }
 
 impl Checkpointer {
@@ -136,6 +140,8 @@ impl Checkpointer {
             rolls: 0,
             uncheckpointed_size: 0,
             tombstones: Vec::new(),
+            recent_tombstones: Vec::new(),
+            removing: Vec::new(),
         }
     }
 
@@ -185,9 +191,22 @@ impl Checkpointer {
         self.uncheckpointed_size += size;
     }
 
+    pub fn has_tombstone(&self, id: &PartitionId) -> bool {
+        self.removing.contains(id) || self.tombstones.iter().chain(&self.recent_tombstones).any(|(other, _)| other == id)
+    }
+
+    /// Requests a checkpoint if tombstones are waiting for one.
+    pub fn expedite_tombstones(&mut self) {
+        let is_waiting = !self.tombstones.is_empty() || !self.recent_tombstones.is_empty();
+        if is_waiting && !self.is_running() {
+            self.request();
+        }
+    }
+
     /// Schedules a tombstone for deletion once a checkpoint has freed the journal write `write_number`.
     pub fn add_tombstone(&mut self, id: PartitionId, write_number: u64) {
-        self.tombstones.push((id, write_number));
+        let list = if matches!(self.phase, Phase::WritingRecord) { &mut self.recent_tombstones } else { &mut self.tombstones };
+        list.push((id, write_number));
         self.note_change();
     }
 
@@ -404,7 +423,11 @@ impl Checkpointer {
 
     /// Takes the tombstones that the last checkpoint made removable: the journal has no more entries for their partitions.
     pub fn take_removable_tombstones(&mut self) -> Vec<PartitionId> {
-        self.tombstones.extract_if(.., |(_, write_number)| *write_number <= self.boundary).map(|(id, _)| id).collect()
+        let removable = self.tombstones.extract_if(.., |(_, write_number)| *write_number <= self.boundary);
+        let removable: Vec<PartitionId> = removable.map(|(id, _)| id).collect();
+        self.tombstones.append(&mut self.recent_tombstones);
+        self.removing.extend(&removable);
+        removable
     }
 
     /// Requeues a partition whose files could not all be opened. The sync was incomplete, so none of it counts.
@@ -456,7 +479,7 @@ impl Checkpointer {
         let path = env.paths.tombstone(&id);
         let entries = match env.io.list(&path) {
             Ok(entries) => entries,
-            Err(IoError::NOT_FOUND) => return Ok(()),
+            Err(IoError::NOT_FOUND) => return self.tombstone_removed(id, Ok(())),
             Err(error) => return self.tombstone_removed(id, Err(error)),
         };
         let topics = env.paths.topics();
@@ -470,6 +493,7 @@ impl Checkpointer {
 
     /// Handles the result of deleting a tombstone. After a temporary error, the deletion is retried after the next checkpoint.
     pub fn tombstone_removed(&mut self, id: PartitionId, result: IoResult<()>) -> IoResult<()> {
+        self.removing.retain(|other| *other != id);
         match result {
             Err(error) if error.is_transient() => {
                 self.tombstones.push((id, self.boundary));
@@ -566,5 +590,6 @@ pub(super) fn partition_record(partition: &Partition) -> PartitionRecord {
         segments: segments.filter(|segment| segment.size > 0 || segment.base == log_position.segment).collect(),
         epochs: epochs.encode(),
         producers: partition.synced_producers.clone(),
+        high_watermark: partition.replica.is_replicated().then(|| partition.high_watermark().min(log_position.offset)),
     }
 }

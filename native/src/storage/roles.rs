@@ -47,7 +47,7 @@ pub fn deadline_ms(env: &Environment) -> Option<u64> {
 /// Gives a partition that is new to this store its initial role.
 pub fn initialize(env: &Environment, state: &mut Partition) {
     if env.config.needs_roles {
-        state.replica = Replica::without_role(state.high_watermark());
+        state.replica = Replica::without_role(state.high_watermark(), state.replica.is_replicated());
         state.has_assigned_epoch = false;
     } else {
         state.replica = Replica::alone(state.leader_epoch(), state.durable.offset);
@@ -177,6 +177,7 @@ pub fn advance(env: &mut Environment, state: &mut Partition, handle: u32) {
     if !state.replica.is_replicated() {
         return;
     }
+    state.producers.keep_history_from(state.high_watermark().signed());
     if has_moved {
         env.replicas.changed.insert(handle);
     }

@@ -91,6 +91,12 @@ impl Topics {
         Ok(Some(ReadTopics { topics, torn_size }))
     }
 
+    /// Whether the directory belongs to a node of a cluster, whose replicas no offline tool may change.
+    #[must_use]
+    pub fn is_replicated(&self) -> bool {
+        self.consensus.as_ref().is_some_and(|consensus| !consensus.stored().is_standalone())
+    }
+
     /// Hands the log to the control plane, which makes all topic changes from then on. Only the first call returns it.
     pub fn take_consensus(&mut self) -> Option<Consensus> {
         self.consensus.take()

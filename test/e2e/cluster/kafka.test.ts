@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { TopicId } from '../../../ts/model/ids.js';
 import { kafkaErrors } from '../../../ts/wire/kafka/error-codes.js';
+import { encodeRequest } from '../../../ts/wire/kafka/frames.js';
 import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
 import { fetch } from '../../../ts/wire/kafka/schema/01-fetch.js';
 import { listOffsets } from '../../../ts/wire/kafka/schema/02-list-offsets.js';
@@ -23,6 +24,7 @@ import { BatchHeader } from '../../../ts/wire/records/header.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Consumer, newest } from '../../support/groups/consumer.js';
 import { eventually, KafkaCluster, untilSettled } from '../../support/kafka/cluster.js';
+import { toWireBytes } from '../../support/kafka/messages.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { currentMetricsOf, totalOf } from '../../support/metrics.js';
 import { killAll } from '../../support/node-process.mjs';
@@ -293,6 +295,29 @@ describe('after kill -9 of node 1', () => {
     expect(await send(2, { name: 'strict', topicId: strict?.topicId as TopicId })).toMatchObject({
       errorCode: code('NOT_ENOUGH_REPLICAS'),
     });
+  });
+
+  test('the fast path and the slow path reject an append below min.insync.replicas with the same bytes', async () => {
+    const fastPathCount = async () =>
+      totalOf('millrace_gateway_kafka_fast_path_requests_total', await currentMetricsOf(cluster.processes.node(2).url));
+    const topicData = [{ name: 'strict', partitionData: [{ index: 0, records: batchOf() }] }];
+    const responseTo = async (version: number) => {
+      const request = encodeRequest(
+        produce,
+        version,
+        { correlationId: 7, clientId: 'both' },
+        { acks: -1, timeoutMs: 1000, topicData },
+      );
+      // A connection stays on the slow path for a while after a rejection.
+      const socket = await KafkaSocket.open(cluster.addressOf(2));
+      return socket.roundTrip(toWireBytes(request).subarray(4)).finally(() => socket.close());
+    };
+    // Versions 6 and 7 have the same layout, and the fast path starts at 7.
+    const before = await fastPathCount();
+    const slow = Buffer.from(await responseTo(6));
+    expect(await fastPathCount()).toBe(before);
+    expect(Buffer.from(await responseTo(7))).toEqual(slow);
+    expect(await fastPathCount()).toBe(before + 1);
   });
 
   test('anomalies 3, 12, 13: the new leader continues the sequence, reports the first offset of a retry, and rejects a gap', async () => {

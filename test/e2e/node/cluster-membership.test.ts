@@ -7,6 +7,7 @@ import { parseAddress } from '../../../ts/model/quantities.js';
 import { dialPeer } from '../../../ts/peer/dial.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { millrace } from '../../support/log-command.js';
 import { killAll, startFailingNode, startNode } from '../../support/node-process.mjs';
 
 // Founding, joining and rejoining, with real processes. The tests share one cluster, and each leaves it healthy.
@@ -126,6 +127,8 @@ test('a clean stop hands over the controller, and a node restored from an older 
   ).not.toContain(`"controllerId":${controllerId}`);
   const alone = await startFailingNode(data, ['--node-id', String(controllerId), '--shards', '1']);
   expect(alone).toEqual({ code: 2, log: expect.stringContaining('start this node with --peer') });
+  const appending = millrace(['log', 'append', '--data', data, '--topic', 'offline'], 'record\n');
+  expect(appending).toMatchObject({ status: 2, stdout: '', stderr: expect.stringContaining('belongs to a node of a cluster') });
   cpSync(data, copy, { recursive: true });
   await (await cluster.start(controllerId)).kill('SIGKILL');
   cluster.wipe(controllerId);

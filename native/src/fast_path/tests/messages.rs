@@ -283,13 +283,16 @@ fn delegated_feed_is_pushed_until_recalled() {
     let pushes = reader.messages();
     assert!(pushes.iter().enumerate().all(|(content, push)| push.ends_with(&batch(content as u64)[61..])));
     assert_eq!((pushes.len(), writer.messages().len()), (20, 20));
-    assert!(!server.fixture.fast_path.has_js_events(), "JavaScript is not woken");
+    assert!(!server.fixture.fast_path.has_js_events() && server.fixture.store_events.is_empty(), "JavaScript is not woken");
     let progress = server.fixture.recall(CHANNEL).expect("the feed was delegated");
     assert_eq!((progress.next, progress.high_watermark, progress.pushes, progress.deliveries), (20, 20, 20, 20));
     writer.send(&message(1, &[(0, batch(20))]));
     server.settle();
     assert!(reader.messages().is_empty());
-    assert!(server.fixture.fast_path.has_js_events(), "the partition has a watcher");
+    assert!(
+        matches!(server.fixture.store_events[..], [crate::storage::Event::HighWatermark { .. }]),
+        "the partition has a watcher"
+    );
 }
 
 #[test]

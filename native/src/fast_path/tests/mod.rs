@@ -6,5 +6,6 @@ mod frames;
 mod handover;
 mod messages;
 mod produce;
+mod replicated;
 mod scenarios;
 mod threads;

@@ -72,6 +72,7 @@ mod tests {
             epochs: vec![1, 2],
             producers: vec![3],
             recovery_point: Offset(9),
+            high_watermark: Some(Offset(7)),
             ..PartitionRecord::default()
         };
         let checkpoint = Checkpoint { position: 4096, number: 3, partitions: vec![partition], ..Checkpoint::default() };

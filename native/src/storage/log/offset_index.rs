@@ -245,6 +245,12 @@ impl OffsetIndex {
         self.saved_chunks = self.last_chunk();
     }
 
+    /// Records that the file is gone. No entry may be evicted.
+    pub fn mark_unsaved(&mut self) {
+        assert!(!self.is_evicted(), "evicted entries exist only in the file");
+        self.saved_chunks = 0;
+    }
+
     /// Frees the entries that are saved in the file. The last chunk's entries always stay in memory.
     pub fn evict(&mut self) {
         let evicted_count = self.saved_chunks * ENTRIES_PER_CHUNK as u32;

@@ -29,6 +29,13 @@ pub struct LogPosition {
     pub position: FilePosition,
 }
 
+/// A batch boundary that is known without an index, and an upper bound on the timestamps before it in its segment.
+#[derive(Clone, Copy, Debug)]
+pub struct KnownBoundary {
+    pub at: LogPosition,
+    pub max_timestamp: i64,
+}
+
 /// The owner of the memory that holds a batch's bytes.
 #[derive(Clone)]
 pub enum BatchMemory {
@@ -159,6 +166,9 @@ pub struct Partition {
     pub checkpointed: LogPosition,
     /// Position in the previous checkpoint record, which the other checkpoint file still holds.
     pub previously_checkpointed: LogPosition,
+    /// The recovery point before the last restart. The active segment has no index after a crash, and this is where the
+    /// truncation of an uncommitted tail starts to scan.
+    pub known_boundary: Option<KnownBoundary>,
     /// The producer state at `synced`, encoded as in a checkpoint record. Empty if there are no producers.
     pub synced_producers: Vec<u8>,
     /// Segments were added or removed since the directory was last synced.
@@ -237,6 +247,7 @@ impl Partition {
             synced: LogPosition::default(),
             checkpointed: LogPosition::default(),
             previously_checkpointed: LogPosition::default(),
+            known_boundary: None,
             synced_producers: Vec::new(),
             is_directory_dirty: false,
             is_file_dirty: false,

@@ -14,6 +14,8 @@
 //!   a duplicate, `check` returns the last offset, and the caller delays the response until the durable offset has passed
 //!   it. A snapshot contains only batches below the offset that the caller gives. To make that possible, non-durable batches
 //!   never displace durable ones, so a snapshot plus a replay of the rest reproduces the uninterrupted state.
+//! - **Truncation**: a replicated partition also keeps each producer's batches above the high watermark, in snapshots too.
+//!   Removing them then leaves exactly the state of the shorter log, without reading it.
 //! - **Bounded**: at most `count_max` producers are kept. Adding another evicts the one that wrote least recently.
 
 use crate::io::prefetch;
@@ -23,6 +25,9 @@ use std::collections::BTreeMap;
 
 /// Number of recent batches per producer that can be recognized as duplicates.
 pub const BATCHES_RETAINED: usize = 5;
+/// Limit on the durable batches kept per producer while the high watermark is stuck. A producer that waits for its
+/// acknowledgements has at most five uncommitted ones.
+pub const HISTORY_MAX: usize = 64;
 /// Default limit of producers per partition, about 4 MiB of state.
 pub const PRODUCERS_MAX: usize = 16_384;
 
@@ -123,7 +128,7 @@ pub struct KnownProducer {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Producer {
-    /// Oldest first and never empty. Holds more than five batches only while some are not durable.
+    /// Oldest first and never empty. Holds more than five batches only while some are not durable or not committed.
     batches: Vec<BatchMetadata>,
     /// Time of the producer's last write in milliseconds, by the caller's clock.
     last_write_ms: i64,
@@ -161,21 +166,21 @@ impl Producer {
         }
     }
 
-    fn push(&mut self, batch: BatchMetadata, durable_offset: i64) {
+    fn push(&mut self, batch: BatchMetadata, durable_offset: i64, history_start: i64) {
         if self.batches.len() == self.batches.capacity() {
             // Most producers write either one batch or very many to a partition, so capacity starts at one and then grows to
             // six.
             self.batches.reserve_exact(if self.batches.len() < BATCHES_RETAINED { BATCHES_RETAINED } else { 8 });
         }
         self.batches.push(batch);
-        self.drop_old_batches(durable_offset);
+        self.drop_old_batches(durable_offset, history_start);
     }
 
-    /// Keeps the last five durable batches and all that are not durable yet.
-    fn drop_old_batches(&mut self, durable_offset: i64) {
+    /// Keeps the last five batches that are durable and committed, and the later ones.
+    fn drop_old_batches(&mut self, durable_offset: i64, history_start: i64) {
         // Scan from the front, which usually stops at once. The rest may hold a second's worth of non-durable batches.
-        let beyond = self.batches.iter().skip(BATCHES_RETAINED);
-        let dropped = beyond.take_while(|batch| batch.last_offset() < durable_offset).count();
+        let surplus = |kept, below| self.batches.iter().skip(kept).take_while(|batch| batch.last_offset() < below).count();
+        let dropped = surplus(BATCHES_RETAINED, durable_offset.min(history_start)).max(surplus(HISTORY_MAX, durable_offset));
         self.batches.drain(..dropped);
         self.has_dropped_batches |= dropped > 0;
     }
@@ -193,6 +198,8 @@ pub struct ProducerState {
     end_offset: i64,
     /// Batches below this offset may have been dropped, so no snapshot can be taken at a lower offset.
     durable_offset: i64,
+    /// Batches from this offset on may still be truncated.
+    history_start: i64,
 }
 
 impl Default for ProducerState {
@@ -212,7 +219,13 @@ impl ProducerState {
             count_max,
             end_offset: log_start,
             durable_offset: log_start,
+            history_start: i64::MAX,
         }
+    }
+
+    /// Keeps what a truncation to `high_watermark` or above needs. Until this is called, no truncation is expected.
+    pub fn keep_history_from(&mut self, high_watermark: i64) {
+        self.history_start = high_watermark;
     }
 
     /// Iterates over the producers, most recent writer first.
@@ -293,7 +306,7 @@ impl ProducerState {
             }
             self.by_last_offset.remove(&producer.last().last_offset());
             self.by_last_offset.insert(batch.last_offset(), header.producer_id);
-            producer.push(batch, durable_offset);
+            producer.push(batch, durable_offset, self.history_start);
         } else {
             self.evict_to(self.count_max - 1);
             let producer = Producer { batches: vec![batch], last_write_ms: now, has_dropped_batches: false };
@@ -329,7 +342,7 @@ impl ProducerState {
             let producer = self.producers.get_mut(&producer_id).expect("both maps hold the same producers");
             let kept = producer.batches.partition_point(|batch| batch.last_offset() < offset);
             producer.batches.truncate(kept);
-            if producer.has_dropped_batches {
+            if producer.has_dropped_batches && kept < BATCHES_RETAINED {
                 truncated = Truncated::NeedsReplay;
             }
             if let Some(last) = producer.batches.last() {
@@ -356,7 +369,7 @@ impl ProducerState {
         self.durable_offset = offset;
         let mut body = offset.to_le_bytes().to_vec();
         for (&producer_id, producer) in &mut self.producers {
-            producer.drop_old_batches(offset);
+            producer.drop_old_batches(offset, self.history_start);
             producer.batches.shrink_to(BATCHES_RETAINED + 1);
             let durable_count = producer.batches.partition_point(|batch| batch.last_offset() < offset);
             if durable_count > 0 {
@@ -382,6 +395,9 @@ impl ProducerState {
             let ascends = state.producers.last_key_value().is_none_or(|(&last, _)| last < producer_id);
             if producer_id < 0 || !ascends {
                 return Err(FormatError::Invalid("order of producer ids"));
+            }
+            if producer.batches.len() > BATCHES_RETAINED {
+                state.history_start = 0;
             }
             claimed.extend(producer.batches.iter().map(|batch| (batch.base_offset, batch.last_offset())));
             state.by_last_offset.insert(producer.last().last_offset(), producer_id);
@@ -417,7 +433,7 @@ fn decode_producer(fields: &mut Fields<'_>, end_offset: i64) -> Result<(i64, Pro
         _ => return Err(FormatError::Invalid("flag of a producer")),
     };
     let count = usize::from(fields.u8()?);
-    if !(1..=BATCHES_RETAINED).contains(&count) {
+    if !(1..=HISTORY_MAX).contains(&count) {
         return Err(FormatError::Invalid("count of a producer's batches"));
     }
     let mut batches: Vec<BatchMetadata> = Vec::with_capacity(count);

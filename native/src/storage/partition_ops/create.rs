@@ -3,40 +3,72 @@
 use super::Context;
 use crate::io::IoResult;
 use crate::storage::append::responses::reject;
-use crate::storage::environment::Environment;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::identity::Identity;
 use crate::storage::log::partition::Partition;
 use crate::storage::partition_files::create_directories;
-use crate::storage::partitions::Partitions;
 use crate::storage::types::{PartitionId, RequestId};
 use crate::storage::{roles, AppendError, Event, TaskResult};
 
-/// See `Store::create`.
-pub fn create(
-    env: &mut Environment,
-    partitions: &mut Partitions,
+/// One request's partitions, whose directories do not exist yet.
+struct Creation {
     request_id: RequestId,
-    wanted: &[(PartitionId, LogConfig, i32)],
-) -> Vec<u32> {
-    let mut handles = Vec::new();
-    let mut directories = Vec::new();
-    for (id, config, leader_epoch) in wanted {
-        let mut partition = Partition::new(*id, *config, *leader_epoch);
-        roles::initialize(env, &mut partition);
-        partition.is_paused = true;
-        partition.is_arriving = true;
-        let identity = Identity { partition: *id, durability: config.durability, ownership: partition.ownership };
-        directories.push((env.paths.partition(id), identity.encode()));
-        handles.push(partitions.add(partition, env.now.monotonic_ms));
+    handles: Vec<u32>,
+}
+
+/// Creations that wait for the tombstone of an earlier replica of the same partition. Recovery drops the journal entries of a
+/// partition that has a tombstone, so it would drop those of the new replica too (rule 10).
+#[derive(Default)]
+pub struct Creations {
+    waiting: Vec<Creation>,
+}
+
+impl Creations {
+    pub fn is_idle(&self) -> bool {
+        self.waiting.is_empty()
     }
-    let topics = env.paths.topics();
-    let files = env.files();
-    let created = handles.clone();
-    env.spawn(async move {
-        TaskResult::Created { request_id, partitions: created, result: create_directories(&files, directories, topics).await }
+
+    /// See `Store::create`.
+    pub fn start(&mut self, cx: &mut Context<'_>, request_id: RequestId, wanted: &[(PartitionId, LogConfig, i32)]) -> Vec<u32> {
+        let mut handles = Vec::new();
+        for (id, config, leader_epoch) in wanted {
+            let mut partition = Partition::new(*id, *config, *leader_epoch);
+            roles::initialize(cx.env, &mut partition);
+            partition.is_paused = true;
+            partition.is_arriving = true;
+            handles.push(cx.partitions.add(partition, cx.env.now.monotonic_ms));
+        }
+        self.waiting.push(Creation { request_id, handles: handles.clone() });
+        self.advance(cx);
+        handles
+    }
+
+    pub fn advance(&mut self, cx: &mut Context<'_>) {
+        for creation in std::mem::take(&mut self.waiting) {
+            let has_tombstone = |handle: &u32| cx.checkpointer.has_tombstone(&cx.partitions.id_of(*handle));
+            if !creation.handles.iter().any(has_tombstone) {
+                create_files(cx, creation);
+            } else if let Some((error, _)) = cx.env.offline {
+                created(cx, creation.request_id, &creation.handles, Err(error));
+            } else {
+                cx.checkpointer.expedite_tombstones();
+                self.waiting.push(creation);
+            }
+        }
+    }
+}
+
+fn create_files(cx: &mut Context<'_>, Creation { request_id, handles }: Creation) {
+    let mut directories = Vec::new();
+    for handle in &handles {
+        let state = cx.partitions.live(*handle);
+        let identity = Identity { partition: state.id, durability: state.durability, ownership: state.ownership };
+        directories.push((cx.env.paths.partition(&state.id), identity.encode()));
+    }
+    let (topics, files) = (cx.env.paths.topics(), cx.env.files());
+    cx.env.spawn(async move {
+        TaskResult::Created { request_id, partitions: handles, result: create_directories(&files, directories, topics).await }
     });
-    handles
 }
 
 pub fn created(cx: &mut Context<'_>, request_id: RequestId, partitions: &[u32], result: IoResult<()>) {

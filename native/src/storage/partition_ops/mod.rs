@@ -33,10 +33,11 @@ use crate::storage::log::producer_state::{ProducerState, PRODUCERS_MAX};
 use crate::storage::log::segment::Segment;
 use crate::storage::replica::Role;
 use crate::storage::types::{Durability, FilePosition, Offset, RequestId};
+use create::Creations;
 use retention::{follow_log_starts, remove_old_segments};
 use std::collections::HashMap;
 use std::path::PathBuf;
-use truncation::{find_truncation_point, set_log_end, TruncationPoint, TruncationRequest};
+use truncation::{set_log_end, Located, TruncationPoint};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PartitionOp {
@@ -90,13 +91,13 @@ struct RunningOp {
     partition_op: PartitionOp,
     request_id: RequestId,
     step: OpStep,
-    /// The producer state rebuilt up to the truncation point.
-    producers: Option<ProducerState>,
+    /// The state of the log after the truncation.
+    located: Option<Box<Located>>,
 }
 
 /// The result of a partition operation's background task.
 pub enum OpTaskResult {
-    Located { truncation: TruncationPoint, producers: Box<ProducerState> },
+    Located(Box<Located>),
     Changed(IoResult<()>),
     Unreadable(ReadError),
 }
@@ -119,11 +120,12 @@ pub struct Context<'a> {
 #[derive(Default)]
 pub struct PartitionOps {
     running: HashMap<u32, RunningOp>,
+    pub creations: Creations,
 }
 
 impl PartitionOps {
     pub fn is_idle(&self) -> bool {
-        self.running.is_empty()
+        self.running.is_empty() && self.creations.is_idle()
     }
 
     pub fn is_running(&self, handle: u32) -> bool {
@@ -148,7 +150,7 @@ impl PartitionOps {
         let role = cx.partitions.get(partition).filter(|_| cx.env.config.needs_roles && !is_own);
         role.map_or(Ok(()), |state| check_role(state, partition_op))?;
         self.check(cx.env, cx.partitions, partition, partition_op)?;
-        self.running.insert(partition, RunningOp { partition_op, request_id, step: OpStep::Draining, producers: None });
+        self.running.insert(partition, RunningOp { partition_op, request_id, step: OpStep::Draining, located: None });
         if matches!(partition_op, PartitionOp::LogStart { .. }) {
             self.stage_op_entry(cx, partition);
             return Ok(());
@@ -203,6 +205,7 @@ impl PartitionOps {
     /// Advances each operation as far as it can go without waiting for the disk. Every remaining operation must have I/O in
     /// flight or a deadline, because nothing else triggers the next tick.
     pub fn advance(&mut self, cx: &mut Context<'_>) {
+        self.creations.advance(cx);
         follow_log_starts(cx, self);
         for handle in self.ops_at(|step| matches!(step, OpStep::Draining)) {
             let is_free = !self.running(handle).partition_op.changes_files() || has_no_reader(cx, handle);
@@ -294,7 +297,7 @@ impl PartitionOps {
             cx.reads.forget_partition(handle);
         }
         match partition_op {
-            PartitionOp::Truncate { to } => locate_truncation(cx.env, cx.partitions, handle, to),
+            PartitionOp::Truncate { to } => truncation::locate(cx, handle, to),
             PartitionOp::Durability(_) | PartitionOp::Release => self.running(handle).step = OpStep::AwaitingCheckpoint,
             PartitionOp::Reset { .. } | PartitionOp::LogStart { .. } => self.stage_op_entry(cx, handle),
             PartitionOp::Delete => self.rename_to_tombstone(cx, handle),
@@ -420,8 +423,8 @@ impl PartitionOps {
     }
 
     pub fn truncate(&mut self, cx: &mut Context<'_>, handle: u32, truncation: TruncationPoint, after: LogPosition) {
-        let producers =
-            self.running(handle).producers.take().expect("the truncation point must be located before its entry is queued");
+        let located = self.running(handle).located.take();
+        let Located { producers, index, .. } = *located.expect("the truncation point must be located before its entry is queued");
         let log_position = LogPosition {
             offset: truncation.offset,
             sequence: after.sequence,
@@ -439,6 +442,7 @@ impl PartitionOps {
         let _ = state.epochs.truncate_to(truncation.offset.signed());
         set_log_end(cx.partitions, handle, log_position);
         self.change_files(cx, handle, truncation, &removed, true);
+        cx.segments.indexes.put(cx.partitions, FileKey { partition: handle, base: truncation.segment }, index);
     }
 
     fn reset(&mut self, cx: &mut Context<'_>, handle: u32, to: Offset, after: LogPosition) {
@@ -489,16 +493,16 @@ impl PartitionOps {
     /// the operation.
     pub fn on_task_done(&mut self, cx: &mut Context<'_>, handle: u32, outcome: OpTaskResult) -> IoResult<()> {
         match outcome {
-            OpTaskResult::Located { .. } if cx.env.offline.is_some() => self.fail_op(cx, handle, StoreError::Offline),
-            OpTaskResult::Located { truncation, producers } => {
+            OpTaskResult::Located(_) if cx.env.offline.is_some() => self.fail_op(cx, handle, StoreError::Offline),
+            OpTaskResult::Located(located) if located.point.offset == cx.partitions.live(handle).end => {
+                cx.segments.indexes.put(cx.partitions, FileKey { partition: handle, base: located.point.segment }, located.index);
+                self.complete_op(cx, handle);
+            }
+            OpTaskResult::Located(located) => {
                 let running = self.running(handle);
-                running.producers = Some(*producers);
-                running.step = OpStep::Journaling(truncation);
-                if truncation.offset == cx.partitions.live(handle).end {
-                    self.complete_op(cx, handle);
-                } else {
-                    self.stage_op_entry(cx, handle);
-                }
+                running.step = OpStep::Journaling(located.point);
+                running.located = Some(located);
+                self.stage_op_entry(cx, handle);
             }
             OpTaskResult::Changed(Ok(())) => self.files_changed(cx, handle),
             OpTaskResult::Unreadable(ReadError::Io(error)) => {
@@ -618,24 +622,4 @@ fn is_drained(cx: &Context<'_>, handle: u32) -> bool {
 
 fn spawn_op_task(env: &mut Environment, handle: u32, work: impl std::future::Future<Output = OpTaskResult> + 'static) {
     env.spawn(async move { TaskResult::PartitionOp { partition: handle, outcome: work.await } });
-}
-
-fn locate_truncation(env: &mut Environment, partitions: &mut Partitions, handle: u32, to: Offset) {
-    let state = partitions.live(handle);
-    let id = state.id;
-    let end = state.appended;
-    let segments = state.segments.clone();
-    let start = (state.synced.offset <= to && !state.synced_producers.is_empty())
-        .then(|| ProducerState::decode(&state.synced_producers, PRODUCERS_MAX).ok())
-        .flatten();
-    let log_start = state.log_start;
-    let wanted = TruncationRequest { to, log_start, wall_ms: env.now.wall_ms };
-    let paths = env.paths.clone();
-    let files = env.files();
-    spawn_op_task(env, handle, async move {
-        match find_truncation_point(&files, |base| paths.log(&id, base), &segments, end, &wanted, start).await {
-            Ok((truncation, producers)) => OpTaskResult::Located { truncation, producers: Box::new(producers) },
-            Err(error) => OpTaskResult::Unreadable(error),
-        }
-    });
 }

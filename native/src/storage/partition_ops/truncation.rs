@@ -1,11 +1,18 @@
-//! Finds the truncation point of a log: the batch boundary at or below an offset.
+//! Prepares a truncation: finds the batch boundary at or below an offset, and the producer state there.
+//!
+//! Only the segment that contains the offset is read, from the nearest index entry on. The producer state comes from its own
+//! history. The whole log is read only if the truncation goes beyond that history, as after an unclean election.
 
+use super::{spawn_op_task, Context, OpTaskResult};
 use crate::io::disk::task::Files;
-use crate::storage::log::partition::{producers_at, LogPosition};
-use crate::storage::log::producer_state::{ProducerState, PRODUCERS_MAX};
-use crate::storage::log::segment::Segment;
+use crate::io::{FileId, OpenMode};
+use crate::storage::log::offset_index::OffsetIndex;
+use crate::storage::log::open_files::FileKey;
+use crate::storage::log::partition::{producers_at, KnownBoundary, LogPosition, Partition};
+use crate::storage::log::producer_state::{ProducerState, Truncated, PRODUCERS_MAX};
 use crate::storage::partitions::Partitions;
-use crate::storage::segments::walk::{self, SegmentFile};
+use crate::storage::segments::index::{shorten, start_at_offset, IndexLookup};
+use crate::storage::segments::walk::{self, SegmentFile, WalkStart};
 use crate::storage::types::{BatchOffsets, FilePosition, Offset};
 use crate::storage::ReadError;
 use std::path::PathBuf;
@@ -16,53 +23,161 @@ pub struct TruncationPoint {
     pub offset: Offset,
     pub segment: Offset,
     pub position: FilePosition,
+    /// An upper bound on the timestamps that remain in the segment.
     pub max_timestamp: i64,
 }
-/// The parameters of a truncation.
-#[derive(Clone, Copy)]
-pub struct TruncationRequest {
-    pub to: Offset,
-    pub log_start: Offset,
-    pub wall_ms: i64,
+
+/// The state of the log after a truncation.
+pub struct Located {
+    pub point: TruncationPoint,
+    pub producers: ProducerState,
+    /// The index of the last segment, if it was used.
+    pub index: Option<OffsetIndex>,
 }
 
-/// Returns the batch boundary at or below `to`, and the producer state at that point.
-pub async fn find_truncation_point(
-    files: &Files,
-    path: impl Fn(Offset) -> PathBuf,
-    segments: &[Segment],
-    end: LogPosition,
-    wanted: &TruncationRequest,
-    start: Option<ProducerState>,
-) -> Result<(TruncationPoint, ProducerState), ReadError> {
-    let TruncationRequest { to, log_start, wall_ms } = *wanted;
-    let mut producers = start.unwrap_or_else(|| ProducerState::new(log_start.signed(), PRODUCERS_MAX));
-    let first_base = segments.first().map_or(end.offset, |segment| segment.base);
-    let mut point =
-        TruncationPoint { offset: to.min(end.offset), segment: first_base, position: FilePosition::START, max_timestamp: -1 };
-    for (index, segment) in segments.iter().enumerate().take_while(|(_, segment)| segment.base <= to) {
-        let size = if segment.base == end.segment { end.position.0 } else { segment.size };
-        let next = segments.get(index + 1).map_or(end.offset, |next| next.base);
-        let file = SegmentFile { base: segment.base, size, next };
-        point = TruncationPoint { offset: point.offset, segment: segment.base, position: FilePosition::START, max_timestamp: -1 };
-        let mut last_end = FilePosition::START;
-        walk::headers(files, &path(segment.base), file, |header, position| {
-            if header.next() > to {
-                // The new end is this batch's start, or the requested offset if that lies in a gap before the batch. If the
-                // batch contains the log start, the new end is the log start, which leaves such a gap.
-                point.offset = header.base().max(log_start).min(to);
-                return false;
+#[derive(Clone, Copy)]
+struct Target {
+    to: Offset,
+    log_start: Offset,
+}
+
+/// How to get close to the truncation point within its segment.
+enum Seek<F> {
+    From(KnownBoundary),
+    Index(Box<IndexLookup<F>>),
+}
+
+/// What is needed to rebuild the producer state from the log.
+struct ProducerScan {
+    /// The state at or below the truncation point from which the scan starts.
+    start: Vec<u8>,
+    log_start: Offset,
+    history_start: i64,
+    segments: Vec<(PathBuf, SegmentFile)>,
+    wall_ms: i64,
+}
+
+/// Starts the task that locates a truncation. The partition must be drained.
+pub fn locate(cx: &mut Context<'_>, handle: u32, to: Offset) {
+    let state = cx.partitions.live(handle);
+    let target = Target { to, log_start: state.log_start };
+    let segments: Vec<(PathBuf, SegmentFile)> =
+        segments_up_to(state, to).map(|segment| (cx.env.paths.log(&state.id, segment.base), segment)).collect();
+    let first_base = state.segments.first().map_or(state.end, |segment| segment.base);
+    let last = segments.last().cloned();
+    let mut producers = state.producers.clone();
+    let scan = ProducerScan {
+        start: if state.synced.offset <= to { state.synced_producers.clone() } else { Vec::new() },
+        log_start: state.log_start,
+        history_start: if state.replica.is_replicated() { state.high_watermark().min(to).signed() } else { i64::MAX },
+        segments,
+        wall_ms: cx.env.now.wall_ms,
+    };
+    let known = state.known_boundary.filter(|known| known.at.offset <= to);
+    let segment = last.as_ref().map_or(first_base, |(_, segment)| segment.base);
+    let search = last.filter(|(_, segment)| segment.size > 0).map(|(path, segment)| {
+        let key = FileKey { partition: handle, base: segment.base };
+        let find = move |index: &OffsetIndex| start_at_offset(index, segment, to);
+        let seek = match known.filter(|known| known.at.segment == segment.base && !cx.segments.indexes.contains(key)) {
+            Some(known) => Seek::From(known),
+            None => Seek::Index(Box::new(cx.segments.indexes.take(cx.env, cx.partitions, key, find))),
+        };
+        (path, segment, seek)
+    });
+    let files = cx.env.files();
+    spawn_op_task(cx.env, handle, async move {
+        let located = async {
+            let (point, index) = match search {
+                Some((path, segment, seek)) => {
+                    let file = files.open(&path, OpenMode::Read).await?;
+                    let found = find_point(&files, file, segment, seek, target).await;
+                    files.close(file).await?;
+                    found?
+                }
+                None => (TruncationPoint { offset: to, segment, position: FilePosition::START, max_timestamp: -1 }, None),
+            };
+            if producers.truncate_to(point.offset.signed()) == Truncated::NeedsReplay {
+                producers = scan.run(&files, point.offset).await?;
             }
-            last_end = position + u64::from(header.size);
-            point.max_timestamp = point.max_timestamp.max(header.max_timestamp);
-            producers.replay(header, wall_ms);
-            // Stop at the target offset, because the data after it may already be gone from the file.
-            header.next() < to
-        })
-        .await?;
-        point.position = last_end;
+            Ok(Box::new(Located { point, producers, index }))
+        };
+        located.await.map_or_else(OpTaskResult::Unreadable, OpTaskResult::Located)
+    });
+}
+
+fn segments_up_to(state: &Partition, to: Offset) -> impl Iterator<Item = SegmentFile> + '_ {
+    state.segments.iter().enumerate().take_while(move |(_, segment)| segment.base <= to).map(|(index, segment)| {
+        let next = state.segments.get(index + 1).map_or(state.end, |next| next.base);
+        SegmentFile { base: segment.base, size: segment.size, next }
+    })
+}
+
+async fn find_point<F: Fn(&OffsetIndex) -> WalkStart>(
+    files: &Files,
+    file: FileId,
+    segment: SegmentFile,
+    seek: Seek<F>,
+    target: Target,
+) -> Result<(TruncationPoint, Option<OffsetIndex>), ReadError> {
+    match seek {
+        Seek::From(KnownBoundary { at, max_timestamp }) => {
+            let start = WalkStart { position: at.position, offset: at.offset, is_exact: false };
+            let point = scan_to(files, file, segment, start, target).await?;
+            Ok((TruncationPoint { max_timestamp: point.max_timestamp.max(max_timestamp), ..point }, None))
+        }
+        Seek::Index(lookup) => {
+            let (point, index) =
+                lookup.run(files, file, segment, async |start| scan_to(files, file, segment, start, target).await).await;
+            let point = point?;
+            let index = shorten(files, file, segment, index.expect("the lookup took the index"), point.position).await?;
+            Ok((TruncationPoint { max_timestamp: index.max_timestamp(), ..point }, Some(index)))
+        }
     }
-    Ok((point, producers))
+}
+
+/// Scans from `start` to the truncation point. The timestamp in the result covers only the scanned batches.
+async fn scan_to(
+    files: &Files,
+    file: FileId,
+    segment: SegmentFile,
+    start: WalkStart,
+    Target { to, log_start }: Target,
+) -> Result<TruncationPoint, ReadError> {
+    let mut point = TruncationPoint { offset: to, segment: segment.base, position: start.position, max_timestamp: -1 };
+    walk::headers_near(files, file, segment, start, |header, position| {
+        if header.next() > to {
+            // The new end is this batch's start, or the requested offset if that lies in a gap before the batch. If the
+            // batch contains the log start, the new end is the log start, which leaves such a gap.
+            point.offset = header.base().max(log_start).min(to);
+            return false;
+        }
+        point.position = position + u64::from(header.size);
+        point.max_timestamp = point.max_timestamp.max(header.max_timestamp);
+        // Stop at the target offset, because the data after it may be damaged.
+        header.next() < to
+    })
+    .await?;
+    Ok(point)
+}
+
+impl ProducerScan {
+    /// Replays the batch headers below `end`.
+    async fn run(self, files: &Files, end: Offset) -> Result<ProducerState, ReadError> {
+        let start = ProducerState::decode(&self.start, PRODUCERS_MAX).ok().filter(|start| start.end_offset() <= end.signed());
+        let mut producers = start.unwrap_or_else(|| ProducerState::new(self.log_start.signed(), PRODUCERS_MAX));
+        producers.keep_history_from(self.history_start);
+        let covered = producers.end_offset();
+        for (path, segment) in self.segments.iter().filter(|(_, segment)| segment.next.signed() > covered) {
+            walk::headers(files, path, *segment, |header, _| {
+                if header.next() <= end {
+                    producers.replay(header, self.wall_ms);
+                }
+                header.next() < end
+            })
+            .await?;
+        }
+        Ok(producers)
+    }
 }
 
 /// Sets the in-memory log end to `log_position`. Dropped batches are removed from the hot list before any read can see
@@ -84,6 +199,8 @@ pub fn set_log_end(partitions: &mut Partitions, handle: u32, log_position: LogPo
     if state.checkpointed.offset > log_position.offset || state.checkpointed.segment > log_position.segment {
         state.checkpointed = LogPosition { sequence: state.checkpointed.sequence, ..log_position };
     }
+    state.known_boundary =
+        state.known_boundary.filter(|known| known.at.offset <= log_position.offset && !state.segments.is_empty());
     state.reserved = FilePosition::START;
     state.replica.on_truncated(state.log_start, state.end);
     // A follower needs no such limit, because it can only lead in a later epoch than the one in which it truncates.

@@ -14,8 +14,8 @@ use crate::storage::journal::direct_append::DirectAppend;
 use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::leader_epochs::LeaderEpochs;
-use crate::storage::log::partition::{producers_at, LogPosition, Partition};
-use crate::storage::log::producer_state::{ProducerState, PRODUCERS_MAX};
+use crate::storage::log::partition::{producers_at, KnownBoundary, LogPosition, Partition};
+use crate::storage::log::producer_state::{ProducerState, Truncated, PRODUCERS_MAX};
 use crate::storage::log::segment::{base_of_index_name, base_of_log_name, DataPaths, Segment};
 use crate::storage::partition_files::{release_preallocated, unlink_and_truncate};
 use crate::storage::replica::Replica;
@@ -85,7 +85,11 @@ pub struct Replay {
     wall_ms: i64,
     /// The lowest segment that recovery wrote, truncated or found unsynced. It and all later segments are synced at the end.
     changed_from: Offset,
-    was_truncated: bool,
+    /// A truncation went beyond the producer history, so the producer state has to be rebuilt from the whole log.
+    needs_producer_scan: bool,
+    /// See `PartitionRecord::high_watermark`.
+    high_watermark: Option<Offset>,
+    known_boundary: Option<KnownBoundary>,
     /// Current sizes of the segment files on disk.
     sizes: HashMap<Offset, u64>,
     /// Segments that have more disk space allocated than they need.
@@ -129,9 +133,11 @@ impl Replay {
         replay.is_fenced = record.is_released;
         replay.log_start = record.log_start;
         replay.cursor = cursor;
+        replay.known_boundary = segments.last().map(|last| KnownBoundary { at: cursor, max_timestamp: last.max_timestamp });
         replay.segments = segments;
         replay.epochs = epochs;
-        replay.producers = producers;
+        replay.high_watermark = record.high_watermark;
+        replay.set_producers(producers);
         Ok(replay)
     }
 
@@ -162,7 +168,9 @@ impl Replay {
             ages_ms,
             wall_ms,
             changed_from: Offset::MAX,
-            was_truncated: false,
+            needs_producer_scan: false,
+            high_watermark: None,
+            known_boundary: None,
             trusted: Vec::new(),
             ends: HashMap::new(),
             unconfirmed_truncation: None,
@@ -284,10 +292,7 @@ impl Replay {
                 self.id, header.leader_epoch, header.base_offset
             )));
         }
-        // After a truncation the producer state may include removed batches, so it is rebuilt from the log at the end instead.
-        if !self.was_truncated {
-            self.producers.replay(header, self.wall_ms);
-        }
+        self.producers.replay(header, self.wall_ms);
         Ok(())
     }
 
@@ -361,12 +366,12 @@ impl Replay {
         Ok(())
     }
 
-    /// Applies a truncation in memory. The files are truncated, and the producer state is rebuilt from the log, at the end
-    /// of replay.
+    /// Applies a truncation in memory. The files are truncated at the end of replay.
     fn truncate(&mut self, entry: &Entry) {
         if self.durability == Durability::Buffered {
             self.unconfirmed_truncation = Some(entry.offset);
         }
+        self.high_watermark = self.high_watermark.map(|known| known.min(entry.offset));
         if self.cursor.offset <= entry.offset {
             return;
         }
@@ -383,24 +388,31 @@ impl Replay {
         }
         self.cursor = LogPosition { offset: entry.offset, segment: base, position: FilePosition(position), ..self.cursor };
         let _ = self.epochs.truncate_to(entry.offset.signed());
-        self.was_truncated = true;
+        self.known_boundary = self.known_boundary.filter(|known| known.at.offset <= entry.offset);
+        self.needs_producer_scan |= self.producers.truncate_to(entry.offset.signed()) == Truncated::NeedsReplay;
+    }
+
+    fn set_producers(&mut self, producers: ProducerState) {
+        self.producers = producers;
+        if let Some(high_watermark) = self.high_watermark {
+            self.producers.keep_history_from(high_watermark.signed());
+        }
     }
 
     /// Rebuilds the producer state by scanning all batch headers of the log.
     async fn read_producers(&mut self, files: &Files, paths: &DataPaths) -> Result<(), ReplayError> {
         let first = self.segments.first().map_or(self.cursor.offset, |segment| segment.base);
-        let mut producers = ProducerState::new(first.signed(), PRODUCERS_MAX);
+        self.set_producers(ProducerState::new(first.signed(), PRODUCERS_MAX));
         for (index, segment) in self.segments.iter().enumerate() {
             let next = self.segments.get(index + 1).map_or(self.cursor.offset, |next| next.base);
             let file = SegmentFile { base: segment.base, size: segment.size, next };
             let wall_ms = self.wall_ms;
             walk::headers(files, &paths.log(&self.id, segment.base), file, |header, _| {
-                producers.replay(header, wall_ms);
+                self.producers.replay(header, wall_ms);
                 true
             })
             .await?;
         }
-        self.producers = producers;
         Ok(())
     }
 
@@ -412,7 +424,9 @@ impl Replay {
         self.trusted.clear();
         self.log_start = to;
         self.epochs = LeaderEpochs::new();
-        self.producers = ProducerState::new(to.signed(), PRODUCERS_MAX);
+        self.high_watermark = self.high_watermark.map(|_| to);
+        self.known_boundary = None;
+        self.set_producers(ProducerState::new(to.signed(), PRODUCERS_MAX));
         self.cursor = LogPosition { offset: to, segment: to, position: FilePosition::START, ..self.cursor };
     }
 
@@ -437,7 +451,7 @@ impl Replay {
         }
         let _ = self.epochs.drop_below(self.log_start.signed());
         self.check_trusted()?;
-        if self.was_truncated {
+        if self.needs_producer_scan {
             self.read_producers(files, paths).await?;
         }
         self.remove_excess(files, paths, names, index_end).await?;
@@ -571,7 +585,8 @@ impl Replay {
     pub fn into_partition(mut self, leader_epoch: i32) -> Partition {
         let mut partition = Partition::new(self.id, self.config, leader_epoch);
         partition.has_assigned_epoch = false;
-        partition.replica = Replica::alone(leader_epoch, self.log_start);
+        partition.replica = Replica::recovered(leader_epoch, self.high_watermark, self.log_start, self.cursor.offset);
+        partition.known_boundary = self.known_boundary;
         let log_position = LogPosition { sequence: Sequence(0), ..self.cursor };
         partition.durability = self.durability;
         partition.config.durability = self.durability;
@@ -610,6 +625,7 @@ impl Replay {
                 .collect(),
             epochs: self.epochs.encode(),
             producers: producers_at(&mut self.producers, self.cursor.offset),
+            high_watermark: self.high_watermark,
         }
     }
 }

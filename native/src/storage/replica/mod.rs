@@ -6,7 +6,7 @@
 //!            committed: consumers         acks=leader is met     appended: followers
 //!            read it, acks=all is met                            read it
 //! ```
-//! The rules are numbered 24 to 29 in docs/internals/durability.md.
+//! The rules are numbered 26 to 31 in docs/internals/durability.md.
 
 mod follower;
 mod held_acks;
@@ -101,23 +101,23 @@ pub struct Replica {
     leader_epoch: i32,
     partition_epoch: i32,
     unclean_epoch: i32,
-    /// The latest role listed other replicas.
+    /// The partition has other replicas.
     is_replicated: bool,
     /// A truncation is running, so the log end is about to move back. A replica that is elected meanwhile commits nothing.
     is_truncating: bool,
 }
 
 impl Replica {
-    /// A replica that waits for its first role. `high_watermark` is the last one that it knew.
+    /// A replica that waits for its first role, with what it knew at its last checkpoint.
     #[must_use]
-    pub fn without_role(high_watermark: Offset) -> Self {
+    pub fn without_role(high_watermark: Offset, is_replicated: bool) -> Self {
         Self {
             state: State::None,
             high_watermark,
             leader_epoch: -1,
             partition_epoch: -1,
             unclean_epoch: -1,
-            is_replicated: false,
+            is_replicated,
             is_truncating: false,
         }
     }
@@ -125,7 +125,14 @@ impl Replica {
     /// The only replica of a partition in a store that has no controller.
     #[must_use]
     pub fn alone(leader_epoch: i32, high_watermark: Offset) -> Self {
-        Self { state: State::Alone, leader_epoch, ..Self::without_role(high_watermark) }
+        Self { state: State::Alone, leader_epoch, ..Self::without_role(high_watermark, false) }
+    }
+
+    /// Like `alone`, for a recovered replica. `high_watermark` is the one in its checkpoint if it has other replicas.
+    #[must_use]
+    pub fn recovered(leader_epoch: i32, high_watermark: Option<Offset>, log_start: Offset, log_end: Offset) -> Self {
+        let known = high_watermark.unwrap_or(log_start).clamp(log_start, log_end);
+        Self { is_replicated: high_watermark.is_some(), ..Self::alone(leader_epoch, known) }
     }
 
     #[must_use]

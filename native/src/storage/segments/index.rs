@@ -97,6 +97,15 @@ impl Indexes {
         IndexLookup { find, start, index, path: index_path(env, partitions, key) }
     }
 
+    pub fn contains(&self, key: FileKey) -> bool {
+        self.by_segment.contains_key(&key)
+    }
+
+    /// Like `lookup`, but always takes the index, so that `IndexLookup::run` returns it.
+    pub fn take<F>(&mut self, env: &Environment, partitions: &Partitions, key: FileKey, find: F) -> IndexLookup<F> {
+        IndexLookup { find, start: None, index: self.by_segment.remove(&key), path: index_path(env, partitions, key) }
+    }
+
     /// Stores an index that a task completed, if it covers more than the current one.
     pub fn put(&mut self, partitions: &Partitions, key: FileKey, index: Option<OffsetIndex>) {
         let Some(index) = index else { return };
@@ -232,6 +241,19 @@ async fn complete(
         Err(ReadError::Corrupt { .. }) => rebuild(files, file, segment).await,
         other => other,
     }
+}
+
+/// Returns the index of a segment that is about to be cut at `end`, and whose index file is removed with that.
+pub async fn shorten(
+    files: &Files,
+    file: FileId,
+    segment: SegmentFile,
+    mut index: OffsetIndex,
+    end: FilePosition,
+) -> Result<OffsetIndex, ReadError> {
+    index.mark_unsaved();
+    index.truncate_to(end.0 as u32);
+    extend(files, file, SegmentFile { size: end.0, ..segment }, index).await
 }
 
 async fn extend(files: &Files, file: FileId, segment: SegmentFile, mut index: OffsetIndex) -> Result<OffsetIndex, ReadError> {

@@ -10,7 +10,6 @@ use super::checkpointer::Checkpointer;
 use super::commit_marker::CommitMarker;
 use super::environment::Environment;
 use super::handover::Handovers;
-use super::partition_ops::create::create;
 use super::partition_ops::retention::{apply_retention, remove_old_segments};
 use super::partition_ops::PartitionOps;
 use super::partitions::Partitions;
@@ -322,7 +321,7 @@ impl Store {
     /// Creates partitions. They accept appends once their directories and identity files are durable, and `Done` is then
     /// emitted for each.
     pub fn create(&mut self, request_id: RequestId, partitions: &[(PartitionId, LogConfig, i32)]) -> Vec<u32> {
-        create(&mut self.env, &mut self.partitions, request_id, partitions)
+        self.with_ops(|ops, cx| ops.creations.start(cx, request_id, partitions))
     }
 
     /// Starts a partition operation. It completes with a `Done` or `OpFailed` event that carries the request id.

@@ -7,6 +7,8 @@ use crate::storage::types::{Offset, Sequence};
 /// Partition flag bits.
 const RELEASED: u8 = 1;
 const DAMAGED: u8 = 2;
+/// The record ends with a high watermark.
+const REPLICATED: u8 = 4;
 
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct PartitionRecord {
@@ -27,6 +29,9 @@ pub struct PartitionRecord {
     /// The encoded `LeaderEpochs` and `ProducerState`.
     pub epochs: Vec<u8>,
     pub producers: Vec<u8>,
+    /// For a partition with other replicas: an offset below which everything is committed. It may be outdated, so a log is
+    /// never truncated to it (KIP-101).
+    pub high_watermark: Option<Offset>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -43,7 +48,8 @@ impl PartitionRecord {
         fields.u32(self.id.index);
         fields.u8(self.durability.code());
         fields.u64(self.ownership);
-        fields.u8(u8::from(self.is_released) * RELEASED + u8::from(self.is_damaged) * DAMAGED);
+        let replicated = u8::from(self.high_watermark.is_some()) * REPLICATED;
+        fields.u8(u8::from(self.is_released) * RELEASED + u8::from(self.is_damaged) * DAMAGED + replicated);
         fields.u64(self.log_start.0);
         fields.u64(self.recovery_point.0);
         fields.u64(self.last_sequence.0);
@@ -55,6 +61,7 @@ impl PartitionRecord {
         }
         fields.sized(&self.epochs);
         fields.sized(&self.producers);
+        self.high_watermark.into_iter().for_each(|offset| fields.u64(offset.0));
     }
 
     pub fn decode(fields: &mut FieldReader<'_>) -> Option<Self> {
@@ -63,7 +70,7 @@ impl PartitionRecord {
             Durability::from_code(fields.u8()?)?,
             fields.u64()?,
         );
-        let flags = Some(fields.u8()?).filter(|flags| flags & !(RELEASED | DAMAGED) == 0)?;
+        let flags = Some(fields.u8()?).filter(|flags| flags & !(RELEASED | DAMAGED | REPLICATED) == 0)?;
         let mut record = Self {
             id,
             durability,
@@ -82,6 +89,9 @@ impl PartitionRecord {
         }
         record.epochs = fields.sized()?.to_vec();
         record.producers = fields.sized()?.to_vec();
+        if flags & REPLICATED != 0 {
+            record.high_watermark = Some(Offset(fields.u64()?));
+        }
         Some(record)
     }
 }

@@ -117,6 +117,12 @@ impl SimDisk {
         self.engine().direct_append_count
     }
 
+    /// Bytes read from segment files.
+    #[must_use]
+    pub fn segment_read_size(&self) -> u64 {
+        self.engine().segment_read_size
+    }
+
     #[must_use]
     pub fn read_aheads(&self) -> u64 {
         self.engine().read_ahead_count

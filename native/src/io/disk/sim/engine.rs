@@ -38,6 +38,8 @@ pub(super) struct Engine {
     /// How many of the direct writes were `Op::DirectAppend`.
     pub(super) direct_append_count: u64,
     pub(super) read_ahead_count: u64,
+    /// Bytes read from segment files.
+    pub(super) segment_read_size: u64,
 }
 
 impl Engine {
@@ -60,6 +62,7 @@ impl Engine {
             direct_write_count: 0,
             direct_append_count: 0,
             read_ahead_count: 0,
+            segment_read_size: 0,
         }
     }
 
@@ -313,7 +316,13 @@ impl Engine {
             Work::Read { position, target } if !self.faults.is_readable(&job.path, *position, target.size() as u64) => {
                 Outcome::Done(Err(IoError::MEDIA))
             }
-            Work::Read { position, target } => Outcome::Done(self.read(job.file(), *position, *target, fault)),
+            Work::Read { position, target } => {
+                let result = self.read(job.file(), *position, *target, fault);
+                if job.path.ends_with(".log") {
+                    self.segment_read_size += result.unwrap_or(0);
+                }
+                Outcome::Done(result)
+            }
             Work::ReadAhead(request) => Outcome::Done(self.read_ahead(job, request, fault).map(|()| 0)),
             Work::Write { position, payload, durable, .. } => self.write(job, *position, payload, *durable, fault),
             Work::SyncWrite { position, payload, method, since } => {

@@ -129,6 +129,31 @@ fn truncation_reports_when_a_replay_is_needed() {
 }
 
 #[test]
+fn history_above_the_high_watermark_makes_truncation_exact_also_after_a_snapshot() {
+    let headers: Vec<_> = (0..40).map(|i| batch(PRODUCER, 0, i, i64::from(i), 1)).collect();
+    let mut state = ProducerState::default();
+    state.keep_history_from(20);
+    headers.iter().for_each(|header| state.replay(header, 0));
+    let restored = ProducerState::decode(&state.snapshot(40), PRODUCERS_MAX).unwrap();
+    for end in 20..40 {
+        let mut shorter = restored.clone();
+        assert_eq!(shorter.truncate_to(end), Truncated::Exact);
+        shorter.keep_history_from(end);
+        assert_eq!(shorter.snapshot(end), replayed(&headers[..end as usize]).snapshot(end));
+    }
+    assert_eq!(restored.clone().truncate_to(19), Truncated::NeedsReplay);
+}
+
+#[test]
+fn history_is_bounded_while_the_high_watermark_is_stuck() {
+    let mut state = ProducerState::default();
+    state.keep_history_from(0);
+    (0..1000).for_each(|i| state.replay(&batch(PRODUCER, 0, i, i64::from(i), 1), 0));
+    assert_eq!(state.producers[&PRODUCER].batches.len(), HISTORY_MAX);
+    assert!(ProducerState::decode(&state.snapshot(1000), PRODUCERS_MAX).is_ok());
+}
+
+#[test]
 fn evicts_the_producer_that_wrote_least_recently() {
     let mut state = ProducerState::new(0, 2);
     for (offset, producer_id) in [5, 6, 5, 8].into_iter().enumerate() {
