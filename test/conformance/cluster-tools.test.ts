@@ -30,7 +30,7 @@ test('kafka-topics creates a topic with three replicas by default, and rejects m
   const leaders = [...described.matchAll(/Leader: (\d)\s+Replicas: \d,\d,\d\s+Isr: \d,\d,\d/g)].map(([, leader]) => leader);
   expect(leaders.sort()).toEqual(['1', '2', '3']);
   const tooMany = ['--create', '--topic', 'never', '--replication-factor', '4'];
-  expect(await tools.expectFailure('kafka-topics', tooMany)).toContain('InvalidReplicationFactorException');
+  expect(await tools.expectFailure('kafka-topics', tooMany)).toContain('only 3 broker(s) are registered');
   expect(await describeTopics('--under-replicated-partitions')).toBe('');
 });
 
