@@ -152,8 +152,12 @@ await respondToAll({
       autoCommit: false,
       eachBatch: async (/** @type {any} */ { batch }) => {
         const offset = String(Number(batch.lastOffset()) + 1);
-        await consumer.commitOffsets([{ topic, partition: batch.partition, offset }]);
-        state.values.push(...batch.messages.map((/** @type {any} */ { value }) => text(value)));
+        try {
+          await consumer.commitOffsets([{ topic, partition: batch.partition, offset }]);
+        } finally {
+          // A commit that failed may have been stored, and these records would then not be read again.
+          state.values.push(...batch.messages.map((/** @type {any} */ { value }) => text(value)));
+        }
       },
     });
     members.set(member, { consumer, state });

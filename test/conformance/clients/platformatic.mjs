@@ -1,5 +1,6 @@
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { Numbers, respondToAll } from './lines.mjs';
 
@@ -12,6 +13,7 @@ const client = await import(pathToFileURL(resolve('@platformatic/kafka')).href);
 
 const base = { clientId: 'conformance', bootstrapBrokers: [address], retries: 100, retryDelay: 100 };
 const admin = new client.Admin({ ...base, retries: 2 });
+const attemptsMax = 100;
 const { TOPIC } = client.ConfigResourceTypes;
 
 /** @type {Map<string, any>} */
@@ -109,39 +111,65 @@ await respondToAll({
     return Number(response.topics[0].partitions[0].committedOffset);
   },
   async join({ member, group, topic, sessionMs }) {
-    const consumer = newConsumer(group, { sessionTimeout: sessionMs, heartbeatInterval: sessionMs / 10 });
-    /** @type {(string | null)[]} */
-    const values = [];
-    members.set(member, { consumer, values, topic });
-    const stream = await consumer.consume({ topics: [topic], mode: 'committed', fallbackMode: 'earliest', autocommit: false });
-    void read(stream, values);
+    const state = { topic, values: [], consumer: undefined, hasLeft: false };
+    members.set(member, state);
+    const open = () => {
+      const consumer = newConsumer(group, { sessionTimeout: sessionMs, heartbeatInterval: sessionMs / 10, retries: 5 });
+      state.consumer = consumer;
+      // Errors also end the stream.
+      consumer.on('error', () => undefined);
+      return consumer.consume({ topics: [topic], mode: 'committed', fallbackMode: 'earliest', autocommit: false });
+    };
+    void read(await open(), open, state);
   },
   member({ member }) {
     const { consumer, values, topic } = members.get(member);
     const assigned = (consumer.assignments ?? []).filter((/** @type {any} */ each) => each.topic === topic);
     return { assigned: assigned.flatMap((/** @type {any} */ each) => each.partitions), values };
   },
-  leave: ({ member }) => members.get(member).consumer.close(true),
+  leave({ member }) {
+    members.get(member).hasLeft = true;
+    return members.get(member).consumer.close(true);
+  },
   async begin({ topic }) {
-    const producer = new client.Producer({ ...base, serializers: client.stringSerializers });
+    const producer = new client.Producer({ ...base, retries: 2, serializers: client.stringSerializers });
     numbers = new Numbers(async (values) => {
       const messages = values.map((value) => ({ topic, partition: 0, value }));
-      const { offsets } = await producer.send({ messages, acks: -1, idempotent: true });
-      return Number(offsets[0].offset);
+      for (let attempt = 1; ; attempt++) {
+        try {
+          const { offsets } = await producer.send({ messages, acks: -1, idempotent: true });
+          return Number(offsets[0].offset);
+        } catch (error) {
+          if (attempt === attemptsMax) throw error;
+          // The client's own retries all go to the same node. The sequence numbers advance only after a success.
+          producer.clearMetadata();
+          await sleep(100);
+        }
+      }
     });
   },
   acked: () => numbers.acks.length,
   end: () => numbers.end(),
 });
 
-/** @param {any} stream @param {(string | null)[]} values */
-async function read(stream, values) {
-  try {
-    for await (const message of stream) {
-      await message.commit();
-      values.push(message.value ?? null);
+/**
+ * Reads until the member leaves. A consumer does not look for a new leader or coordinator after a connection error, so it is
+ * replaced.
+ * @param {any} first
+ * @param {() => Promise<any>} open
+ * @param {any} state
+ */
+async function read(first, open, state) {
+  for (let attempt = 1; attempt <= attemptsMax && !state.hasLeft; attempt++) {
+    try {
+      for await (const message of attempt === 1 ? first : await open()) {
+        // A commit that failed may have been stored, and this record would then not be read again.
+        await message.commit().finally(() => state.values.push(message.value ?? null));
+      }
+      return;
+    } catch (error) {
+      process.stderr.write(`${error}\n`);
+      if (!state.hasLeft) await state.consumer.close(true).catch(() => undefined);
     }
-  } catch (error) {
-    process.stderr.write(`${error}\n`);
   }
 }
