@@ -5,6 +5,7 @@ import { encodeRequest } from '../../../ts/wire/kafka/frames.js';
 import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
 import { fetch } from '../../../ts/wire/kafka/schema/01-fetch.js';
 import { listOffsets } from '../../../ts/wire/kafka/schema/02-list-offsets.js';
+import { offsetCommit } from '../../../ts/wire/kafka/schema/08-offset-commit.js';
 import { listGroups } from '../../../ts/wire/kafka/schema/16-list-groups.js';
 import { deleteTopics } from '../../../ts/wire/kafka/schema/20-delete-topics.js';
 import { deleteRecords } from '../../../ts/wire/kafka/schema/21-delete-records.js';
@@ -26,7 +27,7 @@ import { Consumer, newest } from '../../support/groups/consumer.js';
 import { eventually, KafkaCluster, untilSettled } from '../../support/kafka/cluster.js';
 import { toWireBytes } from '../../support/kafka/messages.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
-import { currentMetricsOf, totalOf } from '../../support/metrics.js';
+import { currentMetricsOf, metricsOf, totalOf } from '../../support/metrics.js';
 import { killAll } from '../../support/node-process.mjs';
 
 // The Kafka protocol on three real nodes. The tests share one cluster and run in order.
@@ -125,6 +126,15 @@ function consumerOf(groupId: string, at: { nodeId: number }): Consumer {
     commit: 9,
     fetch: 9,
   });
+}
+
+/** Commits until the coordinator rewrites its log, after which the member's earlier records exist only as copies. */
+async function forceLogRewrite(nodeId: number, { groupId, memberId, generationId }: Consumer): Promise<void> {
+  const partitions = Array.from({ length: 11_000 }, () => ({ partitionIndex: 0, committedOffset: 1, committedMetadata: '' }));
+  const request = { groupId, memberId, generationIdOrMemberEpoch: generationId, topics: [{ name: 'orders', partitions }] };
+  await cluster.request(nodeId, offsetCommit, request, 9);
+  const { url } = cluster.processes.node(nodeId);
+  await eventually(async () => expect(totalOf('millrace_coordinator_rewrites_total', await metricsOf(url))).toBe(1));
 }
 
 describe('a healthy cluster', () => {
@@ -253,7 +263,9 @@ describe('after kill -9 of node 1', () => {
     member = consumerOf(await cluster.groupCoordinatedBy(1, 'moved'), coordinator);
     await member.join();
     await member.sync([[member, 'everything']]);
-    expect([await member.commit('orders', [2]), await member.commit('recreated', [5])]).toEqual([[0], [0]]);
+    expect(await member.commit('recreated', [5])).toEqual([0]);
+    await forceLogRewrite(1, member);
+    expect(await member.commit('orders', [2])).toEqual([0]);
     // The followers reject this batch, which the leader then stores. That must not block the producer once one of them leads.
     for (const nodeId of [2, 3])
       expect(await send(nodeId, topic, batchOf(producerId, 3))).toMatchObject({ errorCode: notLeader });
@@ -351,7 +363,7 @@ describe('after kill -9 of node 1', () => {
     });
   });
 
-  test('the group keeps its member and offsets on a new coordinator, but not those of a deleted topic', async () => {
+  test('the group keeps its member and offsets across a log rewrite and a new coordinator, but not those of a deleted topic', async () => {
     coordinator.nodeId = (await cluster.coordinatorOf(member.groupId)) ?? 0;
     expect(await member.fetch('orders', [0])).toEqual([[0, 2, 1, 'm', 0]]);
     expect([await member.heartbeat(), await member.commit('orders', [3])]).toEqual([0, [0]]);
