@@ -1,0 +1,151 @@
+// One run of a node: the shipped control plane and Raft on a real directory, with stand-ins for shards and gateways.
+
+import { ControlPlane, type ControlPlaneEvents } from '../../../ts/cluster/control-plane.js';
+import { View } from '../../../ts/cluster/view.js';
+import type { PartitionName, ShardAssignment } from '../../../ts/model/assignment.js';
+import { metadataVersions } from '../../../ts/model/cluster.js';
+import type { PartitionRole, RoleUpdate } from '../../../ts/model/replication.js';
+import type { DataDirectory } from '../../../ts/native/log.js';
+import type { Consensus } from '../../../ts/native/raft.js';
+import { openDirectory, opened } from '../store.js';
+import { addressOf, type Network } from './network.js';
+import { Process, type Scheduler, type SeededRandom } from './scheduler.js';
+
+export const keyOf = ({ topicId, partition }: PartitionName) => `${topicId}/${partition}`;
+
+/** What survives a restart, and not a wipe. */
+export interface Disk {
+  readonly path: string;
+  readonly directoryId: string;
+  /** The partitions that the shards hold, by key. */
+  readonly hosted: Map<string, PartitionName>;
+}
+
+export interface World {
+  readonly scheduler: Scheduler;
+  readonly random: SeededRandom;
+  readonly network: Network;
+  /** The node IDs in `--quorum`. Any other node joins through node 1. */
+  readonly voters: readonly number[];
+  trace(nodeId: number, text: string): void;
+  afterEvent(run: NodeRun): void;
+  onRole(run: NodeRun, role: PartitionRole): void;
+  onFatal(run: NodeRun, message: string): void;
+}
+
+const shardsCount = 2;
+const proposeIntervalMs = 300;
+
+export class NodeRun {
+  readonly nodeId: number;
+  readonly disk: Disk;
+  readonly process: Process;
+  readonly log: Consensus;
+  readonly controlPlane: ControlPlane;
+  readonly view: View;
+  readonly roles = new Map<string, PartitionRole>();
+  isReady = false;
+  readonly #world: World;
+  readonly #directory: DataDirectory;
+
+  constructor(world: World, nodeId: number, disk: Disk) {
+    const { network, random, voters } = world;
+    this.#world = world;
+    this.nodeId = nodeId;
+    this.disk = disk;
+    this.process = new Process(world.scheduler, () => world.afterEvent(this));
+    this.view = new View({ nodeId, autoCreateTopics: false });
+    this.#directory = openDirectory(disk.path, { nodeId, journalSize: 1 << 20, batchSizeMax: 1 << 16 });
+    this.log = opened(this.#directory.takeConsensus());
+    const isVoter = voters.includes(nodeId);
+    const addresses = { peer: addressOf(nodeId), gateway: '', kafka: [] };
+    this.controlPlane = new ControlPlane(
+      {
+        log: this.log,
+        clock: this.process,
+        random,
+        identity: { nodeId, directoryId: disk.directoryId, startCount: this.#directory.report.incarnation, metadataVersions },
+        description: { shardsCount, rack: undefined, version: '0', topicDefaults: {}, ...addresses },
+        settings: {
+          defaults: { partitions: 2, replicationFactor: undefined, partitionsMax: 1000 },
+          offsetsTopic: { configs: {} },
+        },
+        peers: {
+          network: network.endpointOf(nodeId, this.process),
+          quorum: isVoter ? voters.map((voter) => ({ nodeId: voter, address: addressOf(voter) })) : [],
+          join: isVoter ? undefined : addressOf(1),
+        },
+      },
+      this.#events(),
+    );
+  }
+
+  start(): void {
+    this.#world.network.listen(this);
+    this.process.run(() => this.controlPlane.start());
+    this.#proposeIsrs();
+  }
+
+  /** Ends the process without giving the control plane a chance to act. */
+  end(isPowerCut: boolean): void {
+    this.process.isAlive = false;
+    this.#world.network.disconnect(this.nodeId, isPowerCut);
+    this.log.close();
+    this.#directory.close();
+  }
+
+  #events(): ControlPlaneEvents {
+    const world = this.#world;
+    const later = (action: () => void) => void this.process.after(1 + world.random.below(20), action);
+    return {
+      onAssignment: (number, assignment) => later(() => this.#assign(number, assignment)),
+      onRoles: (update) => this.#applyRoles(update),
+      onView: (change) => {
+        this.view.apply(change);
+        later(() => this.controlPlane.viewApplied(change.version));
+      },
+      logEnds: (names, done) => later(() => done(names.map((name) => ({ ...name, leaderEpoch: -1, end: 0 })))),
+      onReady: () => {
+        this.isReady = true;
+        world.trace(this.nodeId, 'ready');
+      },
+      onIsolated: () => undefined,
+      onLog: ({ text, fields }) => world.trace(this.nodeId, `${text} ${JSON.stringify(fields)}`),
+      onFatal: (reason, message) => world.onFatal(this, `${reason}: ${message}`),
+    };
+  }
+
+  #assign(number: number, { shard, host, remove, deletedTopics = [] }: ShardAssignment): void {
+    const { hosted } = this.disk;
+    for (const name of host) hosted.set(keyOf(name), name);
+    for (const name of [...remove, ...[...hosted.values()].filter(({ topicId }) => deletedTopics.includes(topicId))])
+      hosted.delete(keyOf(name));
+    const results = host.map(({ topicId, partition }) => ({ topicId, partition, handle: partition }));
+    this.controlPlane.assigned(number, shard, results);
+  }
+
+  #applyRoles({ roles }: RoleUpdate): void {
+    for (const role of roles) {
+      this.roles.set(keyOf(role), role);
+      this.#world.onRole(this, role);
+    }
+  }
+
+  /** The partitions are empty, so a leader takes every active replica for caught up. */
+  #proposeIsrs(): void {
+    this.process.after(proposeIntervalMs, () => this.#proposeIsrs());
+    const proposals = [...this.roles.values()].flatMap((role) => {
+      const { topicId, partition, leader, leaderEpoch, partitionEpoch, replicas, isr } = role;
+      const added = this.view.nodes.filter(
+        ({ nodeId, state }) => state === 'active' && replicas.includes(nodeId) && !isr.includes(nodeId),
+      );
+      if (leader !== this.nodeId || added.length === 0 || !this.disk.hosted.has(keyOf(role))) return [];
+      const members = [
+        ...isr.map((nodeId) => ({ nodeId, brokerEpoch: 0 })),
+        ...added.map(({ nodeId, brokerEpoch }) => ({ nodeId, brokerEpoch })),
+      ];
+      return [{ topicId, partition, leaderEpoch, partitionEpoch, isr: members }];
+    });
+    if (proposals.length > 0) this.controlPlane.proposeIsrs(proposals);
+  }
+}

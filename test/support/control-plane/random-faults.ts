@@ -1,0 +1,91 @@
+// The scenario of the seeded control-plane simulations: random commands and faults, from the founding of the cluster on.
+
+import type { NodeRun } from './node-run.js';
+import { type Shape, type Simulation, simulate } from './simulation.js';
+
+const shapes: readonly Shape[] = [
+  { votersCount: 3, learnersCount: 0 },
+  { votersCount: 3, learnersCount: 1 },
+  { votersCount: 5, learnersCount: 0 },
+];
+
+/** Short delays put one fault in the middle of the recovery from another. Long ones let timeouts fire. */
+const delaysMs = [1, 3, 10, 30, 100, 300, 1000, 4000];
+
+type Action = (simulation: Simulation, run: NodeRun, step: number) => void;
+
+const commands: readonly Action[] = [
+  (simulation, run, step) =>
+    simulation.createTopic(run, `t${step}`, { durability: simulation.random.pick(['fsync', 'buffered']) }),
+  (simulation, run) => simulation.allocateProducer(run),
+  (simulation, run) => simulation.allocateProducer(run),
+  (simulation, run) => simulation.command(run, 'create the offsets topic', (each) => each.createOffsetsTopic()),
+  (simulation, run) => simulation.command(run, 'elect preferred leaders', (each) => each.electLeaders({ kind: 'preferred' })),
+  (simulation, run, step) => {
+    const set = { 'min.insync.replicas': String(1 + (step % 3)), 'log.retention.ms': String(step + 1) };
+    simulation.command(run, 'alter the defaults', (each) => each.alterTopicDefaults({ set, reset: [] }, false));
+  },
+  (simulation, run, step) => {
+    const name = simulation.random.pick([...run.controlPlane.image.byName.keys(), 'missing']);
+    if (step % 2 === 0 && name.startsWith('t')) simulation.deleteTopic(run, name);
+    else simulation.command(run, `grow ${name}`, (each) => each.addPartitions(name, 3, false));
+  },
+];
+
+const faults: readonly Action[] = [
+  (simulation, { nodeId }) => simulation.crash(nodeId, 'kill'),
+  (simulation, { nodeId }) => simulation.crash(nodeId, 'power cut'),
+  (simulation, run) => simulation.stopCleanly(run),
+  (simulation, { nodeId }) => {
+    if (!simulation.mayWipe(nodeId)) return;
+    simulation.wipe(nodeId, simulation.random.pick(['kill', 'power cut'] as const));
+    simulation.start(nodeId);
+  },
+  (simulation, { nodeId, process }) => {
+    simulation.trace(nodeId, 'pauses');
+    process.pause();
+  },
+  (simulation, { nodeId }) => {
+    const { network, random, nodes } = simulation;
+    const others = random.pick([nodes, [random.pick(nodes)]]);
+    const direction = random.pick(['to', 'from', 'to and from']);
+    simulation.trace(nodeId, `is cut off ${direction} nodes ${others}`);
+    for (const other of others) {
+      if (direction !== 'from') network.block(nodeId, other);
+      if (direction !== 'to') network.block(other, nodeId);
+    }
+  },
+  ({ network }) => network.resetOne(),
+  ({ network, random }) => {
+    network.delayMsMax = random.pick([2, 2, 20, 200]);
+  },
+];
+
+function repair(simulation: Simulation): void {
+  const { random, network, nodes, runs } = simulation;
+  for (const nodeId of nodes) if (random.below(2) === 0) simulation.start(nodeId);
+  if (random.below(2) > 0) return;
+  simulation.trace(0, 'pauses and partitions end');
+  network.unblockAll();
+  for (const { process } of runs) process.resume();
+}
+
+/** Returns the simulation's events. */
+export function simulateRandomFaults(seed: number, stepsCount: number): Promise<readonly string[]> {
+  return simulate(seed, shapes[seed % shapes.length] as Shape, async (simulation) => {
+    const { random } = simulation;
+    // Every other cluster is founded under faults.
+    if (seed % 2 === 0) await simulation.heal();
+    for (let step = 0; step < stepsCount; step++) {
+      const { runs, controller } = simulation;
+      const kind = runs.length === 0 ? undefined : random.pick([commands, commands, faults, faults, undefined, undefined]);
+      if (kind === undefined) repair(simulation);
+      else random.pick(kind)(simulation, random.pick([controller, undefined, undefined]) ?? random.pick(runs), step);
+      await simulation.advance(1 + random.below(random.pick(delaysMs)));
+    }
+    await simulation.heal();
+    // A clean stop that was still running may have ended a node since.
+    await simulation.advance(5000);
+    await simulation.heal();
+  });
+}
