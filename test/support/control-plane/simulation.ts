@@ -2,7 +2,6 @@
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { nodeOf } from '../../../ts/cluster/quorum/members.js';
 import type { Failure } from '../../../ts/model/errors.js';
 import type { ClusterCommands } from '../../../ts/model/ports.js';
 import type { PartitionRole } from '../../../ts/model/replication.js';
@@ -123,12 +122,11 @@ export class Simulation implements World {
     run.process.run(() => void run.controlPlane.handOver().then(exit));
   }
 
-  /** Whether a majority of the voters would still have their disks. A node counts once, however many disks it has lost. */
+  /** Whether a majority of the voters would still have their disks. */
   mayWipe(nodeId: number): boolean {
     const voters = this.#checker.members.filter(({ isVoter }) => isVoter).map(({ member }) => member);
     const isIntact = (voter: number) => voter !== nodeId && voters.includes(this.#members.get(voter) ?? 0);
-    const isSettled = voters.every((member) => member === this.#members.get(nodeOf(member)) || nodeOf(member) === nodeId);
-    return 2 * this.voters.filter(isIntact).length > this.voters.length && (isSettled || !this.voters.includes(nodeId));
+    return 2 * this.voters.filter(isIntact).length > this.voters.length;
   }
 
   wipe(nodeId: number, how: 'kill' | 'power cut'): void {

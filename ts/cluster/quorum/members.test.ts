@@ -19,7 +19,14 @@ test('a learner is promoted only when it is connected, has caught up and names a
   expect(nextMemberChange([...three, learner(id(4, 1))], 10, quorumOf([1, 2, 4]))).toBeUndefined();
 });
 
-test('a wiped voter is removed only after its successor votes, whatever settings that has', () => {
+test('a wiped voter is removed once its successor has caught up, so that no node has two votes', () => {
+  const quorum = quorumOf([1, 2, 3]);
+  expect(nextMemberChange([...three, learner(id(3, 2), 0)], 10, quorum)).toBeUndefined();
+  expect(nextMemberChange([...three, learner(id(3, 2))], 10, quorum)).toEqual({ kind: 'remove', member: id(3, 1) });
+  expect(nextMemberChange([...three.slice(0, 2), learner(id(3, 2))], 10, quorum)).toEqual({ kind: 'promote', member: id(3, 2) });
+});
+
+test('a wiped voter whose successor has no --quorum is removed only after the successor votes', () => {
   expect(nextMemberChange([...three, learner(id(3, 2), 0)], 10, quorumOf([]))).toBeUndefined();
   expect(nextMemberChange([...three, learner(id(3, 2))], 10, quorumOf([]))).toEqual({ kind: 'promote', member: id(3, 2) });
   expect(nextMemberChange([...three, voter(id(3, 2))], 10, quorumOf([]))).toEqual({ kind: 'remove', member: id(3, 1) });

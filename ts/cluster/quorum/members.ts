@@ -31,7 +31,11 @@ export interface MemberChange {
 
 /**
  * The next step towards the wanted voters, or `undefined` if there is none. A node with a new disk replaces its former
- * voter in two steps, promotion and then removal. Each follows from the members alone, so a new controller resumes them.
+ * voter in two steps. Each follows from the members and their settings alone, so a new controller resumes them.
+ *
+ * The former voter is removed first. In the other order the node has two of four votes for a while, and if it lost its new
+ * disk too, the other two nodes would never form a majority again. Only a node whose `--quorum` does not name it is promoted
+ * first, because nothing else would then show that it should vote.
  *
  * `quorumOf` returns the node IDs in a connected member's `--quorum` setting, or `undefined` if it is not connected.
  */
@@ -45,12 +49,14 @@ export function nextMemberChange(
   const replaced = members.find(hasSuccessor);
   if (replaced !== undefined) return { kind: 'remove', member: replaced.member };
   const voters = members.filter(({ isVoter }) => isVoter).map(({ member }) => nodeOf(member));
-  const promoted = members.find(({ member, isVoter, logEnd }) => {
+  for (const { member, isVoter, logEnd } of members) {
     const quorum = quorumOf(member);
-    if (isVoter || quorum === undefined || logEnd < commitIndex) return false;
-    if (voters.includes(nodeOf(member))) return true;
+    if (isVoter || quorum === undefined || logEnd < commitIndex) continue;
+    const former = members.find((other) => other.isVoter && nodeOf(other.member) === nodeOf(member));
     // A node whose setting names other voters than the cluster has was started with a wrong setting.
-    return voters.length < votersMax && [nodeOf(member), ...voters].every((nodeId) => quorum.includes(nodeId));
-  });
-  return promoted && { kind: 'promote', member: promoted.member };
+    const isWanted = [nodeOf(member), ...voters].every((nodeId) => quorum.includes(nodeId));
+    if (former !== undefined) return isWanted ? { kind: 'remove', member: former.member } : { kind: 'promote', member };
+    if (isWanted && voters.length < votersMax) return { kind: 'promote', member };
+  }
+  return undefined;
 }

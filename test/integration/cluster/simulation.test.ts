@@ -1,0 +1,75 @@
+// The shipped control plane on three to five simulated nodes. simulation.long.test.ts runs more seeds.
+
+import { expect, test } from 'vitest';
+import { simulateRandomFaults } from '../../support/control-plane/random-faults.js';
+import { type Simulation, simulate } from '../../support/control-plane/simulation.js';
+
+const threeVoters = { votersCount: 3, learnersCount: 0 };
+
+function controllerOf({ controller }: Simulation) {
+  if (controller === undefined) throw new Error('there is no controller');
+  return controller;
+}
+
+test.for([0, 1, 2, 3, 4, 5])('the control plane stays consistent under random faults and heals: seed %i', async (seed) => {
+  await simulateRandomFaults(seed, 100);
+});
+
+test('the same seed gives the same events', async () => {
+  expect(await simulateRandomFaults(7, 60)).toEqual(await simulateRandomFaults(7, 60));
+});
+
+test('a topic and a block of producer IDs that were in flight when the controller died are not issued twice', async () => {
+  await simulate(1, threeVoters, async (simulation) => {
+    let inheritedCount = 0;
+    await simulation.heal();
+    for (let round = 0; round < 16; round++) {
+      // A fresh run has no producer IDs left, so its first producer needs a block.
+      for (const { nodeId } of simulation.runs) simulation.crash(nodeId, 'kill');
+      await simulation.heal();
+      const controller = controllerOf(simulation);
+      const others = simulation.runs.filter((run) => run !== controller);
+      const request = (runs: typeof others) => {
+        for (const run of runs) {
+          simulation.createTopic(run, `t${round}`);
+          simulation.allocateProducer(run);
+        }
+      };
+      request([controller]);
+      await simulation.advance(1 + (round % 4));
+      simulation.crash(controller.nodeId, 'kill');
+      if (others.some(({ log }) => log.state().lastIndex > log.state().commitIndex)) inheritedCount += 1;
+      // The new controller gets these as soon as it is elected, before it has committed its predecessor's entry.
+      await simulation.advance(8);
+      request(others);
+      await simulation.advance(1000);
+      await simulation.heal();
+      expect(controllerOf(simulation).controlPlane.image.byName.has(`t${round}`)).toBe(true);
+    }
+    expect(inheritedCount).toBeGreaterThan(0);
+  });
+});
+
+test.for(['kill', 'partition', 'second wipe'] as const)(
+  'replacing a wiped voter loses nothing if a %s interrupts it at any step',
+  async (fault) => {
+    await simulate(2, threeVoters, async (simulation) => {
+      const { network } = simulation;
+      await simulation.heal();
+      for (let delayMs = 2; delayMs < 160; delayMs += 4) {
+        const controller = controllerOf(simulation);
+        const wiped = 1 + (controller.nodeId % 3);
+        simulation.wipe(wiped, 'kill');
+        simulation.start(wiped);
+        simulation.createTopic(controller, `before-${delayMs}`);
+        await simulation.advance(delayMs);
+        if (fault === 'kill') simulation.crash(controller.nodeId, 'kill');
+        else if (fault === 'second wipe') simulation.wipe(wiped, 'power cut');
+        else for (const nodeId of simulation.nodes) network.block(nodeId, controller.nodeId);
+        for (const run of simulation.runs) simulation.createTopic(run, `during-${delayMs}-${run.nodeId}`);
+        await simulation.advance(fault === 'partition' ? 4000 : 100);
+        await simulation.heal();
+      }
+    });
+  },
+);
