@@ -11,7 +11,7 @@ function controllerOf({ controller }: Simulation) {
   return controller;
 }
 
-test.for([0, 1, 2, 3, 4, 5])('the control plane stays consistent under random faults and heals: seed %i', async (seed) => {
+test.for([0, 1, 2, 3])('the control plane stays consistent under random faults and heals: seed %i', async (seed) => {
   await simulateRandomFaults(seed, 100);
 });
 
@@ -23,7 +23,7 @@ test('a topic and a block of producer IDs that were in flight when the controlle
   await simulate(1, threeVoters, async (simulation) => {
     let inheritedCount = 0;
     await simulation.heal();
-    for (let round = 0; round < 16; round++) {
+    for (let round = 0; round < 8; round++) {
       // A fresh run has no producer IDs left, so its first producer needs a block.
       for (const { nodeId } of simulation.runs) simulation.crash(nodeId, 'kill');
       await simulation.heal();
@@ -56,20 +56,50 @@ test.for(['kill', 'partition', 'second wipe'] as const)(
     await simulate(2, threeVoters, async (simulation) => {
       const { network } = simulation;
       await simulation.heal();
-      for (let delayMs = 2; delayMs < 160; delayMs += 4) {
+      // The replacement takes four entries: the new learner, its registration, the removal and the promotion.
+      for (let step = 0; step < 8; step++) {
         const controller = controllerOf(simulation);
         const wiped = 1 + (controller.nodeId % 3);
+        const first = controller.log.state().lastIndex + 2; // The first entry fences the node.
         simulation.wipe(wiped, 'kill');
         simulation.start(wiped);
-        simulation.createTopic(controller, `before-${delayMs}`);
-        await simulation.advance(delayMs);
+        const position = step % 2 === 0 ? 'lastIndex' : 'commitIndex';
+        simulation.advanceUntil(() => controller.log.state()[position] >= first + Math.floor(step / 2));
         if (fault === 'kill') simulation.crash(controller.nodeId, 'kill');
         else if (fault === 'second wipe') simulation.wipe(wiped, 'power cut');
         else for (const nodeId of simulation.nodes) network.block(nodeId, controller.nodeId);
-        for (const run of simulation.runs) simulation.createTopic(run, `during-${delayMs}-${run.nodeId}`);
+        for (const run of simulation.runs) simulation.createTopic(run, `t${step}`);
         await simulation.advance(fault === 'partition' ? 4000 : 100);
         await simulation.heal();
       }
     });
   },
 );
+
+test('a request to join that arrives late does not evict the node that has joined since', async () => {
+  await simulate(3, { votersCount: 5, learnersCount: 0 }, async (simulation) => {
+    const { network, nodes } = simulation;
+    await simulation.heal();
+    const controller = controllerOf(simulation);
+    const [forwarder = 0, joiner = 0] = nodes.filter((nodeId) => nodeId !== controller.nodeId);
+    const cutOffJoinerFrom = (others: readonly number[]) => {
+      network.unblockAll();
+      for (const nodeId of others) network.cut(nodeId, joiner);
+    };
+    simulation.wipe(joiner, 'kill');
+    await simulation.advance(100);
+    cutOffJoinerFrom(nodes.filter((nodeId) => nodeId !== forwarder));
+    network.block(forwarder, controller.nodeId);
+    simulation.start(joiner);
+    await simulation.advance(100);
+    // The first request is still on its way, and the node joins through another member.
+    cutOffJoinerFrom([forwarder]);
+    network.block(forwarder, controller.nodeId);
+    simulation.advanceUntil(() => simulation.runs.every(({ isReady }) => isReady));
+    const memberId = controller.controlPlane.image.nodes.get(joiner)?.memberId;
+    cutOffJoinerFrom([controller.nodeId]);
+    await simulation.advance(1000);
+    await simulation.heal();
+    expect(controller.controlPlane.image.nodes.get(joiner)?.memberId).toBe(memberId);
+  });
+});

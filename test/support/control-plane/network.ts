@@ -74,6 +74,14 @@ export class Network {
     this.#blocked.add(`${from}>${to}`);
   }
 
+  /** Resets the connections between two nodes, and blocks both directions. */
+  cut(one: number, other: number): void {
+    for (const [from, to] of [[one, other], [other, one]] as const) {
+      this.block(from, to);
+      for (const socket of [...this.#sockets]) if (socket.nodeId === from && socket.peer?.nodeId === to) this.#close(socket, 'connection reset');
+    }
+  }
+
   unblockAll(): void {
     this.#blocked.clear();
   }

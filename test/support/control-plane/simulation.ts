@@ -195,6 +195,14 @@ export class Simulation implements World {
     }
   }
 
+  /** Advances the time to the first millisecond in which the condition holds. */
+  advanceUntil(isReached: () => boolean): void {
+    for (let leftMs = healMsMax; !isReached(); leftMs--) {
+      if (leftMs === 0) throw new Error(`this never became true: ${isReached}`);
+      this.scheduler.advance(1);
+    }
+  }
+
   /** Ends all faults, waits until the cluster is healthy, and checks that it has kept what it acknowledged. */
   async heal(): Promise<void> {
     this.trace(0, 'all faults end');
