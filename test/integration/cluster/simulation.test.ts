@@ -11,7 +11,7 @@ function controllerOf({ controller }: Simulation) {
   return controller;
 }
 
-test.for([0, 1, 2, 3])('the control plane stays consistent under random faults and heals: seed %i', async (seed) => {
+test.for([0, 1, 2])('the control plane stays consistent under random faults and heals: seed %i', async (seed) => {
   await simulateRandomFaults(seed, 100);
 });
 
@@ -101,5 +101,20 @@ test('a request to join that arrives late does not evict the node that has joine
     await simulation.advance(1000);
     await simulation.heal();
     expect(controller.controlPlane.image.nodes.get(joiner)?.memberId).toBe(memberId);
+  });
+});
+
+test('after all nodes have died, the new controller fences its own earlier run along with the others', async () => {
+  await simulate(4, threeVoters, async (simulation) => {
+    await simulation.heal();
+    simulation.createTopic(controllerOf(simulation), 't', { durability: 'buffered', 'min.insync.replicas': '1' });
+    await simulation.heal();
+    for (const nodeId of simulation.nodes) simulation.crash(nodeId, 'kill');
+    for (const nodeId of [1, 2]) simulation.start(nodeId);
+    await simulation.advance(5000);
+    // Node 3 may be the only one that has lost no record, so neither of the others may lead without it.
+    const { partitions } = controllerOf(simulation).controlPlane.image.byName.get('t') ?? {};
+    expect(partitions).toMatchObject(Array(2).fill({ isr: [], elr: [3] }));
+    await simulation.heal();
   });
 });

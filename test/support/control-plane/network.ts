@@ -76,9 +76,13 @@ export class Network {
 
   /** Resets the connections between two nodes, and blocks both directions. */
   cut(one: number, other: number): void {
-    for (const [from, to] of [[one, other], [other, one]] as const) {
+    for (const [from, to] of [
+      [one, other],
+      [other, one],
+    ] as const) {
       this.block(from, to);
-      for (const socket of [...this.#sockets]) if (socket.nodeId === from && socket.peer?.nodeId === to) this.#close(socket, 'connection reset');
+      for (const socket of [...this.#sockets])
+        if (socket.nodeId === from && socket.peer?.nodeId === to) this.#close(socket, 'connection reset');
     }
   }
 

@@ -13,7 +13,7 @@ import { duplicateNodeId, type RunIdentity } from '../quorum/run-identity.js';
 import type { RaftHost } from '../raft/host.js';
 import type { MetadataReplica } from '../raft/metadata-replica.js';
 import { CommandQueue } from './queue.js';
-import { type Admission, type ControllerRequest, type ControllerSettings, decide, type Joiner } from './requests.js';
+import { type Admission, type ControllerRequest, type ControllerSettings, decide, type Joiner, type Offer } from './requests.js';
 
 /** A request's result, and the index in the metadata log up to which a node must apply entries to see it. */
 export interface ControllerResponse<A = unknown> {
@@ -167,19 +167,18 @@ export class Controller {
     });
   }
 
-  #admit(joiner: Joiner, respond: Respond<Admission>): void {
+  #admit(joiner: Joiner, respond: Respond<Admission | Offer>): void {
     const { links, replica, own } = this.#ports;
     const { clusterId, nodes } = replica.image;
     if (joiner.nodeId === own().nodeId || links.isDuplicate(joiner)) {
       this.#respond(respond, failed({ error: 'invalid-request', message: duplicateNodeId(joiner.nodeId).message }));
       return;
     }
-    // This request was delayed, and the run has been admitted since. A new member ID would evict it.
-    if (links.toNode(joiner.nodeId)?.peer.runId === joiner.runId) {
-      this.#respond(respond, failed({ error: 'overloaded', message: 'this node still appears to be a member' }));
+    const memberId = nextMemberOf(this.#raft.members, joiner.nodeId);
+    if (joiner.memberId !== memberId) {
+      this.#respond(respond, ok({ offeredMemberId: memberId }));
       return;
     }
-    const memberId = nextMemberOf(this.#raft.members, joiner.nodeId);
     const peers = [...nodes.values()].flatMap(({ nodeId, peer }) => (peer === undefined ? [] : [{ nodeId, address: peer }]));
     const failure =
       clusterId === undefined ||

@@ -30,8 +30,17 @@ export interface ControllerSettings {
   readonly offsetsTopic: Omit<NewTopic, 'name'>;
 }
 
-/** A node that asks for a member ID. */
-export type Joiner = Pick<RunIdentity, 'nodeId' | 'runId'>;
+/**
+ * A node that asks for a member ID. Its first request names `noMember` and gets an offer, and its second names the offered
+ * ID. That ID can be issued only once, so a delayed request cannot evict a member that was admitted in the meantime.
+ */
+export type Joiner = Pick<RunIdentity, 'nodeId' | 'runId' | 'memberId'>;
+
+export interface Offer {
+  readonly offeredMemberId: number;
+}
+
+export const isOffer = shape({ offeredMemberId: isCount });
 
 export interface Admission {
   readonly clusterId: string;
@@ -150,7 +159,7 @@ type Decisions = typeof decisions;
 type Requests = {
   readonly [N in keyof Decisions]: Decisions[N] extends DecisionRow<infer B, infer A> ? { body: B; result: A } : never;
 } & {
-  readonly admit: { body: Joiner; result: Admission };
+  readonly admit: { body: Joiner; result: Admission | Offer };
   readonly describeQuorum: { body: Record<string, never>; result: QuorumDescription };
 };
 
@@ -162,7 +171,10 @@ export type ControllerRequest = { [N in RequestName]: { readonly name: N; readon
 
 const rows: Readonly<Record<RequestName, Omit<DecisionRow<never, unknown>, 'decide'>>> = {
   ...decisions,
-  admit: { check: shape({ nodeId: (nodeId) => isUint32(nodeId) && nodeId !== 0, runId: isText }), isRepeatable: false },
+  admit: {
+    check: shape({ nodeId: (nodeId) => isUint32(nodeId) && nodeId !== 0, runId: isText, memberId: isCount }),
+    isRepeatable: false,
+  },
   describeQuorum: { check: isRecord, isRepeatable: true },
 };
 

@@ -26,6 +26,7 @@ export interface RequestServerPorts {
 /** How long a command waits for the other nodes. One that is slower will not be fenced for another two seconds. */
 const publishWaitMs = 1000;
 
+const isJoinRequest = shape({ memberId: isCount });
 const isPublishedRequest = shape({ index: isCount });
 const isLogEnds = listOf(
   shape({ topicId: (id) => isText(id) && isTopicId(id), partition: isCount, leaderEpoch: Number.isSafeInteger, end: isCount }),
@@ -40,9 +41,9 @@ export function serveRequest(
   respond: (body: unknown) => void,
 ): void {
   const { nodeId, runId } = link.peer;
-  if (name === 'join') {
+  if (name === 'join' && isJoinRequest(body)) {
     // The joiner may know only this node's address, so this node asks the controller on its behalf.
-    ports.client.call('admit', { nodeId, runId }, respond);
+    ports.client.call('admit', { nodeId, runId, memberId: (body as { memberId: number }).memberId }, respond);
   } else if (!ports.links.members.includes(link)) {
     link.close('it sent a request before it was a member');
   } else if (name === 'published' && isPublishedRequest(body)) {

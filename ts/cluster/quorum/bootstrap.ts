@@ -1,7 +1,7 @@
 import { noNode } from '../../model/cluster.js';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { responseOf } from '../controller/client.js';
-import { type Admission, isAdmission } from '../controller/requests.js';
+import { type Admission, isAdmission, isOffer, type Offer } from '../controller/requests.js';
 import type { RaftHost } from '../raft/host.js';
 import type { MetadataReplica } from '../raft/metadata-replica.js';
 import type { ControlLinks } from './links.js';
@@ -41,6 +41,7 @@ export class Bootstrap {
   readonly #quorum: readonly number[];
   #needsAdmission = false;
   #isAsking = false;
+  #offeredMemberId = noMember;
   #admission: Admission | undefined;
   /** The cluster ID under which the current links were opened. */
   #linkedClusterId = '';
@@ -188,11 +189,17 @@ export class Bootstrap {
     const members = this.#ports.links.all.filter(({ peer }) => peer.clusterId !== '' && peer.memberId !== noMember);
     // Take turns, because one member may be cut off from the controller.
     const link = members[this.#ports.links.ticks % members.length];
-    this.#isAsking = link?.request('join', {}, (body) => this.#onAdmissionResponse(body)) === true;
+    const request = { memberId: this.#offeredMemberId };
+    this.#isAsking = link?.request('join', request, (body) => this.#onAdmissionResponse(body)) === true;
   }
 
   #onAdmissionResponse(body: unknown): void {
-    const result = responseOf<Admission>(body)?.result;
+    const result = responseOf<Admission & Offer>(body)?.result;
+    if (result?.ok === true && isOffer(result.value) && result.value.offeredMemberId !== this.#offeredMemberId) {
+      this.#offeredMemberId = result.value.offeredMemberId;
+      this.#askForAdmission();
+      return;
+    }
     if (result?.ok === true && isAdmission(result.value) && nodeOf(result.value.memberId) === this.#ports.identity.nodeId) {
       this.#admission = result.value;
       this.#raft.join(result.value.memberId);
