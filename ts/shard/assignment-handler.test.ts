@@ -77,3 +77,15 @@ test('reports a failed partition creation as retriable, and creates it on the ne
   control.done(takeRequestId());
   expect(responses[1]).toEqual([{ ...name, handle: 1 }]);
 });
+
+test('removes a recovered partition if the first assignment lists its topic as deleted, and keeps it otherwise', () => {
+  const { control, responses, takeRequestId } = setUp(0);
+  const start = (deleted: TopicId) =>
+    control.assign({ shard: 0, host: [], remove: [], deletedTopics: [deleted] }, (response) => responses.push(response));
+  start('1'.repeat(32) as TopicId);
+  expect([responses.splice(0), takeRequestId()]).toEqual([[[]], -1]);
+  start(topicId);
+  expect(responses).toEqual([]);
+  control.done(takeRequestId());
+  expect(responses).toEqual([[]]);
+});
