@@ -27,7 +27,9 @@ process.exit(process.env[insideVariable] === undefined ? runIsolated() : await r
 
 function runIsolated() {
   const unshare = ['unshare', '--net', '--pid', '--fork', '--kill-child', '--mount-proc'];
-  const { status, error } = spawnSync('setpriv', ['--pdeathsig', 'KILL', ...unshare, ...process.argv], {
+  // The history of a long run has millions of records.
+  const node = [process.execPath, '--max-old-space-size=8192', ...process.argv.slice(1)];
+  const { status, error } = spawnSync('setpriv', ['--pdeathsig', 'KILL', ...unshare, ...node], {
     stdio: 'inherit',
     env: { ...process.env, [insideVariable]: '1' },
   });

@@ -16,7 +16,7 @@ test('anomalies 1 to 4, 10 to 14: three nodes under load survive a minute of mix
   const { status, output } = await runCampaign('--seed', '1', '--seconds', '60');
   expect(status, output).toBe(0);
   expect(output).toMatch(/^records: [1-9]\d{3,} acknowledged, [1-9]\d{3,} read, [1-9]\d+ offsets committed$/m);
-  expect(output).toContain('compared the replicas of 10 partitions');
+  expect(output).toMatch(/compared the replicas of [1-9]\d+ partitions/);
 });
 
 test('the campaign fails when all nodes return to an old copy of their data', async () => {

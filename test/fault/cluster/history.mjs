@@ -97,6 +97,11 @@ export class History {
   }
 }
 
+/**
+ * The offsets that a group member read after one assignment.
+ * @typedef {{ client: string, atMs: number, from: number, to: number }} GroupRun
+ */
+
 class PartitionHistory {
   #report;
   /** The offset of each acknowledged value. @type {Map<string, number>} */
@@ -107,8 +112,10 @@ class PartitionHistory {
   #positions = new Map();
   /** When each group member was assigned this partition, until it reads from it. @type {Map<string, number>} */
   #assignedAtMs = new Map();
-  /** Each run of consecutive offsets that a group member read. @type {{ client: string, atMs: number, from: number, to: number }[]} */
+  /** @type {GroupRun[]} */
   #groupRuns = [];
+  /** @type {Map<string, GroupRun>} */
+  #currentRuns = new Map();
   /** @type {Commit[]} */
   #commits = [];
   end = 0;
@@ -149,8 +156,7 @@ class PartitionHistory {
       this.#report(offset > expected ? 'poll-skip' : 'nonmonotonic-poll', `${client} read ${offset} instead of ${expected}`);
     this.#positions.set(client, offset + 1);
     this.#assignedAtMs.delete(client);
-    if (atMs !== undefined) this.#groupRuns.push({ client, atMs, from: offset, to: offset });
-    const run = this.#groupRuns.findLast((one) => one.client === client);
+    const run = atMs === undefined ? this.#currentRuns.get(client) : this.#startRun({ client, atMs, from: offset, to: offset });
     if (run !== undefined) run.to = offset + 1;
 
     this.end = Math.max(this.end, offset + 1);
@@ -167,6 +173,13 @@ class PartitionHistory {
         this.#report('read-then-lost', `${value} was read at ${offset}, where the log has ${log[offset] ?? 'ended'}`);
     });
     this.#checkGroup();
+  }
+
+  /** @param {GroupRun} run */
+  #startRun(run) {
+    this.#groupRuns.push(run);
+    this.#currentRuns.set(run.client, run);
+    return run;
   }
 
   /** Returns the offset of each value. @param {readonly string[]} log @param {IsRepeatExcused} isRepeatExcused */

@@ -20,7 +20,7 @@ const usage = `usage: npm run sim -- --target cluster [OPTIONS]
   --faults none     saturate every core instead, and fail on any election or fencing
   --faults ${plantedLoss} restore old copies of all data directories, which must fail
   --clients NAME,…  ${libraries.join(', ')} (default: all)
-  --rate N          records per second of each producer (default: 200, or 2000 without faults)
+  --rate N          records per second of each producer (default: 200, or 1000 without faults)
   --log-level LEVEL of the nodes (default: info)
   --directory DIR   where the data and the logs go (default: native/target/cluster-faults)
   --keep            keep them even if the run passes`;
@@ -63,7 +63,7 @@ function parseOrThrow(args) {
     shardsCount: values.shards === undefined ? undefined : integerOf('shards', values.shards, 1, 8),
     faults,
     libraries: listOf('clients', values.clients, libraries),
-    rate: integerOf('rate', values.rate ?? (faults.length === 0 ? '2000' : '200'), 10, 20_000),
+    rate: integerOf('rate', values.rate ?? (faults.length === 0 ? '1000' : '200'), 10, 20_000),
     logLevel: values['log-level'],
     directory: resolve(values.directory),
     keeps: values.keep,

@@ -1,9 +1,10 @@
 // Compares the replicas of each partition byte for byte, in the data directories of stopped nodes.
-import { execFile } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
+import { createInterface } from 'node:readline';
 import { millrace } from './nodes.mjs';
 
 /** @typedef {{ base: number, end: number, producerEpoch: number, digest: string }} StoredBatch */
@@ -18,12 +19,12 @@ const producerEpochAt = 51;
  * @param {string} data
  */
 export async function readBatches(data) {
-  const dump = [millrace, 'log', 'dump', data, '--json'];
-  const { stdout } = await promisify(execFile)(process.execPath, dump, { maxBuffer: 500 << 20 });
+  const dump = spawn(process.execPath, [millrace, 'log', 'dump', data, '--json'], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const closed = once(dump, 'close');
   /** @type {Map<string, StoredBatch[]>} */
   const partitions = new Map();
   let segment = { file: '', bytes: Buffer.alloc(0) };
-  for (const line of stdout.split('\n').filter((one) => one !== '')) {
+  for await (const line of createInterface({ input: dump.stdout })) {
     const { topic, partition, base, last, file, position } = JSON.parse(line);
     if (file !== segment.file) segment = { file, bytes: readFileSync(join(data, file)) };
     const size = batchPrefix.size + segment.bytes.readInt32BE(position + batchPrefix.sizeAt);
@@ -33,6 +34,8 @@ export async function readBatches(data) {
     batches.push({ base, end: last + 1, producerEpoch, digest: digest.digest('base64') });
     partitions.set(`${topic}-${partition}`, batches);
   }
+  const [code] = await closed;
+  if (code !== 0) throw new Error(`log dump of ${data} exited with ${code}`);
   return partitions;
 }
 

@@ -6,6 +6,7 @@ import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { admin, monotonicMs, sdk, until } from './built.mjs';
+import { Churn } from './churn.mjs';
 import { Clients } from './clients.mjs';
 import { runFaults } from './faults.mjs';
 import { addressOf, Network } from './network.mjs';
@@ -29,6 +30,7 @@ export class Run {
   #topics;
   #partitions;
   #clients;
+  #churn = new Churn();
   #episodesCount = 0;
 
   /**
@@ -85,6 +87,7 @@ export class Run {
 
   async #injectFaults() {
     const { seed, seconds, faults: kinds } = this.#options;
+    await this.#churn.start(await this.#connect(), replicationFactor);
     const episodes = planEpisodes(seed, seconds, kinds);
     writeFileSync(join(this.#directory, 'schedule.json'), JSON.stringify(episodes, undefined, 1));
     const scene = { nodes: this.#nodes, network: this.#network, recovery: () => this.#awaitRecovery() };
@@ -133,7 +136,8 @@ export class Run {
   /** After a violation this waits for nothing but the nodes, and still reads the logs to show how much was lost. */
   async #checkHealedCluster() {
     const [clients, report] = [this.#clients, this.#report];
-    await this.#awaitRecovery();
+    const churnStopped = this.#churn.stop();
+    if (await this.#awaitRecovery()) await churnStopped;
     clients.stopProducing();
     await this.#await(() => clients.findUnflushedProducer());
     await this.#await(() => clients.findLaggingConsumer(clients.history.ends()));
@@ -184,6 +188,7 @@ export class Run {
     }
     if (resentCount > 0) report.print(`librdkafka stored ${resentCount} records again under a new producer epoch`);
     if (!isInSync) return;
+    for (const undone of this.#churn.findUndone(stored)) report.onViolation('topic-change-undone', undone);
     for (const { name } of partitions) {
       const replicas = replicasOf(name);
       const difference =
