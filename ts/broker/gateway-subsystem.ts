@@ -7,6 +7,7 @@ import type { Operations } from '../gateway/operations/operations.js';
 import type { GatewaySettings } from '../gateway/settings.js';
 import { type MetricsBuffer, valuesIn } from '../metrics/buffer.js';
 import { MetricsRegistry } from '../metrics/registry.js';
+import { withFailover } from '../model/errors.js';
 import type { NodeSetting } from '../model/node-settings.js';
 import type { ClusterWatch, ConnectionUsage, CopyInto, NodeView, SystemClock } from '../model/ports.js';
 import { formatAddress } from '../model/quantities.js';
@@ -227,7 +228,10 @@ function nodeView(
     version,
     uptimeMs,
     notReadyReasons: () => health().reasons,
-    produceRejection: () => health().produceRejection,
+    produceRejection: () => {
+      const rejection = health().produceRejection;
+      return rejection !== undefined && watch.view.nodes.length > 1 ? withFailover(rejection) : rejection;
+    },
     offlineCounts: () => ({
       partitions: offlinePartitionCount(watch.view),
       coordinators: valuesIn(metricsBuffers, coordinatorMetrics, 'offline').reduce((sum, count) => sum + count, 0),

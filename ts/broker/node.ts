@@ -101,7 +101,6 @@ export class Node {
   readonly #shardFailures: ShardFailures;
   /** Deduplicates log messages about failing requests that clients keep retrying. */
   readonly #logDedup: LogDeduplicator;
-  readonly #offlineShards = new Set<number>();
   #onReady: (() => void) | undefined;
 
   private constructor(
@@ -201,6 +200,7 @@ export class Node {
       onSpace: (space) => this.#health.setSpace(space),
       onFull: (rejection) => {
         this.#health.setFullDisk(rejection);
+        this.#reportFailedShards();
         if (rejection === undefined) this.#controlPlane.onDiskSpaceAvailable();
       },
     });
@@ -302,12 +302,12 @@ export class Node {
 
   #onOffline(shard: number, reason: string): void {
     this.#health.onOffline(shard, reason);
-    this.#offlineShards.add(shard);
     this.#reportFailedShards();
   }
 
+  /** One failed shard or a full disk makes the whole node reject writes, so other nodes must take over from all its shards. */
   #reportFailedShards(): void {
-    const shards = new Set([...this.#offlineShards, ...this.#stallDetector.stalledShards]);
+    const shards = new Set(this.#health.rejection === undefined ? this.#stallDetector.stalledShards : this.#threads.keys());
     for (const [shard, thread] of this.#threads.entries()) thread.pauseReplication(shards.has(shard));
     this.#controlPlane.setFailedShards(shards);
   }

@@ -148,6 +148,13 @@ export function retryOf({ error, retry }: Failure): Retry {
   return retry ?? errors[error].retry;
 }
 
+const diskErrors: ReadonlySet<ErrorName> = new Set<ErrorName>(['storage-failed', 'unconfirmed']);
+
+/** The failure as a node with peers reports it. A failed disk is final for this node, but another replica takes over. */
+export function withFailover(failure: Failure): Failure {
+  return diskErrors.has(failure.error) ? { ...failure, retry: 'refresh' } : failure;
+}
+
 export function errorRow(name: ErrorName): ErrorRow {
   return errors[name];
 }

@@ -185,6 +185,11 @@ export class InternalLog implements CoordinatorLog {
       this.#endLoad(failed(failureOfStore(read.error)));
       return;
     }
+    // The log was being truncated when this node was elected, so it is shorter than it was when the load began.
+    if (read.value.found === 'empty') {
+      this.#endLoad(failed({ error: 'offset-not-available' }));
+      return;
+    }
     assert(read.value.found === 'pending', 'coordinator batches are never in ring memory');
     wake();
   }

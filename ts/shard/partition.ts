@@ -49,12 +49,6 @@ export class Partition {
     this.#countWatchers();
   }
 
-  /** Drops all watchers, because the partition is no longer led here. */
-  clearWatchers(): void {
-    this.#watchers.clear();
-    this.#countWatchers();
-  }
-
   markNotified(gateway: ShardEnd, highWatermark: number): void {
     this.#watchers.set(gateway, highWatermark);
   }

@@ -6,6 +6,8 @@ import { keyOf, type Partition } from './partition.js';
 export interface RolesPorts {
   readonly store: Pick<LogStore, 'setRole' | 'setActiveNodes' | 'takeIsrProposals' | 'partition' | 'extent'>;
   readonly partitions: ReadonlyMap<number, Partition>;
+  /** Called for a partition with watchers that this node leads, whose high watermark may have moved while it did not. */
+  readonly onLeading: (partition: Partition) => void;
   /** Called when the store refuses to lead a partition. The partition then has no role until its next leader epoch. */
   readonly onRoleRejected: (name: PartitionName, reason: string) => void;
 }
@@ -20,13 +22,19 @@ export class Roles {
   readonly #roles = new Map<string, PartitionRole>();
   readonly #byName = new Map<string, Partition>();
   #nodeId = -1;
+  #hasOtherNodes = false;
 
   constructor(ports: RolesPorts) {
     this.#ports = ports;
   }
 
+  get hasOtherNodes(): boolean {
+    return this.#hasOtherNodes;
+  }
+
   apply({ nodeId, nodes, roles }: RoleUpdate): void {
     this.#nodeId = nodeId;
+    this.#hasOtherNodes = nodes.length > 1;
     // The nodes go first, so that a follower that was just fenced is not proposed again when its removal is applied.
     this.#ports.store.setActiveNodes(nodes.filter(({ state }) => state === 'active'));
     for (const role of roles) {
@@ -62,8 +70,9 @@ export class Roles {
     partition.isLeader = failure === undefined && role.leader === this.#nodeId;
     partition.leaderEpoch = role.leaderEpoch;
     if (partition.isLeader) partition.logStart = store.extent(partition.handle)?.logStart ?? 0;
-    // The gateways learn of it from the view change that follows.
-    else partition.clearWatchers();
+    // Watchers stay until their gateways unwatch, which they do when the view changes. A gateway whose view is ahead of this
+    // thread may already be watching for a later epoch in which this node leads again.
+    if (partition.isLeader && partition.watchers.size > 0) this.#ports.onLeading(partition);
     partition.changed();
   }
 

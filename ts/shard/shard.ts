@@ -1,6 +1,7 @@
 import type { MetricsBuffer } from '../metrics/buffer.js';
 import { assert } from '../model/assert.js';
 import type { PartitionName } from '../model/assignment.js';
+import { withFailover } from '../model/errors.js';
 import type { TopicId } from '../model/ids.js';
 import type { Clock, Failure } from '../model/ports.js';
 import type { IsrProposal } from '../model/replication.js';
@@ -98,7 +99,7 @@ export class Shard implements LogEvents {
     this.#removals = new Removals(ports.store, requestIds, ports.clock, (count) => this.metricsSampler.setUnremovedCount(count));
     this.#operations = new Operations(ports.store, requestIds, ports.clock);
     this.#logStarts = new LogStarts(ports.store, this.#operations);
-    this.roles = new Roles({ store: ports.store, partitions: this.#partitions, onRoleRejected: ports.onRoleRejected });
+    this.roles = new Roles({ store: ports.store, partitions: this.#partitions, onRoleRejected: ports.onRoleRejected, onLeading: (partition) => this.#tails.markAdvanced(partition) });
     this.assignments = new AssignmentHandler({
       store: ports.store,
       partitions: this.#partitions,
@@ -279,7 +280,8 @@ export class Shard implements LogEvents {
   /** Maps a rejection to the failure that the client sees, for either protocol. */
   failureOf(reason: RejectionReason): Failure {
     if (reason.code === 'no-space') this.#reportNoSpace();
-    return failureOfRejection(reason, this.#offlineReason);
+    const failure = failureOfRejection(reason, this.#offlineReason);
+    return this.roles.hasOtherNodes ? withFailover(failure) : failure;
   }
 
   rejected(rejection: Rejection): void {

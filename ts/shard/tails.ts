@@ -40,10 +40,7 @@ export class Tails {
   }
 
   #notify({ partition, gateways, from }: WatcherGroup, tail: Tail | undefined): void {
-    if (tail === undefined) {
-      partition.clearWatchers();
-      return;
-    }
+    if (tail === undefined) return;
     const { logStart, highWatermark } = tail;
     if (highWatermark <= from) return;
     partition.logStart = logStart;

@@ -41,9 +41,13 @@ export class SdkLoad {
     expect(this.#failures).toEqual([]);
   }
 
+  stop(): void {
+    clearInterval(this.#timer);
+  }
+
   /** Stops the load, and checks that every record was read once and in order. Returns the consumer's resume token. */
   async finish(): Promise<string> {
-    clearInterval(this.#timer);
+    this.stop();
     await this.#producer.close();
     await vi.waitUntil(() => this.#read.flat().length >= this.#sent.flat().length || this.#failures.length > 0, patience);
     const resumeToken = this.#consumer.resumeToken();

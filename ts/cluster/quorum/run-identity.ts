@@ -78,7 +78,7 @@ export function rejectionOf(run: RunIdentity, { own, image, members }: ClusterKn
     : undefined;
 }
 
-export function wrongCluster(other: Pick<RunIdentity, 'nodeId' | 'clusterId'>, own: RunIdentity): Rejection {
+function wrongCluster(other: Pick<RunIdentity, 'nodeId' | 'clusterId'>, own: RunIdentity): Rejection {
   return {
     rejected: 'wrong-cluster',
     message:
