@@ -99,7 +99,12 @@ export class Shard implements LogEvents {
     this.#removals = new Removals(ports.store, requestIds, ports.clock, (count) => this.metricsSampler.setUnremovedCount(count));
     this.#operations = new Operations(ports.store, requestIds, ports.clock);
     this.#logStarts = new LogStarts(ports.store, this.#operations);
-    this.roles = new Roles({ store: ports.store, partitions: this.#partitions, onRoleRejected: ports.onRoleRejected, onLeading: (partition) => this.#tails.markAdvanced(partition) });
+    this.roles = new Roles({
+      store: ports.store,
+      partitions: this.#partitions,
+      onRoleRejected: ports.onRoleRejected,
+      onLeading: (partition) => this.#tails.markAdvanced(partition),
+    });
     this.assignments = new AssignmentHandler({
       store: ports.store,
       partitions: this.#partitions,

@@ -39,7 +39,7 @@ async function partitionsOfNode3(): Promise<{ readonly led: number; readonly inS
   const { partitions } = await client.admin.describeTopic('t');
   return {
     led: partitions.filter(({ leaderId }) => leaderId === 3).length,
-    inSync: partitions.filter(({ isr }) => isr.includes(3)).length,
+    inSync: partitions.filter(({ inSyncReplicas }) => inSyncReplicas.includes(3)).length,
   };
 }
 
