@@ -277,7 +277,7 @@ export class Shard implements LogEvents {
     if (proposals.length > 0) this.#ports.onIsrProposals(proposals);
   }
 
-  /** The end offsets of these topics' partitions that have a replica on this shard. */
+  /** The end offsets of these topics' partitions that have an in-sync replica on this shard. */
   endsOf(topicIds: ReadonlySet<TopicId>): readonly TopicEnds[] {
     return topicEnds(this.#ports.store, this.#partitions.values(), topicIds);
   }

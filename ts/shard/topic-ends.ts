@@ -8,7 +8,7 @@ export interface TopicEnds {
   readonly ends: readonly number[];
 }
 
-/** The end offsets of the given topics' partitions. */
+/** The high watermarks of the given topics' partitions. A replica that is not in sync is left out, because its own is outdated. */
 export function topicEnds(
   store: LogStore,
   partitions: Iterable<Partition>,
@@ -16,8 +16,8 @@ export function topicEnds(
 ): readonly TopicEnds[] {
   if (topicIds.size === 0) return [];
   const ends = new Map<TopicId, number[]>();
-  for (const { topicId, index, handle } of partitions) {
-    const end = topicIds.has(topicId) ? store.extent(handle)?.highWatermark : undefined;
+  for (const { topicId, index, handle, isInSync } of partitions) {
+    const end = isInSync && topicIds.has(topicId) ? store.extent(handle)?.highWatermark : undefined;
     if (end === undefined) continue;
     const known = ends.get(topicId);
     if (known === undefined) ends.set(topicId, [index, end]);

@@ -483,6 +483,9 @@ test('a replica that is not led here only describes itself', async () => {
     { topicId, partition: 0, leaderEpoch: 1, end: 1 },
     { topicId, partition: 9, leaderEpoch: -1, end: 0 },
   ]);
+  expect(subsystem.shard.endsOf(new Set([topicId]))).toEqual([{ topicId, ends: [0, 1, 1, 0] }]);
+  setRole({ ...replicated, leader: 2, partitionEpoch: 2, isr: [2] });
+  expect(subsystem.shard.endsOf(new Set([topicId]))).toEqual([]);
 });
 
 test.each([1, 7 << 20])('a batch of %i bytes is delivered only once it is committed, whatever its acks', async (size) => {
