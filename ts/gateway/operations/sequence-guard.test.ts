@@ -8,17 +8,18 @@ const overloaded = { error: 'overloaded' } as const;
 function harness() {
   const gapChanges: boolean[] = [];
   const clock = { nowMs: 0, monotonicMs: () => clock.nowMs };
+  const view = { namesThisNode: false };
   const guard = new ProducerSequenceGuard(clock, (hasGap) => gapChanges.push(hasGap));
   const batch = (baseSequence: number, producerEpoch = 0, partition = 't 0', leaderEpoch = 1) => {
     const plan = new BatchPlan([{ timestamp: 0, key: null, value: null }]);
     const bytes = new Uint8Array(plan.size);
     plan.write(bytes, crc32c, { producerId: 7n, producerEpoch, baseSequence });
-    const check = guard.checkFor(partition, bytes, leaderEpoch);
+    const check = guard.checkFor(partition, bytes, leaderEpoch, () => view.namesThisNode);
     if (check === undefined) throw new Error('the batch has no producer id');
     return check;
   };
   const errorFor = (...args: Parameters<typeof batch>) => batch(...args).rejection()?.error;
-  return { gapChanges, clock, guard, batch, errorFor };
+  return { gapChanges, clock, view, guard, batch, errorFor };
 }
 
 test('rejects batches after a rejected one as out of order until that one is retried', () => {
@@ -93,4 +94,15 @@ test('batches after one that lacked in-sync replicas get the same error, so that
   first.onRejected({ error: 'not-enough-replicas' });
   expect(errorFor(110)).toBe('not-enough-replicas');
   expect([errorFor(0), queued.rejection()?.error, errorFor(100)]).toEqual([undefined, 'not-enough-replicas', undefined]);
+});
+
+test('a leader that was still opening the partition keeps the gap for as long as it leads, since no other node can fill it', () => {
+  const { gapChanges, clock, view, batch, errorFor } = harness();
+  view.namesThisNode = true;
+  batch(0).onRejected({ error: 'not-leader' });
+  clock.nowMs += 5000;
+  expect([errorFor(100), gapChanges]).toEqual(['not-leader', [true]]);
+  view.namesThisNode = false;
+  clock.nowMs += 1000;
+  expect([errorFor(0, 0, 't 1'), gapChanges]).toEqual([undefined, [true, false]]);
 });

@@ -16,13 +16,15 @@ interface SequencedBatch {
   readonly baseSequence: number;
   /** The partition's leader epoch when the batch arrived, or `undefined` if the partition was unknown. */
   readonly leaderEpoch: number | undefined;
+  /** Whether the metadata now names this node as the leader in that epoch. */
+  readonly isStillLeader: () => boolean;
   /** The batch's arrival number among all batches on the connection. */
   readonly arrival: number;
 }
 
 interface Gap extends SequencedBatch {
   readonly sinceMs: number;
-  /** Why the batch was rejected. After `not-leader`, the client retries it on another node. */
+  /** Why the batch was rejected. */
   readonly error: ErrorName;
   /** The arrival number of the newest batch at the time of the rejection. */
   readonly lastArrival: number;
@@ -96,12 +98,12 @@ export class ProducerSequenceGuard {
    * Returns the check for a batch, or `undefined` if it has no producer id. `partition` is a key built from how the client
    * names the partition.
    */
-  checkFor(partition: string, batch: Uint8Array, leaderEpoch?: number): SequenceCheck | undefined {
+  checkFor(partition: string, batch: Uint8Array, leaderEpoch?: number, isStillLeader = () => false): SequenceCheck | undefined {
     const header = BatchHeader.parse(batch);
     if (!header.ok || header.value.producerId === noProducerId) return undefined;
     const { producerId, producerEpoch, baseSequence } = header.value;
     this.#arrivalCount += 1;
-    const sequenced = { producerId, producerEpoch, baseSequence, leaderEpoch, arrival: this.#arrivalCount };
+    const sequenced = { producerId, producerEpoch, baseSequence, leaderEpoch, isStillLeader, arrival: this.#arrivalCount };
     return {
       rejection: () => this.#rejection(partition, sequenced),
       onRejected: (failure) => this.#onRejected(partition, sequenced, failure),
@@ -143,8 +145,8 @@ export class ProducerSequenceGuard {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs < this.#nextExpiryMs) return;
     this.#nextExpiryMs = nowMs + redirectedGapExpiryMs;
-    for (const [partition, { sinceMs, error }] of this.#gaps) {
-      if (nowMs - sinceMs >= (error === 'not-leader' ? redirectedGapExpiryMs : gapExpiryMs)) this.#forget(partition);
+    for (const [partition, gap] of this.#gaps) {
+      if (nowMs - gap.sinceMs >= (isRetriedElsewhere(gap) ? redirectedGapExpiryMs : gapExpiryMs)) this.#forget(partition);
     }
   }
 
@@ -156,15 +158,21 @@ export class ProducerSequenceGuard {
 
 /**
  * The error for the batches behind a gap. On a sequence error librdkafka starts a new producer epoch, in which it stores the
- * unacknowledged batches of all its partitions a second time. Too few replicas is a routine state, so it must not cause one.
+ * unacknowledged batches of all its partitions a second time. The routine errors of a failover must not cause one.
  */
 function rejectionAfter({ error }: Gap): Failure {
+  if (error === 'not-leader') return redirected;
   return error === 'not-enough-replicas' ? lacksReplicas : outOfOrder;
+}
+
+/** A leader that is still opening the partition also responds with `not-leader`, but the retry then returns to it. */
+function isRetriedElsewhere(gap: Gap): boolean {
+  return gap.error === 'not-leader' && !gap.isStillLeader();
 }
 
 /** Whether another node may have led the partition, and stored the missing batch, before `batch` arrived. */
 function mayBeFilledElsewhere(gap: Gap, batch: SequencedBatch): boolean {
-  return gap.error === 'not-leader' || (gap.leaderEpoch !== undefined && gap.leaderEpoch !== batch.leaderEpoch);
+  return isRetriedElsewhere(gap) || (gap.leaderEpoch !== undefined && gap.leaderEpoch !== batch.leaderEpoch);
 }
 
 /** Inserts an entry as the newest, evicting the oldest if the map is full. */

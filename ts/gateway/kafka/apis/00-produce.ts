@@ -8,7 +8,7 @@ import { layout, magic } from '../../../wire/records/layout.js';
 import type { Acks, ProduceEntry, ProduceResult, StoredBatch } from '../../operations/produce.js';
 import type { Listener } from '../brokers.js';
 import { apiHandler, codeOf, messageOf, type RequestContext } from './handler.js';
-import { isLedElsewhere, LeaderHints, notLeader, routeIn } from './leadership.js';
+import { isLedElsewhere, LeaderHints, leadershipCheck, notLeader, routeIn } from './leadership.js';
 import { resolveTopicName } from './topics.js';
 
 const acksByNumber: ReadonlyMap<number, Acks> = new Map([
@@ -135,8 +135,8 @@ function planOf({ operations, sequenceGuard }: RequestContext, { topicData }: Re
   const slots = topicData.map(({ name, topicId, partitionData }) => {
     const isById = version >= topicIdsFrom;
     const topic = resolveTopicName(operations.routing, { name, topicId, isById });
-    const sequenceCheck = (index: number, batch: Uint8Array, leaderEpoch?: number) =>
-      sequenceGuard.checkFor(`${isById ? topicId : name} ${index}`, batch, leaderEpoch);
+    const sequenceCheck = (index: number, batch: Uint8Array, leaderEpoch?: number, isStillLeader?: () => boolean) =>
+      sequenceGuard.checkFor(`${isById ? topicId : name} ${index}`, batch, leaderEpoch, isStillLeader);
     if (!topic.ok) {
       return partitionData.map(({ index, records }) => {
         sequenceCheck(index, records ?? none)?.onRejected(topic.error);
@@ -149,7 +149,7 @@ function planOf({ operations, sequenceGuard }: RequestContext, { topicData }: Re
       // Null records become an empty batch, which the produce operation rejects.
       const batch = records ?? none;
       const route = routeIn(view, topic.value, index);
-      const check = sequenceCheck(index, batch, route?.leaderEpoch);
+      const check = sequenceCheck(index, batch, route?.leaderEpoch, leadershipCheck(operations.routing, topic.value, index));
       if (isLedElsewhere(view, route)) {
         // The first call retires an earlier gap that this batch fills or has outlived.
         check?.rejection();

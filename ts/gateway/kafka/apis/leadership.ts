@@ -19,6 +19,15 @@ export function routeIn(view: ClusterView, topic: string, partition: number): Pa
   return view.topic(topic)?.partitions[partition];
 }
 
+/** Returns a function that says whether this node is the partition's leader, in the epoch that is current at this call. */
+export function leadershipCheck(routing: Routing, topic: string, partition: number): () => boolean {
+  const leaderEpoch = routeIn(routing.view, topic, partition)?.leaderEpoch;
+  return () => {
+    const route = routeIn(routing.view, topic, partition);
+    return route?.leader === routing.view.nodeId && route.leaderEpoch === leaderEpoch;
+  };
+}
+
 /**
  * Finds a partition that this node leads, or returns a Kafka error code. `leaderEpoch` is the one that the client knows, or
  * negative if it sent none. A client with an older epoch must refresh its metadata, and one with a newer epoch must retry.
