@@ -8,7 +8,7 @@ const run = promisify(execFile);
 
 /** The host of the clients. Every other host is identified by its node ID. */
 export const clientHost = 0;
-export const ports = { kafka: 9092, gateway: 9080, peer: 9070 };
+const ports = { kafka: 9092, gateway: 9080, peer: 9070 };
 
 /**
  * Blocks packets in one direction. `drop` loses all of them. `drop-dialled` loses only those of the peer connections that
@@ -23,7 +23,7 @@ const actions = {
 };
 
 /** @param {number} host */
-export function ipOf(host) {
+function ipOf(host) {
   return `10.77.0.${100 + host}`;
 }
 
