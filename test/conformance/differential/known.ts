@@ -75,7 +75,7 @@ export const knownDifferences: readonly KnownDifference[] = [
     lines: [/^DescribeConfigs: .*synonyms\[log\.(flush\.interval|retention|roll|roll\.jitter)\.ms\]: only we$/],
   },
   {
-    why: 'This Kafka broker has two non-default settings: one from the test and one from formatting its storage.',
+    why: 'This Kafka broker has two non-default settings: one from the test and one from formatting its storage. Millrace also defaults min.insync.replicas to 2.',
     lines: [/^DescribeConfigs: all configs of a topic .*configs\[(file\.delete\.delay\.ms|min\.insync\.replicas)\]/],
   },
   {
