@@ -83,8 +83,8 @@ test('garbage, a foreign cluster and a duplicate node ID get clear errors and di
   const socket = connect(parseAddress(peer) ?? { port: 0 }).on('error', () => undefined);
   socket.resume().write('GET / HTTP/1.1\r\n\r\n');
   await once(socket, 'close');
-  const stranger = { clusterId: 'other', nodeId: 9, brokerEpoch: 1 };
-  const dialed = await dialPeer(peer, { from: stranger, to: 1, plane: { kind: 'replication', shard: 0, fromShard: 0 } });
+  const outsider = { clusterId: 'other', nodeId: 9, brokerEpoch: 1 };
+  const dialed = await dialPeer(peer, { from: outsider, to: 1, plane: { kind: 'replication', shard: 0, fromShard: 0 } });
   expect(dialed).toMatchObject({ ok: false, error: { code: 'not-serving' } });
 
   const foreignData = join(directory, 'foreign');

@@ -257,10 +257,10 @@ fn rejects_messages_that_would_crash_raft_or_make_the_journal_unreadable() {
         quorum.0[1].consensus.step(from, &message.write_to_bytes().expect("serialized"))
     };
     let entry = |index, term| raft::eraftpb::Entry { index, term, ..Default::default() };
-    let heartbeat_of_a_stranger = |message: &mut Message| {
+    let foreign_heartbeat = |message: &mut Message| {
         (message.msg_type, message.from, message.term, message.commit) = (MessageType::MsgHeartbeat, 99, 50, 1000);
     };
-    assert_eq!(step(99, &heartbeat_of_a_stranger), Err(ConsensusError::Malformed));
+    assert_eq!(step(99, &foreign_heartbeat), Err(ConsensusError::Malformed));
     for term in [0, 1 << 52] {
         assert_eq!(step(1, &|message| message.term = term), Err(ConsensusError::Malformed));
     }
